@@ -40,7 +40,7 @@ void free_in_pieces(void* memory, const std::atomic<size_t>& blocks) {
   __real_free(memory);
 }
 
-[[gnu::noinline]] void free_aside(void* memory) noexcept {
+[[gnu::noinline]] void free_in_background(void* memory) noexcept {
   static std::atomic<size_t> blocks = 0;
   ++blocks;
   try {
@@ -59,7 +59,7 @@ void free_in_pieces(void* memory, const std::atomic<size_t>& blocks) {
 }  // namespace
 
 void __wrap_free(void* memory) {
-  malloc_usable_size(memory) < kLargeBytes ? __real_free(memory) : free_aside(memory);
+  malloc_usable_size(memory) < kLargeBytes ? __real_free(memory) : free_in_background(memory);
 }
 
 void* operator new(size_t size) {
@@ -84,7 +84,7 @@ void operator delete(void* memory) noexcept {
   const size_t bytes = malloc_usable_size(memory);
   if (auto* cache = kindred::BlockCache::of_thread();
       cache == nullptr || !cache->keep(memory, bytes)) {
-    bytes < kLargeBytes ? __real_free(memory) : free_aside(memory);
+    bytes < kLargeBytes ? __real_free(memory) : free_in_background(memory);
   }
 }
 

@@ -43,7 +43,7 @@ class Load {
     std::string out;
     size_t sent = 0;
     uint32_t commands = 0;  // The number of commands in the current batch, excluding WAIT.
-    uint64_t seen = 0;  // The replies received for the batch, including those of WAIT.
+    uint64_t seen = 0;      // The replies received for the batch, including those of WAIT.
     uint64_t due = 0;       // replies still to come
     uint64_t sent_at_ns = 0;
     ReplyCounter replies;
@@ -74,7 +74,7 @@ class Load {
   std::vector<Connection> connections_;
   std::vector<Connection*> free_;  // The connections that have no batch in flight.
   int epoll_ = -1;
-  int timer_ = -1;  // The timer that paces batches if --rate is set.
+  int timer_ = -1;            // The timer that paces batches if --rate is set.
   uint64_t batches_due_ = 0;  // The timer ticks for which no batch has been sent yet.
   uint64_t issued_ = 0;
   uint64_t deadline_ns_ = 0;

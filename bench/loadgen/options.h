@@ -28,9 +28,9 @@ struct Options {
   uint32_t keys = 100000;
   Command command = Command::kSet;
   uint32_t wait_replicas = 0;  // If not 0, each batch ends with a WAIT for this many replicas.
-  bool wait_each = false;  // Send that WAIT after each command instead.
+  bool wait_each = false;      // Send that WAIT after each command instead.
   bool fill = false;           // SET each key once, in order, instead of random keys
-  uint64_t requests = 0;  // The number of requests to send, or 0 to run for `seconds`.
+  uint64_t requests = 0;       // The number of requests to send, or 0 to run for `seconds`.
   double seconds = 0;
   uint32_t rate = 0;  // Batches per second over all connections, or 0 for no limit.
   uint64_t prng_seed = 1;

@@ -13,7 +13,7 @@
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
-#include "replication/ports/key_place.h"
+#include "replication/ports/key_cursor.h"
 
 namespace kindred::bench {
 
@@ -106,8 +106,8 @@ void Side::send(NodeId to, const Message& message) {
 
 void Side::reply(ClientToken, Outcome&&) {}
 void Side::reply_scan(ClientToken, ScanPage&&) {}
-void Side::document_wanted(NodeId) {}
-void Side::copies_changed() {}
+void Side::request_cluster_config(NodeId) {}
+void Side::replicas_changed() {}
 
 void Side::reply_repair(RepairToken token, const RepairReport& report) {
   pair_.reports_[token] = report;
@@ -132,7 +132,7 @@ Pair::Pair(uint64_t keys) : keys_(keys), sides_{Side(*this, 1), Side(*this, 2)} 
 }
 
 void Pair::install(Side& side) {
-  auto document = std::make_shared<ClusterDocument>();
+  auto document = std::make_shared<ClusterConfig>();
   document->epoch = 1;
   document->replicas = 2;
   std::vector<NodeId> flat;
@@ -146,7 +146,7 @@ void Pair::install(Side& side) {
     flat.insert(flat.end(), {1, 2});
   }
   document->ring = Ring::make(kPartitions, 2, 2, flat).value();
-  side.shard().set_cluster(document, CopyState::kWhole, now_);
+  side.shard().set_cluster(document, ReplicaState::kBootstrapped, now_);
   for (const NodeId id : {1, 2}) {
     side.shard().set_alive(id, true, now_);
   }

@@ -20,7 +20,7 @@ namespace kindred::bench {
 /// The traffic between the two nodes.
 struct Traffic {
   uint64_t comparing_bytes = 0;  // trees, and lists of keys with their digests
-  uint64_t state_bytes = 0;  // the states of differing keys, and their acknowledgements
+  uint64_t state_bytes = 0;      // the states of differing keys, and their acknowledgements
   uint64_t messages = 0;
 };
 
@@ -49,8 +49,8 @@ class Side final : public ShardPorts {
   void reply(ClientToken token, Outcome&& outcome) override;
   void reply_scan(ClientToken token, ScanPage&& page) override;
   void reply_repair(RepairToken token, const RepairReport& report) override;
-  void document_wanted(NodeId holder) override;
-  void copies_changed() override;
+  void request_cluster_config(NodeId holder) override;
+  void replicas_changed() override;
   bool resolve(std::string_view, const KeyRef&, std::span<const std::string_view>,
                std::string*) override {
     return false;  // no resolver is known here

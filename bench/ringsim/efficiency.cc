@@ -87,8 +87,8 @@ Growth worst_while_growing(const Options& options, std::uint32_t nodes, std::uin
           ->high;
     };
     const double mean = static_cast<double>(partition_count) / size;
-    worst.copies = std::min(worst.copies,
-                            mean * copies / highest(copy_shares(members, partition_count, copies)));
+    worst.copies = std::min(
+        worst.copies, mean * copies / highest(replica_shares(members, partition_count, copies)));
     worst.firsts =
         std::min(worst.firsts, mean / highest(first_place_shares(members, partition_count)));
   }
@@ -113,8 +113,8 @@ std::string advice(const Table& table, std::uint32_t nodes, std::uint32_t most) 
        << " % of the busiest node's load, as a replica and as the first replica";
   const double bound = table.number(finest, "efficiency_grown");
   if (bound < kZonesMatterBelow) {
-    text << ", as far as zones allow. While they differ in size, " << std::setprecision(2)
-         << bound << " is the best possible efficiency";
+    text << ", as far as zones allow. While they differ in size, " << std::setprecision(2) << bound
+         << " is the best possible efficiency";
   }
   text << '.';
   return text.str();
@@ -133,8 +133,9 @@ Table figure8(const Options& options) {
     const double found = efficiency(loads(ring, members).copies);
     add_row(table, "3: balanced", partition_count, partition_count, {found, found});
   }
-  table.remark = "parameter: tokens per node (strategies 1, 2) or partitions (3). Mean and minimum of " +
-                 std::to_string(options.draws) + " draws of tokens.";
+  table.remark =
+      "parameter: tokens per node (strategies 1, 2) or partitions (3). Mean and minimum of " +
+      std::to_string(options.draws) + " draws of tokens.";
   return table;
 }
 
@@ -153,7 +154,7 @@ Table partitions(const Options& options) {
     table.rows.push_back(
         {static_cast<double>(count), static_cast<double>(count) * ring.copies() / nodes,
          efficiency(now.copies), efficiency(now.firsts), grown.copies, grown.firsts,
-         static_cast<double>(ring.flat_owners().size_bytes()), 1.0 / count});
+         static_cast<double>(ring.flat_replicas().size_bytes()), 1.0 / count});
   }
   table.remark = advice(table, nodes, most);
   return table;

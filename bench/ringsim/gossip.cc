@@ -19,7 +19,7 @@ constexpr uint32_t kTrials = 5;
 // The overhead per message: the frame header, the TCP and IP headers, and the other gossip fields.
 constexpr double kFrameBytes = 48 + 52 + 62;
 
-struct Figures {
+struct Metrics {
   double all_up_ms = 0;
   double bytes_s = 0;  // per node
   double messages_s = 0;
@@ -38,7 +38,7 @@ class Trial {
  public:
   explicit Trial(uint32_t nodes) : nodes_(nodes), world_(nodes, SwimConfig{}, nodes) {}
 
-  Figures run() {
+  Metrics run() {
     found_.all_up_ms = sampled([&] { return all_see(whole_cluster()); });
     world_.run_ms(kSettleMs);
     quiet();
@@ -137,7 +137,7 @@ class Trial {
 
   const uint32_t nodes_;
   GossipWorld world_;
-  Figures found_;
+  Metrics found_;
 };
 
 }  // namespace
@@ -152,7 +152,7 @@ Table gossip(const Options& options) {
                    "hang_first_ms", "hang_all_ms", "back_all_ms",  "death_all_ms", "cut_all_ms",
                    "healed_ms",     "heal_bytes",  "false_changes"};
   for (const uint32_t size : sizes) {
-    const Figures found = Trial(size).run();
+    const Metrics found = Trial(size).run();
     table.rows.push_back({static_cast<double>(size), found.messages_s, found.bytes_s,
                           found.all_up_ms, found.spread_ms, found.hang_first_ms, found.hang_all_ms,
                           found.back_all_ms, found.death_all_ms, found.cut_all_ms, found.healed_ms,

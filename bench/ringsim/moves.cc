@@ -53,8 +53,8 @@ Change change(const Ring& from, const Ring& to, const std::vector<ClaimMember>& 
       }
     }
   }
-  const auto copies = static_cast<double>(to.flat_owners().size());
-  return {static_cast<double>(copies_to_transfer(from, to)) / copies,
+  const auto copies = static_cast<double>(to.flat_replicas().size());
+  return {static_cast<double>(replicas_to_transfer(from, to)) / copies,
           static_cast<double>(givers.size()), static_cast<double>(takers.size()),
           efficiency(loads(to, after).copies)};
 }

@@ -14,8 +14,8 @@ struct Options {
   std::uint32_t replicas = 3;
   std::uint32_t zones = 1;
   std::uint32_t partitions = 256;
-  std::uint32_t grow = 4;  // The factor by which the cluster may grow.
-  std::uint32_t draws = 50;  // The number of random token assignments to try.
+  std::uint32_t grow = 4;      // The factor by which the cluster may grow.
+  std::uint32_t draws = 50;    // The number of random token assignments to try.
   std::uint32_t tokens = 100;  // The number of tokens per node.
   std::uint64_t keys = 1'000'000;
   bool is_json = false;

@@ -188,7 +188,7 @@ struct Progress {
   std::string_view key;
   std::size_t value_bytes = 0;
   std::size_t written_bytes = 0;  // The size of the chunk just written, or 0 for a read.
-  bool is_awaited = false;  // True if the write of a smaller value is waiting for this one.
+  bool is_awaited = false;        // True if the write of a smaller value is waiting for this one.
 };
 
 struct OpenOptions {

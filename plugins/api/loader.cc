@@ -60,8 +60,8 @@ bool call_entry(void* library, const char* symbol_name, const Table** table) {
 
 // Returns the reason why the plugin's table is unusable, or an empty string if it is valid.
 template <typename Table>
-std::string table_flaw(const Table* offered, const std::string& kind, const char* symbol_name,
-                       uint32_t version, std::size_t bytes_min) {
+std::string table_defect(const Table* offered, const std::string& kind, const char* symbol_name,
+                         uint32_t version, std::size_t bytes_min) {
   if (offered == nullptr) {
     return std::string(symbol_name) + " returned nothing";
   }
@@ -108,10 +108,10 @@ LoadedPlugin load_engine(const std::string& path, void* library) {
   if (!call_entry(library, KINDRED_ENGINE_PLUGIN_SYMBOL, &offered)) {
     return refused(path, "is not an engine plugin: it has no symbol " KINDRED_ENGINE_PLUGIN_SYMBOL);
   }
-  const std::string flaw = table_flaw(offered, "engine", KINDRED_ENGINE_PLUGIN_SYMBOL,
-                                      KINDRED_ENGINE_ABI_VERSION, kTableBytesMin);
-  if (!flaw.empty()) {
-    return refused(path, flaw);
+  const std::string defect = table_defect(offered, "engine", KINDRED_ENGINE_PLUGIN_SYMBOL,
+                                          KINDRED_ENGINE_ABI_VERSION, kTableBytesMin);
+  if (!defect.empty()) {
+    return refused(path, defect);
   }
   auto table = std::make_shared<kindred_engine_plugin>();
   std::memcpy(table.get(), offered,
@@ -138,13 +138,13 @@ LoadedResolver load_resolver_of(const std::string& path, void* library) {
         {},
         {}};
   }
-  std::string flaw = table_flaw(offered, "resolver", KINDRED_RESOLVER_PLUGIN_SYMBOL,
-                                KINDRED_RESOLVER_ABI_VERSION, kResolverBytesMin);
-  if (flaw.empty() && offered->resolve == nullptr) {
-    flaw = "resolver '" + std::string(offered->name) + "' lacks the function resolve";
+  std::string defect = table_defect(offered, "resolver", KINDRED_RESOLVER_PLUGIN_SYMBOL,
+                                    KINDRED_RESOLVER_ABI_VERSION, kResolverBytesMin);
+  if (defect.empty() && offered->resolve == nullptr) {
+    defect = "resolver '" + std::string(offered->name) + "' lacks the function resolve";
   }
-  if (!flaw.empty()) {
-    return {refusal(path, flaw), {}, {}};
+  if (!defect.empty()) {
+    return {refusal(path, defect), {}, {}};
   }
   return {{}, offered->name, make_plugin_resolver(offered)};
 }

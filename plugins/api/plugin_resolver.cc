@@ -31,7 +31,8 @@ class PluginResolver final : public Resolver {
     }
     if (result.times != 1) {
       return Status(StatusCode::kInvalidArgument,
-                    "the resolver must return one value but returned " + std::to_string(result.times) + " values");
+                    "the resolver must return one value but returned " +
+                        std::to_string(result.times) + " values");
     }
     return Status();
   }

@@ -52,14 +52,14 @@ class SettingsReader {
 
   // Records an error. finish() reports the first one.
   void refuse(std::string message) {
-    if (complaint_.empty()) {
-      complaint_ = std::move(message);
+    if (first_error_.empty()) {
+      first_error_ = std::move(message);
     }
   }
 
   Status finish() const {
-    if (!complaint_.empty()) {
-      return Status(StatusCode::kInvalidArgument, complaint_);
+    if (!first_error_.empty()) {
+      return Status(StatusCode::kInvalidArgument, first_error_);
     }
     for (std::size_t i = 0; i < settings_.size(); ++i) {
       if (!known_[i]) {
@@ -73,7 +73,7 @@ class SettingsReader {
  private:
   const std::vector<std::pair<std::string, std::string>>& settings_;
   std::vector<bool> known_;
-  std::string complaint_;
+  std::string first_error_;
 };
 
 }  // namespace kindred::plugins

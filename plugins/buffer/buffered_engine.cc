@@ -37,14 +37,14 @@ constexpr std::size_t kBatchKeys = 256;
 constexpr std::size_t kBatchBytes = 1 << 20;
 
 struct PinnedWritten {
-  Written written;
+  BufferedValue written;
 };
 
 // A set of buffered writes that are flushed to the engine together, and their log files.
 struct Generation {
   // The buffered writes. After the flush, this table becomes a layer of the read cache.
   std::shared_ptr<WriteTable> table = std::make_shared<WriteTable>();
-  std::shared_ptr<WriteLog> log;  // Null until the first logged write.
+  std::shared_ptr<WriteLog> log;   // Null until the first logged write.
   std::vector<std::string> paths;  // The paths of this generation's log files.
   // True once the generation is closed and its logs are synced. Guarded by write_mutex_.
   bool is_synced = false;
@@ -82,14 +82,14 @@ class BufferedEngine final : public Engine {
       found->paths = std::move(paths);
       closed_ = std::move(found);
     }
-    hands_over_ = std::thread([this] { hand_over_loop(); });
+    flush_thread_ = std::thread([this] { flush_loop(); });
     return status;
   }
 
   Capabilities capabilities() const override { return engine_->capabilities(); }
 
   Status get(std::string_view key, std::string* value) override {
-    Written written;
+    BufferedValue written;
     if (!find(key, &written)) {
       const std::uint64_t epoch = cache_.epoch();
       Status status = engine_->get(key, value);
@@ -106,7 +106,7 @@ class BufferedEngine final : public Engine {
   }
 
   TryGet try_get(std::string_view key, PinnedValue* value) override {
-    Written written;
+    BufferedValue written;
     if (!can_try_ || !find(key, &written)) {
       const std::uint64_t epoch = cache_.epoch();
       const TryGet found = engine_->try_get(key, value);
@@ -119,7 +119,7 @@ class BufferedEngine final : public Engine {
     if (written.is_removed()) {
       return TryGet::kNotFound;
     }
-    Written& held = value->hold<PinnedWritten>().written;
+    BufferedValue& held = value->hold<PinnedWritten>().written;
     held = std::move(written);
     value->set_view(held.value());
     return TryGet::kFound;
@@ -128,7 +128,7 @@ class BufferedEngine final : public Engine {
   void prefetch(std::string_view key) override { prefetch_all({&key, 1}); }
   void prefetch_all(std::span<const std::string_view> keys) override {
     for (std::span<const std::string_view> rest = keys; !rest.empty();) {
-      WriteTable::Wanted wanted(&rest);
+      WriteTable::PrefetchKeys wanted(&rest);
       std::shared_lock lock(mutex_);
       open_->table->prefetch(&wanted);
       lock.unlock();
@@ -177,7 +177,7 @@ class BufferedEngine final : public Engine {
 
   // Flushes the buffer first, so that the engine's range erase also covers buffered keys.
   Status erase(std::string_view begin, std::string_view end) override {
-    if (Status status = hand_over_all(); !status.ok()) {
+    if (Status status = flush_all(); !status.ok()) {
       return status;
     }
     // Exclude flushes. Otherwise a generation flushed before the erase could enter the cache after
@@ -204,7 +204,7 @@ class BufferedEngine final : public Engine {
     }
     stats.memory_bytes += cache_.bytes();
     // An overwritten key counts twice until it has been flushed.
-    stats.records += records - std::min<std::uint64_t>(records, handed_keys_);
+    stats.records += records - std::min<std::uint64_t>(records, flushed_keys_);
     stats.disk_bytes += log_bytes;
     stats.others.emplace_back("buffered-keys",
                               open_->table->size() + (closed_ ? closed_->table->size() : 0));
@@ -214,15 +214,15 @@ class BufferedEngine final : public Engine {
   }
 
   Status checkpoint(const std::string& dir) override {
-    if (Status status = hand_over_all(); !status.ok()) {
+    if (Status status = flush_all(); !status.ok()) {
       return status;
     }
     // Exclude flushes, so that the checkpoint never contains part of a generation.
     const std::lock_guard handing(engine_mutex_);
     {
       const std::shared_lock lock(mutex_);
-      if (!refusal_.ok()) {
-        return refusal_;
+      if (!flush_error_.ok()) {
+        return flush_error_;
       }
     }
     return engine_->checkpoint(dir);
@@ -231,25 +231,25 @@ class BufferedEngine final : public Engine {
   // Flushes and closes the engine. Writes that cannot be flushed stay in the logs for the next
   // start.
   Status close() override {
-    if (!hands_over_.joinable()) {
+    if (!flush_thread_.joinable()) {
       return Status();
     }
-    Status status = hand_over_all();
+    Status status = flush_all();
     {
       const std::lock_guard lock(mutex_);
       is_closing_ = true;
     }
     changed_.notify_all();
-    hands_over_.join();
+    flush_thread_.join();
     const Status closed = engine_->close();
     return status.ok() ? closed : status;
   }
 
  private:
-  bool find(std::string_view key, Written* written) const {
+  bool find(std::string_view key, BufferedValue* written) const {
     {
       const std::shared_lock lock(mutex_);
-      const Written* found = open_->table->find(key);
+      const BufferedValue* found = open_->table->find(key);
       if (found == nullptr && closed_ != nullptr) {
         found = closed_->table->find(key);
       }
@@ -281,13 +281,13 @@ class BufferedEngine final : public Engine {
   Status wait_for_engine(std::unique_lock<std::shared_mutex>* lock);
 
   // These two methods flush or sync all earlier writes. The caller must not hold write_mutex_.
-  Status hand_over_all();
+  Status flush_all();
   Status sync_all();
 
   // The following methods run on the flush thread.
-  void hand_over_loop();
-  bool has_to_hand_over() const { return closed_ != nullptr && (refusal_.ok() || tries_again_); }
-  Status hand_over(const Generation& generation);
+  void flush_loop();
+  bool needs_flush() const { return closed_ != nullptr && (flush_error_.ok() || retry_requested_); }
+  Status flush_generation(const Generation& generation);
 
   const std::unique_ptr<Engine> engine_;
   const std::string dir_;
@@ -304,13 +304,13 @@ class BufferedEngine final : public Engine {
 
   mutable std::shared_mutex mutex_;
   std::condition_variable_any changed_;
-  std::shared_ptr<Generation> open_;  // The generation that accepts writes. Never null.
-  std::shared_ptr<Generation> closed_;  // The generation being flushed, or null.
-  std::atomic<std::uint64_t> handed_keys_ = 0;  // The number of keys of `closed_` flushed so far.
-  Status refusal_;  // The error from the last attempt to flush `closed_`.
-  bool tries_again_ = false;  // True if a caller is waiting for a failed flush to be retried.
+  std::shared_ptr<Generation> open_;             // The generation that accepts writes. Never null.
+  std::shared_ptr<Generation> closed_;           // The generation being flushed, or null.
+  std::atomic<std::uint64_t> flushed_keys_ = 0;  // The number of keys of `closed_` flushed so far.
+  Status flush_error_;            // The error from the last attempt to flush `closed_`.
+  bool retry_requested_ = false;  // True if a caller is waiting for a failed flush to be retried.
   bool is_closing_ = false;
-  std::thread hands_over_;
+  std::thread flush_thread_;
 };
 
 // Creates the log file on the first write, so that a full or read-only disk can still serve reads.
@@ -339,7 +339,7 @@ Status BufferedEngine::make_room() {
                        (log != nullptr && log->bytes() >= kLogPerBuffer * buffer_bytes_);
   const bool is_broken = log != nullptr && log->is_broken();
   std::unique_lock lock(mutex_);
-  if (!refusal_.ok()) {
+  if (!flush_error_.ok()) {
     if (Status status = wait_for_engine(&lock); !status.ok()) {
       return status;
     }
@@ -369,12 +369,13 @@ Status BufferedEngine::sync_closed() {
 
 // Waits until the current flush succeeds or fails. A flush that has already failed is retried once.
 Status BufferedEngine::wait_for_engine(std::unique_lock<std::shared_mutex>* lock) {
-  if (!refusal_.ok()) {
-    tries_again_ = true;
+  if (!flush_error_.ok()) {
+    retry_requested_ = true;
     changed_.notify_all();
   }
-  changed_.wait(*lock, [this] { return closed_ == nullptr || (!refusal_.ok() && !tries_again_); });
-  return closed_ == nullptr ? Status() : refusal_;
+  changed_.wait(*lock,
+                [this] { return closed_ == nullptr || (!flush_error_.ok() && !retry_requested_); });
+  return closed_ == nullptr ? Status() : flush_error_;
 }
 
 Status BufferedEngine::close_generation() {
@@ -388,7 +389,7 @@ Status BufferedEngine::close_generation() {
 }
 
 // Flushes all earlier writes to the engine. Other threads may continue to write.
-Status BufferedEngine::hand_over_all() {
+Status BufferedEngine::flush_all() {
   std::shared_ptr<Generation> last;
   {
     const std::lock_guard writing(write_mutex_);
@@ -402,8 +403,8 @@ Status BufferedEngine::hand_over_all() {
     }
   }
   std::unique_lock lock(mutex_);
-  changed_.wait(lock, [&] { return closed_ != last || (!refusal_.ok() && !tries_again_); });
-  return closed_ != last ? Status() : refusal_;
+  changed_.wait(lock, [&] { return closed_ != last || (!flush_error_.ok() && !retry_requested_); });
+  return closed_ != last ? Status() : flush_error_;
 }
 
 // Syncs the logs and also the engine, because range erases bypass the logs.
@@ -430,22 +431,21 @@ Status BufferedEngine::sync_all() {
     }
   }
   if (!can_sync_logs) {
-    if (Status status = hand_over_all(); !status.ok()) {
+    if (Status status = flush_all(); !status.ok()) {
       return status;
     }
   }
   return engine_->apply(WriteBatch(), Durability::kGroup);
 }
 
-void BufferedEngine::hand_over_loop() {
+void BufferedEngine::flush_loop() {
   std::unique_lock lock(mutex_);
   while (true) {
-    changed_.wait(lock,
-                  [this] { return is_closing_ || has_to_hand_over() || cache_.has_dropped(); });
+    changed_.wait(lock, [this] { return is_closing_ || needs_flush() || cache_.has_dropped(); });
     if (is_closing_) {
       return;
     }
-    if (!has_to_hand_over()) {
+    if (!needs_flush()) {
       lock.unlock();
       cache_.free_dropped();
       lock.lock();
@@ -455,20 +455,20 @@ void BufferedEngine::hand_over_loop() {
     lock.unlock();
     {
       const std::lock_guard handing(engine_mutex_);
-      Status status = hand_over(*generation);
+      Status status = flush_generation(*generation);
       lock.lock();
-      tries_again_ = false;
-      refusal_ = std::move(status);
-      if (refusal_.ok()) {
+      retry_requested_ = false;
+      flush_error_ = std::move(status);
+      if (flush_error_.ok()) {
         // Move the table into the cache under the lock, so that readers never miss a key. Unlogged
         // writes are not cached, because the engine may lose them.
         if (closed_->paths.empty()) {
           cache_.clear();
         } else {
-          cache_.take_over(closed_->table);
+          cache_.add_flushed(closed_->table);
         }
         closed_.reset();
-        handed_keys_ = 0;
+        flushed_keys_ = 0;
       }
     }
     changed_.notify_all();
@@ -479,13 +479,13 @@ void BufferedEngine::hand_over_loop() {
 }
 
 // Flushes a closed generation to the engine, and removes its logs once the engine has synced.
-Status BufferedEngine::hand_over(const Generation& generation) {
+Status BufferedEngine::flush_generation(const Generation& generation) {
   const bool is_logged = !generation.paths.empty();
   // Sync the log first. Otherwise recovery could replay a prefix of it over newer flushed values. A
   // failed sync is ignored, because completing the flush also makes the writes durable.
   static_cast<void>(generation.sync());
   WriteBatch batch;
-  handed_keys_ = 0;
+  flushed_keys_ = 0;
   WriteTable::Entry entry = generation.table->first({}, false);
   while (entry.written != nullptr) {
     batch.clear();
@@ -502,7 +502,7 @@ Status BufferedEngine::hand_over(const Generation& generation) {
         !status.ok()) {
       return status;
     }
-    handed_keys_ += batch.size();
+    flushed_keys_ += batch.size();
   }
   Status status = is_logged ? engine_->apply(WriteBatch(), Durability::kGroup) : Status();
   return status.ok() ? remove_logs(generation.paths) : status;
@@ -519,17 +519,17 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
   }
   struct Next {
     std::string key;
-    Written written;
+    BufferedValue written;
     bool is_there = false;
   };
-  const auto seek = [&](std::string_view from, bool is_behind) {
+  const auto seek = [&](std::string_view from, bool is_exclusive) {
     Next next;
     const std::shared_lock lock(mutex_);
     for (const auto& generation : generations) {  // The newer generation comes first and wins ties.
       if (generation == nullptr) {
         continue;
       }
-      const WriteTable::Entry found = generation->table->first(from, is_behind);
+      const WriteTable::Entry found = generation->table->first(from, is_exclusive);
       const bool is_within = found.written != nullptr && (end.empty() || found.key < end);
       if (is_within && (!next.is_there || found.key < next.key)) {
         next = {std::string(found.key), *found.written, true};
@@ -537,27 +537,27 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
     }
     return next;
   };
-  bool goes_on = true;
+  bool keep_going = true;
   Next next = seek(begin, false);
   // Visits the buffered entries before `key`, or all remaining entries if `is_bound` is false.
   const auto show_until = [&](std::string_view key, bool is_bound) {
-    while (goes_on && next.is_there && (!is_bound || next.key < key)) {
-      goes_on = next.written.is_removed() || visitor(next.key, next.written.value());
+    while (keep_going && next.is_there && (!is_bound || next.key < key)) {
+      keep_going = next.written.is_removed() || visitor(next.key, next.written.value());
       next = seek(next.key, true);
     }
   };
   Status status = engine_->scan(begin, end, [&](std::string_view key, std::string_view value) {
     show_until(key, true);
-    if (!goes_on) {
+    if (!keep_going) {
       return false;
     }
     if (next.is_there && next.key == key) {
-      goes_on = next.written.is_removed() || visitor(key, next.written.value());
+      keep_going = next.written.is_removed() || visitor(key, next.written.value());
       next = seek(key, true);
     } else {
-      goes_on = visitor(key, value);
+      keep_going = visitor(key, value);
     }
-    return goes_on;
+    return keep_going;
   });
   if (status.ok()) {
     show_until({}, false);

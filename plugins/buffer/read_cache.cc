@@ -7,17 +7,17 @@
 namespace kindred::plugins::buffer {
 namespace {
 
-constexpr std::size_t kLayersMax = 4;  // Kept small because a lookup may search every layer.
+constexpr std::size_t kLayersMax = 4;      // Kept small because a lookup may search every layer.
 constexpr std::size_t kLayersOfReads = 2;  // This many layers of read results fill the cache.
 // Larger values are too slow to copy on an event loop.
 constexpr std::size_t kValueBytesMax = 16 << 10;
 
 }  // namespace
 
-bool ReadCache::find(std::string_view key, Written* written) const {
+bool ReadCache::find(std::string_view key, BufferedValue* written) const {
   const std::lock_guard lock(mutex_);
   for (const auto& layer : layers_) {
-    if (const Written* found = layer->find(key); found != nullptr) {
+    if (const BufferedValue* found = layer->find(key); found != nullptr) {
       *written = *found;
       return true;
     }
@@ -25,7 +25,7 @@ bool ReadCache::find(std::string_view key, Written* written) const {
   return false;
 }
 
-void ReadCache::prefetch(WriteTable::Wanted* wanted) const {
+void ReadCache::prefetch(WriteTable::PrefetchKeys* wanted) const {
   if (wanted->empty()) {
     return;
   }
@@ -57,7 +57,7 @@ bool ReadCache::add(std::string_view key, std::string_view value, std::uint64_t 
   return !dropped_.empty();
 }
 
-void ReadCache::take_over(std::shared_ptr<const WriteTable> written) {
+void ReadCache::add_flushed(std::shared_ptr<const WriteTable> written) {
   const std::lock_guard lock(mutex_);
   ++epoch_;
   reads_.reset();

@@ -21,9 +21,9 @@ class ReadCache {
   // A limit of 0 disables the cache.
   explicit ReadCache(std::size_t bytes_max) : bytes_max_(bytes_max) {}
 
-  bool find(std::string_view key, Written* written) const;
+  bool find(std::string_view key, BufferedValue* written) const;
   // Prefetches the memory that find() will access into the CPU cache.
-  void prefetch(WriteTable::Wanted* wanted) const;
+  void prefetch(WriteTable::PrefetchKeys* wanted) const;
 
   // Returns a counter that increases whenever the engine's contents change. A reader samples it
   // before reading the engine, so that add() can reject a stale result.
@@ -34,7 +34,7 @@ class ReadCache {
   bool add(std::string_view key, std::string_view value, std::uint64_t epoch);
 
   // Adds a completely flushed, immutable table as the newest layer.
-  void take_over(std::shared_ptr<const WriteTable> written);
+  void add_flushed(std::shared_ptr<const WriteTable> written);
   // Empties the cache. Call this after an engine change that the cache does not reflect.
   void clear();
   bool has_dropped() const;

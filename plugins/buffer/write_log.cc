@@ -89,7 +89,7 @@ std::uint64_t checksum_of(std::uint64_t seed, const char* record, std::size_t bo
 }
 
 struct Record {
-  std::size_t bytes = 0;  // The size including the header, or 0 if there is no valid record.
+  std::size_t bytes = 0;     // The size including the header, or 0 if there is no valid record.
   std::uint64_t synced = 0;  // The synced length of the file when the record was written.
 };
 
@@ -125,7 +125,7 @@ bool lacks_a_sector(std::string_view file, std::size_t begin, std::size_t end) {
 
 // Returns true if the record's checksum matches when its magic is ignored and its length is derived
 // from its operations. In that case only the header is corrupt.
-bool is_sound_but_for_its_head(std::string_view from, std::uint64_t seed) {
+bool has_only_corrupt_header(std::string_view from, std::uint64_t seed) {
   std::size_t end = kHeadBytes;
   while (from.size() - end >= kOperationBytes && static_cast<std::uint8_t>(from[end]) <= 1 &&
          get<std::uint32_t>(&from[end + 1]) != 0) {
@@ -144,12 +144,12 @@ bool is_sound_but_for_its_head(std::string_view from, std::uint64_t seed) {
 // Describes the corruption at offset `at`, where the intact records end, or returns an empty string
 // if a crash explains it. A crash leaves zeros in unwritten sectors and never shortens the file
 // below its synced size. `synced` comes from the last intact record.
-std::string_view harm_at_end(std::string_view file, std::size_t at, std::uint64_t seed,
-                             std::uint64_t synced) {
+std::string_view tail_corruption(std::string_view file, std::size_t at, std::uint64_t seed,
+                                 std::uint64_t synced) {
   const std::string_view rest = file.substr(at);
   const bool has_head = rest.size() >= kHeadBytes;
   if (has_head && !lacks_a_sector(file, at, at + kHeadBytes) &&
-      is_sound_but_for_its_head(rest, seed)) {
+      has_only_corrupt_header(rest, seed)) {
     return "damaged";
   }
   if (!kMark.starts_with(rest.substr(0, kMark.size()))) {
@@ -162,7 +162,7 @@ std::string_view harm_at_end(std::string_view file, std::size_t at, std::uint64_
   return synced != 0 && file.size() < synced + kMarginBytes ? "cut short" : "";
 }
 
-Status harmed(const std::string& path, std::string_view how, std::size_t at) {
+Status corruption_error(const std::string& path, std::string_view how, std::size_t at) {
   return Status(StatusCode::kCorruption, "write log: '" + path + "' is " + std::string(how) +
                                              " at byte " + std::to_string(at));
 }
@@ -384,7 +384,7 @@ Status WriteLog::sync(std::uint64_t bytes) {
                                 : Status(StatusCode::kIoError, "write log: a sync failed");
 }
 
-Status read_log(const std::string& path, bool bears_damage,
+Status read_log(const std::string& path, bool tolerate_corruption,
                 const std::function<void(const WriteBatch& batch)>& replay) {
   MappedFile file;
   if (Status status = file.open(path); !status.ok()) {
@@ -394,8 +394,8 @@ Status read_log(const std::string& path, bool bears_damage,
   if (bytes.size() < kFileHeadBytes || is_zeros(bytes.substr(0, kFileHeadBytes))) {
     return Status();  // The node crashed before the file was first synced.
   }
-  if (!bytes.starts_with(kFileMark) && !bears_damage) {
-    return harmed(path, "damaged", 0);
+  if (!bytes.starts_with(kFileMark) && !tolerate_corruption) {
+    return corruption_error(path, "damaged", 0);
   }
   const auto seed = get<std::uint64_t>(&bytes[kFileMark.size()]);
   WriteBatch batch;
@@ -410,19 +410,20 @@ Status read_log(const std::string& path, bool bears_damage,
       continue;
     }
     const bool is_behind_damage = damaged_at < at;
-    if (is_behind_damage && !bears_damage && record.synced > damaged_at) {
-      return harmed(path, "damaged", damaged_at);
+    if (is_behind_damage && !tolerate_corruption && record.synced > damaged_at) {
+      return corruption_error(path, "damaged", damaged_at);
     }
     // Records after a gap in unsynced data are left over from a power loss. Only a salvage replays
     // them.
-    if (!is_behind_damage || bears_damage) {
+    if (!is_behind_damage || tolerate_corruption) {
       replay(batch);
       synced = record.synced;
     }
     at += record.bytes;
   }
-  const std::string_view harm = bears_damage ? "" : harm_at_end(bytes, damaged_at, seed, synced);
-  return harm.empty() ? Status() : harmed(path, harm, damaged_at);
+  const std::string_view harm =
+      tolerate_corruption ? "" : tail_corruption(bytes, damaged_at, seed, synced);
+  return harm.empty() ? Status() : corruption_error(path, harm, damaged_at);
 }
 
 std::string log_path(const std::string& dir, std::uint64_t number) {

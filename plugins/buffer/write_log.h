@@ -44,8 +44,8 @@ class WriteLog {
   const int file_;
   const std::uint64_t seed_;
   std::atomic<std::uint64_t> bytes_;  // The end offset of the last complete record.
-  std::uint64_t reserved_bytes_;  // The file size, including preallocated space.
-  std::string record_;  // A reusable buffer for encoding records.
+  std::uint64_t reserved_bytes_;      // The file size, including preallocated space.
+  std::string record_;                // A reusable buffer for encoding records.
 
   mutable std::mutex mutex_;
   std::condition_variable synced_;
@@ -55,9 +55,9 @@ class WriteLog {
 };
 
 // Calls `replay` for each batch in order, stopping at a tail that was torn by a crash. Any other
-// damage returns kCorruption, unless `bears_damage` is set, in which case all intact batches are
-// replayed.
-Status read_log(const std::string& path, bool bears_damage,
+// damage returns kCorruption, unless `tolerate_corruption` is set, in which case all intact batches
+// are replayed.
+Status read_log(const std::string& path, bool tolerate_corruption,
                 const std::function<void(const WriteBatch& batch)>& replay);
 
 // Removes the files durably. Missing files are ignored.

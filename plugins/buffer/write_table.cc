@@ -17,13 +17,13 @@ constexpr std::size_t kRoomGrain = 16;
 
 }  // namespace
 
-Written::Written(std::string_view value) : size_(value.size()) {
+BufferedValue::BufferedValue(std::string_view value) : size_(value.size()) {
   const std::size_t room = (value.size() + kRoomGrain) / kRoomGrain * kRoomGrain;
   block_ = new (::operator new(sizeof(Block) + room)) Block{.room = room};
   value.copy(block_->bytes(), value.size());
 }
 
-bool Written::overwrite(std::string_view value) {
+bool BufferedValue::overwrite(std::string_view value) {
   if (block_->owners.load(std::memory_order_acquire) != 1) {
     return false;
   }
@@ -32,7 +32,7 @@ bool Written::overwrite(std::string_view value) {
   return true;
 }
 
-void Written::free(Block* block) noexcept {
+void BufferedValue::free(Block* block) noexcept {
   block->~Block();
   ::operator delete(block);
 }
@@ -83,8 +83,8 @@ WriteTable::Item* WriteTable::look_up(std::string_view key, std::uint32_t hash) 
 }
 
 // Prefetches slots, items and values in three passes, because each holds the address of the next.
-std::size_t WriteTable::bring_near(std::span<const std::uint32_t> hashes,
-                                   std::uint32_t* absent) const {
+std::size_t WriteTable::prefetch_hashes(std::span<const std::uint32_t> hashes,
+                                        std::uint32_t* absent) const {
   constexpr std::size_t kLineBytes = 64;
   // The hardware prefetcher handles the rest of a longer value.
   constexpr std::size_t kNearBytesMax = 6 * kLineBytes;
@@ -92,7 +92,7 @@ std::size_t WriteTable::bring_near(std::span<const std::uint32_t> hashes,
   for (const std::uint32_t hash : hashes) {
     __builtin_prefetch(&slots_[hash & mask]);
   }
-  const Item* items[kNearAtOnce];
+  const Item* items[kPrefetchBatchSize];
   std::size_t found = 0;
   for (const std::uint32_t hash : hashes) {
     std::size_t at = hash & mask;
@@ -119,17 +119,17 @@ std::size_t WriteTable::bring_near(std::span<const std::uint32_t> hashes,
   return hashes.size() - found;
 }
 
-WriteTable::Wanted::Wanted(std::span<const std::string_view>* keys)
-    : count_(std::min(keys->size(), kNearAtOnce)) {
+WriteTable::PrefetchKeys::PrefetchKeys(std::span<const std::string_view>* keys)
+    : count_(std::min(keys->size(), kPrefetchBatchSize)) {
   std::ranges::transform(keys->first(count_), hashes_, hash_of);
   *keys = keys->subspan(count_);
 }
 
-void WriteTable::prefetch(Wanted* wanted) const {
-  wanted->count_ = bring_near({wanted->hashes_, wanted->count_}, wanted->hashes_);
+void WriteTable::prefetch(PrefetchKeys* wanted) const {
+  wanted->count_ = prefetch_hashes({wanted->hashes_, wanted->count_}, wanted->hashes_);
 }
 
-WriteTable::Place WriteTable::lower_bound(const Key& key) const {
+WriteTable::LeafPosition WriteTable::lower_bound(const Key& key) const {
   if (leaves_.empty()) {
     return {};
   }
@@ -164,7 +164,7 @@ WriteTable::Place WriteTable::lower_bound(const Key& key) const {
   return {low, begin};
 }
 
-const WriteTable::Item* WriteTable::at(const Place& place) const {
+const WriteTable::Item* WriteTable::at(const LeafPosition& place) const {
   if (place.leaf >= leaves_.size()) {
     return nullptr;
   }
@@ -190,7 +190,7 @@ void WriteTable::split(std::size_t leaf) {
 
 WriteTable::Item& WriteTable::insert(std::string_view key_bytes, std::uint32_t hash) {
   const Key key(key_bytes);
-  Place place = lower_bound(key);
+  LeafPosition place = lower_bound(key);
   if (leaves_.empty()) {
     leaves_.push_back(std::make_unique<Leaf>());
     first_keys_.push_back(key);
@@ -221,26 +221,27 @@ WriteTable::Item& WriteTable::insert(std::string_view key_bytes, std::uint32_t h
 
 void WriteTable::prepare(const WriteBatch& batch, Prepared* prepared) const {
   prepared->clear();
-  std::size_t news = 0;
-  std::uint32_t hashes[kNearAtOnce];
-  for (std::size_t begin = 0; begin < batch.size(); begin += kNearAtOnce) {
-    const std::size_t count = std::min(batch.size() - begin, kNearAtOnce);
+  std::size_t new_keys = 0;
+  std::uint32_t hashes[kPrefetchBatchSize];
+  for (std::size_t begin = 0; begin < batch.size(); begin += kPrefetchBatchSize) {
+    const std::size_t count = std::min(batch.size() - begin, kPrefetchBatchSize);
     for (std::size_t i = 0; i < count; ++i) {
       hashes[i] = hash_of(batch[begin + i].key);
     }
-    bring_near({hashes, count}, nullptr);
+    prefetch_hashes({hashes, count}, nullptr);
     for (std::size_t i = 0; i < count; ++i) {
       const WriteBatch::Operation operation = batch[begin + i];
       Item* const item = look_up(operation.key, hashes[i]);
-      news += item == nullptr ? 1 : 0;
+      new_keys += item == nullptr ? 1 : 0;
       const bool is_put = operation.kind == WriteBatch::Kind::kPut;
       const bool fits = is_put && item != nullptr && item->written.has_room_for(operation.value);
       prepared->writes_.push_back(
-          {item, hashes[i], fits, is_put && !fits ? Written(operation.value) : Written()});
+          {item, hashes[i], fits,
+           is_put && !fits ? BufferedValue(operation.value) : BufferedValue()});
     }
   }
   std::size_t slots = slots_.size();
-  while (2 * slots < 3 * (size_ + news)) {
+  while (2 * slots < 3 * (size_ + new_keys)) {
     slots *= 2;
   }
   if (slots != slots_.size()) {
@@ -273,7 +274,7 @@ void WriteTable::apply(const WriteBatch& batch, Prepared* prepared) {
       continue;
     }
     if (fits) {
-      written = Written(value);
+      written = BufferedValue(value);
     }
     bytes_ += written.room() - item->written.room();
     std::swap(item->written, written);
@@ -286,15 +287,15 @@ void WriteTable::apply(const WriteBatch& batch) {
   apply(batch, &prepared);
 }
 
-const Written* WriteTable::find(std::string_view key) const {
+const BufferedValue* WriteTable::find(std::string_view key) const {
   const Item* found = look_up(key, hash_of(key));
   return found != nullptr ? &found->written : nullptr;
 }
 
-WriteTable::Entry WriteTable::first(std::string_view key, bool is_behind) const {
-  Place place = lower_bound(Key(key));
+WriteTable::Entry WriteTable::first(std::string_view key, bool is_exclusive) const {
+  LeafPosition place = lower_bound(Key(key));
   const Item* found = at(place);
-  if (is_behind && found != nullptr && found->key() == key) {
+  if (is_exclusive && found != nullptr && found->key() == key) {
     if (place.index >= leaves_[place.leaf]->count) {
       place = {place.leaf + 1, 0};
     }

@@ -17,23 +17,23 @@ namespace kindred::plugins::buffer {
 
 // The latest write to a key, which is either a value or a deletion. Copies share a
 // reference-counted buffer and may be passed between threads.
-class Written {
+class BufferedValue {
  public:
-  Written() noexcept = default;  // Represents a deletion.
-  explicit Written(std::string_view value);
-  Written(const Written& other) noexcept : block_(other.block_), size_(other.size_) {
+  BufferedValue() noexcept = default;  // Represents a deletion.
+  explicit BufferedValue(std::string_view value);
+  BufferedValue(const BufferedValue& other) noexcept : block_(other.block_), size_(other.size_) {
     if (block_ != nullptr) {
       block_->owners.fetch_add(1, std::memory_order_relaxed);
     }
   }
-  Written(Written&& other) noexcept
+  BufferedValue(BufferedValue&& other) noexcept
       : block_(std::exchange(other.block_, nullptr)), size_(std::exchange(other.size_, 0)) {}
-  Written& operator=(Written other) noexcept {
+  BufferedValue& operator=(BufferedValue other) noexcept {
     std::swap(block_, other.block_);
     std::swap(size_, other.size_);
     return *this;
   }
-  ~Written() {
+  ~BufferedValue() {
     if (block_ != nullptr && block_->owners.fetch_sub(1, std::memory_order_acq_rel) == 1) {
       free(block_);
     }
@@ -87,33 +87,33 @@ class WriteTable {
   void apply(const WriteBatch& batch, Prepared* prepared);
   void apply(const WriteBatch& batch);
   // Returns the latest write to `key`, or null. The pointer is valid until the next apply().
-  const Written* find(std::string_view key) const;
+  const BufferedValue* find(std::string_view key) const;
 
   /// About the number of cache misses that a CPU can have in flight.
-  static constexpr std::size_t kNearAtOnce = 16;
+  static constexpr std::size_t kPrefetchBatchSize = 16;
   // A group of keys to prefetch from several tables in succession.
-  class Wanted {
+  class PrefetchKeys {
    public:
-    // Removes up to kNearAtOnce keys from the front of `keys`.
-    explicit Wanted(std::span<const std::string_view>* keys);
+    // Removes up to kPrefetchBatchSize keys from the front of `keys`.
+    explicit PrefetchKeys(std::span<const std::string_view>* keys);
     bool empty() const { return count_ == 0; }
 
    private:
     friend class WriteTable;
     std::size_t count_;
-    std::uint32_t hashes_[kNearAtOnce];
+    std::uint32_t hashes_[kPrefetchBatchSize];
   };
   // Prefetches the memory that find() will access. Keys that are not in this table remain in
   // `wanted`.
-  void prefetch(Wanted* wanted) const;
+  void prefetch(PrefetchKeys* wanted) const;
 
   struct Entry {
     std::string_view key;  // Valid for the lifetime of the table.
-    const Written* written = nullptr;
+    const BufferedValue* written = nullptr;
   };
-  // Returns the first entry >= `key`, or > `key` if `is_behind` is set. If there is none, `written`
-  // is null.
-  Entry first(std::string_view key, bool is_behind) const;
+  // Returns the first entry >= `key`, or > `key` if `is_exclusive` is set. If there is none,
+  // `written` is null.
+  Entry first(std::string_view key, bool is_exclusive) const;
 
   bool empty() const { return size_ == 0; }
   std::size_t size() const { return size_; }
@@ -138,7 +138,7 @@ class WriteTable {
     static Owner make(std::string_view key);
     std::string_view key() const { return {reinterpret_cast<const char*>(this + 1), key_size_}; }
 
-    Written written;
+    BufferedValue written;
 
    private:
     explicit Item(std::size_t key_size) : key_size_(key_size) {}
@@ -155,22 +155,22 @@ class WriteTable {
     std::uint64_t heads[kLeafKeys];
     Item::Owner items[kLeafKeys];
   };
-  struct Place {
+  struct LeafPosition {
     std::size_t leaf = 0;
     std::size_t index = 0;
   };
 
   // Returns the position of the first item >= `key`. If that item starts a leaf, the position may
   // be one past the end of the previous leaf.
-  Place lower_bound(const Key& key) const;
-  const Item* at(const Place& place) const;
+  LeafPosition lower_bound(const Key& key) const;
+  const Item* at(const LeafPosition& place) const;
   static std::uint32_t hash_of(std::string_view key);
   static void enter(const Slot& entry, Slots* slots);
   // Returns the item for `key`, or null.
   Item* look_up(std::string_view key, std::uint32_t hash) const;
-  // Prefetches up to kNearAtOnce keys. Returns the number that are not in the table, and writes
-  // their hashes to `absent` unless it is null.
-  std::size_t bring_near(std::span<const std::uint32_t> hashes, std::uint32_t* absent) const;
+  // Prefetches up to kPrefetchBatchSize keys. Returns the number that are not in the table, and
+  // writes their hashes to `absent` unless it is null.
+  std::size_t prefetch_hashes(std::span<const std::uint32_t> hashes, std::uint32_t* absent) const;
   Item& insert(std::string_view key, std::uint32_t hash);
   void split(std::size_t leaf);
 
@@ -193,8 +193,8 @@ class WriteTable::Prepared {
   struct Write {
     Item* item = nullptr;  // The existing item, or null for a new key.
     std::uint32_t hash = 0;
-    bool fits = false;  // True if the new value fits in the old value's buffer.
-    Written written;  // The newly allocated value, unless `fits` is set.
+    bool fits = false;      // True if the new value fits in the old value's buffer.
+    BufferedValue written;  // The newly allocated value, unless `fits` is set.
   };
   std::vector<Write> writes_;
   Slots slots_;  // A larger hash table, if the new keys require one.

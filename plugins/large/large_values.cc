@@ -35,10 +35,10 @@ class LargeValuesEngine final : public Engine {
                     std::uint64_t file_value_bytes)
       : engine_(std::move(engine)),
         files_(options.dir + kDirectory,
-               [this, tell = options.on_progress](Progress progress) {
-                 progress.is_awaited = short_ones_waiting_ != 0;
-                 if (tell) {
-                   tell(progress);
+               [this, report_progress = options.on_progress](Progress progress) {
+                 progress.is_awaited = small_writers_waiting_ != 0;
+                 if (report_progress) {
+                   report_progress(progress);
                  }
                }),
         file_value_bytes_(file_value_bytes) {}
@@ -55,8 +55,8 @@ class LargeValuesEngine final : public Engine {
     last_file_ = found.empty() ? 0 : found.back();
     if (!salvages) {
       files_.remove_unfinished();
-      removes_ = std::thread([this, found = std::move(found)] {
-        take_up(found);
+      cleanup_thread_ = std::thread([this, found = std::move(found)] {
+        index_files(found);
         remove_loop();
       });
     }
@@ -69,7 +69,7 @@ class LargeValuesEngine final : public Engine {
     Reference missing;
     while (true) {
       Status status = engine_->get(key, value);
-      if (!status.ok() || !Reference::is_one(*value)) {
+      if (!status.ok() || !Reference::is_reference(*value)) {
         return status;
       }
       const Reference reference = Reference::decode(*value);
@@ -86,7 +86,7 @@ class LargeValuesEngine final : public Engine {
 
   TryGet try_get(std::string_view key, PinnedValue* value) override {
     const TryGet outcome = engine_->try_get(key, value);
-    if (outcome != TryGet::kFound || !Reference::is_one(value->view())) {
+    if (outcome != TryGet::kFound || !Reference::is_reference(value->view())) {
       return outcome;
     }
     value->reset();
@@ -123,7 +123,7 @@ class LargeValuesEngine final : public Engine {
       const bool replaces = has_file(key);
       Status status = engine_->put(key, value, replaces ? logged(durability) : durability);
       if (replaces) {
-        look_again({std::string(key)});
+        schedule_cleanup({std::string(key)});
       }
       return status;
     }
@@ -137,7 +137,7 @@ class LargeValuesEngine final : public Engine {
     Status failure;
     std::string value;
     Status status = engine_->scan(begin, end, [&](std::string_view key, std::string_view found) {
-      if (!Reference::is_one(found)) {
+      if (!Reference::is_reference(found)) {
         return visitor(key, found);
       }
       failure = files_.read(Reference::decode(found), key, &value);
@@ -171,7 +171,7 @@ class LargeValuesEngine final : public Engine {
       }
     }
     if (!erased.empty()) {
-      look_again(erased);
+      schedule_cleanup(erased);
     }
     return status;
   }
@@ -204,13 +204,13 @@ class LargeValuesEngine final : public Engine {
     if (std::exchange(is_closed_, true)) {
       return Status();
     }
-    if (removes_.joinable()) {
+    if (cleanup_thread_.joinable()) {
       {
         const std::lock_guard lock(mutex_);
         is_closing_ = true;
       }
       changed_.notify_all();
-      removes_.join();
+      cleanup_thread_.join();
     }
     return engine_->close();
   }
@@ -222,7 +222,7 @@ class LargeValuesEngine final : public Engine {
   };
 
   bool belongs_in_file(std::string_view value) const {
-    return value.size() >= file_value_bytes_ || Reference::is_one(value);
+    return value.size() >= file_value_bytes_ || Reference::is_reference(value);
   }
 
   bool has_large(const WriteBatch& batch) const {
@@ -238,9 +238,9 @@ class LargeValuesEngine final : public Engine {
   Status store(std::string_view key, std::string_view value, WriteBatch* small,
                std::vector<Stored>* stored) {
     const int is_short = value.size() <= kFileValueBytes ? 1 : 0;
-    short_ones_waiting_ += is_short;
+    small_writers_waiting_ += is_short;
     const std::lock_guard writing(write_mutex_);
-    short_ones_waiting_ -= is_short;
+    small_writers_waiting_ -= is_short;
     const Reference reference{++last_file_, value.size()};
     Status status = files_.write(reference.file, key, value);
     if (status.ok()) {
@@ -271,7 +271,7 @@ class LargeValuesEngine final : public Engine {
       remove_files(stored);
     }  // After kIoError the batch may have been applied, so its files stay until the next start.
     if (!written.empty()) {
-      look_again(written);
+      schedule_cleanup(written);
     }
     return status;
   }
@@ -300,17 +300,17 @@ class LargeValuesEngine final : public Engine {
   }
 
   // Schedules a background check for orphaned files of these recently written keys.
-  void look_again(const std::set<std::string>& keys) {
+  void schedule_cleanup(const std::set<std::string>& keys) {
     {
       const std::lock_guard lock(mutex_);
-      doubtful_.insert(keys.begin(), keys.end());
+      cleanup_keys_.insert(keys.begin(), keys.end());
       is_due_ = true;
     }
     changed_.notify_all();
   }
 
   // The following methods run on the cleanup thread.
-  void take_up(const std::vector<std::uint64_t>& found);
+  void index_files(const std::vector<std::uint64_t>& found);
   void remove_loop();
   bool remove_unused(const std::set<std::string>& keys);
   void forget(const Stored& removed);
@@ -323,7 +323,7 @@ class LargeValuesEngine final : public Engine {
   // Serializes file writes, so that they do not starve other syncs on the same disk.
   std::mutex write_mutex_;
   // The number of smaller values waiting for write_mutex_.
-  std::atomic<int> short_ones_waiting_{0};
+  std::atomic<int> small_writers_waiting_{0};
   std::uint64_t last_file_ = 0;
 
   std::mutex remove_mutex_;  // Held while files are deleted or a checkpoint is taken.
@@ -333,15 +333,15 @@ class LargeValuesEngine final : public Engine {
   // The files that may be referenced, by key. A key has several while its old files await deletion.
   std::map<std::string, std::vector<Reference>, std::less<>> files_of_;
   std::atomic<bool> has_files_{false};
-  std::set<std::string> doubtful_;  // Keys whose files may be orphaned.
-  bool is_due_ = false;  // True if the cleanup thread should check `doubtful_`.
+  std::set<std::string> cleanup_keys_;  // Keys whose files may be orphaned.
+  bool is_due_ = false;                 // True if the cleanup thread should check `cleanup_keys_`.
   bool is_closing_ = false;
-  std::thread removes_;
+  std::thread cleanup_thread_;
 };
 
 // Indexes the files found at startup. A file with a corrupt header has no known key and is left on
 // disk.
-void LargeValuesEngine::take_up(const std::vector<std::uint64_t>& found) {
+void LargeValuesEngine::index_files(const std::vector<std::uint64_t>& found) {
   std::set<std::string> keys;
   for (const std::uint64_t file : found) {
     Stored stored;
@@ -354,7 +354,7 @@ void LargeValuesEngine::take_up(const std::vector<std::uint64_t>& found) {
     }
   }
   if (!keys.empty()) {
-    look_again(keys);
+    schedule_cleanup(keys);
   }
 }
 
@@ -366,12 +366,12 @@ void LargeValuesEngine::remove_loop() {
       return;
     }
     is_due_ = false;
-    std::set<std::string> keys = std::exchange(doubtful_, {});
+    std::set<std::string> keys = std::exchange(cleanup_keys_, {});
     lock.unlock();
     const bool is_done = remove_unused(keys);
     lock.lock();
     if (!is_done) {
-      doubtful_.merge(keys);  // Retry these keys in the next cleanup.
+      cleanup_keys_.merge(keys);  // Retry these keys in the next cleanup.
     }
   }
 }
@@ -393,7 +393,7 @@ bool LargeValuesEngine::remove_unused(const std::set<std::string>& keys) {
     if (!status.ok() && !status.not_found()) {
       return false;
     }
-    const bool has_file = status.ok() && Reference::is_one(value);
+    const bool has_file = status.ok() && Reference::is_reference(value);
     for (const Reference& reference : files) {
       if (!has_file || reference != Reference::decode(value)) {
         unused.push_back({key, reference});

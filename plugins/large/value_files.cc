@@ -31,7 +31,7 @@ constexpr std::size_t kPieceBytes = std::size_t{256} << 10;
 // The maximum size of one write() call, during which the kernel may not yield the CPU.
 constexpr std::size_t kCopiedBytes = std::size_t{32} << 10;
 // Values below this size are handled quickly enough that progress is not reported.
-constexpr std::size_t kUntoldBytes = std::size_t{4} << 20;
+constexpr std::size_t kProgressBytesMin = std::size_t{4} << 20;
 
 using Wrote = std::function<void(std::size_t piece_bytes)>;
 
@@ -190,7 +190,7 @@ int link_file(const std::string& from, const std::string& to) {
 
 }  // namespace
 
-bool Reference::is_one(std::string_view value) {
+bool Reference::is_reference(std::string_view value) {
   return value.size() == kReferenceBytes && value.starts_with(kReferenceMark);
 }
 
@@ -241,7 +241,7 @@ Status ValueFiles::write(std::uint64_t file, std::string_view key, std::string_v
   const std::string path = path_of(file);
   const std::string unfinished = dir_ + kUnfinished;
   int error = write_file(unfinished, head, value, [&](std::size_t piece_bytes) {
-    tell({key, value.size(), piece_bytes});
+    report_progress({key, value.size(), piece_bytes});
   });
   if (error == 0) {
     error = ::rename(unfinished.c_str(), path.c_str()) == 0 ? sync_directory(dir_) : errno;
@@ -273,13 +273,13 @@ Status ValueFiles::read(const Reference& reference, std::string_view key,
     const std::size_t done = value->size();
     value->resize(std::min<std::uint64_t>(reference.bytes, done + kPieceBytes));
     status = read_all(file, path, value, static_cast<off_t>(size - reference.bytes), done);
-    tell({key, reference.bytes, 0});
+    report_progress({key, reference.bytes, 0});
   }
   return status;
 }
 
-void ValueFiles::tell(const Progress& progress) const {
-  if (on_progress_ && progress.value_bytes >= kUntoldBytes) {
+void ValueFiles::report_progress(const Progress& progress) const {
+  if (on_progress_ && progress.value_bytes >= kProgressBytesMin) {
     on_progress_(progress);
   }
 }

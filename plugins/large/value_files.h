@@ -14,12 +14,12 @@ namespace kindred::plugins::large {
 
 // The reference that an engine stores in place of a file-backed value.
 struct Reference {
-  std::uint64_t file = 0;  // The file number.
+  std::uint64_t file = 0;   // The file number.
   std::uint64_t bytes = 0;  // The size of the value.
 
   // Returns true if `value` has the format of a reference. An ordinary value that happens to match
   // must itself be stored in a file.
-  static bool is_one(std::string_view value);
+  static bool is_reference(std::string_view value);
   static Reference decode(std::string_view value);
   std::string encode() const;
 
@@ -57,7 +57,7 @@ class ValueFiles {
 
  private:
   std::string path_of(std::uint64_t file) const;
-  void tell(const Progress& progress) const;
+  void report_progress(const Progress& progress) const;
 
   const std::string dir_;
   const OnProgress on_progress_;

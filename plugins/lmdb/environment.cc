@@ -27,7 +27,7 @@ StatusCode code_of(int error) {
     case EDQUOT:
     case EFBIG:
     case MDB_MAP_FULL:
-    case MDB_TXN_FULL:  // The batch is too large for one transaction.
+    case MDB_TXN_FULL:     // The batch is too large for one transaction.
     case MDB_BAD_VALSIZE:  // A bucket of long keys exceeds 4 GiB.
       return StatusCode::kNoSpace;
     case EROFS:
@@ -153,7 +153,8 @@ Status Environment::write(const std::function<int(MDB_txn*)>& body) {
       return status_of(error, dir_);
     }
     Status grown = grow();
-    if (!grown.ok() && (turned || attempt([this](MDB_txn* txn) { return turn(txn); }) != 0)) {
+    if (!grown.ok() &&
+        (turned || attempt([this](MDB_txn* txn) { return write_dummy(txn); }) != 0)) {
       return grown;
     }
     turned = turned || !grown.ok();
@@ -162,7 +163,7 @@ Status Environment::write(const std::function<int(MDB_txn*)>& body) {
 
 // Makes a dummy write. LMDB reuses freed pages only after one more transaction has committed, which
 // would never happen if all real writes failed on a full file.
-int Environment::turn(MDB_txn* txn) const {
+int Environment::write_dummy(MDB_txn* txn) const {
   std::string bytes = std::to_string(commits_);
   MDB_val key = {kTurnKey.size(), const_cast<char*>(kTurnKey.data())};
   MDB_val value = {bytes.size(), bytes.data()};
@@ -237,7 +238,7 @@ Status Environment::copy(const std::string& dir) {
   return status.ok() ? sync_path(dir, O_RDONLY | O_DIRECTORY) : status;
 }
 
-Status Environment::figures(EnvironmentFigures* figures) {
+Status Environment::metrics_snapshot(EnvironmentMetrics* metrics_snapshot) {
   return read([&](MDB_txn* txn) {
     MDB_envinfo info;
     MDB_stat stat;
@@ -246,13 +247,14 @@ Status Environment::figures(EnvironmentFigures* figures) {
       error = ::mdb_stat(txn, records_, &stat);
     }
     if (error == MDB_SUCCESS) {
-      figures->records = stat.ms_entries;
-      figures->pages_in_use = stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
-      figures->pages_of_file = info.me_last_pgno + 1;
-      figures->page_bytes = stat.ms_psize;
-      figures->map_bytes = info.me_mapsize;
-      figures->tree_depth = stat.ms_depth;
-      figures->readers = info.me_numreaders;
+      metrics_snapshot->records = stat.ms_entries;
+      metrics_snapshot->pages_in_use =
+          stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
+      metrics_snapshot->pages_of_file = info.me_last_pgno + 1;
+      metrics_snapshot->page_bytes = stat.ms_psize;
+      metrics_snapshot->map_bytes = info.me_mapsize;
+      metrics_snapshot->tree_depth = stat.ms_depth;
+      metrics_snapshot->readers = info.me_numreaders;
     }
     return error;
   });

@@ -23,7 +23,7 @@ Status status_of(int error, const std::string& where);
 class Gate {
  public:
   void lock_shared() {
-    const std::lock_guard turn(turnstile_);
+    const std::lock_guard write_dummy(turnstile_);
     inside_.lock_shared();
   }
   void unlock_shared() { inside_.unlock_shared(); }
@@ -42,12 +42,12 @@ class Gate {
 };
 
 struct EnvironmentSettings {
-  std::uint64_t map_bytes = 0;  // The initial size of the memory map.
+  std::uint64_t map_bytes = 0;      // The initial size of the memory map.
   std::uint64_t map_bytes_max = 0;  // The maximum file size.
   bool sync_commits = true;         // see lmdb_engine.h
 };
 
-struct EnvironmentFigures {
+struct EnvironmentMetrics {
   std::uint64_t records = 0;
   std::uint64_t pages_in_use = 0;
   std::uint64_t pages_of_file = 0;
@@ -79,7 +79,7 @@ class Environment {
   // Writes a consistent, compacted and synced copy into the empty directory `dir`. The map cannot
   // grow during the copy.
   Status copy(const std::string& dir);
-  Status figures(EnvironmentFigures* figures);
+  Status metrics_snapshot(EnvironmentMetrics* metrics_snapshot);
 
   MDB_dbi records() const { return records_; }
   const std::string& dir() const { return dir_; }
@@ -91,7 +91,7 @@ class Environment {
   Status lock_directory();
   Status open_map();
   int attempt(const std::function<int(MDB_txn*)>& body);
-  int turn(MDB_txn* txn) const;
+  int write_dummy(MDB_txn* txn) const;
   Status grow();
 
   const std::string dir_;

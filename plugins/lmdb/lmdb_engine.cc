@@ -39,7 +39,7 @@ std::string_view to_view(const MDB_val& val) {
 }
 
 int find(MDB_txn* txn, MDB_dbi records, std::string_view key, std::string* value) {
-  const Place place(key);
+  const KeyLocation place(key);
   MDB_val stored_key = to_val(place.stored_key());
   MDB_val found;
   const int error = ::mdb_get(txn, records, &stored_key, &found);
@@ -74,7 +74,7 @@ int drop(MDB_txn* txn, MDB_dbi records, std::string_view stored_key) {
   return error == MDB_NOTFOUND ? MDB_SUCCESS : error;
 }
 
-int change_bucket(MDB_txn* txn, MDB_dbi records, const Place& place,
+int change_bucket(MDB_txn* txn, MDB_dbi records, const KeyLocation& place,
                   const WriteBatch::Operation& operation) {
   MDB_val stored_key = to_val(place.stored_key());
   MDB_val found = {0, nullptr};
@@ -104,7 +104,7 @@ int change_bucket(MDB_txn* txn, MDB_dbi records, const Place& place,
 }
 
 int apply_operation(MDB_txn* txn, MDB_dbi records, const WriteBatch::Operation& operation) {
-  const Place place(operation.key);
+  const KeyLocation place(operation.key);
   if (place.in_bucket()) {
     return change_bucket(txn, records, place, operation);
   }
@@ -194,7 +194,7 @@ int read_page(MDB_txn* txn, MDB_dbi records, const Range& range, Page* page) {
   if (error != MDB_SUCCESS) {
     return error;
   }
-  const Place place(range.from);
+  const KeyLocation place(range.from);
   MDB_val key = to_val(place.stored_key());
   MDB_val value;
   error =
@@ -308,16 +308,16 @@ class LmdbEngine : public Engine {
 
   EngineStats stats() override {
     EngineStats stats;
-    EnvironmentFigures figures;
-    if (!environment_->figures(&figures).ok()) {
+    EnvironmentMetrics metrics_snapshot;
+    if (!environment_->metrics_snapshot(&metrics_snapshot).ok()) {
       return stats;
     }
-    stats.records = figures.records;
-    stats.data_bytes = figures.pages_in_use * figures.page_bytes;
-    stats.disk_bytes = figures.pages_of_file * figures.page_bytes;
-    stats.others = {{"map-bytes", figures.map_bytes},
-                    {"tree-depth", figures.tree_depth},
-                    {"readers", figures.readers}};
+    stats.records = metrics_snapshot.records;
+    stats.data_bytes = metrics_snapshot.pages_in_use * metrics_snapshot.page_bytes;
+    stats.disk_bytes = metrics_snapshot.pages_of_file * metrics_snapshot.page_bytes;
+    stats.others = {{"map-bytes", metrics_snapshot.map_bytes},
+                    {"tree-depth", metrics_snapshot.tree_depth},
+                    {"readers", metrics_snapshot.readers}};
     return stats;
   }
 

@@ -23,7 +23,7 @@ std::size_t read_size(std::string_view bytes) {
 
 }  // namespace
 
-Place::Place(std::string_view key) : key_(key), in_bucket_(key.size() > kHeadBytes) {
+KeyLocation::KeyLocation(std::string_view key) : key_(key), in_bucket_(key.size() > kHeadBytes) {
   if (in_bucket_) {
     bucket_key_.reserve(kHeadBytes + 1);
     bucket_key_.append(key.substr(0, kHeadBytes)).push_back('\0');

@@ -18,9 +18,9 @@ namespace kindred::plugins::lmdb {
 inline constexpr std::size_t kHeadBytes = 510;
 
 // Where a key is stored. Views the key, which must outlive it and not be empty.
-class Place {
+class KeyLocation {
  public:
-  explicit Place(std::string_view key);
+  explicit KeyLocation(std::string_view key);
 
   // Returns the key to pass to LMDB. The view is valid for the lifetime of this object.
   std::string_view stored_key() const { return in_bucket_ ? bucket_key_ : key_; }

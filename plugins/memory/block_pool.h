@@ -42,7 +42,7 @@ class BlockPool {
   struct Page {
     Page* previous = nullptr;  // Links the pages of this block size that have free blocks.
     Page* next = nullptr;
-    char* freed = nullptr;  // The head of the free list.
+    char* freed = nullptr;      // The head of the free list.
     char* untouched = nullptr;  // The first block that has never been allocated.
     std::uint32_t block_bytes = 0;
     std::uint32_t free_blocks = 0;

@@ -26,7 +26,8 @@ std::size_t bytes_before_value(const char* record) {
 
 std::size_t bytes_of(const char* record) {
   const std::size_t value_size = view_fields(record).value.size();
-  return bytes_before_value(record) + (value_size == kKeptMark ? sizeof(KeptValue) : value_size);
+  return bytes_before_value(record) +
+         (value_size == kExternalMark ? sizeof(ExternalValue) : value_size);
 }
 
 // Returns the size of a malloc block, including its header.
@@ -68,8 +69,8 @@ Record Records::make(std::string_view key, std::string_view value) {
 
 Record Records::make(std::string_view key, std::string_view value,
                      std::shared_ptr<const void> owner) {
-  const KeptValue kept{value.data(), value.size(),
-                       new (std::nothrow) std::shared_ptr<const void>(std::move(owner))};
+  const ExternalValue kept{value.data(), value.size(),
+                           new (std::nothrow) std::shared_ptr<const void>(std::move(owner))};
   const Record record = kept.owner == nullptr
                             ? nullptr
                             : make(key, {reinterpret_cast<const char*>(&kept), sizeof kept});
@@ -77,15 +78,15 @@ Record Records::make(std::string_view key, std::string_view value,
     delete kept.owner;
     return nullptr;
   }
-  std::memcpy(record + bytes_before_value(record) - key.size() - sizeof kKeptMark, &kKeptMark,
-              sizeof kKeptMark);
+  std::memcpy(record + bytes_before_value(record) - key.size() - sizeof kExternalMark,
+              &kExternalMark, sizeof kExternalMark);
   large_bytes_ += kept.size;
   return record;
 }
 
 void Records::free(Record record) {
-  if (const RecordView fields = view_fields(record); fields.value.size() == kKeptMark) {
-    const KeptValue kept = kept_value(fields);
+  if (const RecordView fields = view_fields(record); fields.value.size() == kExternalMark) {
+    const ExternalValue kept = external_value(fields);
     large_bytes_ -= kept.size;
     delete kept.owner;
   }
@@ -102,7 +103,7 @@ void Records::free(Record record) {
 // change neither.
 bool overwrite_in_place(Record record, std::string_view value) {
   const RecordView old = view_fields(record);
-  if (old.value.size() == kKeptMark) [[unlikely]] {
+  if (old.value.size() == kExternalMark) [[unlikely]] {
     return false;
   }
   const std::size_t value_at = bytes_before_value(record);

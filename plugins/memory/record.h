@@ -3,7 +3,7 @@
 //   u8 key size, or 255 and u32 key size | u32 value size | key | value
 //
 // Sizes use native byte order. If a large value stays in the server's buffer, the record holds a
-// KeptValue in place of the value.
+// ExternalValue in place of the value.
 #pragma once
 
 #include <cstddef>
@@ -22,9 +22,9 @@ using Record = char*;
 inline constexpr std::size_t kShortKeyBytesMax = 254;
 inline constexpr unsigned char kLongKeyMark = 255;
 
-// A special value size which means that a KeptValue follows the key.
-inline constexpr std::uint32_t kKeptMark = UINT32_MAX;
-struct KeptValue {
+// A special value size which means that a ExternalValue follows the key.
+inline constexpr std::uint32_t kExternalMark = UINT32_MAX;
+struct ExternalValue {
   const char* data;
   std::size_t size;
   std::shared_ptr<const void>* owner;  // Keeps `data` alive, and is deleted with the record.
@@ -35,7 +35,7 @@ struct RecordView {
   std::string_view value;
 };
 
-// Returns the record's raw fields. If the value is stored externally, its size is kKeptMark.
+// Returns the record's raw fields. If the value is stored externally, its size is kExternalMark.
 inline RecordView view_fields(const char* record) {
   const auto short_size = static_cast<unsigned char>(record[0]);
   std::uint32_t key_size = short_size;
@@ -50,18 +50,18 @@ inline RecordView view_fields(const char* record) {
   return {{cursor, key_size}, {cursor + key_size, value_size}};
 }
 
-inline KeptValue kept_value(const RecordView& fields) {
-  KeptValue kept{};
+inline ExternalValue external_value(const RecordView& fields) {
+  ExternalValue kept{};
   std::memcpy(&kept, fields.value.data(), sizeof kept);
   return kept;
 }
 
 inline RecordView view_record(const char* record) {
   const RecordView fields = view_fields(record);
-  if (fields.value.size() != kKeptMark) [[likely]] {
+  if (fields.value.size() != kExternalMark) [[likely]] {
     return fields;
   }
-  const KeptValue kept = kept_value(fields);
+  const ExternalValue kept = external_value(fields);
   return {fields.key, {kept.data, kept.size}};
 }
 

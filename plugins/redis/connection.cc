@@ -87,7 +87,7 @@ struct Connection::Loop {
 };
 
 Connection::Connection(ConnectionSetup setup)
-    : setup_(std::move(setup)), loop_(std::make_unique<Loop>()), away_since_ms_(now_ms()) {
+    : setup_(std::move(setup)), loop_(std::make_unique<Loop>()), disconnected_since_ms_(now_ms()) {
   ::uv_loop_init(&loop_->loop);
   ::uv_async_init(&loop_->loop, &loop_->wake,
                   [](uv_async_t* handle) { Loop::connection(handle).wake(); });
@@ -192,15 +192,15 @@ void Connection::connect() {
 // If the connection attempt failed, hiredis frees the context itself.
 void Connection::connected(bool ok, const std::string& error) {
   if (ok) {
-    let_in_ = false;
-    greet(knock());
+    authenticated_ = false;
+    greet(auth_commands());
     return;
   }
   context_ = nullptr;
   lost(error);
 }
 
-std::vector<Command> Connection::knock() const {
+std::vector<Command> Connection::auth_commands() const {
   const Address& address = setup_.address;
   std::vector<Command> commands;
   if (!address.password.empty()) {
@@ -228,7 +228,7 @@ void Connection::greeting_answered(const Pending& greeting) {
     return;
   }
   std::vector<Command> next;
-  const bool first = !std::exchange(let_in_, true);
+  const bool first = !std::exchange(authenticated_, true);
   const Status status = setup_.greet(first ? std::vector<Reply>() : greeting.replies, &next);
   if (!status.ok()) {
     if (status.code == StatusCode::kCorruption || status.code == StatusCode::kInvalidArgument) {
@@ -260,15 +260,15 @@ void Connection::lost(const std::string& reason) {
   context_ = nullptr;
   if (std::exchange(ready_, false)) {
     losses_ += 1;
-    away_since_ms_ = now_ms();
+    disconnected_since_ms_ = now_ms();
   }
   reason_ = reason.empty() ? "connection closed" : reason;
   if (!refused_.ok()) {
     fail_waiting(refused_);
     return;
   }
-  if (away_for_long()) {
-    fail_waiting(away());
+  if (is_unreachable()) {
+    fail_waiting(unreachable_status());
   }
   attempt_later();
 }
@@ -279,19 +279,19 @@ void Connection::attempt_later() {
       &loop_->retry, [](uv_timer_t* timer) { Loop::connection(timer).connect(); }, backoff_ms_, 0);
 }
 
-bool Connection::away_for_long() const {
-  return !ready_ && now_ms() > away_since_ms_ + setup_.timeout_ms;
+bool Connection::is_unreachable() const {
+  return !ready_ && now_ms() > disconnected_since_ms_ + setup_.timeout_ms;
 }
 
-Status Connection::away() const {
+Status Connection::unreachable_status() const {
   return Status(StatusCode::kIoError, where() + " is unreachable: " + reason_);
 }
 
 void Connection::send_waiting() {
   if (!refused_.ok()) {
     fail_waiting(refused_);
-  } else if (away_for_long()) {
-    fail_waiting(away());
+  } else if (is_unreachable()) {
+    fail_waiting(unreachable_status());
   }
   while (ready_ && !waiting_.empty()) {
     PendingPtr pending = std::move(waiting_.front());
@@ -382,8 +382,9 @@ void Connection::check_deadlines() {
   const auto late = std::stable_partition(
       waiting_.begin(), waiting_.end(),
       [now](const PendingPtr& pending) { return pending->deadline_ms >= now; });
-  std::for_each(late, waiting_.end(),
-                [this](const PendingPtr& pending) { pending->outcome.set_value(away()); });
+  std::for_each(late, waiting_.end(), [this](const PendingPtr& pending) {
+    pending->outcome.set_value(unreachable_status());
+  });
   waiting_.erase(late, waiting_.end());
   if (in_flight_.empty() && waiting_.empty() && (ready_ || context_ == nullptr)) {
     ::uv_timer_stop(&loop_->deadlines);

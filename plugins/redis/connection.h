@@ -78,7 +78,7 @@ class Connection {
   void wake();
   void connect();
   void connected(bool ok, const std::string& error);
-  std::vector<Command> knock() const;
+  std::vector<Command> auth_commands() const;
   void greet(std::vector<Command> commands);
   void greeting_answered(const Pending& greeting);
   void lost(const std::string& reason);
@@ -91,8 +91,8 @@ class Connection {
   void fail_waiting(const Status& status);
   void watch_deadlines();
   void check_deadlines();
-  bool away_for_long() const;
-  Status away() const;
+  bool is_unreachable() const;
+  Status unreachable_status() const;
 
   const ConnectionSetup setup_;
   std::unique_ptr<Loop> loop_;
@@ -102,10 +102,10 @@ class Connection {
 
   redisAsyncContext* context_ = nullptr;
   bool ready_ = false;
-  bool let_in_ = false;  // True once AUTH and SELECT have succeeded.
-  Status refused_;  // If this is an error, the connection has failed permanently.
+  bool authenticated_ = false;  // True once AUTH and SELECT have succeeded.
+  Status refused_;              // If this is an error, the connection has failed permanently.
   std::string reason_ = "not connected yet";
-  std::uint64_t away_since_ms_ = 0;
+  std::uint64_t disconnected_since_ms_ = 0;
   std::uint64_t attempt_deadline_ms_ = 0;
   std::uint64_t backoff_ms_ = 0;
   std::deque<PendingPtr> waiting_;

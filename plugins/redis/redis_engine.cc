@@ -126,19 +126,19 @@ class RedisEngine : public Engine {
   Status scan_index(std::string_view index, std::string_view begin, std::string_view end,
                     ScanVisitor visitor, bool* stopped);
   Status erase_index(std::string_view index, std::string_view begin, std::string_view end);
-  Request figures_request();
+  Request metrics_request();
 
   const std::string prefix_;
   std::unique_ptr<Ledger> ledger_;  // Used only on the connection thread.
-  std::uint64_t sequence_ = 0;  // Used only on the connection thread.
-  bool greeted_ = false;  // Used only on the connection thread.
+  std::uint64_t sequence_ = 0;      // Used only on the connection thread.
+  bool greeted_ = false;            // Used only on the connection thread.
 
   std::mutex mutex_;
   // All indexes that may exist. The value is true if the index is confirmed to be listed in
   // <prefix>d.
   std::map<std::string, bool, std::less<>> indexes_;
-  EngineStats figures_;
-  std::future<Status> asked_figures_;
+  EngineStats metrics_;
+  std::future<Status> asked_metrics_;
 
   // Declared last, because its thread uses the other members.
   std::unique_ptr<Connection> connection_;
@@ -177,10 +177,11 @@ Status RedisEngine::check_owner(const std::vector<Reply>& replies) {
   }
   if (owner.kind != Reply::Kind::kText || sequence < ledger_->acknowledged()) {
     return Status(StatusCode::kCorruption,
-                  "the Redis server has lost data under '" + prefix_ + "': batch " + std::to_string(sequence) +
-                      " is its latest, but batch " + std::to_string(ledger_->acknowledged()) +
+                  "the Redis server has lost data under '" + prefix_ + "': batch " +
+                      std::to_string(sequence) + " is its latest, but batch " +
+                      std::to_string(ledger_->acknowledged()) +
                       " was acknowledged; remove the engine's directory to restart empty and "
-         "bootstrap from other replicas");
+                      "bootstrap from other replicas");
   }
   sequence_ = std::max(sequence_, sequence);
   return ledger_->claimed() ? Status() : ledger_->set_claimed();
@@ -195,7 +196,7 @@ Status RedisEngine::start() {
   for (Reply& index : replies[0].elements) {
     indexes_.emplace(std::move(index.text), true);
   }
-  return connection_->call(figures_request());
+  return connection_->call(metrics_request());
 }
 
 Status RedisEngine::read(std::vector<Command> commands, std::vector<Reply>* replies) {
@@ -459,38 +460,39 @@ Status RedisEngine::erase_index(std::string_view index, std::string_view begin,
 }
 
 EngineStats RedisEngine::stats() {
-  Request request = figures_request();
-  EngineStats figures;
+  Request request = metrics_request();
+  EngineStats metrics_snapshot;
   const std::lock_guard lock(mutex_);
-  figures = figures_;
-  figures.others.emplace_back("connections-lost", connection_->losses());
-  if (!asked_figures_.valid() ||
-      asked_figures_.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
-    asked_figures_ = connection_->post(std::move(request));
+  metrics_snapshot = metrics_;
+  metrics_snapshot.others.emplace_back("connections-lost", connection_->losses());
+  if (!asked_metrics_.valid() ||
+      asked_metrics_.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
+    asked_metrics_ = connection_->post(std::move(request));
   }
-  return figures;
+  return metrics_snapshot;
 }
 
-Request RedisEngine::figures_request() {
+Request RedisEngine::metrics_request() {
   Request request;
   request.commands.push_back({"INFO", "memory"});
   for (const std::string& index : indexes_between({}, {})) {
     request.commands.push_back({"ZCARD", index_key(index)});
   }
   request.answered = [this](std::vector<Reply>& replies) {
-    EngineStats figures;
+    EngineStats metrics_snapshot;
     const std::string& memory = replies[0].text;
     const std::string_view field = "used_memory:";
     const std::size_t at = memory.find(field);
     if (at != std::string::npos) {
       std::from_chars(memory.data() + at + field.size(), memory.data() + memory.size(),
-                      figures.memory_bytes);
+                      metrics_snapshot.memory_bytes);
     }
     for (std::size_t i = 1; i < replies.size(); ++i) {
-      figures.records += static_cast<std::uint64_t>(std::max<std::int64_t>(replies[i].integer, 0));
+      metrics_snapshot.records +=
+          static_cast<std::uint64_t>(std::max<std::int64_t>(replies[i].integer, 0));
     }
     const std::lock_guard lock(mutex_);
-    figures_ = std::move(figures);
+    metrics_ = std::move(metrics_snapshot);
     return Status();
   };
   return request;

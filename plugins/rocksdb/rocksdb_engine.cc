@@ -74,10 +74,10 @@ struct PinnedSlice {
 
 class RocksdbEngine : public Engine {
  public:
-  // If `is_refusing` is set, `db` is read-only and the next write tries to reopen it.
+  // If `needs_reopen` is set, `db` is read-only and the next write tries to reopen it.
   RocksdbEngine(std::unique_ptr<rocksdb::DB> db, const rocksdb::Options& options, std::string dir,
-                bool is_refusing)
-      : options_(options), db_(std::move(db)), is_refusing_(is_refusing), dir_(std::move(dir)) {
+                bool needs_reopen)
+      : options_(options), db_(std::move(db)), needs_reopen_(needs_reopen), dir_(std::move(dir)) {
     cached_only_.read_tier = rocksdb::kBlockCacheTier;
   }
 
@@ -230,8 +230,8 @@ class RocksdbEngine : public Engine {
   // than a small disk has.
   template <typename Write>
   Status change(Write&& write) {
-    if (is_refusing_.load(std::memory_order_relaxed)) {
-      if (Status status = open_anew(); !status.ok()) {
+    if (needs_reopen_.load(std::memory_order_relaxed)) {
+      if (Status status = reopen(); !status.ok()) {
         return status;
       }
     }
@@ -241,19 +241,19 @@ class RocksdbEngine : public Engine {
     }
     const rocksdb::Status status = write(*db_);
     if (status.IsIOError() || status.IsCorruption() || status.IsNoSpace()) {
-      is_refusing_.store(true, std::memory_order_relaxed);
+      needs_reopen_.store(true, std::memory_order_relaxed);
     }
     return to_status(status);
   }
 
   // Reopens the database. It first checks that the disk is writable, so that reads keep working if
   // it is not.
-  Status open_anew() {
+  Status reopen() {
     if (Status status = try_writing(dir_); !status.ok()) {
       return status;
     }
     const std::unique_lock lock(gate_);
-    if (!is_refusing_.load(std::memory_order_relaxed)) {
+    if (!needs_reopen_.load(std::memory_order_relaxed)) {
       return Status();  // Another thread has already reopened the database.
     }
     if (db_ != nullptr) {
@@ -264,7 +264,7 @@ class RocksdbEngine : public Engine {
     const rocksdb::Status status = rocksdb::DB::Open(options_, dir_, &raw);
     if (status.ok()) {
       db_.reset(raw);
-      is_refusing_.store(false, std::memory_order_relaxed);
+      needs_reopen_.store(false, std::memory_order_relaxed);
       return Status();
     }
     if (rocksdb::DB::OpenForReadOnly(options_, dir_, &raw).ok()) {
@@ -306,7 +306,7 @@ class RocksdbEngine : public Engine {
   // Held shared by every call on db_, and exclusively while db_ is replaced.
   std::shared_mutex gate_;
   std::unique_ptr<rocksdb::DB> db_;
-  std::atomic<bool> is_refusing_;
+  std::atomic<bool> needs_reopen_;
   const std::string dir_;
   rocksdb::ReadOptions cached_only_;
 };
@@ -326,15 +326,15 @@ OpenedEngine open_rocksdb_engine(const OpenOptions& options) {
   rocksdb::DB* raw = nullptr;
   status = to_status(rocksdb::DB::Open(database_options, options.dir, &raw));
   // On a full or read-only disk, open the database read-only. Writes resume when the disk recovers.
-  const bool is_refusing =
+  const bool needs_reopen =
       (status.code == StatusCode::kNoSpace || status.code == StatusCode::kReadOnly) &&
       rocksdb::DB::OpenForReadOnly(database_options, options.dir, &raw).ok();
   std::unique_ptr<rocksdb::DB> db(raw);
-  if (!status.ok() && !is_refusing) {
+  if (!status.ok() && !needs_reopen) {
     return {std::move(status), nullptr};
   }
   return {Status(), std::make_unique<RocksdbEngine>(std::move(db), database_options, options.dir,
-                                                    is_refusing)};
+                                                    needs_reopen)};
 }
 
 EngineFactory rocksdb_engine_factory() {

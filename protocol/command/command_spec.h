@@ -103,9 +103,9 @@ using CommandFlags = BitSet<CommandFlag>;
 using AclCategories = BitSet<AclCategory>;
 using KeyFlags = BitSet<KeyFlag>;
 
-std::string_view name_of(CommandFlag flag);  // For example, "write".
+std::string_view name_of(CommandFlag flag);      // For example, "write".
 std::string_view name_of(AclCategory category);  // For example, "keyspace".
-std::string_view name_of(KeyFlag flag);  // For example, "RO".
+std::string_view name_of(KeyFlag flag);          // For example, "RO".
 
 // The argument indexes of a command's keys: first, first + stride, and so on up to `last`. The
 // command name has index 0, and a negative `last` counts from the end. If `first` is 0, there are
@@ -129,7 +129,7 @@ struct KeyPositions {
 // The argument indexes of a command's pub/sub channels. If `first` is 0, there are no channels.
 struct ChannelPositions {
   size_t first = 0;
-  bool is_list = false;  // True if all arguments from `first` onwards are channels.
+  bool is_list = false;     // True if all arguments from `first` onwards are channels.
   bool is_pattern = false;  // True if the channels are patterns, as in PSUBSCRIBE.
 };
 

@@ -82,7 +82,7 @@ class CommandIndex {
     for (size_t slot = slot_of(key); slots_[slot].spec != nullptr; slot = after(slot)) {
       const Slot& found = slots_[slot];
       if (found.key == key && found.spec->name.size() == name.size() &&
-          (found.is_told_by_key || equals_ignoring_case(found.spec->name, name))) {
+          (found.key_is_exact || equals_ignoring_case(found.spec->name, name))) {
         return found.spec;
       }
     }
@@ -94,7 +94,7 @@ class CommandIndex {
     NameKey key;
     const CommandSpec* spec = nullptr;
     // True if matching the key and length is enough to identify the name.
-    bool is_told_by_key = true;
+    bool key_is_exact = true;
   };
 
   size_t slot_of(const NameKey& key) const { return name_hash_of(key) >> shift_; }
@@ -112,7 +112,7 @@ class CommandIndex {
 
   std::vector<const CommandSpec*> commands_;
   std::vector<Slot> slots_;  // The size is a power of two.
-  int shift_ = 0;  // The right shift that turns a hash into a slot index.
+  int shift_ = 0;            // The right shift that turns a hash into a slot index.
 };
 
 const CommandIndex& command_index() {

@@ -23,19 +23,24 @@ struct Family {
 
 constexpr Family kFamilies[] = {
     {"kindred", "versions", "Versions",
-     "These Kindred-specific commands expose the concurrent versions of a key. A context is an opaque\n"
-     "string that identifies the versions you have read. See [versions and contexts](../versions.md)."},
+     "These Kindred-specific commands expose the concurrent versions of a key. A context is an "
+     "opaque\n"
+     "string that identifies the versions you have read. See [versions and "
+     "contexts](../versions.md)."},
     {"keyspace", "keyspaces", "Keyspaces",
-     "A keyspace holds the settings for all keys that match a pattern. See [keyspaces](../keyspaces.md)."},
+     "A keyspace holds the settings for all keys that match a pattern. See "
+     "[keyspaces](../keyspaces.md)."},
     {"ring", "ring", "Ring",
-     "These commands inspect and change the ring, which assigns partitions to nodes. Reports are arrays\n"
-     "of maps, and RESP2 encodes each map as a flat array. A `node` argument is a name or host:peerport.\n"
+     "These commands inspect and change the ring, which assigns partitions to nodes. Reports are "
+     "arrays\n"
+     "of maps, and RESP2 encodes each map as a flat array. A `node` argument is a name or "
+     "host:peerport.\n"
      "See [growing and shrinking a cluster](../operations.md)."},
     {"string", "strings", "Strings",
-     "If plain writes to a string conflict, the last write wins. For the behaviour during failures, see\n"
+     "If plain writes to a string conflict, the last write wins. For the behaviour during "
+     "failures, see\n"
      "[consistency](../differences.md#consistency)."},
-    {"bitmap", "bitmaps", "Bitmaps",
-     "These commands operate on the individual bits of a string."},
+    {"bitmap", "bitmaps", "Bitmaps", "These commands operate on the individual bits of a string."},
     {"hash", "hashes", "Hashes",
      "Fields written on both sides of a network partition are merged when it heals.\n"
      "See [data types](../types.md)."},
@@ -49,7 +54,8 @@ constexpr Family kFamilies[] = {
      "Elements pushed on both sides of a network partition are merged when it heals.\n"
      "See [data types](../types.md)."},
     {"stream", "streams", "Streams",
-     "During a network partition, only the side with a majority of a stream's replicas can add entries.\n"
+     "During a network partition, only the side with a majority of a stream's replicas can add "
+     "entries.\n"
      "See [data types](../types.md#streams)."},
     {"geo", "places", "Geospatial indexes",
      "A geospatial index is a sorted set whose scores encode the members' coordinates."},
@@ -58,7 +64,7 @@ constexpr Family kFamilies[] = {
      "See [data types](../types.md)."},
     {"generic", "keys", "Keys and expiry",
      "`SCAN`, `KEYS` and `RANDOMKEY` cover the entire cluster from any node.\nSee "
-         "[differences from Redis](../differences.md)."},
+     "[differences from Redis](../differences.md)."},
     {"pubsub", "messages", "Pub/sub",
      "Messages are delivered at most once to subscribers on every node. Unlike in Redis Cluster,\n"
      "shard channels are not tied to a node."},
@@ -67,7 +73,7 @@ constexpr Family kFamilies[] = {
      "[consistency](../differences.md#consistency)."},
     {"scripting", "scripts", "Scripts",
      "Scripts and functions run atomically and may use keys in any partition.\nSee "
-         "[scripts](../scripts.md)."},
+     "[scripts](../scripts.md)."},
     {"connection", "connections", "Connections", ""},
     {"server", "server", "Server", ""},
     {"cluster", "cluster", "Cluster",
@@ -144,11 +150,10 @@ std::string link_to(const CommandSpec& spec, const Family& family) {
 }
 
 DocsPage command_index_page() {
-  std::string page =
-      "# Commands\n\n" + std::string(kPageMark) +
-      "This page lists every command that Kindred supports. In the syntax, "
-      "words in\ncapitals are case-insensitive keywords, `[...]` is optional, and "
-      "`|` separates alternatives.\n\n| family | commands |\n|---|---|\n";
+  std::string page = "# Commands\n\n" + std::string(kPageMark) +
+                     "This page lists every command that Kindred supports. In the syntax, "
+                     "words in\ncapitals are case-insensitive keywords, `[...]` is optional, and "
+                     "`|` separates alternatives.\n\n| family | commands |\n|---|---|\n";
   for (const Family& family : kFamilies) {
     page +=
         "| [" + std::string(family.heading) + "](commands/" + std::string(family.file) + ".md) |";

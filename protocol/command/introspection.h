@@ -40,7 +40,7 @@ void write_help(const CommandSpec& container, ReplyWriter& writer);
 
 // Returns the index of the first key of XREAD or XREADGROUP, or args.size() if there is none.
 template <typename Args>
-size_t place_of_streams(const Args& args) {
+size_t first_stream_key_index(const Args& args) {
   for (size_t i = 1; i < args.size(); ++i) {
     if (equals_ignoring_case(args[i], "STREAMS")) {
       return i + 1;
@@ -78,7 +78,7 @@ void for_each_key(const CommandSpec& spec, const Args& args, Visit visit) {
     return;
   }
   if (keys.are_streams) {
-    const size_t first = place_of_streams(args);
+    const size_t first = first_stream_key_index(args);
     for (size_t i = first; i < first + (args.size() - first) / 2; ++i) {
       visit(i);
     }

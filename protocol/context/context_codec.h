@@ -15,10 +15,10 @@ namespace kindred {
 
 enum class ContextStatus : uint8_t {
   kOk = 0,
-  kMalformed,  // The text is not a context, or has an unknown format.
+  kMalformed,      // The text is not a context, or has an unknown format.
   kUnknownTagKey,  // The signing key is retired or not yet known to this node.
-  kForged,  // The signature is wrong: altered, forged or from another cluster.
-  kOtherKey,  // The context is valid but belongs to a different key.
+  kForged,         // The signature is wrong: altered, forged or from another cluster.
+  kOtherKey,       // The context is valid but belongs to a different key.
 };
 
 /// The first 128 bits of a key's SHA-256, which bind a context to that key.

@@ -63,7 +63,7 @@ Hmac::Digest Hmac::digest(std::initializer_list<std::string_view> parts) {
   return full_digest;
 }
 
-bool same_bytes(std::string_view a, std::string_view b) {
+bool constant_time_equals(std::string_view a, std::string_view b) {
   return a.size() == b.size() && CRYPTO_memcmp(a.data(), b.data(), a.size()) == 0;
 }
 

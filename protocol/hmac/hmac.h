@@ -36,7 +36,7 @@ inline std::string_view as_bytes(const Hmac::Digest& digest) {
 }
 
 /// Compares two strings in constant time. Only a difference in length returns early.
-[[nodiscard]] bool same_bytes(std::string_view a, std::string_view b);
+[[nodiscard]] bool constant_time_equals(std::string_view a, std::string_view b);
 
 /// Fills `to` with cryptographically secure random bytes.
 void fill_random(char* to, size_t size);

@@ -4,22 +4,22 @@
 
 namespace kindred::membership_codec {
 
-void FieldWriter::document(const std::shared_ptr<const ClusterDocument>& document) {
+void FieldWriter::document(const std::shared_ptr<const ClusterConfig>& document) {
   std::string encoded;
   encode_cluster(*document, &encoded);
   bytes_.sized(encoded);
 }
 
-void FieldWriter::optional_document(const std::shared_ptr<const ClusterDocument>& document) {
+void FieldWriter::optional_document(const std::shared_ptr<const ClusterConfig>& document) {
   bytes_.boolean(document != nullptr);
   if (document != nullptr) {
     this->document(document);
   }
 }
 
-void FieldReader::document(std::shared_ptr<const ClusterDocument>& document) {
+void FieldReader::document(std::shared_ptr<const ClusterConfig>& document) {
   const std::string_view encoded = bytes_.sized();
-  auto read = std::make_shared<ClusterDocument>();
+  auto read = std::make_shared<ClusterConfig>();
   if (!bytes_.ok() || decode_cluster(encoded, read.get()) != ClusterBytes::kValid ||
       !is_valid(*read)) {
     bytes_.fail();
@@ -28,7 +28,7 @@ void FieldReader::document(std::shared_ptr<const ClusterDocument>& document) {
   document = std::move(read);
 }
 
-void FieldReader::optional_document(std::shared_ptr<const ClusterDocument>& document) {
+void FieldReader::optional_document(std::shared_ptr<const ClusterConfig>& document) {
   if (bytes_.boolean()) {
     this->document(document);
   }

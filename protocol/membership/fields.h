@@ -12,9 +12,9 @@
 
 namespace kindred::membership_codec {
 
-/// Serializes membership messages. Each type has one function, `tell(io, value)`, that lists its
-/// fields in wire order and is used by both FieldWriter and FieldReader. A field's C++ type
-/// determines its encoding.
+/// Serializes membership messages. Each type has one function, `visit_fields(io, value)`, that
+/// lists its fields in wire order and is used by both FieldWriter and FieldReader. A field's C++
+/// type determines its encoding.
 class FieldWriter {
  public:
   static constexpr bool kReads = false;
@@ -29,9 +29,9 @@ class FieldWriter {
     (field(fields), ...);
   }
   /// Writes a non-null cluster configuration, including its own checksum.
-  void document(const std::shared_ptr<const ClusterDocument>& document);
+  void document(const std::shared_ptr<const ClusterConfig>& document);
   /// Writes a cluster configuration that may be null.
-  void optional_document(const std::shared_ptr<const ClusterDocument>& document);
+  void optional_document(const std::shared_ptr<const ClusterConfig>& document);
   template <typename T>
   void list(const std::vector<T>& values, size_t /*bytes_min*/, size_t /*count_max*/) {
     bytes_.varint(values.size());
@@ -57,7 +57,7 @@ class FieldWriter {
   void field(const std::string& text) { bytes_.sized(text); }
   template <typename T>
   void field(const T& value) {
-    tell(*this, value);
+    visit_fields(*this, value);
   }
 
   ByteWriter& bytes_;
@@ -77,8 +77,8 @@ class FieldReader {
   void operator()(Fields&... fields) {
     (field(fields), ...);
   }
-  void document(std::shared_ptr<const ClusterDocument>& document);
-  void optional_document(std::shared_ptr<const ClusterDocument>& document);
+  void document(std::shared_ptr<const ClusterConfig>& document);
+  void optional_document(std::shared_ptr<const ClusterConfig>& document);
   /// Reads a list of at most `count_max` values, each encoded in at least `bytes_min` bytes.
   template <typename T>
   void list(std::vector<T>& values, size_t bytes_min, size_t count_max) {
@@ -111,7 +111,7 @@ class FieldReader {
   void field(std::string& text);
   template <typename T>
   void field(T& value) {
-    tell(*this, value);
+    visit_fields(*this, value);
   }
 
   ByteReader& bytes_;
@@ -120,22 +120,22 @@ class FieldReader {
 // The following field lists are shared by membership messages and the node record.
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Address>& address) {
+void visit_fields(Io& io, typename Io::template Value<Address>& address) {
   io(address.host, address.port);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Promise>& promise) {
+void visit_fields(Io& io, typename Io::template Value<Promise>& promise) {
   io(promise.node, promise.directory, promise.address, promise.cluster);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<DocumentNumber>& number) {
+void visit_fields(Io& io, typename Io::template Value<ConfigNumber>& number) {
   io(number.generation, number.epoch);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Ballot>& ballot) {
+void visit_fields(Io& io, typename Io::template Value<Ballot>& ballot) {
   io(ballot.number, ballot.node);
 }
 

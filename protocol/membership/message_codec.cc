@@ -19,25 +19,25 @@ constexpr size_t kRumourBytes = 18;
 // These overloads are outside the unnamed namespace so that argument-dependent lookup finds them.
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Member>& member) {
+void visit_fields(Io& io, typename Io::template Value<Member>& member) {
   io(member.id, member.directory, member.name, member.client_address, member.peer_address,
      member.zone, member.weight);
   io.require(is_valid(member));
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Sender>& sender) {
+void visit_fields(Io& io, typename Io::template Value<Sender>& sender) {
   io(sender.node, sender.directory, sender.cluster);
   io.require(sender.node != 0 && sender.directory != 0);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<DocumentVersion>& version) {
+void visit_fields(Io& io, typename Io::template Value<ConfigVersion>& version) {
   io(version.generation, version.epoch, version.flush_stamp, version.ring_hash);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Hello>& hello) {
+void visit_fields(Io& io, typename Io::template Value<Hello>& hello) {
   io(hello.is_reply, hello.dialed, hello.member);
   io.list(hello.seeds, kAddressBytesMin, kSeedsMax);
   io(hello.promised_to);
@@ -46,15 +46,15 @@ void tell(Io& io, typename Io::template Value<Hello>& hello) {
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<DocumentOffer>& offer) {
+void visit_fields(Io& io, typename Io::template Value<ConfigOffer>& offer) {
   io.document(offer.document);
 }
 
 template <typename Io>
-void tell(Io& /*io*/, typename Io::template Value<DocumentRequest>& /*request*/) {}
+void visit_fields(Io& /*io*/, typename Io::template Value<ConfigRequest>& /*request*/) {}
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Rumour>& rumour) {
+void visit_fields(Io& io, typename Io::template Value<Rumour>& rumour) {
   io(rumour.node, rumour.incarnation);
   io.choice(rumour.state, SwimState::kDead);
   io(rumour.flags);
@@ -63,7 +63,7 @@ void tell(Io& io, typename Io::template Value<Rumour>& rumour) {
 
 /// Keep this field list consistent with encoded_bytes().
 template <typename Io>
-void tell(Io& io, typename Io::template Value<SwimMessage>& message) {
+void visit_fields(Io& io, typename Io::template Value<SwimMessage>& message) {
   io.choice(message.kind, SwimKind::kExchangeReply);
   io.require(message.kind >= SwimKind::kPing);
   io(message.sequence, message.subject, message.incarnation, message.flags, message.buckets);
@@ -73,59 +73,59 @@ void tell(Io& io, typename Io::template Value<SwimMessage>& message) {
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Gossip>& gossip) {
+void visit_fields(Io& io, typename Io::template Value<Gossip>& gossip) {
   io(gossip.unix_ms, gossip.version, gossip.message);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<StampQuery>& query) {
+void visit_fields(Io& io, typename Io::template Value<StampQuery>& query) {
   io(query.flush_id);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<StampAnswer>& answer) {
+void visit_fields(Io& io, typename Io::template Value<StampAnswer>& answer) {
   io(answer.flush_id, answer.highest, answer.cluster_ms);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Flush>& flush) {
+void visit_fields(Io& io, typename Io::template Value<Flush>& flush) {
   io(flush.flush_id, flush.flush_stamp);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<FlushAck>& ack) {
+void visit_fields(Io& io, typename Io::template Value<FlushAck>& ack) {
   io(ack.flush_id);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Prepare>& prepare) {
+void visit_fields(Io& io, typename Io::template Value<Prepare>& prepare) {
   io(prepare.instance, prepare.ballot);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Prepared>& prepared) {
+void visit_fields(Io& io, typename Io::template Value<Prepared>& prepared) {
   io(prepared.instance, prepared.ballot, prepared.accepted);
   io.optional_document(prepared.document);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Accept>& accept) {
+void visit_fields(Io& io, typename Io::template Value<Accept>& accept) {
   io(accept.instance, accept.ballot);
   io.document(accept.document);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Accepted>& accepted) {
+void visit_fields(Io& io, typename Io::template Value<Accepted>& accepted) {
   io(accepted.instance, accepted.ballot);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Refused>& refused) {
+void visit_fields(Io& io, typename Io::template Value<Refused>& refused) {
   io(refused.instance, refused.ballot, refused.promised);
 }
 
 /// Partition numbers are delta-encoded, so that nearby partitions take one byte each.
-static void tell_partitions(FieldWriter& io, const std::vector<PartitionIndex>& partitions) {
+static void visit_partitions(FieldWriter& io, const std::vector<PartitionIndex>& partitions) {
   io.bytes().varint(partitions.size());
   PartitionIndex after = 0;
   for (const PartitionIndex partition : partitions) {
@@ -134,7 +134,7 @@ static void tell_partitions(FieldWriter& io, const std::vector<PartitionIndex>& 
   }
 }
 
-static void tell_partitions(FieldReader& io, std::vector<PartitionIndex>& partitions) {
+static void visit_partitions(FieldReader& io, std::vector<PartitionIndex>& partitions) {
   const size_t count = io.bytes().count(1, kSlotCount);
   uint64_t after = 0;
   for (size_t i = 0; i < count && io.bytes().ok(); ++i) {
@@ -146,18 +146,18 @@ static void tell_partitions(FieldReader& io, std::vector<PartitionIndex>& partit
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<ProgressReport>& report) {
+void visit_fields(Io& io, typename Io::template Value<ProgressReport>& report) {
   io(report.progress.epoch, report.progress.is_departing, report.progress.read_quorum);
-  tell_partitions(io, report.progress.not_whole);
+  visit_partitions(io, report.progress.not_bootstrapped);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<JoinRequest>& request) {
+void visit_fields(Io& io, typename Io::template Value<JoinRequest>& request) {
   io(request.request_id, request.cluster, request.member, request.now);
 }
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<JoinReply>& reply) {
+void visit_fields(Io& io, typename Io::template Value<JoinReply>& reply) {
   io(reply.request_id, reply.error, reply.epoch);
 }
 

@@ -15,24 +15,25 @@ constexpr size_t kChecksumBytes = 8;
 constexpr int64_t kOffsetMsMax = int64_t{1} << 48;
 
 template <typename Io>
-void tell(Io& io, typename Io::template Value<Acceptor>& acceptor) {
+void visit_fields(Io& io, typename Io::template Value<Acceptor>& acceptor) {
   io(acceptor.instance, acceptor.promised, acceptor.accepted);
   io.optional_document(acceptor.document);
 }
 
 template <typename Io>
-void tell_fields(Io& io, typename Io::template Value<NodeRecord>& record, uint16_t version) {
+void visit_record_fields(Io& io, typename Io::template Value<NodeRecord>& record,
+                         uint16_t version) {
   io(record.node_id, record.directory_id, record.name);
   auto& promise = record.promised_to;
   io(promise.node, promise.directory, promise.address);
   if (version > kVersionWithoutAcceptor) {
     io(promise.cluster);
   }
-  io(record.clock_offset_ms, record.copies_filling);
+  io(record.clock_offset_ms, record.replicas_bootstrapping);
   io.optional_document(record.document);
   if (version > kVersionWithoutAcceptor) {
-    tell(io, record.acceptor);
-    io(record.data_is_void);
+    visit_fields(io, record.acceptor);
+    io(record.must_erase_data);
   }
   io.require(record.node_id != 0 && record.directory_id != 0 &&
              record.clock_offset_ms <= kOffsetMsMax && record.clock_offset_ms >= -kOffsetMsMax);
@@ -45,7 +46,7 @@ void encode_node_record(const NodeRecord& record, std::string* out) {
   ByteWriter writer(out);
   writer.u16(kVersion);
   FieldWriter io(&writer);
-  tell_fields(io, record, kVersion);
+  visit_record_fields(io, record, kVersion);
   writer.u64(hash64(*out));
 }
 
@@ -70,7 +71,7 @@ NodeRecordBytes decode_node_record(std::string_view bytes, NodeRecord* record) {
   }
   *record = NodeRecord{};
   FieldReader io(&reader);
-  tell_fields(io, *record, version);
+  visit_record_fields(io, *record, version);
   return reader.complete() ? NodeRecordBytes::kValid : NodeRecordBytes::kDamaged;
 }
 

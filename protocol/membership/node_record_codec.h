@@ -14,9 +14,9 @@ void encode_node_record(const NodeRecord& record, std::string* out);
 
 enum class NodeRecordBytes : uint8_t {
   kValid,
-  kForeign,  // The bytes are not a node record.
+  kForeign,       // The bytes are not a node record.
   kVersionNewer,  // written by a later version of the program
-  kDamaged,  // The record is truncated, fails its checksum or has invalid fields.
+  kDamaged,       // The record is truncated, fails its checksum or has invalid fields.
 };
 
 /// Decodes a node record. `record` is unspecified unless the result is kValid. Thread-safe.

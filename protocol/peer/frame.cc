@@ -122,7 +122,7 @@ FrameError read_frame_header(std::string_view bytes, uint32_t payload_bytes_max,
   return FrameError::kNone;
 }
 
-bool frame_checksum_holds(std::string_view frame) {
+bool is_frame_checksum_valid(std::string_view frame) {
   return frame_checksum(frame) == hash64(frame.substr(kSummedFrom));
 }
 
@@ -131,12 +131,12 @@ uint64_t frame_checksum(std::string_view header_bytes) {
 }
 
 bool is_foreign(const FrameHeader& header, ClusterId cluster_id) {
-  const bool is_for_strangers =
+  const bool allows_any_cluster =
       header.kind == FrameKind::kHello || header.kind == FrameKind::kMembership ||
       header.kind == FrameKind::kChallenge || header.kind == FrameKind::kAnswer ||
       header.kind == FrameKind::kWelcome;
-  return !is_for_strangers && (header.origin.cluster_id == 0 ||
-                               (cluster_id != 0 && header.origin.cluster_id != cluster_id));
+  return !allows_any_cluster && (header.origin.cluster_id == 0 ||
+                                 (cluster_id != 0 && header.origin.cluster_id != cluster_id));
 }
 
 }  // namespace kindred

@@ -11,18 +11,18 @@ namespace kindred {
 
 /// The type of a frame sent between nodes. Most payloads are decoded by other modules.
 enum class FrameKind : uint8_t {
-  kHello = 1,  // Identifies the sender at the start of a link.
-  kMembership,  // Liveness, cluster formation and configuration messages.
-  kData,  // A batch of replication messages; see MessageReader.
-  kControl,  // Server-level queries between nodes, and their replies.
-  kPart,  // One chunk of a large frame. Other frames can be sent between chunks.
-  kPublication,  // A pub/sub message or other notification (`NewsMessage`).
+  kHello = 1,    // Identifies the sender at the start of a link.
+  kMembership,   // Liveness, cluster formation and configuration messages.
+  kData,         // A batch of replication messages; see MessageReader.
+  kControl,      // Server-level queries between nodes, and their replies.
+  kPart,         // One chunk of a large frame. Other frames can be sent between chunks.
+  kPublication,  // A pub/sub message or other notification (`NotificationMessage`).
   /// kChallenge, kAnswer and kWelcome authenticate a link with the cluster secret; see
   /// LinkHandshake.
   kChallenge,
   kAnswer,
   kWelcome,
-  kPartsKept,  // The receiver already has a prefix of the current large frame; see `PartsMark`.
+  kPartsKept,  // The receiver already has a prefix of the current large frame; see `ResumeOffset`.
   kPartsSkipped,  // The sender has skipped the prefix that kPartsKept reported.
 };
 
@@ -75,9 +75,9 @@ enum class FrameError : uint8_t {
   kBadKind,
   kBadFlags,
   kBadHeader,  // The header is corrupt, so its length cannot be trusted.
-  kTooLong,  // The payload exceeds the size limit.
+  kTooLong,    // The payload exceeds the size limit.
   kBadChecksum,
-  kBadTag,  // The frame is forged, replayed, out of order or from another link.
+  kBadTag,          // The frame is forged, replayed, out of order or from another link.
   kForeignCluster,  // The sender belongs to another cluster, or to none.
 };
 
@@ -91,7 +91,7 @@ enum class FrameError : uint8_t {
                                            FrameHeader* header);
 
 /// Verifies the checksum of a complete frame, including its header.
-[[nodiscard]] bool frame_checksum_holds(std::string_view frame);
+[[nodiscard]] bool is_frame_checksum_valid(std::string_view frame);
 /// Returns the checksum stored in a header. It covers the bytes from offset kFrameSummedFrom.
 [[nodiscard]] uint64_t frame_checksum(std::string_view header_bytes);
 inline constexpr size_t kFrameSummedFrom = 16;

@@ -68,7 +68,7 @@ FrameStatus FrameReader::next(Frame* frame) {
     return FrameStatus::kNeedMore;
   }
   const std::string_view untagged = received.substr(0, frame_bytes_ - tag_bytes);
-  if (!frame_checksum_holds(untagged)) {
+  if (!is_frame_checksum_valid(untagged)) {
     return fail(FrameError::kBadChecksum);
   }
   if (mac_ && !mac_->accepts_next(untagged, received.substr(untagged.size(), tag_bytes))) {

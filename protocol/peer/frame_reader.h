@@ -76,7 +76,7 @@ class FrameReader {
   size_t begin_ = 0;        // start of the frame being received
   size_t end_ = 0;          // end of the received bytes
   size_t frame_bytes_ = 0;  // The size of the frame at begin_, or 0 until its header has been read.
-  FrameHeader header_;  // The header of the frame at begin_.
+  FrameHeader header_;      // The header of the frame at begin_.
   std::optional<FrameMac> mac_;
   FrameError error_ = FrameError::kNone;
 };

@@ -6,7 +6,7 @@
 
 #include "protocol/peer/message_bytes.h"
 #include "protocol/record/bytes.h"
-#include "protocol/record/left_out.h"
+#include "protocol/record/zero_copy_scope.h"
 
 namespace kindred {
 
@@ -27,8 +27,8 @@ std::string_view LargeFrame::from(size_t at) const {
   return piece.substr(at);
 }
 
-void encode_parts_mark(FrameKind kind, const FrameOrigin& origin, const PartsMark& mark,
-                       std::string* out) {
+void encode_resume_offset(FrameKind kind, const FrameOrigin& origin, const ResumeOffset& mark,
+                          std::string* out) {
   std::string payload;
   ByteWriter writer(&payload);
   writer.u64(mark.checksum);
@@ -36,7 +36,7 @@ void encode_parts_mark(FrameKind kind, const FrameOrigin& origin, const PartsMar
   encode_frame(kind, origin, payload, out);
 }
 
-bool decode_parts_mark(std::string_view payload, PartsMark* mark) {
+bool decode_resume_offset(std::string_view payload, ResumeOffset* mark) {
   ByteReader reader(payload);
   mark->checksum = reader.u64();
   mark->bytes = reader.u64();
@@ -69,7 +69,7 @@ LargeFrame large_frame_of(const Message& message, const FrameOrigin& origin) {
   const auto block =
       ByteBlock::make(static_cast<uint32_t>(kFrameHeaderBytes + message_bytes_max(message)));
   char* const begin = block->data();
-  const LeftOut left_out;
+  const ZeroCopyScope left_out;
   const char* const end = store_message(begin + kFrameHeaderBytes, message);
   FrameHeader header;
   header.kind = FrameKind::kData;
@@ -78,7 +78,7 @@ LargeFrame large_frame_of(const Message& message, const FrameOrigin& origin) {
   header.message_count = 1;
   store_frame_header(header, begin);
 
-  const std::vector<LeftOut::Gap>& gaps = left_out.gaps();
+  const std::vector<ZeroCopyScope::Gap>& gaps = left_out.gaps();
   const auto written_before = [&](size_t gap, const char* from) {
     return Value::shared(block, {from, gap < gaps.size() ? gaps[gap].at : end});
   };

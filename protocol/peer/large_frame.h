@@ -21,7 +21,7 @@ inline constexpr size_t kPartBytes = size_t{256} << 10;
 struct LargeFrame {
   std::string begin;  // The header and initial bytes, up to kPartBytes. Empty if there is no frame.
   std::vector<Value> rest;  // The remaining pieces, which own their bytes.
-  MessageId id = 0;  // The id of the frame's message, or 0 for none.
+  MessageId id = 0;         // The id of the frame's message, or 0 for none.
   /// The key hash of the record in the frame, set if the transfer's progress should be reported.
   uint64_t key_hash = 0;
 
@@ -31,14 +31,14 @@ struct LargeFrame {
 };
 
 /// An offset at which to resume a large frame. It is the payload of kPartsKept and kPartsSkipped.
-struct PartsMark {
+struct ResumeOffset {
   uint64_t checksum = 0;  // The checksum, which identifies the frame.
-  uint64_t bytes = 0;  // The offset from the start of the frame header.
+  uint64_t bytes = 0;     // The offset from the start of the frame header.
 };
 /// Encodes a kPartsKept or kPartsSkipped frame into `out`.
-void encode_parts_mark(FrameKind kind, const FrameOrigin& origin, const PartsMark& mark,
-                       std::string* out);
-[[nodiscard]] bool decode_parts_mark(std::string_view payload, PartsMark* mark);
+void encode_resume_offset(FrameKind kind, const FrameOrigin& origin, const ResumeOffset& mark,
+                          std::string* out);
+[[nodiscard]] bool decode_resume_offset(std::string_view payload, ResumeOffset* mark);
 
 /// Builds a data frame for a single message. Large values and records in a ByteBlock are shared,
 /// not copied.

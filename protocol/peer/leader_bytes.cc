@@ -32,7 +32,7 @@ struct SizeBound {
 struct BufferOutput {
   void varint(uint64_t number) { at = store_varint(at, number); }
   void wide(uint64_t number) { at = store_le(at, number); }
-  void sized(std::string_view text) { at = store_sized_load(at, text); }
+  void sized(std::string_view text) { at = store_sized_payload(at, text); }
   void add(const OwnedOperation& owned) { at = store_operation(at, owned.operation); }
   void add(const Outcome& outcome) { at = store_outcome(at, outcome); }
 

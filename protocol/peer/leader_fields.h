@@ -69,7 +69,7 @@ template <typename Io>
 void fields(Io& io, Of<Io, TransactionStep>& step) {
   io.choice(step.kind, TransactionStep::Kind::kWound);
   io.wide(step.incarnation, step.age.began);
-  io(step.age.home, step.transaction, step.number, step.now_ms, step.surely_ms);
+  io(step.age.home, step.transaction, step.number, step.now_ms, step.earliest_now_ms);
   io(step.keys, step.effects);
 }
 

@@ -35,7 +35,7 @@ FrameMac::Tag FrameMac::next_tag(std::string_view frame) {
 
 bool FrameMac::accepts_next(std::string_view frame, std::string_view tag) {
   const Tag expected = next_tag(frame);
-  return same_bytes({expected.data(), expected.size()}, tag);
+  return constant_time_equals({expected.data(), expected.size()}, tag);
 }
 
 LinkHandshake::LinkHandshake(std::string_view secret) : secret_(secret) {
@@ -67,7 +67,7 @@ std::optional<std::string> LinkHandshake::welcome(std::string_view answer) {
   Nonce of_dialler;
   std::copy_n(answer.begin(), kNonceBytes, of_dialler.begin());
   derive(own_, of_dialler);
-  if (!same_bytes(answer.substr(kNonceBytes), as_bytes(derived(*key_, kDiallerLabel)))) {
+  if (!constant_time_equals(answer.substr(kNonceBytes), as_bytes(derived(*key_, kDiallerLabel)))) {
     key_.reset();
     return std::nullopt;
   }
@@ -75,7 +75,7 @@ std::optional<std::string> LinkHandshake::welcome(std::string_view answer) {
 }
 
 bool LinkHandshake::accepts(std::string_view welcome) {
-  return key_ && same_bytes(welcome, as_bytes(derived(*key_, kDialledLabel)));
+  return key_ && constant_time_equals(welcome, as_bytes(derived(*key_, kDialledLabel)));
 }
 
 FrameMac LinkHandshake::frame_mac() const {

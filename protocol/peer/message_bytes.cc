@@ -5,7 +5,7 @@
 #include "protocol/peer/operation_bytes.h"
 #include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
-#include "protocol/record/left_out.h"
+#include "protocol/record/zero_copy_scope.h"
 #include "replication/ring/invariant.h"
 
 namespace kindred {
@@ -33,7 +33,7 @@ char* store_entries(char* to, std::span<const RangeEntry> entries) {
   to = store_varint(to, entries.size());
   for (const RangeEntry& entry : entries) {
     to = store_sized(to, entry.key.key);
-    to = store_sized_load(to, entry.record);
+    to = store_sized_payload(to, entry.record);
   }
   return to;
 }
@@ -59,7 +59,7 @@ char* store_body(char* to, const Replicate& message) {
     to = store_le(to, message.key.hint_for);
   }
   to = store_sized(to, message.key.key);
-  return store_load(to, message.record);
+  return store_payload(to, message.record);
 }
 
 constexpr MessageKind kind_of(const ReplicateAck&) {
@@ -107,7 +107,7 @@ char* store_body(char* to, const FetchReply& message) {
   to = store_bool(to, message.has_record);
   to = store_bool(to, message.is_undecided);
   to = store_le(to, message.digest);
-  return message.has_record ? store_load(to, message.record) : to;
+  return message.has_record ? store_payload(to, message.record) : to;
 }
 
 constexpr MessageKind kind_of(const LeaderMessage&) {
@@ -151,34 +151,34 @@ char* store_body(char* to, const Wake& message) {
   return store_le(to, message.id);
 }
 
-constexpr MessageKind kind_of(const PassOn&) {
-  return MessageKind::kPassOn;
+constexpr MessageKind kind_of(const Forward&) {
+  return MessageKind::kForward;
 }
-size_t variable_bytes(const PassOn& message) {
+size_t variable_bytes(const Forward& message) {
   require(message.operation != nullptr, "a passed-on request has its operation");
   return operation_bytes_max(*message.operation);
 }
-char* store_body(char* to, const PassOn& message) {
+char* store_body(char* to, const Forward& message) {
   to = store_le(to, message.id);
   to = store_varint(to, message.epoch);
   to = store_bool(to, message.as_fallback);
   return store_operation(to, *message.operation);
 }
 
-constexpr MessageKind kind_of(const PassOnReply&) {
-  return MessageKind::kPassOnReply;
+constexpr MessageKind kind_of(const ForwardReply&) {
+  return MessageKind::kForwardReply;
 }
-size_t variable_bytes(const PassOnReply& message) {
-  if (message.status != PassOnStatus::kDone) {
+size_t variable_bytes(const ForwardReply& message) {
+  if (message.status != ForwardStatus::kDone) {
     return 0;
   }
   require(message.outcome != nullptr, "a request that was done has an outcome");
   return outcome_bytes_max(*message.outcome);
 }
-char* store_body(char* to, const PassOnReply& message) {
+char* store_body(char* to, const ForwardReply& message) {
   to = store_le(to, message.id);
   to = store_enum(to, message.status);
-  return message.status == PassOnStatus::kDone ? store_outcome(to, *message.outcome) : to;
+  return message.status == ForwardStatus::kDone ? store_outcome(to, *message.outcome) : to;
 }
 
 constexpr MessageKind kind_of(const FetchRange&) {
@@ -331,7 +331,7 @@ char* store_body(char* to, const DifferenceReply& message) {
   to = store_le(to, message.type);
   to = store_le(to, message.digest);
   to = store_sized(to, message.verdicts);
-  return store_load(to, message.record);
+  return store_payload(to, message.record);
 }
 
 constexpr MessageKind kind_of(const RoundCall&) {

@@ -14,8 +14,8 @@ enum class MessageKind : uint8_t {
   kReplicateAck = 2,
   kFetch = 3,
   kFetchReply = 4,
-  kPassOn = 5,
-  kPassOnReply = 6,
+  kForward = 5,
+  kForwardReply = 6,
   kFetchRange = 7,
   kFetchRangeReply = 8,
   kTreeFetch = 16,
@@ -77,8 +77,8 @@ inline constexpr uint8_t kAll = 7;
 /// Returns an upper bound on the bytes that store_message() writes.
 [[nodiscard]] size_t message_bytes_max(const Message& message);
 
-/// Writes the message to `to` and returns the end pointer. Aborts if a `PassOn` has no operation,
-/// or a `PassOnReply` with status kDone has no outcome.
+/// Writes the message to `to` and returns the end pointer. Aborts if a `Forward` has no operation,
+/// or a `ForwardReply` with status kDone has no outcome.
 char* store_message(char* to, const Message& message);
 
 }  // namespace kindred

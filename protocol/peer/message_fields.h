@@ -1,7 +1,7 @@
 #pragma once
 
 #include "protocol/record/bytes.h"
-#include "protocol/record/left_out.h"
+#include "protocol/record/zero_copy_scope.h"
 #include "replication/ports/messages.h"
 
 // Codecs for fields that many peer messages share. Malformed input marks the ByteReader as failed.
@@ -20,8 +20,8 @@ inline char* store_sized(char* to, std::string_view bytes) {
   return store_bytes(store_varint(to, bytes.size()), bytes);
 }
 
-inline char* store_sized_load(char* to, std::string_view bytes) {
-  return store_load(store_varint(to, bytes.size()), bytes);
+inline char* store_sized_payload(char* to, std::string_view bytes) {
+  return store_payload(store_varint(to, bytes.size()), bytes);
 }
 
 inline uint8_t read_flag_byte(ByteReader& reader, uint8_t all) {

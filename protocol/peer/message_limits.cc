@@ -23,7 +23,7 @@ bool can_be_sent(const Message& message) {
   if (const auto* reply = std::get_if<RoundReply>(&message)) {
     return reply->agreed.size() <= kReapItemsMax;
   }
-  if (const auto* reply = std::get_if<PassOnReply>(&message)) {
+  if (const auto* reply = std::get_if<ForwardReply>(&message)) {
     return reply->outcome == nullptr || reply->outcome->replicas.size() <= kReplicaReportsMax;
   }
   return true;

@@ -68,10 +68,10 @@ bool MessageReader::read_body(uint8_t kind, std::string_view bytes) {
 [[gnu::noinline]] bool MessageReader::read_rare_body(uint8_t kind, std::string_view bytes) {
   ByteReader body(bytes);
   switch (static_cast<MessageKind>(kind)) {
-    case MessageKind::kPassOn:
-      return read_pass_on(body);
-    case MessageKind::kPassOnReply:
-      return read_pass_on_reply(body);
+    case MessageKind::kForward:
+      return read_forward(body);
+    case MessageKind::kForwardReply:
+      return read_forward_reply(body);
     case MessageKind::kFetchRange:
       return read_fetch_range(body);
     case MessageKind::kFetchRangeReply:
@@ -173,8 +173,8 @@ bool MessageReader::read_await(ByteReader& body) {
   return body.complete();
 }
 
-bool MessageReader::read_pass_on(ByteReader& body) {
-  auto& message = message_.emplace<PassOn>();
+bool MessageReader::read_forward(ByteReader& body) {
+  auto& message = message_.emplace<Forward>();
   message.id = body.u64();
   message.epoch = body.varint();
   message.as_fallback = body.boolean();
@@ -182,14 +182,14 @@ bool MessageReader::read_pass_on(ByteReader& body) {
   return load_operation(body, partitions_, &operation_);
 }
 
-bool MessageReader::read_pass_on_reply(ByteReader& body) {
-  auto& message = message_.emplace<PassOnReply>();
+bool MessageReader::read_forward_reply(ByteReader& body) {
+  auto& message = message_.emplace<ForwardReply>();
   message.id = body.u64();
-  message.status = read_enum(body, PassOnStatus::kDone, PassOnStatus::kBehind);
+  message.status = read_enum(body, ForwardStatus::kDone, ForwardStatus::kBehind);
   if (!body.ok()) {
     return false;
   }
-  if (message.status != PassOnStatus::kDone) {
+  if (message.status != ForwardStatus::kDone) {
     return body.complete();
   }
   message.outcome = &outcome_;

@@ -44,8 +44,8 @@ class MessageReader {
   bool read_replicate_ack(ByteReader& body);
   bool read_fetch(ByteReader& body);
   bool read_fetch_reply(ByteReader& body);
-  bool read_pass_on(ByteReader& body);
-  bool read_pass_on_reply(ByteReader& body);
+  bool read_forward(ByteReader& body);
+  bool read_forward_reply(ByteReader& body);
   bool read_fetch_range(ByteReader& body);
   bool read_fetch_range_reply(ByteReader& body);
   bool read_tree_fetch(ByteReader& body);

@@ -73,12 +73,12 @@ char* store_operation(char* to, const Operation& operation) {
   to = store_le(to, operation.integer);
   to = store_client_context(to, operation.context);
   to = store_sized(to, operation.key.key);
-  return store_load(to, operation.value.bytes());
+  return store_payload(to, operation.value.bytes());
 }
 
 bool load_operation(ByteReader& body, const KeyPartitions& partitions, Operation* operation) {
   operation->kind = read_enum(body, OpKind::kRead, OpKind::kSpread);
-  operation->modification = read_enum(body, Modification::kNone, Modification::kCarry);
+  operation->modification = read_enum(body, Modification::kNone, Modification::kMigrate);
   operation->flags = body.u16();
   operation->quorum.r = body.u8();
   operation->quorum.w = body.u8();
@@ -119,7 +119,7 @@ char* store_outcome(char* to, const Outcome& outcome) {
   to = store_dot(to, outcome.dot);
   to = store_le(to, outcome.epoch);
   to = store_client_context(to, outcome.context);
-  to = store_sized_load(to, outcome.value.bytes());
+  to = store_sized_payload(to, outcome.value.bytes());
   to = store_sized_state(to, outcome.state);
   to = store_varint(to, outcome.replicas.size());
   for (const ReplicaReport& report : outcome.replicas) {

@@ -68,13 +68,13 @@ FrameStatus PartReader::begin(std::string_view part) {
 boost::intrusive_ptr<ByteBlock> PartReader::take() {
   received_bytes_ = 0;
   id_ = 0;
-  kept_ = KeptParts();
+  kept_ = PartialFrame();
   return std::move(frame_);
 }
 
 // Only records can be resumed, because their leading checksum and dots identify them. A prefix of a
 // raw client value does not identify the value.
-KeptParts PartReader::interrupt() {
+PartialFrame PartReader::interrupt() {
   if (frame_ == nullptr || kept_.bytes > received_bytes_) {
     return std::exchange(kept_, {});
   }
@@ -85,12 +85,12 @@ KeptParts PartReader::interrupt() {
   if (id_ == 0 || !has_record || first_part_bytes_ >= kPartBytes) {
     return {};
   }
-  KeptParts kept{{}, received_bytes_, first_part_bytes_};
+  PartialFrame kept{{}, received_bytes_, first_part_bytes_};
   kept.frame = take();
   return kept;
 }
 
-std::optional<PartsMark> PartReader::recognise(KeptParts* kept) {
+std::optional<ResumeOffset> PartReader::recognise(PartialFrame* kept) {
   const size_t first = first_part_bytes_;
   if (parts_ != 2 || frame_ == nullptr || kept->frame == nullptr ||
       kept->frame->size() != frame_->size() || kept->first_part_bytes != first ||
@@ -100,12 +100,12 @@ std::optional<PartsMark> PartReader::recognise(KeptParts* kept) {
     return std::nullopt;
   }
   kept_ = std::exchange(*kept, {});
-  return PartsMark{frame_checksum({bytes_of(*frame_), kFrameHeaderBytes}), kept_.bytes};
+  return ResumeOffset{frame_checksum({bytes_of(*frame_), kFrameHeaderBytes}), kept_.bytes};
 }
 
 // The kept bytes are included in the checksum, so the frame is rejected if they came from another
 // record.
-bool PartReader::skip_to(const PartsMark& mark) {
+bool PartReader::skip_to(const ResumeOffset& mark) {
   if (kept_.frame == nullptr || frame_ == nullptr || mark.bytes != kept_.bytes ||
       mark.bytes <= received_bytes_ ||
       mark.checksum != frame_checksum({bytes_of(*frame_), kFrameHeaderBytes})) {

@@ -18,7 +18,7 @@ namespace kindred {
 
 /// The received prefix of a large frame whose link closed. When a hint or repair resends the
 /// record, the new frame differs only in its first part, so the transfer can resume.
-struct KeptParts {
+struct PartialFrame {
   boost::intrusive_ptr<ByteBlock> frame;  // Null if nothing was kept.
   size_t bytes = 0;
   size_t first_part_bytes = 0;
@@ -45,13 +45,13 @@ class PartReader {
   bool has_begun() const { return received_bytes_ > 0; }
 
   /// Called when the link closes. Returns the received prefix if the transfer can be resumed later.
-  [[nodiscard]] KeptParts interrupt();
+  [[nodiscard]] PartialFrame interrupt();
   /// Call this after each part. If the frame carries the same record as `*kept`, takes ownership of
   /// `*kept` and returns the offset that the sender may skip to.
-  [[nodiscard]] std::optional<PartsMark> recognise(KeptParts* kept);
+  [[nodiscard]] std::optional<ResumeOffset> recognise(PartialFrame* kept);
   /// Continues at the offset that the sender skipped to. Returns false if it is not the offset that
   /// recognise() offered, in which case the link must be closed.
-  [[nodiscard]] bool skip_to(const PartsMark& mark);
+  [[nodiscard]] bool skip_to(const ResumeOffset& mark);
 
  private:
   static char* bytes_of(ByteBlock& block) { return block.data() + kHeadRoomBytes; }
@@ -63,7 +63,7 @@ class PartReader {
   size_t received_bytes_ = 0;
   size_t parts_ = 0;
   size_t first_part_bytes_ = 0;
-  KeptParts kept_;  // A longer prefix of the same record from an interrupted transfer.
+  PartialFrame kept_;  // A longer prefix of the same record from an interrupted transfer.
   HashStream hash_;
   MessageId id_ = 0;
   FrameError error_ = FrameError::kNone;

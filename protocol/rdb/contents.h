@@ -15,8 +15,8 @@ namespace kindred::rdb {
 struct Contents {
   uint8_t type = kTypeString;
   std::string_view string;  // A string that was stored verbatim. It points into the payload.
-  std::string unpacked;  // A string that was compressed or encoded as an integer.
-  ItemWriter items;  // A collection's items, in the format of `StringQuestion::What::kContents`.
+  std::string unpacked;     // A string that was compressed or encoded as an integer.
+  ItemWriter items;  // A collection's items, in the format of `StringQuery::What::kContents`.
 };
 
 /// Limits the decoded size of a payload, because a small payload can expand enormously.
@@ -27,16 +27,16 @@ class Budget {
 
   /// Deducts `bytes` from the budget. If too little is left, fails the reader and returns false.
   [[nodiscard]] bool take_bytes(uint64_t bytes, FieldReader& fields) {
-    return take(bytes, &bytes_left_, Flaw::kTooLong, fields);
+    return take(bytes, &bytes_left_, DecodeError::kTooLong, fields);
   }
   [[nodiscard]] bool take_element(FieldReader& fields) {
-    return take(1, &elements_left_, Flaw::kTooManyElements, fields);
+    return take(1, &elements_left_, DecodeError::kTooManyElements, fields);
   }
 
  private:
-  static bool take(uint64_t wanted, uint64_t* left, Flaw flaw, FieldReader& fields) {
+  static bool take(uint64_t wanted, uint64_t* left, DecodeError defect, FieldReader& fields) {
     if (wanted > *left) {
-      fields.fail(flaw);
+      fields.fail(defect);
       return false;
     }
     *left -= wanted;

@@ -33,8 +33,8 @@ LengthHead::LengthHead(uint8_t byte) : low_bits(byte & 0x3f) {
                                    : kForms[byte >> 6];
 }
 
-void FieldReader::fail(Flaw flaw) {
-  flaw_ = ok() ? flaw : flaw_;
+void FieldReader::fail(DecodeError defect) {
+  defect_ = ok() ? defect : defect_;
   reader_.fail();
 }
 
@@ -102,7 +102,7 @@ std::string_view FieldReader::unpack() {
   }
   constexpr uint64_t kLzfMax = std::numeric_limits<uint32_t>::max();
   if (packed.size() > kLzfMax || size > std::min(unpacked_left_, kLzfMax)) {
-    fail(Flaw::kTooLong);
+    fail(DecodeError::kTooLong);
     return {};
   }
   unpacked_left_ -= size;

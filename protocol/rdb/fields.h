@@ -25,7 +25,7 @@ struct LengthHead {
 enum class StringEncoding : uint8_t { kInteger8 = 0, kInteger16 = 1, kInteger32 = 2, kLzf = 3 };
 
 /// The reason why a payload was rejected.
-enum class Flaw : uint8_t { kNone, kMalformed, kTooLong, kTooManyElements, kUnknownType };
+enum class DecodeError : uint8_t { kNone, kMalformed, kTooLong, kTooManyElements, kUnknownType };
 
 /// Reads RDB fields from untrusted input. After the first error, every read returns zero or an
 /// empty value.
@@ -35,11 +35,13 @@ class FieldReader {
   FieldReader(std::string_view bytes, uint64_t unpacked_max)
       : reader_(bytes), unpacked_left_(unpacked_max) {}
 
-  Flaw flaw() const { return flaw_ != Flaw::kNone || reader_.ok() ? flaw_ : Flaw::kMalformed; }
-  bool ok() const { return flaw() == Flaw::kNone; }
+  DecodeError defect() const {
+    return defect_ != DecodeError::kNone || reader_.ok() ? defect_ : DecodeError::kMalformed;
+  }
+  bool ok() const { return defect() == DecodeError::kNone; }
   /// Returns true if all input was consumed without error.
   bool complete() const { return ok() && reader_.complete(); }
-  void fail(Flaw flaw);
+  void fail(DecodeError defect);
 
   uint64_t length();
   /// Reads an element count, and fails if it exceeds the number of remaining bytes.
@@ -59,7 +61,7 @@ class FieldReader {
   ByteReader reader_;
   uint64_t unpacked_left_;
   std::string room_;  // The buffer for decompressed strings and formatted integers.
-  Flaw flaw_ = Flaw::kNone;
+  DecodeError defect_ = DecodeError::kNone;
 };
 
 class FieldWriter {

@@ -16,7 +16,7 @@ namespace {
 constexpr size_t kBufferBytes = 1 << 20;
 
 /// RDB opcodes, which appear in place of a value type.
-enum class Mark : uint8_t {
+enum class Opcode : uint8_t {
   kSlotInfo = 244,
   kFunction = 245,
   kModuleData = 247,
@@ -47,8 +47,8 @@ FileReader::Next FileReader::next(FileKey* key) {
   }
   *key = FileKey{};
   uint8_t mark = byte();
-  while (ok() && read_mark(mark, key)) {
-    if (static_cast<Mark>(mark) == Mark::kEnd) {
+  while (ok() && read_opcode(mark, key)) {
+    if (static_cast<Opcode>(mark) == Opcode::kEnd) {
       return ok() ? Next::kEnd : Next::kDamaged;
     }
     mark = byte();
@@ -58,7 +58,7 @@ FileReader::Next FileReader::next(FileKey* key) {
   key->name = string();
   key->payload.push_back(static_cast<char>(mark));
   keep(&key->payload, payload_bytes_max_);
-  if (is_of_valkey(mark, version_)) {
+  if (is_valkey_type(mark, version_)) {
     skip_value_of_valkey(mark);
   } else {
     skip_value(mark);
@@ -88,43 +88,43 @@ void FileReader::read_head() {
   }
 }
 
-bool FileReader::read_mark(uint8_t mark, FileKey* key) {
-  switch (static_cast<Mark>(mark)) {
-    case Mark::kSlotInfo:  // Skip the slot number, key count and expiring key count.
+bool FileReader::read_opcode(uint8_t mark, FileKey* key) {
+  switch (static_cast<Opcode>(mark)) {
+    case Opcode::kSlotInfo:  // Skip the slot number, key count and expiring key count.
       length();
       length();
       length();
       return true;
-    case Mark::kFunction:
+    case Opcode::kFunction:
       ++functions_;
       skip_string();
       return true;
-    case Mark::kModuleData:
+    case Opcode::kModuleData:
       skip_module();
       return true;
-    case Mark::kIdleTime:
+    case Opcode::kIdleTime:
       length();
       return true;
-    case Mark::kFrequency:
+    case Opcode::kFrequency:
       byte();
       return true;
-    case Mark::kNote:
+    case Opcode::kNote:
       skip_strings(2);
       return true;
-    case Mark::kSizes:
+    case Opcode::kSizes:
       length();
       length();
       return true;
-    case Mark::kExpiryMs:
+    case Opcode::kExpiryMs:
       key->expire_at_ms = __builtin_bswap64(number(sizeof(uint64_t)));
       return true;
-    case Mark::kExpirySeconds:
+    case Opcode::kExpirySeconds:
       key->expire_at_ms = uint64_t{__builtin_bswap32(number(sizeof(uint32_t)))} * 1000;
       return true;
-    case Mark::kDatabase:
+    case Opcode::kDatabase:
       database_ = length();
       return true;
-    case Mark::kEnd:
+    case Opcode::kEnd:
       check_end();
       return true;
   }
@@ -179,9 +179,9 @@ void FileReader::skip_value(uint8_t type) {
       return skip_stream(known);
     case ValueType::kModule:
       return skip_module();
-    case ValueType::kHashOfLifetimes:
-    case ValueType::kHashListpackOfLifetimes:
-      return skip_hash_of_lifetimes(known);
+    case ValueType::kHashWithTtls:
+    case ValueType::kHashListpackWithTtls:
+      return skip_hash_with_ttls(known);
     case ValueType::kModuleUnmarked:
       break;
   }
@@ -189,7 +189,7 @@ void FileReader::skip_value(uint8_t type) {
 }
 
 void FileReader::skip_value_of_valkey(uint8_t type) {
-  if (type != kValkeyHashOfLifetimes) {
+  if (type != kValkeyHashWithTtls) {
     return refuse(type);
   }
   for (uint64_t left = length(); left > 0 && ok(); --left) {
@@ -199,7 +199,7 @@ void FileReader::skip_value_of_valkey(uint8_t type) {
 }
 
 void FileReader::refuse(uint8_t type) {
-  fail(name_of_refused(type, version_) + " is unsupported and cannot be skipped");
+  fail(describe_unsupported_type(type, version_) + " is unsupported and cannot be skipped");
 }
 
 void FileReader::skip_scored(ValueType type) {
@@ -225,8 +225,8 @@ void FileReader::skip_stream(ValueType type) {
   for (uint64_t left = length(); left > 0 && ok(); --left) {
     skip_strings(2);
   }
-  const int figures = type == ValueType::kStream1 ? 3 : 8;
-  for (int i = 0; i < figures; ++i) {
+  const int metrics_snapshot = type == ValueType::kStream1 ? 3 : 8;
+  for (int i = 0; i < metrics_snapshot; ++i) {
     length();
   }
   for (uint64_t left = length(); left > 0 && ok(); --left) {
@@ -256,8 +256,8 @@ void FileReader::skip_group(ValueType type) {
   constexpr size_t kIdBytes = sizeof(StreamId);
   constexpr size_t kTimeBytes = sizeof(uint64_t);
   skip_string();
-  const int figures = type == ValueType::kStream1 ? 2 : 3;
-  for (int i = 0; i < figures; ++i) {
+  const int metrics_snapshot = type == ValueType::kStream1 ? 2 : 3;
+  for (int i = 0; i < metrics_snapshot; ++i) {
     length();
   }
   for (uint64_t left = length(); left > 0 && ok(); --left) {
@@ -301,9 +301,9 @@ void FileReader::skip_module() {
   }
 }
 
-void FileReader::skip_hash_of_lifetimes(ValueType type) {
+void FileReader::skip_hash_with_ttls(ValueType type) {
   skip(sizeof(uint64_t));  // The earliest expiry time of any field.
-  if (type == ValueType::kHashListpackOfLifetimes) {
+  if (type == ValueType::kHashListpackWithTtls) {
     return skip_string();
   }
   for (uint64_t left = length(); left > 0 && ok(); --left) {
@@ -430,7 +430,7 @@ bool FileReader::refill() {
 
 void FileReader::fail(const std::string& why) {
   if (ok()) {
-    flaw_ = why + " at byte " + std::to_string(position());
+    defect_ = why + " at byte " + std::to_string(position());
   }
   end_ = at_;
 }

@@ -17,7 +17,7 @@ struct FileKey {
   /// The value as a DUMP payload, or empty if it exceeds the reader's size limit.
   std::string payload;
   uint64_t payload_bytes = 0;  // The encoded size of the value, even if it exceeds the limit.
-  uint64_t expire_at_ms = 0;  // The expiry time in Unix milliseconds, or 0 for none.
+  uint64_t expire_at_ms = 0;   // The expiry time in Unix milliseconds, or 0 for none.
   uint64_t database = 0;
   uint64_t position = 0;  // The key's byte offset in the file.
 };
@@ -36,7 +36,7 @@ class FileReader {
   [[nodiscard]] Next next(FileKey* key);
 
   /// Returns the parse error, including its byte offset.
-  const std::string& flaw() const { return flaw_; }
+  const std::string& defect() const { return defect_; }
   uint64_t position() const { return buffer_begins_at_ + at_; }
   uint64_t functions() const { return functions_; }
 
@@ -52,7 +52,7 @@ class FileReader {
 
   void read_head();
   /// Handles an RDB opcode between keys. Returns false if `mark` is a value type instead.
-  bool read_mark(uint8_t mark, FileKey* key);
+  bool read_opcode(uint8_t mark, FileKey* key);
   void check_end();
 
   void skip_value(uint8_t type);
@@ -64,7 +64,7 @@ class FileReader {
   void skip_group(ValueType type);
   void skip_producers();
   void skip_module();
-  void skip_hash_of_lifetimes(ValueType type);
+  void skip_hash_with_ttls(ValueType type);
 
   /// Starts capturing the bytes that are read into `to`, up to `bytes_max`.
   void keep(std::string* to, uint64_t bytes_max);
@@ -73,13 +73,13 @@ class FileReader {
   void sum_up();
   bool refill();
   void fail(const std::string& why);
-  bool ok() const { return flaw_.empty(); }
+  bool ok() const { return defect_.empty(); }
 
   Read read_;
   const uint64_t payload_bytes_max_;
   std::vector<char> buffer_;
-  size_t at_ = 0;  // The read position in the buffer.
-  size_t end_ = 0;  // The end of the valid bytes in the buffer.
+  size_t at_ = 0;      // The read position in the buffer.
+  size_t end_ = 0;     // The end of the valid bytes in the buffer.
   size_t summed_ = 0;  // The end of the bytes that have been checksummed and captured.
   uint64_t buffer_begins_at_ = 0;
   uint64_t checksum_ = 0;
@@ -91,7 +91,7 @@ class FileReader {
   uint16_t version_ = 0;
   uint64_t database_ = 0;
   uint64_t functions_ = 0;
-  std::string flaw_;
+  std::string defect_;
 };
 
 }  // namespace kindred::rdb

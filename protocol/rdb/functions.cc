@@ -44,11 +44,11 @@ std::string encode_functions(std::span<const std::string_view> libraries) {
 
 std::optional<std::vector<std::string>> decode_functions(std::string_view payload,
                                                          uint64_t bytes_max, std::string* error) {
-  if (!has_valid_foot(payload) || version_of(payload) > kVersion) {
+  if (!has_valid_footer(payload) || version_of(payload) > kVersion) {
     *error = "DUMP payload version or checksum are wrong";
     return std::nullopt;
   }
-  FieldReader fields(payload.substr(0, payload.size() - kFootBytes), bytes_max);
+  FieldReader fields(payload.substr(0, payload.size() - kFooterBytes), bytes_max);
   std::vector<std::string> libraries;
   size_t bytes = 0;
   while (!fields.complete()) {

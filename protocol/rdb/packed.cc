@@ -89,23 +89,23 @@ std::optional<std::string_view> ZiplistReader::next() {
   const uint8_t mark = reader_.u8();
   switch (mark >> 6) {
     case 0:
-      return told(reader_.raw(mark & 0x3fU));
+      return if_ok(reader_.raw(mark & 0x3fU));
     case 1:
-      return told(reader_.raw((mark & 0x3fU) << 8 | reader_.u8()));
+      return if_ok(reader_.raw((mark & 0x3fU) << 8 | reader_.u8()));
     case 2:
-      return told(reader_.raw(big_endian(sizeof(uint32_t))));
+      return if_ok(reader_.raw(big_endian(sizeof(uint32_t))));
     default:
       break;
   }
   if (const size_t bytes = integer_bytes(kZiplistIntegers, mark); bytes > 0) {
-    return told(text_of(integer(bytes)));
+    return if_ok(text_of(integer(bytes)));
   }
   constexpr uint8_t kLowest = 0xf1;  // The bytes 0xf1 to 0xfd encode the integers 0 to 12.
   constexpr uint8_t kHighest = 0xfd;
   if (mark < kLowest || mark > kHighest) {
     reader_.fail();
   }
-  return told(text_of(mark - kLowest));
+  return if_ok(text_of(mark - kLowest));
 }
 
 ListpackReader::ListpackReader(std::string_view bytes) : PackedReader(bytes) {
@@ -143,7 +143,7 @@ std::optional<std::string_view> ListpackReader::next() {
     reader_.fail();
   }
   reader_.raw(length_bytes(before - reader_.remaining()));
-  return told(item);
+  return if_ok(item);
 }
 
 std::optional<int64_t> ListpackReader::next_integer() {
@@ -177,7 +177,7 @@ std::optional<std::string_view> ZipmapReader::next() {
   const std::string_view item = reader_.raw(size);
   reader_.raw(room_behind);
   is_value_ = !is_value_;
-  return told(item);
+  return if_ok(item);
 }
 
 IntsetReader::IntsetReader(std::string_view bytes)
@@ -196,7 +196,7 @@ std::optional<std::string_view> IntsetReader::next() {
     return end();
   }
   --left_;
-  return told(text_of(integer(width_)));
+  return if_ok(text_of(integer(width_)));
 }
 
 ListpackWriter::ListpackWriter() : bytes_(kListpackHeadBytes, '\0') {}

@@ -29,7 +29,7 @@ class PackedReader {
   /// Reads a signed little-endian integer of the given width.
   int64_t integer(size_t bytes);
   uint64_t big_endian(size_t bytes);
-  std::optional<std::string_view> told(std::string_view item) const {
+  std::optional<std::string_view> if_ok(std::string_view item) const {
     return reader_.ok() ? std::optional(item) : std::nullopt;
   }
   /// Marks the end of the items. Any remaining input makes complete() false.

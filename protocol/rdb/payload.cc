@@ -21,8 +21,8 @@ void end_payload(uint16_t version, std::string* payload) {
   writer.u64(crc64(0, *payload));
 }
 
-bool has_valid_foot(std::string_view payload) {
-  if (payload.size() < kFootBytes) {
+bool has_valid_footer(std::string_view payload) {
+  if (payload.size() < kFooterBytes) {
     return false;
   }
   const std::string_view summed = payload.substr(0, payload.size() - sizeof(uint64_t));
@@ -30,26 +30,28 @@ bool has_valid_foot(std::string_view payload) {
 }
 
 uint16_t version_of(std::string_view payload) {
-  return load_le<uint16_t>(payload.data() + payload.size() - kFootBytes);
+  return load_le<uint16_t>(payload.data() + payload.size() - kFooterBytes);
 }
 
 bool is_payload(std::string_view bytes) {
-  return bytes.size() > kFootBytes && has_valid_foot(bytes);
+  return bytes.size() > kFooterBytes && has_valid_footer(bytes);
 }
 
-Flaw decode_payload(std::string_view payload, const ContentLimits& limits, Contents* contents) {
+DecodeError decode_payload(std::string_view payload, const ContentLimits& limits,
+                           Contents* contents) {
   const auto type = static_cast<uint8_t>(payload.front());
-  if (is_of_valkey(type, version_of(payload))) {
-    return Flaw::kUnknownType;
+  if (is_valkey_type(type, version_of(payload))) {
+    return DecodeError::kUnknownType;
   }
-  FieldReader fields(payload.substr(1, payload.size() - 1 - kFootBytes), limits.bytes_max);
+  FieldReader fields(payload.substr(1, payload.size() - 1 - kFooterBytes), limits.bytes_max);
   read_value(static_cast<ValueType>(type), fields, Budget(limits.bytes_max, limits.elements_max),
              contents);
-  return fields.flaw() == Flaw::kNone && !fields.complete() ? Flaw::kMalformed : fields.flaw();
+  return fields.defect() == DecodeError::kNone && !fields.complete() ? DecodeError::kMalformed
+                                                                     : fields.defect();
 }
 
-std::string refused_value(std::string_view payload) {
-  return name_of_refused(static_cast<uint8_t>(payload.front()), version_of(payload));
+std::string describe_unsupported_value(std::string_view payload) {
+  return describe_unsupported_type(static_cast<uint8_t>(payload.front()), version_of(payload));
 }
 
 }  // namespace kindred::rdb

@@ -11,7 +11,7 @@
 namespace kindred::rdb {
 
 /// Builds a DUMP payload: the value, the RDB version and a checksum. `contents` has the format of
-/// `StringQuestion::What::kContents`.
+/// `StringQuery::What::kContents`.
 [[nodiscard]] std::string encode_payload(uint8_t type, std::string_view contents);
 
 /// Appends the footer, which holds the RDB version and checksum, to an encoded value.
@@ -23,9 +23,9 @@ struct ContentLimits {
 };
 
 /// The size of the footer, which holds the RDB version and checksum.
-inline constexpr size_t kFootBytes = sizeof(uint16_t) + sizeof(uint64_t);
+inline constexpr size_t kFooterBytes = sizeof(uint16_t) + sizeof(uint64_t);
 /// Returns true if the payload ends in a footer with a correct checksum.
-[[nodiscard]] bool has_valid_foot(std::string_view payload);
+[[nodiscard]] bool has_valid_footer(std::string_view payload);
 /// Returns the RDB version of a payload with a valid footer.
 [[nodiscard]] uint16_t version_of(std::string_view payload);
 /// Returns true if `bytes` has a non-empty body and a valid footer.
@@ -34,10 +34,10 @@ inline constexpr size_t kFootBytes = sizeof(uint16_t) + sizeof(uint64_t);
 /// Decodes a RESTORE payload that has passed is_payload(). Newer RDB versions are accepted because
 /// existing encodings never change, but unknown value types are rejected. `limits` bounds time and
 /// memory for any input. Thread-safe.
-[[nodiscard]] Flaw decode_payload(std::string_view payload, const ContentLimits& limits,
-                                  Contents* contents);
+[[nodiscard]] DecodeError decode_payload(std::string_view payload, const ContentLimits& limits,
+                                         Contents* contents);
 
 /// Describes the unsupported value after decode_payload() has returned kUnknownType.
-[[nodiscard]] std::string refused_value(std::string_view payload);
+[[nodiscard]] std::string describe_unsupported_value(std::string_view payload);
 
 }  // namespace kindred::rdb

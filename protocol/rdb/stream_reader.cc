@@ -21,7 +21,7 @@ class StreamDecoder {
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
       read_node();
     }
-    read_figures();
+    read_metrics();
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
       read_group();
     }
@@ -45,7 +45,7 @@ class StreamDecoder {
       return value;
     };
     if (bytes.size() != sizeof(StreamId)) {
-      fields_.fail(Flaw::kMalformed);
+      fields_.fail(DecodeError::kMalformed);
       return {};
     }
     return {number(0), number(sizeof(uint64_t))};
@@ -67,19 +67,19 @@ class StreamDecoder {
     ItemWriter names;
     for (int64_t left = field_count.value_or(0); left > 0; --left) {
       if (!take_item(items.next(), &names)) {
-        return fields_.fail(Flaw::kMalformed);
+        return fields_.fail(DecodeError::kMalformed);
       }
     }
     if (!entries || !deleted || items.next_integer() != 0) {
-      return fields_.fail(Flaw::kMalformed);
+      return fields_.fail(DecodeError::kMalformed);
     }
     while (const auto flags = items.next()) {
       if (!read_entry(first, *flags, names, items)) {
-        return fields_.fail(Flaw::kMalformed);
+        return fields_.fail(DecodeError::kMalformed);
       }
     }
     if (!items.complete()) {
-      fields_.fail(Flaw::kMalformed);
+      fields_.fail(DecodeError::kMalformed);
     }
   }
 
@@ -138,20 +138,20 @@ class StreamDecoder {
     return true;
   }
 
-  void read_figures() {
+  void read_metrics() {
     fields_.length();  // Skip the number of entries.
-    StreamFigures figures;
-    figures.last_id = id();
+    StreamMetadata metadata;
+    metadata.last_id = id();
     if (type_ == ValueType::kStream1) {
-      figures.entries_added = ids_.entries.size();
+      metadata.entries_added = ids_.entries.size();
     } else {
       id();  // Skip the id of the first entry.
-      figures.max_deleted_id = id();
-      figures.entries_added = fields_.length();
+      metadata.max_deleted_id = id();
+      metadata.entries_added = fields_.length();
     }
     ids_.length = ids_.entries.size();
-    ids_.figures = figures;
-    change_.put_figures(figures);
+    ids_.metadata = metadata;
+    change_.put_metadata(metadata);
   }
 
   void read_group() {
@@ -167,7 +167,7 @@ class StreamDecoder {
       entry.delivered_ms = fields_.bytes().u64();
       entry.deliveries = static_cast<int64_t>(fields_.length());
       if (!pending.emplace(entry.id, entry).second) {
-        fields_.fail(Flaw::kMalformed);
+        fields_.fail(DecodeError::kMalformed);
       }
     }
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
@@ -178,7 +178,7 @@ class StreamDecoder {
     const bool is_known = type_ < ValueType::kStream5 || fields_.length() == 0;
     if (!is_known || !pending.empty() || !budget_.take_element(fields_) ||
         !budget_.take_bytes(name.size(), fields_)) {
-      return fields_.fail(Flaw::kMalformed);
+      return fields_.fail(DecodeError::kMalformed);
     }
     change_.put_group(name, group);
   }
@@ -196,7 +196,7 @@ class StreamDecoder {
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
       const auto found = pending->find(raw_id());
       if (found == pending->end()) {
-        return fields_.fail(Flaw::kMalformed);
+        return fields_.fail(DecodeError::kMalformed);
       }
       found->second.consumer = name;
       if (!take_part(group, name)) {

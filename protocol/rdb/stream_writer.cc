@@ -129,10 +129,10 @@ void write_stream(std::string_view contents, FieldWriter& fields) {
     fields.string(pack(node));
   }
   fields.length(stream.entries.size());
-  write_id(stream.figures.last_id, fields);
+  write_id(stream.metadata.last_id, fields);
   write_id(stream.first_id(), fields);
-  write_id(stream.figures.max_deleted_id, fields);
-  fields.length(stream.figures.entries_added);
+  write_id(stream.metadata.max_deleted_id, fields);
+  fields.length(stream.metadata.entries_added);
   fields.length(stream.groups.size());
   for (const auto& [name, group] : stream.groups) {
     write_group(name, group, fields);

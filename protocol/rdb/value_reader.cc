@@ -68,7 +68,7 @@ class CollectionReader {
       }
     }
     if (!items.complete()) {
-      fields_.fail(Flaw::kMalformed);
+      fields_.fail(DecodeError::kMalformed);
     }
   }
 
@@ -86,7 +86,7 @@ class CollectionReader {
       } else if (form == kNodePacked) {
         take_packed<ListpackReader>();
       } else {
-        fields_.fail(Flaw::kMalformed);
+        fields_.fail(DecodeError::kMalformed);
       }
     }
   }
@@ -94,7 +94,7 @@ class CollectionReader {
   /// Call this last. It rejects incomplete pairs and, like Redis, empty collections.
   void finish() {
     if (count_ == 0 || count_ % stride_ != 0) {
-      fields_.fail(Flaw::kMalformed);
+      fields_.fail(DecodeError::kMalformed);
     }
   }
 
@@ -115,7 +115,7 @@ class CollectionReader {
   }
   void add_score(double score) {
     if (std::isnan(score)) {
-      fields_.fail(Flaw::kMalformed);
+      fields_.fail(DecodeError::kMalformed);
     }
     add(score_bytes(score));
   }
@@ -177,7 +177,7 @@ void read_value(ValueType type, FieldReader& fields, Budget budget, Contents* co
       std::find_if(std::begin(kCollectionForms), std::end(kCollectionForms),
                    [type](const CollectionForm& known) { return known.form == type; });
   if (form == std::end(kCollectionForms)) {
-    return fields.fail(Flaw::kUnknownType);
+    return fields.fail(DecodeError::kUnknownType);
   }
   CollectionReader reader(form->type, fields, budget, contents);
   (reader.*form->take)();

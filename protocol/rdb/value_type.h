@@ -30,8 +30,8 @@ enum class ValueType : uint8_t {
   kStream2 = 19,
   kSetListpack = 20,
   kStream3 = 21,
-  kHashOfLifetimes = 24,
-  kHashListpackOfLifetimes = 25,
+  kHashWithTtls = 24,
+  kHashListpackWithTtls = 25,
   kStream4 = 26,
   kStream5 = 27,
 };
@@ -49,17 +49,17 @@ inline constexpr uint64_t kNodePacked = 2;
 
 /// RDB format versions.
 inline constexpr uint16_t kVersionOfScoresAsDoubles = 8;  // Introduced in Redis 4.0.
-inline constexpr uint16_t kVersionOfStream2 = 10;  // Introduced in Redis 7.0.
+inline constexpr uint16_t kVersionOfStream2 = 10;         // Introduced in Redis 7.0.
 /// Valkey's RDB versions start here, to avoid colliding with those of Redis.
 inline constexpr uint16_t kValkeyVersionMin = 80;
 /// The first type byte whose meaning differs between Redis and Valkey.
-inline constexpr uint8_t kTypeOfItsOwnMin = 22;
-inline constexpr uint8_t kValkeyHashOfLifetimes = 22;
-[[nodiscard]] constexpr bool is_of_valkey(uint8_t type, uint16_t version) {
-  return version >= kValkeyVersionMin && type >= kTypeOfItsOwnMin;
+inline constexpr uint8_t kVendorTypeMin = 22;
+inline constexpr uint8_t kValkeyHashWithTtls = 22;
+[[nodiscard]] constexpr bool is_valkey_type(uint8_t type, uint16_t version) {
+  return version >= kValkeyVersionMin && type >= kVendorTypeMin;
 }
 
 /// Describes an unsupported value type for error messages.
-[[nodiscard]] std::string name_of_refused(uint8_t type, uint16_t version);
+[[nodiscard]] std::string describe_unsupported_type(uint8_t type, uint16_t version);
 
 }  // namespace kindred::rdb

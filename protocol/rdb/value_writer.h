@@ -10,7 +10,7 @@ namespace kindred::rdb {
 
 /// Appends a type byte and a value that Redis 7.0 can load, and returns the RDB version to use.
 /// Only streams use listpacks, because Redis compacts other small values when loading them.
-/// `contents` has the format of `StringQuestion::What::kContents`.
+/// `contents` has the format of `StringQuery::What::kContents`.
 uint16_t write_value(uint8_t type, std::string_view contents, std::string* out);
 
 }  // namespace kindred::rdb

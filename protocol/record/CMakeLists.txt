@@ -9,5 +9,5 @@ endif()
 kindred_room(kindred_record
   HOT hash.cc key.cc record.cc state_bytes.cc
   WARM block_tracing.cc client_context.cc collection_record.cc large_records.cc
-  COLD dump.cc node_file.cc saved_copy.cc
+  COLD dump.cc node_file.cc saved_replica.cc
   DEPENDS kindred_causal kindred_entropy kindred_keyspace kindred_ring ${wide_hash})

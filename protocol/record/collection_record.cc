@@ -67,7 +67,7 @@ void encode_collection_head(uint64_t key_hash, const CollectionHead& head, std::
   out->resize(kHeadBytesMin + state_bytes_max(head.state));
   char* to = out->data() + kChecksumBytes;
   *to++ = static_cast<char>(kCollectionFormat);
-  to = store_le(to, head.life);
+  to = store_le(to, head.generation);
   to = store_le(to, head.change);
   to = store_le(to, head.count);
   to = store_le(to, head.sum);
@@ -81,23 +81,23 @@ bool decode_collection_head(uint64_t key_hash, std::string_view record, Collecti
     return false;
   }
   ByteReader reader(record.substr(kChecksumBytes + 1));
-  head->life = reader.u32();
+  head->generation = reader.u32();
   head->change = reader.u64();
   head->count = reader.u64();
   head->sum = reader.u64();
   return load_state(reader.rest(), &head->state) && head->state.siblings.empty();
 }
 
-void encode_element_key(std::string_view record_key, uint32_t life, const Dot& dot,
+void encode_element_key(std::string_view record_key, uint32_t generation, const Dot& dot,
                         std::string* out) {
   out->assign(record_key);
   out->front() = static_cast<char>(StoredKind::kElement);
-  append_be(out, life);
+  append_be(out, generation);
   append_be(out, dot.stamp);
   append_be(out, dot.actor);
 }
 
-bool decode_element_key(std::string_view stored, std::string* record_key, uint32_t* life,
+bool decode_element_key(std::string_view stored, std::string* record_key, uint32_t* generation,
                         Dot* dot) {
   if (stored.size() <= kElementTailBytes ||
       stored.front() != static_cast<char>(StoredKind::kElement)) {
@@ -106,16 +106,16 @@ bool decode_element_key(std::string_view stored, std::string* record_key, uint32
   const size_t tail_at = stored.size() - kElementTailBytes;
   *record_key = with_kind(stored.substr(0, tail_at), StoredKind::kRecord);
   ByteReader reader(stored.substr(tail_at));
-  *life = __builtin_bswap32(reader.u32());
+  *generation = __builtin_bswap32(reader.u32());
   dot->stamp = __builtin_bswap64(reader.u64());
   dot->actor = __builtin_bswap64(reader.u64());
   return reader.complete() && dot->stamp != 0 && dot->actor != 0;
 }
 
-StoredKeyRange elements_range(std::string_view record_key, uint32_t life) {
+StoredKeyRange elements_range(std::string_view record_key, uint32_t generation) {
   StoredKeyRange range;
   range.begin = with_kind(record_key, StoredKind::kElement);
-  append_be(&range.begin, life);
+  append_be(&range.begin, generation);
   range.end = range.begin;
   range.end.append(2 * sizeof(uint64_t) + 1, '\xff');  // This suffix sorts after every dot.
   return range;

@@ -19,12 +19,11 @@ namespace kindred {
 struct CollectionHead {
   /// The generation number, which is also part of each element's key. Rewriting the entire
   /// collection starts a new generation.
-  uint32_t life =
-      0;
+  uint32_t generation = 0;
   uint64_t change = 0;  // The number of updates applied in this generation.
-  uint64_t count = 0;  // The number of element records.
-  uint64_t sum = 0;  // The sum of digest_of() over the elements' dots.
-  State state;  // The causal context and floor, without any siblings.
+  uint64_t count = 0;   // The number of element records.
+  uint64_t sum = 0;     // The sum of digest_of() over the elements' dots.
+  State state;          // The causal context and floor, without any siblings.
 };
 
 /// Returns true if `record` is a CollectionHead and not an ordinary record.
@@ -39,13 +38,13 @@ void encode_collection_head(uint64_t key_hash, const CollectionHead& head, std::
                                           CollectionHead* head);
 
 /// Builds the engine key of an element. `record_key` is the engine key of its collection.
-void encode_element_key(std::string_view record_key, uint32_t life, const Dot& dot,
+void encode_element_key(std::string_view record_key, uint32_t generation, const Dot& dot,
                         std::string* out);
 /// Splits an element's engine key into its components. Returns false if it is malformed.
 [[nodiscard]] bool decode_element_key(std::string_view stored, std::string* record_key,
-                                      uint32_t* life, Dot* dot);
+                                      uint32_t* generation, Dot* dot);
 /// Returns the key range of the elements in one generation of a collection.
-[[nodiscard]] StoredKeyRange elements_range(std::string_view record_key, uint32_t life);
+[[nodiscard]] StoredKeyRange elements_range(std::string_view record_key, uint32_t generation);
 /// Returns the key range of the elements of all collections.
 [[nodiscard]] StoredKeyRange all_elements_range();
 /// Extracts the key hash from the engine key of a record or a collection change.

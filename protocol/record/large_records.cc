@@ -64,7 +64,7 @@ bool LargeRecords::decode(const KeyRef& key, std::string_view record, State* sta
            checked.record.size() == record.size();
   });
   if (!is_checked) {
-    if (!has_right_checksum(key, record)) {
+    if (!has_valid_checksum(key, record)) {
       return false;
     }
     checked_.push_back({key.hash, held});

@@ -24,7 +24,7 @@ constexpr size_t kNodeFileChecksumBytes = 8;
 // The smallest encoded member has two ids, four empty strings, two ports and a weight.
 constexpr size_t kMemberBytesMin = 2 * 8 + 4 + 2 * 2 + 4;
 constexpr uint8_t kMemberIsLeaving = 1;  // A bit in a member's flag byte.
-constexpr uint8_t kHasRegisters = 1;  // The bits in a keyspace's flag byte.
+constexpr uint8_t kHasRegisters = 1;     // The bits in a keyspace's flag byte.
 constexpr uint8_t kIsTogether = 2;
 
 void write_address(ByteWriter& writer, const Address& address) {
@@ -46,7 +46,7 @@ void write_ring(ByteWriter& writer, const Ring& ring) {
   writer.u32(ring.partition_count());
   writer.u32(ring.replicas());
   writer.u32(ring.copies());
-  for (const NodeId owner : ring.flat_owners()) {
+  for (const NodeId owner : ring.flat_replicas()) {
     writer.u64(owner);
   }
 }
@@ -56,8 +56,8 @@ void write_moves(ByteWriter& writer, const std::vector<Move>& moves) {
   for (const Move& move : moves) {
     writer.u16(static_cast<uint16_t>(move.partition));
     writer.u8(static_cast<uint8_t>(move.phase));
-    writer.u8(static_cast<uint8_t>(move.new_owners.size()));
-    for (const NodeId owner : move.new_owners) {
+    writer.u8(static_cast<uint8_t>(move.new_replicas.size()));
+    for (const NodeId owner : move.new_replicas) {
       writer.u64(owner);
     }
   }
@@ -114,8 +114,8 @@ void write_layers(ByteWriter& writer, const std::vector<Layer>& layers) {
   writer.varint(layers.size());
   for (const Layer& layer : layers) {
     writer.sized(layer.pattern);
-    writer.u8(layer.copies_most);
-    writer.u8(layer.falls_to);
+    writer.u8(layer.max_replicas);
+    writer.u8(layer.reducing_to);
   }
 }
 
@@ -129,24 +129,24 @@ void write_users(ByteWriter& writer, const std::vector<CommittedUser>& users) {
 
 /// Returns true if the configuration uses databases, colocation or key migration, which need the
 /// newest format.
-bool needs_databases(const ClusterDocument& cluster) {
-  return !cluster.databases.empty() || cluster.regrouping.is_under_way() ||
+bool needs_databases(const ClusterConfig& cluster) {
+  return !cluster.databases.empty() || cluster.key_migration.is_under_way() ||
          std::ranges::any_of(cluster.keyspaces, [](const Keyspace& keyspace) {
            return keyspace.together || has_key_prefix(keyspace.pattern);
          });
 }
 
-void write_databases(ByteWriter& writer, const ClusterDocument& cluster) {
+void write_databases(ByteWriter& writer, const ClusterConfig& cluster) {
   writer.varint(cluster.databases.size());
   for (const Database& database : cluster.databases) {
     writer.u8(database.number);
     writer.u64(database.flush_stamp);
   }
-  const Regrouping& regrouping = cluster.regrouping;
-  writer.u8(static_cast<uint8_t>(regrouping.phase));
-  writer.u64(regrouping.since_epoch);
-  writer.u64(regrouping.driver);
-  write_keyspaces(writer, regrouping.other);
+  const KeyMigration& key_migration = cluster.key_migration;
+  writer.u8(static_cast<uint8_t>(key_migration.phase));
+  writer.u64(key_migration.since_epoch);
+  writer.u64(key_migration.driver);
+  write_keyspaces(writer, key_migration.other);
 }
 
 void write_tag_key(ByteWriter& writer, const TagKey& key) {
@@ -228,7 +228,7 @@ std::vector<Move> read_moves(ByteReader& reader) {
     move.phase = static_cast<MovePhase>(reader.u8());
     const uint8_t owner_count = reader.u8();
     for (uint8_t i = 0; i < owner_count && reader.ok(); ++i) {
-      move.new_owners.push_back(reader.u64());
+      move.new_replicas.push_back(reader.u64());
     }
   }
   return moves;
@@ -299,8 +299,8 @@ std::vector<Layer> read_layers(ByteReader& reader) {
   std::vector<Layer> layers(reader.count(3, kLayersMax - 1));
   for (Layer& layer : layers) {
     layer.pattern = read_text(reader);
-    layer.copies_most = reader.u8();
-    layer.falls_to = reader.u8();
+    layer.max_replicas = reader.u8();
+    layer.reducing_to = reader.u8();
   }
   return layers;
 }
@@ -324,25 +324,25 @@ TagKey read_tag_key(ByteReader& reader) {
   return key;
 }
 
-void read_databases(ByteReader& reader, ClusterDocument* cluster) {
+void read_databases(ByteReader& reader, ClusterConfig* cluster) {
   cluster->databases.resize(reader.count(1 + 8, kDatabases));
   for (Database& database : cluster->databases) {
     database.number = reader.u8();
     database.flush_stamp = reader.u64();
   }
-  Regrouping& regrouping = cluster->regrouping;
-  regrouping.phase = static_cast<Regrouping::Phase>(reader.u8());
-  if (regrouping.phase > Regrouping::Phase::kCarrying) {
+  KeyMigration& key_migration = cluster->key_migration;
+  key_migration.phase = static_cast<KeyMigration::Phase>(reader.u8());
+  if (key_migration.phase > KeyMigration::Phase::kMigrating) {
     reader.fail();
   }
-  regrouping.since_epoch = reader.u64();
-  regrouping.driver = reader.u64();
-  regrouping.other = read_keyspaces(reader, kNodeFileVersion);
+  key_migration.since_epoch = reader.u64();
+  key_migration.driver = reader.u64();
+  key_migration.other = read_keyspaces(reader, kNodeFileVersion);
 }
 
 /// Reads the fields that successive format versions appended after the ring.
 void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_count,
-                       ClusterDocument* cluster) {
+                       ClusterConfig* cluster) {
   if (version == kVersionWithoutMoves) {
     return;
   }
@@ -374,7 +374,7 @@ void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_
   }
 }
 
-void read_fields(ByteReader& reader, uint16_t version, ClusterDocument* cluster) {
+void read_fields(ByteReader& reader, uint16_t version, ClusterConfig* cluster) {
   cluster->cluster_id = reader.u64();
   cluster->generation = reader.u32();
   cluster->epoch = reader.u64();
@@ -396,7 +396,7 @@ void read_fields(ByteReader& reader, uint16_t version, ClusterDocument* cluster)
 
 }  // namespace
 
-void encode_cluster(const ClusterDocument& cluster, std::string* out) {
+void encode_cluster(const ClusterConfig& cluster, std::string* out) {
   out->assign(kNodeFileMagic);
   ByteWriter writer(out);
   const bool has_databases = needs_databases(cluster);
@@ -431,7 +431,7 @@ void encode_cluster(const ClusterDocument& cluster, std::string* out) {
   writer.u64(hash64(*out));
 }
 
-ClusterBytes decode_cluster(std::string_view bytes, ClusterDocument* cluster) {
+ClusterBytes decode_cluster(std::string_view bytes, ClusterConfig* cluster) {
   if (!bytes.starts_with(kNodeFileMagic)) {
     return ClusterBytes::kForeign;
   }
@@ -447,7 +447,7 @@ ClusterBytes decode_cluster(std::string_view bytes, ClusterDocument* cluster) {
   if (version > kNodeFileVersion) {
     return ClusterBytes::kVersionNewer;
   }
-  *cluster = ClusterDocument{};
+  *cluster = ClusterConfig{};
   if (version < kVersionWithoutMoves) {
     return ClusterBytes::kDamaged;
   }

@@ -16,17 +16,17 @@ inline constexpr size_t kClusterTextBytesMax = 255;  // The limit for node names
 
 /// Encodes the cluster configuration into `out`, for files and frames alike: magic, version, fields
 /// and checksum (see docs/design/formats.md). Thread-safe.
-void encode_cluster(const ClusterDocument& cluster, std::string* out);
+void encode_cluster(const ClusterConfig& cluster, std::string* out);
 
 enum class ClusterBytes : uint8_t {
   kValid,
-  kForeign,  // The bytes are not a cluster configuration.
+  kForeign,       // The bytes are not a cluster configuration.
   kVersionNewer,  // written by a later version of the program
-  kDamaged,  // The input is truncated, fails its checksum or has invalid fields.
+  kDamaged,       // The input is truncated, fails its checksum or has invalid fields.
 };
 
 /// Decodes a cluster configuration. `cluster` is unspecified unless the result is kValid.
 /// Thread-safe.
-[[nodiscard]] ClusterBytes decode_cluster(std::string_view bytes, ClusterDocument* cluster);
+[[nodiscard]] ClusterBytes decode_cluster(std::string_view bytes, ClusterConfig* cluster);
 
 }  // namespace kindred

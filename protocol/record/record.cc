@@ -24,7 +24,7 @@ std::string_view seal_record(const KeyRef& key, char* to, const char* end) {
 }
 
 /// Copies in chunks and yields between them, so that a worker on the same core is not starved.
-char* store_giving_way(char* to, std::string_view bytes) {
+char* store_yielding(char* to, std::string_view bytes) {
   for (; bytes.size() > kLargeValueBytes; bytes.remove_prefix(kLargeValueBytes)) {
     to = store_bytes(to, bytes.substr(0, kLargeValueBytes));
     std::this_thread::yield();
@@ -33,7 +33,7 @@ char* store_giving_way(char* to, std::string_view bytes) {
 }
 
 /// Computes a record's checksum in chunks, yielding between them.
-uint32_t checksum_giving_way(const KeyRef& key, std::string_view record) {
+uint32_t checksum_yielding(const KeyRef& key, std::string_view record) {
   constexpr size_t kPieceBytes = size_t{1} << 20;
   HashStream hash;
   for (record.remove_prefix(kRecordChecksumBytes); record.size() > kPieceBytes;
@@ -81,7 +81,7 @@ std::string record_head(const State& state) {
   return head;
 }
 
-bool can_be_made_in_place(const State& state) {
+bool can_encode_in_place(const State& state) {
   const std::string head = record_head(state);
   return !head.empty() && state.siblings.back().value.has_room(kRecordChecksumBytes + head.size());
 }
@@ -101,15 +101,15 @@ Value encode_large_record(const KeyRef& key, const State& state) {
   return Value::shared(block, write_record(key, state, block->data()));
 }
 
-bool has_right_checksum(const KeyRef& key, std::string_view record) {
+bool has_valid_checksum(const KeyRef& key, std::string_view record) {
   return record.size() >= kRecordChecksumBytes &&
          load_le<uint32_t>(record.data()) ==
              checksum(key.hash, hash64(record.substr(kRecordChecksumBytes)));
 }
 
-bool is_sound_large_record(const KeyRef& key, std::string_view record) {
+bool verify_large_record(const KeyRef& key, std::string_view record) {
   return record.size() >= kRecordChecksumBytes &&
-         load_le<uint32_t>(record.data()) == checksum_giving_way(key, record);
+         load_le<uint32_t>(record.data()) == checksum_yielding(key, record);
 }
 
 Value copy_of_record(std::string_view record) {
@@ -117,7 +117,7 @@ Value copy_of_record(std::string_view record) {
     return held;
   }
   const auto block = ByteBlock::make(static_cast<uint32_t>(record.size()));
-  return Value::shared(block, {block->data(), store_giving_way(block->data(), record)});
+  return Value::shared(block, {block->data(), store_yielding(block->data(), record)});
 }
 
 Value record_without_round(const KeyRef& key, std::string_view record) {
@@ -127,8 +127,8 @@ Value record_without_round(const KeyRef& key, std::string_view record) {
   }
   const auto block = ByteBlock::make(static_cast<uint32_t>(kRecordChecksumBytes + rest.size()));
   char* const to = block->data();
-  const std::string_view made(to, store_giving_way(to + kRecordChecksumBytes, rest));
-  store_le(to, checksum_giving_way(key, made));
+  const std::string_view made(to, store_yielding(to + kRecordChecksumBytes, rest));
+  store_le(to, checksum_yielding(key, made));
   return Value::shared(block, made);
 }
 
@@ -137,7 +137,7 @@ Value record_without_round(const KeyRef& key, std::string_view record) {
     state->clear();
     return true;
   }
-  return has_right_checksum(key, record) && load_state(record.substr(kRecordChecksumBytes), state);
+  return has_valid_checksum(key, record) && load_state(record.substr(kRecordChecksumBytes), state);
 }
 
 }  // namespace kindred

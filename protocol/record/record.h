@@ -24,16 +24,16 @@ void encode_record(const KeyRef& key, const State& state, std::string* out);
 /// space in front (see Value::widened()), the record is built in place without copying that value.
 [[nodiscard]] Value encode_large_record(const KeyRef& key, const State& state);
 /// Returns true if encode_large_record() can currently build the record in place.
-[[nodiscard]] bool can_be_made_in_place(const State& state);
+[[nodiscard]] bool can_encode_in_place(const State& state);
 
 /// Returns the part of the record between the checksum and the last value. Returns an empty string
 /// if there is no value or that part may exceed kHeadRoomBytes.
 [[nodiscard]] std::string record_head(const State& state);
 
 /// Verifies the record's checksum against its contents and `key`.
-[[nodiscard]] bool has_right_checksum(const KeyRef& key, std::string_view record);
-/// Like has_right_checksum(), but yields the CPU between chunks. Intended for storage threads.
-[[nodiscard]] bool is_sound_large_record(const KeyRef& key, std::string_view record);
+[[nodiscard]] bool has_valid_checksum(const KeyRef& key, std::string_view record);
+/// Like has_valid_checksum(), but yields the CPU between chunks. Intended for storage threads.
+[[nodiscard]] bool verify_large_record(const KeyRef& key, std::string_view record);
 
 /// Converts a hint's record into the form that replicas store by removing its reap round. Returns
 /// an empty value if it has no round. Yields the CPU while copying.

@@ -5,7 +5,7 @@
 
 #include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
-#include "protocol/record/left_out.h"
+#include "protocol/record/zero_copy_scope.h"
 #include "replication/ring/invariant.h"
 
 namespace kindred {
@@ -27,7 +27,7 @@ constexpr unsigned kManySiblings = 3;
 constexpr unsigned kFloorShift = 6;
 
 // The ways to encode the floor dot. The canonical encoding uses the first one that applies.
-enum class FloorPlace : uint8_t { kNone = 0, kLastSibling, kReference, kExplicit };
+enum class FloorEncoding : uint8_t { kNone = 0, kLastSibling, kReference, kExplicit };
 
 // A sibling's header byte holds these flags, and its Reference index in the upper four bits.
 constexpr unsigned kIsRegister = 1U << 0;
@@ -41,7 +41,7 @@ constexpr unsigned kLargeIndex = 15;
 // entries, no individual dots, and one string without a TTL whose dot is the floor. It has a fast
 // path. All other input, including corrupt input, goes to the general code.
 constexpr unsigned kPlainShape =
-    (1U << kSiblingsShift) | (static_cast<unsigned>(FloorPlace::kLastSibling) << kFloorShift);
+    (1U << kSiblingsShift) | (static_cast<unsigned>(FloorEncoding::kLastSibling) << kFloorShift);
 constexpr unsigned kHeadFlags = (1U << kIndexShift) - 1;
 
 constexpr size_t kSiblingHeadBytesMax = 1 + kVarintBytesMax + 1 + 8 + 8 + kVarintBytesMax;
@@ -93,22 +93,22 @@ bool resolve(ByteReader& reader, const CausalContext& context, uint64_t index, b
   return true;
 }
 
-FloorPlace place_of_floor(const State& state, Reference* reference) {
+FloorEncoding choose_floor_encoding(const State& state, Reference* reference) {
   if (state.floor.is_zero()) {
-    return FloorPlace::kNone;
+    return FloorEncoding::kNone;
   }
   if (!state.siblings.empty() && state.siblings.back().dot == state.floor) {
-    return FloorPlace::kLastSibling;
+    return FloorEncoding::kLastSibling;
   }
-  return find_reference(state.context, state.floor, reference) ? FloorPlace::kReference
-                                                               : FloorPlace::kExplicit;
+  return find_reference(state.context, state.floor, reference) ? FloorEncoding::kReference
+                                                               : FloorEncoding::kExplicit;
 }
 
-char* store_floor(char* to, const State& state, FloorPlace place, const Reference& reference) {
-  if (place == FloorPlace::kExplicit) {
+char* store_floor(char* to, const State& state, FloorEncoding place, const Reference& reference) {
+  if (place == FloorEncoding::kExplicit) {
     return store_dot(to, state.floor);
   }
-  if (place == FloorPlace::kReference) {
+  if (place == FloorEncoding::kReference) {
     to = store_varint(to, (reference.index << 1) | (reference.is_older ? 1 : 0));
     return reference.is_older ? store_le(to, state.floor.stamp) : to;
   }
@@ -167,15 +167,15 @@ class StateLoader {
     return above + many;
   }
 
-  FloorPlace floor_place() const { return static_cast<FloorPlace>(shape_ >> kFloorShift); }
+  FloorEncoding floor_encoding() const { return static_cast<FloorEncoding>(shape_ >> kFloorShift); }
 
   bool load_floor() {
     state_.floor = Dot{};
-    if (floor_place() == FloorPlace::kExplicit) {
+    if (floor_encoding() == FloorEncoding::kExplicit) {
       state_.floor = load_dot(reader_);
       return state_.floor.actor != 0 && state_.floor.stamp != 0;
     }
-    if (floor_place() == FloorPlace::kReference) {
+    if (floor_encoding() == FloorEncoding::kReference) {
       const uint64_t reference = reader_.varint();
       return resolve(reader_, state_.context, reference >> 1, (reference & 1) != 0, &state_.floor);
     }
@@ -218,16 +218,16 @@ class StateLoader {
   }
 
   // Resolves a kLastSibling floor. Returns false if the floor's encoding is not the one that
-  // place_of_floor() chooses, or if a register sibling is below the floor.
+  // choose_floor_encoding() chooses, or if a register sibling is below the floor.
   bool is_floor_canonical() {
-    if (floor_place() == FloorPlace::kLastSibling) {
+    if (floor_encoding() == FloorEncoding::kLastSibling) {
       if (state_.siblings.empty()) {
         return false;
       }
       state_.floor = state_.siblings.back().dot;
     }
     Reference unused;
-    return place_of_floor(state_, &unused) == floor_place() &&
+    return choose_floor_encoding(state_, &unused) == floor_encoding() &&
            std::none_of(state_.siblings.begin(), state_.siblings.end(),
                         [&](const Sibling& sibling) {
                           return sibling.is_register && sibling.dot < state_.floor;
@@ -295,7 +295,7 @@ char* store_plain_register(char* to, const State& state) {
   *to++ = static_cast<char>(kPlainShape | entries.size());
   to = store_causal_context(to, state.context);
   *to++ = static_cast<char>(kIsRegister | (index << kIndexShift));
-  return store_load(to, sibling.value.bytes());
+  return store_payload(to, sibling.value.bytes());
 }
 
 }  // namespace
@@ -321,12 +321,12 @@ namespace {
   const size_t sibling_count = state.siblings.size();
   require(entry_count + dot_count != 0, "a written state has a context");
   Reference floor_reference;
-  const FloorPlace floor_place = place_of_floor(state, &floor_reference);
+  const FloorEncoding floor_encoding = choose_floor_encoding(state, &floor_reference);
   *to++ = static_cast<char>(kFormat);
   *to++ = static_cast<char>(std::min<size_t>(entry_count, kManyEntries) |
                             (dot_count != 0 ? kHasDots : 0) |
                             (std::min<size_t>(sibling_count, kManySiblings) << kSiblingsShift) |
-                            (static_cast<unsigned>(floor_place) << kFloorShift));
+                            (static_cast<unsigned>(floor_encoding) << kFloorShift));
   if (entry_count >= kManyEntries) {
     to = store_varint(to, entry_count - kManyEntries);
   }
@@ -337,13 +337,13 @@ namespace {
     to = store_varint(to, sibling_count - kManySiblings);
   }
   to = store_causal_context(to, state.context);
-  to = store_floor(to, state, floor_place, floor_reference);
+  to = store_floor(to, state, floor_encoding, floor_reference);
   for (const Sibling& sibling : state.siblings) {
     to = store_sibling_head(to, state.context, sibling);
     if (&sibling != &state.siblings.back()) {
       to = store_varint(to, sibling.value.size());
     }
-    to = store_load(to, sibling.value.bytes());
+    to = store_payload(to, sibling.value.bytes());
   }
   return to;
 }

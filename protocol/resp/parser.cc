@@ -59,13 +59,13 @@ RequestParser::RequestParser(const RequestLimits& limits) : limits_(limits) {}
 
 std::span<char> RequestParser::writable(size_t min_bytes) {
   min_bytes = std::max<size_t>(min_bytes, 1);
-  if (apart_handed_out_ != 0) [[unlikely]] {
-    forget_apart();
+  if (large_args_returned_ != 0) [[unlikely]] {
+    release_large_args();
   }
   if (bulk_length_ >= static_cast<int64_t>(kLargeValueBytes)) [[unlikely]] {
-    begin_apart();
+    begin_large_arg();
   }
-  if (reads_apart()) [[unlikely]] {
+  if (is_reading_large_arg()) [[unlikely]] {
     return arriving_->writable();
   }
   if (begin_ == end_) {
@@ -89,31 +89,32 @@ std::span<char> RequestParser::writable(size_t min_bytes) {
 }
 
 // Moves a partially received large argument from the buffer into its own block.
-void RequestParser::begin_apart() {
+void RequestParser::begin_large_arg() {
   const std::string_view begin(buffer_.get() + pos_, end_ - pos_);
   if (bulk_length_ <= LargeBulk::kBytesMax && std::ssize(begin) < bulk_length_) {
     arriving_.emplace(static_cast<size_t>(bulk_length_), begin);
-    apart_bytes_ += begin.size();
+    large_arg_bytes_ += begin.size();
     bulk_length_ = -1;
     end_ = pos_;
   }
 }
 
 // Appends the large argument to the request. Returns false if it or its CRLF is still incomplete.
-[[gnu::noinline]] bool RequestParser::finish_apart() {
+[[gnu::noinline]] bool RequestParser::finish_large_arg() {
   if (!arriving_->is_complete() || end_ - pos_ < 2) {
     return false;
   }
-  args_.push_back(apart_.emplace_back(arriving_->value()).bytes());
+  args_.push_back(large_args_.emplace_back(arriving_->value()).bytes());
   arriving_.reset();
   pos_ += 2;
   --args_left_;
   return true;
 }
 
-void RequestParser::forget_apart() {
-  apart_.erase(apart_.begin(), apart_.begin() + static_cast<std::ptrdiff_t>(apart_handed_out_));
-  apart_handed_out_ = 0;
+void RequestParser::release_large_args() {
+  large_args_.erase(large_args_.begin(),
+                    large_args_.begin() + static_cast<std::ptrdiff_t>(large_args_returned_));
+  large_args_returned_ = 0;
 }
 
 // Returns true if the rest of a long bulk string fits in the buffer. Growing the buffer would then
@@ -166,8 +167,8 @@ void RequestParser::relocate(size_t capacity) {
 }
 
 void RequestParser::commit(size_t size) {
-  if (reads_apart()) [[unlikely]] {
-    apart_bytes_ += arriving_->commit(size);
+  if (is_reading_large_arg()) [[unlikely]] {
+    large_arg_bytes_ += arriving_->commit(size);
   } else {
     end_ += std::min(size, capacity_ - end_);
   }
@@ -175,9 +176,10 @@ void RequestParser::commit(size_t size) {
 
 size_t RequestParser::capacity_bytes() const {
   // Use the running total for the current request, which may have thousands of large arguments.
-  size_t apart = apart_bytes_ + (arriving_ ? arriving_->capacity_bytes() - arriving_->size() : 0);
-  for (size_t i = 0; i < apart_handed_out_; ++i) {
-    apart += apart_[i].size();
+  size_t apart =
+      large_arg_bytes_ + (arriving_ ? arriving_->capacity_bytes() - arriving_->size() : 0);
+  for (size_t i = 0; i < large_args_returned_; ++i) {
+    apart += large_args_[i].size();
   }
   return capacity_ + apart + args_.capacity() * sizeof(std::string_view);
 }
@@ -186,14 +188,14 @@ void RequestParser::shrink_idle(size_t retain_bytes) {
   if (begin_ != end_ || capacity_bytes() <= retain_bytes) {
     return;
   }
-  forget_apart();
+  release_large_args();
   buffer_.reset();
   capacity_ = begin_ = pos_ = end_ = 0;
   std::vector<std::string_view>().swap(args_);
 }
 
 inline bool RequestParser::exceeds_request_limit(size_t bytes) const {
-  bytes += apart_bytes_;
+  bytes += large_arg_bytes_;
   return bytes > limits_.query_buffer_limit ||
          (!authenticated_ && bytes > kUnauthenticatedRequestBytes);
 }
@@ -212,7 +214,7 @@ inline bool RequestParser::exceeds_request_limit(size_t bytes) const {
       args_.clear();
       advance = buffer_[pos_] == '*' ? parse_multibulk_length() : parse_inline();
     } else {
-      advance = !arriving_ || finish_apart() ? Advance::kDone : Advance::kNeedMore;
+      advance = !arriving_ || finish_large_arg() ? Advance::kDone : Advance::kNeedMore;
     }
     if (advance == Advance::kDone && args_left_ > 0) {
       advance = parse_multibulk();
@@ -236,9 +238,9 @@ ParseStatus RequestParser::finish_request(Request& request) {
   if (is_cross_protocol(args_.front())) {
     return close_silently("possible cross protocol attack (HTTP)");
   }
-  if (apart_bytes_ != 0) [[unlikely]] {
-    apart_handed_out_ = apart_.size();
-    apart_bytes_ = 0;
+  if (large_arg_bytes_ != 0) [[unlikely]] {
+    large_args_returned_ = large_args_.size();
+    large_arg_bytes_ = 0;
   }
   begin_ = pos_;
   request.args = args_;
@@ -277,9 +279,9 @@ ParseStatus RequestParser::wait_for_more() {
 // Reports the lower of the applicable limits, so that the message does not depend on read
 // boundaries.
 [[gnu::noinline]] ParseStatus RequestParser::close_too_long() {
-  const bool is_of_stranger =
+  const bool is_unauthenticated_limit =
       !authenticated_ && kUnauthenticatedRequestBytes < limits_.query_buffer_limit;
-  return close_silently(is_of_stranger
+  return close_silently(is_unauthenticated_limit
                             ? "a request is too long; a client that has not logged in may send " +
                                   std::to_string(kUnauthenticatedRequestBytes) + " bytes"
                             : "a request is too long; client-query-buffer-limit is " +

@@ -29,9 +29,9 @@ struct Request {
 };
 
 enum class ParseStatus : uint8_t {
-  kRequest,  // A request was parsed.
-  kNeedMore,  // More input is needed.
-  kError,  // Send error_text() as an error reply, then close the connection.
+  kRequest,        // A request was parsed.
+  kNeedMore,       // More input is needed.
+  kError,          // Send error_text() as an error reply, then close the connection.
   kCloseSilently,  // Log error_text() and close the connection without a reply.
 };
 
@@ -73,9 +73,9 @@ class RequestParser {
   void set_authenticated(bool authenticated) { authenticated_ = authenticated; }
 
   // Bytes received and not yet handed out as requests.
-  size_t buffered_bytes() const { return end_ - begin_ + apart_bytes_; }
+  size_t buffered_bytes() const { return end_ - begin_ + large_arg_bytes_; }
   // Returns the announced length of the large argument being received, or 0 if there is none.
-  size_t arriving_bytes() const { return reads_apart() ? arriving_->length() : 0; }
+  size_t arriving_bytes() const { return is_reading_large_arg() ? arriving_->length() : 0; }
   // Bytes allocated for the receive buffer and the argument views.
   size_t capacity_bytes() const;
 
@@ -104,10 +104,10 @@ class RequestParser {
   bool holds_rest_of_bulk() const;
   size_t wanted_capacity(size_t min_bytes) const;
   void relocate(size_t capacity);
-  bool reads_apart() const { return arriving_ && !arriving_->is_complete(); }
-  void begin_apart();
-  bool finish_apart();
-  void forget_apart();
+  bool is_reading_large_arg() const { return arriving_ && !arriving_->is_complete(); }
+  void begin_large_arg();
+  bool finish_large_arg();
+  void release_large_args();
 
   const RequestLimits& limits_;
   std::unique_ptr<char[]> buffer_;
@@ -121,10 +121,10 @@ class RequestParser {
   std::vector<std::string_view> args_;
   /// The large argument being received. Its CRLF will be at pos_.
   std::optional<LargeBulk> arriving_;
-  std::vector<Value> apart_;  // Large arguments that are complete.
-  /// The number of `apart_` entries that belong to requests already returned.
-  size_t apart_handed_out_ = 0;
-  size_t apart_bytes_ = 0;  // The bytes received for large arguments of the current request.
+  std::vector<Value> large_args_;  // Large arguments that are complete.
+  /// The number of `large_args_` entries that belong to requests already returned.
+  size_t large_args_returned_ = 0;
+  size_t large_arg_bytes_ = 0;  // The bytes received for large arguments of the current request.
   bool authenticated_ = true;
   ParseStatus failure_ = ParseStatus::kRequest;  // kError or kCloseSilently after a failure.
   std::string error_text_;

@@ -21,7 +21,7 @@ enum class ReplyType : uint8_t {
   kPush,
   kDouble,
   kBoolean,
-  kVerbatim,  // `text` holds the string without its format prefix.
+  kVerbatim,   // `text` holds the string without its format prefix.
   kBigNumber,  // `text` holds the digits.
 };
 

@@ -17,7 +17,7 @@ EffectEncoder::EffectEncoder(LogContext& context, uint16_t partition,
     effects_.push_back({{}, {}, highest, effect.through, effect.after});
     effects_.back().key.assign(key);
     bytes += value_bytes(effect.state) + effect.state.siblings.size() * sizeof(Sibling);
-    if (bytes >= kAsideBytesMin && core.large.runs_aside()) {
+    if (bytes >= kBackgroundBytesMin && core.large.has_background_threads()) {
       large.push_back({effects_.size() - 1, key.hash, std::move(effect.state)});
     } else {
       effects_.back().record = core.encode_to_keep(key, effect.state);
@@ -32,7 +32,7 @@ void EffectEncoder::encode_in_background(LogContext& context, uint16_t partition
                                          std::vector<LargeEffect> effects, size_t bytes) {
   is_done_ = false;
   const auto shared = std::make_shared<std::vector<LargeEffect>>(std::move(effects));
-  LargeRecordPorts::Aside work;
+  LargeRecordPorts::BackgroundComputation work;
   work.key_hash = shared->front().key_hash;
   work.bytes = bytes;
   work.compute = [shared](const auto& make_record) {
@@ -47,7 +47,7 @@ void EffectEncoder::encode_in_background(LogContext& context, uint16_t partition
     is_done_ = true;
     context.wake(partition);
   });
-  context.core.large.run_aside(std::move(work));
+  context.core.large.run_in_background(std::move(work));
 }
 
 std::vector<KeyEffect> EffectEncoder::take() {

@@ -71,7 +71,7 @@ Election::Result Election::advance(Now now) {
   if (!is_pre_vote()) {
     result = count_votes(now);
   }
-  if (result != Result::kOpen || now.mono_us < context_.core.patient_until_us(transfer_)) {
+  if (result != Result::kOpen || now.mono_us < context_.core.extended_deadline_us(transfer_)) {
     return result;
   }
   if (now.mono_us > began_us_ + 2 * context_.request_timeout_us()) {

@@ -103,7 +103,7 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   if (operation.turn() != 0) {
     const uint64_t ticket = term_.context.make_token(IdKind::kLog, term_.partition());
     held_.emplace(ticket, message.id);
-    core.woken_tries.hold(operation.key.hash, operation.turn(), ticket);
+    core.woken_retries.hold(operation.key.hash, operation.turn(), ticket);
   } else {
     queue_.push_back(&request);
   }

@@ -33,7 +33,7 @@ class Executor {
   /// Queues a request, or answers a status query. Replies go to `from` under the id `transfer`.
   void on_request(NodeId from, MessageId transfer, const ExecuteRequest& message,
                   bool is_log_progressing, Now now);
-  /// Lets a blocked client's request run, which was held under `ticket` (WokenTries).
+  /// Lets a blocked client's request run, which was held under `ticket` (WokenRetries).
   void release(uint64_t ticket);
   void wake_procedure() { ++term_.procedure_wakes; }
 

@@ -62,7 +62,7 @@ void FollowerProgress::on_reply(NodeId from, const AppendReply& reply, Now now) 
   }
   // A small message can overtake a large entry, and that is no reason to send the entry again.
   if (reply.status == AppendReply::Status::kMismatch && reply.probe >= follower->resent_at &&
-      now.mono_us >= context_.core.patient_until_us(transfer_)) {
+      now.mono_us >= context_.core.extended_deadline_us(transfer_)) {
     follower->sent = reply.received;
     send_to(*follower, /*is_probe=*/true, now);
     follower->resent_at = follower->probed;
@@ -98,15 +98,15 @@ void FollowerProgress::send(Now now) {
       continue;
     }
     const bool is_urgent = lags && follower.known.status != AppendReply::Status::kUnable;
-    const bool has_news =
+    const bool has_new_data =
         follower.sent < entries.last().index || follower.announced < entries.committed().index;
     const bool is_probe =
         follower.probed < std::max(confirmation_, follower.required_probe) ||
-        (has_news ? follower.known.status == AppendReply::Status::kMismatch
-                  : !is_settled(follower) &&
-                        now.mono_us >=
-                            follower.sent_us + (is_urgent ? kLaggingProbeUs : kCleanupProbeUs));
-    if (is_probe || has_news) {
+        (has_new_data ? follower.known.status == AppendReply::Status::kMismatch
+                      : !is_settled(follower) &&
+                            now.mono_us >=
+                                follower.sent_us + (is_urgent ? kLaggingProbeUs : kCleanupProbeUs));
+    if (is_probe || has_new_data) {
       send_to(follower, is_probe, now);
     }
   }
@@ -180,8 +180,8 @@ bool FollowerProgress::has_promised(NodeId node) const {
 
 bool FollowerProgress::is_transferring(Now now) const {
   return log_.entries().bytes() >= kLargeValueBytes &&
-         now.mono_us < std::max(context_.core.patient_until_us(transfer_),
-                                context_.core.patient_until_us(LargeRecordPorts::kAnyKey));
+         now.mono_us < std::max(context_.core.extended_deadline_us(transfer_),
+                                context_.core.extended_deadline_us(LargeRecordPorts::kAnyKey));
 }
 
 NodeId FollowerProgress::take_successor(Now now) {

@@ -62,14 +62,14 @@ void Forwarder::send(uint16_t partition, Queue& queue, Request& request,
   if (const auto predecessor = queue.find(message.after); predecessor == queue.end()) {
     if (std::exchange(message.after, 0) != 0 && request.awaits_predecessor) {
       // The leader could not report progress for a request that it had rejected.
-      request.deadline_us = std::max(request.deadline_us, core_.patient_after(now.mono_us));
+      request.deadline_us = std::max(request.deadline_us, core_.deadline_after(now.mono_us));
     }
   } else if (predecessor->second.sent_by != route) {
     return;
   }
   request.abandon_attempt();
   core_.metrics.leader_retries += message.is_in_doubt ? 1 : 0;
-  core_.metrics.passed_on_requests += route.leader != core_.self ? 1 : 0;
+  core_.metrics.forwarded_requests += route.leader != core_.self ? 1 : 0;
   message.term = route.term;
   message.leader = route.leader;
   message.finished_below = queue.begin()->first;
@@ -96,14 +96,14 @@ void Forwarder::extend_for_transfer(Request& request, Now now) const {
   // The request has to outlast the longer timeout that PeerMonitor uses for busy nodes.
   const uint64_t limit_ms =
       stamp_unix_ms(request.message.id.sequence) + ShardCore::kKeyWorkUsMax / 1000;
-  if (const uint64_t busy_until_us = core_.patient_until_us(kVeryLargeProgressId);
+  if (const uint64_t busy_until_us = core_.extended_deadline_us(kVeryLargeProgressId);
       busy_until_us != 0 && now.cluster_ms < limit_ms) {
     request.deadline_us = std::max(request.deadline_us, busy_until_us + kBusyGraceUs);
   }
-  if (const uint64_t until_us = core_.patient_until_us(transfer_of(request));
+  if (const uint64_t until_us = core_.extended_deadline_us(transfer_of(request));
       until_us > now.mono_us) {
     request.poll_at_us = until_us;
-    request.deadline_us = std::max(request.deadline_us, core_.patient_after(until_us));
+    request.deadline_us = std::max(request.deadline_us, core_.deadline_after(until_us));
   }
 }
 
@@ -129,7 +129,7 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
       request.is_poll_unanswered = false;
       // Early progress extends nothing, so a request whose majority fails still ends on time.
       if (now.mono_us - request.submitted_us > core_.config.request_timeout_ms * 1000ULL / 2) {
-        request.deadline_us = std::max(request.deadline_us, core_.patient_after(now.mono_us));
+        request.deadline_us = std::max(request.deadline_us, core_.deadline_after(now.mono_us));
       }
       return;
     case Status::kOutOfOrder:

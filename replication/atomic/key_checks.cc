@@ -19,19 +19,20 @@ void KeyChecks::start(const KeyRef& key, IsEligible is_eligible, Then then, Now 
   check.key.assign(key);
   check.is_eligible = std::move(is_eligible);
   check.then = std::move(then);
-  loads_.load({&key, 1}, now,
-              [this, id](LoadStatus status, KeyLoads::Keys, std::span<HeldKey> held, Now later) {
-                const auto found = checks_.find(id);
-                if (found == checks_.end()) {
-                  return;
-                }
-                if (status != LoadStatus::kLoaded) {
-                  return finish(id, /*ok=*/false, later);
-                }
-                found->second.digest = held.front().digest();
-                found->second.deadline_us = core_.patient_after(later.mono_us + 1);
-                advance(id, later);
-              });
+  loads_.load(
+      {&key, 1}, now,
+      [this, id](LoadStatus status, KeyLoads::Keys, std::span<LocalKeyState> held, Now later) {
+        const auto found = checks_.find(id);
+        if (found == checks_.end()) {
+          return;
+        }
+        if (status != LoadStatus::kLoaded) {
+          return finish(id, /*ok=*/false, later);
+        }
+        found->second.digest = held.front().digest();
+        found->second.deadline_us = core_.deadline_after(later.mono_us + 1);
+        advance(id, later);
+      });
 }
 
 void KeyChecks::cancel(uint16_t partition) {
@@ -47,12 +48,12 @@ void KeyChecks::advance(MessageId id, Now now) {
         check.peers, [state](const auto& one) { return one.second == state; }));
   };
   if (1 + count(PeerState::kReconciled) >=
-      Majority(core_, partition).size_for(core_.copies_of(partition))) {
+      Majority(core_, partition).size_for(core_.replica_count_of(partition))) {
     return finish(id, /*ok=*/true, now);
   }
   // An exchange ends by itself, and a peer may need a long time to load a huge collection.
   if (now.mono_us > check.deadline_us && count(PeerState::kExchanging) == 0 &&
-      now.mono_us > core_.patient_until_us(check.key.hash())) {
+      now.mono_us > core_.extended_deadline_us(check.key.hash())) {
     return finish(id, /*ok=*/false, now);
   }
   ask(id, check, now);
@@ -85,7 +86,7 @@ void KeyChecks::on_reply(NodeId from, const FetchReply& reply, Now now) {
     return advance(reply.id, now);
   }
   check.peers[from] = PeerState::kExchanging;
-  catch_ups_.exchange(check.key.ref(), from, CatchUps::Await::kBothCopies, now,
+  catch_ups_.exchange(check.key.ref(), from, CatchUps::Await::kBothReplicas, now,
                       [this, id = reply.id, from](const CaughtUp& result, Now later) {
                         if (const auto waiting = checks_.find(id); waiting != checks_.end()) {
                           waiting->second.peers[from] = result.ok && result.counts

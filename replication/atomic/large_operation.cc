@@ -41,7 +41,7 @@ uint64_t work_bytes(const Operation& operation, const StagedKey& key) {
 }  // namespace
 
 bool is_large_operation(const ShardCore& core, const Operation& operation, const StagedKey& key) {
-  return work_bytes(operation, key) >= kAsideBytesMin && core.large.runs_aside();
+  return work_bytes(operation, key) >= kBackgroundBytesMin && core.large.has_background_threads();
 }
 
 /// Owns everything that the other thread uses, because the leader may resign meanwhile.
@@ -72,7 +72,7 @@ LargeOperation::LargeOperation(LogContext& context, uint16_t partition, const Op
   }
   job_->original = job_->key = key;
 
-  LargeRecordPorts::Aside work;
+  LargeRecordPorts::BackgroundComputation work;
   work.key_hash = operation.key.hash;
   work.bytes = std::min<uint64_t>(work_bytes(operation, key), kRecordBytesMax);
   work.compute = [job = job_](const auto&) {
@@ -83,7 +83,7 @@ LargeOperation::LargeOperation(LogContext& context, uint16_t partition, const Op
     job->is_done = true;
     context.wake(partition);
   };
-  context.core.large.run_aside(std::move(work));
+  context.core.large.run_in_background(std::move(work));
 }
 
 bool LargeOperation::is_done() const {

@@ -199,7 +199,7 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
   const bool is_uncountable =
       request.replicas != 0 &&
       request.replicas >
-          Majority(core, log_.partition()).size_for(core.copies_of(log_.partition())) &&
+          Majority(core, log_.partition()).size_for(core.replica_count_of(log_.partition())) &&
       may_lack_replicas(request);
   if (!is_uncountable &&
       (request.replicas == 0 || followers_.is_stored(batch.index, request.replicas)) &&
@@ -264,7 +264,7 @@ bool Leader::is_progressing(Now now) const {
   }
   return executor_->runs_procedure() || executor_->awaits_transactions() ||
          now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
-         now.mono_us < context_.core.patient_until_us(LargeRecordPorts::kAnyKey);
+         now.mono_us < context_.core.extended_deadline_us(LargeRecordPorts::kAnyKey);
 }
 
 bool Leader::is_idle() const {

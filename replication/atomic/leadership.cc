@@ -51,8 +51,8 @@ LogReplica& Leadership::open(uint16_t partition) {
 }
 
 bool Leadership::holds(uint16_t partition) const {
-  const CopyState state = core_.copies.at(partition).state;
-  return state != CopyState::kNone && state != CopyState::kDeparting;
+  const ReplicaState state = core_.copies.at(partition).state;
+  return state != ReplicaState::kNone && state != ReplicaState::kHandingOff;
 }
 
 /// When a keyspace gets its own N, its keys move to a partition of a new layer. Their last entries
@@ -110,7 +110,7 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
     return;
   }
   if (partition >= core_.copies.size() || message.epoch > core_.epoch(partition)) {
-    core_.ports.document_wanted(from);
+    core_.ports.request_cluster_config(from);
   }
   if (partition >= core_.copies.size()) {
     return;
@@ -141,7 +141,7 @@ void Leadership::receive_request(NodeId from, const LeaderMessage& message,
                                  const ExecuteRequest& request, Now now) {
   const uint16_t partition = message.partition;
   // A status query may overtake a large request, and its answer would overtake a large reply.
-  if (request.is_query() && now.mono_us < core_.patient_until_us(message.id)) {
+  if (request.is_query() && now.mono_us < core_.extended_deadline_us(message.id)) {
     return network_.send(from, partition,
                          ExecuteReply{request.requester, request.id, request.attempt,
                                       ExecuteReply::Status::kInProgress, nullptr});
@@ -277,8 +277,8 @@ void Leadership::run_replica(uint16_t partition, Now now) {
 }
 
 bool Leadership::run(Now now) {
-  if (!core_.woken_tries.empty()) {
-    for (const uint64_t ticket : core_.woken_tries.take_due(now.mono_us)) {
+  if (!core_.woken_retries.empty()) {
+    for (const uint64_t ticket : core_.woken_retries.take_due(now.mono_us)) {
       const uint16_t partition = LogContext::partition_of(ticket);
       if (LogReplica* replica = find(partition);
           replica != nullptr && replica->executor() != nullptr) {

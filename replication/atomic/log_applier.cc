@@ -41,7 +41,7 @@ void LogApplier::load_next(Now now) {
     keys.push_back(context_.core.placed(effect.key.ref()));
   }
   is_loading_ = true;
-  const auto then = [this](LoadStatus status, KeyLoads::Keys loaded, std::span<HeldKey> held,
+  const auto then = [this](LoadStatus status, KeyLoads::Keys loaded, std::span<LocalKeyState> held,
                            Now later) {
     is_loading_ = false;
     if (status == LoadStatus::kLoaded && apply(items_[applied_], loaded, held, later)) {
@@ -54,11 +54,11 @@ void LogApplier::load_next(Now now) {
   context_.loads.load(keys, now, guard_(then));
 }
 
-bool LogApplier::apply(Item& item, KeyLoads::Keys keys, std::span<HeldKey> held, Now now) {
+bool LogApplier::apply(Item& item, KeyLoads::Keys keys, std::span<LocalKeyState> held, Now now) {
   const Durability durability = context_.durability_of(*item.entry);
   for (size_t i = 0; i < keys.size(); ++i) {
-    const Copy& copy = context_.core.copies.at(keys[i].partition);
-    if (copy.state == CopyState::kNone || copy.state == CopyState::kDeparting ||
+    const LocalReplica& copy = context_.core.copies.at(keys[i].partition);
+    if (copy.state == ReplicaState::kNone || copy.state == ReplicaState::kHandingOff ||
         copy.empties_to != 0) {
       continue;  // This node no longer holds the key, or is about to bootstrap it again.
     }
@@ -76,8 +76,9 @@ bool LogApplier::apply(Item& item, KeyLoads::Keys keys, std::span<HeldKey> held,
   return true;
 }
 
-StoreStatus LogApplier::store_effect(const KeyEffect& effect, const KeyRef& key, HeldKey& held,
-                                     Durability durability, StoreToken token, Now now) {
+StoreStatus LogApplier::store_effect(const KeyEffect& effect, const KeyRef& key,
+                                     LocalKeyState& held, Durability durability, StoreToken token,
+                                     Now now) {
   ShardCore& core = context_.core;
   Replica::Incoming incoming;
   if (context_.replica.read(key, effect.record.bytes(), &incoming, now) != AckStatus::kStored) {
@@ -106,7 +107,7 @@ StoreStatus LogApplier::store_effect(const KeyEffect& effect, const KeyRef& key,
   held.take_full_state();
   State merged = merge(held.state, delta);
   merged.context.raise(through.actor, through.stamp);
-  return core.commit_state(key, live_mark(held.state), merged, durability, token, now);
+  return core.commit_state(key, key_stats(held.state), merged, durability, token, now);
 }
 
 void LogApplier::on_stored(StoreToken token, bool ok) {

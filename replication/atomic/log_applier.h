@@ -46,8 +46,8 @@ class LogApplier {
 
   std::optional<LogIndex> index_at(size_t offset) const;
   void load_next(Now now);
-  [[nodiscard]] bool apply(Item& item, KeyLoads::Keys keys, std::span<HeldKey> held, Now now);
-  StoreStatus store_effect(const KeyEffect& effect, const KeyRef& key, HeldKey& held,
+  [[nodiscard]] bool apply(Item& item, KeyLoads::Keys keys, std::span<LocalKeyState> held, Now now);
+  StoreStatus store_effect(const KeyEffect& effect, const KeyRef& key, LocalKeyState& held,
                            Durability durability, StoreToken token, Now now);
   void start_over();
 

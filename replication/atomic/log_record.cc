@@ -144,7 +144,7 @@ class LogRecordReader {
   }
   void read(auto& value) { log_fields::fields(*this, value); }
 
-  Taker bytes_;
+  PackedDecoder bytes_;
   std::span<const Sibling> large_;  // the siblings that have not been read yet
   const uint8_t format_;
 };

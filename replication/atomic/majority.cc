@@ -4,16 +4,17 @@ namespace kindred {
 
 Majority::Majority(const ShardCore& core, uint16_t partition)
     : old_(core.cluster().ring.owners(partition)),
-      replicas_(core.cluster().replicas_met(partition)) {
+      replicas_(core.cluster().replicas_for_quorum(partition)) {
   if (core.is_moving(partition) && !KINDRED_BUG(commit_without_new_replicas)) {
-    const auto& arriving = core.cluster().find_move(partition)->new_owners;
+    const auto& arriving = core.cluster().find_move(partition)->new_replicas;
     new_ = {arriving.data(), arriving.size()};
   }
 }
 
 bool is_majority_up(const ShardCore& core, uint16_t partition) {
-  if (!core.is_moving(partition) && core.owners_up(partition) == core.copies_of(partition)) {
-    return core.copies_of(partition) > 0;
+  if (!core.is_moving(partition) &&
+      core.replicas_up(partition) == core.replica_count_of(partition)) {
+    return core.replica_count_of(partition) > 0;
   }
   return Majority(core, partition).is_met([&](NodeId node) {
     return support_of(core.is_up(node));

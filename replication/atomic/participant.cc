@@ -30,12 +30,12 @@ StepResult StepResult::confirmed(StepReply::Status status) {
   return result;
 }
 
-std::function<bool(const KeyRef&)> keys_closed_for_migration(const ClusterDocument& cluster) {
-  if (cluster.regrouping.phase != Regrouping::Phase::kClosing) {
+std::function<bool(const KeyRef&)> keys_closed_for_migration(const ClusterConfig& cluster) {
+  if (cluster.key_migration.phase != KeyMigration::Phase::kClosing) {
     return {};
   }
   return [before = KeyGroups(cluster.keyspaces),
-          after = KeyGroups(cluster.regrouping.other)](const KeyRef& key) {
+          after = KeyGroups(cluster.key_migration.other)](const KeyRef& key) {
     const DatabaseId database = database_of(key.key);
     return before.slot_of(database, key_name(key.key)) !=
            after.slot_of(database, key_name(key.key));
@@ -93,7 +93,7 @@ std::optional<StepResult> Participant::try_step(const ExecuteRequest& request, N
   if (is_new) {
     step_ = step.number;
     result_.reset();
-    staged_->set_time({step.now_ms, step.surely_ms});
+    staged_->set_time({step.now_ms, step.earliest_now_ms});
     term_.advance_time(now, step.now_ms);
     inquire_at_us_ = now.mono_us + kInquiryIntervalUs;
   }

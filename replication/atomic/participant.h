@@ -81,6 +81,6 @@ class Participant {
 
 /// Returns a test for the keys that TOGETHER is about to migrate, which take no new writes. It is
 /// empty if there are none.
-std::function<bool(const KeyRef&)> keys_closed_for_migration(const ClusterDocument& cluster);
+std::function<bool(const KeyRef&)> keys_closed_for_migration(const ClusterConfig& cluster);
 
 }  // namespace kindred

@@ -21,7 +21,7 @@ LogIndex last_index_of(const AppendRequest& other) {
 }  // namespace
 
 bool PartitionLog::is_recovering() const {
-  return context_.core.copies.at(partition_).state == CopyState::kFilling;
+  return context_.core.copies.at(partition_).state == ReplicaState::kBootstrapping;
 }
 
 bool PartitionLog::is_writable() const {
@@ -199,7 +199,7 @@ void PartitionLog::watch_disk(Now now) {
   const std::pair oldest(store_.oldest_write(), applier_.first_undurable().value_or(0));
   if (std::exchange(oldest_disk_work_, oldest) != oldest ||
       (oldest.first == 0 && oldest.second == 0) || !core.long_loads.empty() ||
-      now.mono_us < core.patient_until_us(LargeRecordPorts::kAnyKey)) {
+      now.mono_us < core.extended_deadline_us(LargeRecordPorts::kAnyKey)) {
     disk_progress_us_ = now.mono_us;
   }
   is_disk_stalled_ = now.mono_us > disk_progress_us_ + context_.request_timeout_us() / 4;
@@ -255,7 +255,7 @@ void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
   if (waiter.gives_up_us == 0) {
     waiter.gives_up_us = now.mono_us + context_.request_timeout_us() / 2;
   } else if (now.mono_us >= std::max(waiter.gives_up_us,
-                                     context_.core.patient_until_us(log_progress_id(
+                                     context_.core.extended_deadline_us(log_progress_id(
                                          context_.core.partitions().first_layer(partition_))))) {
     waiter.give_up_on_prepared();
   }

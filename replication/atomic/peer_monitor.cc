@@ -49,7 +49,7 @@ bool PeerMonitor::was_heard_recently(NodeId node, Now now) const {
 void PeerMonitor::tick(Now now) {
   const uint64_t listened_us = std::min(now.mono_us - tick_us_, kListenedPerTickUsMax);
   tick_us_ = now.mono_us;
-  const uint64_t busy_us = core_.large.moved_us(kVeryLargeProgressId);
+  const uint64_t busy_us = core_.large.progress_us(kVeryLargeProgressId);
   const uint64_t busy_until_us = busy_us == 0 ? 0 : busy_us + 2 * kBusyTimeoutUs;
   for (auto& [node, peer] : peers_) {
     if (now.mono_us > peer.extended_until_us && peer.silent_us == 0) {

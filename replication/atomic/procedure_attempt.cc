@@ -10,7 +10,7 @@ void announce_if_large(ShardCore& core, const Procedure* procedure) {
   constexpr size_t kLargeProcedureKeys = 16'384;
   if (procedure != nullptr && procedure->declared_keys().size() >= kLargeProcedureKeys &&
       procedure->busy_error() == OutcomeCode::kOk) {
-    core.large.note_moved(kVeryLargeProgressId);
+    core.large.note_progress(kVeryLargeProgressId);
   }
 }
 
@@ -46,7 +46,7 @@ bool ProcedureAttempt::precompute(const Operation& operation) {
 
 void ProcedureAttempt::raise_write_quorum(const KeyRef& key) {
   const ShardCore& core = term_.core;
-  const uint8_t copies = core.copies_of(core.placed(key).partition);
+  const uint8_t copies = core.replica_count_of(core.placed(key).partition);
   const uint8_t replicas = std::min(copies, core.quorum_of(core.keyspace_of(key.key)).write);
   if (replicas > copies / 2 + 1) {
     request_.replicas = std::max(request_.replicas, replicas);

@@ -2,8 +2,8 @@
 
 #include <cstdint>
 
-// These ids take the place of a key hash in LargeRecordPorts::moved_us(), so all nodes learn of the
-// progress. No message has such an id.
+// These ids take the place of a key hash in LargeRecordPorts::progress_us(), so all nodes learn of
+// the progress. No message has such an id.
 namespace kindred {
 
 /// Stands for the large log entries of a partition. `partition` is that of the first layer.

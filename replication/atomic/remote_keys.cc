@@ -14,8 +14,8 @@ namespace {
 Outcome no_majority_error(const ShardCore& core, uint16_t partition) {
   Outcome error = failure(OutcomeCode::kNoReplicas);
   error.needed =
-      static_cast<uint8_t>(Majority(core, partition).size_for(core.copies_of(partition)));
-  error.seen = std::min<uint8_t>(core.owners_up(partition), error.needed - 1);
+      static_cast<uint8_t>(Majority(core, partition).size_for(core.replica_count_of(partition)));
+  error.seen = std::min<uint8_t>(core.replicas_up(partition), error.needed - 1);
   return error;
 }
 
@@ -134,7 +134,7 @@ void RemoteKeys::send(uint16_t partition, TransactionStep step, const Operation*
   step.incarnation = participant.incarnation;
   step.age = age_;
   step.now_ms = staged_.time().now_ms;
-  step.surely_ms = staged_.time().surely_ms;
+  step.earliest_now_ms = staged_.time().earliest_now_ms;
   ExecuteRequest request;
   if (operation != nullptr) {
     request.operation = std::make_shared<const OwnedOperation>(*operation);

@@ -100,8 +100,8 @@ uint64_t StagedTransaction::now_ms_for(const OpenKey& key) const {
 }
 
 StagingContext StagedTransaction::staging_for(const OpenKey& key) const {
-  StagingContext staging =
-      term_.staging_for(key.name, {now_ms_for(key), std::min(now_ms_for(key), time_.surely_ms)});
+  StagingContext staging = term_.staging_for(
+      key.name, {now_ms_for(key), std::min(now_ms_for(key), time_.earliest_now_ms)});
   staging.actor = key.above.actor;
   staging.stamp_above = std::max(staging.stamp_above, key.above.stamp);
   return staging;
@@ -114,10 +114,10 @@ bool StagedTransaction::awaits_expiry(const Operation& operation, const OpenKey&
     return false;
   }
   const uint64_t expiry_ms = key.own.last_expiry_ms(now_ms_for(key));
-  if (expiry_ms > time_.surely_ms) {
-    const uint64_t surely_ms = std::min(expiry_ms, term_.advance_time(now_).surely_ms);
-    waits_until_us_ = now_.mono_us + (expiry_ms - surely_ms) * 1000;
-    time_.surely_ms = expiry_ms;
+  if (expiry_ms > time_.earliest_now_ms) {
+    const uint64_t earliest_now_ms = std::min(expiry_ms, term_.advance_time(now_).earliest_now_ms);
+    waits_until_us_ = now_.mono_us + (expiry_ms - earliest_now_ms) * 1000;
+    time_.earliest_now_ms = expiry_ms;
   }
   return now_.mono_us < waits_until_us_;
 }
@@ -141,9 +141,9 @@ Outcome StagedTransaction::run(const Operation& operation) {
   ++operations_;
   if (key.expired_ms > time_.now_ms) {
     // The procedure would take these versions for alive, because it judges them by its own clock.
-    const auto is_expired = [&, lifetimes = Lifetimes(outcome.state)](const Sibling& sibling) {
+    const auto is_expired = [&, lifetimes = ExpiryTimes(outcome.state)](const Sibling& sibling) {
       return sibling.expired(key.expired_ms) ||
-             (sibling.type != kTypeEnd && !lifetimes.is_alive(sibling, key.expired_ms));
+             (sibling.type != kTypeExpiryMarker && !lifetimes.is_alive(sibling, key.expired_ms));
     };
     Siblings& siblings = outcome.state.siblings;
     siblings.erase(std::remove_if(siblings.begin(), siblings.end(), is_expired), siblings.end());

@@ -40,7 +40,7 @@ void StepRouter::forward(StepMail& mail, Now now) {
   }
   submission.partition = mail.to;
   submission.message = std::get<ExecuteRequest>(std::move(mail.content));
-  submission.deadline_us = core_.patient_after(now.mono_us + 1);
+  submission.deadline_us = core_.deadline_after(now.mono_us + 1);
   submission.may_fall_back = true;
   forwarder_.submit(std::move(submission), now);
 }

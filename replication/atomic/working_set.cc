@@ -29,7 +29,7 @@ WorkingSet::WorkingSet(LogContext& context, PartitionLog& log, KeyChecks::IsElig
       has_promised_(std::move(has_promised)),
       actor_(log_actor_of(context.core.copies.at(log.partition()).actor)),
       merges_missing_(Majority(context.core, log.partition())
-                          .size_for(context.core.copies_of(log.partition())) -
+                          .size_for(context.core.replica_count_of(log.partition())) -
                       1) {
   if (KINDRED_BUG(leader_skips_quorum_read)) {
     merges_missing_ = 0;
@@ -109,7 +109,8 @@ void WorkingSet::load(WorkingKey& key, Now now) {
   require(!has_unapplied_effects(key), "a key is loaded only when the store has all its effects");
   key.phase = WorkingKey::Phase::kLoading;
   const KeyRef name = key.name.ref();
-  const auto then = [this, &key](LoadStatus status, KeyLoads::Keys, std::span<HeldKey> held, Now) {
+  const auto then = [this, &key](LoadStatus status, KeyLoads::Keys, std::span<LocalKeyState> held,
+                                 Now) {
     key.phase = WorkingKey::Phase::kFailed;
     if (status == LoadStatus::kLoaded && log_.can_execute()) {
       take_loaded(key, held.front());
@@ -127,7 +128,7 @@ bool WorkingSet::is_last_written_here(const State& head) const {
          });
 }
 
-void WorkingSet::take_loaded(WorkingKey& key, HeldKey& held) const {
+void WorkingSet::take_loaded(WorkingKey& key, LocalKeyState& held) const {
   const bool has_changed = std::exchange(key.is_stale, false);
   const bool is_foreign =
       !held.state.never_written() && (has_changed || !is_last_written_here(held.state));

@@ -100,7 +100,7 @@ class WorkingSet {
   bool has_unapplied_effects(const WorkingKey& key) const;
   void check_and_load(WorkingKey& key, Now now);
   void load(WorkingKey& key, Now now);
-  void take_loaded(WorkingKey& key, HeldKey& held) const;
+  void take_loaded(WorkingKey& key, LocalKeyState& held) const;
   bool is_last_written_here(const State& head) const;
 
   LogContext& context_;

@@ -39,14 +39,14 @@ const Sibling* State::find(const Dot& dot) const {
 }
 
 bool State::has_live_sibling(uint64_t now_ms) const {
-  const Lifetimes lifetimes(*this);
+  const ExpiryTimes lifetimes(*this);
   return std::any_of(siblings.begin(), siblings.end(),
                      [&](const Sibling& sibling) { return lifetimes.is_alive(sibling, now_ms); });
 }
 
-void Lifetimes::find_ends(const State& state) {
+void ExpiryTimes::find_expiry_markers(const State& state) {
   for (const Sibling& sibling : state.siblings) {
-    if (sibling.type != kTypeEnd || sibling.expire_at_ms == 0) {
+    if (sibling.type != kTypeExpiryMarker || sibling.expire_at_ms == 0) {
       continue;
     }
     // A marker without a dot is still being written, and must not cancel an expiry that has already
@@ -60,11 +60,11 @@ void Lifetimes::find_ends(const State& state) {
   }
 }
 
-uint64_t Lifetimes::next_end_ms(uint64_t now_ms) const {
+uint64_t ExpiryTimes::next_expiry_ms(uint64_t now_ms) const {
   return ends_.empty() || ends_.back().at_ms <= now_ms ? 0 : ends_.back().at_ms;
 }
 
-uint64_t Lifetimes::last_end_ms(uint64_t now_ms) const {
+uint64_t ExpiryTimes::last_passed_expiry_ms(uint64_t now_ms) const {
   uint64_t last_ms = 0;
   for (const End& end : ends_) {
     last_ms = end.at_ms <= now_ms ? std::max(last_ms, end.at_ms) : last_ms;
@@ -72,9 +72,9 @@ uint64_t Lifetimes::last_end_ms(uint64_t now_ms) const {
   return last_ms;
 }
 
-uint64_t Lifetimes::element_dies_at_ms(const Sibling& sibling) const {
+uint64_t ExpiryTimes::element_expiry_time_ms(const Sibling& sibling) const {
   constexpr uint64_t kLongAgoMs = 1;
-  if (sibling.type == kTypeEnd) {
+  if (sibling.type == kTypeExpiryMarker) {
     return kLongAgoMs;
   }
   if (sibling.dot.is_zero()) {

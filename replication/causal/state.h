@@ -23,7 +23,7 @@ inline constexpr uint8_t kTypeList = 4;
 inline constexpr uint8_t kTypeStream = 6;
 /// An expiry marker: a sibling without a value whose `expire_at_ms` is the expiry time of the
 /// collection. If a key has several markers, the newest one applies.
-inline constexpr uint8_t kTypeEnd = 0xff;
+inline constexpr uint8_t kTypeExpiryMarker = 0xff;
 
 /// One version of a key, or one element of a collection. The content for a given dot never changes.
 struct Sibling {
@@ -91,32 +91,32 @@ inline bool has_elements(const State& state) {
 }
 
 /// Computes when each sibling of a state expires. A string has its own expiry time. A collection
-/// element expires by an expiry marker (`kTypeEnd`), but only if it was written before the marker's
-/// expiry time; later elements belong to a recreated key. A marker is cancelled if a newer one was
-/// written before it expired. The object keeps no reference to the state.
-class Lifetimes {
+/// element expires by an expiry marker (`kTypeExpiryMarker`), but only if it was written before the
+/// marker's expiry time; later elements belong to a recreated key. A marker is cancelled if a newer
+/// one was written before it expired. The object keeps no reference to the state.
+class ExpiryTimes {
  public:
-  explicit Lifetimes(const State& state) {
+  explicit ExpiryTimes(const State& state) {
     if (has_elements(state)) [[unlikely]] {
-      find_ends(state);
+      find_expiry_markers(state);
     }
   }
 
   /// Returns the sibling's expiry time, or 0 if it never expires. An expiry marker has no visible
   /// value, so it always counts as expired.
-  uint64_t dies_at_ms(const Sibling& sibling) const {
-    return sibling.type == kTypeString ? sibling.expire_at_ms : element_dies_at_ms(sibling);
+  uint64_t expiry_time_ms(const Sibling& sibling) const {
+    return sibling.type == kTypeString ? sibling.expire_at_ms : element_expiry_time_ms(sibling);
   }
   bool is_alive(const Sibling& sibling, uint64_t now_ms) const {
-    const uint64_t at_ms = dies_at_ms(sibling);
+    const uint64_t at_ms = expiry_time_ms(sibling);
     return at_ms == 0 || at_ms > now_ms;
   }
   /// Returns true if the collection has a past or future expiry time.
-  bool has_ends() const { return !ends_.empty(); }
+  bool has_expiry_markers() const { return !ends_.empty(); }
   /// Returns the collection's future expiry time, on which TTL is based, or 0 if there is none.
-  uint64_t next_end_ms(uint64_t now_ms) const;
+  uint64_t next_expiry_ms(uint64_t now_ms) const;
   /// Returns the latest expiry time that has already passed, or 0 if there is none.
-  uint64_t last_end_ms(uint64_t now_ms) const;
+  uint64_t last_passed_expiry_ms(uint64_t now_ms) const;
 
  private:
   struct End {
@@ -124,8 +124,8 @@ class Lifetimes {
     uint64_t at_ms = 0;
   };
 
-  void find_ends(const State& state);
-  uint64_t element_dies_at_ms(const Sibling& sibling) const;
+  void find_expiry_markers(const State& state);
+  uint64_t element_expiry_time_ms(const Sibling& sibling) const;
 
   /// The expiry markers that have not been cancelled, oldest first.
   boost::container::small_vector<End, 1> ends_;

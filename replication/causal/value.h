@@ -18,7 +18,7 @@ namespace kindred {
 /// Values of at least this size are shared instead of copied (docs/design/large-values.md).
 inline constexpr size_t kLargeValueBytes = size_t{256} << 10;
 /// Copying this many bytes would delay other requests, so a background thread does it.
-inline constexpr size_t kAsideBytesMin = size_t{4} << 20;
+inline constexpr size_t kBackgroundBytesMin = size_t{4} << 20;
 /// The space reserved in front of an incoming large value, so that the record header can be added
 /// without copying the value.
 inline constexpr size_t kHeadRoomBytes = 1024;

@@ -152,10 +152,10 @@ Stamp lowest_stamp(const ElementsWrite& write) {
   return write.ended_ms == 0 ? 0 : stamp_at_ms(write.ended_ms) + stamps_of(write);
 }
 
-void keep_within_end(ElementsWrite& write, Stamp stamp, uint64_t now_ms) {
+void keep_expiry_after_write(ElementsWrite& write, Stamp stamp, uint64_t now_ms) {
   const uint64_t at_ms = stamp_unix_ms(stamp);
   for (Sibling& sibling : write.left) {
-    if (sibling.type == kTypeEnd && sibling.expire_at_ms > now_ms &&
+    if (sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms &&
         sibling.expire_at_ms <= at_ms && stamps_of(write) > 0 &&
         !KINDRED_BUG(end_below_its_stamp)) {
       sibling.dot = Dot{};
@@ -183,7 +183,7 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
     state.floor = std::max(state.floor, next);
   }
   // Raise the floor, because expired elements may still arrive from other replicas.
-  if (write.is_end_sure && write.ended_ms != 0 && !KINDRED_BUG(ended_elements_return)) {
+  if (write.is_expiry_confirmed && write.ended_ms != 0 && !KINDRED_BUG(ended_elements_return)) {
     // This floor does not belong to a real write.
     constexpr ActorId kNobody = std::numeric_limits<ActorId>::max();
     state.floor = std::max(state.floor, Dot{stamp_at_ms(write.ended_ms) - 1, kNobody});
@@ -191,7 +191,7 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
   for (; fresh != state.siblings.end(); ++fresh) {
     ++next.stamp;
     fresh->dot = next;
-    if (fresh->type == kTypeEnd && !KINDRED_BUG(end_below_its_stamp)) {
+    if (fresh->type == kTypeExpiryMarker && !KINDRED_BUG(end_below_its_stamp)) {
       // Elements written with a fast clock must not survive the key's expiry.
       fresh->expire_at_ms = std::max(fresh->expire_at_ms, stamp_unix_ms(dot.stamp) + 1);
     }

@@ -63,12 +63,12 @@ struct ElementsWrite {
   /// timestamps.
   uint64_t ended_ms = 0;
   /// True if a quorum confirmed the expiry, so that all replicas may drop the expired elements.
-  bool is_end_sure = false;
+  bool is_expiry_confirmed = false;
   /// True if the command read only a subset of the collection but also removes all other elements.
-  bool drops_beside = false;
+  bool drops_unread = false;
   /// The elements that the command read outside its initial subset, in any order. They are removed
   /// unless `left` contains them.
-  std::vector<Dot> read_beside;
+  std::vector<Dot> read_outside_subset;
 };
 
 /// Returns how many consecutive timestamps the write needs: one for each new element, and one more
@@ -78,7 +78,7 @@ struct ElementsWrite {
 [[nodiscard]] Stamp lowest_stamp(const ElementsWrite& write);
 /// Moves the collection's future expiry time past `stamp` if necessary. Otherwise elements written
 /// with a fast clock would survive the expiry. This may increase stamps_of() by one.
-void keep_within_end(ElementsWrite& write, Stamp stamp, uint64_t now_ms);
+void keep_expiry_after_write(ElementsWrite& write, Stamp stamp, uint64_t now_ms);
 
 /// Applies the write, using the stamps_of(write) timestamps that end at `dot`. All existing
 /// timestamps of the key must be lower than these.

@@ -9,7 +9,7 @@
 #include <string>
 #include <vector>
 
-#include "replication/hints/hint_book.h"
+#include "replication/hints/hint_tracker.h"
 #include "replication/ports/key_holder.h"
 #include "replication/ports/large_ports.h"
 #include "replication/ports/messages.h"
@@ -30,25 +30,25 @@ inline constexpr ConnectionId kNoConnection = ~ConnectionId{0};
 struct Origin {
   ClientToken client = 0;
   ConnectionId connection = kNoConnection;
-  NodeId passer = 0;  // The node that forwarded the request, or 0 for a local client.
-  MessageId passed_id = 0;
+  NodeId forwarding_node = 0;  // The node that forwarded the request, or 0 for a local client.
+  MessageId forwarded_id = 0;
   /// True if the forwarding node cannot reach a fully bootstrapped replica.
   bool as_fallback = false;
 
-  bool passed_on() const { return passer != 0; }
+  bool forwarded() const { return forwarding_node != 0; }
 };
 
-/// The queued requests that were combined into one leaderless write (see CutQueues).
-struct CutTurn {
-  struct Sharer {
+/// The queued requests that were combined into one leaderless write (see LeaderlessQueues).
+struct LeaderlessBatch {
+  struct BatchedRequest {
     Origin origin;
     Outcome outcome;  // The reply to send if the combined write succeeds.
   };
-  std::vector<Sharer> sharers;
+  std::vector<BatchedRequest> batched_requests;
 };
 
-/// A request's position in the queue for its connection and partition (see KeyLines).
-struct LinePlace {
+/// A request's position in the queue for its connection and partition (see PipelineQueues).
+struct PipelinePosition {
   /// A value of `runs_at` that stands for the partition's current leader.
   static constexpr NodeId kLeader = ~NodeId{0};
 
@@ -58,8 +58,8 @@ struct LinePlace {
   CoordinatedOp* before = nullptr;
   CoordinatedOp* behind = nullptr;
   /// The next queue in the same hash bucket. Queues are chained through their last requests.
-  CoordinatedOp* next_line = nullptr;
-  NodeId runs_at = 0;  // The node that is running the request, or 0 if it is not running.
+  CoordinatedOp* next_queue = nullptr;
+  NodeId runs_at = 0;    // The node that is running the request, or 0 if it is not running.
   uint64_t left_us = 0;  // The time at which the request was last dispatched, or 0 if it never was.
   /// True if a later request in the queue has finished and may have taken effect.
   bool is_overtaken = false;
@@ -71,8 +71,8 @@ struct LinePlace {
 /// The state of a quorum read in progress (see Reads).
 struct ReadState {
   enum class Phase : uint8_t {
-    kLoading,  // The read is waiting for local storage.
-    kAsking,  // The read is waiting for other replicas.
+    kLoading,   // The read is waiting for local storage.
+    kAsking,    // The read is waiting for other replicas.
     kAnswered,  // The client has its reply. Late responses are used for read repair.
   };
   /// A node to which the read was sent.
@@ -95,10 +95,10 @@ struct ReadState {
 
   Phase phase = Phase::kLoading;
   QuorumRule rule;
-  State merged;  // The merge of all states received so far. It owns its values.
+  State merged;     // The merge of all states received so far. It owns its values.
   Round clean = 0;  // The latest reap round whose removed data `merged` is known not to contain.
   Digest local_digest = 0;
-  bool differs = false;  // True if another node's state differs from the local one.
+  bool differs = false;   // True if another node's state differs from the local one.
   uint64_t asked_us = 0;  // The time at which the read was first sent to other nodes.
   AckSet acks;
   boost::container::small_vector<Asked, 3> asked;
@@ -112,7 +112,7 @@ struct ReadState {
   /// count towards the quorum without being asked again.
   std::vector<NodeId> caught_up;
   /// The forwarding node's cluster time when it sent the read, or 0 if the read was not forwarded.
-  uint64_t passed_on_ms = 0;
+  uint64_t forwarded_ms = 0;
 
   void forget_answers() {
     answer.reset();
@@ -144,8 +144,8 @@ struct WriteOrder {
   enum class Phase : uint8_t {
     kCollecting,
     kConfirming,  // The leader has been asked whether it has the write.
-    kOvertaken,  // The leader has a later write and has not read this one.
-    kRepeating,  // The leader has been asked to repeat the write.
+    kOvertaken,   // The leader has a later write and has not read this one.
+    kRepeating,   // The leader has been asked to repeat the write.
     kOrdered,
     kLeaderless,
     kUnknown,
@@ -174,15 +174,15 @@ struct WriteOrder {
 /// missed it (see WriteHints).
 struct WriteState {
   enum class Phase : uint8_t {
-    kLoading,  // The key is being loaded from local storage. Nothing is written yet.
+    kLoading,       // The key is being loaded from local storage. Nothing is written yet.
     kLoadingAgain,  // The stored write is being reloaded to send it or to give it a new timestamp.
-    kSent,  // The write is waiting for acknowledgements.
+    kSent,          // The write is waiting for acknowledgements.
     /// The client has its reply, but some replica has neither acknowledged the write nor had a hint
     /// stored for it.
     kSettling,
   };
   /// A fallback node (`holder`) that was asked to store a hint for a replica (`target`).
-  struct HintPlace {
+  struct HintAssignment {
     NodeId target = 0;
     NodeId holder = 0;
     bool is_over = false;  // True once the fallback node has replied or timed out.
@@ -197,14 +197,14 @@ struct WriteState {
   Dot dot;
   Dot highest;  // The highest dot reported by an acknowledgement.
   WriteOrder order;
-  NewVersion version;  // The version being written. Its value may point into `kept_value`.
+  NewVersion version;      // The version being written. Its value may point into `kept_value`.
   std::string kept_value;  // A buffer for the value, reused between requests.
   bool has_version = false;
   bool is_register = false;
   /// True if the write reached its quorum before it needed a new timestamp.
   bool had_quorum = false;
   bool is_replaced = false;  // True if a later write of the key on this node has already succeeded.
-  uint8_t effects = 0;  // The Outcome::effects of a SET or DPUT, based on the local state.
+  uint8_t effects = 0;       // The Outcome::effects of a SET or DPUT, based on the local state.
   /// True for a SET in a keyspace without last-write-wins, which reads first and replaces the
   /// versions it read.
   bool covers_read = false;
@@ -214,29 +214,29 @@ struct WriteState {
 
   // The following fields are used if this node coordinates as a fallback for an unreachable
   // replica.
-  HintMark home_before;  // The size and age of the local hint before the write.
+  HintMark hint_before;  // The size and age of the local hint before the write.
   /// The stored hint record. It is kept here because the hint may be delivered and erased during
   /// the write.
-  Value home_record;
-  Round home_clean = 0;  // The Rounds::clean value to send with `home_record`.
-  /// True if this node is a replica and `home_record` is instead a delta to send to fallback nodes.
+  Value hint_record;
+  Round hint_clean = 0;  // The Rounds::clean value to send with `hint_record`.
+  /// True if this node is a replica and `hint_record` is instead a delta to send to fallback nodes.
   bool is_change = false;
 
-  boost::container::small_vector<HintPlace, 1> hints;
+  boost::container::small_vector<HintAssignment, 1> hints;
   /// The replicas whose hints cannot be sent until the key has been loaded.
   boost::container::small_vector<NodeId, 1> unhinted;
   bool loads_for_hints = false;
   /// True if remaining hints are stored locally instead of on fallback nodes.
   bool keeps_hints_itself = false;
 
-  HintPlace* hint_place(NodeId holder) {
-    const auto place = std::find_if(hints.begin(), hints.end(), [holder](const HintPlace& one) {
-      return one.holder == holder && !one.is_over;
-    });
+  HintAssignment* hint_assignment(NodeId holder) {
+    const auto place = std::find_if(
+        hints.begin(), hints.end(),
+        [holder](const HintAssignment& one) { return one.holder == holder && !one.is_over; });
     return place == hints.end() ? nullptr : &*place;
   }
-  const HintPlace* hint_place(NodeId holder) const {
-    return const_cast<WriteState*>(this)->hint_place(holder);
+  const HintAssignment* hint_assignment(NodeId holder) const {
+    return const_cast<WriteState*>(this)->hint_assignment(holder);
   }
   void forget_answers() {
     acks.clear();
@@ -256,10 +256,10 @@ struct CoordinatedOp {
     /// The request has not run. It will be routed again after an epoch mismatch has had time to
     /// resolve.
     kDelayed,
-    kHeld,  // The request is waiting for others on its connection. Its timeout is paused.
-    kAtLeader,  // The Forwarder is sending the request to the leader and enforces its deadline.
+    kHeld,       // The request is waiting for others on its connection. Its timeout is paused.
+    kAtLeader,   // The Forwarder is sending the request to the leader and enforces its deadline.
     kBehindLog,  // The request is waiting for a log entry on its key to be applied or discarded.
-    kQueued,  // The request is waiting in CutQueues behind another leaderless write.
+    kQueued,     // The request is waiting in LeaderlessQueues behind another leaderless write.
     kReading,
     kWriting,
   };
@@ -286,14 +286,14 @@ struct CoordinatedOp {
   /// True once the write has been stored. After that, a failure means that the outcome is unknown.
   bool written = false;
 
-  // The following fields belong to `Placing`.
+  // The following fields belong to `RequestRouter`.
   /// The nodes to which the request has already been routed.
   boost::container::small_vector<NodeId, 3> tried;
   bool was_refused_by_epoch = false;  // True if a node refused only because of an epoch mismatch.
   /// The time at which the request was last forwarded or the wait for the peer was extended.
-  uint64_t passed_on_us = 0;
+  uint64_t forwarded_us = 0;
   uint64_t held_us = 0;  // The time at which the request entered the stage kHeld.
-  LinePlace line;
+  PipelinePosition line;
 
   // The following fields belong to LeaderRequests.
   Stamp leader_sequence = 0;  // The sequence number that the Forwarder assigned to the request.
@@ -304,14 +304,14 @@ struct CoordinatedOp {
   /// True if the request is proceeding with a plain quorum because no leader is available.
   bool is_leaderless = false;
   /// True for an atomic command that may run without a leader, because its effect can be merged.
-  bool goes_on_in_cuts = false;
+  bool may_run_leaderless = false;
 
   /// The batch of leaderless writes that this request leads, until it is answered.
-  std::shared_ptr<CutTurn> turn;
+  std::shared_ptr<LeaderlessBatch> turn;
 
   ReadState read;
   WriteState write;
-  Hook open_register;  // The list hook for OpenRegisters.
+  Hook pending_register_hook;  // The list hook for PendingRegisterWrites.
 
   /// Discards the replica responses collected so far.
   void forget_answers() {
@@ -329,7 +329,7 @@ struct CoordinatedOp {
     forget_answers();
     read.wants_full_states = false;
     read.caught_up.clear();
-    read.passed_on_ms = 0;
+    read.forwarded_ms = 0;
     needs_leader = is_leaderless = false;
     fence = 0;
     write.dot = Dot{};
@@ -346,7 +346,7 @@ struct CoordinatedOp {
 
   /// Releases large values when the request ends, instead of holding them until this object is
   /// reused.
-  void let_go() {
+  void release_buffers() {
     const auto is_large = [](const Value& value) { return value.size() >= kLargeValueBytes; };
     if (is_large(write.version.value)) {
       write.version.value = Value{};
@@ -354,11 +354,11 @@ struct CoordinatedOp {
     if (is_large(operation.value)) {
       operation.value = Value{};
     }
-    if (write.home_record.size() != 0) [[unlikely]] {
-      write.home_record = Value{};
+    if (write.hint_record.size() != 0) [[unlikely]] {
+      write.hint_record = Value{};
       write.is_change = false;
     }
-    open_register.unlink();
+    pending_register_hook.unlink();
     turn.reset();
     read.answer.reset();
     if (read.merged.siblings.capacity() > kManyElements) [[unlikely]] {

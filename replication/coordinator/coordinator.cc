@@ -12,7 +12,7 @@ namespace {
 
 /// Nodes respond more slowly while they handle large values, so allow this many request timeouts
 /// between signs of progress.
-constexpr uint64_t kLargePatience = 2;
+constexpr uint64_t kLargeTimeoutFactor = 2;
 /// A forwarded request may wait this multiple of kKeyWorkUsMax, because its coordinator also has to
 /// transfer the record.
 constexpr uint64_t kKeyWorksOfRequest = 5;
@@ -25,13 +25,14 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Cat
       requests_(core),
       quorums_(core, requests_),
       leader_(core, requests_, leadership,
-              [this](CoordinatedOp& op, Now now) { place_anew(op, now); }),
-      placing_(core, requests_, leader_, *this),
+              [this](CoordinatedOp& op, Now now) { route_returned(op, now); }),
+      request_router_(core, requests_, leader_, *this),
       own_(core, requests_, loads),
       repairs_(core, replica),
-      reads_(core, {requests_, placing_, quorums_, own_, repairs_, catch_ups, *this}),
-      writes_(core, {requests_, placing_, quorums_, own_, replica, leader_, leadership}),
-      cut_writes_(core, {requests_, placing_, quorums_, own_, reads_, writes_, repairs_}) {}
+      reads_(core, {requests_, request_router_, quorums_, own_, repairs_, catch_ups, *this}),
+      writes_(core, {requests_, request_router_, quorums_, own_, replica, leader_, leadership}),
+      leaderless_writes_(core,
+                         {requests_, request_router_, quorums_, own_, reads_, writes_, repairs_}) {}
 
 [[gnu::noinline]] void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed,
                                            uint8_t seen) {
@@ -48,14 +49,14 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Cat
   }
   if (core_.draining || requests_.size() >= core_.config.operations_max) {
     ++core_.metrics.overload_refusals;
-    if (core_.draining && origin.passed_on()) {
+    if (core_.draining && origin.forwarded()) {
       return requests_.refuse(origin);  // Another replica may be able to run the request.
     }
     return refuse(origin, OutcomeCode::kOverloaded);
   }
   const uint16_t partition = operation.key.partition;
-  if (operation.kind == OpKind::kReadLocal && !origin.passed_on() &&
-      core_.copies.at(partition).state == CopyState::kNone) {
+  if (operation.kind == OpKind::kReadLocal && !origin.forwarded() &&
+      core_.copies.at(partition).state == ReplicaState::kNone) {
     return refuse(origin, OutcomeCode::kNotAReplica);
   }
   const ResolvedQuorum& quorum = quorums_.of(operation.quorum, operation.key);
@@ -63,7 +64,7 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Cat
     return refuse(origin,
                   quorum.error == RuleError::kAboveReplicas ? OutcomeCode::kQuorumTooLarge
                                                             : OutcomeCode::kNoReplicas,
-                  quorum.refused, core_.copies_of(partition));
+                  quorum.refused, core_.replica_count_of(partition));
   }
   if (quorum.write.durable > 0 && !core_.config.engine_can_sync && !is_read(operation.kind)) {
     return refuse(origin, OutcomeCode::kCannotSync);
@@ -80,11 +81,11 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Cat
   const uint32_t timeout_ms = operation.quorum.timeout_ms != 0 ? operation.quorum.timeout_ms
                                                                : core_.config.request_timeout_ms;
   op.deadline_us = now.mono_us + timeout_ms * kUsPerMs;
-  op.goes_on_in_cuts = CutWrites::goes_on_in_cuts(operation) &&
-                       (core_.config.quorum.is_sloppy || !asks_for_majority(core_, op));
+  op.may_run_leaderless = LeaderlessWrites::may_run_leaderless(operation) &&
+                          (core_.config.quorum.is_sloppy || !asks_for_majority(core_, op));
   const uint64_t id = op.id;
   requests_.lines().enter(op, static_cast<uint16_t>(core_.partitions().first_layer(partition)));
-  placing_.place(op, operation, now);
+  request_router_.place(op, operation, now);
   // A request that this node could answer alone has already finished and needs no timer.
   if (const CoordinatedOp* left = requests_.find(id); left != nullptr) {
     requests_.wake_at(*left, left->deadline_us);
@@ -107,11 +108,11 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   // Prefer the leader, because only it is sure to learn a prepared transaction's outcome. A
   // forwarded SET cannot go there, because its timestamp is limited by `fence`.
   const bool may_divert =
-      op.kind == OpKind::kRead || (op.kind == OpKind::kSet && !op.origin.passed_on());
+      op.kind == OpKind::kRead || (op.kind == OpKind::kSet && !op.origin.forwarded());
   if (entries.is_prepared && may_divert && op.home == 0 && asks_for_majority(core_, op) &&
       leader_.is_available(op, arrival)) {
     op.needs_leader = true;
-    return placing_.place_again(op, arrival);
+    return request_router_.route_again(op, arrival);
   }
   op.stage = CoordinatedOp::Stage::kBehindLog;
   core_.logs->wait(entries, [this, id = op.id](bool is_decided, Now now) {
@@ -121,7 +122,7 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
     }
     if (!is_decided && !fall_back(core_, *waiting)) {
       waiting->stage = CoordinatedOp::Stage::kDelayed;
-      return placing_.on_due(*waiting, now);
+      return request_router_.on_due(*waiting, now);
     }
     begin(*waiting, waiting->operation, now);
   });
@@ -129,7 +130,7 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
 
 /// Routes a request again after the leader returned it unexecuted. The epoch may have changed in
 /// the meantime.
-void Coordinator::place_anew(CoordinatedOp& op, Now now) {
+void Coordinator::route_returned(CoordinatedOp& op, Now now) {
   requests_.renew(op);
   op.stage = CoordinatedOp::Stage::kDelayed;
   take_epoch(op, now);
@@ -138,7 +139,7 @@ void Coordinator::place_anew(CoordinatedOp& op, Now now) {
 void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) {
   if (is_read(operation.kind) || operation.kind == OpKind::kReadLocal) {
     ++core_.metrics.coordinated_reads;
-    op.read.passed_on_ms = operation.passed_on_ms();
+    op.read.forwarded_ms = operation.forwarded_ms();
     if (operation.has_flag(op_flag::kWantAnswer) || operation.has_flag(op_flag::kWantState)) {
       op.keep(operation);
     }
@@ -146,8 +147,10 @@ void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) 
   }
   switch (operation.kind) {
     case OpKind::kSpread:
-      op.quorum.write.needed = static_cast<uint8_t>(
-          std::clamp<int64_t>(operation.copies_wanted(), 0, core_.cluster().ring.copies()) + 1);
+      op.quorum.write.needed =
+          static_cast<uint8_t>(std::clamp<int64_t>(operation.replication_factor_for(), 0,
+                                                   core_.cluster().ring.copies()) +
+                               1);
       return writes_.begin(op, operation, now);
     case OpKind::kRemove:
       if (operation.context.empty()) {
@@ -188,7 +191,7 @@ void Coordinator::begin_set(CoordinatedOp& op, const Operation& operation, Now n
 }
 
 [[gnu::noinline]] void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
-  return op.kind == OpKind::kModify ? cut_writes_.write_over_read(op, now)
+  return op.kind == OpKind::kModify ? leaderless_writes_.write_over_read(op, now)
                                     : writes_.begin_over_read(op, now);
 }
 
@@ -199,12 +202,12 @@ void Coordinator::begin_set(CoordinatedOp& op, const Operation& operation, Now n
     return requests_.fail(op, OutcomeCode::kNoReplicas, op.quorum.write.needed, 0, now);
   }
   op.keep(operation);
-  cut_writes_.begin(op, now);
+  leaderless_writes_.begin(op, now);
 }
 
 bool Coordinator::begin_woken(Now now) {
   const bool any_held = requests_.lines().has_woken();
-  placing_.place_woken(now);
+  request_router_.route_woken(now);
   return any_held;
 }
 
@@ -224,7 +227,7 @@ void Coordinator::on_new_cluster(Now now) {
       take_epoch(*op, now);
     }
   }
-  cut_writes_.queues().place_again(now);
+  leaderless_writes_.queues().route_again(now);
 }
 
 /// Continues the request in the partition's current epoch. Responses from the previous epoch are
@@ -251,16 +254,16 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
   }
   if (op.quorum.error != RuleError::kNone) {
     return fail(op, OutcomeCode::kNoReplicas, op.quorum.refused,
-                core_.copies_of(op.key.partition()), now);
+                core_.replica_count_of(op.key.partition()), now);
   }
   if (op.stage == Stage::kQueued || op.stage == Stage::kHeld) {
     return;  // The request is routed again when it leaves its queue.
   }
   if (op.stage == Stage::kBehindLog) {
-    return placing_.place_again(op, now);
+    return request_router_.route_again(op, now);
   }
   if (op.stage == Stage::kDelayed) {
-    return placing_.place(op, op.operation, now);
+    return request_router_.place(op, op.operation, now);
   }
   const bool reads_first = op.kind == OpKind::kModify || op.write.covers_read;
   const bool is_untouched = op.write.phase == WriteState::Phase::kLoading;
@@ -268,10 +271,10 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
     return reads_.begin_again(op, now);
   }
   if (!is_untouched) {
-    return writes_.send_to_new_owners(op, now);
+    return writes_.send_to_new_replicas(op, now);
   }
   if (own_.is_lost(op)) {
-    placing_.place_again(op, now);
+    request_router_.route_again(op, now);
   }
 }
 
@@ -287,8 +290,8 @@ void Coordinator::on_long_load(Now now) {
     CoordinatedOp* op = requests_.find(id);
     if (op != nullptr && op->kind == OpKind::kRead && op->stage == CoordinatedOp::Stage::kReading &&
         op->read.phase == ReadState::Phase::kLoading && op->home == 0 &&
-        core_.gives_way(op->key.ref())) {
-      placing_.leave(*op, now);
+        core_.defers_while_loading(op->key.ref())) {
+      request_router_.leave(*op, now);
     }
   }
 }
@@ -301,7 +304,7 @@ void Coordinator::on_peer_down(NodeId peer, Now now) {
       continue;
     }
     if (op->stage == Stage::kElsewhere && !op->tried.empty() && op->tried.back() == peer) {
-      placing_.on_lost(*op, now);
+      request_router_.on_lost(*op, now);
     } else if (op->stage == Stage::kWriting) {
       writes_.on_peer_down(*op, peer, now);
     } else if (op->stage == Stage::kReading) {
@@ -316,7 +319,7 @@ void Coordinator::on_peer_down(NodeId peer, Now now) {
 void Coordinator::tick(Now now) {
   core_.silent.expire(now);
   requests_.expire(now, [this, now](uint64_t id) { on_due(id, now); });
-  cut_writes_.queues().tick(now);
+  leaderless_writes_.queues().tick(now);
 }
 
 void Coordinator::on_due(uint64_t id, Now now) {
@@ -333,12 +336,12 @@ void Coordinator::on_due(uint64_t id, Now now) {
       op->started_us + (waits_for_coordinator ? kKeyWorksOfRequest : 1) * ShardCore::kKeyWorkUsMax;
   // Replicas delay a request while its key is in a large log entry.
   const uint64_t log_id = log_progress_id(core_.partitions().first_layer(op->key.partition()));
-  if (const uint64_t patient_us =
-          core_.patient_after(std::max(core_.moved_us(op->id, op->key.hash(), key_until_us),
-                                       core_.moved_us(op->id, log_id, key_until_us)));
-      patient_us != 0) {
+  if (const uint64_t extended_us =
+          core_.deadline_after(std::max(core_.progress_us(op->id, op->key.hash(), key_until_us),
+                                        core_.progress_us(op->id, log_id, key_until_us)));
+      extended_us != 0) {
     const uint64_t due_us =
-        patient_us + kLargePatience * core_.config.request_timeout_ms * kUsPerMs;
+        extended_us + kLargeTimeoutFactor * core_.config.request_timeout_ms * kUsPerMs;
     if (now.mono_us < due_us) {
       op->deadline_us = due_us;
       return requests_.wake_at(*op, due_us);
@@ -347,14 +350,14 @@ void Coordinator::on_due(uint64_t id, Now now) {
   switch (op->stage) {
     case Stage::kElsewhere:
     case Stage::kDelayed:
-      return placing_.on_due(*op, now);
+      return request_router_.on_due(*op, now);
     case Stage::kReading:
       return reads_.on_due(*op, now);
     case Stage::kWriting:
       return writes_.on_due(*op, now);
     case Stage::kBehindLog:
       op->stage = Stage::kDelayed;
-      return placing_.on_due(*op, now);
+      return request_router_.on_due(*op, now);
     case Stage::kQueued:
       return fail(*op, OutcomeCode::kOverloaded, 0, 0, now);
     case Stage::kAtLeader:
@@ -368,9 +371,9 @@ void Coordinator::on_wait(CoordinatedOp& op, Now now) {
   using Stage = CoordinatedOp::Stage;
   switch (op.stage) {
     case Stage::kElsewhere:
-      return placing_.lose_patience(op, now);
+      return request_router_.on_peer_slow(op, now);
     case Stage::kDelayed:
-      return placing_.place(op, op.operation, now);
+      return request_router_.place(op, op.operation, now);
     case Stage::kReading:
       return reads_.on_wait(op, now);
     case Stage::kWriting:

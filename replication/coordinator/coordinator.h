@@ -4,12 +4,12 @@
 #include <cstdint>
 
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/cut_writes.h"
-#include "replication/coordinator/own_state.h"
-#include "replication/coordinator/placing.h"
+#include "replication/coordinator/leaderless_writes.h"
+#include "replication/coordinator/local_state_loader.h"
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/read_repair.h"
 #include "replication/coordinator/reads.h"
+#include "replication/coordinator/request_router.h"
 #include "replication/coordinator/requests.h"
 #include "replication/coordinator/writes.h"
 #include "replication/core/shard_core.h"
@@ -31,14 +31,14 @@ class Coordinator : private RequestRunner {
   void on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
     reads_.on_reply(from, reply, now);
   }
-  void on_pass_on_reply(NodeId from, const PassOnReply& reply, Now now) {
-    placing_.on_reply(from, reply, now);
+  void on_forward_reply(NodeId from, const ForwardReply& reply, Now now) {
+    request_router_.on_reply(from, reply, now);
   }
   void on_stored(uint64_t id, bool ok, Now now) { writes_.on_stored(id, ok, now); }
-  void on_peer_up(Now now) { cut_writes_.queues().place_again(now); }
+  void on_peer_up(Now now) { leaderless_writes_.queues().route_again(now); }
   void on_peer_down(NodeId peer, Now now);
   /// Called when a slow load of a huge collection starts. Moves waiting reads to another replica if
-  /// ShardCore::gives_way() allows it.
+  /// ShardCore::defers_while_loading() allows it.
   void on_long_load(Now now);
   /// Restarts the requests whose partitions have a new epoch after a cluster configuration change.
   void on_new_cluster(Now now);
@@ -50,7 +50,7 @@ class Coordinator : private RequestRunner {
   bool begin_woken(Now now);
   bool may_have_woken() { return requests_.lines().has_woken(); }
   void tick(Now now);
-  bool idle() const { return requests_.size() == 0 && cut_writes_.idle(); }
+  bool idle() const { return requests_.size() == 0 && leaderless_writes_.idle(); }
   size_t in_flight() const { return requests_.size(); }
   /// Returns the origin of the request with this id, or null if the request has ended. The pointer
   /// is valid until the next call into the shard.
@@ -67,7 +67,7 @@ class Coordinator : private RequestRunner {
   void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
   void wait_for_log(CoordinatedOp& op, const PartitionLogs::Pending& entries, Now arrival);
   void begin(CoordinatedOp& op, const Operation& operation, Now now);
-  void place_anew(CoordinatedOp& op, Now now);
+  void route_returned(CoordinatedOp& op, Now now);
   void begin_set(CoordinatedOp& op, const Operation& operation, Now now);
   void begin_modify(CoordinatedOp& op, const Operation& operation, Now now);
   void take_epoch(CoordinatedOp& op, Now now);
@@ -79,12 +79,12 @@ class Coordinator : private RequestRunner {
   Requests requests_;
   Quorums quorums_;
   LeaderRequests leader_;
-  Placing placing_;
-  OwnState own_;
+  RequestRouter request_router_;
+  LocalStateLoader own_;
   ReadRepairs repairs_;
   Reads reads_;
   Writes writes_;
-  CutWrites cut_writes_;
+  LeaderlessWrites leaderless_writes_;
 };
 
 }  // namespace kindred

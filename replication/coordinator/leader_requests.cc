@@ -37,14 +37,14 @@ Forwarder::Submission submission_of(const ShardCore& core, const CoordinatedOp& 
   submission.message.operation = std::make_shared<const OwnedOperation>(operation);
   submission.partition = operation.key.partition;
   submission.deadline_us = op.deadline_us;
-  submission.may_fall_back = op.kind != OpKind::kModify || op.goes_on_in_cuts;
+  submission.may_fall_back = op.kind != OpKind::kModify || op.may_run_leaderless;
   if (op.kind != OpKind::kRead) {
     const uint16_t partition = op.key.partition();
     const bool is_moving = core.is_moving(partition);
     const uint8_t replicas = std::max(write_replicas(op.quorum.write),
                                       is_moving ? write_replicas(op.quorum.write_new) : uint8_t{0});
     submission.message.replicas =
-        is_moving || replicas > core.copies_of(partition) / 2 + 1 ? replicas : 0;
+        is_moving || replicas > core.replica_count_of(partition) / 2 + 1 ? replicas : 0;
     submission.message.synced = op.quorum.write.durable;
   }
   return submission;
@@ -52,7 +52,7 @@ Forwarder::Submission submission_of(const ShardCore& core, const CoordinatedOp& 
 
 uint8_t LeaderRequests::replicas_needed(const CoordinatedOp& op) const {
   const uint16_t partition = op.key.partition();
-  const size_t majority = Majority(core_, partition).size_for(core_.copies_of(partition));
+  const size_t majority = Majority(core_, partition).size_for(core_.replica_count_of(partition));
   return std::max(static_cast<uint8_t>(majority), write_replicas(op.quorum.write));
 }
 
@@ -64,7 +64,7 @@ bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   // SETs may overlap only if none can be handed to a leader, which could reorder them. The lack of
   // a majority proves this only locally, because another coordinator may still reach one.
   const bool is_lone =
-      node == core_.self && core_.copies_of(partition) == 1 && !core_.is_moving(partition);
+      node == core_.self && core_.replica_count_of(partition) == 1 && !core_.is_moving(partition);
   return op.kind == OpKind::kSet && (is_lone || !asks_for_majority(core_, op) ||
                                      (node == core_.self && !is_majority_up(core_, partition)));
 }
@@ -92,7 +92,7 @@ bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& ope
   if (op.kind == OpKind::kRead && op.quorum.read.needed > 1 && !asks_for_majority(core_, op)) {
     return false;  // The leader may lack a write that a minority has acknowledged.
   }
-  if (op.line.before != nullptr ? op.line.before->line.runs_at == LinePlace::kLeader
+  if (op.line.before != nullptr ? op.line.before->line.runs_at == PipelinePosition::kLeader
                                 : starts_long_run(op)) {
     return true;
   }
@@ -108,15 +108,15 @@ bool LeaderRequests::is_available(const CoordinatedOp& op, Now now) {
   const uint16_t partition = op.key.partition();
   const bool has_replicas =
       op.kind == OpKind::kRead ||
-      (core_.old_owners_up(partition) >= write_replicas(op.quorum.write) &&
+      (core_.old_replicas_up(partition) >= write_replicas(op.quorum.write) &&
        (!core_.is_moving(partition) ||
-        core_.new_owners_up(partition) >= write_replicas(op.quorum.write_new)));
+        core_.new_replicas_up(partition) >= write_replicas(op.quorum.write_new)));
   if (!has_replicas || op.is_leaderless || op.origin.as_fallback) {
     return false;
   }
   // A request that cannot fall back waits for an election, unless there is a better error to
   // report.
-  const bool waits = op.kind == OpKind::kModify && !op.goes_on_in_cuts && core_.takes_writes();
+  const bool waits = op.kind == OpKind::kModify && !op.may_run_leaderless && core_.takes_writes();
   return waits ? is_majority_up(core_, partition)
                : !leadership_.locator().is_leaderless(partition, now);
 }
@@ -168,9 +168,9 @@ void LeaderRequests::on_result(CoordinatedOp& op, Forwarder::Result result, cons
                                Now now) {
   using Result = Forwarder::Result;
   const bool is_key_in_doubt = result == Result::kDone && outcome->code == OutcomeCode::kKeyInDoubt;
-  if (is_key_in_doubt && (op.kind != OpKind::kModify || op.goes_on_in_cuts) &&
+  if (is_key_in_doubt && (op.kind != OpKind::kModify || op.may_run_leaderless) &&
       fall_back(core_, op)) {
-    op.deadline_us = std::max(op.deadline_us, core_.patient_after(now.mono_us));
+    op.deadline_us = std::max(op.deadline_us, core_.deadline_after(now.mono_us));
     result = Result::kReturned;
   }
   if (result == Result::kDone) {
@@ -181,14 +181,14 @@ void LeaderRequests::on_result(CoordinatedOp& op, Forwarder::Result result, cons
                              (op.line.behind == nullptr || !op.line.behind->line.is_under_way());
   if ((result == Result::kReturned || is_repeatable) && now.mono_us < op.deadline_us) {
     requests_.lines().take_back(op);
-    return place_again_(op, now);
+    return route_again_(op, now);
   }
   Outcome error = failure(op.kind == OpKind::kRead     ? OutcomeCode::kNoQuorumRead
                           : result == Result::kUnknown ? OutcomeCode::kNoQuorumWrite
                                                        : OutcomeCode::kNoReplicas);
   error.needed = replicas_needed(op);
   if (error.code == OutcomeCode::kNoReplicas) {
-    error.seen = std::min<uint8_t>(core_.owners_up(op.key.partition()), error.needed - 1);
+    error.seen = std::min<uint8_t>(core_.replicas_up(op.key.partition()), error.needed - 1);
     requests_.lines().take_back(op);
   }
   ++core_.metrics.quorum_failures;

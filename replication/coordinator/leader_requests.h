@@ -14,14 +14,14 @@ namespace kindred {
 class LeaderRequests {
  public:
   /// Receives a request that no leader has executed.
-  using PlaceAgain = std::function<void(CoordinatedOp& op, Now now)>;
+  using RouteAgain = std::function<void(CoordinatedOp& op, Now now)>;
 
   LeaderRequests(ShardCore& core, Requests& requests, Leadership& leadership,
-                 PlaceAgain place_again)
+                 RouteAgain route_again)
       : core_(core),
         requests_(requests),
         leadership_(leadership),
-        place_again_(std::move(place_again)) {}
+        route_again_(std::move(route_again)) {}
 
   bool takes(const CoordinatedOp& op, const Operation& operation, Now now) {
     const bool is_plain = op.kind != OpKind::kModify && !op.needs_leader && op.line.is_alone() &&
@@ -55,12 +55,12 @@ class LeaderRequests {
   ShardCore& core_;
   Requests& requests_;
   Leadership& leadership_;
-  const PlaceAgain place_again_;
+  const RouteAgain route_again_;
 };
 
 /// Whether the request's quorum overlaps every majority, so that the leader's rules apply to it.
 inline bool asks_for_majority(const ShardCore& core, const CoordinatedOp& op) {
-  const size_t replicas = core.copies_of(op.key.partition());
+  const size_t replicas = core.replica_count_of(op.key.partition());
   const bool serves_new_list =
       core.is_moving(op.key.partition()) && !core.reads_old(op.key.partition());
   const size_t written = (serves_new_list ? op.quorum.write_new : op.quorum.write).needed;

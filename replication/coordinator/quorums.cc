@@ -8,8 +8,8 @@ namespace {
 
 /// Keeps quorums overlapping while the replication factor is being lowered to `wanted`. The extra
 /// replicas still exist, so R and W are raised to overlap among the previous number of replicas.
-void keep_meeting(const QuorumSpec& asked, const QuorumDefaults& configured, uint32_t replicas,
-                  size_t length, uint32_t wanted, ResolvedQuorum* resolved) {
+void keep_overlapping(const QuorumSpec& asked, const QuorumDefaults& configured, uint32_t replicas,
+                      size_t length, uint32_t wanted, ResolvedQuorum* resolved) {
   if (replicas <= wanted) {
     return;
   }
@@ -27,11 +27,11 @@ void keep_meeting(const QuorumSpec& asked, const QuorumDefaults& configured, uin
 ResolvedQuorum Quorums::resolve(const QuorumSpec& asked, const KeyRef& key,
                                 const Keyspace* keyspace, size_t length) const {
   const QuorumDefaults configured = core_.quorum_of(keyspace);
-  const auto replicas = static_cast<uint8_t>(core_.cluster().replicas_met(key.partition));
+  const auto replicas = static_cast<uint8_t>(core_.cluster().replicas_for_quorum(key.partition));
   ResolvedQuorum resolved =
       resolve_quorum(asked, configured, replicas, static_cast<uint8_t>(length));
-  keep_meeting(asked, configured, replicas, length, core_.cluster().replicas_of(key.partition),
-               &resolved);
+  keep_overlapping(asked, configured, replicas, length, core_.cluster().replicas_of(key.partition),
+                   &resolved);
   return resolved;
 }
 
@@ -43,7 +43,7 @@ const ResolvedQuorum& Quorums::of(const QuorumSpec& spec, const KeyRef& key) {
 
 bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
   return spec.as_configured() && !core_.is_moving(key.partition) &&
-         core_.copies_of(key.partition) == core_.usual_copies() &&
+         core_.replica_count_of(key.partition) == core_.default_replica_count() &&
          key.partition < core_.partitions().slot_partitions() &&
          core_.keyspace_of(key.key) == nullptr;
 }
@@ -51,7 +51,7 @@ bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
 [[gnu::noinline]] const ResolvedQuorum& Quorums::work_out(const QuorumSpec& spec,
                                                           const KeyRef& key) {
   const uint16_t partition = key.partition;
-  const uint8_t copies = core_.copies_of(partition);
+  const uint8_t copies = core_.replica_count_of(partition);
   const Keyspace* keyspace = core_.keyspace_of(key.key);
   if (core_.is_moving(partition)) {
     QuorumSpec writing = spec;
@@ -60,7 +60,7 @@ bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
     const ResolvedQuorum of_old =
         resolve(writing, key, keyspace, core_.cluster().ring.owners(partition).size());
     const ResolvedQuorum of_new =
-        resolve(writing, key, keyspace, core_.cluster().find_move(partition)->new_owners.size());
+        resolve(writing, key, keyspace, core_.cluster().find_move(partition)->new_replicas.size());
     special_ = resolve(spec, key, keyspace, copies);
     special_.write = of_old.write;
     special_.write_new = of_new.write;
@@ -83,7 +83,7 @@ bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
 /// returned to its sender, which may be able to reach more nodes than this one.
 [[gnu::noinline]] void Quorums::lack_nodes(CoordinatedOp& op, size_t needed, size_t nodes,
                                            Now now) {
-  if (!op.origin.passed_on() || op.written) {
+  if (!op.origin.forwarded() || op.written) {
     return requests_.fail(op, OutcomeCode::kNoReplicas, needed, nodes, now);
   }
   ++core_.metrics.quorum_failures;
@@ -114,18 +114,20 @@ bool Quorums::are_up(CoordinatedOp& op, const QuorumRule& rule, size_t primaries
 
 bool Quorums::readers_are_up(CoordinatedOp& op, Now now) {
   const uint16_t partition = op.key.partition();
-  return are_up(op, op.read.rule, core_.owners_up(partition), core_.copies_of(partition), now);
+  return are_up(op, op.read.rule, core_.replicas_up(partition), core_.replica_count_of(partition),
+                now);
 }
 
 bool Quorums::writers_are_up(CoordinatedOp& op, Now now) {
   const uint16_t partition = op.key.partition();
   if (!core_.is_moving(partition)) [[likely]] {
-    return are_up(op, op.quorum.write, core_.owners_up(partition), core_.copies_of(partition), now);
+    return are_up(op, op.quorum.write, core_.replicas_up(partition),
+                  core_.replica_count_of(partition), now);
   }
   const Move& move = *core_.cluster().find_move(partition);
-  return are_up(op, op.quorum.write, core_.old_owners_up(partition),
+  return are_up(op, op.quorum.write, core_.old_replicas_up(partition),
                 core_.cluster().ring.owners(partition).size(), now) &&
-         are_up(op, op.quorum.write_new, core_.new_owners_up(partition), move.new_owners.size(),
+         are_up(op, op.quorum.write_new, core_.new_replicas_up(partition), move.new_replicas.size(),
                 now);
 }
 

@@ -35,7 +35,7 @@ class Quorums {
 
   ShardCore& core_;
   Requests& requests_;
-  ResolvedQuorum usual_;  // The cached quorum for requests that use the default settings.
+  ResolvedQuorum usual_;    // The cached quorum for requests that use the default settings.
   ResolvedQuorum special_;  // The most recently computed quorum for any other request.
   uint64_t usual_version_ = 0;
 };

@@ -6,7 +6,7 @@
 namespace kindred {
 
 void ReadRepair::set_state(ShardCore& core, const State& merged) {
-  if (core.is_slow_to_encode(key.ref(), merged) && core.large.runs_aside()) {
+  if (core.is_slow_to_encode(key.ref(), merged) && core.large.has_background_threads()) {
     state = merged;
     state.own();
   } else {
@@ -22,21 +22,21 @@ void ReadRepairs::send_later(const ReadRepair& plan) {
     return;
   }
   const auto made = std::make_shared<ReadRepair>(plan);
-  core_.large.run_aside({.key_hash = plan.key.hash(),
-                         .bytes = value_bytes(plan.state),
-                         .compute =
-                             [made](const auto& make_record) {
-                               made->record = make_record(made->key.hash(), made->state);
-                               made->state = State();
-                             },
-                         .then =
-                             [this, made](Now later) {
-                               is_making_record_ = false;
-                               core_.now_ms = later.cluster_ms;
-                               made->key.place(core_.placed(made->key.ref()).partition);
-                               core_.large.take_up_made(made->key.hash(), made->record);
-                               send(*made, later);
-                             }});
+  core_.large.run_in_background({.key_hash = plan.key.hash(),
+                                 .bytes = value_bytes(plan.state),
+                                 .compute =
+                                     [made](const auto& make_record) {
+                                       made->record = make_record(made->key.hash(), made->state);
+                                       made->state = State();
+                                     },
+                                 .then =
+                                     [this, made](Now later) {
+                                       is_making_record_ = false;
+                                       core_.now_ms = later.cluster_ms;
+                                       made->key.place(core_.placed(made->key.ref()).partition);
+                                       core_.large.adopt_encoded(made->key.hash(), made->record);
+                                       send(*made, later);
+                                     }});
 }
 
 void ReadRepairs::send(const ReadRepair& plan, Now now) {

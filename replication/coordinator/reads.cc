@@ -58,8 +58,9 @@ QuorumRule Reads::rule_of(const Op& op) const {
   }
   parts_.own.load(op, &op.read.merged, now,
                   [this](Op& loaded, LoadStatus status, const State& state, Now later) {
-                    return status == LoadStatus::kLoaded ? take_own(loaded, state, later)
-                                                         : parts_.placing.leave(loaded, later);
+                    return status == LoadStatus::kLoaded
+                               ? take_own(loaded, state, later)
+                               : parts_.request_router.leave(loaded, later);
                   });
 }
 
@@ -67,7 +68,7 @@ QuorumRule Reads::rule_of(const Op& op) const {
   if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal) {
     return op.written ? parts_.requests.fail(op, OutcomeCode::kNoQuorumWrite,
                                              op.quorum.write.needed, 0, now)
-                      : parts_.placing.place_again(op, now);
+                      : parts_.request_router.route_again(op, now);
   }
   op.read.caught_up.clear();
   parts_.requests.renew(op);
@@ -76,7 +77,7 @@ QuorumRule Reads::rule_of(const Op& op) const {
 
 void Reads::take_own(Op& op, const State& state, Now now) {
   if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal && op.kind != OpKind::kExplain) {
-    return parts_.placing.leave(op, now);
+    return parts_.request_router.leave(op, now);
   }
   ReadState& read = op.read;
   if (state.siblings.size() >= core_.config.large_elements_min || !core_.large_keys.empty())
@@ -100,7 +101,7 @@ void Reads::take_own(Op& op, const State& state, Now now) {
   }
   read.local_digest = digest(read.merged);
   if (op.kind == OpKind::kExplain) {
-    report(op, core_.self, core_.copies.at(op.key.partition()).state == CopyState::kWhole,
+    report(op, core_.self, core_.copies.at(op.key.partition()).state == ReplicaState::kBootstrapped,
            read.merged);
   }
   ask_others(op, now);
@@ -120,7 +121,7 @@ bool Reads::has_just_expired(const Op& op, Now now) const {
 }
 
 [[gnu::noinline]] bool Reads::is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const {
-  if (at_ms > std::max(now.cluster_ms, op.read.passed_on_ms) ||
+  if (at_ms > std::max(now.cluster_ms, op.read.forwarded_ms) ||
       KINDRED_BUG(expired_read_skips_leader)) {
     return false;
   }
@@ -143,7 +144,7 @@ void Reads::ask_others(Op& op, Now now) {
   }
   if (!ask_first_primaries(op)) [[unlikely]] {
     ask_enough(op);
-    judge(op, now);
+    evaluate_quorum(op, now);
   }
 }
 
@@ -240,11 +241,11 @@ void Reads::on_wait(Op& op, Now now) {
 /// ignores the allowance and marks the pending replicas as unresponsive.
 void Reads::hedge(Op& op, Now now) {
   const auto p99_us = static_cast<uint64_t>(core_.copies.at(op.key.partition()).read_p99_us);
-  const uint64_t patient_until_us =
-      op.read.asked_us + std::max(SilentPeers::kPatienceUs, kSilentAtP99s * p99_us);
-  if (now.mono_us < patient_until_us) {
-    if (patient_until_us < op.deadline_us) {
-      parts_.requests.wake_at(op, patient_until_us);
+  const uint64_t extended_deadline_us =
+      op.read.asked_us + std::max(UnresponsivePeers::kTimeoutUs, kSilentAtP99s * p99_us);
+  if (now.mono_us < extended_deadline_us) {
+    if (extended_deadline_us < op.deadline_us) {
+      parts_.requests.wake_at(op, extended_deadline_us);
     }
     if (hedge_allowance_ >= 1 && ask_next(op)) {
       hedge_allowance_ -= 1;
@@ -298,12 +299,12 @@ void Reads::on_due(Op& op, Now now) {
     // The answer may show data that has been reaped, or lack an acknowledged log entry.
     asked->status = Asked::Status::kFailed;
     ask_next(*op);
-    return judge(*op, now);
+    return evaluate_quorum(*op, now);
   }
   const bool refused_by_epoch =
       reply.status == FetchStatus::kStale || reply.status == FetchStatus::kBehind;
   if (reply.status == FetchStatus::kStale) {
-    core_.ports.document_wanted(from);
+    core_.ports.request_cluster_config(from);
   }
   if (reply.status == FetchStatus::kNoHint && asked->is_fallback) {
     asked->status = Asked::Status::kDone;
@@ -345,7 +346,7 @@ void Reads::on_due(Op& op, Now now) {
     asked->full_state = true;
     return ask(*op, *asked);
   }
-  judge(*op, now);
+  evaluate_quorum(*op, now);
 }
 
 [[gnu::noinline]] void Reads::take_state(Op& op, Asked& asked, const FetchReply& reply) {
@@ -410,15 +411,15 @@ size_t Reads::may_count(const Op& op) {
   return primaries + knowing + (primaries > 0 ? empty : 0);
 }
 
-void Reads::judge(Op& op, Now now) {
+void Reads::evaluate_quorum(Op& op, Now now) {
   if (op.read.phase == Phase::kAsking && op.kind != OpKind::kExplain &&
       is_plainly_met(op.read.acks, op.read.rule)) [[likely]] {
     return complete(op, now);
   }
-  judge_by_count(op, now);
+  evaluate_by_count(op, now);
 }
 
-[[gnu::noinline]] void Reads::judge_by_count(Op& op, Now now) {
+[[gnu::noinline]] void Reads::evaluate_by_count(Op& op, Now now) {
   const Outstanding outstanding = may_still_answer(op);
   const bool waits = outstanding.primaries + outstanding.fallbacks > 0;
   if (op.read.phase == Phase::kAnswered) {
@@ -428,14 +429,15 @@ void Reads::judge(Op& op, Now now) {
     return waits || ask_next(op) ? void() : finish_explain(op, now);
   }
   const QuorumRule& rule = op.read.rule;
-  switch (kindred::judge(op.read.acks, rule, outstanding)) {
+  switch (kindred::evaluate_quorum(op.read.acks, rule, outstanding)) {
     case Verdict::kMet:
       return complete(op, now);
     case Verdict::kPending:
       return;
     case Verdict::kImpossible:
       ask_enough(op);
-      if (kindred::judge(op.read.acks, rule, may_still_answer(op)) == Verdict::kImpossible) {
+      if (kindred::evaluate_quorum(op.read.acks, rule, may_still_answer(op)) ==
+          Verdict::kImpossible) {
         parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, rule.needed, op.read.acks.size(), now);
       }
   }
@@ -452,7 +454,7 @@ void Reads::judge(Op& op, Now now) {
   if (op.kind == OpKind::kModify || op.write.covers_read) {
     return parts_.runner.write_over_read(op, now);
   }
-  if (has_just_expired(op, now) && parts_.placing.divert_to_leader(op, now)) [[unlikely]] {
+  if (has_just_expired(op, now) && parts_.request_router.divert_to_leader(op, now)) [[unlikely]] {
     return;
   }
   parts_.requests.lines().leave(op);
@@ -462,16 +464,17 @@ void Reads::judge(Op& op, Now now) {
     answer.strict = is_strictly_met(read.acks, read.rule);
     return parts_.requests.end(op, std::move(answer), now);
   }
-  if (!is_told_as_read(op.flags, read.merged) && op.turn == nullptr &&
-      is_slow_to_tell(question_of(op, now), read.merged) && core_.large.runs_aside()) [[unlikely]] {
-    answer_aside(op, now);
+  if (!needs_no_reply_processing(op.flags, read.merged) && op.turn == nullptr &&
+      is_slow_to_reply(question_of(op, now), read.merged) && core_.large.has_background_threads())
+      [[unlikely]] {
+    answer_in_background(op, now);
     return waits_for(read, Asked::Status::kWaiting) ? void() : end(op, now);
   }
   Outcome outcome;
   outcome.strict = is_strictly_met(read.acks, read.rule) && !op.is_leaderless;
   const bool waits = waits_for(read, Asked::Status::kWaiting);
   if (!read.differs && !waits) {
-    if (op.flags != 0 || op.origin.passed_on()) {
+    if (op.flags != 0 || op.origin.forwarded()) {
       outcome.state = std::move(read.merged);
     } else {
       // A plain GET needs only the siblings.
@@ -491,7 +494,7 @@ void Reads::judge(Op& op, Now now) {
   }
 }
 
-ReadQuestion Reads::question_of(const Op& op, Now now) const {
+ReadQuery Reads::question_of(const Op& op, Now now) const {
   return {op.kind,
           op.flags,
           op.key.ref(),
@@ -501,8 +504,8 @@ ReadQuestion Reads::question_of(const Op& op, Now now) const {
 }
 
 void Reads::tell(const Op& op, Outcome* outcome, Now now) {
-  if (!is_told_as_read(op.flags, outcome->state)) {
-    count(tell_read(question_of(op, now), core_.ports, outcome));
+  if (!needs_no_reply_processing(op.flags, outcome->state)) {
+    count(build_read_reply(question_of(op, now), core_.ports, outcome));
   }
 }
 

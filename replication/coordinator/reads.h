@@ -1,14 +1,14 @@
 #pragma once
 
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/own_state.h"
-#include "replication/coordinator/placing.h"
+#include "replication/coordinator/local_state_loader.h"
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/read_repair.h"
+#include "replication/coordinator/request_router.h"
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
 #include "replication/replica/catch_ups.h"
-#include "replication/types/read_telling.h"
+#include "replication/types/read_reply.h"
 
 namespace kindred {
 
@@ -21,9 +21,9 @@ class Reads {
   /// The components that this class uses. They must outlive it.
   struct Parts {
     Requests& requests;
-    Placing& placing;
+    RequestRouter& request_router;
     Quorums& quorums;
-    OwnState& own;
+    LocalStateLoader& own;
     ReadRepairs& repairs;
     CatchUps& catch_ups;
     RequestRunner& runner;
@@ -64,18 +64,18 @@ class Reads {
   static size_t may_count(const Op& op);
   Ack ack_of(const Op& op, const Asked& asked) const;
   void take_state(Op& op, Asked& asked, const FetchReply& reply);
-  void judge(Op& op, Now now);
-  void judge_by_count(Op& op, Now now);
+  void evaluate_quorum(Op& op, Now now);
+  void evaluate_by_count(Op& op, Now now);
   void complete(Op& op, Now now);
-  ReadQuestion question_of(const Op& op, Now now) const;
+  ReadQuery question_of(const Op& op, Now now) const;
   void tell(const Op& op, Outcome* outcome, Now now);
   void count(ReadConflict conflict);
-  void answer_aside(Op& op, Now now);
+  void answer_in_background(Op& op, Now now);
   void end(Op& op, Now now);
   void report(Op& op, NodeId node, bool whole, const State& state);
   void finish_explain(Op& op, Now now);
 
-  // The following functions read large collections and are defined in reads_of_large.cc.
+  // The following functions read large collections and are defined in reads_large.cc.
   [[nodiscard]] bool begin_on_large(Op& op, Now now);
   [[nodiscard]] bool take_own_large(Op& op, const State& state, Now now);
   void ask_of_large(Op& op, const Collection& large, Now now);

@@ -22,26 +22,26 @@ std::vector<uint64_t> Requests::ids_by_arrival() {
 
 void Requests::answer(const Origin& origin, Outcome&& outcome) {
   outcome.epoch = core_.has_cluster() ? core_.cluster().epoch : 0;
-  if (!origin.passed_on()) {
+  if (!origin.forwarded()) {
     return core_.ports.reply(origin.client, std::move(outcome));
   }
-  PassOnReply reply;
-  reply.id = origin.passed_id;
+  ForwardReply reply;
+  reply.id = origin.forwarded_id;
   reply.outcome = &outcome;
-  core_.ports.send(origin.passer, reply);
+  core_.ports.send(origin.forwarding_node, reply);
 }
 
-void Requests::answer(const Origin& origin, CutTurn* turn, Outcome&& outcome) {
+void Requests::answer(const Origin& origin, LeaderlessBatch* turn, Outcome&& outcome) {
   if (turn == nullptr) [[likely]] {
     return answer(origin, std::move(outcome));
   }
   answer_all(origin, *turn, outcome);
 }
 
-[[gnu::noinline]] void Requests::answer_all(const Origin& origin, CutTurn& turn,
+[[gnu::noinline]] void Requests::answer_all(const Origin& origin, LeaderlessBatch& turn,
                                             const Outcome& outcome) {
   answer(origin, Outcome(outcome));
-  for (CutTurn::Sharer& sharer : turn.sharers) {
+  for (LeaderlessBatch::BatchedRequest& sharer : turn.batched_requests) {
     sharer.outcome.strict = outcome.strict;
     sharer.outcome.dot = sharer.outcome.applied ? outcome.dot : Dot{};
     answer(sharer.origin, Outcome(outcome.code == OutcomeCode::kOk ? sharer.outcome : outcome));
@@ -49,10 +49,10 @@ void Requests::answer(const Origin& origin, CutTurn* turn, Outcome&& outcome) {
 }
 
 [[gnu::noinline]] void Requests::refuse(const Origin& origin) {
-  PassOnReply refusal;
-  refusal.id = origin.passed_id;
-  refusal.status = PassOnStatus::kRefused;
-  core_.ports.send(origin.passer, refusal);
+  ForwardReply refusal;
+  refusal.id = origin.forwarded_id;
+  refusal.status = ForwardStatus::kRefused;
+  core_.ports.send(origin.forwarding_node, refusal);
 }
 
 void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
@@ -97,7 +97,7 @@ void Requests::name_unmet(const CoordinatedOp& op, Outcome* outcome) const {
       outcome->code == OutcomeCode::kNoQuorumWrite || (none_asked && op.kind != OpKind::kRead);
   const bool was_asked = !none_asked && op.stage == CoordinatedOp::Stage::kReading;
   const QuorumRule& rule = is_write ? op.quorum.write : was_asked ? op.read.rule : op.quorum.read;
-  const uint8_t primaries = std::min(outcome->seen, core_.owners_up(op.key.partition()));
+  const uint8_t primaries = std::min(outcome->seen, core_.replicas_up(op.key.partition()));
   const Shortfall unmet = none_asked ? shortfall(outcome->seen, primaries, rule)
                                      : shortfall(is_write ? op.write.acks : op.read.acks, rule);
   if (unmet.part != QuorumPart::kCopies) {

@@ -5,7 +5,7 @@
 #include <vector>
 
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/key_lines.h"
+#include "replication/coordinator/pipeline_queues.h"
 #include "replication/core/deadlines.h"
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
@@ -28,7 +28,7 @@ class Requests {
     lines_.leave(op);
     table_.free(op);
   }
-  KeyLines& lines() { return lines_; }
+  PipelineQueues& lines() { return lines_; }
   size_t size() const { return table_.size(); }
   std::vector<uint64_t> ids() const { return table_.ids(); }
   /// Returns the ids of all requests in arrival order, so that retries preserve that order.
@@ -50,7 +50,7 @@ class Requests {
   void answer(const Origin& origin, Outcome&& outcome);
   /// Replies to a request and to any requests that were batched with it, which succeed or fail with
   /// it.
-  void answer(const Origin& origin, CutTurn* turn, Outcome&& outcome);
+  void answer(const Origin& origin, LeaderlessBatch* turn, Outcome&& outcome);
   /// Tells the forwarding node that the request was not executed and may be sent elsewhere.
   void refuse(const Origin& origin);
   /// Frees the request and answers it.
@@ -65,13 +65,13 @@ class Requests {
   Outcome failure(const CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen);
 
  private:
-  void answer_all(const Origin& origin, CutTurn& turn, const Outcome& outcome);
+  void answer_all(const Origin& origin, LeaderlessBatch& turn, const Outcome& outcome);
   void name_unmet(const CoordinatedOp& op, Outcome* outcome) const;
 
   ShardCore& core_;
   OpTable<CoordinatedOp> table_;
   Deadlines deadlines_;
-  KeyLines lines_;
+  PipelineQueues lines_;
   uint64_t arrivals_ = 0;
 };
 

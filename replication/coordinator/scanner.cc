@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "replication/core/held_key.h"
+#include "replication/core/local_key_state.h"
 #include "replication/types/elements.h"
 
 namespace kindred {
@@ -57,7 +57,7 @@ uint16_t Scanner::densest_layer(uint16_t partition, Now now) {
   uint16_t densest = 0;
   uint64_t most = 0;
   for (uint32_t layer = 0; core_.has_layers() && layer < core_.partitions().layers(); ++layer) {
-    Copy& copy = core_.copies.at(core_.partitions().in_layer(partition, layer));
+    LocalReplica& copy = core_.copies.at(core_.partitions().in_layer(partition, layer));
     if (const uint64_t keys = copy.count.live(now.cluster_ms); keys > most) {
       most = keys;
       densest = static_cast<uint16_t>(layer);
@@ -81,17 +81,17 @@ bool Scanner::go_to_next_layer(Scan& scan) const {
 }
 
 void Scanner::begin(Scan& scan, Now now) {
-  const auto replicas = static_cast<uint8_t>(core_.cluster().replicas_met(scan.partition));
+  const auto replicas = static_cast<uint8_t>(core_.cluster().replicas_for_quorum(scan.partition));
   const ResolvedQuorum quorum = resolve_quorum(QuorumSpec{}, core_.quorum_of_any(), replicas,
-                                               core_.copies_of(scan.partition));
+                                               core_.replica_count_of(scan.partition));
   scan.epoch = core_.epoch(scan.partition);
   scan.needed = quorum.overlapping_read;  // This many replicas overlap every write quorum.
-  if (core_.owners_up(scan.partition) < scan.needed) {
+  if (core_.replicas_up(scan.partition) < scan.needed) {
     return fail(scan, /*no_replicas=*/true);
   }
   deadlines_.add(scan.id, scan.deadline_us);
   ask_enough(scan);
-  judge(scan, now);
+  evaluate_quorum(scan, now);
 }
 
 void Scanner::again(Scan& scan, Now now) {
@@ -185,7 +185,7 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
   }
   source->status = status == FetchStatus::kOk ? Source::Status::kDone : Source::Status::kFailed;
   if (status == FetchStatus::kStale) {
-    core_.ports.document_wanted(from);
+    core_.ports.request_cluster_config(from);
   }
   scan.was_refused_by_epoch =
       scan.was_refused_by_epoch || status == FetchStatus::kStale || status == FetchStatus::kBehind;
@@ -205,10 +205,10 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
       place->second = fresh ? std::move(state) : merge_scanned(place->second, state);
     }
   }
-  judge(scan, now);
+  evaluate_quorum(scan, now);
 }
 
-void Scanner::judge(Scan& scan, Now now) {
+void Scanner::evaluate_quorum(Scan& scan, Now now) {
   auto count = [&scan](Source::Status status) {
     return std::count_if(scan.sources.begin(), scan.sources.end(),
                          [status](const Source& source) { return source.status == status; });
@@ -251,16 +251,16 @@ void Scanner::complete(Scan& scan, Now now) {
     scan.page_bytes = std::min<uint32_t>(scan.page_bytes * 2, 1U << 30);
     scan.sources.clear();
     ask_enough(scan);
-    return judge(scan, now);
+    return evaluate_quorum(scan, now);
   }
   scan.horizon = std::min(scan.horizon, horizon);
   if (go_to_next_layer(scan)) {
     return again(scan, now);
   }
-  give_out(scan, now);
+  send_page(scan, now);
 }
 
-void Scanner::give_out(Scan& scan, Now now) {
+void Scanner::send_page(Scan& scan, Now now) {
   const uint64_t horizon = scan.horizon;
   ScanPage page;
   page.ok = true;
@@ -288,7 +288,7 @@ void Scanner::fail(Scan& scan, bool no_replicas) {
   page.needed = scan.needed;
   page.seen = static_cast<uint8_t>(
       no_replicas
-          ? core_.owners_up(scan.partition)
+          ? core_.replicas_up(scan.partition)
           : std::count_if(scan.sources.begin(), scan.sources.end(), [](const Source& source) {
               return source.status == Source::Status::kDone;
             }));
@@ -308,12 +308,12 @@ void Scanner::on_peer_down(NodeId peer, Now now) {
 void Scanner::tick(Now now) {
   deadlines_.expire(now.mono_us, [this, now](uint64_t id) {
     Scan* scan = table_.find(id);
-    const uint64_t patient_us =
-        scan != nullptr ? core_.patient_after(core_.page_moved_us(id, scan->started_us)) : 0;
-    if (scan != nullptr && now.mono_us >= scan->deadline_us && now.mono_us < patient_us) {
+    const uint64_t extended_us =
+        scan != nullptr ? core_.deadline_after(core_.page_progress_us(id, scan->started_us)) : 0;
+    if (scan != nullptr && now.mono_us >= scan->deadline_us && now.mono_us < extended_us) {
       // Extend the deadline, because the page may contain a large record.
-      scan->deadline_us = patient_us;
-      deadlines_.add(id, patient_us);
+      scan->deadline_us = extended_us;
+      deadlines_.add(id, extended_us);
     } else if (scan != nullptr && now.mono_us >= scan->deadline_us) {
       fail(*scan, /*no_replicas=*/false);
     } else if (scan != nullptr && scan->was_refused_by_epoch) {

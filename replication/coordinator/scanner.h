@@ -36,7 +36,7 @@ class Scanner {
     enum class Status : uint8_t { kWaiting, kDone, kFailed };
     NodeId node = 0;
     Status status = Status::kWaiting;
-    bool done = false;  // True if the replica has no more keys after its last entry.
+    bool done = false;           // True if the replica has no more keys after its last entry.
     uint64_t last_position = 0;  // The cursor position of the replica's last entry.
   };
   struct Scan {
@@ -70,9 +70,9 @@ class Scanner {
             bool done, Now now);
   void begin(Scan& scan, Now now);
   void again(Scan& scan, Now now);
-  void judge(Scan& scan, Now now);
+  void evaluate_quorum(Scan& scan, Now now);
   void complete(Scan& scan, Now now);
-  void give_out(Scan& scan, Now now);
+  void send_page(Scan& scan, Now now);
   void fail(Scan& scan, bool no_replicas);
   uint64_t end_of_partition(const Scan& scan) const;
   uint16_t densest_layer(uint16_t partition, Now now);

@@ -27,7 +27,7 @@ Replicate WriteHints::message(const CoordinatedOp& op, std::string_view record) 
 
 void WriteHints::add_absent(CoordinatedOp& op, std::string_view record, Now now) {
   const uint16_t partition = op.key.partition();
-  const bool all_up = core_.owners_up(partition) == core_.copies_of(partition);
+  const bool all_up = core_.replicas_up(partition) == core_.replica_count_of(partition);
   if (all_up && !core_.is_moving(partition)) [[likely]] {
     return;
   }
@@ -53,7 +53,7 @@ void WriteHints::load(CoordinatedOp& op, Now now) {
     return;
   }
   if (op.home != 0 || op.write.is_change) {
-    return send(op, op.write.home_record.bytes(), now);
+    return send(op, op.write.hint_record.bytes(), now);
   }
   State held;
   const LoadStatus status = own_.try_load(op, &held);
@@ -65,7 +65,7 @@ void WriteHints::load(CoordinatedOp& op, Now now) {
             [this](CoordinatedOp& waited, LoadStatus later_status, const State& state, Now later) {
               waited.write.loads_for_hints = false;
               loaded(waited, later_status, state, later);
-              went_on_(waited, later);
+              on_resumed_(waited, later);
             });
 }
 
@@ -121,9 +121,9 @@ NodeId WriteHints::next_holder(const CoordinatedOp& op) {
     return 0;
   }
   for (const NodeId node : core_.fallbacks(op.key.partition())) {
-    const bool has_part =
-        std::any_of(op.write.hints.begin(), op.write.hints.end(),
-                    [node](const WriteState::HintPlace& place) { return place.holder == node; });
+    const bool has_part = std::any_of(
+        op.write.hints.begin(), op.write.hints.end(),
+        [node](const WriteState::HintAssignment& place) { return place.holder == node; });
     if (node != core_.self && core_.is_up(node) && !has_part) {
       return node;
     }
@@ -152,12 +152,12 @@ void WriteHints::settle(CoordinatedOp& op, Now now) {
     }
     if (waits) {
       oldest->write.keeps_hints_itself = true;
-      replace_silent(*oldest, now);
+      hint_unresponsive(*oldest, now);
     }
   }
 }
 
-[[gnu::noinline]] void WriteHints::replace_silent(CoordinatedOp& op, Now now) {
+[[gnu::noinline]] void WriteHints::hint_unresponsive(CoordinatedOp& op, Now now) {
   WriteState& write = op.write;
   if (write.keeps_hints_itself && write.loads_for_hints) {
     ++core_.metrics.hints_refused;  // The storage engine did not load the key in time.
@@ -166,7 +166,7 @@ void WriteHints::settle(CoordinatedOp& op, Now now) {
   boost::container::small_vector<NodeId, 3> silent;
   silent.swap(write.waiting);
   for (const NodeId node : silent) {
-    WriteState::HintPlace* place = write.hint_place(node);
+    WriteState::HintAssignment* place = write.hint_assignment(node);
     const NodeId target = place != nullptr ? place->target : node;
     if (place != nullptr) {
       place->is_over = true;

@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/own_state.h"
+#include "replication/coordinator/local_state_loader.h"
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
 #include "replication/replica/replica.h"
@@ -19,14 +19,15 @@ namespace kindred {
 class WriteHints {
  public:
   /// Called after an asynchronous load of the key, when the hints have been sent or abandoned.
-  using WentOn = std::function<void(CoordinatedOp& op, Now now)>;
+  using OnResumed = std::function<void(CoordinatedOp& op, Now now)>;
 
-  WriteHints(ShardCore& core, Requests& requests, OwnState& own, Replica& replica, WentOn went_on)
+  WriteHints(ShardCore& core, Requests& requests, LocalStateLoader& own, Replica& replica,
+             OnResumed on_resumed)
       : core_(core),
         requests_(requests),
         own_(own),
         replica_(replica),
-        went_on_(std::move(went_on)) {}
+        on_resumed_(std::move(on_resumed)) {}
 
   /// Sends the stored `record` as a hint for each replica that is down when the write starts.
   void add_absent(CoordinatedOp& op, std::string_view record, Now now);
@@ -44,7 +45,7 @@ class WriteHints {
   }
   /// Creates hints for the replicas that did not reply in time. If a fallback node also times out,
   /// this node stores the hint.
-  void replace_silent(CoordinatedOp& op, Now now);
+  void hint_unresponsive(CoordinatedOp& op, Now now);
 
   /// Builds the message that asks a replica to store `record`, the encoded local state after the
   /// write.
@@ -61,9 +62,9 @@ class WriteHints {
 
   ShardCore& core_;
   Requests& requests_;
-  OwnState& own_;
+  LocalStateLoader& own_;
   Replica& replica_;
-  const WentOn went_on_;
+  const OnResumed on_resumed_;
   /// The ids of answered requests that still wait for replicas, oldest first.
   std::deque<uint64_t> settling_;
 };

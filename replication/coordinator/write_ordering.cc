@@ -58,7 +58,7 @@ WriteOrdering::Next WriteOrdering::give_up(CoordinatedOp& op) {
 /// need a majority of real replicas.
 WriteOrdering::Next WriteOrdering::await_primaries(CoordinatedOp& op, Now now) {
   const auto may_answer = [&](NodeId node) {
-    return op.write.hint_place(node) == nullptr && leadership_.monitor().watch(node);
+    return op.write.hint_assignment(node) == nullptr && leadership_.monitor().watch(node);
   };
   if (op.write.order.term == 0 || std::ranges::none_of(op.write.waiting, may_answer)) {
     return give_up(op);
@@ -75,7 +75,7 @@ WriteOrdering::Next WriteOrdering::await_leader(CoordinatedOp& op, Now now) {
   const auto may_answer = [this](NodeId node) { return leadership_.monitor().is_reachable(node); };
   if (!order.has_mixed_terms && std::ranges::any_of(op.write.waiting, may_answer)) {
     if (order.ask_at_us == 0 ||
-        (now.mono_us >= order.ask_at_us && now.mono_us < core_.patient_until_us(op.id))) {
+        (now.mono_us >= order.ask_at_us && now.mono_us < core_.extended_deadline_us(op.id))) {
       order.ask_at_us = now.mono_us + kLeaderAckWaitUs;
       requests_.wake_at(op, order.ask_at_us);
     }

@@ -31,19 +31,19 @@ Writes::Writes(ShardCore& core, const Parts& parts)
       hints_(core, parts.requests, parts.own, parts.replica,
              [this](Op& op, Now now) {
                if (op.write.phase == Phase::kSent) {
-                 judge(op, now);
+                 evaluate_quorum(op, now);
                } else if (WriteHints::is_settled(op)) {
                  parts_.requests.free(op);
                }
              }),
       ordering_(core, parts.requests, parts.leader, parts.leadership,
-                [this](Op& op, Now now) { judge(op, now); }) {}
+                [this](Op& op, Now now) { evaluate_quorum(op, now); }) {}
 
 [[gnu::noinline, gnu::flatten]] void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.stage = Op::Stage::kWriting;
   op.write.phase = Phase::kLoading;
   core_.copies.expect_change(op.key.ref());
-  open_registers_.prefetch(op);
+  pending_registers_.prefetch(op);
   if (op.kind == OpKind::kSpread || parts_.quorums.writers_are_up(op, now)) {
     load(op, operation, now);
   }
@@ -63,23 +63,23 @@ void Writes::load(Op& op, const Operation& operation, Now now) {
       op, operation, now,
       [this](Op& loaded, const Operation& asked, LoadStatus status, State& state, Now later) {
         if (status == LoadStatus::kLoaded && !parts_.own.is_lost(loaded)) [[likely]] {
-          return apply(loaded, asked, live_mark(state), state, later);
+          return apply(loaded, asked, key_stats(state), state, later);
         }
         loaded.keep(asked);
-        parts_.placing.leave(loaded, later);
+        parts_.request_router.leave(loaded, later);
       });
 }
 
 /// Applies a SET over a large collection without copying the elements that it replaces. Returns
 /// false for any other write.
 [[gnu::noinline]] bool Writes::replace_large(Op& op, const Operation& operation, Now now) {
-  const Collection* large = core_.large_keys.find(OwnState::ref(op));
+  const Collection* large = core_.large_keys.find(LocalStateLoader::ref(op));
   if (large == nullptr || operation.kind != OpKind::kSet || op.write.covers_read ||
-      operation.modification == Modification::kCarry || parts_.own.is_lost(op)) {
+      operation.modification == Modification::kMigrate || parts_.own.is_lost(op)) {
     return false;
   }
   State state = large->outline();
-  apply(op, operation, live_mark(*large), state, now);
+  apply(op, operation, key_stats(*large), state, now);
   return true;
 }
 
@@ -91,19 +91,19 @@ uint64_t Writes::expiry_of(const Op& op, uint64_t given_ms, Now now) const {
   return has_default ? now.cluster_ms + keyspace->ttl_ms : given_ms;
 }
 
-void Writes::apply(Op& op, const Operation& operation, const LiveMark& before, State& state,
+void Writes::apply(Op& op, const Operation& operation, const KeyStats& before, State& state,
                    Now now) {
   if (operation.kind == OpKind::kSpread) {
     return spread(op, operation, state, now);
   }
-  if (operation.modification == Modification::kCarry) [[unlikely]] {
+  if (operation.modification == Modification::kMigrate) [[unlikely]] {
     return carry(op, operation, state, now);
   }
   WriteState& write = op.write;
   const bool replaces_all = operation.kind == OpKind::kSet && !write.covers_read;
   const ReplicateAck logged = parts_.own.log_ack(op, UINT64_MAX);
   const bool is_locked = logged.highest.stamp == UINT64_MAX;
-  op.fence = replaces_all && op.origin.passed_on() ? static_cast<Stamp>(operation.integer) : 0;
+  op.fence = replaces_all && op.origin.forwarded() ? static_cast<Stamp>(operation.integer) : 0;
   if (replaces_all &&
       (is_locked || (logged.term != 0 && !logged.is_leader && has_elements(state))) &&
       leave_to_leader(op, operation, now)) [[unlikely]] {
@@ -143,7 +143,7 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
   const NewVersion* version = write.has_version ? &write.version : nullptr;
   if (operation.kind == OpKind::kSet && !write.covers_read) {
     write.is_register = true;
-    open_registers_.add(op);
+    pending_registers_.add(op);
     apply_register(state, write.dot, version);
     write.first_cover = state.context;
   } else {
@@ -171,14 +171,14 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
     return true;
   }
   op.keep(operation);
-  return parts_.placing.divert_to_leader(op, now);
+  return parts_.request_router.divert_to_leader(op, now);
 }
 
-void Writes::store(Op& op, const LiveMark& before, const State& state, Now now) {
+void Writes::store(Op& op, const KeyStats& before, const State& state, Now now) {
   WriteState& write = op.write;
   op.stage = Op::Stage::kWriting;
-  if (core_.is_slow_to_encode(op.key.ref(), state) && (op.home == 0 || core_.large.runs_aside()))
-      [[unlikely]] {
+  if (core_.is_slow_to_encode(op.key.ref(), state) &&
+      (op.home == 0 || core_.large.has_background_threads())) [[unlikely]] {
     return store_first(op, before, state, now);
   }
   write.phase = Phase::kSent;
@@ -192,10 +192,11 @@ void Writes::store(Op& op, const LiveMark& before, const State& state, Now now) 
     write.version.value = Value::kept(record.substr(record.size() - write.version.value.size()));
   }
   const Durability durability = hints_.durability_of(op);
-  const StoreStatus status = op.home == 0 ? core_.commit(op.key.ref(), before, live_mark(state),
-                                                         record, durability, op.id, now)
-                                          : core_.commit_hint(OwnState::ref(op), write.home_before,
-                                                              state, record, durability, op.id);
+  const StoreStatus status =
+      op.home == 0
+          ? core_.commit(op.key.ref(), before, key_stats(state), record, durability, op.id, now)
+          : core_.commit_hint(LocalStateLoader::ref(op), write.hint_before, state, record,
+                              durability, op.id);
   if (status == StoreStatus::kFailed) {
     return fail(op, core_.storage_error(), 0, 0, now);
   }
@@ -207,19 +208,19 @@ void Writes::store(Op& op, const LiveMark& before, const State& state, Now now) 
     if (op.home == 0) {
       storing_[op.id] = op.key.partition();
     } else {
-      storing_hints_[op.id].assign(OwnState::ref(op));
+      storing_hints_[op.id].assign(LocalStateLoader::ref(op));
     }
   }
   if (op.home != 0) {
-    write.home_record = Value::kept(record);
-    write.home_clean = state.round;
+    write.hint_record = Value::kept(record);
+    write.hint_clean = state.round;
   }
   if (KINDRED_BUG(bare_write_shipped)) {
     send(op, std::string(core_.ports.encode(op.key.ref(), bare_write(state, write.dot))), now);
   } else {
     send(op, record, now);
   }
-  judge(op, now);
+  evaluate_quorum(op, now);
 }
 
 void Writes::send(Op& op, std::string_view record, Now now) {
@@ -237,7 +238,7 @@ void Writes::send(Op& op, std::string_view record, Now now) {
 }
 
 void Writes::finish(Op& op, Outcome&& outcome, Now now) {
-  open_registers_.remove(op, outcome.applied);
+  pending_registers_.remove(op, outcome.applied);
   outcome.strict = outcome.strict && !op.is_leaderless;
   if (op.write.phase != Phase::kSent || op.kind == OpKind::kSpread) {
     return parts_.requests.end(op, std::move(outcome), now);
@@ -318,7 +319,7 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
     return WriteHints::is_settled(*op) ? parts_.requests.free(*op) : void();
   }
   if (ack.status == AckStatus::kStale) {
-    core_.ports.document_wanted(from);
+    core_.ports.request_cluster_config(from);
   }
   if (parts_.own.is_lost_by(*op, ack.round) && write.phase == Phase::kSent) {
     return fail_unknown(*op, now);
@@ -327,13 +328,15 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
     note_answer(*op, from, ack, now);
     return WriteHints::is_settled(*op) ? parts_.requests.free(*op) : void();
   }
-  const bool reads_afresh = ack.status == AckStatus::kUnclean && write.hint_place(from) == nullptr;
+  const bool reads_afresh =
+      ack.status == AckStatus::kUnclean && write.hint_assignment(from) == nullptr;
   if (ack.status == AckStatus::kStale || ack.status == AckStatus::kBehind || reads_afresh) {
     write.refused.push_back(from);
     return parts_.requests.wake_at(*op, now.mono_us + kEpochRetryUs);
   }
   write.highest = std::max(write.highest, ack.highest);
-  if (from != core_.self && ack.status == AckStatus::kStored && write.hint_place(from) == nullptr) {
+  if (from != core_.self && ack.status == AckStatus::kStored &&
+      write.hint_assignment(from) == nullptr) {
     write.order.add(ack);
   }
   const bool own_failure = from == core_.self && ack.status == AckStatus::kFailed;
@@ -349,15 +352,15 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
   if (actor_ended && op->kind != OpKind::kSpread) {
     return fail(*op, OutcomeCode::kNoQuorumWrite, op->quorum.write.needed, write.acks.size(), now);
   }
-  judge(*op, now);
+  evaluate_quorum(*op, now);
 }
 
 /// Records a node's response to the write, and creates a hint if the node could not store it.
 void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) {
   WriteState& write = op.write;
-  WriteState::HintPlace* place = write.hint_place(from);
+  WriteState::HintAssignment* place = write.hint_assignment(from);
   const bool is_held = ack.status == AckStatus::kStored ||
-                       (ack.status == AckStatus::kFilling && KINDRED_BUG(filling_copy_acks));
+                       (ack.status == AckStatus::kBootstrapping && KINDRED_BUG(filling_copy_acks));
   // A replica and this node's hint for that replica count as one acknowledgement, whichever arrives
   // first.
   const bool is_own_hint = from == core_.self && op.home != 0;
@@ -375,9 +378,9 @@ void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) 
     place->is_over = true;
   }
   // A corrupt or flushed record would also be refused as a hint.
-  const bool is_refused =
-      ack.status != AckStatus::kStored && ack.status != AckStatus::kFilling &&
-      ack.status != AckStatus::kRefused;
+  const bool is_refused = ack.status != AckStatus::kStored &&
+                          ack.status != AckStatus::kBootstrapping &&
+                          ack.status != AckStatus::kRefused;
   if (is_refused && from != core_.self && op.kind != OpKind::kSpread) {
     hints_.add(op, target, now);
   }
@@ -391,15 +394,15 @@ void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) 
   const bool is_moving = core_.is_moving(op.key.partition());
   const auto count = [&](NodeId place, bool is_fallback) {
     const Ack word = core_.ack_of(place, op.key.partition(), Durability::kMemory);
-    if (word.is_old_owner || !is_moving) {
+    if (word.is_old_replica || !is_moving) {
       ++(is_fallback ? outstanding.of_old.fallbacks : outstanding.of_old.primaries);
     }
-    if (word.is_new_owner && is_moving) {
+    if (word.is_new_replica && is_moving) {
       ++(is_fallback ? outstanding.of_new.fallbacks : outstanding.of_new.primaries);
     }
   };
   for (const NodeId node : write.waiting) {
-    if (const auto* place = write.hint_place(node); place != nullptr) {
+    if (const auto* place = write.hint_assignment(node); place != nullptr) {
       count(place->target, true);
     } else if (node == core_.self && op.home != 0) {
       count(op.home, true);
@@ -431,12 +434,12 @@ Verdict Writes::verdict(const Op& op) const {
   }
   const OutstandingOfLists outstanding = may_still_ack(op);
   if (core_.is_moving(op.key.partition()) && op.kind != OpKind::kSpread) {
-    return judge_both(op.write.acks, op.quorum.write, op.quorum.write_new, outstanding);
+    return evaluate_joint_quorum(op.write.acks, op.quorum.write, op.quorum.write_new, outstanding);
   }
-  return kindred::judge(op.write.acks, op.quorum.write, outstanding.of_old);
+  return kindred::evaluate_quorum(op.write.acks, op.quorum.write, outstanding.of_old);
 }
 
-void Writes::judge(Op& op, Now now) {
+void Writes::evaluate_quorum(Op& op, Now now) {
   WriteState& write = op.write;
   const Verdict found = verdict(op);
   if (op.kind == OpKind::kSpread) {
@@ -533,8 +536,8 @@ void Writes::apply_again(Op& op, State& state, Now now) {
   }
   const ActorId actor = parts_.own.actor(op);
   const bool departs =
-      op.home == 0 && core_.copies.at(op.key.partition()).state == CopyState::kDeparting;
-  const LiveMark before = live_mark(state);
+      op.home == 0 && core_.copies.at(op.key.partition()).state == ReplicaState::kHandingOff;
+  const KeyStats before = key_stats(state);
   const Stamp stamp = actor != write.dot.actor || departs
                           ? 0
                           : core_.stamp(now, op.key.partition(), state, write.highest.stamp);
@@ -544,7 +547,7 @@ void Writes::apply_again(Op& op, State& state, Now now) {
   write.dot = Dot{stamp, actor};
   write.version.dot = write.dot;
   if (!KINDRED_BUG(restamp_passes_followers)) {
-    open_registers_.push_followers(op);
+    pending_registers_.push_followers(op);
   }
   apply_restamp(state, write.first_cover, write.dot, write.has_version ? &write.version : nullptr);
   store(op, before, state, now);
@@ -555,19 +558,19 @@ void Writes::on_due(Op& op, Now now) {
     return fail(op, OutcomeCode::kOverloaded, 0, 0, now);
   }
   if (op.write.phase == Phase::kSettling) {
-    return hints_.replace_silent(op, now);
+    return hints_.hint_unresponsive(op, now);
   }
   if (op.kind == OpKind::kSpread) {
     return complete(op, now);
   }
   if (op.write.order.is_at_leader()) {
-    op.deadline_us = core_.patient_after(now.mono_us);  // The Forwarder has the real deadline.
+    op.deadline_us = core_.deadline_after(now.mono_us);  // The Forwarder has the real deadline.
     return parts_.requests.wake_at(op, op.deadline_us);
   }
   const uint64_t id = op.id;
   fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, op.write.acks.size(), now);
   if (Op* left = parts_.requests.find(id); left != nullptr) {
-    hints_.replace_silent(*left, now);
+    hints_.hint_unresponsive(*left, now);
   }
 }
 

@@ -6,10 +6,10 @@
 #include <vector>
 
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/open_registers.h"
-#include "replication/coordinator/own_state.h"
-#include "replication/coordinator/placing.h"
+#include "replication/coordinator/local_state_loader.h"
+#include "replication/coordinator/pending_register_writes.h"
 #include "replication/coordinator/quorums.h"
+#include "replication/coordinator/request_router.h"
 #include "replication/coordinator/requests.h"
 #include "replication/coordinator/write_hints.h"
 #include "replication/coordinator/write_ordering.h"
@@ -27,9 +27,9 @@ class Writes {
   /// The components that this class uses. They must outlive it.
   struct Parts {
     Requests& requests;
-    Placing& placing;
+    RequestRouter& request_router;
     Quorums& quorums;
-    OwnState& own;
+    LocalStateLoader& own;
     Replica& replica;
     LeaderRequests& leader;
     Leadership& leadership;
@@ -42,7 +42,7 @@ class Writes {
   void begin_over_read(CoordinatedOp& op, Now now);
   /// Stores `state`, which includes the write, and sends it in full to the other replicas. `before`
   /// summarises the state that it replaces.
-  void store(CoordinatedOp& op, const LiveMark& before, const State& state, Now now);
+  void store(CoordinatedOp& op, const KeyStats& before, const State& state, Now now);
   /// Like store(), for a large collection whose other replicas are unreachable. `after` replaces
   /// `held`, and fallback nodes receive only the delta `change`.
   void store_change(CoordinatedOp& op, Collection& held, Collection after, const State& change,
@@ -52,7 +52,7 @@ class Writes {
   void on_stored(uint64_t id, bool ok, Now now);
   void on_peer_down(CoordinatedOp& op, NodeId peer, Now now);
   /// Resends a stored write after the partition's replicas have changed, and collects a new quorum.
-  void send_to_new_owners(CoordinatedOp& op, Now now);
+  void send_to_new_replicas(CoordinatedOp& op, Now now);
   /// Handles a timer before the deadline by retrying the replicas that were in a different epoch.
   void on_wait(CoordinatedOp& op, Now now);
   void on_due(CoordinatedOp& op, Now now);
@@ -67,7 +67,7 @@ class Writes {
 
   void load(Op& op, const Operation& operation, Now now);
   [[nodiscard]] bool replace_large(Op& op, const Operation& operation, Now now);
-  void apply(Op& op, const Operation& operation, const LiveMark& before, State& state, Now now);
+  void apply(Op& op, const Operation& operation, const KeyStats& before, State& state, Now now);
   [[nodiscard]] bool add_version(Op& op, const Operation& operation, const ClientContext& context,
                                  State& state, Now now);
   [[nodiscard]] bool leave_to_leader(Op& op, const Operation& operation, Now now);
@@ -82,13 +82,13 @@ class Writes {
   Verdict verdict(const Op& op) const;
   bool is_strict(const Op& op) const;
   void note_own_term(Op& op, const State& state);
-  void judge(Op& op, Now now);
+  void evaluate_quorum(Op& op, Now now);
   void complete(Op& op, Now now);
   void stamp_again(Op& op, Now now);
   void apply_again(Op& op, State& state, Now now);
   void carry(Op& op, const Operation& operation, const State& state, Now now);
   void spread(Op& op, const Operation& operation, const State& state, Now now);
-  void store_first(Op& op, const LiveMark& before, const State& state, Now now);
+  void store_first(Op& op, const KeyStats& before, const State& state, Now now);
   void encode_to_send(Op& op, State&& state);
   void send_hinted(Op& op, Now now);
   void load_to_send(Op& op, bool is_committed, Now now);
@@ -100,7 +100,7 @@ class Writes {
   const Parts parts_;
   WriteHints hints_;
   WriteOrdering ordering_;
-  OpenRegisters open_registers_;
+  PendingRegisterWrites pending_registers_;
   /// The partition of each pending local store, by request id.
   std::unordered_map<uint64_t, uint16_t> storing_;
   /// The key of each pending local hint store, by request id.

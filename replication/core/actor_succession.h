@@ -1,6 +1,6 @@
 #pragma once
 
-#include "replication/core/copies.h"
+#include "replication/core/local_replicas.h"
 
 namespace kindred {
 
@@ -12,7 +12,7 @@ constexpr ActorId successor_of(ActorId actor) {
 }
 
 /// Returns false if the replica may have lost writes that it stored as `actor`.
-inline bool has_kept_writes_of(const Copy& copy, ActorId actor) {
+inline bool has_kept_writes_of(const LocalReplica& copy, ActorId actor) {
   return copy.actor == actor || copy.actor == successor_of(actor);
 }
 

@@ -50,10 +50,10 @@ class AwaitedKeys {
       look_at(key_hash, place->second);
     }
   }
-  bool any_to_look_at() const { return !due_.empty(); }
+  bool has_keys_to_check() const { return !due_.empty(); }
   /// Returns and clears the key hashes that need a check. Each appears once, and some may no longer
   /// have waiters.
-  std::vector<uint64_t> take_to_look_at() {
+  std::vector<uint64_t> take_keys_to_check() {
     for (const uint64_t key_hash : due_) {
       if (const auto place = keys_.find(key_hash); place != keys_.end()) {
         place->second.is_due = false;

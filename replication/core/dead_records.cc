@@ -4,13 +4,13 @@
 
 namespace kindred {
 
-DeadRecords::DeadRecords(const ClusterDocument& cluster)
+DeadRecords::DeadRecords(const ClusterConfig& cluster)
     // After a key migration, the database list stays non-empty until a FLUSHALL. An empty list
     // therefore means that one timestamp applies to all keys.
     : are_all_alike_(cluster.databases.empty() || KINDRED_BUG(flush_takes_all_databases)),
       groups_(cluster.keyspaces),
-      other_groups_(cluster.regrouping.is_under_way() ? cluster.regrouping.other
-                                                      : cluster.keyspaces) {
+      other_groups_(cluster.key_migration.is_under_way() ? cluster.key_migration.other
+                                                         : cluster.keyspaces) {
   for (DatabaseId id = 0; id < kDatabases; ++id) {
     stamps_[id] = are_all_alike_ ? cluster.flush_stamp : cluster.database(id).flush_stamp;
   }

@@ -13,7 +13,7 @@ namespace kindred {
 class DeadRecords {
  public:
   DeadRecords() = default;
-  explicit DeadRecords(const ClusterDocument& cluster);
+  explicit DeadRecords(const ClusterConfig& cluster);
 
   /// Returns the timestamp up to which the key's versions are obsolete.
   Stamp up_to(const KeyRef& key) const { return are_all_alike_ ? stamps_[0] : of_key(key); }

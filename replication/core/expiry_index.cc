@@ -12,8 +12,8 @@ constexpr size_t kBytesAroundKey = 112;
 /// A key that reaches this replica this long after its expiry time causes no notification.
 constexpr uint64_t kDeadOnArrivalMs = 10'000;
 
-uint64_t expiry_end_of(const LiveMark& mark) {
-  return mark.live ? mark.dies_at_ms : 0;
+uint64_t expiry_end_of(const KeyStats& mark) {
+  return mark.live ? mark.expiry_time_ms : 0;
 }
 
 }  // namespace
@@ -23,7 +23,7 @@ void ExpiryIndex::turn(bool is_on) {
   is_on_ = is_on;
 }
 
-void ExpiryIndex::change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
+void ExpiryIndex::change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
                          uint64_t now_ms) {
   if (changed_) {
     changed_->insert(key.hash);
@@ -33,7 +33,7 @@ void ExpiryIndex::change(const KeyRef& key, const LiveMark& before, const LiveMa
       Entry entry = take(at);
       // A deleted key is not reported as expired. It still existed when the deletion ran, even if
       // the deletion arrives here late.
-      if (entry.dies_at_ms <= now_ms && (after.live || KINDRED_BUG(deleted_key_expires_too))) {
+      if (entry.expiry_time_ms <= now_ms && (after.live || KINDRED_BUG(deleted_key_expires_too))) {
         replaced_.push_back(std::move(entry));
       }
     }
@@ -43,14 +43,14 @@ void ExpiryIndex::change(const KeyRef& key, const LiveMark& before, const LiveMa
   }
 }
 
-void ExpiryIndex::add_found(const KeyRef& key, uint64_t dies_at_ms) {
+void ExpiryIndex::add_found(const KeyRef& key, uint64_t expiry_time_ms) {
   if (changed_ && !changed_->contains(key.hash)) {
-    add(key, dies_at_ms);
+    add(key, expiry_time_ms);
   }
 }
 
-void ExpiryIndex::add(const KeyRef& key, uint64_t dies_at_ms) {
-  const Moment moment(dies_at_ms, key.hash);
+void ExpiryIndex::add(const KeyRef& key, uint64_t expiry_time_ms) {
+  const Moment moment(expiry_time_ms, key.hash);
   if ((horizon_ && moment >= *horizon_) || !keys_.try_emplace(moment, key.key).second) {
     return;
   }

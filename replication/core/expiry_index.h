@@ -22,7 +22,7 @@ class ExpiryIndex {
   /// The sort key of the index: the expiry time, then the key hash.
   using Moment = std::pair<uint64_t, uint64_t>;
   struct Entry {
-    uint64_t dies_at_ms = 0;
+    uint64_t expiry_time_ms = 0;
     std::string key;
   };
 
@@ -31,7 +31,7 @@ class ExpiryIndex {
   bool is_on() const { return is_on_; }
   /// Enables or disables the index, and clears it in either case.
   void turn(bool is_on);
-  void note_change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
+  void note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
                    uint64_t now_ms) {
     if (is_on_) [[unlikely]] {
       change(key, before, after, now_ms);
@@ -41,7 +41,7 @@ class ExpiryIndex {
   /// Marks the start of reading a page of records. add_found() ignores keys that change during the
   /// read, because the page may be stale for them.
   void begin_page() { changed_.emplace(); }
-  void add_found(const KeyRef& key, uint64_t dies_at_ms);
+  void add_found(const KeyRef& key, uint64_t expiry_time_ms);
   void end_page() { changed_.reset(); }
 
   /// Returns the position from which keys were omitted to save memory, or nullopt if none were.
@@ -59,8 +59,8 @@ class ExpiryIndex {
  private:
   using Keys = std::map<Moment, std::string>;
 
-  void change(const KeyRef& key, const LiveMark& before, const LiveMark& after, uint64_t now_ms);
-  void add(const KeyRef& key, uint64_t dies_at_ms);
+  void change(const KeyRef& key, const KeyStats& before, const KeyStats& after, uint64_t now_ms);
+  void add(const KeyRef& key, uint64_t expiry_time_ms);
   Entry take(Keys::iterator at);
 
   size_t bytes_max_;

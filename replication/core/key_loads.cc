@@ -4,7 +4,7 @@
 
 namespace kindred {
 
-LoadStatus KeyLoads::try_load_held(const KeyRef& key, HeldKey* held) {
+LoadStatus KeyLoads::try_load_held(const KeyRef& key, LocalKeyState* held) {
   held->large = core_.large_keys.find(key);
   if (held->large == nullptr) [[likely]] {
     const LoadStatus status = try_load_one(key, &held->state);
@@ -118,7 +118,7 @@ void KeyLoads::on_loaded(uint64_t token, LoadStatus status, const State& state, 
 void KeyLoads::end(uint64_t number, LoadStatus status, Now now) {
   Loading loading = std::move(loading_.extract(number).mapped());
   std::vector<KeyRef> keys;
-  std::vector<HeldKey> held(loading.keys.size());
+  std::vector<LocalKeyState> held(loading.keys.size());
   for (size_t i = 0; i < held.size(); ++i) {
     Loading::Key& one = loading.keys[i];
     core_.key_changes.unwatch(one.key.hash());
@@ -140,7 +140,7 @@ void KeyLoads::wait_for_hints(const KeyRef& key, ThenHints then) {
 }
 
 void KeyLoads::on_hints_read(HintReader::Done&& done, Now now) {
-  if (auto reading = reading_hints_.extract(done.asker); !reading.empty()) {
+  if (auto reading = reading_hints_.extract(done.requester); !reading.empty()) {
     reading.mapped()(done.status, done.hints, now);
   }
 }

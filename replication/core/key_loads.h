@@ -31,8 +31,9 @@ class KeyLoads {
   using Keys = std::span<const KeyRef>;
   /// Receives one entry in `held` for each key. `status` is kFailed if any key could not be loaded.
   /// The state of a single key may borrow bytes that are valid only until the next load or store.
-  using Then = std::function<void(LoadStatus status, Keys keys, std::span<HeldKey> held, Now now)>;
-  using Held = boost::container::small_vector<HeldKey, 1>;
+  using Then =
+      std::function<void(LoadStatus status, Keys keys, std::span<LocalKeyState> held, Now now)>;
+  using Held = boost::container::small_vector<LocalKeyState, 1>;
 
   explicit KeyLoads(ShardCore& core) : core_(core), counter_(core.config.id_seed) {}
 
@@ -51,7 +52,7 @@ class KeyLoads {
     if (status == LoadStatus::kPending) {
       return wait(keys, std::forward<Function>(then));
     }
-    then(status, keys, std::span<HeldKey>(held.data(), held.size()), now);
+    then(status, keys, std::span<LocalKeyState>(held.data(), held.size()), now);
   }
 
   /// Receives all local hints for a key, which wait_for_hints() loads asynchronously.
@@ -86,14 +87,14 @@ class KeyLoads {
   };
 
   void ask_engine(uint64_t number, size_t key);
-  [[nodiscard]] LoadStatus try_load_held(const KeyRef& key, HeldKey* held);
+  [[nodiscard]] LoadStatus try_load_held(const KeyRef& key, LocalKeyState* held);
   void hold(Loading::Key& key, State&& state);
   void go_on(uint64_t number, Now now);
   void end(uint64_t number, LoadStatus status, Now now);
 
   ShardCore& core_;
   std::unordered_map<uint64_t, Loading> loading_;  // The loads in progress, by sequence number.
-  std::unordered_map<uint64_t, Asked> asked_;  // The storage reads in progress, by token.
+  std::unordered_map<uint64_t, Asked> asked_;      // The storage reads in progress, by token.
   /// The callbacks of the hint reads in progress, by token.
   std::unordered_map<uint64_t, ThenHints> reading_hints_;
   uint64_t counter_;

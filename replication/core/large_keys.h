@@ -57,7 +57,7 @@ class LargeKeys {
   void discard(Shared collection);
   std::vector<Shared> take_discarded() { return std::exchange(discarded_, {}); }
   /// Returns true if take_discarded() or keep_within() may have work to do.
-  bool needs_care() const { return may_have_grown_ || !discarded_.empty(); }
+  bool needs_maintenance() const { return may_have_grown_ || !discarded_.empty(); }
 
  private:
   struct Key {

@@ -4,7 +4,7 @@
 #include <bit>
 #include <tuple>
 
-#include "replication/core/copy_tree.h"
+#include "replication/core/replica_tree.h"
 
 namespace kindred {
 
@@ -19,40 +19,41 @@ namespace {
   bool any_elements = false;
   for (const Sibling& sibling : state.siblings) {
     strings += sibling.type == kTypeString ? 1 : 0;
-    any_elements = any_elements || (sibling.type != kTypeString && sibling.type != kTypeEnd);
+    any_elements =
+        any_elements || (sibling.type != kTypeString && sibling.type != kTypeExpiryMarker);
   }
   return strings + (any_elements ? 1 : 0);
 }
 
 /// Returns the time at which the last sibling expires, or 0 if any sibling never expires.
-[[gnu::noinline]] uint64_t last_death_ms(const State& state) {
-  const Lifetimes lifetimes(state);
+[[gnu::noinline]] uint64_t latest_expiry_ms(const State& state) {
+  const ExpiryTimes lifetimes(state);
   uint64_t last_ms = 0;
   for (const Sibling& sibling : state.siblings) {
-    const uint64_t dies_at_ms = lifetimes.dies_at_ms(sibling);
-    if (dies_at_ms == 0) {
+    const uint64_t expiry_time_ms = lifetimes.expiry_time_ms(sibling);
+    if (expiry_time_ms == 0) {
       return 0;
     }
-    last_ms = std::max(last_ms, dies_at_ms);
+    last_ms = std::max(last_ms, expiry_time_ms);
   }
   return last_ms;
 }
 
 }  // namespace
 
-LiveMark live_mark_of_written(const State& state) {
-  LiveMark mark;
+KeyStats key_stats_of_written(const State& state) {
+  KeyStats mark;
   if (state.siblings.size() == 1 && state.siblings.front().type == kTypeString) [[likely]] {
     mark.siblings = 1;
-    mark.dies_at_ms = state.siblings.front().expire_at_ms;
+    mark.expiry_time_ms = state.siblings.front().expire_at_ms;
   } else if (!state.siblings.empty()) {
     mark.siblings = versions_of(state);
-    mark.dies_at_ms = last_death_ms(state);
+    mark.expiry_time_ms = latest_expiry_ms(state);
   }
   mark.written = true;
   mark.clock = state.context.vector().size() + state.context.dots().size();
   mark.live = mark.siblings > 0;
-  mark.is_crowded = is_crowded(mark.clock, state.siblings.size());
+  mark.needs_pruning = needs_pruning(mark.clock, state.siblings.size());
   mark.digest = tree_digest(state);
   return mark;
 }
@@ -67,14 +68,14 @@ size_t histogram_place(size_t size) {
 
 }  // namespace
 
-void LiveCount::change(const LiveMark& before, const LiveMark& after, uint64_t now_ms) {
+void LiveCount::change(const KeyStats& before, const KeyStats& after, uint64_t now_ms) {
   if (before.written == after.written && before.siblings == after.siblings &&
-      before.clock == after.clock && before.dies_at_ms == after.dies_at_ms) {
+      before.clock == after.clock && before.expiry_time_ms == after.expiry_time_ms) {
     return;  // A simple overwrite changes no counter.
   }
   expire(now_ms);
   written_ += (after.written ? 1 : 0) - (before.written ? 1 : 0);
-  crowded_ += (after.is_crowded ? 1 : 0) - (before.is_crowded ? 1 : 0);
+  crowded_ += (after.needs_pruning ? 1 : 0) - (before.needs_pruning ? 1 : 0);
   if (before.written) {
     --by_siblings_[histogram_place(before.siblings)];
     --by_clock_[histogram_place(before.clock)];
@@ -83,19 +84,19 @@ void LiveCount::change(const LiveMark& before, const LiveMark& after, uint64_t n
     ++by_siblings_[histogram_place(after.siblings)];
     ++by_clock_[histogram_place(after.clock)];
   }
-  auto add = [this](const LiveMark& mark, int64_t by) {
-    if (mark.live && mark.dies_at_ms == 0) {
+  auto add = [this](const KeyStats& mark, int64_t by) {
+    if (mark.live && mark.expiry_time_ms == 0) {
       live_ += by;
     } else if (mark.live) {
-      add_dying(mark.dies_at_ms, by);
+      add_dying(mark.expiry_time_ms, by);
     }
   };
   add(before, -1);
   add(after, +1);
 }
 
-[[gnu::noinline]] void LiveCount::add_dying(uint64_t dies_at_ms, int64_t by) {
-  const uint64_t tick = tick_of(dies_at_ms);
+[[gnu::noinline]] void LiveCount::add_dying(uint64_t expiry_time_ms, int64_t by) {
+  const uint64_t tick = tick_of(expiry_time_ms);
   if (tick <= passed_tick_) {
     return;  // The key has already expired, so it is not in the count.
   }
@@ -145,32 +146,32 @@ void LiveCount::reset() {
   dying_sum_ = 0;
 }
 
-CountFigures LiveCount::figures() const {
-  CountFigures figures;
-  figures.by_siblings = by_siblings_;
-  figures.by_clock = by_clock_;
-  figures.live = static_cast<uint64_t>(live_);
-  figures.written = static_cast<uint64_t>(written_);
-  figures.crowded = static_cast<uint64_t>(crowded_);
-  figures.expiring = static_cast<uint64_t>(expiring_);
-  figures.passed_tick = passed_tick_;
+SavedKeyCounts LiveCount::metrics_snapshot() const {
+  SavedKeyCounts metrics_snapshot;
+  metrics_snapshot.by_siblings = by_siblings_;
+  metrics_snapshot.by_clock = by_clock_;
+  metrics_snapshot.live = static_cast<uint64_t>(live_);
+  metrics_snapshot.written = static_cast<uint64_t>(written_);
+  metrics_snapshot.crowded = static_cast<uint64_t>(crowded_);
+  metrics_snapshot.expiring = static_cast<uint64_t>(expiring_);
+  metrics_snapshot.passed_tick = passed_tick_;
   for (const auto& [tick, keys] : dying_) {
-    figures.dying.emplace_back(tick, static_cast<uint64_t>(keys));
+    metrics_snapshot.dying.emplace_back(tick, static_cast<uint64_t>(keys));
   }
-  return figures;
+  return metrics_snapshot;
 }
 
-void LiveCount::restore(const CountFigures& figures) {
-  by_siblings_ = figures.by_siblings;
-  by_clock_ = figures.by_clock;
-  live_ = static_cast<int64_t>(figures.live);
-  written_ = static_cast<int64_t>(figures.written);
-  crowded_ = static_cast<int64_t>(figures.crowded);
-  expiring_ = static_cast<int64_t>(figures.expiring);
-  passed_tick_ = figures.passed_tick;
+void LiveCount::restore(const SavedKeyCounts& metrics_snapshot) {
+  by_siblings_ = metrics_snapshot.by_siblings;
+  by_clock_ = metrics_snapshot.by_clock;
+  live_ = static_cast<int64_t>(metrics_snapshot.live);
+  written_ = static_cast<int64_t>(metrics_snapshot.written);
+  crowded_ = static_cast<int64_t>(metrics_snapshot.crowded);
+  expiring_ = static_cast<int64_t>(metrics_snapshot.expiring);
+  passed_tick_ = metrics_snapshot.passed_tick;
   dying_.clear();
   dying_sum_ = 0;
-  for (const auto& [tick, keys] : figures.dying) {
+  for (const auto& [tick, keys] : metrics_snapshot.dying) {
     dying_.emplace_hint(dying_.end(), tick, static_cast<int64_t>(keys));
     dying_sum_ += tick * keys;
   }
@@ -189,25 +190,25 @@ void LiveCount::expire(uint64_t now_ms) {
   }
 }
 
-uint64_t CopyCount::live(uint64_t now_ms) {
+uint64_t ReplicaKeyCounts::live(uint64_t now_ms) {
   uint64_t sum = 0;
   for_each([&](DatabaseId, LiveCount& count) { sum += count.live(now_ms); });
   return sum;
 }
 
-uint64_t CopyCount::dead(uint64_t now_ms) {
+uint64_t ReplicaKeyCounts::dead(uint64_t now_ms) {
   uint64_t sum = 0;
   for_each([&](DatabaseId, LiveCount& count) { sum += count.dead(now_ms); });
   return sum;
 }
 
-uint64_t CopyCount::crowded() {
+uint64_t ReplicaKeyCounts::crowded() {
   uint64_t sum = 0;
   for_each([&](DatabaseId, const LiveCount& count) { sum += count.crowded(); });
   return sum;
 }
 
-void CopyCount::reset(DatabaseSet databases) {
+void ReplicaKeyCounts::reset(DatabaseSet databases) {
   for_each([databases](DatabaseId database, LiveCount& count) {
     if (has_database(databases, database)) {
       count.reset();
@@ -215,17 +216,17 @@ void CopyCount::reset(DatabaseSet databases) {
   });
 }
 
-void CopyCount::save(SavedCopy* saved) const {
-  saved->count = first_.figures();
+void ReplicaKeyCounts::save(SavedReplica* saved) const {
+  saved->count = first_.metrics_snapshot();
   for (const auto& [database, count] : others_) {
-    saved->other_counts[database] = count.figures();
+    saved->other_counts[database] = count.metrics_snapshot();
   }
 }
 
-void CopyCount::restore(const SavedCopy& saved) {
+void ReplicaKeyCounts::restore(const SavedReplica& saved) {
   first_.restore(saved.count);
-  for (const auto& [database, figures] : saved.other_counts) {
-    others_[database].restore(figures);
+  for (const auto& [database, metrics_snapshot] : saved.other_counts) {
+    others_[database].restore(metrics_snapshot);
   }
 }
 

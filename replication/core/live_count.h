@@ -6,38 +6,38 @@
 #include <map>
 
 #include "replication/causal/state.h"
-#include "replication/entropy/saved_copy.h"
+#include "replication/entropy/saved_replica.h"
 #include "replication/keyspace/full_key.h"
 
 namespace kindred {
 
 /// The properties of a key's state that are needed to maintain the key counts and the Merkle tree.
-struct LiveMark {
+struct KeyStats {
   /// The most actors that a key's siblings are assumed to have, however many elements there are.
   static constexpr size_t kActorsMax = 16;
 
   bool live = false;
   /// The time at which the last sibling expires, or 0 if the key never expires.
-  uint64_t dies_at_ms = 0;
+  uint64_t expiry_time_ms = 0;
   bool written = false;  // True for both live keys and tombstones.
   /// The number of stored versions, including expired ones. A collection counts as one.
   size_t siblings = 0;
   /// True if the causal context has so many obsolete actors that it should be pruned.
-  bool is_crowded = false;
+  bool needs_pruning = false;
   /// The number of version vector entries and individual dots in the causal context.
   size_t clock = 0;
   Digest digest = 0;  // The result of tree_digest() for the state.
 };
-[[nodiscard]] LiveMark live_mark_of_written(const State& state);
-[[nodiscard]] inline LiveMark live_mark(const State& state) {
-  return state.never_written() ? LiveMark{} : live_mark_of_written(state);
+[[nodiscard]] KeyStats key_stats_of_written(const State& state);
+[[nodiscard]] inline KeyStats key_stats(const State& state) {
+  return state.never_written() ? KeyStats{} : key_stats_of_written(state);
 }
 /// Returns true if a causal context with `clock` entries is large enough to be worth pruning.
-constexpr bool is_crowded(size_t clock, size_t siblings) {
+constexpr bool needs_pruning(size_t clock, size_t siblings) {
   // Allow one entry for each replica and a few more, so that a single restart does not trigger
   // pruning.
   constexpr size_t kUsualEntries = 6;
-  return clock > std::min(siblings, LiveMark::kActorsMax) + kUsualEntries;
+  return clock > std::min(siblings, KeyStats::kActorsMax) + kUsualEntries;
 }
 
 /// Counts the live keys of one database in one replica. Expiry times are grouped into ticks of
@@ -49,7 +49,7 @@ class LiveCount {
   /// or more.
   using SiblingHistogram = std::array<uint64_t, 7>;
 
-  void change(const LiveMark& before, const LiveMark& after, uint64_t now_ms);
+  void change(const KeyStats& before, const KeyStats& after, uint64_t now_ms);
   uint64_t live(uint64_t now_ms);
   /// Returns the number of live keys that have a TTL.
   uint64_t expiring(uint64_t now_ms);
@@ -67,11 +67,11 @@ class LiveCount {
   const SiblingHistogram& by_clock() const { return by_clock_; }
   void reset();
   /// These functions export and restore the counters across a clean restart.
-  CountFigures figures() const;
-  void restore(const CountFigures& figures);
+  SavedKeyCounts metrics_snapshot() const;
+  void restore(const SavedKeyCounts& metrics_snapshot);
 
  private:
-  void add_dying(uint64_t dies_at_ms, int64_t by);
+  void add_dying(uint64_t expiry_time_ms, int64_t by);
   void expire(uint64_t now_ms);
   static uint64_t tick_of(uint64_t ms) { return ms / kTickMs + 1; }
 
@@ -82,13 +82,13 @@ class LiveCount {
   int64_t crowded_ = 0;
   int64_t expiring_ = 0;
   uint64_t expired_ = 0;
-  uint64_t dying_sum_ = 0;  // The sum of the expiry ticks of all keys in `dying_`, modulo 2^64.
+  uint64_t dying_sum_ = 0;    // The sum of the expiry ticks of all keys in `dying_`, modulo 2^64.
   uint64_t passed_tick_ = 0;  // Keys that expire up to this tick have already been subtracted.
   std::map<uint64_t, int64_t> dying_;  // The number of keys that expire in each future tick.
 };
 
 /// Holds a replica's LiveCount for each database. The accessors return sums over all databases.
-class CopyCount {
+class ReplicaKeyCounts {
  public:
   LiveCount& of(DatabaseId database) { return database == 0 ? first_ : others_[database]; }
   /// Calls visit(DatabaseId, LiveCount&) for database 0 and for each other database that has been
@@ -104,8 +104,8 @@ class CopyCount {
   uint64_t dead(uint64_t now_ms);
   uint64_t crowded();
   void reset(DatabaseSet databases = kAllDatabases);
-  void save(SavedCopy* saved) const;
-  void restore(const SavedCopy& saved);
+  void save(SavedReplica* saved) const;
+  void restore(const SavedReplica& saved);
 
  private:
   LiveCount first_;

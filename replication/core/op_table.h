@@ -12,11 +12,11 @@ enum class IdKind : uint8_t {
   kReap = 0,  // These ids count up from 1, so none of them is 0.
   kCoordinated = 1,
   kReplica = 2,
-  kFill = 3,
+  kBootstrap = 3,
   kScan = 4,
   kSweep = 5,
-  kDeparture = 6,
-  kDepartureRead = 7,
+  kOwnershipHandoff = 6,
+  kOwnershipHandoffRead = 7,
   kTreeAnswer = 8,
   kRoundVote = 9,
   kTree = 10,
@@ -61,7 +61,7 @@ constexpr uint64_t counted_id(uint8_t shard, IdKind kind, uint64_t counter) {
 
 /// A pool of entries with stable addresses and constant-time lookup by id. Entries are reused
 /// without being destroyed, so their buffers keep their capacity. T::reset() is called on reuse.
-/// The optional T::let_go() is called when an entry is freed, to release large buffers.
+/// The optional T::release_buffers() is called when an entry is freed, to release large buffers.
 template <typename T>
 class OpTable {
  public:
@@ -105,8 +105,8 @@ class OpTable {
     const uint32_t index = static_cast<uint32_t>(value.id) & ((1U << TableId::kIndexBits) - 1);
     Entry& entry = *entries_[index];
     entry.used = false;
-    if constexpr (requires { entry.value.let_go(); }) {
-      entry.value.let_go();
+    if constexpr (requires { entry.value.release_buffers(); }) {
+      entry.value.release_buffers();
     }
     bump(entry);
     entry.next_free = std::exchange(first_free_, &entry);

@@ -58,15 +58,15 @@ bool has_mark(const State& state, uint32_t layer) {
 }  // namespace
 
 [[gnu::noinline]] void ShardCore::see_other_round(uint16_t partition, Round agreed) {
-  Copy& copy = copies.at(partition);
+  LocalReplica& copy = copies.at(partition);
   if (!is_credible(agreed)) {
     ++metrics.rounds_disbelieved;
     return;
   }
-  if (agreed <= copy.mark.round || agreed <= copy.empties_to || copy.state == CopyState::kNone) {
+  if (agreed <= copy.mark.round || agreed <= copy.empties_to || copy.state == ReplicaState::kNone) {
     return;
   }
-  if (copy.state == CopyState::kArriving && !copy.knows_round &&
+  if (copy.state == ReplicaState::kArriving && !copy.knows_round &&
       !KINDRED_BUG(arriving_copy_falls_behind)) {
     return;  // A new replica accepts no data until a peer has reported the current reap round.
   }
@@ -83,16 +83,16 @@ bool has_mark(const State& state, uint32_t layer) {
 /// Empties and bootstraps a replica that missed a reap round. It may hold deleted keys whose
 /// tombstones the other replicas have already removed.
 void ShardCore::fall_behind(uint16_t partition, Round agreed) {
-  Copy& copy = copies.at(partition);
+  LocalReplica& copy = copies.at(partition);
   copy.empties_to = agreed;
   copy.reaped.clear();
   copy.actor = ports.random();
   has_to_empty = true;
-  if (copy.state != CopyState::kDeparting) {
-    copy.state = CopyState::kFilling;
+  if (copy.state != ReplicaState::kHandingOff) {
+    copy.state = ReplicaState::kBootstrapping;
     copy.catches_up = false;
-    has_new_filling = true;
-    ports.copies_changed();
+    has_new_bootstrap = true;
+    ports.replicas_changed();
   }
 }
 
@@ -101,8 +101,8 @@ void ShardCore::fall_behind(uint16_t partition, Round agreed) {
 [[gnu::noinline]] bool ShardCore::store_loss(uint16_t partition) {
   bool any_fills = false;
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
-    Copy& copy = copies.at(partitions_.in_layer(partition, layer));
-    if (copy.state == CopyState::kFilling) {
+    LocalReplica& copy = copies.at(partitions_.in_layer(partition, layer));
+    if (copy.state == ReplicaState::kBootstrapping) {
       copy.lacks_records = any_fills = true;
     }
   }
@@ -128,7 +128,7 @@ StoreStatus ShardCore::save_mark(uint16_t partition, const RoundMark& mark, Stor
   }
   State state;
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
-    const Copy& copy = copies.at(partitions_.in_layer(partition, layer));
+    const LocalReplica& copy = copies.at(partitions_.in_layer(partition, layer));
     write_mark(copy.saved_mark, layer, &state);
     if (copy.lacks_records) {
       state.context.raise(layer * kPerLayer + kLacksRecords, 1);
@@ -148,26 +148,26 @@ void ShardCore::restore_mark(uint16_t partition, const State& state) {
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
     told_by[layer] = has_mark(state, layer) ? layer : told_by[partitions_.around(layer)];
     const uint16_t layered = partitions_.in_layer(partition, layer);
-    Copy& copy = copies.at(layered);
+    LocalReplica& copy = copies.at(layered);
     if (state.context.stamp_of(told_by[layer] * kPerLayer + kLacksRecords) != 0 &&
-        copy.state != CopyState::kNone) {
+        copy.state != ReplicaState::kNone) {
       lose_writes(layered);
       // A partition's only replica stays fully bootstrapped, because it has no peer to copy from.
-      copy.lacks_records = copy.state != CopyState::kWhole;
+      copy.lacks_records = copy.state != ReplicaState::kBootstrapped;
     }
     take_mark(layered, read_mark(state, told_by[layer]), is_unsynced);
   }
 }
 
 void ShardCore::take_mark(uint16_t partition, const RoundMark& mark, bool is_unsynced) {
-  Copy& copy = copies.at(partition);
+  LocalReplica& copy = copies.at(partition);
   copy.mark = mark;
-  if (is_unsynced && copy.state == CopyState::kFilling) {
+  if (is_unsynced && copy.state == ReplicaState::kBootstrapping) {
     // Without syncing, the storage engine may have lost tombstones that were written before the
     // mark.
     copy.mark.round = 0;
     copy.mark.clean = 0;
-  } else if (copy.state == CopyState::kFilling) {
+  } else if (copy.state == ReplicaState::kBootstrapping) {
     // The replica may have lost tombstones that it voted to reap.
     copy.mark.clean = copy.mark.round;
   }
@@ -175,7 +175,7 @@ void ShardCore::take_mark(uint16_t partition, const RoundMark& mark, bool is_uns
   copy.knows_round = true;
 }
 
-void ShardCore::vouch_no_more(uint16_t partition) {
+void ShardCore::reset_reap_progress(uint16_t partition) {
   if (copies.at(partition).empties_to == 0 && !KINDRED_BUG(refused_tombstone_vouched_for)) {
     forget_mark(partition);
   }
@@ -183,8 +183,8 @@ void ShardCore::vouch_no_more(uint16_t partition) {
 
 /// Withdraws the replica's vote for an uncommitted reap round. It may have lost a tombstone that it
 /// voted for, so the deleted data could return.
-[[gnu::noinline]] void ShardCore::vouch_for_agreed_alone(uint16_t partition) {
-  Copy& copy = copies.at(partition);
+[[gnu::noinline]] void ShardCore::withdraw_reap_vote(uint16_t partition) {
+  LocalReplica& copy = copies.at(partition);
   const bool was_saved = copy.saved_mark.clean != copy.saved_mark.round;
   copy.mark.clean = copy.mark.round;
   copy.saved_mark.clean = copy.saved_mark.round;
@@ -195,7 +195,7 @@ void ShardCore::vouch_no_more(uint16_t partition) {
 }
 
 void ShardCore::forget_mark(uint16_t partition) {
-  Copy& copy = copies.at(partition);
+  LocalReplica& copy = copies.at(partition);
   copy.empties_to = 0;
   copy.reaped.clear();
   copy.mark.round = 0;

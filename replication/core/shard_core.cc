@@ -34,15 +34,15 @@ constexpr unsigned kGenerationShift = 48;
 
 }  // namespace
 
-void ShardCore::set_cluster(std::shared_ptr<const ClusterDocument> document) {
+void ShardCore::set_cluster(std::shared_ptr<const ClusterConfig> document) {
   const auto before = std::exchange(cluster_, std::move(document));
   partitions_ = cluster_->partitions();
   dead_ = DeadRecords(*cluster_);
   hints.set_slot_partitions(partitions_.slot_partitions());
-  usual_copies_ = 0;
+  default_replica_count_ = 0;
   for (uint32_t partition = 0; partition < partitions_.slot_partitions(); ++partition) {
     const auto length = static_cast<uint8_t>(cluster_->ring.owners(partition).size());
-    usual_copies_ = std::max(usual_copies_, length);
+    default_replica_count_ = std::max(default_replica_count_, length);
   }
   ++quorum_version_;
   const Member* own = cluster_->find_member(self);
@@ -82,7 +82,7 @@ void ShardCore::refresh_quorum() {
   quorum_of_any_ = config.quorum;
   quorum_of_any_.write = write_range(cluster_->keyspaces, config.quorum.write).least;
   if (!KINDRED_BUG(walk_forgets_the_old_quorum)) {
-    quorum_of_any_.write = write_range(cluster_->regrouping.other, quorum_of_any_.write).least;
+    quorum_of_any_.write = write_range(cluster_->key_migration.other, quorum_of_any_.write).least;
   }
   if (KINDRED_BUG(keyspace_write_quorum_forgotten)) {
     quorum_of_any_.write = config.quorum.write;
@@ -105,18 +105,18 @@ void ShardCore::refresh_tree_level() {
   }
   // Leave memory for one extra tree per shard, which a rebuild needs.
   const uint8_t level = MerkleTree::level_max_for(held + config.shard_count, config.tree_bytes_max);
-  has_unfit_tree = has_unfit_tree || level != tree_level_max_;
+  may_need_tree_rebuild = may_need_tree_rebuild || level != tree_level_max_;
   tree_level_max_ = level;
 }
 
 void ShardCore::refresh_reach() {
   const Ring& ring = cluster_->ring;
-  reach_.assign(ring.partition_count(), Reach{});
+  reach_.assign(ring.partition_count(), Reachability{});
   for (uint32_t partition = 0; partition < ring.partition_count(); ++partition) {
-    Reach& reach = reach_[partition];
+    Reachability& reach = reach_[partition];
     reach.epoch = (uint64_t{cluster_->generation - 1} << kGenerationShift) |
                   cluster_->epoch_of(static_cast<PartitionIndex>(partition));
-    const auto owners = cluster_->serving_owners(static_cast<PartitionIndex>(partition));
+    const auto owners = cluster_->serving_replicas(static_cast<PartitionIndex>(partition));
     reach.copies = static_cast<uint8_t>(owners.size());
     reach.is_served_here = std::find(owners.begin(), owners.end(), self) != owners.end();
     reach.up = count_up(owners);
@@ -133,10 +133,10 @@ void ShardCore::refresh_reach() {
   }
 }
 
-void ShardCore::refresh_moving(Reach& reach, const Move& move) const {
+void ShardCore::refresh_moving(Reachability& reach, const Move& move) const {
   reach.is_moving = true;
   reach.old_up = count_up(cluster_->ring.owners(move.partition));
-  reach.new_up = count_up(move.new_owners);
+  reach.new_up = count_up(move.new_replicas);
   for (NodeId node : holders(move.partition)) {
     if (node != self && is_up(node)) {
       reach.written.push_back(node);
@@ -160,7 +160,7 @@ uint8_t ShardCore::count_up(std::span<const NodeId> nodes) const {
   if (const Move* move = cluster_->find_move(partition); move != nullptr) {
     const auto old_owners = cluster_->ring.owners(partition);
     std::for_each(old_owners.begin(), old_owners.end(), add);
-    std::for_each(move->new_owners.begin(), move->new_owners.end(), add);
+    std::for_each(move->new_replicas.begin(), move->new_replicas.end(), add);
   }
   return all;
 }
@@ -182,9 +182,9 @@ void ShardCore::set_up(NodeId node, bool up) {
   Ack ack;
   ack.node = node;
   ack.durability = durability;
-  const auto& arriving = cluster_->find_move(partition)->new_owners;
-  ack.is_old_owner = cluster_->ring.owns(partition, node);
-  ack.is_new_owner = std::find(arriving.begin(), arriving.end(), node) != arriving.end();
+  const auto& arriving = cluster_->find_move(partition)->new_replicas;
+  ack.is_old_replica = cluster_->ring.owns(partition, node);
+  ack.is_new_replica = std::find(arriving.begin(), arriving.end(), node) != arriving.end();
   return ack;
 }
 
@@ -231,13 +231,15 @@ Collection* ShardCore::keep_if_large(const KeyRef& key, const State& state) {
 
 void ShardCore::trim_large_keys() {
   large_keys.keep_within(config.large_bytes_max, config.huge_bytes_max, key_changes);
-  if (auto discarded = large_keys.take_discarded(); !discarded.empty() && large.runs_aside()) {
+  if (auto discarded = large_keys.take_discarded();
+      !discarded.empty() && large.has_background_threads()) {
     const auto shared = std::make_shared<decltype(discarded)>(std::move(discarded));
-    large.run_aside({.compute = [shared](const auto&) { shared->clear(); }, .then = [](Now) {}});
+    large.run_in_background(
+        {.compute = [shared](const auto&) { shared->clear(); }, .then = [](Now) {}});
   }
 }
 
-void ShardCore::note_change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
+void ShardCore::note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
                             StoreToken token, Now now) {
   copies.note_change(key, before, after, now.cluster_ms);
   expiries.note_change(key, before, after, now.cluster_ms);
@@ -253,12 +255,12 @@ StoreStatus ShardCore::amend_by(const KeyRef& asked, Collection& collection, Dur
   if (!takes_writes()) {
     return StoreStatus::kFailed;
   }
-  const LiveMark before = live_mark(collection);
+  const KeyStats before = key_stats(collection);
   const Collection::Joined joined = change();
   if (collection.size() < config.large_elements_min / 2 ||
       collection.size() == collection.ends().size()) {
     const State left = collection.full_state();
-    return commit(key, before, live_mark(left), ports.encode(key, left), durability, token, now);
+    return commit(key, before, key_stats(left), ports.encode(key, left), durability, token, now);
   }
   key_changes.note(key.hash);
   const StoreStatus status =
@@ -272,7 +274,7 @@ StoreStatus ShardCore::amend_by(const KeyRef& asked, Collection& collection, Dur
     large_keys.drop(key);
     return status;
   }
-  const LiveMark after = live_mark(collection);
+  const KeyStats after = key_stats(collection);
   note_change(key, before, after, token, now);
   awaited.note_written(key.hash);
   return status;
@@ -296,7 +298,7 @@ StoreStatus ShardCore::commit_collection(const KeyRef& key, Collection& collecti
   std::optional<Collection::Joined> joined =
       difference(collection, after, std::max(kHugeElements, after.size() / 16));
   if (!joined) {
-    return commit_huge(key, live_mark(collection), std::move(after), durability, token, now);
+    return commit_huge(key, key_stats(collection), std::move(after), durability, token, now);
   }
   return amend_by(key, collection, durability, token, now, [&] {
     collection = std::move(after);
@@ -305,7 +307,7 @@ StoreStatus ShardCore::commit_collection(const KeyRef& key, Collection& collecti
 }
 
 template <typename Store>
-StoreStatus ShardCore::commit_by(const KeyRef& asked, const LiveMark& before, const LiveMark& after,
+StoreStatus ShardCore::commit_by(const KeyRef& asked, const KeyStats& before, const KeyStats& after,
                                  size_t bytes, StoreToken token, Now now, Store store) {
   // The key's partition may have changed while the request waited.
   KeyRef key = has_layers() ? placed(asked) : asked;
@@ -332,31 +334,31 @@ StoreStatus ShardCore::commit_by(const KeyRef& asked, const LiveMark& before, co
 }
 
 [[gnu::noinline, gnu::flatten]] StoreStatus ShardCore::commit(
-    const KeyRef& asked, const LiveMark& before, const LiveMark& after, std::string_view record,
+    const KeyRef& asked, const KeyStats& before, const KeyStats& after, std::string_view record,
     Durability durability, StoreToken token, Now now) {
   return commit_by(asked, before, after, record.size(), token, now,
                    [&](const KeyRef& key) { return ports.store(key, record, durability, token); });
 }
 
-[[gnu::noinline]] StoreStatus ShardCore::commit_state(const KeyRef& asked, const LiveMark& before,
+[[gnu::noinline]] StoreStatus ShardCore::commit_state(const KeyRef& asked, const KeyStats& before,
                                                       const State& after, Durability durability,
                                                       StoreToken token, Now now) {
   if (!is_slow_to_encode(asked, after)) [[likely]] {
-    return commit(asked, before, live_mark(after), ports.encode(asked, after), durability, token,
+    return commit(asked, before, key_stats(after), ports.encode(asked, after), durability, token,
                   now);
   }
   return commit_by(
-      asked, before, live_mark(after), value_bytes(after), token, now,
+      asked, before, key_stats(after), value_bytes(after), token, now,
       [&](const KeyRef& key) { return ports.store_state(key, after, durability, token); });
 }
 
-StoreStatus ShardCore::commit_huge(const KeyRef& asked, const LiveMark& before, Collection after,
+StoreStatus ShardCore::commit_huge(const KeyRef& asked, const KeyStats& before, Collection after,
                                    Durability durability, StoreToken token, Now now) {
-  if (!large.runs_aside() || after.size() < kHugeElements) {
+  if (!large.has_background_threads() || after.size() < kHugeElements) {
     return commit_state(asked, before, after.full_state(), durability, token, now);
   }
   const StoreStatus status = commit_by(
-      asked, before, live_mark(after), after.value_bytes(), token, now, [&](const KeyRef& key) {
+      asked, before, key_stats(after), after.value_bytes(), token, now, [&](const KeyRef& key) {
         return large.store_collection(key, std::make_shared<const Collection>(after), durability,
                                       token);
       });
@@ -397,7 +399,7 @@ StoreStatus ShardCore::commit_huge(const KeyRef& asked, const LiveMark& before, 
   return status;
 }
 
-bool ShardCore::erase_hint(const KeyRef& hint, const HintMark& before, HintEnd why) {
+bool ShardCore::erase_hint(const KeyRef& hint, const HintMark& before, HintRemoval why) {
   if (!takes_writes()) {
     return false;
   }
@@ -412,12 +414,12 @@ bool ShardCore::erase_hint(const KeyRef& hint, const HintMark& before, HintEnd w
 
 OutcomeCode ShardCore::storage_error() const {
   switch (storage) {
-    case StorageTrouble::kFull:
+    case StorageFault::kFull:
       return OutcomeCode::kStorageFull;
-    case StorageTrouble::kReadOnly:
+    case StorageFault::kReadOnly:
       return OutcomeCode::kStorageReadOnly;
-    case StorageTrouble::kNone:
-    case StorageTrouble::kFailing:
+    case StorageFault::kNone:
+    case StorageFault::kFailing:
       break;
   }
   return OutcomeCode::kStorageFailed;
@@ -443,19 +445,21 @@ void ShardCore::end_actor(uint16_t partition) {
   });
   for (uint32_t p = partitions_.first_layer(partition); p < copies.size();
        p += partitions_.slot_partitions()) {
-    Copy& copy = copies.at(static_cast<uint16_t>(p));
+    LocalReplica& copy = copies.at(static_cast<uint16_t>(p));
     copy.actor = ports.random();
     // After a failed write or a lost record, the Merkle tree may no longer match storage.
     copy.tree.doubt();
   }
-  has_unfit_tree = true;
+  may_need_tree_rebuild = true;
 }
 
-void ShardCore::split_copy(uint16_t partition, uint16_t around) {
-  const Copy& parent = copies.at(around);
-  Copy& part = copies.at(partition);
-  const bool is_held = parent.state != CopyState::kNone && parent.state != CopyState::kDeparting;
-  part.state = is_held && KINDRED_BUG(split_copy_is_whole) ? CopyState::kWhole : parent.state;
+void ShardCore::split_replica(uint16_t partition, uint16_t around) {
+  const LocalReplica& parent = copies.at(around);
+  LocalReplica& part = copies.at(partition);
+  const bool is_held =
+      parent.state != ReplicaState::kNone && parent.state != ReplicaState::kHandingOff;
+  part.state =
+      is_held && KINDRED_BUG(split_copy_is_whole) ? ReplicaState::kBootstrapped : parent.state;
   part.catches_up = parent.catches_up;
   part.lacks_records = parent.lacks_records;
   part.actor = parent.actor;
@@ -467,19 +471,19 @@ void ShardCore::split_copy(uint16_t partition, uint16_t around) {
   part.read_p99_us = parent.read_p99_us;
 }
 
-uint64_t ShardCore::document_version() const {
+uint64_t ShardCore::cluster_config_version() const {
   return (uint64_t{cluster_->generation - 1} << kGenerationShift) | cluster_->epoch;
 }
 
 [[gnu::noinline]] void ShardCore::lose_writes(uint16_t partition) {
   end_actor(partition);
-  Copy& copy = copies.at(partition);
-  const bool is_held = copy.state != CopyState::kNone && copy.state != CopyState::kDeparting;
-  if (is_held && (copies_of(partition) > 1 || is_moving(partition))) {
-    copy.state = CopyState::kFilling;
+  LocalReplica& copy = copies.at(partition);
+  const bool is_held = copy.state != ReplicaState::kNone && copy.state != ReplicaState::kHandingOff;
+  if (is_held && (replica_count_of(partition) > 1 || is_moving(partition))) {
+    copy.state = ReplicaState::kBootstrapping;
     copy.catches_up = false;
-    has_new_filling = true;
-    ports.copies_changed();
+    has_new_bootstrap = true;
+    ports.replicas_changed();
   }
 }
 
@@ -491,7 +495,7 @@ uint64_t ShardCore::document_version() const {
     return hints.damaged(key);
   }
   if (!KINDRED_BUG(quarantine_keeps_its_vote)) {
-    vouch_for_agreed_alone(key.partition);
+    withdraw_reap_vote(key.partition);
   }
   if (KINDRED_BUG(quarantine_keeps_the_copy)) {
     end_actor(key.partition);

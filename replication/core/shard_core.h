@@ -15,20 +15,20 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/causal/clock.h"
 #include "replication/core/awaited_keys.h"
-#include "replication/core/copies.h"
-#include "replication/core/copy_news.h"
 #include "replication/core/dead_records.h"
 #include "replication/core/expiry_index.h"
-#include "replication/core/held_key.h"
 #include "replication/core/key_changes.h"
 #include "replication/core/large_keys.h"
+#include "replication/core/local_key_state.h"
+#include "replication/core/local_replicas.h"
 #include "replication/core/op_table.h"
 #include "replication/core/partition_logs.h"
-#include "replication/core/silent_peers.h"
-#include "replication/core/woken_tries.h"
+#include "replication/core/replica_notifications.h"
+#include "replication/core/unresponsive_peers.h"
+#include "replication/core/woken_retries.h"
 #include "replication/entropy/budget.h"
-#include "replication/hints/hint_book.h"
 #include "replication/hints/hint_reader.h"
+#include "replication/hints/hint_tracker.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/large_ports.h"
 #include "replication/ports/messages.h"
@@ -90,12 +90,12 @@ struct ShardConfig {
 struct ShardMetrics {
   uint64_t coordinated_reads = 0;
   uint64_t coordinated_writes = 0;
-  uint64_t passed_on_requests = 0;
-  uint64_t led_partitions = 0;  // The number of partitions that this shard currently leads.
-  uint64_t leader_elections = 0;  // Leader elections won by this node.
-  uint64_t leader_requests = 0;  // Requests that this shard executed as leader.
-  uint64_t leader_entries = 0;  // Log entries that this shard committed as leader.
-  uint64_t leader_retries = 0;  // Requests resent after a leader change or a lost message.
+  uint64_t forwarded_requests = 0;
+  uint64_t led_partitions = 0;       // The number of partitions that this shard currently leads.
+  uint64_t leader_elections = 0;     // Leader elections won by this node.
+  uint64_t leader_requests = 0;      // Requests that this shard executed as leader.
+  uint64_t leader_entries = 0;       // Log entries that this shard committed as leader.
+  uint64_t leader_retries = 0;       // Requests resent after a leader change or a lost message.
   uint64_t leaderless_requests = 0;  // Requests that proceeded without a leader.
   /// Cross-partition transactions committed by this coordinator, including read-only ones.
   uint64_t cross_partition_commits = 0;
@@ -124,7 +124,7 @@ struct ShardMetrics {
   uint64_t filled_copies = 0;
   uint64_t exchanges = 0;  // Completed anti-entropy exchanges.
   uint64_t failed_exchanges = 0;
-  uint64_t exchanged_keys = 0;  // Keys compared by anti-entropy.
+  uint64_t exchanged_keys = 0;    // Keys compared by anti-entropy.
   uint64_t exchange_repairs = 0;  // Keys that anti-entropy repaired.
   uint64_t exchanged_bytes = 0;
   /// The duration of the last anti-entropy cycle in which no exchange failed.
@@ -171,9 +171,9 @@ class ShardCore {
   LargeRecordPorts& large;
   HybridClock clock;
   uint64_t now_ms = 0;  // The cluster time of the event being processed.
-  Copies copies;
+  LocalReplicas copies;
   BackgroundBudget budget;
-  HintBook hints;
+  HintTracker hints;
   HintReader hint_reader;
   ShardMetrics metrics;
   bool draining = false;
@@ -183,25 +183,25 @@ class ShardCore {
   /// False until the cluster clock is synchronised. The node coordinates no requests before then.
   bool knows_time = true;
   /// The reason why storage refuses writes, or kNone.
-  StorageTrouble storage = StorageTrouble::kNone;
+  StorageFault storage = StorageFault::kNone;
   /// True if a replica has started to need a bootstrap since the last check.
-  bool has_new_filling = false;
-  bool has_unfit_tree = true;  // True if a replica's Merkle tree may need a rebuild.
-  bool has_to_empty = false;  // True if a replica missed a reap round and must be emptied.
+  bool has_new_bootstrap = false;
+  bool may_need_tree_rebuild = true;  // True if a replica's Merkle tree may need a rebuild.
+  bool has_to_empty = false;          // True if a replica missed a reap round and must be emptied.
   KeyChanges key_changes;
   AwaitedKeys awaited;
-  WokenTries woken_tries;
-  CopyNews news;
+  WokenRetries woken_retries;
+  ReplicaNotifications notifications;
   ExpiryIndex expiries{config.expiry_bytes_max};
   LargeKeys large_keys;
   /// The key hashes of the huge collections that the storage engine is loading.
   std::vector<uint64_t> long_loads;
-  SilentPeers silent;
+  UnresponsivePeers silent;
   /// The partitions' replicated logs. The pointer is set before the shard handles any event.
   PartitionLogs* logs = nullptr;
 
-  void set_cluster(std::shared_ptr<const ClusterDocument> document);
-  const ClusterDocument& cluster() const { return *cluster_; }
+  void set_cluster(std::shared_ptr<const ClusterConfig> document);
+  const ClusterConfig& cluster() const { return *cluster_; }
   bool has_cluster() const { return cluster_ != nullptr; }
   const KeyPartitions& partitions() const { return partitions_; }
   /// The longest time that a node should need to read or change one record. Progress on a key
@@ -210,20 +210,23 @@ class ShardCore {
   static constexpr uint64_t kKeyWorkUsMax = 60'000'000;
   /// Returns the time of the latest progress on the message `id` or on the key, or 0 if there was
   /// none recently. Progress on the key counts only up to `key_until_us`.
-  uint64_t moved_us(MessageId id, uint64_t key_hash, uint64_t key_until_us) const {
-    return std::max(large.moved_us(id), std::min(large.moved_us(key_hash), key_until_us));
+  uint64_t progress_us(MessageId id, uint64_t key_hash, uint64_t key_until_us) const {
+    return std::max(large.progress_us(id), std::min(large.progress_us(key_hash), key_until_us));
   }
-  /// Like moved_us(), for a range read. Progress on any key counts, because the page may contain
+  /// Like progress_us(), for a range read. Progress on any key counts, because the page may contain
   /// it.
-  uint64_t page_moved_us(MessageId id, uint64_t asked_us) const {
-    return moved_us(id, LargeRecordPorts::kAnyKey, asked_us + kKeyWorkUsMax);
+  uint64_t page_progress_us(MessageId id, uint64_t asked_us) const {
+    return progress_us(id, LargeRecordPorts::kAnyKey, asked_us + kKeyWorkUsMax);
   }
   /// Returns the deadline one request timeout after the given time of progress, or 0 if that time
   /// is 0.
-  uint64_t patient_after(uint64_t last_moved_us) const {
-    return last_moved_us != 0 ? last_moved_us + uint64_t{config.request_timeout_ms} * 1000 : 0;
+  uint64_t deadline_after(uint64_t last_progress_us) const {
+    return last_progress_us != 0 ? last_progress_us + uint64_t{config.request_timeout_ms} * 1000
+                                 : 0;
   }
-  uint64_t patient_until_us(MessageId id) const { return patient_after(large.moved_us(id)); }
+  uint64_t extended_deadline_us(MessageId id) const {
+    return deadline_after(large.progress_us(id));
+  }
   /// Returns `key` with its partition recomputed from this shard's cluster configuration.
   KeyRef placed(const KeyRef& key) const;
   /// Returns true if some keyspace has its own layer of partitions, so that the hash slot alone
@@ -246,17 +249,17 @@ class ShardCore {
   const QuorumDefaults& quorum_of_any() const { return quorum_of_any_; }
   /// Returns the preference list: the replicas that serve reads and coordinate requests.
   std::span<const NodeId> owners(uint16_t partition) const {
-    return reach_[partition].is_moving ? cluster_->serving_owners(partition)
+    return reach_[partition].is_moving ? cluster_->serving_replicas(partition)
                                        : cluster_->ring.owners(partition);
   }
   /// Returns all nodes with a replica of the partition, including both the old and new ones during
   /// a move.
   std::vector<NodeId> holders(uint16_t partition) const;
   /// Returns the number of replicas in the partition's preference list.
-  uint8_t copies_of(uint16_t partition) const { return reach_[partition].copies; }
+  uint8_t replica_count_of(uint16_t partition) const { return reach_[partition].copies; }
   /// Returns the length of the longest preference list for keys with the default replication
   /// factor.
-  uint8_t usual_copies() const { return usual_copies_; }
+  uint8_t default_replica_count() const { return default_replica_count_; }
   /// Prefetches the partition data that every request reads. An invalid partition number is
   /// ignored.
   [[gnu::always_inline]] void prefetch(uint16_t partition) const {
@@ -274,7 +277,8 @@ class ShardCore {
   }
   /// Returns true if the local replica may coordinate requests and answer reads.
   bool serves(uint16_t partition) const {
-    return copies.at(partition).state == CopyState::kWhole && reach_[partition].is_served_here;
+    return copies.at(partition).state == ReplicaState::kBootstrapped &&
+           reach_[partition].is_served_here;
   }
   /// Returns the maximum Merkle tree depth at which all of the node's trees fit their memory limit.
   uint8_t tree_level_max() const { return tree_level_max_; }
@@ -289,20 +293,20 @@ class ShardCore {
     return std::max(config.clock_error_ms, measured_clock_error_ms);
   }
   /// Returns how many replicas in the preference list are believed to be up, including this node.
-  uint8_t owners_up(uint16_t partition) const { return reach_[partition].up; }
+  uint8_t replicas_up(uint16_t partition) const { return reach_[partition].up; }
   /// These functions count the live old and new replicas of a moving partition. Without a move,
-  /// both equal owners_up().
-  uint8_t old_owners_up(uint16_t partition) const { return reach_[partition].old_up; }
-  uint8_t new_owners_up(uint16_t partition) const { return reach_[partition].new_up; }
+  /// both equal replicas_up().
+  uint8_t old_replicas_up(uint16_t partition) const { return reach_[partition].old_up; }
+  uint8_t new_replicas_up(uint16_t partition) const { return reach_[partition].new_up; }
   /// Returns the other replicas that are believed to be up, in preference order.
   std::span<const NodeId> others_up(uint16_t partition) const {
-    const Reach& reach = reach_[partition];
+    const Reachability& reach = reach_[partition];
     return {reach.others.data(), reach.others.size()};
   }
   /// Returns the other live nodes that receive writes. During a move, this includes both old and
   /// new replicas.
   std::span<const NodeId> written_up(uint16_t partition) const {
-    const Reach& reach = reach_[partition];
+    const Reachability& reach = reach_[partition];
     const auto& nodes = reach.is_moving ? reach.written : reach.others;
     return {nodes.data(), nodes.size()};
   }
@@ -350,9 +354,9 @@ class ShardCore {
   /// Returns true if other replicas should serve the key while this node loads it. Only the first
   /// replica in the preference list defers like this, so a request still runs if all replicas are
   /// loading.
-  bool gives_way(const KeyRef& key) const {
+  bool defers_while_loading(const KeyRef& key) const {
     return !long_loads.empty() && owners(key.partition).front() == self &&
-           owners_up(key.partition) > 2 && std::ranges::count(long_loads, key.hash) > 0;
+           replicas_up(key.partition) > 2 && std::ranges::count(long_loads, key.hash) > 0;
   }
   /// Evicts large collections that exceed the cache limits, and frees huge ones on a background
   /// thread.
@@ -364,7 +368,7 @@ class ShardCore {
                                         const State& after, std::string_view record,
                                         Durability durability, StoreToken token);
   /// Erases a hint and counts the reason. Returns false if the storage engine refuses.
-  bool erase_hint(const KeyRef& hint, const HintMark& before, HintEnd why);
+  bool erase_hint(const KeyRef& hint, const HintMark& before, HintRemoval why);
   /// Removes the versions that a flush or key migration has made obsolete. Returns true if the
   /// state changed.
   bool filter(const KeyRef& key, State& state) const {
@@ -374,11 +378,11 @@ class ShardCore {
   const DeadRecords& dead() const { return dead_; }
   /// Stores `record` and updates the key counts and Merkle tree. `before` and `after` summarise the
   /// old and new states.
-  [[nodiscard]] StoreStatus commit(const KeyRef& key, const LiveMark& before, const LiveMark& after,
+  [[nodiscard]] StoreStatus commit(const KeyRef& key, const KeyStats& before, const KeyStats& after,
                                    std::string_view record, Durability durability, StoreToken token,
                                    Now now);
   /// Like commit(), but encodes the state first, on a background thread if it is large.
-  [[nodiscard]] StoreStatus commit_state(const KeyRef& key, const LiveMark& before,
+  [[nodiscard]] StoreStatus commit_state(const KeyRef& key, const KeyStats& before,
                                          const State& after, Durability durability,
                                          StoreToken token, Now now);
   bool is_slow_to_encode(const KeyRef& key, const State& state) const {
@@ -399,11 +403,11 @@ class ShardCore {
                                               StoreToken token, Now now);
   /// Replaces the key's stored state with the entire collection `after`, and caches it if it is
   /// huge.
-  [[nodiscard]] StoreStatus commit_huge(const KeyRef& key, const LiveMark& before, Collection after,
+  [[nodiscard]] StoreStatus commit_huge(const KeyRef& key, const KeyStats& before, Collection after,
                                         Durability durability, StoreToken token, Now now);
   /// Returns false while the storage engine refuses writes. commit(), commit_hint() and
   /// erase_hint() then fail immediately.
-  bool takes_writes() const { return storage == StorageTrouble::kNone; }
+  bool takes_writes() const { return storage == StorageFault::kNone; }
   /// Whether a read of the key needs PartitionLogs::merge_stranded().
   bool is_stranded(const KeyRef& key) const {
     return !takes_writes() && logs->merge_stranded(key, nullptr);
@@ -443,8 +447,8 @@ class ShardCore {
   void restore_mark(uint16_t partition, const State& state);
   /// Resets the replica's reap progress after storage lost an acknowledged write, which may have
   /// been a tombstone. The replica is emptied when it next learns of a committed round.
-  void vouch_no_more(uint16_t partition);
-  void vouch_for_agreed_alone(uint16_t partition);
+  void reset_reap_progress(uint16_t partition);
+  void withdraw_reap_vote(uint16_t partition);
   /// Returns false for a reap round whose timestamp is far in the future. Accepting such a round
   /// would empty healthy replicas.
   bool is_credible(Round round) const {
@@ -463,7 +467,7 @@ class ShardCore {
   }
   /// Returns the version of the cluster configuration, with the generation in the high bits and the
   /// epoch in the low bits.
-  uint64_t document_version() const;
+  uint64_t cluster_config_version() const;
 
   /// Returns a timestamp for a new write that exceeds both `above` and everything in `state`, or 0
   /// on overflow.
@@ -475,7 +479,7 @@ class ShardCore {
 
   /// Initialises the replica of a new partition from the partition `around`, from which it was
   /// split.
-  void split_copy(uint16_t partition, uint16_t around);
+  void split_replica(uint16_t partition, uint16_t around);
 
   /// Gives new actors to the local replicas of the partition's hash slots after a possible data
   /// loss. Their writes in progress fail with an unknown outcome.
@@ -498,7 +502,7 @@ class ShardCore {
   }
   /// A partition's epoch and live replicas, cached because every request reads them and they rarely
   /// change.
-  struct Reach {
+  struct Reachability {
     Epoch epoch = 0;
     uint8_t copies = 0;
     uint8_t up = 0;
@@ -510,15 +514,15 @@ class ShardCore {
     /// The other live old and new replicas, set only while the partition moves.
     boost::container::small_vector<NodeId, 3> written;
   };
-  std::shared_ptr<const ClusterDocument> cluster_;
+  std::shared_ptr<const ClusterConfig> cluster_;
   bool is_leaving_ = false;
   KeyPartitions partitions_;
   DeadRecords dead_;
-  uint8_t usual_copies_ = 0;
+  uint8_t default_replica_count_ = 0;
   uint64_t quorum_version_ = 1;
   QuorumDefaults quorum_of_any_;
   boost::container::flat_map<NodeId, bool> peers_;  // Whether each node is believed to be up.
-  std::vector<Reach> reach_;
+  std::vector<Reachability> reach_;
   uint8_t tree_level_max_ = MerkleTree::kLevelMin;
   std::vector<ClaimMember> claim_members_;
   /// The fallback nodes of each partition, computed on first use.
@@ -526,9 +530,9 @@ class ShardCore {
 
   /// Implements the commit functions. `store(key)` passes the record to the storage engine.
   template <typename Store>
-  StoreStatus commit_by(const KeyRef& asked, const LiveMark& before, const LiveMark& after,
+  StoreStatus commit_by(const KeyRef& asked, const KeyStats& before, const KeyStats& after,
                         size_t bytes, StoreToken token, Now now, Store store);
-  void note_change(const KeyRef& key, const LiveMark& before, const LiveMark& after,
+  void note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
                    StoreToken token, Now now);
   /// Stores a delta of a large collection. `change()` modifies the collection and returns the added
   /// and removed elements.
@@ -543,7 +547,7 @@ class ShardCore {
   void take_mark(uint16_t partition, const RoundMark& mark, bool is_unsynced);
   void see_other_round(uint16_t partition, Round agreed);
   void fall_behind(uint16_t partition, Round agreed);
-  void refresh_moving(Reach& reach, const Move& move) const;
+  void refresh_moving(Reachability& reach, const Move& move) const;
   uint8_t count_up(std::span<const NodeId> nodes) const;
 };
 

@@ -12,17 +12,17 @@ constexpr uint64_t kRefillUs = 10'000;
 constexpr uint64_t kRefillMaxUs = 200'000;  // One refill credits at most this much time.
 // Each kind of work may save up this much time's worth of tokens.
 constexpr uint64_t kSavedUs = 50'000;
-constexpr double kLearnt = 0.25;  // The weight of a new sample in the baseline latency.
+constexpr double kSampleWeight = 0.25;  // The weight of a new sample in the baseline latency.
 // The lower weight of a sample that background work at the minimum rate may have inflated.
-constexpr double kLearntAtFloor = 0.05;
+constexpr double kSampleWeightAtFloor = 0.05;
 // A sample is capped at this multiple of the baseline, because it may include a stall.
-constexpr double kLearntTimesMax = 2;
+constexpr double kSampleRatioMax = 2;
 constexpr double kTargetFactor = 1.5;
-constexpr uint64_t kStartPart = 4;  // The initial rate is the maximum divided by this.
+constexpr uint64_t kInitialRateDivisor = 4;  // The initial rate is the maximum divided by this.
 
 }  // namespace
 
-void BudgetFigures::add(const BudgetFigures& other) {
+void BudgetMetrics::add(const BudgetMetrics& other) {
   bytes_per_s += other.bytes_per_s;
   bytes_per_s_max += other.bytes_per_s_max;
   p99_us = std::max(p99_us, other.p99_us);
@@ -35,15 +35,15 @@ void BudgetFigures::add(const BudgetFigures& other) {
 }
 
 BackgroundBudget::BackgroundBudget(const BudgetLimits& limits) : limits_(limits) {
-  figures_.bytes_per_s_max = limits.bytes_per_s_max;
-  set_rate(limits.bytes_per_s_max / kStartPart);
+  metrics_.bytes_per_s_max = limits.bytes_per_s_max;
+  set_rate(limits.bytes_per_s_max / kInitialRateDivisor);
   tokens_.fill(1);
 }
 
 void BackgroundBudget::set_limits(const BudgetLimits& limits) {
   limits_ = limits;
-  figures_.bytes_per_s_max = limits.bytes_per_s_max;
-  set_rate(figures_.bytes_per_s);
+  metrics_.bytes_per_s_max = limits.bytes_per_s_max;
+  set_rate(metrics_.bytes_per_s);
 }
 
 uint64_t BackgroundBudget::floor() const {
@@ -51,14 +51,14 @@ uint64_t BackgroundBudget::floor() const {
 }
 
 void BackgroundBudget::set_rate(uint64_t bytes_per_s) {
-  figures_.bytes_per_s = std::clamp(bytes_per_s, floor(), limits_.bytes_per_s_max);
+  metrics_.bytes_per_s = std::clamp(bytes_per_s, floor(), limits_.bytes_per_s_max);
 }
 
 void BackgroundBudget::change_rate(uint64_t bytes_per_s) {
-  const uint64_t before = figures_.bytes_per_s;
+  const uint64_t before = metrics_.bytes_per_s;
   set_rate(bytes_per_s);
-  figures_.slowdowns += figures_.bytes_per_s < before ? 1 : 0;
-  figures_.speedups += figures_.bytes_per_s > before ? 1 : 0;
+  metrics_.slowdowns += metrics_.bytes_per_s < before ? 1 : 0;
+  metrics_.speedups += metrics_.bytes_per_s > before ? 1 : 0;
 }
 
 void BackgroundBudget::tick(uint64_t now_us) {
@@ -67,9 +67,9 @@ void BackgroundBudget::tick(uint64_t now_us) {
     return;
   }
   if (latencies_.count() >= kRequestsMin) {
-    judge();
+    evaluate_window();
   } else {
-    change_rate(2 * figures_.bytes_per_s);
+    change_rate(2 * metrics_.bytes_per_s);
     if (latencies_.count() > 0 && ++windows_joined_ < kWindowsMax) {
       return;
     }
@@ -80,26 +80,27 @@ void BackgroundBudget::tick(uint64_t now_us) {
   window_began_us_ = now_us;
 }
 
-void BackgroundBudget::judge() {
+void BackgroundBudget::evaluate_window() {
   const uint64_t p99_us = latencies_.percentile_us(990);
   const auto sample = static_cast<double>(p99_us);
-  const bool is_quiet = spent_in_window_ == 0 || figures_.bytes_per_s <= floor();
-  if (quiet_p99_us_ == 0 && is_quiet) {
-    quiet_p99_us_ = std::max(sample, 1.0);
-  } else if (is_quiet || sample < quiet_p99_us_) {
-    const bool may_be_own = spent_in_window_ > 0 && sample > quiet_p99_us_;
-    const double shown = std::min(sample, kLearntTimesMax * quiet_p99_us_);
-    quiet_p99_us_ += (may_be_own ? kLearntAtFloor : kLearnt) * (shown - quiet_p99_us_);
+  const bool is_quiet = spent_in_window_ == 0 || metrics_.bytes_per_s <= floor();
+  if (baseline_p99_us_ == 0 && is_quiet) {
+    baseline_p99_us_ = std::max(sample, 1.0);
+  } else if (is_quiet || sample < baseline_p99_us_) {
+    const bool may_be_own = spent_in_window_ > 0 && sample > baseline_p99_us_;
+    const double shown = std::min(sample, kSampleRatioMax * baseline_p99_us_);
+    baseline_p99_us_ +=
+        (may_be_own ? kSampleWeightAtFloor : kSampleWeight) * (shown - baseline_p99_us_);
   }
-  figures_.p99_us = p99_us;
-  figures_.target_us = limits_.p99_target_us;
+  metrics_.p99_us = p99_us;
+  metrics_.target_us = limits_.p99_target_us;
   if (limits_.p99_target_us == 0) {
-    figures_.target_us =
-        std::max(kTargetMinUs, static_cast<uint64_t>(kTargetFactor * quiet_p99_us_));
+    metrics_.target_us =
+        std::max(kTargetMinUs, static_cast<uint64_t>(kTargetFactor * baseline_p99_us_));
   }
-  const uint64_t rate = figures_.bytes_per_s;
-  const bool is_slow = p99_us > figures_.target_us;
-  const bool has_room = p99_us < figures_.target_us * 3 / 4;
+  const uint64_t rate = metrics_.bytes_per_s;
+  const bool is_slow = p99_us > metrics_.target_us;
+  const bool has_room = p99_us < metrics_.target_us * 3 / 4;
   // Back off only if background work ran, because otherwise it did not cause the latency.
   if (is_slow && spent_in_window_ > 0) {
     change_rate(rate / 2);
@@ -124,9 +125,9 @@ void BackgroundBudget::refill(uint64_t now_us) {
   const auto wanting =
       static_cast<uint64_t>(std::count(is_wanted_.begin(), is_wanted_.end(), true));
   const uint64_t added =
-      figures_.bytes_per_s * std::min(passed_us, kRefillMaxUs) / kSecondUs / wanting;
+      metrics_.bytes_per_s * std::min(passed_us, kRefillMaxUs) / kSecondUs / wanting;
   const auto saved_max =
-      std::max<int64_t>(1, static_cast<int64_t>(figures_.bytes_per_s * kSavedUs / kSecondUs));
+      std::max<int64_t>(1, static_cast<int64_t>(metrics_.bytes_per_s * kSavedUs / kSecondUs));
   for (size_t work = 0; work < kBackgroundWorks; ++work) {
     if (is_wanted_[work] && tokens_[work] < saved_max) {
       tokens_[work] = std::min(saved_max, tokens_[work] + static_cast<int64_t>(added));
@@ -138,7 +139,7 @@ void BackgroundBudget::refill(uint64_t now_us) {
 void BackgroundBudget::spend(BackgroundWork work, uint64_t bytes) {
   const auto index = static_cast<size_t>(work);
   tokens_[index] -= static_cast<int64_t>(bytes);
-  figures_.spent_bytes[index] += bytes;
+  metrics_.spent_bytes[index] += bytes;
   spent_in_window_ += bytes;
 }
 

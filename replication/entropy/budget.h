@@ -11,12 +11,12 @@ namespace kindred {
 /// The kinds of background work, which is work that no client waits for.
 enum class BackgroundWork : uint8_t {
   kTransfers,  // Bootstraps and ownership handoffs.
-  kHints,  // Hint delivery.
+  kHints,      // Hint delivery.
   kExchanges,  // Anti-entropy exchanges.
   kReadRepair,
   kRebuilds,  // Merkle tree rebuilds.
-  kSweeps,  // Removal of flushed records.
-  kReaping,  // Tombstone removal.
+  kSweeps,    // Removal of flushed records.
+  kReaping,   // Tombstone removal.
 };
 inline constexpr size_t kBackgroundWorks = 7;
 
@@ -28,16 +28,16 @@ struct BudgetLimits {
 };
 
 /// The current rate and the counters of a BackgroundBudget.
-struct BudgetFigures {
-  uint64_t bytes_per_s = 0;  // The current rate limit.
+struct BudgetMetrics {
+  uint64_t bytes_per_s = 0;      // The current rate limit.
   uint64_t bytes_per_s_max = 0;  // The configured ceiling for the rate limit.
-  uint64_t p99_us = 0;  // The p99 client latency in the last evaluated window.
-  uint64_t target_us = 0;  // The latency target in that window, or 0 if there was none.
-  uint64_t slowdowns = 0;  // The number of times that the rate limit was lowered.
+  uint64_t p99_us = 0;           // The p99 client latency in the last evaluated window.
+  uint64_t target_us = 0;        // The latency target in that window, or 0 if there was none.
+  uint64_t slowdowns = 0;        // The number of times that the rate limit was lowered.
   uint64_t speedups = 0;
   std::array<uint64_t, kBackgroundWorks> spent_bytes{};
 
-  void add(const BudgetFigures& other);
+  void add(const BudgetMetrics& other);
 };
 
 /// An adaptive rate limit for all background work of a shard (Dynamo paper, section 6.5).
@@ -80,17 +80,17 @@ class BackgroundBudget {
   /// second of the minimum rate, so that peers cannot starve local work.
   void spend_for_peer(BackgroundWork work, uint64_t bytes);
 
-  const BudgetFigures& figures() const { return figures_; }
+  const BudgetMetrics& metrics_snapshot() const { return metrics_; }
 
  private:
   void refill(uint64_t now_us);
-  void judge();
+  void evaluate_window();
   void set_rate(uint64_t bytes_per_s);
   void change_rate(uint64_t bytes_per_s);
   uint64_t floor() const;
 
   BudgetLimits limits_;
-  BudgetFigures figures_;
+  BudgetMetrics metrics_;
   std::array<int64_t, kBackgroundWorks> tokens_{};
   /// The kinds of work that have asked for tokens since the last refill.
   std::array<bool, kBackgroundWorks> is_wanted_{};
@@ -99,7 +99,7 @@ class BackgroundBudget {
   uint64_t window_began_us_ = 0;
   uint64_t windows_joined_ = 0;  // How often the current window has been extended.
   uint64_t spent_in_window_ = 0;
-  double quiet_p99_us_ = 0;  // The p99 latency without background work, or 0 if unknown.
+  double baseline_p99_us_ = 0;  // The p99 latency without background work, or 0 if unknown.
 };
 
 }  // namespace kindred

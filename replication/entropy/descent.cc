@@ -9,24 +9,24 @@ namespace {
 // A subtree with at most this many keys is listed instead of expanded. A child hash costs 8 bytes
 // and a listed key about 30.
 constexpr uint64_t kListedKeys = 16;
-constexpr uint8_t kLevelsDown = 4;  // Levels per request, giving 16 descendants per node.
+constexpr uint8_t kLevelsDown = 4;         // Levels per request, giving 16 descendants per node.
 constexpr uint8_t kLevelsDownFromTop = 6;  // Levels in the first request below the root.
 // The number of nodes expanded per request until the first leaves show how much differs.
 constexpr size_t kSampleNodes = 16;
-constexpr size_t kBatchNodes = Descent::kNodesMax >> kLevelsDown;
+constexpr size_t kBatchNodes = MerkleDescent::kNodesMax >> kLevelsDown;
 constexpr size_t kSampleLeavesMin = 64;
 
 }  // namespace
 
 /// Returns whether to list a node's keys instead of expanding it. That is the case if it has no
 /// children or few keys, or if either replica is empty.
-bool Descent::is_leaf(const MerkleTree& mine, Node node) const {
+bool MerkleDescent::is_leaf(const MerkleTree& mine, Node node) const {
   const uint64_t keys = std::max(mine.keys(), their_keys_);
-  return straight_ || node.level >= std::min(mine.level(), their_level_) ||
+  return assumes_all_differ_ || node.level >= std::min(mine.level(), their_level_) ||
          keys >> node.level <= kListedKeys || mine.keys() == 0 || their_keys_ == 0;
 }
 
-void Descent::list(Node node) {
+void MerkleDescent::list(Node node) {
   if (!runs_.empty() && runs_.back().level == node.level && runs_.back().last + 1 == node.index) {
     runs_.back().last = node.index;
   } else {
@@ -34,7 +34,7 @@ void Descent::list(Node node) {
   }
 }
 
-const NodesQuestion* Descent::next(const MerkleTree& mine) {
+const TreeNodesQuery* MerkleDescent::next(const MerkleTree& mine) {
   if (is_asking_) {
     return nullptr;
   }
@@ -57,7 +57,7 @@ const NodesQuestion* Descent::next(const MerkleTree& mine) {
   return &asked_;
 }
 
-void Descent::ask_children(uint8_t leaf_level) {
+void MerkleDescent::ask_children(uint8_t leaf_level) {
   if (open_.empty()) {
     return;
   }
@@ -75,7 +75,7 @@ void Descent::ask_children(uint8_t leaf_level) {
   }
 }
 
-bool Descent::answer(const MerkleTree& mine, const NodesAnswer& theirs) {
+bool MerkleDescent::answer(const MerkleTree& mine, const TreeNodesResult& theirs) {
   if (!is_asking_ || theirs.hashes.size() != asked_.nodes.size() || asked_.level > mine.level() ||
       asked_.level > theirs.leaf_level || theirs.leaf_level > MerkleTree::kLevelMax) {
     return false;
@@ -94,13 +94,13 @@ bool Descent::answer(const MerkleTree& mine, const NodesAnswer& theirs) {
   }
   if (asked_.level == std::min(mine.level(), their_level_) && asked_.level > 0) {
     has_sample_ = true;
-    straight_ = straight_ ||
-                (asked_.nodes.size() >= kSampleLeavesMin && differing * 2 > asked_.nodes.size());
+    assumes_all_differ_ = assumes_all_differ_ || (asked_.nodes.size() >= kSampleLeavesMin &&
+                                                  differing * 2 > asked_.nodes.size());
   }
   return true;
 }
 
-std::optional<KeySpan> Descent::take_span(const MerkleTree& mine) {
+std::optional<KeySpan> MerkleDescent::take_span(const MerkleTree& mine) {
   if (runs_.empty()) {
     return std::nullopt;
   }

@@ -10,15 +10,15 @@
 namespace kindred {
 
 /// A request for the hashes of some nodes on one level of a peer's Merkle tree.
-struct NodesQuestion {
+struct TreeNodesQuery {
   uint8_t level = 0;
   std::vector<uint32_t> nodes;  // Node indexes in ascending order.
 };
 
-/// A peer's reply to a `NodesQuestion`.
-struct NodesAnswer {
-  uint8_t leaf_level = 0;  // The depth of the peer's tree.
-  uint64_t keys = 0;  // The number of keys in the peer's replica.
+/// A peer's reply to a `TreeNodesQuery`.
+struct TreeNodesResult {
+  uint8_t leaf_level = 0;            // The depth of the peer's tree.
+  uint64_t keys = 0;                 // The number of keys in the peer's replica.
   std::span<const uint64_t> hashes;  // The hashes of the requested nodes, in request order.
 };
 
@@ -28,16 +28,16 @@ struct NodesAnswer {
 /// of the shallower tree, or earlier if listing the keys is cheaper. If most leaves in a sample
 /// differ, it treats all remaining subtrees as different. The local tree may change during the
 /// descent. The class does no I/O and is not thread-safe.
-class Descent {
+class MerkleDescent {
  public:
   /// The maximum number of nodes in one request.
   static constexpr size_t kNodesMax = 4096;
 
   /// Returns the next request for the peer, which stays valid until answer() is called. Returns
   /// null if a reply is outstanding or nothing is left to request.
-  const NodesQuestion* next(const MerkleTree& mine);
+  const TreeNodesQuery* next(const MerkleTree& mine);
   /// Processes the peer's reply. Returns false if the reply is invalid, which ends the descent.
-  [[nodiscard]] bool answer(const MerkleTree& mine, const NodesAnswer& theirs);
+  [[nodiscard]] bool answer(const MerkleTree& mine, const TreeNodesResult& theirs);
 
   /// Returns the next range of keys to compare, with adjacent ranges combined. Returns nothing if
   /// no differing range is pending; a later reply may reveal more.
@@ -49,7 +49,7 @@ class Descent {
   bool is_over() const { return has_root_ && !is_asking_ && open_.empty() && runs_.empty(); }
   uint64_t nodes_asked() const { return nodes_asked_; }
   /// Whether so many leaves differed that the remaining subtrees were assumed to differ.
-  bool went_straight() const { return straight_; }
+  bool assumed_all_differ() const { return assumes_all_differ_; }
 
  private:
   struct Node {
@@ -67,10 +67,10 @@ class Descent {
   void list(Node node);
   bool is_leaf(const MerkleTree& mine, Node node) const;
 
-  NodesQuestion asked_;
+  TreeNodesQuery asked_;
   bool has_root_ = false;
   bool is_asking_ = false;
-  bool straight_ = false;
+  bool assumes_all_differ_ = false;
   bool has_sample_ = false;
   uint8_t their_level_ = 0;
   uint64_t their_keys_ = 0;

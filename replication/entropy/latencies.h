@@ -22,24 +22,24 @@ class Latencies {
 
  private:
   static constexpr unsigned kOctaveBits = 3;  // Each power of two has 8 buckets.
-  static constexpr uint64_t kBucketsAnOctave = uint64_t{1} << kOctaveBits;
-  static constexpr size_t kBuckets = 30 * kBucketsAnOctave;
+  static constexpr uint64_t kBucketsPerOctave = uint64_t{1} << kOctaveBits;
+  static constexpr size_t kBuckets = 30 * kBucketsPerOctave;
 
   static size_t bucket_of(uint64_t us) {
-    if (us < kBucketsAnOctave) {
+    if (us < kBucketsPerOctave) {
       return us;
     }
     const auto shift = static_cast<unsigned>(std::bit_width(us)) - 1 - kOctaveBits;
     const size_t bucket =
-        (size_t{shift} + 1) * kBucketsAnOctave + ((us >> shift) & (kBucketsAnOctave - 1));
+        (size_t{shift} + 1) * kBucketsPerOctave + ((us >> shift) & (kBucketsPerOctave - 1));
     return bucket < kBuckets ? bucket : kBuckets - 1;
   }
   static uint64_t end_of(size_t bucket) {
-    if (bucket < kBucketsAnOctave) {
+    if (bucket < kBucketsPerOctave) {
       return bucket;
     }
-    const auto shift = static_cast<unsigned>(bucket / kBucketsAnOctave - 1);
-    return ((kBucketsAnOctave + bucket % kBucketsAnOctave + 1) << shift) - 1;
+    const auto shift = static_cast<unsigned>(bucket / kBucketsPerOctave - 1);
+    return ((kBucketsPerOctave + bucket % kBucketsPerOctave + 1) << shift) - 1;
   }
 
   std::array<uint32_t, kBuckets> counts_{};

@@ -41,12 +41,12 @@ void ExpiryWatch::on_flush(DatabaseSet databases, Now now) {
 void ExpiryWatch::begin_search(ExpiryIndex::Moment from, Now now) {
   from_ = from;
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
-    Copy& copy = core_.copies.at(static_cast<uint16_t>(p));
+    LocalReplica& copy = core_.copies.at(static_cast<uint16_t>(p));
     bool may_have_any = copy.sweep.has_value();
     copy.count.for_each([&](DatabaseId, LiveCount& count) {
       may_have_any |= count.expiring(now.cluster_ms) != 0 || count.expired(now.cluster_ms) != 0;
     });
-    if (copy.state != CopyState::kNone && may_have_any) {
+    if (copy.state != ReplicaState::kNone && may_have_any) {
       partitions_.push_back(static_cast<uint16_t>(p));
     }
   }
@@ -69,7 +69,7 @@ void ExpiryWatch::look(Now now) {
   if (!partitions_.empty() &&
       now.cluster_ms > std::max(from_.first, told_behind_ms_) + kBehindMsMax) {
     told_behind_ms_ = now.cluster_ms;
-    core_.news.misses_expired = !KINDRED_BUG(slow_expiry_search_untold);
+    core_.notifications.misses_expired = !KINDRED_BUG(slow_expiry_search_untold);
   }
   read(now);
 }
@@ -101,12 +101,12 @@ void ExpiryWatch::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry
   for (const RangeEntry& entry : entries) {
     core_.budget.spend(BackgroundWork::kSweeps,
                        BackgroundBudget::kBytesPerKey + entry.record.size());
-    place_.go_behind(entry.key);
+    place_.seek_after(entry.key);
     if (State state; core_.ports.decode(entry.key, entry.record, &state)) {
       core_.filter(entry.key, state);
-      const LiveMark mark = live_mark(state);
-      if (mark.live && ExpiryIndex::Moment(mark.dies_at_ms, entry.key.hash) >= from_) {
-        core_.expiries.add_found(entry.key, mark.dies_at_ms);
+      const KeyStats mark = key_stats(state);
+      if (mark.live && ExpiryIndex::Moment(mark.expiry_time_ms, entry.key.hash) >= from_) {
+        core_.expiries.add_found(entry.key, mark.expiry_time_ms);
       }
     }
   }
@@ -128,7 +128,7 @@ void ExpiryWatch::tell(std::vector<ExpiryIndex::Entry> dead) {
   if (dead.empty()) {
     return;
   }
-  const ClusterDocument& cluster = core_.cluster();
+  const ClusterConfig& cluster = core_.cluster();
   const KeyGroups groups(cluster.keyspaces);
   for (ExpiryIndex::Entry& entry : dead) {
     const SlotIndex slot = key_slot(entry.key);
@@ -137,13 +137,14 @@ void ExpiryWatch::tell(std::vector<ExpiryIndex::Entry> dead) {
     if (is_left_behind || !cluster.holds(partition, core_.self)) {
       continue;
     }
-    const ResolvedQuorum quorum = resolve_quorum(
-        QuorumSpec{}, core_.quorum_of(core_.keyspace_of(entry.key)),
-        static_cast<uint8_t>(cluster.replicas_met(partition)), core_.copies_of(partition));
+    const ResolvedQuorum quorum =
+        resolve_quorum(QuorumSpec{}, core_.quorum_of(core_.keyspace_of(entry.key)),
+                       static_cast<uint8_t>(cluster.replicas_for_quorum(partition)),
+                       core_.replica_count_of(partition));
     const uint8_t needed = KINDRED_BUG(one_copy_tells_an_expiry)
                                ? 1
-                               : std::min(quorum.overlapping_read, core_.owners_up(partition));
-    core_.news.expired.push_back({std::move(entry.key), entry.dies_at_ms, needed});
+                               : std::min(quorum.overlapping_read, core_.replicas_up(partition));
+    core_.notifications.expired.push_back({std::move(entry.key), entry.expiry_time_ms, needed});
   }
 }
 

@@ -6,12 +6,12 @@
 #include <vector>
 
 #include "replication/core/shard_core.h"
-#include "replication/ports/key_place.h"
+#include "replication/ports/key_cursor.h"
 
 namespace kindred {
 
 /// Finds the keys that die by time at a shard's copies, whether anybody touches them or not, and
-/// puts them among the CopyNews. It writes nothing, and costs nothing while it is off.
+/// puts them among the ReplicaNotifications. It writes nothing, and costs nothing while it is off.
 class ExpiryWatch {
  public:
   /// A key is told so long after its end: a write that found it alive has arrived by then.
@@ -39,7 +39,7 @@ class ExpiryWatch {
   ExpiryIndex::Moment from_;
   std::optional<ExpiryIndex::Moment> next_from_;  // of the search that follows this one
   uint64_t told_behind_ms_ = 0;
-  KeyPlace place_;
+  KeyCursor place_;
   uint64_t counter_ = 0;
   uint64_t request_ = 0;
 };

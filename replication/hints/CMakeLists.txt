@@ -1,3 +1,3 @@
 kindred_room(kindred_hints
-  COLD hint_book.cc hint_reader.cc
+  COLD hint_tracker.cc hint_reader.cc
   DEPENDS kindred_causal kindred_ring)

@@ -36,11 +36,11 @@ LoadStatus HintReader::try_read(const KeyRef& key, HintsOfKey* hints) {
   return LoadStatus::kLoaded;
 }
 
-void HintReader::read(const KeyRef& key, StoreToken asker) {
+void HintReader::read(const KeyRef& key, StoreToken requester) {
   const uint64_t id = ++last_id_;
   Read& read = reads_[id];
   read.key.assign(key.key);
-  read.done.asker = asker;
+  read.done.requester = requester;
   for (const NodeId target : book_.targets_in(key.partition)) {
     const uint64_t token = ++last_id_;
     Load& load = loads_[token];

@@ -7,7 +7,7 @@
 #include <string>
 #include <utility>
 
-#include "replication/hints/hint_book.h"
+#include "replication/hints/hint_tracker.h"
 #include "replication/ports/ports.h"
 
 namespace kindred {
@@ -26,17 +26,17 @@ struct HintsOfKey {
 class HintReader {
  public:
   /// `ports` and `book` must outlive the reader. Its storage tokens count up from `first_id`.
-  HintReader(ShardPorts& ports, HintBook& book, StoreToken first_id)
+  HintReader(ShardPorts& ports, HintTracker& book, StoreToken first_id)
       : ports_(ports), book_(book), last_id_(first_id) {}
 
   /// Reads the hints without blocking. If the result is kPending, call read(). Values may be
   /// borrowed and are then valid until one of the hints is stored again.
   [[nodiscard]] LoadStatus try_read(const KeyRef& key, HintsOfKey* hints);
   /// Starts an asynchronous read. on_loaded() returns the result with the given token.
-  void read(const KeyRef& key, StoreToken asker);
+  void read(const KeyRef& key, StoreToken requester);
 
   struct Done {
-    StoreToken asker = 0;
+    StoreToken requester = 0;
     LoadStatus status = LoadStatus::kLoaded;
     HintsOfKey hints;  // The key's current hints, which own their values.
   };
@@ -68,7 +68,7 @@ class HintReader {
                                  const State& state);
 
   ShardPorts& ports_;
-  HintBook& book_;
+  HintTracker& book_;
   StoreToken last_id_;
   std::map<uint64_t, Read> reads_;
   std::map<uint64_t, Load> loads_;

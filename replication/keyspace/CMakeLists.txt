@@ -1,3 +1,3 @@
 kindred_room(kindred_keyspace
-  WARM full_key.cc key_groups.cc key_partitions.cc keyspace.cc keyspace_words.cc
+  WARM full_key.cc key_groups.cc key_partitions.cc keyspace.cc keyspace_parser.cc
   DEPENDS kindred_ring)

@@ -28,12 +28,12 @@ KeyGroups::KeyGroups(const Keyspaces& keyspaces) {
                         *keyspace.together});
     }
   }
-  std::ranges::stable_sort(rules_, is_closer, &Rule::pattern);
+  std::ranges::stable_sort(rules_, is_more_specific, &Rule::pattern);
 }
 
 SlotIndex KeyGroups::slot_of(DatabaseId database, std::string_view name) const {
   for (const Rule& rule : rules_) {
-    if (rule.database == database && fits_name(rule.pattern, name)) {
+    if (rule.database == database && matches_key_name(rule.pattern, name)) {
       return rule.parts != 0 ? key_slot(first_parts(name, rule.parts))
                              : (key_slot(rule.pattern) + database * kDatabaseStride) % kSlotCount;
     }

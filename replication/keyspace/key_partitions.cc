@@ -11,7 +11,7 @@ template <typename Fits>
 std::uint32_t closest(std::span<const std::string> layers, const Fits& fits) {
   std::uint32_t layer = 0;
   for (std::uint32_t i = 0; i < layers.size(); ++i) {
-    if (fits(layers[i]) && (layer == 0 || is_closer(layers[i], layers[layer - 1]))) {
+    if (fits(layers[i]) && (layer == 0 || is_more_specific(layers[i], layers[layer - 1]))) {
       layer = i + 1;
     }
   }
@@ -35,7 +35,7 @@ std::uint32_t KeyPartitions::layer_of(std::string_view key) const {
 }
 
 std::uint32_t KeyPartitions::around(std::uint32_t layer) const {
-  return layer_around(std::span(*layers_).first(layer - 1), (*layers_)[layer - 1]);
+  return enclosing_layer(std::span(*layers_).first(layer - 1), (*layers_)[layer - 1]);
 }
 
 bool operator==(const KeyPartitions& a, const KeyPartitions& b) {
@@ -45,7 +45,7 @@ bool operator==(const KeyPartitions& a, const KeyPartitions& b) {
   return a.layers_ == b.layers_ || *a.layers_ == *b.layers_;
 }
 
-std::uint32_t layer_around(std::span<const std::string> layers, std::string_view pattern) {
+std::uint32_t enclosing_layer(std::span<const std::string> layers, std::string_view pattern) {
   return closest(layers, [pattern](std::string_view each) { return is_within(pattern, each); });
 }
 

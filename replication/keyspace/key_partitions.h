@@ -65,7 +65,7 @@ class KeyPartitions {
 
 /// Returns the most specific existing layer that covers all keys of `pattern`, or 0 by default. A
 /// new layer for the pattern would be split off from that layer.
-[[nodiscard]] std::uint32_t layer_around(std::span<const std::string> layers,
-                                         std::string_view pattern);
+[[nodiscard]] std::uint32_t enclosing_layer(std::span<const std::string> layers,
+                                            std::string_view pattern);
 
 }  // namespace kindred

@@ -10,7 +10,7 @@ namespace kindred {
 namespace {
 
 bool is_valid_keyspace(const Keyspace& keyspace) {
-  return pattern_flaw(keyspace.pattern).empty() && !keyspace.resolver.empty() &&
+  return pattern_error(keyspace.pattern).empty() && !keyspace.resolver.empty() &&
          keyspace.resolver.size() <= kResolverBytesMax && keyspace.ttl_ms <= kKeyspaceTtlMsMax &&
          keyspace.copies <= kReplicasMax && keyspace.together.value_or(0) <= kTogetherPartsMax;
 }
@@ -32,23 +32,24 @@ QuorumRange range_of(const Keyspaces& keyspaces, uint8_t Keyspace::*number, uint
 
 }  // namespace
 
-bool fits_name(std::string_view pattern, std::string_view name) {
+bool matches_key_name(std::string_view pattern, std::string_view name) {
   return pattern.ends_with('*') ? name.starts_with(pattern.substr(0, pattern.size() - 1))
                                 : name == pattern;
 }
 
 bool fits(std::string_view pattern, std::string_view key) {
-  return database_of(pattern) == database_of(key) && fits_name(key_name(pattern), key_name(key));
+  return database_of(pattern) == database_of(key) &&
+         matches_key_name(key_name(pattern), key_name(key));
 }
 
-bool is_closer(std::string_view pattern, std::string_view other) {
+bool is_more_specific(std::string_view pattern, std::string_view other) {
   if (pattern.ends_with('*') != other.ends_with('*')) {
     return other.ends_with('*');
   }
   return pattern.size() > other.size();
 }
 
-std::string_view pattern_flaw(std::string_view pattern) {
+std::string_view pattern_error(std::string_view pattern) {
   if (key_name(pattern).empty()) {
     return "is empty";
   }
@@ -74,7 +75,7 @@ const Keyspace* find_keyspace(const Keyspaces& keyspaces, std::string_view key) 
   const Keyspace* closest = nullptr;
   for (const Keyspace& keyspace : keyspaces) {
     if (fits(keyspace.pattern, key) &&
-        (closest == nullptr || is_closer(keyspace.pattern, closest->pattern))) {
+        (closest == nullptr || is_more_specific(keyspace.pattern, closest->pattern))) {
       closest = &keyspace;
     }
   }
@@ -93,11 +94,12 @@ bool is_within(std::string_view inner, std::string_view outer) {
   return outer.ends_with('*') && fits(outer, inner.substr(0, inner.size() - 1));
 }
 
-uint32_t copies_wanted(const Keyspaces& keyspaces, std::string_view pattern, uint32_t configured) {
+uint32_t replication_factor_for(const Keyspaces& keyspaces, std::string_view pattern,
+                                uint32_t configured) {
   const Keyspace* closest = nullptr;
   for (const Keyspace& keyspace : keyspaces) {
     if (keyspace.copies != 0 && is_within(pattern, keyspace.pattern) &&
-        (closest == nullptr || is_closer(keyspace.pattern, closest->pattern))) {
+        (closest == nullptr || is_more_specific(keyspace.pattern, closest->pattern))) {
       closest = &keyspace;
     }
   }

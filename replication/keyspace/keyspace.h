@@ -17,7 +17,7 @@ struct Keyspace {
   std::string pattern;
   /// The replication factor N. With 0, it is inherited from an enclosing pattern or the cluster.
   uint8_t copies = 0;
-  uint8_t read = 0;  // The read quorum R, or 0 for the node's default.
+  uint8_t read = 0;   // The read quorum R, or 0 for the node's default.
   uint8_t write = 0;  // The write quorum W, or 0 for the node's default.
   /// Whether SET and DEL are last-write-wins. If false, they replace only the versions that a read
   /// of R replicas returns, and concurrent writes are kept as siblings.
@@ -51,15 +51,15 @@ inline constexpr uint64_t kKeyspaceTtlMsMax = uint64_t{1} << 40;  // About 35 ye
 /// Validates a keyspace table that was received from a peer or read from disk.
 [[nodiscard]] bool is_valid(const Keyspaces& keyspaces);
 /// Returns why a pattern is invalid, as text to follow "the pattern", or empty if it is valid.
-[[nodiscard]] std::string_view pattern_flaw(std::string_view pattern);
+[[nodiscard]] std::string_view pattern_error(std::string_view pattern);
 
 /// Returns whether a pattern matches a key name. Neither has a database prefix.
-[[nodiscard]] bool fits_name(std::string_view pattern, std::string_view name);
+[[nodiscard]] bool matches_key_name(std::string_view pattern, std::string_view name);
 /// Returns whether a pattern matches a full key, including its database.
 [[nodiscard]] bool fits(std::string_view pattern, std::string_view key);
 /// Returns whether `pattern` is more specific than `other`. An exact key beats any prefix, and a
 /// longer prefix beats a shorter one.
-[[nodiscard]] bool is_closer(std::string_view pattern, std::string_view other);
+[[nodiscard]] bool is_more_specific(std::string_view pattern, std::string_view other);
 
 /// Returns the most specific keyspace that matches the key, or null. The pointer is valid until the
 /// table changes.
@@ -73,8 +73,8 @@ bool remove_keyspace(Keyspaces& keyspaces, std::string_view pattern);
 
 /// Returns the replication factor for `pattern`, which need not be in the table. It comes from the
 /// most specific covering keyspace that sets one, and defaults to `configured`.
-[[nodiscard]] uint32_t copies_wanted(const Keyspaces& keyspaces, std::string_view pattern,
-                                     uint32_t configured);
+[[nodiscard]] uint32_t replication_factor_for(const Keyspaces& keyspaces, std::string_view pattern,
+                                              uint32_t configured);
 /// Returns whether every key that matches `inner` also matches `outer`.
 [[nodiscard]] bool is_within(std::string_view inner, std::string_view outer);
 

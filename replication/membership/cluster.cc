@@ -14,13 +14,13 @@ bool is_valid_address(const Address& address) {
 }
 
 bool ring_names_members_alone(const Ring& ring, const std::unordered_set<NodeId>& members) {
-  return std::ranges::all_of(ring.flat_owners(), [&](NodeId owner) {
+  return std::ranges::all_of(ring.flat_replicas(), [&](NodeId owner) {
     return owner == 0 || members.contains(owner);  // Short preference lists are padded with zeros.
   });
 }
 
 bool is_valid_move(const Move& move, const Ring& ring, const std::unordered_set<NodeId>& members) {
-  const auto& owners = move.new_owners;
+  const auto& owners = move.new_replicas;
   if (move.partition >= ring.partition_count() || owners.size() > kReplicasMax ||
       (move.phase != MovePhase::kReadOld && move.phase != MovePhase::kReadNew)) {
     return false;
@@ -54,8 +54,8 @@ bool are_valid(const std::vector<CommittedUser>& users) {
 bool are_valid(const std::vector<Layer>& layers, const Ring& ring) {
   for (std::size_t i = 0; i < layers.size(); ++i) {
     const auto first = std::ranges::find(layers, layers[i].pattern, &Layer::pattern);
-    if (!pattern_flaw(layers[i].pattern).empty() || layers[i].copies_most == 0 ||
-        layers[i].copies_most > kReplicasMax || layers[i].falls_to > layers[i].copies_most ||
+    if (!pattern_error(layers[i].pattern).empty() || layers[i].max_replicas == 0 ||
+        layers[i].max_replicas > kReplicasMax || layers[i].reducing_to > layers[i].max_replicas ||
         &*first != &layers[i]) {
       return false;
     }
@@ -81,22 +81,22 @@ bool are_valid(const std::vector<Database>& databases, Stamp flush_stamp) {
 
 }  // namespace
 
-const Member* ClusterDocument::find_member(NodeId id) const {
+const Member* ClusterConfig::find_member(NodeId id) const {
   const auto found = std::ranges::find(members, id, &Member::id);
   return found == members.end() ? nullptr : &*found;
 }
 
-const Member* ClusterDocument::find_peer_address(const Address& address) const {
+const Member* ClusterConfig::find_peer_address(const Address& address) const {
   const auto found = std::ranges::find(members, address, &Member::peer_address);
   return found == members.end() ? nullptr : &*found;
 }
 
-const Move* ClusterDocument::find_move(PartitionIndex partition) const {
+const Move* ClusterConfig::find_move(PartitionIndex partition) const {
   const auto found = std::ranges::lower_bound(moves, partition, {}, &Move::partition);
   return found == moves.end() || found->partition != partition ? nullptr : &*found;
 }
 
-KeyPartitions ClusterDocument::partitions() const {
+KeyPartitions ClusterConfig::partitions() const {
   std::vector<std::string> patterns;
   for (const Layer& layer : layers) {
     patterns.push_back(layer.pattern);
@@ -104,44 +104,46 @@ KeyPartitions ClusterDocument::partitions() const {
   return {ring.slot_partitions(), patterns};
 }
 
-uint32_t ClusterDocument::replicas_of_layer(uint32_t layer) const {
-  return layer == 0 ? replicas : copies_wanted(keyspaces, layers[layer - 1].pattern, replicas);
+uint32_t ClusterConfig::replicas_of_layer(uint32_t layer) const {
+  return layer == 0 ? replicas
+                    : replication_factor_for(keyspaces, layers[layer - 1].pattern, replicas);
 }
 
-uint32_t ClusterDocument::replicas_met(PartitionIndex partition) const {
+uint32_t ClusterConfig::replicas_for_quorum(PartitionIndex partition) const {
   const uint32_t layer = layers.empty() ? 0 : partition / ring.slot_partitions();
   if (layer == 0) {
     return replicas;
   }
   const uint32_t wanted = replicas_of_layer(layer);
-  const auto& [pattern, most, falls_to] = layers[layer - 1];
+  const auto& [pattern, most, reducing_to] = layers[layer - 1];
   if (KINDRED_BUG(n_falls_at_once)) {
     return wanted;
   }
-  if (falls_to != wanted) {
+  if (reducing_to != wanted) {
     return most;
   }
   const Move* move = find_move(partition);
   return move != nullptr && move->phase == MovePhase::kReadOld ? most : wanted;
 }
 
-uint32_t ClusterDocument::replicas_most(PartitionIndex partition) const {
+uint32_t ClusterConfig::max_replicas_of(PartitionIndex partition) const {
   const uint32_t layer = layers.empty() ? 0 : partition / ring.slot_partitions();
-  return layer == 0 ? replicas : layers[layer - 1].copies_most;
+  return layer == 0 ? replicas : layers[layer - 1].max_replicas;
 }
 
-std::span<const NodeId> ClusterDocument::serving_owners(PartitionIndex partition) const {
+std::span<const NodeId> ClusterConfig::serving_replicas(PartitionIndex partition) const {
   const Move* move = find_move(partition);
   if (move != nullptr && move->phase == MovePhase::kReadNew) {
-    return move->new_owners;
+    return move->new_replicas;
   }
   return ring.owners(partition);
 }
 
-bool ClusterDocument::holds(PartitionIndex partition, NodeId node) const {
+bool ClusterConfig::holds(PartitionIndex partition, NodeId node) const {
   const Move* move = find_move(partition);
   return ring.owns(partition, node) ||
-         (move != nullptr && std::ranges::find(move->new_owners, node) != move->new_owners.end());
+         (move != nullptr &&
+          std::ranges::find(move->new_replicas, node) != move->new_replicas.end());
 }
 
 std::string address_text(const Address& address) {
@@ -149,7 +151,7 @@ std::string address_text(const Address& address) {
   return (is_ipv6 ? "[" + address.host + "]" : address.host) + ":" + std::to_string(address.port);
 }
 
-DatabaseId ClusterDocument::database_numbered(uint8_t number) const {
+DatabaseId ClusterConfig::database_numbered(uint8_t number) const {
   const auto found = std::ranges::find(databases, number, &Database::number);
   return databases.empty() ? number : static_cast<DatabaseId>(found - databases.begin());
 }
@@ -169,7 +171,7 @@ bool is_valid(const Member& member) {
          is_valid_address(member.client_address) && is_valid_address(member.peer_address);
 }
 
-bool is_valid(const ClusterDocument& document) {
+bool is_valid(const ClusterConfig& document) {
   if (document.cluster_id == 0 || document.epoch == 0 || document.replicas == 0 ||
       document.members.empty() || document.members.size() > kMembersMax ||
       document.tag_keys.size() > kTagKeysMax || document.ring.partition_count() == 0) {
@@ -188,7 +190,7 @@ bool is_valid(const ClusterDocument& document) {
          document.ancestors.size() <= kAncestorsMax && is_valid(document.keyspaces) &&
          are_valid(document.layers, document.ring) && are_valid(document.users) &&
          are_valid(document.databases, document.flush_stamp) &&
-         is_valid(document.regrouping.other) &&
+         is_valid(document.key_migration.other) &&
          std::ranges::all_of(document.staged,
                              [](const auto& each) { return is_valid_change(each); }) &&
          (document.epochs.empty() || document.epochs.size() == document.ring.partition_count());

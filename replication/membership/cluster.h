@@ -32,7 +32,7 @@ struct Member {
   DirectoryId directory = 0;
   std::string name;
   Address client_address;  // The address announced to clients.
-  Address peer_address;  // The address announced to peers.
+  Address peer_address;    // The address announced to peers.
   std::string zone;
   uint32_t weight = 1;
   /// A leaving member is assigned no partitions, and is removed once it has handed off its data.
@@ -51,7 +51,7 @@ enum class MovePhase : uint8_t {
 struct Move {
   PartitionIndex partition = 0;
   MovePhase phase = MovePhase::kReadOld;
-  std::vector<NodeId> new_owners;  // Distinct members, in preference order.
+  std::vector<NodeId> new_replicas;  // Distinct members, in preference order.
   friend bool operator==(const Move&, const Move&) = default;
 };
 
@@ -61,7 +61,7 @@ enum class ChangeKind : uint8_t { kJoin = 1, kLeave, kRemove, kReplace };
 struct StagedChange {
   ChangeKind kind = ChangeKind::kJoin;
   NodeId node = 0;  // The member to leave, be removed or be replaced, or 0 for a join.
-  Member joining;  // The new member, for kJoin and kReplace.
+  Member joining;   // The new member, for kJoin and kReplace.
   friend bool operator==(const StagedChange&, const StagedChange&) = default;
 };
 
@@ -93,38 +93,38 @@ struct Layer {
   std::string pattern;
   /// The largest N in effect since all replicas last caught up. It exceeds the configured N only
   /// after N was lowered.
-  uint8_t copies_most = 0;
+  uint8_t max_replicas = 0;
   /// The lower N that takes effect when the current moves finish, or 0 if N is not being lowered.
   /// During those moves every remaining replica catches up with the others.
-  uint8_t falls_to = 0;
+  uint8_t reducing_to = 0;
   friend bool operator==(const Layer&, const Layer&) = default;
 };
 
 struct Database {
-  uint8_t number = 0;  // The index that SELECT uses.
+  uint8_t number = 0;     // The index that SELECT uses.
   Stamp flush_stamp = 0;  // Versions at or below this timestamp have been flushed.
   friend bool operator==(const Database&, const Database&) = default;
 };
 
 /// A key migration: a keyspace change in progress that moves keys to different slots. See
 /// docs/design/together.md.
-struct Regrouping {
+struct KeyMigration {
   enum class Phase : uint8_t {
     kNone = 0,
-    kClosing,  // New requests for the affected keys wait until those in flight have finished.
-    kCarrying,  // Requests use the new slots, after their keys have been migrated.
+    kClosing,    // New requests for the affected keys wait until those in flight have finished.
+    kMigrating,  // Requests use the new slots, after their keys have been migrated.
   };
   Phase phase = Phase::kNone;
   uint64_t since_epoch = 0;  // The epoch in which the migration began, which identifies it.
-  NodeId driver = 0;  // The node that drives the migration while it is up.
-  Keyspaces other;  // The new keyspaces during `kClosing`, and the old ones afterwards.
+  NodeId driver = 0;         // The node that drives the migration while it is up.
+  Keyspaces other;           // The new keyspaces during `kClosing`, and the old ones afterwards.
 
   bool is_under_way() const { return phase != Phase::kNone; }
-  friend bool operator==(const Regrouping&, const Regrouping&) = default;
+  friend bool operator==(const KeyMigration&, const KeyMigration&) = default;
 };
 
 /// The cluster configuration. A majority of the members commits each version of it by Paxos.
-struct ClusterDocument {
+struct ClusterConfig {
   ClusterId cluster_id = 0;
   uint32_t generation = 1;
   uint64_t epoch = 0;
@@ -135,13 +135,12 @@ struct ClusterDocument {
   Ring ring;
   std::vector<Move> moves;  // Sorted by partition, with at most one move for each.
   /// For each partition, the epoch of its last change, such as new replicas or a new move phase.
-  std::vector<uint64_t>
-      epochs;
+  std::vector<uint64_t> epochs;
   std::vector<StagedChange> staged;
   /// Increases whenever a configuration change invalidates stored records, as FLUSHALL does. No
   /// database has a higher flush timestamp.
   Stamp flush_stamp = 0;
-  std::vector<TagKey> tag_keys;  // The first key signs contexts, and all keys verify them.
+  std::vector<TagKey> tag_keys;     // The first key signs contexts, and all keys verify them.
   std::vector<Ancestor> ancestors;  // The generations that forced removals ended, oldest first.
   Keyspaces keyspaces;
   /// The ring's layers after layer 0, with unique patterns and at most layers_max() - 1 entries. A
@@ -151,8 +150,8 @@ struct ClusterDocument {
   std::vector<CommittedUser> users;  // Sorted by unique name.
   /// Indexed by DatabaseId. If empty, each database's number is its id and all use `flush_stamp`.
   std::vector<Database> databases;
-  Regrouping regrouping;
-  friend bool operator==(const ClusterDocument&, const ClusterDocument&) = default;
+  KeyMigration key_migration;
+  friend bool operator==(const ClusterConfig&, const ClusterConfig&) = default;
 
   /// Returns the member, or null. The pointer is valid until this object is changed or moved.
   const Member* find_member(NodeId id) const;
@@ -178,11 +177,11 @@ struct ClusterDocument {
   /// Returns the N to use in quorum calculations. After N is lowered, this remains the old value
   /// until the serving replicas have caught up, because an earlier write may be on fewer than W of
   /// them.
-  uint32_t replicas_met(PartitionIndex partition) const;
+  uint32_t replicas_for_quorum(PartitionIndex partition) const;
   /// Returns the largest N under which a replica of the partition may have missed writes.
-  uint32_t replicas_most(PartitionIndex partition) const;
+  uint32_t max_replicas_of(PartitionIndex partition) const;
   /// Returns the preference list of the replicas that serve reads and coordinate requests.
-  std::span<const NodeId> serving_owners(PartitionIndex partition) const;
+  std::span<const NodeId> serving_replicas(PartitionIndex partition) const;
   /// Returns whether the node is a current replica of the partition or is becoming one.
   bool holds(PartitionIndex partition, NodeId node) const;
 };
@@ -203,7 +202,7 @@ std::string id_text(uint64_t id);
 bool is_valid(const Member& member);
 /// Validates a configuration received from a peer or read from disk: size limits, unique ids and
 /// addresses, and a ring that lists only members. Tag keys and users may be absent (see
-/// DocumentOffer).
-bool is_valid(const ClusterDocument& document);
+/// ConfigOffer).
+bool is_valid(const ClusterConfig& document);
 
 }  // namespace kindred

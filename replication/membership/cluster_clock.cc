@@ -20,12 +20,12 @@ int64_t median(std::vector<int64_t> values) {
 
 }  // namespace
 
-bool ClusterClock::end_beat(std::span<const ClockReading> readings, std::size_t member_count) {
+bool ClusterClock::end_heartbeat(std::span<const ClockReading> readings, std::size_t member_count) {
   const int64_t before_ms = setting_.offset_ms;
   const bool was_in_use = is_set_ || error_ms_ != 0;
   const bool is_heard = move_offset(readings, member_count);
   const int64_t moved_ms = std::abs(setting_.offset_ms - before_ms);
-  if (is_heard || member_count < kHeardMin) {
+  if (is_heard || member_count < kClocksMin) {
     // A jump counts as error, because other members may not have jumped yet. The error shrinks only
     // as fast as they can adjust their offsets.
     const int64_t jumped_ms = was_in_use && moved_ms > kSlewMsMax ? moved_ms : 0;
@@ -43,13 +43,14 @@ int64_t ClusterClock::farthest_median_ms(std::span<const ClockReading> readings,
   for (const ClockReading& reading : readings) {
     const int64_t read_ms = reading.difference_ms - setting_.offset_ms;
     // Discount the uncertainty, so that slow replies do not delay the expiry of locks.
-    off_ms.push_back(read_ms - std::clamp(read_ms, -reading.unsure_ms, reading.unsure_ms));
+    off_ms.push_back(read_ms -
+                     std::clamp(read_ms, -reading.uncertainty_ms, reading.uncertainty_ms));
   }
-  if (member_count < kHeardMin) {  // Two members cannot correct each other's clocks.
+  if (member_count < kClocksMin) {  // Two members cannot correct each other's clocks.
     return readings.empty() ? 0 : std::abs(off_ms.back());
   }
   std::ranges::sort(off_ms);
-  const std::size_t fewest = std::max(kHeardMin, member_count / 2 + 1);
+  const std::size_t fewest = std::max(kClocksMin, member_count / 2 + 1);
   const std::size_t outvoted = (std::min(fewest, off_ms.size()) - 1) / 2;
   return std::max(std::abs(off_ms[outvoted]), std::abs(off_ms[off_ms.size() - 1 - outvoted]));
 }
@@ -58,9 +59,9 @@ int64_t ClusterClock::farthest_median_ms(std::span<const ClockReading> readings,
 bool ClusterClock::move_offset(std::span<const ClockReading> readings, std::size_t member_count) {
   const std::size_t heard = readings.size() + 1;
   // If two of three clocks agree, the third cannot change the median much.
-  const bool two_agree = heard == 2 && member_count == kHeardMin &&
-                         std::abs(readings.front().difference_ms) <= ClockSetting::kSetMs;
-  if ((heard < kHeardMin && !two_agree) || heard <= member_count / 2) {
+  const bool two_agree = heard == 2 && member_count == kClocksMin &&
+                         std::abs(readings.front().difference_ms) <= ClockSetting::kJumpThresholdMs;
+  if ((heard < kClocksMin && !two_agree) || heard <= member_count / 2) {
     return false;
   }
   std::vector<int64_t> clocks = {0};
@@ -77,7 +78,7 @@ bool ClusterClock::move_offset(std::span<const ClockReading> readings, std::size
 }
 
 int64_t ClusterClock::follow(LocalTime now, std::size_t member_count) {
-  if (!is_set_ || member_count < kHeardMin || KINDRED_BUG(clock_follows_a_step)) {
+  if (!is_set_ || member_count < kClocksMin || KINDRED_BUG(clock_follows_a_step)) {
     setting_.base_ms = 0;
     return 0;
   }

@@ -17,19 +17,19 @@ struct LocalTime {
 /// The offsets that convert local clock readings to cluster time. Any thread may use a copy.
 struct ClockSetting {
   /// If the wall clock shifts by more than this against the monotonic clock, it has been stepped.
-  static constexpr int64_t kSetMs = 100;
+  static constexpr int64_t kJumpThresholdMs = 100;
   /// Wall clock readings are capped at this value, because timestamps have 48 bits for
   /// milliseconds.
   static constexpr uint64_t kUnixMsMax = (uint64_t{1} << 48) - 1;
 
   int64_t offset_ms = 0;  // Cluster time minus wall clock time.
-  int64_t base_ms = 0;  // Cluster time minus monotonic time, or 0 to follow the wall clock.
+  int64_t base_ms = 0;    // Cluster time minus monotonic time, or 0 to follow the wall clock.
 
   /// Returns how far the wall clock has jumped since these offsets were computed, or 0.
   int64_t jump_ms(LocalTime now) const {
     const int64_t moved_ms = static_cast<int64_t>(std::min(now.unix_ms, kUnixMsMax)) + offset_ms -
                              static_cast<int64_t>(now.mono_us / 1000) - base_ms;
-    return base_ms != 0 && std::abs(moved_ms) > kSetMs ? moved_ms : 0;
+    return base_ms != 0 && std::abs(moved_ms) > kJumpThresholdMs ? moved_ms : 0;
   }
   uint64_t cluster_ms(LocalTime now) const {
     const auto wall_ms = static_cast<int64_t>(std::min(now.unix_ms, kUnixMsMax));
@@ -41,7 +41,7 @@ struct ClockSetting {
 /// Another member's wall clock time minus this machine's.
 struct ClockReading {
   int64_t difference_ms = 0;
-  int64_t unsure_ms = 0;  // The uncertainty in either direction: half the round-trip time.
+  int64_t uncertainty_ms = 0;  // The uncertainty in either direction: half the round-trip time.
 };
 
 /// This node's estimate of cluster time: its wall clock plus an offset that converges on the median
@@ -53,7 +53,7 @@ class ClusterClock {
   /// A larger error is corrected at once, because network delay cannot explain it.
   static constexpr int64_t kJumpMs = 1'000;
   /// Fewer clocks than this can't outvote a wrong one.
-  static constexpr std::size_t kHeardMin = 3;
+  static constexpr std::size_t kClocksMin = 3;
   /// The cap on error_ms(), so that a broken clock cannot delay the expiry of locks for long.
   static constexpr int64_t kErrorMsMax = 5'000;
   static constexpr uint64_t kUnixMsMax = ClockSetting::kUnixMsMax;
@@ -70,7 +70,7 @@ class ClusterClock {
   /// `readings` has one entry for each recently heard peer, and `member_count` includes this node.
   /// An adjustment needs a majority and at least three clocks, or two clocks that agree in a
   /// three-member cluster.
-  bool end_beat(std::span<const ClockReading> readings, std::size_t member_count);
+  bool end_heartbeat(std::span<const ClockReading> readings, std::size_t member_count);
 
   /// Whether the offset has been measured since startup.
   bool is_set() const { return is_set_; }

@@ -43,10 +43,11 @@ std::optional<Flushes::Collected> Flushes::end_collection(States::iterator at,
   if (!state.awaited.empty()) {
     return std::nullopt;
   }
-  if (state.clock_most_ms - state.clock_least_ms > kClocksApartMsMax) {
-    finished->push_back({state.token,
-                         "ERR FLUSHALL refused: the members' clocks or write timestamps are more than a day "
-                         "apart, nothing was flushed"});
+  if (state.clock_most_ms - state.clock_least_ms > kClockSkewMsMax) {
+    finished->push_back(
+        {state.token,
+         "ERR FLUSHALL refused: the members' clocks or write timestamps are more than a day "
+         "apart, nothing was flushed"});
     states_.erase(at);
     return std::nullopt;
   }

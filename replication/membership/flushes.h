@@ -28,7 +28,7 @@ class Flushes {
   static constexpr std::size_t kFlushesMax = 64;
   /// A flush is refused if the members' clocks differ by more than this, because its timestamp
   /// would lie far in the future for some member.
-  static constexpr uint64_t kClocksApartMsMax = 24ULL * 3600 * 1000;
+  static constexpr uint64_t kClockSkewMsMax = 24ULL * 3600 * 1000;
 
   struct Finished {
     FlushToken token = 0;

@@ -12,7 +12,7 @@ namespace {
 
 constexpr std::string_view kPhaseTaken = "ERR another node has already advanced the key migration";
 
-void list_databases(ClusterDocument* next) {
+void list_databases(ClusterConfig* next) {
   std::vector<Database> all;
   for (DatabaseId id = 0; id < kDatabases; ++id) {
     all.push_back(next->database(id));
@@ -22,7 +22,7 @@ void list_databases(ClusterDocument* next) {
 
 /// Omits the list if all databases have their defaults, so that equal configurations have equal
 /// encodings.
-void drop_needless_list(ClusterDocument* next) {
+void drop_needless_list(ClusterConfig* next) {
   for (DatabaseId id = 0; id < kDatabases; ++id) {
     if (next->database(id) != Database{id, next->flush_stamp}) {
       return;
@@ -32,34 +32,34 @@ void drop_needless_list(ClusterDocument* next) {
 }
 
 /// Gives all partitions a new epoch, so that a node that missed the edit cannot reach a quorum.
-void renew_all_epochs(ClusterDocument* next) {
+void renew_all_epochs(ClusterConfig* next) {
   next->epochs.assign(next->ring.partition_count(), next->epoch);
 }
 
-bool is_at(const Regrouping& regrouping, Regrouping::Phase phase, uint64_t since_epoch) {
-  return regrouping.phase == phase && regrouping.since_epoch == since_epoch;
+bool is_at(const KeyMigration& key_migration, KeyMigration::Phase phase, uint64_t since_epoch) {
+  return key_migration.phase == phase && key_migration.since_epoch == since_epoch;
 }
 
 }  // namespace
 
-void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterDocument* next) {
+void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next) {
   list_databases(next);
-  bool is_news = false;
+  bool has_new_flush = false;
   for (DatabaseId id = 0; id < kDatabases; ++id) {
     if (has_database(flushed, id) && next->databases[id].flush_stamp < stamp) {
       next->databases[id].flush_stamp = stamp;
-      is_news = true;
+      has_new_flush = true;
     }
   }
-  if (is_news) {
+  if (has_new_flush) {
     next->flush_stamp = std::max(stamp, next->flush_stamp + 1);
     renew_all_epochs(next);
   }
   drop_needless_list(next);
 }
 
-std::string swap_databases(uint8_t one, uint8_t other, const ClusterDocument& seen,
-                           ClusterDocument* next) {
+std::string swap_databases(uint8_t one, uint8_t other, const ClusterConfig& seen,
+                           ClusterConfig* next) {
   const DatabaseId first = seen.database_numbered(one);
   const DatabaseId second = seen.database_numbered(other);
   const std::pair numbers(next->database(first).number, next->database(second).number);
@@ -74,42 +74,42 @@ std::string swap_databases(uint8_t one, uint8_t other, const ClusterDocument& se
   return {};
 }
 
-std::string begin_regrouping(const Keyspaces& wanted, NodeId driver, ClusterDocument* next) {
-  if (next->regrouping.is_under_way()) {
-    return std::string(kRegroupingUnderWay);
+std::string begin_key_migration(const Keyspaces& wanted, NodeId driver, ClusterConfig* next) {
+  if (next->key_migration.is_under_way()) {
+    return std::string(kKeyMigrationUnderWay);
   }
-  ClusterDocument trial = *next;
+  ClusterConfig trial = *next;
   trial.keyspaces = wanted;
   std::string error = add_layers(&trial);
   if (error.empty()) {
-    next->regrouping = {Regrouping::Phase::kClosing, next->epoch, driver, wanted};
+    next->key_migration = {KeyMigration::Phase::kClosing, next->epoch, driver, wanted};
   }
   return error;
 }
 
-std::string give_up_regrouping(uint64_t since_epoch, ClusterDocument* next) {
-  if (!is_at(next->regrouping, Regrouping::Phase::kClosing, since_epoch)) {
+std::string abort_key_migration(uint64_t since_epoch, ClusterConfig* next) {
+  if (!is_at(next->key_migration, KeyMigration::Phase::kClosing, since_epoch)) {
     return std::string(kPhaseTaken);
   }
-  next->regrouping = {};
+  next->key_migration = {};
   return {};
 }
 
-std::string begin_carrying(uint64_t since_epoch, ClusterDocument* next) {
-  if (!is_at(next->regrouping, Regrouping::Phase::kClosing, since_epoch)) {
+std::string begin_migrating_keys(uint64_t since_epoch, ClusterConfig* next) {
+  if (!is_at(next->key_migration, KeyMigration::Phase::kClosing, since_epoch)) {
     return std::string(kPhaseTaken);
   }
-  next->regrouping.phase = Regrouping::Phase::kCarrying;
-  std::swap(next->keyspaces, next->regrouping.other);
+  next->key_migration.phase = KeyMigration::Phase::kMigrating;
+  std::swap(next->keyspaces, next->key_migration.other);
   renew_all_epochs(next);
   return {};
 }
 
-std::string end_regrouping(uint64_t since_epoch, ClusterDocument* next) {
-  if (!is_at(next->regrouping, Regrouping::Phase::kCarrying, since_epoch)) {
+std::string end_key_migration(uint64_t since_epoch, ClusterConfig* next) {
+  if (!is_at(next->key_migration, KeyMigration::Phase::kMigrating, since_epoch)) {
     return std::string(kPhaseTaken);
   }
-  next->regrouping = {};
+  next->key_migration = {};
   list_databases(next);
   ++next->flush_stamp;
   renew_all_epochs(next);

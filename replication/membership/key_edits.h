@@ -12,23 +12,23 @@ namespace kindred {
 // return it empty on success, and otherwise return the error reply without the leading '-'.
 
 /// Implements FLUSHALL and FLUSHDB by invalidating all versions up to `stamp` in these databases.
-void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterDocument* next);
+void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next);
 
 /// Implements SWAPDB by exchanging two database numbers. The swap is relative to `seen`, so
 /// retrying the edit does not undo it.
-[[nodiscard]] std::string swap_databases(uint8_t one, uint8_t other, const ClusterDocument& seen,
-                                         ClusterDocument* next);
+[[nodiscard]] std::string swap_databases(uint8_t one, uint8_t other, const ClusterConfig& seen,
+                                         ClusterConfig* next);
 
 /// The following functions advance a key migration. Several nodes may drive it at once, so a call
 /// fails if the configuration has a different phase or `since_epoch` than expected.
-[[nodiscard]] std::string begin_regrouping(const Keyspaces& wanted, NodeId driver,
-                                           ClusterDocument* next);
-[[nodiscard]] std::string give_up_regrouping(uint64_t since_epoch, ClusterDocument* next);
-[[nodiscard]] std::string begin_carrying(uint64_t since_epoch, ClusterDocument* next);
+[[nodiscard]] std::string begin_key_migration(const Keyspaces& wanted, NodeId driver,
+                                              ClusterConfig* next);
+[[nodiscard]] std::string abort_key_migration(uint64_t since_epoch, ClusterConfig* next);
+[[nodiscard]] std::string begin_migrating_keys(uint64_t since_epoch, ClusterConfig* next);
 /// Ends the migration and invalidates the records that remain in the old slots.
-[[nodiscard]] std::string end_regrouping(uint64_t since_epoch, ClusterDocument* next);
+[[nodiscard]] std::string end_key_migration(uint64_t since_epoch, ClusterConfig* next);
 
-inline constexpr std::string_view kRegroupingUnderWay =
+inline constexpr std::string_view kKeyMigrationUnderWay =
     "TRYAGAIN keys are being moved after a KEYSPACE TOGETHER change; retry when that finishes";
 
 }  // namespace kindred

@@ -6,11 +6,11 @@
 namespace kindred {
 namespace {
 
-constexpr uint8_t kWholeFlag = 1;  // This value is part of the wire format.
+constexpr uint8_t kBootstrappedFlag = 1;  // This value is part of the wire format.
 
 }  // namespace
 
-void Liveness::set_members(const ClusterDocument& document, NodeId self, uint64_t prng_seed) {
+void Liveness::set_members(const ClusterConfig& document, NodeId self, uint64_t prng_seed) {
   std::vector<MemberView> views;
   std::vector<std::optional<ClockReading>> readings;
   std::vector<NodeId> others;
@@ -29,15 +29,15 @@ void Liveness::set_members(const ClusterDocument& document, NodeId self, uint64_
   clock_readings_ = std::move(readings);
   if (!swim_) {
     swim_.emplace(self, SwimConfig{}, prng_seed);
-    set_whole(is_whole_);
+    set_bootstrapped(is_whole_);
   }
   swim_->set_members(others);
 }
 
-void Liveness::set_whole(bool is_whole) {
+void Liveness::set_bootstrapped(bool is_whole) {
   is_whole_ = is_whole;
   if (swim_) {
-    swim_->set_flags(is_whole ? kWholeFlag : 0);
+    swim_->set_flags(is_whole ? kBootstrappedFlag : 0);
   }
 }
 
@@ -97,7 +97,7 @@ void Liveness::refresh(LocalTime now) {
     const SwimPeer& peer = *swim_->find(view.id);
     view.is_up = peer.is_up;
     view.word = peer.word;
-    view.is_whole = (peer.word.flags & kWholeFlag) != 0;
+    view.is_whole = (peer.word.flags & kBootstrappedFlag) != 0;
     view.phi = swim_->phi(peer);
     if (peer.unanswered_since_us == 0) {
       view.ping_sent_ms = 0;

@@ -20,10 +20,10 @@ struct MemberView {
   bool is_up = false;
   /// Whether the member last reported all its replicas as fully bootstrapped.
   bool is_whole = false;
-  uint64_t ping_sent_ms = 0;  // The Unix time of the oldest unanswered probe, or 0 for none.
+  uint64_t ping_sent_ms = 0;      // The Unix time of the oldest unanswered probe, or 0 for none.
   uint64_t pong_received_ms = 0;  // The Unix time of the last reply, or 0 for none.
-  uint64_t answered_us = 0;  // The monotonic time of the last reply.
-  Rumour word;  // The latest gossip about the member.
+  uint64_t answered_us = 0;       // The monotonic time of the last reply.
+  Rumour word;                    // The latest gossip about the member.
   double phi = 0;  // The suspicion level of the oldest unanswered probe (see AccrualEstimator).
 };
 
@@ -37,9 +37,9 @@ class Liveness {
 
   /// Monitors all members except `self`. New members start as down, and existing ones keep their
   /// state. Only the first call uses `prng_seed`.
-  void set_members(const ClusterDocument& document, NodeId self, uint64_t prng_seed);
+  void set_members(const ClusterConfig& document, NodeId self, uint64_t prng_seed);
   /// Sets the gossiped flag that says whether all local replicas are fully bootstrapped.
-  void set_whole(bool is_whole);
+  void set_bootstrapped(bool is_whole);
 
   /// The following calls append outgoing messages and status changes to `effects`. They do nothing
   /// before set_members(). `gossip` must come from a monitored member.

@@ -35,7 +35,7 @@ void Membership::start(NodeRecord record, LocalTime now) {
   if (record_.document != nullptr) {
     resume_member(now);
   } else {
-    begin_founding(now);
+    begin_formation(now);
   }
 }
 
@@ -47,8 +47,8 @@ void Membership::receive(const Address& from, const MembershipMessage& message, 
 }
 
 void Membership::link_up(const Address& address, LocalTime now) {
-  if (is_founding()) {
-    if (founding_->is_to_be_asked(address, now.mono_us)) {
+  if (is_formation()) {
+    if (formation_->is_to_be_asked(address, now.mono_us)) {
       say_hello(address, address, false);
     }
     return;
@@ -63,8 +63,8 @@ void Membership::link_up(const Address& address, LocalTime now) {
 }
 
 void Membership::link_down(const Address& address, LocalTime now) {
-  if (is_founding()) {
-    founding_->lost(address);
+  if (is_formation()) {
+    formation_->lost(address);
     return;
   }
   if (is_member() && is_running()) {
@@ -93,22 +93,22 @@ void Membership::persisted(PersistToken token, LocalTime now) {
       return;
     case Storing::kIdentity:
       synced_promise_ = {};
-      begin_founding(now);
+      begin_formation(now);
       return;
     case Storing::kPromise:
       if (phase_ == Phase::kStoringPromise) {
-        phase_ = Phase::kFounding;
+        phase_ = Phase::kFormation;
         synced_promise_ = record_.promised_to;
-        founding_beat(now);
+        formation_heartbeat(now);
       }
       return;
-    case Storing::kFirstDocument:
+    case Storing::kFirstConfig:
       document_ = pending.document;
       become_member(now);
       return;
     case Storing::kDocument:
       install(pending.document, now);
-      if (pending.is_to_spread) {
+      if (pending.should_broadcast) {
         spread(pending.document);
       }
       return;
@@ -121,15 +121,15 @@ void Membership::persisted(PersistToken token, LocalTime now) {
       return;
     case Storing::kGone:
       phase_ = Phase::kFailed;
-      ports_.left(pending.why, pending.starts_anew);
+      ports_.left(pending.why, pending.restarts_empty);
       return;
   }
 }
 
-void Membership::set_whole(bool is_whole, LocalTime /*now*/) {
-  liveness_.set_whole(is_whole);
-  if (is_running() && is_member() && is_whole == record_.copies_filling) {
-    record_.copies_filling = !is_whole;
+void Membership::set_bootstrapped(bool is_whole, LocalTime /*now*/) {
+  liveness_.set_bootstrapped(is_whole);
+  if (is_running() && is_member() && is_whole == record_.replicas_bootstrapping) {
+    record_.replicas_bootstrapping = !is_whole;
     persist({});
   }
 }
@@ -139,10 +139,10 @@ void Membership::tick(LocalTime now) {
     return;
   }
   expire_sent_joins(now);  // A node can become a member without receiving the JoinReply.
-  if (is_founding()) {
-    if (next_beat_us_ <= now.mono_us) {
-      founding_beat(now);
-      decide_founding(now);
+  if (is_formation()) {
+    if (next_heartbeat_us_ <= now.mono_us) {
+      formation_heartbeat(now);
+      decide_formation(now);
     }
     return;
   }
@@ -153,8 +153,8 @@ void Membership::tick(LocalTime now) {
     std::vector<Flushes::Finished> finished;
     flushes_.expire(now.mono_us, &finished);
     report(finished);
-    if (next_beat_us_ <= now.mono_us + kBeatEarlyUsMax) {
-      member_beat(now);
+    if (next_heartbeat_us_ <= now.mono_us + kHeartbeatEarlyUsMax) {
+      member_heartbeat(now);
     }
     await_time(now);
     if (progress_due_us_ <= now.mono_us) {
@@ -167,14 +167,14 @@ void Membership::tick(LocalTime now) {
 }
 
 uint64_t Membership::next_deadline_us() const {
-  if (is_founding()) {
-    return std::min(next_beat_us_, next_sent_join_us());
+  if (is_formation()) {
+    return std::min(next_heartbeat_us_, next_sent_join_us());
   }
   if (!is_running() || !is_member()) {
     return Liveness::kNever;
   }
   const bool has_beats = !liveness_.views().empty() || !unchecked_seeds_.empty();
-  return std::min({has_beats ? next_beat_us_ : Liveness::kNever, liveness_.next_deadline_us(),
+  return std::min({has_beats ? next_heartbeat_us_ : Liveness::kNever, liveness_.next_deadline_us(),
                    flushes_.next_deadline_us(), next_change_us(), next_proposal_us(),
                    next_admission_us(), next_sent_join_us(), progress_due_us_,
                    knows_time_ ? Liveness::kNever : time_awaited_until_us_});

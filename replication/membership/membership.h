@@ -14,7 +14,7 @@
 #include "replication/membership/cluster.h"
 #include "replication/membership/cluster_clock.h"
 #include "replication/membership/flushes.h"
-#include "replication/membership/founding.h"
+#include "replication/membership/formation.h"
 #include "replication/membership/liveness.h"
 #include "replication/membership/messages.h"
 #include "replication/membership/node_record.h"
@@ -34,9 +34,9 @@ struct MembershipConfig {
   /// The partition count and `replicas` apply only if this node forms the cluster.
   uint32_t partition_count = 256;
   uint32_t replicas = 3;
-  uint32_t read_quorum = 2;  // See Membership::set_read_quorum().
+  uint32_t read_quorum = 2;            // See Membership::set_read_quorum().
   uint32_t request_timeout_ms = 1000;  // The timeout for flushes and ring changes.
-  Keyspaces keyspaces;  // The initial keyspaces, if this node forms the cluster.
+  Keyspaces keyspaces;                 // The initial keyspaces, if this node forms the cluster.
   bool auto_join = true;  // Whether to join the seeds' cluster without waiting for RING JOIN.
 };
 
@@ -48,12 +48,12 @@ struct RingChange {
   /// waiting node.
   std::string node;
   std::string replacement;  // For kReplace, the peer address of the new node.
-  bool now = false;  // Whether to commit this change by itself instead of staging it.
+  bool now = false;         // Whether to commit this change by itself instead of staging it.
   bool force = false;  // For kRemove, whether to bypass the majority by starting a new generation.
 };
 
 struct MembershipMetrics {
-  uint64_t foreign_messages = 0;  // Messages from nodes of other clusters.
+  uint64_t foreign_messages = 0;   // Messages from nodes of other clusters.
   uint64_t rejected_messages = 0;  // Malformed or unauthorized messages.
 };
 
@@ -65,11 +65,11 @@ struct MembershipMetrics {
 /// effects go through MembershipPorts. It is neither thread-safe nor reentrant.
 class Membership {
  public:
-  static constexpr uint64_t kBeatUs = 500'000;
+  static constexpr uint64_t kHeartbeatUs = 500'000;
   /// How long a node that has started waits for the clocks of others; see knows_time().
   static constexpr uint64_t kTimeAwaitedUs = 2'000'000;
   /// A heartbeat may run this much early if the node is awake anyway.
-  static constexpr uint64_t kBeatEarlyUsMax = kBeatUs / 2;
+  static constexpr uint64_t kHeartbeatEarlyUsMax = kHeartbeatUs / 2;
 
   /// `ports` outlives the machine.
   Membership(MembershipConfig config, MembershipPorts& ports);
@@ -86,7 +86,7 @@ class Membership {
   void stamp_collected(StampToken token, Stamp highest, LocalTime now);
   /// Sets whether all local replicas are fully bootstrapped. The flag is gossiped and persisted. Do
   /// not call this before the state of the replicas is known.
-  void set_whole(bool is_whole, LocalTime now);
+  void set_bootstrapped(bool is_whole, LocalTime now);
   /// Reports how far the local shards have applied the configuration, for the member that drives
   /// partition moves. If this is never called, the shards are assumed to be up to date.
   void set_progress(MemberProgress progress, LocalTime now);
@@ -103,13 +103,13 @@ class Membership {
   /// modifies its argument, or leaves it unchanged and returns an error reply without the '-'. It
   /// may be retried on a newer configuration. request_edit() reports the outcome like
   /// request_change().
-  using DocumentEdit = std::function<std::string(ClusterDocument*)>;
-  void request_edit(ChangeToken token, DocumentEdit edit, LocalTime now);
+  using ConfigEdit = std::function<std::string(ClusterConfig*)>;
+  void request_edit(ChangeToken token, ConfigEdit edit, LocalTime now);
   /// Discards gossip about other members but keeps this node's own observations. Operators use it
   /// to recover from bad gossip. See Swim::clear_gossip().
   void clear_gossip();
   /// Requests the cluster configuration from a member that has a newer one.
-  void want_document(NodeId from, LocalTime now);
+  void fetch_config_from(NodeId from, LocalTime now);
   /// Starts a FLUSHALL or FLUSHDB. MembershipPorts::flush_done() reports the outcome, possibly
   /// during this call.
   void request_flush(FlushToken token, LocalTime now, DatabaseSet databases = kAllDatabases);
@@ -123,7 +123,7 @@ class Membership {
   NodeId self() const { return record_.node_id; }
   const NodeRecord& record() const { return record_; }
   /// Returns the installed cluster configuration, or null if the node is not a member yet.
-  std::shared_ptr<const ClusterDocument> document() const { return document_; }
+  std::shared_ptr<const ClusterConfig> document() const { return document_; }
   /// Returns the other members in configuration order. Valid until the next non-const call.
   std::span<const MemberView> others() const { return liveness_.views(); }
   std::size_t members_up() const { return document_ ? liveness_.up_count() : 0; }
@@ -149,29 +149,29 @@ class Membership {
 
  private:
   enum class Phase {
-    kNew,  // start() has not been called.
+    kNew,              // start() has not been called.
     kStoringIdentity,  // New ids are being synced and have not been announced.
-    kFounding,
+    kFormation,
     kStoringPromise,
-    kStoringDocument,
+    kStoringConfig,
     kMember,
     kLeaving,  // The node has left the cluster and is syncing that fact.
     kFailed,
   };
-  enum class Storing { kDetails, kIdentity, kPromise, kFirstDocument, kDocument, kVote, kGone };
+  enum class Storing { kDetails, kIdentity, kPromise, kFirstConfig, kDocument, kVote, kGone };
   struct PendingRecord {
     Storing what = Storing::kDetails;
-    std::shared_ptr<const ClusterDocument> document;
+    std::shared_ptr<const ClusterConfig> document;
     Address vote_to;  // The recipient of a vote. An empty host means this node.
     std::optional<MembershipMessage> vote;
     std::string why;  // For kGone, the reason for leaving.
-    bool starts_anew = false;
-    bool is_to_spread = false;  // Whether to broadcast the configuration once it is synced.
+    bool restarts_empty = false;
+    bool should_broadcast = false;  // Whether to broadcast the configuration once it is synced.
   };
   /// A change that this node wants to include in the next cluster configuration.
-  struct Wish {
+  struct PendingConfigChange {
     /// Applies the change and returns an empty string, or changes nothing and returns an error.
-    std::function<std::string(ClusterDocument*)> apply;
+    std::function<std::string(ClusterConfig*)> apply;
     std::function<void(std::string_view error, uint64_t epoch)> done;
     uint64_t deadline_us = 0;
     bool is_proposed = false;
@@ -209,13 +209,13 @@ class Membership {
   };
   static constexpr std::size_t kPendingStampsMax = 1024;
   static constexpr std::size_t kNewcomersMax = 256;
-  static constexpr std::size_t kWishesMax = 256;
+  static constexpr std::size_t kPendingChangesMax = 256;
 
   bool is_running() const {
     return phase_ != Phase::kNew && phase_ != Phase::kFailed && phase_ != Phase::kLeaving;
   }
-  bool is_founding() const {
-    return phase_ == Phase::kFounding || phase_ == Phase::kStoringPromise;
+  bool is_formation() const {
+    return phase_ == Phase::kFormation || phase_ == Phase::kStoringPromise;
   }
   bool is_member() const { return document_ != nullptr; }
   Sender sender() const;
@@ -223,27 +223,27 @@ class Membership {
   void persist(PendingRecord pending);
   void fail(std::string_view text);
 
-  // membership_founding.cc
+  // membership_formation.cc
   void begin_identity();
   void resume_member(LocalTime now);
-  void begin_founding(LocalTime now);
-  void founding_beat(LocalTime now);
+  void begin_formation(LocalTime now);
+  void formation_heartbeat(LocalTime now);
   void say_hello(const Address& to, const Address& dialed, bool is_reply);
-  void decide_founding(LocalTime now);
+  void decide_formation(LocalTime now);
   void store_promise(const Promise& promise);
   void note_waiting(const std::string& reason, LocalTime now);
   void found(std::vector<Member> members);
-  void hear_while_founding(const Address& from, const Hello& hello, LocalTime now);
-  void offered_while_founding(const Address& from, const DocumentOffer& offer, LocalTime now);
-  void wait_to_join(const Address& from, const DocumentOffer& offer, LocalTime now);
+  void hear_while_formation(const Address& from, const Hello& hello, LocalTime now);
+  void offered_while_formation(const Address& from, const ConfigOffer& offer, LocalTime now);
+  void wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now);
   std::string joining_reason() const;
-  void adopt(const std::shared_ptr<const ClusterDocument>& document, const Member& listed);
+  void adopt(const std::shared_ptr<const ClusterConfig>& document, const Member& listed);
   void become_member(LocalTime now);
 
   // membership_member.cc
   void on(const Address& from, const Hello& hello, LocalTime now);
-  void on(const Address& from, const DocumentOffer& offer, LocalTime now);
-  void on(const Address& from, const DocumentRequest& request, LocalTime now);
+  void on(const Address& from, const ConfigOffer& offer, LocalTime now);
+  void on(const Address& from, const ConfigRequest& request, LocalTime now);
   void on(const Address& from, const Gossip& gossip, LocalTime now);
   void on(const Address& from, const StampQuery& query, LocalTime now);
   void on(const Address& from, const StampAnswer& answer, LocalTime now);
@@ -259,22 +259,22 @@ class Membership {
   void on(const Address& from, const JoinReply& reply, LocalTime now);
   bool is_from_member(const Sender& sender);
   void hear_as_member(const Address& from, const Hello& hello, LocalTime now);
-  void offered_as_member(const Address& from, const DocumentOffer& offer, LocalTime now);
-  void offer_document(const Address& to, bool with_keys);
-  static std::shared_ptr<const ClusterDocument> without_keys(const ClusterDocument& document);
+  void offered_as_member(const Address& from, const ConfigOffer& offer, LocalTime now);
+  void offer_config(const Address& to, bool with_keys);
+  static std::shared_ptr<const ClusterConfig> without_keys(const ClusterConfig& document);
   void answer_foreign(const Address& from, LocalTime now);
-  void take_document(std::shared_ptr<const ClusterDocument> offered);
-  void store_document(std::shared_ptr<const ClusterDocument> document, bool is_to_spread);
-  void ask_for_document(const Address& from, LocalTime now);
-  void leave(NodeRecord empty, bool starts_anew, std::string why);
-  void install(std::shared_ptr<const ClusterDocument> document, LocalTime now);
+  void accept_config(std::shared_ptr<const ClusterConfig> offered);
+  void store_config(std::shared_ptr<const ClusterConfig> document, bool should_broadcast);
+  void request_config(const Address& from, LocalTime now);
+  void leave(NodeRecord empty, bool restarts_empty, std::string why);
+  void install(std::shared_ptr<const ClusterConfig> document, LocalTime now);
   void forget_former_members();
-  void log_epoch(const ClusterDocument& before) const;
-  void compare_version(const Address& from, const DocumentVersion& theirs, LocalTime now);
-  void member_beat(LocalTime now);
+  void log_epoch(const ClusterConfig& before) const;
+  void compare_version(const Address& from, const ConfigVersion& theirs, LocalTime now);
+  void member_heartbeat(LocalTime now);
   void check_seeds(LocalTime now);
   void follow_wall_clock(LocalTime now);
-  void end_clock_beat(LocalTime now);
+  void update_cluster_clock(LocalTime now);
   void note_offset(LocalTime now);
   void await_time(LocalTime now);
   /// Sends the failure detector's messages and handles its status changes. A non-empty `why_down`
@@ -282,28 +282,29 @@ class Membership {
   void follow(const SwimEffects& effects, LocalTime now, std::string_view why_down = {});
   /// Formats a monitored member's name and address for the log.
   std::string label_of(NodeId member) const;
-  void turned_up(NodeId member, LocalTime now);
-  void turned_down(NodeId member, std::string_view why, LocalTime now);
+  void on_member_up(NodeId member, LocalTime now);
+  void on_member_down(NodeId member, std::string_view why, LocalTime now);
 
   // membership_paxos.cc
   bool is_voter() const;
   bool is_listed_directory(const Sender& sender) const;
-  bool may_vote(const Address& from, const Sender& sender, DocumentNumber instance, LocalTime now);
+  bool may_vote(const Address& from, const Sender& sender, ConfigNumber instance, LocalTime now);
   void vote(const Address& to, MembershipMessage answer);
   void finish_later(LocalTime now);
   /// Proposes the pending changes. If there are none and `finishes` is set, it proposes the
   /// configuration that this node has accepted, to complete an abandoned proposal.
   void propose(LocalTime now, bool finishes = false);
   void send_proposal();
-  void give_proposal_up();
+  void abandon_proposal();
   void tick_proposal(LocalTime now);
   uint64_t next_proposal_us() const;
-  void spread(const std::shared_ptr<const ClusterDocument>& document);
+  void spread(const std::shared_ptr<const ClusterConfig>& document);
 
   // membership_changes.cc
-  void wish(Wish wish, LocalTime now);
-  Wish change_wish(const RingChange& change, Member joining, LocalTime now) const;
-  Wish with_token(ChangeToken token, Wish wish);
+  void wish(PendingConfigChange wish, LocalTime now);
+  PendingConfigChange make_pending_change(const RingChange& change, Member joining,
+                                          LocalTime now) const;
+  PendingConfigChange with_token(ChangeToken token, PendingConfigChange wish);
   void look_up(const Lookup& lookup, LocalTime now);
   void retry_lookups(LocalTime now);
   void expire_sent_joins(LocalTime now);
@@ -311,9 +312,9 @@ class Membership {
   void ask_to_join(ChangeToken token, const RingChange& change, LocalTime now);
   void force_removal(ChangeToken token, const RingChange& change, LocalTime now);
   std::string no_majority(bool is_unknown) const;
-  std::shared_ptr<const ClusterDocument> compose(LocalTime now);
-  void apply_wishes(ClusterDocument* next);
-  void finish_wishes(const ClusterDocument& installed);
+  std::shared_ptr<const ClusterConfig> compose(LocalTime now);
+  void apply_pending_changes(ClusterConfig* next);
+  void finish_pending_changes(const ClusterConfig& installed);
   void expire_changes(LocalTime now);
   uint64_t next_change_us() const;
 
@@ -322,12 +323,12 @@ class Membership {
   NodeId driver() const;
   void report_progress(LocalTime now);
   uint8_t least_read_quorum() const;
-  void apply_advances(LocalTime now, ClusterDocument* next) const;
-  void refresh_self(ClusterDocument* next) const;
+  void apply_advances(LocalTime now, ClusterConfig* next) const;
+  void refresh_self(ClusterConfig* next) const;
   void greet_newcomer(const Address& from, const Hello& hello, LocalTime now);
   const Newcomer* find_newcomer(std::string_view text) const;
   void note_directory(NodeId member, DirectoryId directory, LocalTime now);
-  void admit(LocalTime now, ClusterDocument* next) const;
+  void admit(LocalTime now, ClusterConfig* next) const;
   void tick_admissions(LocalTime now);
   uint64_t next_admission_us() const;
 
@@ -347,24 +348,24 @@ class Membership {
   Phase phase_ = Phase::kNew;
   NodeRecord record_;  // The latest node record, which may not be synced yet.
   Promise synced_promise_;
-  std::shared_ptr<const ClusterDocument> document_;
-  DocumentVersion version_;  // The version of `document_`.
+  std::shared_ptr<const ClusterConfig> document_;
+  ConfigVersion version_;  // The version of `document_`.
   PersistToken last_persist_token_ = 0;
   std::map<PersistToken, PendingRecord> pending_records_;
-  uint64_t next_beat_us_ = 0;
+  uint64_t next_heartbeat_us_ = 0;
 
-  std::optional<Founding> founding_;
+  std::optional<Formation> formation_;
   std::string waiting_reason_;
   uint64_t waiting_logged_us_ = 0;
 
   ClusterId cluster_seen_ = 0;  // The seeds' cluster, while this node waits to join it.
-  DocumentNumber newest_seen_;  // The newest configuration seen from that cluster.
+  ConfigNumber newest_seen_;    // The newest configuration seen from that cluster.
   bool may_join_ = false;
   bool is_bound_elsewhere_ = false;
   std::map<uint64_t, SentJoin> sent_joins_;  // Keyed by request id.
 
   std::optional<Proposer> proposer_;
-  std::shared_ptr<const ClusterDocument> own_proposal_;
+  std::shared_ptr<const ClusterConfig> own_proposal_;
   /// Whether `own_proposal_` was sent for acceptance. If so, it may be chosen even if we give up.
   bool is_own_sent_ = false;
   uint64_t attempts_ = 0;  // The number of proposals made in the current Paxos instance.
@@ -375,14 +376,14 @@ class Membership {
   uint64_t advance_due_us_ = Liveness::kNever;
   /// The time at which to re-propose a configuration that was accepted but not installed.
   uint64_t finish_us_ = Liveness::kNever;
-  std::vector<Wish> wishes_;
+  std::vector<PendingConfigChange> pending_changes_;
   std::vector<Lookup> lookups_;
   std::map<NodeId, Newcomer> newcomers_;
   std::map<NodeId, Readmission> readmissions_;
   uint64_t admit_again_us_ = 0;  // The earliest time for the next attempt to admit nodes.
   MemberProgress own_progress_;
-  bool is_progress_told_ = false;
-  uint64_t progress_told_us_ = 0;
+  bool has_local_progress_ = false;
+  uint64_t progress_reported_us_ = 0;
   /// The time at which to send a deferred progress report.
   uint64_t progress_due_us_ = Liveness::kNever;
   Progress progress_;
@@ -399,7 +400,7 @@ class Membership {
   std::set<Address> unchecked_seeds_;
   uint64_t seeds_checked_until_us_ = 0;
   uint64_t foreign_answered_us_ = 0;
-  uint64_t document_asked_us_ = 0;
+  uint64_t config_requested_us_ = 0;
 
   Flushes flushes_;
   StampToken last_stamp_token_ = 0;

@@ -38,7 +38,7 @@ const std::string& newcomer_of(const RingChange& change) {
   return change.kind == ChangeKind::kJoin ? change.node : change.replacement;
 }
 
-std::string member_names(const ClusterDocument& document) {
+std::string member_names(const ClusterConfig& document) {
   std::string names;
   for (const Member& member : document.members) {
     names +=
@@ -48,7 +48,7 @@ std::string member_names(const ClusterDocument& document) {
 }
 
 /// Looks up the member that the change names and fills in `staged`. Returns an error, or empty.
-std::string resolve(const RingChange& change, NodeId self, const ClusterDocument& document,
+std::string resolve(const RingChange& change, NodeId self, const ClusterConfig& document,
                     StagedChange* staged) {
   staged->kind = change.kind;
   if (change.kind == ChangeKind::kJoin) {
@@ -76,14 +76,14 @@ void Membership::request_change(ChangeToken token, const RingChange& change, Loc
   } else if (needs_newcomer(change)) {
     look_up({token, change, now.mono_us + uint64_t{config_.request_timeout_ms} * 1000}, now);
   } else {
-    wish(with_token(token, change_wish(change, {}, now)), now);
+    wish(with_token(token, make_pending_change(change, {}, now)), now);
   }
 }
 
 void Membership::commit_staged(ChangeToken token, LocalTime now) {
-  Wish commit;
+  PendingConfigChange commit;
   commit.deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
-  commit.apply = [](ClusterDocument* next) -> std::string {
+  commit.apply = [](ClusterConfig* next) -> std::string {
     if (next->staged.empty()) {
       return "ERR nothing is staged; RING JOIN, LEAVE, REMOVE and REPLACE stage changes";
     }
@@ -93,19 +93,19 @@ void Membership::commit_staged(ChangeToken token, LocalTime now) {
 }
 
 void Membership::clear_staged(ChangeToken token, LocalTime now) {
-  Wish clear;
+  PendingConfigChange clear;
   clear.deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
-  clear.apply = [](ClusterDocument* next) -> std::string {
+  clear.apply = [](ClusterConfig* next) -> std::string {
     next->staged.clear();
     return {};
   };
   wish(with_token(token, std::move(clear)), now);
 }
 
-void Membership::request_edit(ChangeToken token, DocumentEdit edit, LocalTime now) {
-  Wish wanted;
+void Membership::request_edit(ChangeToken token, ConfigEdit edit, LocalTime now) {
+  PendingConfigChange wanted;
   wanted.deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
-  wanted.apply = [edit = std::move(edit)](ClusterDocument* next) -> std::string {
+  wanted.apply = [edit = std::move(edit)](ClusterConfig* next) -> std::string {
     const Keyspaces before = next->keyspaces;
     std::string error = edit(next);
     if (error.empty() && next->keyspaces != before) {
@@ -123,19 +123,21 @@ void Membership::request_edit(ChangeToken token, DocumentEdit edit, LocalTime no
   wish(with_token(token, std::move(wanted)), now);
 }
 
-Membership::Wish Membership::with_token(ChangeToken token, Wish wish) {
+Membership::PendingConfigChange Membership::with_token(ChangeToken token,
+                                                       PendingConfigChange wish) {
   wish.done = [this, token](std::string_view error, uint64_t epoch) {
     ports_.change_done(token, error, epoch);
   };
   return wish;
 }
 
-Membership::Wish Membership::change_wish(const RingChange& change, Member joining,
-                                         LocalTime now) const {
-  Wish wish;
+Membership::PendingConfigChange Membership::make_pending_change(const RingChange& change,
+                                                                Member joining,
+                                                                LocalTime now) const {
+  PendingConfigChange wish;
   wish.deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
   wish.apply = [change, joining = std::move(joining),
-                self = record_.node_id](ClusterDocument* next) -> std::string {
+                self = record_.node_id](ClusterConfig* next) -> std::string {
     StagedChange staged;
     std::string error = resolve(change, self, *next, &staged);
     if (!error.empty()) {
@@ -147,13 +149,13 @@ Membership::Wish Membership::change_wish(const RingChange& change, Member joinin
   return wish;
 }
 
-void Membership::wish(Wish wish, LocalTime now) {
+void Membership::wish(PendingConfigChange wish, LocalTime now) {
   if (!is_member()) {
     wish.done("LOADING this node is not a member of a cluster yet", 0);
-  } else if (wishes_.size() >= kWishesMax) {
+  } else if (pending_changes_.size() >= kPendingChangesMax) {
     wish.done("TRYAGAIN too many ring changes at a time", 0);
   } else {
-    wishes_.push_back(std::move(wish));
+    pending_changes_.push_back(std::move(wish));
     propose(now);
   }
 }
@@ -164,7 +166,7 @@ void Membership::look_up(const Lookup& lookup, LocalTime now) {
   const std::string& wanted = newcomer_of(lookup.change);
   if (const Newcomer* newcomer = find_newcomer(wanted);
       newcomer != nullptr && newcomer->joining != Joining::kBound) {
-    wish(with_token(lookup.token, change_wish(lookup.change, newcomer->member, now)), now);
+    wish(with_token(lookup.token, make_pending_change(lookup.change, newcomer->member, now)), now);
     return;
   }
   const std::optional<Address> address = parse_address(wanted);
@@ -174,7 +176,7 @@ void Membership::look_up(const Lookup& lookup, LocalTime now) {
     ports_.change_done(
         lookup.token,
         "ERR no waiting node is called '" + wanted + "'; give its peer address, host:peerport", 0);
-  } else if (lookups_.size() >= kWishesMax) {
+  } else if (lookups_.size() >= kPendingChangesMax) {
     ports_.change_done(lookup.token, "TRYAGAIN too many ring changes at a time", 0);
   } else {
     say_hello(*address, *address, false);
@@ -202,10 +204,13 @@ void Membership::ask_to_join(ChangeToken token, const RingChange& change, LocalT
                        "host:peerport, with the address of a member, adds it to one",
                        0);
   } else if (!address) {
-    ports_.change_done(token, "ERR '" + change.node + "' is not a valid address; expected a member's host:peerport", 0);
-  } else if (!is_founding() || !may_join_) {
     ports_.change_done(
-        token, "ERR this node has not found a cluster to join through its seeds: " + waiting_reason_, 0);
+        token,
+        "ERR '" + change.node + "' is not a valid address; expected a member's host:peerport", 0);
+  } else if (!is_formation() || !may_join_) {
+    ports_.change_done(
+        token,
+        "ERR this node has not found a cluster to join through its seeds: " + waiting_reason_, 0);
   } else {
     const uint64_t id = ports_.random();
     const uint64_t timeout_us = uint64_t{config_.request_timeout_ms} * 1000;
@@ -231,7 +236,7 @@ void Membership::on(const Address& from, const JoinRequest& request, LocalTime n
   }
   RingChange change;
   change.now = request.now;
-  Wish join = change_wish(change, request.member, now);
+  PendingConfigChange join = make_pending_change(change, request.member, now);
   join.done = reply;
   wish(std::move(join), now);
 }
@@ -279,7 +284,7 @@ void Membership::force_removal(ChangeToken token, const RingChange& change, Loca
   } else if (error.empty() && record_.document != document_) {
     error = "TRYAGAIN another ring change is being stored";
   }
-  auto next = std::make_shared<ClusterDocument>(next_document(*document_));
+  auto next = std::make_shared<ClusterConfig>(next_config(*document_));
   if (error.empty()) {
     next->staged.clear();
     next->ancestors.push_back({document_->generation, document_->epoch});
@@ -294,16 +299,19 @@ void Membership::force_removal(ChangeToken token, const RingChange& change, Loca
     return;
   }
   start_moves(next.get());
-  for (Wish& other : wishes_) {
+  for (PendingConfigChange& other : pending_changes_) {
     other.is_proposed = false;
   }
-  Wish forced;
+  PendingConfigChange forced;
   forced.deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
   forced.is_proposed = true;
-  forced.apply = [](ClusterDocument*) { return std::string("ERR the cluster configuration changed during this command; check RING STATUS and retry"); };
-  wishes_.push_back(with_token(token, std::move(forced)));
+  forced.apply = [](ClusterConfig*) {
+    return std::string(
+        "ERR the cluster configuration changed during this command; check RING STATUS and retry");
+  };
+  pending_changes_.push_back(with_token(token, std::move(forced)));
   own_proposal_ = next;
-  store_document(std::move(next), true);
+  store_config(std::move(next), true);
 }
 
 std::string Membership::no_majority(bool is_unknown) const {
@@ -313,10 +321,10 @@ std::string Membership::no_majority(bool is_unknown) const {
          (is_unknown ? ", it may still take effect" : ", nothing was changed");
 }
 
-std::shared_ptr<const ClusterDocument> Membership::compose(LocalTime now) {
-  const ClusterDocument unchanged = next_document(*document_);
-  auto next = std::make_shared<ClusterDocument>(unchanged);
-  apply_wishes(next.get());
+std::shared_ptr<const ClusterConfig> Membership::compose(LocalTime now) {
+  const ClusterConfig unchanged = next_config(*document_);
+  auto next = std::make_shared<ClusterConfig>(unchanged);
+  apply_pending_changes(next.get());
   admit(now, next.get());
   refresh_self(next.get());
   apply_advances(now, next.get());
@@ -328,11 +336,11 @@ std::shared_ptr<const ClusterDocument> Membership::compose(LocalTime now) {
 }
 
 // Applies the pending changes to `next`. Those that fail or need no commit complete immediately.
-void Membership::apply_wishes(ClusterDocument* next) {
-  const ClusterDocument unchanged = *next;
-  std::vector<std::pair<Wish, std::string>> over;
-  std::vector<Wish> kept;
-  for (Wish& wish : wishes_) {
+void Membership::apply_pending_changes(ClusterConfig* next) {
+  const ClusterConfig unchanged = *next;
+  std::vector<std::pair<PendingConfigChange, std::string>> over;
+  std::vector<PendingConfigChange> kept;
+  for (PendingConfigChange& wish : pending_changes_) {
     std::string error = wish.apply(next);
     wish.is_proposed = error.empty() && *next != unchanged;
     if (wish.is_proposed) {
@@ -341,44 +349,44 @@ void Membership::apply_wishes(ClusterDocument* next) {
       over.emplace_back(std::move(wish), std::move(error));
     }
   }
-  wishes_ = std::move(kept);
+  pending_changes_ = std::move(kept);
   for (const auto& [wish, error] : over) {
     wish.done(error, document_->epoch);
   }
 }
 
-void Membership::finish_wishes(const ClusterDocument& installed) {
+void Membership::finish_pending_changes(const ClusterConfig& installed) {
   const bool is_own = own_proposal_ != nullptr && *own_proposal_ == installed;
   own_proposal_ = nullptr;
   is_own_sent_ = false;
-  std::vector<Wish> over;
-  for (auto at = wishes_.begin(); at != wishes_.end();) {
+  std::vector<PendingConfigChange> over;
+  for (auto at = pending_changes_.begin(); at != pending_changes_.end();) {
     if (is_own && at->is_proposed) {
       over.push_back(std::move(*at));
-      at = wishes_.erase(at);
+      at = pending_changes_.erase(at);
     } else {
       at->is_proposed = false;
       ++at;
     }
   }
-  for (const Wish& wish : over) {
+  for (const PendingConfigChange& wish : over) {
     wish.done({}, installed.epoch);
   }
 }
 
 void Membership::expire_changes(LocalTime now) {
-  std::vector<std::pair<Wish, bool>> late;
-  for (auto at = wishes_.begin(); at != wishes_.end();) {
+  std::vector<std::pair<PendingConfigChange, bool>> late;
+  for (auto at = pending_changes_.begin(); at != pending_changes_.end();) {
     if (at->deadline_us > now.mono_us) {
       ++at;
       continue;
     }
     const bool is_unknown = at->is_proposed && is_own_sent_;
     if (at->is_proposed && !is_own_sent_) {
-      give_proposal_up();  // No Accept was sent, so the change can never take effect.
+      abandon_proposal();  // No Accept was sent, so the change can never take effect.
     }
     late.emplace_back(std::move(*at), is_unknown);
-    at = wishes_.erase(at);
+    at = pending_changes_.erase(at);
   }
   for (const auto& [wish, is_unknown] : late) {
     wish.done(no_majority(is_unknown), 0);
@@ -406,7 +414,7 @@ void Membership::expire_changes(LocalTime now) {
 
 uint64_t Membership::next_change_us() const {
   uint64_t next = Liveness::kNever;
-  for (const Wish& wish : wishes_) {
+  for (const PendingConfigChange& wish : pending_changes_) {
     next = std::min(next, wish.deadline_us);
   }
   for (const Lookup& lookup : lookups_) {

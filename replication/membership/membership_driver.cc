@@ -35,27 +35,28 @@ NodeId Membership::driver() const {
 // Reports are rate-limited, because thousands of replicas may finish bootstrapping in quick
 // succession. Each report holds the complete state.
 void Membership::set_progress(MemberProgress progress, LocalTime now) {
-  is_progress_told_ = true;
+  has_local_progress_ = true;
   progress.read_quorum = own_progress_.read_quorum;
   if (progress == own_progress_) {
     return;
   }
-  const bool is_milestone = progress.epoch != own_progress_.epoch ||
-                            progress.is_departing != own_progress_.is_departing ||
-                            progress.not_whole.empty() != own_progress_.not_whole.empty();
+  const bool is_milestone =
+      progress.epoch != own_progress_.epoch ||
+      progress.is_departing != own_progress_.is_departing ||
+      progress.not_bootstrapped.empty() != own_progress_.not_bootstrapped.empty();
   own_progress_ = std::move(progress);
   if (!is_running() || !is_member()) {
     return;
   }
-  if (is_milestone || progress_told_us_ + kProgressGatherUs <= now.mono_us) {
+  if (is_milestone || progress_reported_us_ + kProgressGatherUs <= now.mono_us) {
     report_progress(now);
   } else {
-    progress_due_us_ = progress_told_us_ + kProgressGatherUs;
+    progress_due_us_ = progress_reported_us_ + kProgressGatherUs;
   }
 }
 
 void Membership::report_progress(LocalTime now) {
-  progress_told_us_ = now.mono_us;
+  progress_reported_us_ = now.mono_us;
   progress_due_us_ = Liveness::kNever;
   own_progress_.read_quorum = least_read_quorum();
   progress_[record_.node_id] = own_progress_;
@@ -93,11 +94,11 @@ void Membership::on(const Address& /*from*/, const ProgressReport& report, Local
 }
 
 // Advances the moves that are ready, after a short delay that lets many of them share one commit.
-void Membership::apply_advances(LocalTime now, ClusterDocument* next) const {
+void Membership::apply_advances(LocalTime now, ClusterConfig* next) const {
   if (!needs_advance() || driver() != record_.node_id) {
     return;
   }
-  ClusterDocument advanced = *next;
+  ClusterConfig advanced = *next;
   if (!advance_moves(progress_, least_read_quorum(), &advanced)) {
     return;
   }
@@ -111,7 +112,7 @@ void Membership::apply_advances(LocalTime now, ClusterDocument* next) const {
 }
 
 // Updates this node's member entry from its startup settings.
-void Membership::refresh_self(ClusterDocument* next) const {
+void Membership::refresh_self(ClusterConfig* next) const {
   const auto self = std::ranges::find(next->members, record_.node_id, &Member::id);
   if (self != next->members.end()) {
     self->name = record_.name;
@@ -123,11 +124,11 @@ void Membership::refresh_self(ClusterDocument* next) const {
 
 void Membership::greet_newcomer(const Address& from, const Hello& hello, LocalTime now) {
   if (const Member* listed = document_->find_peer_address(hello.member.peer_address)) {
-    offer_document(from, true);
+    offer_config(from, true);
     note_directory(listed->id, hello.sender.directory, now);
     return;
   }
-  offer_document(from, false);
+  offer_config(from, false);
   std::erase_if(newcomers_, [&](const auto& entry) {
     return entry.second.member.peer_address == hello.member.peer_address &&
            entry.second.member.directory != hello.member.directory;
@@ -177,7 +178,7 @@ void Membership::note_directory(NodeId member, DirectoryId directory, LocalTime 
   }
 }
 
-void Membership::admit(LocalTime now, ClusterDocument* next) const {
+void Membership::admit(LocalTime now, ClusterConfig* next) const {
   const bool is_due = std::ranges::any_of(newcomers_, [&](const auto& entry) {
     return entry.second.joining == Joining::kAtOnce && entry.second.due_us <= now.mono_us;
   });

@@ -55,7 +55,7 @@ void Membership::on(const Address& from, const Flush& flush, LocalTime now) {
     return;
   }
   if (document_->flush_stamp < flush.flush_stamp) {
-    ask_for_document(from, now);
+    request_config(from, now);
   }
   await_flush({from, flush.flush_id, flush.flush_stamp});
 }
@@ -119,12 +119,12 @@ void Membership::take_stamp_answer(FlushId id, NodeId member, Stamp highest, uin
 }
 
 void Membership::commit_flush(const Flushes::Collected& collected, LocalTime now) {
-  Wish flush;
+  PendingConfigChange flush;
   flush.deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
   // The timestamp that members must reach. It can exceed this flush's own timestamp if a flush of
   // another database commits first.
   const auto awaited = std::make_shared<Stamp>(collected.flush_stamp);
-  flush.apply = [collected, awaited](ClusterDocument* next) -> std::string {
+  flush.apply = [collected, awaited](ClusterConfig* next) -> std::string {
     flush_databases(collected.databases, collected.flush_stamp, next);
     *awaited = next->databases.empty() ? collected.flush_stamp : next->flush_stamp;
     return {};

@@ -8,7 +8,7 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kForeignAnswerUs = 1'000'000;
-constexpr uint64_t kDocumentAskUs = 100'000;
+constexpr uint64_t kConfigRequestIntervalUs = 100'000;
 constexpr uint64_t kOffsetStoreUs = 60'000'000;
 constexpr int64_t kOffsetStoreMs = 10;
 constexpr int64_t kOffsetLargeMs = 500;
@@ -20,18 +20,18 @@ bool is_valid_hello(const Hello& hello) {
          hello.member.id == hello.sender.node && hello.member.directory == hello.sender.directory;
 }
 
-DocumentNumber document_number_of(const DocumentVersion& version) {
+ConfigNumber config_number_of(const ConfigVersion& version) {
   return {version.generation, version.epoch};
 }
 
 /// Returns whether `later`, from another generation, descends from `ours` or a successor of it.
-bool descends_from(const ClusterDocument& later, const ClusterDocument& ours) {
+bool descends_from(const ClusterConfig& later, const ClusterConfig& ours) {
   return std::ranges::any_of(later.ancestors, [&](const Ancestor& ancestor) {
     return ancestor.generation == ours.generation && ancestor.epoch >= ours.epoch;
   });
 }
 
-bool share_tag_key(const ClusterDocument& a, const ClusterDocument& b) {
+bool share_tag_key(const ClusterConfig& a, const ClusterConfig& b) {
   return std::ranges::any_of(a.tag_keys, [&](const TagKey& key) {
     return std::ranges::find(b.tag_keys, key) != b.tag_keys.end();
   });
@@ -39,8 +39,8 @@ bool share_tag_key(const ClusterDocument& a, const ClusterDocument& b) {
 
 }  // namespace
 
-std::shared_ptr<const ClusterDocument> Membership::without_keys(const ClusterDocument& document) {
-  auto stripped = std::make_shared<ClusterDocument>(document);
+std::shared_ptr<const ClusterConfig> Membership::without_keys(const ClusterConfig& document) {
+  auto stripped = std::make_shared<ClusterConfig>(document);
   stripped->tag_keys.clear();
   stripped->users.clear();
   return stripped;
@@ -57,9 +57,9 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
            " runs on a copy of this node's data directory; a directory belongs to one node");
     } else if (hello.is_reply) {
       ++metrics_.rejected_messages;  // Ignore a reflection of our own reply.
-    } else if (is_founding()) {
-      founding_->found_self_at(hello.dialed);
-      decide_founding(now);
+    } else if (is_formation()) {
+      formation_->found_self_at(hello.dialed);
+      decide_formation(now);
     } else {
       unchecked_seeds_.erase(hello.dialed);
     }
@@ -68,7 +68,7 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
   if (is_member()) {
     hear_as_member(from, hello, now);
   } else {
-    hear_while_founding(from, hello, now);
+    hear_while_formation(from, hello, now);
   }
 }
 
@@ -90,19 +90,19 @@ void Membership::hear_as_member(const Address& from, const Hello& hello, LocalTi
   }
 }
 
-void Membership::on(const Address& from, const DocumentOffer& offer, LocalTime now) {
+void Membership::on(const Address& from, const ConfigOffer& offer, LocalTime now) {
   if (offer.document == nullptr || !is_valid(*offer.document) ||
       offer.document->cluster_id != offer.sender.cluster) {
     ++metrics_.rejected_messages;
   } else if (is_member()) {
     offered_as_member(from, offer, now);
   } else {
-    offered_while_founding(from, offer, now);
+    offered_while_formation(from, offer, now);
   }
 }
 
-void Membership::offered_as_member(const Address& from, const DocumentOffer& offer, LocalTime now) {
-  const ClusterDocument& offered = *offer.document;
+void Membership::offered_as_member(const Address& from, const ConfigOffer& offer, LocalTime now) {
+  const ClusterConfig& offered = *offer.document;
   if (offered.cluster_id == document_->cluster_id) {
     // Accept configurations only from members. A sender that joined recently proves its membership
     // with a tag key, which only members have.
@@ -115,7 +115,7 @@ void Membership::offered_as_member(const Address& from, const DocumentOffer& off
     if (lists_this ? !has_key : !knows_sender) {
       ++metrics_.rejected_messages;
     } else {
-      take_document(offer.document);
+      accept_config(offer.document);
     }
     return;
   }
@@ -129,12 +129,12 @@ void Membership::offered_as_member(const Address& from, const DocumentOffer& off
   answer_foreign(from, now);
 }
 
-void Membership::on(const Address& from, const DocumentRequest& request, LocalTime /*now*/) {
+void Membership::on(const Address& from, const ConfigRequest& request, LocalTime /*now*/) {
   if (!is_member() || request.sender.cluster != document_->cluster_id) {
     ++metrics_.foreign_messages;
     return;
   }
-  offer_document(from, document_->find_member(request.sender.node) != nullptr);
+  offer_config(from, document_->find_member(request.sender.node) != nullptr);
 }
 
 void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
@@ -151,13 +151,13 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
   if (liveness_.find(gossip.sender.node) == nullptr) {
     // The sender has joined or left, and one of us has missed that change.
     compare_version(from, gossip.version, now);
-    if (document_number_of(gossip.version) < kindred::number_of(*document_)) {
-      offer_document(from, false);
+    if (config_number_of(gossip.version) < kindred::number_of(*document_)) {
+      offer_config(from, false);
     }
     return;
   }
   // Ignore older gossip here, because it may come from a directory that was since replaced.
-  if (document_number_of(gossip.version) >= kindred::number_of(*document_)) {
+  if (config_number_of(gossip.version) >= kindred::number_of(*document_)) {
     note_directory(gossip.sender.node, gossip.sender.directory, now);
   }
   SwimEffects effects;
@@ -180,8 +180,8 @@ bool Membership::is_from_member(const Sender& sender) {
   return true;
 }
 
-void Membership::offer_document(const Address& to, bool with_keys) {
-  ports_.send(to, DocumentOffer{sender(), with_keys ? document_ : without_keys(*document_)});
+void Membership::offer_config(const Address& to, bool with_keys) {
+  ports_.send(to, ConfigOffer{sender(), with_keys ? document_ : without_keys(*document_)});
 }
 
 void Membership::answer_foreign(const Address& from, LocalTime now) {
@@ -192,11 +192,11 @@ void Membership::answer_foreign(const Address& from, LocalTime now) {
   foreign_answered_us_ = now.mono_us;
   ports_.log(LogLevel::kWarning,
              "Refused a message from a member of another cluster at " + address_text(from));
-  offer_document(from, false);  // The sender must find out if our cluster lists its address too.
+  offer_config(from, false);  // The sender must find out if our cluster lists its address too.
 }
 
-void Membership::take_document(std::shared_ptr<const ClusterDocument> offered) {
-  const ClusterDocument& ours = *record_.document;
+void Membership::accept_config(std::shared_ptr<const ClusterConfig> offered) {
+  const ClusterConfig& ours = *record_.document;
   if (kindred::number_of(*offered) <= kindred::number_of(ours)) {
     return;
   }
@@ -208,68 +208,69 @@ void Membership::take_document(std::shared_ptr<const ClusterDocument> offered) {
     empty.name = record_.name;
     leave(std::move(empty), false,
           "This node was removed from cluster " + id_text(offered->cluster_id) + " as of epoch " +
-              std::to_string(offered->epoch) + "; if restarted, it will erase its data and start as a new node");
+              std::to_string(offered->epoch) +
+              "; if restarted, it will erase its data and start as a new node");
   } else if (offered->generation != ours.generation && !descends_from(*offered, ours)) {
     // Keep the directory id, which is safe because it has never voted in the new generation.
     NodeRecord empty = record_;
     empty.document = std::move(offered);
     empty.acceptor = {};
-    empty.copies_filling = true;
+    empty.replicas_bootstrapping = true;
     leave(std::move(empty), true,
           "A forced removal in cluster " + id_text(document_->cluster_id) +
               " overrode this node's cluster configuration; erasing local data and restarting");
   } else if (listed->peer_address != config_.peer_address) {
     ++metrics_.rejected_messages;
   } else {
-    store_document(std::move(offered), false);
+    store_config(std::move(offered), false);
   }
 }
 
-void Membership::store_document(std::shared_ptr<const ClusterDocument> document,
-                                bool is_to_spread) {
-  give_proposal_up();
+void Membership::store_config(std::shared_ptr<const ClusterConfig> document,
+                              bool should_broadcast) {
+  abandon_proposal();
   const Member& listed = *document->find_member(record_.node_id);
   if (listed.directory != record_.directory_id && is_voter()) {
     // Another directory has acted as this member and may have acknowledged writes that we lack.
-    record_.copies_filling = true;
+    record_.replicas_bootstrapping = true;
   }
   record_.document = document;
   record_.acceptor = {};
   PendingRecord pending;
   pending.what = Storing::kDocument;
   pending.document = std::move(document);
-  pending.is_to_spread = is_to_spread;
+  pending.should_broadcast = should_broadcast;
   persist(std::move(pending));
 }
 
 // Syncs the new record before exiting, so that the node cannot restart with its old membership.
-void Membership::leave(NodeRecord empty, bool starts_anew, std::string why) {
-  give_proposal_up();
+void Membership::leave(NodeRecord empty, bool restarts_empty, std::string why) {
+  abandon_proposal();
   phase_ = Phase::kLeaving;
   empty.clock_offset_ms = clock_.offset_ms();
-  empty.data_is_void = true;
+  empty.must_erase_data = true;
   PendingRecord pending;
   pending.what = Storing::kGone;
   pending.why = std::move(why);
-  pending.starts_anew = starts_anew;
+  pending.restarts_empty = restarts_empty;
   const PersistToken token = ++last_persist_token_;
   pending_records_.emplace(token, std::move(pending));
   ports_.persist(empty, token);
 }
 
-void Membership::install(std::shared_ptr<const ClusterDocument> document, LocalTime now) {
+void Membership::install(std::shared_ptr<const ClusterConfig> document, LocalTime now) {
   const auto before = std::exchange(document_, std::move(document));
   version_ = {document_->generation, document_->epoch, document_->flush_stamp,
               ring_hash(document_->ring)};
   forget_former_members();
   liveness_.set_members(*document_, record_.node_id, ports_.random() >> 1);
-  ports_.installed(document_, record_.node_id, record_.copies_filling);
+  ports_.installed(document_, record_.node_id, record_.replicas_bootstrapping);
   highest_ballot_number_ = 0;
   attempts_ = 0;
   propose_from_us_ = 0;
   advance_due_us_ = needs_advance() ? now.mono_us + kAdvancesGatherUs : Liveness::kNever;
   finish_later(now);
-  finish_wishes(*document_);
+  finish_pending_changes(*document_);
   for (const AwaitedFlush& awaited : std::exchange(awaited_flushes_, {})) {
     await_flush(awaited);
   }
@@ -285,7 +286,7 @@ void Membership::install(std::shared_ptr<const ClusterDocument> document, LocalT
   if (before != document_) {
     log_epoch(*before);
   }
-  if (!is_progress_told_) {
+  if (!has_local_progress_) {
     own_progress_.epoch = document_->epoch;
   }
   report_progress(now);
@@ -311,7 +312,7 @@ void Membership::forget_former_members() {
   });
 }
 
-void Membership::log_epoch(const ClusterDocument& before) const {
+void Membership::log_epoch(const ClusterConfig& before) const {
   std::string text = "Epoch " + std::to_string(document_->epoch);
   if (document_->generation != before.generation) {
     text += " of generation " + std::to_string(document_->generation);
@@ -336,31 +337,30 @@ void Membership::log_epoch(const ClusterDocument& before) const {
   ports_.log(LogLevel::kNotice, text);
 }
 
-void Membership::want_document(NodeId from, LocalTime now) {
+void Membership::fetch_config_from(NodeId from, LocalTime now) {
   const MemberView* member = is_member() && is_running() ? liveness_.find(from) : nullptr;
   if (member != nullptr) {
-    ask_for_document(member->peer_address, now);
+    request_config(member->peer_address, now);
   }
 }
 
-void Membership::ask_for_document(const Address& from, LocalTime now) {
-  if (document_asked_us_ == 0 || document_asked_us_ + kDocumentAskUs <= now.mono_us) {
-    document_asked_us_ = now.mono_us;
-    ports_.send(from, DocumentRequest{sender()});
+void Membership::request_config(const Address& from, LocalTime now) {
+  if (config_requested_us_ == 0 || config_requested_us_ + kConfigRequestIntervalUs <= now.mono_us) {
+    config_requested_us_ = now.mono_us;
+    ports_.send(from, ConfigRequest{sender()});
   }
 }
 
-void Membership::compare_version(const Address& from, const DocumentVersion& theirs,
-                                 LocalTime now) {
-  if (document_number_of(theirs) > kindred::number_of(*record_.document)) {
-    ask_for_document(from, now);
+void Membership::compare_version(const Address& from, const ConfigVersion& theirs, LocalTime now) {
+  if (config_number_of(theirs) > kindred::number_of(*record_.document)) {
+    request_config(from, now);
   }
 }
 
-void Membership::member_beat(LocalTime now) {
-  next_beat_us_ = now.mono_us + kBeatUs;
+void Membership::member_heartbeat(LocalTime now) {
+  next_heartbeat_us_ = now.mono_us + kHeartbeatUs;
   report_progress(now);
-  end_clock_beat(now);
+  update_cluster_clock(now);
   await_time(now);
   check_seeds(now);
 }
@@ -372,9 +372,9 @@ void Membership::await_time(LocalTime now) {
     return;
   }
   if (!clock_.is_set() && liveness_.has_heard_clocks()) {
-    end_clock_beat(now);
+    update_cluster_clock(now);
   }
-  knows_time_ = clock_.is_set() || document_->members.size() < ClusterClock::kHeardMin ||
+  knows_time_ = clock_.is_set() || document_->members.size() < ClusterClock::kClocksMin ||
                 time_awaited_until_us_ <= now.mono_us;
 }
 
@@ -387,20 +387,20 @@ void Membership::check_seeds(LocalTime now) {
   }
 }
 
-void Membership::end_clock_beat(LocalTime now) {
+void Membership::update_cluster_clock(LocalTime now) {
   follow_wall_clock(now);
-  if (clock_.end_beat(liveness_.clock_readings(), document_->members.size())) {
+  if (clock_.end_heartbeat(liveness_.clock_readings(), document_->members.size())) {
     note_offset(now);
   }
   follow_wall_clock(now);  // The offset may just have been set for the first time.
   if (const bool is_large = clock_.error_ms() > kErrorLargeMs; is_large != is_error_large_) {
     is_error_large_ = is_large;
-    ports_.log(
-        is_large ? LogLevel::kWarning : LogLevel::kNotice,
-        is_large
-            ? "The members' clocks disagree by up to " + std::to_string(clock_.error_ms()) +
-                  " ms, so expired locks (SET NX) stay held for twice that long; run NTP on all machines"
-            : "The members' clocks agree again");
+    ports_.log(is_large ? LogLevel::kWarning : LogLevel::kNotice,
+               is_large
+                   ? "The members' clocks disagree by up to " + std::to_string(clock_.error_ms()) +
+                         " ms, so expired locks (SET NX) stay held for twice that long; run NTP on "
+                         "all machines"
+                   : "The members' clocks agree again");
   }
 }
 
@@ -436,10 +436,10 @@ void Membership::follow(const SwimEffects& effects, LocalTime now, std::string_v
   }
   for (const SwimEffects::Change& change : effects.changes) {
     if (change.is_up) {
-      turned_up(change.member, now);
+      on_member_up(change.member, now);
     } else {
-      turned_down(change.member, why_down.empty() ? liveness_.why_down(change.member) : why_down,
-                  now);
+      on_member_down(change.member, why_down.empty() ? liveness_.why_down(change.member) : why_down,
+                     now);
     }
   }
 }
@@ -450,7 +450,7 @@ std::string Membership::label_of(NodeId member) const {
   return "Member " + name + " at " + address_text(liveness_.find(member)->peer_address);
 }
 
-void Membership::turned_up(NodeId member, LocalTime now) {
+void Membership::on_member_up(NodeId member, LocalTime now) {
   ports_.log(LogLevel::kNotice, label_of(member) + " is up");
   ports_.alive_changed(member, true);
   if (needs_advance()) {
@@ -458,7 +458,7 @@ void Membership::turned_up(NodeId member, LocalTime now) {
   }
 }
 
-void Membership::turned_down(NodeId member, std::string_view why, LocalTime now) {
+void Membership::on_member_down(NodeId member, std::string_view why, LocalTime now) {
   ports_.log(LogLevel::kWarning, label_of(member) + " is down: " + std::string(why));
   ports_.alive_changed(member, false);
   std::vector<Flushes::Finished> finished;

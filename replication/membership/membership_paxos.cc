@@ -29,18 +29,18 @@ bool Membership::is_listed_directory(const Sender& sender) const {
   return member != nullptr && member->directory == sender.directory;
 }
 
-bool Membership::may_vote(const Address& from, const Sender& sender, DocumentNumber instance,
+bool Membership::may_vote(const Address& from, const Sender& sender, ConfigNumber instance,
                           LocalTime now) {
   if (!is_member() || sender.cluster != document_->cluster_id) {
     ++metrics_.foreign_messages;
     return false;
   }
   if (instance <= number_of(*document_)) {
-    offer_document(from, document_->find_peer_address(from) != nullptr);
+    offer_config(from, document_->find_peer_address(from) != nullptr);
     return false;
   }
   if (instance != number_after(*document_)) {
-    ask_for_document(from, now);
+    request_config(from, now);
     return false;
   }
   // If a newer configuration is being stored, this instance has already been decided.
@@ -76,12 +76,12 @@ void Membership::on(const Address& from, const Accept& accept, LocalTime now) {
   if (!may_vote(from, accept.sender, accept.instance, now)) {
     return;
   }
-  const ClusterDocument& document = *accept.document;
+  const ClusterConfig& document = *accept.document;
   // The members' clocks are compared before a flush is proposed, so a flush timestamp far in the
   // future must be invalid.
   const bool is_stamp_sound =
       document.flush_stamp == document_->flush_stamp ||
-      stamp_unix_ms(document.flush_stamp) <= cluster_ms(now) + 2 * Flushes::kClocksApartMsMax;
+      stamp_unix_ms(document.flush_stamp) <= cluster_ms(now) + 2 * Flushes::kClockSkewMsMax;
   if (!may_follow(*document_, document) || !is_stamp_sound) {
     ++metrics_.rejected_messages;
     return;
@@ -129,7 +129,7 @@ void Membership::on(const Address& /*from*/, const Prepared& prepared, LocalTime
   }
   is_own_sent_ = is_own_sent_ || proposer_->document() == own_proposal_;
   if (!record_.acceptor.accept(proposer_->instance(), proposer_->ballot(), proposer_->document())) {
-    give_proposal_up();  // This node has since promised a higher ballot.
+    abandon_proposal();  // This node has since promised a higher ballot.
     return;
   }
   send_proposal();
@@ -144,7 +144,7 @@ void Membership::on(const Address& /*from*/, const Accepted& accepted, LocalTime
   if (proposer_->accepted(voter, accepted.ballot)) {
     const auto chosen = proposer_->document();
     spread(chosen);
-    take_document(chosen);
+    accept_config(chosen);
   }
 }
 
@@ -154,7 +154,7 @@ void Membership::on(const Address& /*from*/, const Refused& refused, LocalTime n
   }
   highest_ballot_number_ = std::max(highest_ballot_number_, refused.promised.number);
   if (proposer_ && refused.ballot == proposer_->ballot()) {
-    give_proposal_up();
+    abandon_proposal();
     // Back off exponentially, so that one of two competing proposers succeeds.
     const uint64_t pause_us = std::min(kPauseUs << std::min<uint64_t>(attempts_, 8), kPauseUsMax);
     propose_from_us_ = now.mono_us + kPauseUs + ports_.random() % pause_us;
@@ -169,7 +169,7 @@ void Membership::propose(LocalTime now, bool finishes) {
   if (!is_own_sent_) {
     own_proposal_ = compose(now);
   }
-  const DocumentNumber instance = number_after(*document_);
+  const ConfigNumber instance = number_after(*document_);
   Acceptor& acceptor = record_.acceptor;
   if (own_proposal_ == nullptr && finishes && acceptor.instance == instance) {
     own_proposal_ = acceptor.document;
@@ -207,7 +207,7 @@ void Membership::send_proposal() {
   }
 }
 
-void Membership::give_proposal_up() {
+void Membership::abandon_proposal() {
   proposer_.reset();
   resend_us_ = Liveness::kNever;
 }
@@ -240,17 +240,17 @@ uint64_t Membership::next_proposal_us() const {
                    advance_due_us_, finish_us_});
 }
 
-void Membership::spread(const std::shared_ptr<const ClusterDocument>& document) {
+void Membership::spread(const std::shared_ptr<const ClusterConfig>& document) {
   for (const Member& member : document->members) {
     if (member.id != record_.node_id) {
-      ports_.send(member.peer_address, DocumentOffer{sender(), document});
+      ports_.send(member.peer_address, ConfigOffer{sender(), document});
     }
   }
-  std::shared_ptr<const ClusterDocument> stripped;
+  std::shared_ptr<const ClusterConfig> stripped;
   for (const Member& member : document_->members) {
     if (member.id != record_.node_id && document->find_member(member.id) == nullptr) {
       stripped = stripped != nullptr ? stripped : without_keys(*document);
-      ports_.send(member.peer_address, DocumentOffer{sender(), stripped});
+      ports_.send(member.peer_address, ConfigOffer{sender(), stripped});
     }
   }
 }

@@ -26,17 +26,17 @@ struct Sender {
 };
 
 /// The version of a node's cluster configuration. Generation and then epoch determine the newer.
-struct DocumentVersion {
+struct ConfigVersion {
   uint32_t generation = 0;
   uint64_t epoch = 0;
   Stamp flush_stamp = 0;
   uint64_t ring_hash = 0;
-  friend bool operator==(const DocumentVersion&, const DocumentVersion&) = default;
+  friend bool operator==(const ConfigVersion&, const ConfigVersion&) = default;
 };
 
 /// Whether a node without a cluster is willing to join one.
 enum class Joining : uint8_t {
-  kBound = 0,  // The node has found no cluster yet, or is promised to a different one.
+  kBound = 0,      // The node has found no cluster yet, or is promised to a different one.
   kOnRequest = 1,  // The node joins when an operator runs RING JOIN.
   kAtOnce = 2,
 };
@@ -46,7 +46,7 @@ struct Hello {
   Sender sender;
   bool is_reply = false;
   Address dialed;  // The address that the Hello was sent to. Replies echo it to reveal aliases.
-  Member member;  // The sender's proposed member entry.
+  Member member;   // The sender's proposed member entry.
   std::vector<Address> seeds;
   Promise promised_to;
   Joining joining = Joining::kBound;
@@ -56,21 +56,21 @@ struct Hello {
 
 /// Carries a cluster configuration. Tag keys and users are omitted if the recipient is not a
 /// member.
-struct DocumentOffer {
+struct ConfigOffer {
   Sender sender;
-  std::shared_ptr<const ClusterDocument> document;  // Never null.
+  std::shared_ptr<const ClusterConfig> document;  // Never null.
 };
 
-struct DocumentRequest {
+struct ConfigRequest {
   Sender sender;
-  friend bool operator==(const DocumentRequest&, const DocumentRequest&) = default;
+  friend bool operator==(const ConfigRequest&, const ConfigRequest&) = default;
 };
 
 /// A SWIM failure detection message, with the sender's clock and configuration version attached.
 struct Gossip {
   Sender sender;
   uint64_t unix_ms = 0;  // The sender's wall clock, without the cluster offset.
-  DocumentVersion version;
+  ConfigVersion version;
   SwimMessage message;
   friend bool operator==(const Gossip&, const Gossip&) = default;
 };
@@ -109,7 +109,7 @@ struct FlushAck {
 /// Paxos, first phase: asks a voter to accept nothing below the ballot.
 struct Prepare {
   Sender sender;
-  DocumentNumber instance;
+  ConfigNumber instance;
   Ballot ballot;
   friend bool operator==(const Prepare&, const Prepare&) = default;
 };
@@ -117,24 +117,24 @@ struct Prepare {
 /// The reply to Prepare. The sender has synced its promise and reports any accepted proposal.
 struct Prepared {
   Sender sender;
-  DocumentNumber instance;
+  ConfigNumber instance;
   Ballot ballot;
-  Ballot accepted;  // The ballot of the accepted proposal, if any.
-  std::shared_ptr<const ClusterDocument> document;  // The accepted proposal, or null.
+  Ballot accepted;                                // The ballot of the accepted proposal, if any.
+  std::shared_ptr<const ClusterConfig> document;  // The accepted proposal, or null.
 };
 
 /// Paxos, second phase: asks a voter to accept the proposed configuration.
 struct Accept {
   Sender sender;
-  DocumentNumber instance;
+  ConfigNumber instance;
   Ballot ballot;
-  std::shared_ptr<const ClusterDocument> document;  // Never null.
+  std::shared_ptr<const ClusterConfig> document;  // Never null.
 };
 
 /// The reply to Accept. The sender has accepted the proposal and synced it.
 struct Accepted {
   Sender sender;
-  DocumentNumber instance;
+  ConfigNumber instance;
   Ballot ballot;
   friend bool operator==(const Accepted&, const Accepted&) = default;
 };
@@ -142,7 +142,7 @@ struct Accepted {
 /// The sender has promised a higher ballot.
 struct Refused {
   Sender sender;
-  DocumentNumber instance;
+  ConfigNumber instance;
   Ballot ballot;
   Ballot promised;
   friend bool operator==(const Refused&, const Refused&) = default;
@@ -174,7 +174,7 @@ struct JoinReply {
   friend bool operator==(const JoinReply&, const JoinReply&) = default;
 };
 
-using MembershipMessage = std::variant<Hello, DocumentOffer, DocumentRequest, Gossip, StampQuery,
+using MembershipMessage = std::variant<Hello, ConfigOffer, ConfigRequest, Gossip, StampQuery,
                                        StampAnswer, Flush, FlushAck, Prepare, Prepared, Accept,
                                        Accepted, Refused, ProgressReport, JoinRequest, JoinReply>;
 

@@ -27,12 +27,13 @@ struct NodeRecord {
   DirectoryId directory_id = 0;
   std::string name;
   Promise promised_to;  // The promise given to another node, if any.
-  std::shared_ptr<const ClusterDocument> document;
+  std::shared_ptr<const ClusterConfig> document;
   int64_t clock_offset_ms = 0;
-  bool copies_filling = false;  // Whether the local replicas lost data and are still bootstrapping.
+  bool replicas_bootstrapping =
+      false;          // Whether the local replicas lost data and are still bootstrapping.
   Acceptor acceptor;  // The Paxos state for the next configuration.
   /// Whether the stored data belongs to a former membership and must be erased.
-  bool data_is_void = false;
+  bool must_erase_data = false;
 };
 
 }  // namespace kindred

@@ -6,15 +6,15 @@
 
 namespace kindred {
 
-DocumentNumber number_of(const ClusterDocument& document) {
+ConfigNumber number_of(const ClusterConfig& document) {
   return {document.generation, document.epoch};
 }
 
-DocumentNumber number_after(const ClusterDocument& document) {
+ConfigNumber number_after(const ClusterConfig& document) {
   return {document.generation, document.epoch + 1};
 }
 
-bool Acceptor::prepare(DocumentNumber asked, Ballot ballot) {
+bool Acceptor::prepare(ConfigNumber asked, Ballot ballot) {
   if (instance != asked) {
     *this = {};
     instance = asked;
@@ -26,8 +26,8 @@ bool Acceptor::prepare(DocumentNumber asked, Ballot ballot) {
   return true;
 }
 
-bool Acceptor::accept(DocumentNumber asked, Ballot ballot,
-                      std::shared_ptr<const ClusterDocument> proposed) {
+bool Acceptor::accept(ConfigNumber asked, Ballot ballot,
+                      std::shared_ptr<const ClusterConfig> proposed) {
   if (!prepare(asked, ballot)) {
     return false;
   }
@@ -36,8 +36,8 @@ bool Acceptor::accept(DocumentNumber asked, Ballot ballot,
   return true;
 }
 
-Proposer::Proposer(const ClusterDocument& before, Ballot ballot,
-                   std::shared_ptr<const ClusterDocument> own)
+Proposer::Proposer(const ClusterConfig& before, Ballot ballot,
+                   std::shared_ptr<const ClusterConfig> own)
     : instance_(number_after(before)), ballot_(ballot), document_(std::move(own)) {
   for (const Member& member : before.members) {
     voters_.insert({member.id, member.directory});
@@ -55,7 +55,7 @@ std::vector<NodeId> Proposer::awaited() const {
 }
 
 bool Proposer::prepared(Voter voter, Ballot ballot, Ballot accepted,
-                        const std::shared_ptr<const ClusterDocument>& document) {
+                        const std::shared_ptr<const ClusterConfig>& document) {
   if (is_accepting_ || ballot != ballot_ || !voters_.contains(voter)) {
     return false;
   }

@@ -25,15 +25,15 @@ struct Ballot {
 
 /// Identifies a version of the cluster configuration and the Paxos instance that chooses it. Newer
 /// versions compare greater.
-struct DocumentNumber {
+struct ConfigNumber {
   uint32_t generation = 0;
   uint64_t epoch = 0;
-  friend auto operator<=>(const DocumentNumber&, const DocumentNumber&) = default;
+  friend auto operator<=>(const ConfigNumber&, const ConfigNumber&) = default;
 };
 
-DocumentNumber number_of(const ClusterDocument& document);
+ConfigNumber number_of(const ClusterConfig& document);
 /// The instance that the members of `document` vote in.
-DocumentNumber number_after(const ClusterDocument& document);
+ConfigNumber number_after(const ClusterConfig& document);
 
 /// A member and its data directory. The voters listed in one configuration choose the next.
 struct Voter {
@@ -45,20 +45,20 @@ struct Voter {
 /// What an acceptor has promised and accepted in one instance. Each change is synced before it is
 /// answered. (Source: Lamport, "Paxos Made Simple", section 2.2.)
 struct Acceptor {
-  DocumentNumber instance;
+  ConfigNumber instance;
   Ballot promised;
-  Ballot accepted;  // The ballot of the accepted proposal, if any.
-  std::shared_ptr<const ClusterDocument> document;  // The accepted proposal, or null.
+  Ballot accepted;                                // The ballot of the accepted proposal, if any.
+  std::shared_ptr<const ClusterConfig> document;  // The accepted proposal, or null.
 
   friend bool operator==(const Acceptor&, const Acceptor&) = default;
 
   /// Promises to accept nothing below `ballot`. Returns false if a higher ballot was promised;
   /// repeating a ballot is allowed. State from another instance is discarded, so call this only if
   /// `asked` directly follows the installed configuration and the proposer is a member.
-  [[nodiscard]] bool prepare(DocumentNumber asked, Ballot ballot);
+  [[nodiscard]] bool prepare(ConfigNumber asked, Ballot ballot);
   /// Accepts `proposed`. Returns false without any change if a higher ballot was promised.
-  [[nodiscard]] bool accept(DocumentNumber asked, Ballot ballot,
-                            std::shared_ptr<const ClusterDocument> proposed);
+  [[nodiscard]] bool accept(ConfigNumber asked, Ballot ballot,
+                            std::shared_ptr<const ClusterConfig> proposed);
 };
 
 /// One attempt to get a configuration chosen in a Paxos instance. The caller sends Prepare to all
@@ -67,15 +67,14 @@ class Proposer {
  public:
   /// The members of `before` are the voters. `own` is proposed unless a different configuration may
   /// already have been chosen.
-  Proposer(const ClusterDocument& before, Ballot ballot,
-           std::shared_ptr<const ClusterDocument> own);
+  Proposer(const ClusterConfig& before, Ballot ballot, std::shared_ptr<const ClusterConfig> own);
 
-  DocumentNumber instance() const { return instance_; }
+  ConfigNumber instance() const { return instance_; }
   Ballot ballot() const { return ballot_; }
   /// Whether a majority has promised, which starts the accept phase.
   bool is_accepting() const { return is_accepting_; }
   /// Returns the proposed configuration, which can change until a majority has promised.
-  const std::shared_ptr<const ClusterDocument>& document() const { return document_; }
+  const std::shared_ptr<const ClusterConfig>& document() const { return document_; }
   /// Nodes that have not answered in the present phase.
   std::vector<NodeId> awaited() const;
   std::size_t majority() const {
@@ -87,14 +86,14 @@ class Proposer {
   /// Records a voter's promise and its previously accepted proposal. Returns true only for the
   /// promise that completes a majority.
   [[nodiscard]] bool prepared(Voter voter, Ballot ballot, Ballot accepted,
-                              const std::shared_ptr<const ClusterDocument>& document);
+                              const std::shared_ptr<const ClusterConfig>& document);
   /// Records a voter's acceptance. Returns true only for the one that completes a majority.
   [[nodiscard]] bool accepted(Voter voter, Ballot ballot);
 
  private:
-  DocumentNumber instance_;
+  ConfigNumber instance_;
   Ballot ballot_;
-  std::shared_ptr<const ClusterDocument> document_;
+  std::shared_ptr<const ClusterConfig> document_;
   Ballot highest_accepted_;
   std::set<Voter> voters_;
   std::set<Voter> answered_;

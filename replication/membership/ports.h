@@ -35,11 +35,11 @@ class MembershipPorts {
   /// process must exit if the write fails.
   virtual void persist(const NodeRecord& record, PersistToken token) = 0;
 
-  /// Reports that the node became a member or installed a new configuration. If `copies_filling` is
-  /// true, new local replicas must bootstrap from their peers before they count in quorums.
-  /// Otherwise there is no earlier data to fetch.
-  virtual void installed(std::shared_ptr<const ClusterDocument> document, NodeId self,
-                         bool copies_filling) = 0;
+  /// Reports that the node became a member or installed a new configuration. If
+  /// `replicas_bootstrapping` is true, new local replicas must bootstrap from their peers before
+  /// they count in quorums. Otherwise there is no earlier data to fetch.
+  virtual void installed(std::shared_ptr<const ClusterConfig> document, NodeId self,
+                         bool replicas_bootstrapping) = 0;
   /// Reports that a member went up or down. Members are initially down.
   virtual void alive_changed(NodeId member, bool is_up) = 0;
   /// Queries all local shards for the highest timestamp that they have issued or seen, after they
@@ -53,8 +53,8 @@ class MembershipPorts {
   virtual void change_done(ChangeToken token, std::string_view error, uint64_t epoch) = 0;
   /// Reports that this node was removed or must discard its data; `why` is log text. The synced
   /// node record already marks the data as invalid, and Membership has stopped. The process should
-  /// exit successfully, or restart empty if `starts_anew` is set.
-  virtual void left(std::string_view why, bool starts_anew) = 0;
+  /// exit successfully, or restart empty if `restarts_empty` is set.
+  virtual void left(std::string_view why, bool restarts_empty) = 0;
 
   virtual void log(LogLevel level, std::string_view text) = 0;
   /// Reports a fatal error. Membership stops, and the process must log `text` and exit with 1.

@@ -12,7 +12,7 @@ bool contains(std::span<const NodeId> list, NodeId node) {
   return std::ranges::find(list, node) != list.end();
 }
 
-Lists::Lists(ClusterDocument* document)
+Lists::Lists(ClusterConfig* document)
     : document_(document), slot_partitions_(document->ring.slot_partitions()) {
   const Ring& ring = document->ring;
   old_.resize(ring.partition_count());
@@ -30,7 +30,7 @@ Lists::Lists(ClusterDocument* document)
 bool Lists::names(NodeId node) const {
   return std::ranges::any_of(old_, [&](const Owners& list) { return contains(list, node); }) ||
          std::ranges::any_of(new_, [&](const std::optional<Move>& move) {
-           return move && contains(move->new_owners, node);
+           return move && contains(move->new_replicas, node);
          });
 }
 

@@ -16,7 +16,7 @@ bool contains(std::span<const NodeId> list, NodeId node);
 /// immediately gets the configuration's epoch. The configuration must outlive this object.
 class Lists {
  public:
-  explicit Lists(ClusterDocument* document);
+  explicit Lists(ClusterConfig* document);
 
   PartitionIndex count() const { return static_cast<PartitionIndex>(old_.size()); }
   const Owners& owners(PartitionIndex partition) const { return old_[partition]; }
@@ -33,7 +33,7 @@ class Lists {
   void assemble();
 
  private:
-  ClusterDocument* document_;
+  ClusterConfig* document_;
   uint32_t slot_partitions_;
   std::vector<Owners> old_;
   std::vector<std::optional<Move>> new_;

@@ -30,7 +30,7 @@ bool has_same_nodes(std::span<const NodeId> a, std::span<const NodeId> b) {
 
 /// The first layer of a ring that has several.
 Ring first_layer(const Ring& ring) {
-  const auto flat = ring.flat_owners().first(std::size_t{ring.slot_partitions()} * ring.copies());
+  const auto flat = ring.flat_replicas().first(std::size_t{ring.slot_partitions()} * ring.copies());
   auto first = Ring::make(ring.slot_partitions(), ring.replicas(), ring.copies(),
                           {flat.begin(), flat.end()});
   require(first.has_value(), "a layer of a ring makes a ring");
@@ -54,7 +54,7 @@ Owners layer_list(const Ring& first, std::span<const ClaimMember> claims, Partit
   return list;
 }
 
-Ring target_ring(const Ring& from, const ClusterDocument& document) {
+Ring target_ring(const Ring& from, const ClusterConfig& document) {
   std::vector<ClaimMember> claims;
   for (const Member& member : document.members) {
     if (!member.is_leaving) {
@@ -67,7 +67,7 @@ Ring target_ring(const Ring& from, const ClusterDocument& document) {
   }
   const Ring before = first_layer(from);
   const Ring first = BalancedClaim().place(&before, claims, {count, document.replicas});
-  ClusterDocument target = document;
+  ClusterConfig target = document;
   target.ring = from;
   Lists lists(&target);
   for (PartitionIndex partition = 0; partition < lists.count(); ++partition) {
@@ -79,11 +79,11 @@ Ring target_ring(const Ring& from, const ClusterDocument& document) {
 }
 
 /// The ring that the moves under way lead to.
-Ring ring_after_moves(const ClusterDocument& document) {
-  ClusterDocument after = document;
+Ring ring_after_moves(const ClusterConfig& document) {
+  ClusterConfig after = document;
   Lists lists(&after);
   for (const Move& move : document.moves) {
-    lists.set_owners(move.partition, move.new_owners);
+    lists.set_owners(move.partition, move.new_replicas);
     lists.set_move(move.partition, std::nullopt);
   }
   lists.assemble();
@@ -94,7 +94,7 @@ std::string member_text(const Member& member) {
   return member.name + " (" + address_text(member.peer_address) + ")";
 }
 
-std::string no_such_member(const ClusterDocument& document) {
+std::string no_such_member(const ClusterConfig& document) {
   std::string names;
   for (const Member& member : document.members) {
     names += (names.empty() ? "" : ", ") + member_text(member);
@@ -111,13 +111,13 @@ bool can_hold(const Member& member) {
 }
 
 /// Returns whether a member other than `node` can hold data.
-bool can_do_without(const ClusterDocument& document, NodeId node) {
+bool can_do_without(const ClusterConfig& document, NodeId node) {
   return std::ranges::any_of(document.members, [&](const Member& member) {
     return member.id != node && can_hold(member);
   });
 }
 
-std::string add_member(const Member& joining, ClusterDocument* document) {
+std::string add_member(const Member& joining, ClusterConfig* document) {
   const Member* same_id = document->find_member(joining.id);
   const Member* same_address = document->find_peer_address(joining.peer_address);
   if (same_id != nullptr && same_id == same_address) {
@@ -139,7 +139,7 @@ std::string add_member(const Member& joining, ClusterDocument* document) {
   return {};
 }
 
-std::string mark_leaving(NodeId node, ClusterDocument* document) {
+std::string mark_leaving(NodeId node, ClusterConfig* document) {
   const auto at = std::ranges::find(document->members, node, &Member::id);
   if (at == document->members.end()) {
     return no_such_member(*document);
@@ -153,13 +153,14 @@ std::string mark_leaving(NodeId node, ClusterDocument* document) {
 }
 
 /// Counts the partitions whose only replica is on `node`.
-std::size_t only_copies(const ClusterDocument& document, NodeId node) {
+std::size_t count_sole_replicas(const ClusterConfig& document, NodeId node) {
   std::size_t count = 0;
   for (PartitionIndex partition = 0; partition < document.ring.partition_count(); ++partition) {
     const auto owners = document.ring.owners(partition);
     const Move* move = document.find_move(partition);
-    const bool has_new = move != nullptr && move->phase == MovePhase::kReadNew &&
-                         std::ranges::any_of(move->new_owners, [&](NodeId n) { return n != node; });
+    const bool has_new =
+        move != nullptr && move->phase == MovePhase::kReadNew &&
+        std::ranges::any_of(move->new_replicas, [&](NodeId n) { return n != node; });
     count += owners.size() == 1 && owners[0] == node && !has_new;
   }
   return count;
@@ -171,16 +172,16 @@ void strike(NodeId node, PartitionIndex partition, Lists* lists) {
   Owners owners = lists->owners(partition);
   std::optional<Move> move = lists->move(partition);
   const bool was_owner = std::erase(owners, node) != 0;
-  if (!was_owner && (!move || !contains(move->new_owners, node))) {
+  if (!was_owner && (!move || !contains(move->new_replicas, node))) {
     return;
   }
   if (move && owners.empty()) {
-    std::erase(move->new_owners, node);
-    owners = move->new_owners;  // Only the new replicas have any of the data.
+    std::erase(move->new_replicas, node);
+    owners = move->new_replicas;  // Only the new replicas have any of the data.
     move.reset();
-  } else if (move && contains(move->new_owners, node)) {
-    std::erase(move->new_owners, node);
-    if (move->phase == MovePhase::kReadOld || move->new_owners.empty()) {
+  } else if (move && contains(move->new_replicas, node)) {
+    std::erase(move->new_replicas, node);
+    if (move->phase == MovePhase::kReadOld || move->new_replicas.empty()) {
       move.reset();
     }
   }
@@ -189,7 +190,7 @@ void strike(NodeId node, PartitionIndex partition, Lists* lists) {
 }
 
 /// Assigns partitions that have lost all their replicas according to the ring claim.
-void give_away_orphans(ClusterDocument* document, Lists* lists) {
+void give_away_orphans(ClusterConfig* document, Lists* lists) {
   std::optional<Ring> target;
   for (PartitionIndex partition = 0; partition < lists->count(); ++partition) {
     if (lists->owners(partition).empty()) {
@@ -204,11 +205,11 @@ void give_away_orphans(ClusterDocument* document, Lists* lists) {
 }
 
 /// Starts moves that give `next` every replica assignment that `gone` has in `before`.
-void hand_places_on(const ClusterDocument& before, NodeId gone, NodeId next, Lists* lists) {
+void reassign_replicas(const ClusterConfig& before, NodeId gone, NodeId next, Lists* lists) {
   for (PartitionIndex partition = 0; partition < lists->count(); ++partition) {
     const Move* move = before.find_move(partition);
     const auto owners = before.ring.owners(partition);
-    Owners wanted = move != nullptr ? move->new_owners : Owners(owners.begin(), owners.end());
+    Owners wanted = move != nullptr ? move->new_replicas : Owners(owners.begin(), owners.end());
     if (contains(wanted, gone)) {
       std::ranges::replace(wanted, gone, next);
       lists->set_move(partition, Move{partition, MovePhase::kReadOld, std::move(wanted)});
@@ -216,24 +217,26 @@ void hand_places_on(const ClusterDocument& before, NodeId gone, NodeId next, Lis
   }
 }
 
-std::string remove_member(const StagedChange& change, bool may_lose, ClusterDocument* document) {
+std::string remove_member(const StagedChange& change, bool may_lose, ClusterConfig* document) {
   const Member* member = document->find_member(change.node);
   if (member == nullptr) {
     return no_such_member(*document);
   }
-  const std::size_t lost = only_copies(*document, change.node);
+  const std::size_t lost = count_sole_replicas(*document, change.node);
   if (lost > 0 && !may_lose) {
     return "ERR " + member_text(*member) + " holds the only replica of " + std::to_string(lost) +
-           " partitions; use RING LEAVE to transfer them, or RING REMOVE … FORCE to discard their data";
+           " partitions; use RING LEAVE to transfer them, or RING REMOVE … FORCE to discard their "
+           "data";
   }
-  ClusterDocument next = *document;
+  ClusterConfig next = *document;
   if (change.kind == ChangeKind::kReplace) {
     if (std::string error = add_member(change.joining, &next); !error.empty()) {
       return error;
     }
     if (document->find_member(change.joining.id) != nullptr) {
       return "ERR " + member_text(change.joining) +
-             " is a member already; RING REMOVE reassigns a dead member's partitions to existing members";
+             " is a member already; RING REMOVE reassigns a dead member's partitions to existing "
+             "members";
     }
   }
   if (!can_do_without(next, change.node)) {
@@ -247,18 +250,18 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterDocu
   }
   give_away_orphans(&next, &lists);
   for (Layer& layer : next.layers) {
-    layer.falls_to =
+    layer.reducing_to =
         0;  // Moves were rolled back and a replica was lost, so all replicas must catch up again.
   }
   if (change.kind == ChangeKind::kReplace) {
-    hand_places_on(*document, change.node, change.joining.id, &lists);
+    reassign_replicas(*document, change.node, change.joining.id, &lists);
   }
   lists.assemble();
   *document = std::move(next);
   return {};
 }
 
-std::size_t zones_of(std::span<const NodeId> owners, const ClusterDocument& document) {
+std::size_t zones_of(std::span<const NodeId> owners, const ClusterConfig& document) {
   std::set<std::string> zones;
   for (const NodeId owner : owners) {
     zones.insert(document.find_member(owner)->zone);
@@ -267,7 +270,7 @@ std::size_t zones_of(std::span<const NodeId> owners, const ClusterDocument& docu
 }
 
 /// Checks that layers were only appended, and never removed or reordered.
-bool has_layers_of(const ClusterDocument& before, const ClusterDocument& document) {
+bool has_layers_of(const ClusterConfig& before, const ClusterConfig& document) {
   return document.layers.size() >= before.layers.size() &&
          std::ranges::equal(before.layers, std::span(document.layers).first(before.layers.size()),
                             {}, &Layer::pattern, &Layer::pattern);
@@ -275,13 +278,13 @@ bool has_layers_of(const ClusterDocument& before, const ClusterDocument& documen
 
 }  // namespace
 
-ClusterDocument next_document(const ClusterDocument& document) {
-  ClusterDocument next = document;
+ClusterConfig next_config(const ClusterConfig& document) {
+  ClusterConfig next = document;
   ++next.epoch;
   return next;
 }
 
-bool may_follow(const ClusterDocument& before, const ClusterDocument& document) {
+bool may_follow(const ClusterConfig& before, const ClusterConfig& document) {
   if (document.cluster_id != before.cluster_id || document.generation != before.generation ||
       document.epoch != before.epoch + 1 || document.flush_stamp < before.flush_stamp ||
       document.ring.slot_partitions() != before.ring.slot_partitions() ||
@@ -304,7 +307,7 @@ bool may_follow(const ClusterDocument& before, const ClusterDocument& document) 
   return true;
 }
 
-const Member* find_named(const ClusterDocument& document, std::string_view text) {
+const Member* find_named(const ClusterConfig& document, std::string_view text) {
   const Member* found = nullptr;
   for (const Member& member : document.members) {
     if (id_text(member.id) == text || address_text(member.peer_address) == text) {
@@ -320,7 +323,7 @@ const Member* find_named(const ClusterDocument& document, std::string_view text)
   return found;
 }
 
-std::string change_text(const StagedChange& change, const ClusterDocument& document) {
+std::string change_text(const StagedChange& change, const ClusterConfig& document) {
   const Member* member = document.find_member(change.node);
   const std::string node = member != nullptr ? member_text(*member) : id_text(change.node);
   switch (change.kind) {
@@ -336,7 +339,7 @@ std::string change_text(const StagedChange& change, const ClusterDocument& docum
   return {};
 }
 
-std::string apply_change(const StagedChange& change, bool may_lose, ClusterDocument* document) {
+std::string apply_change(const StagedChange& change, bool may_lose, ClusterConfig* document) {
   switch (change.kind) {
     case ChangeKind::kJoin:
       return add_member(change.joining, document);
@@ -349,7 +352,7 @@ std::string apply_change(const StagedChange& change, bool may_lose, ClusterDocum
   return "ERR unknown kind of change";
 }
 
-std::string stage_change(const StagedChange& change, ClusterDocument* document) {
+std::string stage_change(const StagedChange& change, ClusterConfig* document) {
   if (document->staged.size() >= kStagedMax) {
     return "ERR at most " + std::to_string(kStagedMax) +
            " changes can be staged; RING COMMIT or RING CLEAR first";
@@ -357,7 +360,7 @@ std::string stage_change(const StagedChange& change, ClusterDocument* document) 
   if (std::ranges::find(document->staged, change) != document->staged.end()) {
     return {};
   }
-  ClusterDocument tried = *document;
+  ClusterConfig tried = *document;
   tried.staged.push_back(change);
   if (std::string error = apply_staged(&tried); !error.empty()) {
     return error;
@@ -366,8 +369,8 @@ std::string stage_change(const StagedChange& change, ClusterDocument* document) 
   return {};
 }
 
-std::string apply_staged(ClusterDocument* document) {
-  ClusterDocument next = *document;
+std::string apply_staged(ClusterConfig* document) {
+  ClusterConfig next = *document;
   for (const StagedChange& change : document->staged) {
     if (std::string error = apply_change(change, false, &next); !error.empty()) {
       return error;
@@ -378,22 +381,23 @@ std::string apply_staged(ClusterDocument* document) {
   return {};
 }
 
-std::string add_layers(ClusterDocument* given) {
-  ClusterDocument changed = *given;
-  ClusterDocument* document = &changed;
+std::string add_layers(ClusterConfig* given) {
+  ClusterConfig changed = *given;
+  ClusterConfig* document = &changed;
   // Process general patterns first, because a pattern's enclosing layer must already exist.
   std::vector<const Keyspace*> rows;
   for (const Keyspace& row : document->keyspaces) {
     rows.push_back(&row);
   }
-  std::ranges::sort(
-      rows, [](const Keyspace* a, const Keyspace* b) { return is_closer(b->pattern, a->pattern); });
+  std::ranges::sort(rows, [](const Keyspace* a, const Keyspace* b) {
+    return is_more_specific(b->pattern, a->pattern);
+  });
   for (const Keyspace* row : rows) {
     std::vector<std::string> patterns;
     for (const Layer& layer : document->layers) {
       patterns.push_back(layer.pattern);
     }
-    const uint32_t around = layer_around(patterns, row->pattern);
+    const uint32_t around = enclosing_layer(patterns, row->pattern);
     const bool is_layer = std::ranges::find(patterns, row->pattern) != patterns.end();
     if (row->copies == 0 || is_layer || row->copies == document->replicas_of_layer(around)) {
       continue;
@@ -409,13 +413,13 @@ std::string add_layers(ClusterDocument* given) {
     }
     Lists lists(document);
     const uint32_t most =
-        around == 0 ? document->replicas : document->layers[around - 1].copies_most;
+        around == 0 ? document->replicas : document->layers[around - 1].max_replicas;
     document->layers.push_back({row->pattern, static_cast<uint8_t>(most), 0});
     lists.add_layer(around);
     lists.assemble();
   }
   for (uint32_t layer = 1; layer <= document->layers.size(); ++layer) {
-    uint8_t& most = document->layers[layer - 1].copies_most;
+    uint8_t& most = document->layers[layer - 1].max_replicas;
     most = std::max(most, static_cast<uint8_t>(document->replicas_of_layer(layer)));
   }
   *given = std::move(changed);
@@ -426,31 +430,31 @@ namespace {
 
 /// Updates the layers whose replication factor is being lowered; no moves may be in progress. It
 /// completes a reduction whose catch-up moves have finished, and starts the next one if needed.
-void look_at_falls(ClusterDocument* document) {
+void update_replica_reductions(ClusterConfig* document) {
   for (uint32_t i = 0; i < document->layers.size(); ++i) {
     Layer& layer = document->layers[i];
     const auto wanted = static_cast<uint8_t>(document->replicas_of_layer(i + 1));
-    if (layer.falls_to == wanted) {
-      layer.copies_most = wanted;
+    if (layer.reducing_to == wanted) {
+      layer.max_replicas = wanted;
     }
-    layer.falls_to = layer.copies_most > wanted ? wanted : 0;
+    layer.reducing_to = layer.max_replicas > wanted ? wanted : 0;
   }
 }
 
 }  // namespace
 
-void start_moves(ClusterDocument* document) {
+void start_moves(ClusterConfig* document) {
   if (!document->moves.empty()) {
     return;
   }
-  look_at_falls(document);
+  update_replica_reductions(document);
   const Ring target = target_ring(document->ring, *document);
   Lists lists(document);
   for (PartitionIndex partition = 0; partition < lists.count(); ++partition) {
     const auto wanted = target.owners(partition);
     Owners owners(wanted.begin(), wanted.end());
     const uint32_t layer = partition / document->ring.slot_partitions();
-    const bool all_catch_up = layer != 0 && document->layers[layer - 1].falls_to != 0;
+    const bool all_catch_up = layer != 0 && document->layers[layer - 1].reducing_to != 0;
     if (is_same(owners, lists.owners(partition)) && !all_catch_up) {
       continue;
     }
@@ -464,9 +468,9 @@ void start_moves(ClusterDocument* document) {
   lists.assemble();
 }
 
-RingPlan plan_staged(const ClusterDocument& document) {
+RingPlan plan_staged(const ClusterConfig& document) {
   RingPlan plan;
-  ClusterDocument next = next_document(document);
+  ClusterConfig next = next_config(document);
   plan.error = apply_staged(&next);
   if (!plan.error.empty()) {
     return plan;
@@ -486,7 +490,7 @@ RingPlan plan_staged(const ClusterDocument& document) {
       plan.moves.push_back({partition, {from.begin(), from.end()}, {to.begin(), to.end()}});
     }
     for (const NodeId node : to) {
-      plan.copies_to_get[node] += contains(from, node) ? 0 : 1;
+      plan.replicas_to_receive[node] += contains(from, node) ? 0 : 1;
     }
     const std::size_t zone_count = zones_of(to, next);
     const uint32_t wanted = next.replicas_of(partition);
@@ -494,7 +498,7 @@ RingPlan plan_staged(const ClusterDocument& document) {
       plan.crowded.push_back({partition, to.size(), zone_count});
     }
   }
-  std::erase_if(plan.copies_to_get, [](const auto& entry) { return entry.second == 0; });
+  std::erase_if(plan.replicas_to_receive, [](const auto& entry) { return entry.second == 0; });
   plan.members = std::move(next.members);
   return plan;
 }

@@ -15,44 +15,44 @@
 namespace kindred {
 
 /// Returns a copy of the configuration with its epoch incremented.
-ClusterDocument next_document(const ClusterDocument& document);
+ClusterConfig next_config(const ClusterConfig& document);
 
 /// Returns whether `document` is a valid successor of `before`. It must have the same cluster,
 /// generation and ring size, and no flush timestamp or epoch may decrease. Voters check this.
-bool may_follow(const ClusterDocument& before, const ClusterDocument& document);
+bool may_follow(const ClusterConfig& before, const ClusterConfig& document);
 
 /// Finds a member by name, peer address ("host:port") or id (16 hex digits). Returns null if there
 /// is no match or the name is ambiguous.
-const Member* find_named(const ClusterDocument& document, std::string_view text);
+const Member* find_named(const ClusterConfig& document, std::string_view text);
 
 /// Formats a change for RING replies, for example "join node1 (127.0.0.1:17001)".
-std::string change_text(const StagedChange& change, const ClusterDocument& document);
+std::string change_text(const StagedChange& change, const ClusterConfig& document);
 
 /// Applies a change to the member list; a removal also updates the preference lists. Returns an
 /// empty string on success, or changes nothing and returns the error reply without the '-'.
 /// `may_lose` allows removing the only replica of a partition.
 [[nodiscard]] std::string apply_change(const StagedChange& change, bool may_lose,
-                                       ClusterDocument* document);
+                                       ClusterConfig* document);
 /// Stages a change if it is valid after those already staged. Returns errors like apply_change().
-[[nodiscard]] std::string stage_change(const StagedChange& change, ClusterDocument* document);
+[[nodiscard]] std::string stage_change(const StagedChange& change, ClusterConfig* document);
 /// Applies and clears all staged changes. Returns errors like apply_change().
-[[nodiscard]] std::string apply_staged(ClusterDocument* document);
+[[nodiscard]] std::string apply_staged(ClusterConfig* document);
 
 /// Adds a layer of partitions for each keyspace whose replication factor differs from that of its
 /// enclosing layer. The new partitions start with that layer's replicas and moves. Call this after
 /// changing keyspaces. Returns errors like apply_change().
-[[nodiscard]] std::string add_layers(ClusterDocument* document);
+[[nodiscard]] std::string add_layers(ClusterConfig* document);
 
 /// Recomputes the ring claim without the leaving members, and starts a move for each partition
 /// whose replicas change. Does nothing while moves are in progress. Call this last after any change
 /// to a configuration.
-void start_moves(ClusterDocument* document);
+void start_moves(ClusterConfig* document);
 
 /// A member's latest progress report.
 struct MemberProgress {
   uint64_t epoch = 0;  // The configuration epoch that all of the member's shards have applied.
   /// The sorted partitions whose replicas on the member are not fully bootstrapped.
-  std::vector<PartitionIndex> not_whole;
+  std::vector<PartitionIndex> not_bootstrapped;
   /// Whether the member has replicas or hints to hand off, or does not yet know that it is leaving.
   bool is_departing = false;
   uint8_t read_quorum = 0;  // The member's lowest read quorum for any key, or 0 if unknown.
@@ -64,7 +64,7 @@ using Progress = std::map<NodeId, MemberProgress>;
 /// Advances each move that is ready, and removes leaving members that hold no more data. Returns
 /// whether anything changed. `read_quorum` is assumed for members that have not reported theirs.
 [[nodiscard]] bool advance_moves(const Progress& progress, uint32_t read_quorum,
-                                 ClusterDocument* document);
+                                 ClusterConfig* document);
 
 /// The effect of committing the staged changes, after any moves in progress have finished.
 struct RingPlan {
@@ -82,9 +82,10 @@ struct RingPlan {
   std::string error;  // Why the changes cannot be committed. If set, the other fields are empty.
   std::vector<Member> members;
   std::vector<PartitionMove> moves;  // The partitions whose replicas change, in ascending order.
-  std::map<NodeId, uint32_t> copies_to_get;  // The number of replicas that each node receives.
+  std::map<NodeId, uint32_t>
+      replicas_to_receive;        // The number of replicas that each node receives.
   std::vector<Crowding> crowded;  // Zones are considered only if there are several.
 };
-RingPlan plan_staged(const ClusterDocument& document);
+RingPlan plan_staged(const ClusterConfig& document);
 
 }  // namespace kindred

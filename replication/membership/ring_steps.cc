@@ -28,8 +28,8 @@ bool has_majority(std::span<const NodeId> list, uint64_t epoch, const Progress& 
 /// Returns whether the old replicas that may be on an earlier epoch are too few to form a read
 /// quorum. Otherwise they could serve reads that miss writes acknowledged only by the new replicas.
 /// Each node configures its own R, so the lowest one applies.
-bool is_read_no_more(std::span<const NodeId> owners, uint64_t epoch, uint32_t read_quorum,
-                     const Progress& progress) {
+bool old_replicas_cannot_serve(std::span<const NodeId> owners, uint64_t epoch, uint32_t read_quorum,
+                               const Progress& progress) {
   std::size_t behind = 0;
   uint32_t least = std::numeric_limits<uint32_t>::max();
   for (const NodeId node : owners) {
@@ -49,22 +49,22 @@ bool all_whole(std::span<const NodeId> list, PartitionIndex partition, uint64_t 
   return std::ranges::all_of(list, [&](NodeId node) {
     const auto told = progress.find(node);
     return told != progress.end() && told->second.epoch >= epoch &&
-           !std::ranges::binary_search(told->second.not_whole, partition);
+           !std::ranges::binary_search(told->second.not_bootstrapped, partition);
   });
 }
 
 bool may_advance(const Move& move, std::span<const NodeId> owners, uint64_t own_epoch,
                  uint32_t read_quorum, const Progress& progress) {
   return has_majority(owners, own_epoch, progress) &&
-         has_majority(move.new_owners, own_epoch, progress) &&
+         has_majority(move.new_replicas, own_epoch, progress) &&
          (move.phase == MovePhase::kReadNew
-              ? is_read_no_more(owners, own_epoch, read_quorum, progress)
-              : all_whole(move.new_owners, move.partition, own_epoch, progress));
+              ? old_replicas_cannot_serve(owners, own_epoch, read_quorum, progress)
+              : all_whole(move.new_replicas, move.partition, own_epoch, progress));
 }
 
 /// Removes each leaving member that is in no preference list and has reported, at the latest
 /// partition epoch, that it has nothing left to hand off.
-bool drop_departed(const Progress& progress, ClusterDocument* document) {
+bool drop_departed(const Progress& progress, ClusterConfig* document) {
   const uint64_t last_epoch =
       document->epochs.empty() ? 1 : *std::ranges::max_element(document->epochs);
   const Lists lists(document);
@@ -77,7 +77,7 @@ bool drop_departed(const Progress& progress, ClusterDocument* document) {
 
 }  // namespace
 
-bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterDocument* document) {
+bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterConfig* document) {
   Lists lists(document);
   bool has_advanced = false;
   for (const Move& move : document->moves) {
@@ -92,7 +92,7 @@ bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterDocume
       next.phase = MovePhase::kReadNew;
       lists.set_move(partition, std::move(next));
     } else {
-      lists.set_owners(partition, move.new_owners);
+      lists.set_owners(partition, move.new_replicas);
       lists.set_move(partition, std::nullopt);
     }
   }

@@ -15,7 +15,7 @@ void RumourQueue::add(const Rumour& rumour) {
   waiting_.push_back({rumour, 0, ++last_added_});
 }
 
-void RumourQueue::tell(std::size_t count, uint32_t tellings, std::vector<Rumour>* out) {
+void RumourQueue::tell(std::size_t count, uint32_t max_transmissions, std::vector<Rumour>* out) {
   const auto sooner = [](const Waiting& a, const Waiting& b) {
     return a.told != b.told ? a.told < b.told : a.added > b.added;
   };
@@ -27,7 +27,7 @@ void RumourQueue::tell(std::size_t count, uint32_t tellings, std::vector<Rumour>
     out->push_back(each->rumour);
     ++each->told;
   }
-  std::erase_if(waiting_, [&](const Waiting& each) { return each.told >= tellings; });
+  std::erase_if(waiting_, [&](const Waiting& each) { return each.told >= max_transmissions; });
 }
 
 }  // namespace kindred

@@ -30,8 +30,9 @@ struct Rumour {
 class RumourQueue {
  public:
   void add(const Rumour& rumour);
-  /// Appends up to `count` rumours to `out`, and drops those that have been sent `tellings` times.
-  void tell(std::size_t count, uint32_t tellings, std::vector<Rumour>* out);
+  /// Appends up to `count` rumours to `out`, and drops those that have been sent
+  /// `max_transmissions` times.
+  void tell(std::size_t count, uint32_t max_transmissions, std::vector<Rumour>* out);
   void clear() { waiting_.clear(); }
   std::size_t size() const { return waiting_.size(); }
 

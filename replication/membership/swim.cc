@@ -39,9 +39,9 @@ void Swim::set_members(std::span<const NodeId> others) {
   pass_.clear();
   const auto is_gone = [this](NodeId id) { return find_peer(id) == nullptr; };
   std::erase_if(suspected_, is_gone);
-  std::erase_if(questions_, [&](const Question& each) { return is_gone(each.member); });
-  for (Question& question : questions_) {
-    question.asked_for = is_gone(question.asked_for) ? 0 : question.asked_for;
+  std::erase_if(probes_, [&](const Probe& each) { return is_gone(each.member); });
+  for (Probe& probe : probes_) {
+    probe.asked_for = is_gone(probe.asked_for) ? 0 : probe.asked_for;
   }
   if (now_us_ != 0) {
     end_step();
@@ -60,7 +60,7 @@ void Swim::look_at(NodeId member, uint64_t now_us, SwimEffects* effects) {
   effects_ = effects;
   now_us_ = begin_step(now_us);
   if (SwimPeer* peer = find_peer(member); peer != nullptr && peer->link != LinkState::kUp) {
-    ask_sooner(*peer);
+    probe_early(*peer);
   }
   end_step();
 }
@@ -75,7 +75,7 @@ void Swim::expect(NodeId member, uint64_t now_us, SwimEffects* effects) {
       peer->is_up = true;
       effects_->changes.push_back({member, true});
     }
-    ask_sooner(*peer);
+    probe_early(*peer);
   }
   end_step();
 }
@@ -88,7 +88,7 @@ void Swim::link_lost(NodeId member, uint64_t now_us, SwimEffects* effects) {
     link_failed(*peer);
     if (was_asked && peer->word.state == SwimState::kAlive) {
       ask(*peer);
-      ask_helpers(questions_.back());
+      probe_indirectly(probes_.back());
     }
   }
   end_step();
@@ -97,7 +97,7 @@ void Swim::link_lost(NodeId member, uint64_t now_us, SwimEffects* effects) {
 void Swim::tick(uint64_t now_us, SwimEffects* effects) {
   effects_ = effects;
   now_us_ = begin_step(now_us);
-  expire_questions();
+  expire_probes();
   expire_suspicions();
   if (!peers_.empty() && next_period_us_ <= now_us_) {
     begin_period();
@@ -173,14 +173,14 @@ uint64_t Swim::deadline() const {
     return kNever;
   }
   uint64_t next = next_period_us_;
-  for (const Question& question : questions_) {
-    const SwimPeer* peer = find(question.member);
-    next = std::min(next, question.sent_us + config_.silence_us_max);
-    if (!question.helpers_asked) {
-      next = std::min(next, question.sent_us + late_us(*peer));
+  for (const Probe& probe : probes_) {
+    const SwimPeer* peer = find(probe.member);
+    next = std::min(next, probe.sent_us + config_.link_timeout_us_max);
+    if (!probe.helpers_asked) {
+      next = std::min(next, probe.sent_us + late_us(*peer));
     }
-    if (!question.is_judged) {
-      next = std::min(next, question.sent_us + config_.period_us);
+    if (!probe.is_evaluated) {
+      next = std::min(next, probe.sent_us + config_.period_us);
     }
     if (peer->link != LinkState::kDown && peer->unanswered_since_us != 0) {
       next = std::min(next, peer->unanswered_since_us + silence_us(*peer));
@@ -239,10 +239,10 @@ void Swim::begin_period() {
 // Probes members with an outstanding reply again, so that one lost message does not mark them down.
 void Swim::probe_doubtful() {
   std::vector<NodeId> doubtful;
-  for (const Question& question : questions_) {
-    const SwimPeer* peer = find(question.member);
+  for (const Probe& probe : probes_) {
+    const SwimPeer* peer = find(probe.member);
     if (peer->probed_us != now_us_ && peer->is_up && doubtful.size() < kDoubtfulMax) {
-      doubtful.push_back(question.member);
+      doubtful.push_back(probe.member);
     }
   }
   for (const NodeId id : doubtful) {
@@ -272,32 +272,32 @@ void Swim::probe_one_lost() {
 
 // Suspects a member that answered neither direct nor indirect probes. If no other member has
 // replied either, this node is probably isolated and raises no suspicion.
-void Swim::judge(Question& question) {
-  question.is_judged = true;
-  SwimPeer* peer = find_peer(question.member);
-  const bool is_isolated = heard_us_ <= question.sent_us;
+void Swim::check_probe(Probe& probe) {
+  probe.is_evaluated = true;
+  SwimPeer* peer = find_peer(probe.member);
+  const bool is_isolated = heard_us_ <= probe.sent_us;
   if (!is_isolated && peer->word.state == SwimState::kAlive) {
     accuse(*peer);
   }
 }
 
-void Swim::expire_questions() {
-  for (std::size_t i = 0; i < questions_.size(); ++i) {
-    Question& question = questions_[i];
-    SwimPeer* peer = find_peer(question.member);
-    if (!question.helpers_asked && question.sent_us + late_us(*peer) <= now_us_) {
-      ask_helpers(question);
+void Swim::expire_probes() {
+  for (std::size_t i = 0; i < probes_.size(); ++i) {
+    Probe& probe = probes_[i];
+    SwimPeer* peer = find_peer(probe.member);
+    if (!probe.helpers_asked && probe.sent_us + late_us(*peer) <= now_us_) {
+      probe_indirectly(probe);
     }
-    if (!question.is_judged && question.sent_us + config_.period_us <= now_us_) {
-      judge(question);
+    if (!probe.is_evaluated && probe.sent_us + config_.period_us <= now_us_) {
+      check_probe(probe);
     }
     if (peer->link != LinkState::kDown && peer->unanswered_since_us != 0 &&
         peer->unanswered_since_us + silence_us(*peer) <= now_us_) {
       link_failed(*peer);
     }
   }
-  std::erase_if(questions_, [this](const Question& question) {
-    return question.sent_us + config_.silence_us_max <= now_us_;
+  std::erase_if(probes_, [this](const Probe& probe) {
+    return probe.sent_us + config_.link_timeout_us_max <= now_us_;
   });
 }
 
@@ -317,23 +317,23 @@ void Swim::expire_suspicions() {
       // refutation.
       peer->suspicion_ends_us = now_us_ + suspicion_us();
       suspected_.push_back(id);
-      ask_sooner(*peer);
+      probe_early(*peer);
     } else {
-      take_word(*peer, {id, peer->word.incarnation, SwimState::kDead, peer->word.flags},
-                Source::kOther);
+      apply_rumour(*peer, {id, peer->word.incarnation, SwimState::kDead, peer->word.flags},
+                   Source::kOther);
     }
   }
 }
 
 bool Swim::answered_lately(const SwimPeer& peer) const {
   return peer.link == LinkState::kUp &&
-         now_us_ < peer.answered_us + config_.silence_us_max + config_.period_us;
+         now_us_ < peer.answered_us + config_.link_timeout_us_max + config_.period_us;
 }
 
 bool Swim::answered_since_suspected(const SwimPeer& peer) const {
   return peer.link == LinkState::kUp &&
          (peer.suspicion_began_us != 0 ? peer.answered_us > peer.suspicion_began_us
-                                       : now_us_ < peer.answered_us + config_.silence_us_min);
+                                       : now_us_ < peer.answered_us + config_.link_timeout_us_min);
 }
 
 uint64_t Swim::late_us(const SwimPeer& peer) const {
@@ -342,8 +342,8 @@ uint64_t Swim::late_us(const SwimPeer& peer) const {
 }
 
 uint64_t Swim::silence_us(const SwimPeer& peer) const {
-  return std::clamp(peer.answers.elapsed_us_at(silence_deviations_), config_.silence_us_min,
-                    config_.silence_us_max);
+  return std::clamp(peer.answers.elapsed_us_at(silence_deviations_), config_.link_timeout_us_min,
+                    config_.link_timeout_us_max);
 }
 
 uint64_t Swim::suspicion_us() const {

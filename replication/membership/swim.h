@@ -13,11 +13,11 @@
 namespace kindred {
 
 enum class SwimKind : uint8_t {
-  kPing = 1,  // A direct probe.
-  kAck = 2,  // Confirms that `subject` is alive, directly or after an indirect probe.
+  kPing = 1,     // A direct probe.
+  kAck = 2,      // Confirms that `subject` is alive, directly or after an indirect probe.
   kPingRequest,  // Asks the recipient to probe `subject` on the sender's behalf.
-  kDigest,  // Hashes of the sender's rumours, one per bucket.
-  kExchange,  // The sender's rumours in the differing `buckets`. Expects a reply.
+  kDigest,       // Hashes of the sender's rumours, one per bucket.
+  kExchange,     // The sender's rumours in the differing `buckets`. Expects a reply.
   kExchangeReply,
 };
 
@@ -27,8 +27,8 @@ struct SwimMessage {
   uint64_t sequence = 0;  // The probe's sequence number, which the ack repeats.
   NodeId subject = 0;
   uint64_t incarnation = 0;  // The sender's incarnation.
-  uint8_t flags = 0;  // The sender's flags.
-  uint32_t buckets = 0;  // A bit mask of buckets, for kExchange and kExchangeReply.
+  uint8_t flags = 0;         // The sender's flags.
+  uint32_t buckets = 0;      // A bit mask of buckets, for kExchange and kExchangeReply.
   std::vector<Rumour> rumours;
   std::vector<uint64_t> digests;  // The bucket hashes, for kDigest.
   friend bool operator==(const SwimMessage&, const SwimMessage&) = default;
@@ -61,14 +61,14 @@ struct SwimConfig {
   uint64_t period_us = 500'000;
   uint32_t fan_out = 6;  // The number of members probed in each period.
   uint32_t helpers = 3;
-  uint32_t rumours_a_message = 48;  // This keeps a message at about one kilobyte.
-  uint64_t exchange_us = 2'000'000;  // The mean interval between digest exchanges.
+  uint32_t rumours_per_message = 48;  // This keeps a message at about one kilobyte.
+  uint64_t exchange_us = 2'000'000;   // The mean interval between digest exchanges.
   // Indirect probes start when phi reaches 3, but the delay is clamped to these bounds.
   uint64_t late_us_min = 150'000;
   uint64_t late_us_max = 400'000;
   // A link is down if no probe is answered until phi reaches 8, clamped to these bounds.
-  uint64_t silence_us_min = 1'200'000;
-  uint64_t silence_us_max = 2'000'000;
+  uint64_t link_timeout_us_min = 1'200'000;
+  uint64_t link_timeout_us_max = 2'000'000;
   // A suspected member is declared dead unless it refutes the suspicion within this time. The time
   // grows with each doubling of the cluster, because a refutation takes longer to spread.
   uint64_t suspicion_us = 600'000;
@@ -94,7 +94,7 @@ struct SwimPeer {
   LinkState link = LinkState::kUnknown;
   bool is_up = false;
   AccrualEstimator answers;
-  uint64_t answered_us = 0;  // The time of the last reply, excluding this node's pauses.
+  uint64_t answered_us = 0;          // The time of the last reply, excluding this node's pauses.
   uint64_t unanswered_since_us = 0;  // The time of the oldest unanswered probe, or 0 for none.
   uint64_t probed_us = 0;
   uint64_t accepted_from = 0;  // Replies with a lower sequence number are ignored.
@@ -117,7 +117,7 @@ class Swim {
  public:
   static constexpr uint64_t kNever = UINT64_MAX;
   static constexpr std::size_t kBuckets = 32;
-  static constexpr std::size_t kRumoursMax = 64;  // The rumour limit for ordinary messages.
+  static constexpr std::size_t kRumoursMax = 64;      // The rumour limit for ordinary messages.
   static constexpr std::size_t kExchangedMax = 1024;  // The rumour limit for exchanges.
   /// The largest accepted increase of an incarnation. This keeps a corrupt or hostile rumour from
   /// using a value so high that the member could never refute it.
@@ -171,14 +171,14 @@ class Swim {
   const SwimMetrics& metrics() const { return metrics_; }
 
  private:
-  struct Question {
+  struct Probe {
     uint64_t sequence = 0;
     NodeId member = 0;
     uint64_t sent_us = 0;
     uint64_t slept_us = 0;  // The value of `paused_us_` when the probe was sent.
     bool helpers_asked = false;
-    bool is_judged = false;  // Whether this probe can no longer raise a suspicion.
-    NodeId asked_for = 0;  // The node that requested this indirect probe, or 0.
+    bool is_evaluated = false;  // Whether this probe can no longer raise a suspicion.
+    NodeId asked_for = 0;       // The node that requested this indirect probe, or 0.
     uint64_t their_sequence = 0;
   };
   /// The origin of a rumour: the member that it describes, another member, or a digest exchange.
@@ -194,8 +194,8 @@ class Swim {
   void begin_period();
   void probe_one_lost();
   void probe_doubtful();
-  void judge(Question& question);
-  void expire_questions();
+  void check_probe(Probe& probe);
+  void expire_probes();
   void expire_suspicions();
   bool answered_lately(const SwimPeer& peer) const;
   bool answered_since_suspected(const SwimPeer& peer) const;
@@ -207,8 +207,8 @@ class Swim {
   // Message and rumour handling.
   void send(NodeId to, SwimMessage message);
   void ask(SwimPeer& peer, const Rumour* accusation = nullptr);
-  void ask_sooner(SwimPeer& peer, const Rumour* accusation = nullptr);
-  void ask_helpers(Question& question);
+  void probe_early(SwimPeer& peer, const Rumour* accusation = nullptr);
+  void probe_indirectly(Probe& probe);
   void answered(SwimPeer& peer, uint64_t sequence);
   void on_ping(SwimPeer& from, const SwimMessage& message);
   void on_ack(SwimPeer& from, const SwimMessage& message);
@@ -217,11 +217,11 @@ class Swim {
   void on_exchange(const SwimPeer& from, const SwimMessage& message);
   bool hear(const Rumour& rumour, Source source);
   void hear_of_self(const Rumour& rumour);
-  void take_word(SwimPeer& peer, const Rumour& rumour, Source source);
+  void apply_rumour(SwimPeer& peer, const Rumour& rumour, Source source);
   void accuse(SwimPeer& peer);
   void begin_exchange();
   std::vector<uint64_t> digests() const;
-  std::vector<Rumour> words_in(uint32_t buckets) const;
+  std::vector<Rumour> rumours_in(uint32_t buckets) const;
   bool is_valid(const SwimMessage& message) const;
 
   Rumour self_;
@@ -232,7 +232,7 @@ class Swim {
   SwimMetrics metrics_;
   std::vector<SwimPeer> peers_;  // Sorted by id.
   RumourQueue rumours_;
-  std::vector<Question> questions_;  // Outstanding probes, sorted by sequence number.
+  std::vector<Probe> probes_;  // Outstanding probes, sorted by sequence number.
   uint64_t last_sequence_;
   std::vector<NodeId> suspected_;
   std::vector<NodeId> pass_;  // The shuffled probe order for the current pass over all members.
@@ -242,7 +242,7 @@ class Swim {
   uint64_t now_us_ = 0;  // The current time, excluding this node's pauses.
   uint64_t paused_us_ = 0;
   uint64_t deadline_us_ = 0;  // The next deadline, on the same clock as `now_us_`.
-  uint64_t heard_us_ = 0;  // The time of the last reply from any member, or the start time.
+  uint64_t heard_us_ = 0;     // The time of the last reply from any member, or the start time.
   uint64_t next_period_us_ = 0;
   uint64_t next_exchange_us_ = 0;
   SwimEffects* effects_ = nullptr;  // The output of the current call.

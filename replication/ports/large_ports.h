@@ -32,10 +32,10 @@ class LargeRecordPorts {
   /// either direction, or 0 if it made none recently. Given a key hash, it returns when any node
   /// last worked on a large record of that key. Callers extend their deadlines while there is
   /// progress.
-  [[nodiscard]] virtual uint64_t moved_us(MessageId /*id*/) const { return 0; }
+  [[nodiscard]] virtual uint64_t progress_us(MessageId /*id*/) const { return 0; }
   /// Reports progress on a large record of the key.
-  virtual void note_moved(uint64_t /*key_hash*/) {}
-  /// Pass this to moved_us() to get the latest progress on any key. No message has this id.
+  virtual void note_progress(uint64_t /*key_hash*/) {}
+  /// Pass this to progress_us() to get the latest progress on any key. No message has this id.
   static constexpr MessageId kAnyKey = ~MessageId{0};
   /// Returns true if the disk can hold a record of this size and still have space for small writes.
   [[nodiscard]] virtual bool has_room_for(size_t /*bytes*/) { return true; }
@@ -47,7 +47,7 @@ class LargeRecordPorts {
   }
 
   /// A task that runs in the background because it would block the shard's thread for too long.
-  struct Aside {
+  struct BackgroundComputation {
     using MakeRecord = std::function<Value(uint64_t key_hash, const State& state)>;
     uint64_t key_hash = 0;
     size_t bytes = 0;  // The approximate number of bytes that the task copies.
@@ -56,11 +56,12 @@ class LargeRecordPorts {
     /// Runs on the shard's thread after `compute` has finished.
     std::function<void(Now now)> then;
   };
-  [[nodiscard]] virtual bool runs_aside() const { return false; }
-  /// Starts a background task. Requires runs_aside().
-  virtual void run_aside(Aside&& /*work*/) {}
+  [[nodiscard]] virtual bool has_background_threads() const { return false; }
+  /// Starts a background task. Requires has_background_threads().
+  virtual void run_in_background(BackgroundComputation&& /*work*/) {}
   /// Stores a large collection like ShardPorts::store(), but returns in constant time. The shard
-  /// may modify the collection afterwards, and then stores it again. Requires runs_aside().
+  /// may modify the collection afterwards, and then stores it again. Requires
+  /// has_background_threads().
   [[nodiscard]] virtual StoreStatus store_collection(
       const KeyRef& /*key*/, const std::shared_ptr<const Collection>& /*all*/,
       Durability /*durability*/, StoreToken /*token*/) {
@@ -71,7 +72,7 @@ class LargeRecordPorts {
   [[nodiscard]] virtual bool keeps_collections() const { return false; }
   /// Announces that a record encoded in the background is about to be used, so that it is not
   /// verified or encoded again.
-  virtual void take_up_made(uint64_t /*key_hash*/, const Value& /*record*/) {}
+  virtual void adopt_encoded(uint64_t /*key_hash*/, const Value& /*record*/) {}
 };
 
 }  // namespace kindred

@@ -30,13 +30,13 @@ struct FindLeader {
 struct FindLeaderReply {
   enum class Status : uint8_t {
     kFound = 0,
-    kDeclined,  // This replica is not suitable as a leader, but another one may be.
+    kDeclined,    // This replica is not suitable as a leader, but another one may be.
     kNoMajority,  // Too few replicas are able to vote.
   };
   Status status = Status::kFound;
   Term term = 0;
   NodeId leader = 0;
-  NodeId relay = 0;  // A node that can reach the leader, in case the requester cannot.
+  NodeId relay = 0;       // A node that can reach the leader, in case the requester cannot.
   LogPosition committed;  // The last entry that the sender knows to be committed.
 };
 
@@ -49,9 +49,9 @@ struct VoteReply {
   enum class Status : uint8_t {
     kGranted = 0,
     kSuperseded,  // The voter has promised a later term.
-    kHasLeader,  // The pre-vote is refused because the voter recently heard from `promise.leader`.
-    kIsLeader,  // The pre-vote is refused because the voter is the leader or a candidate.
-    kUnable,  // The voter cannot store its vote.
+    kHasLeader,   // The pre-vote is refused because the voter recently heard from `promise.leader`.
+    kIsLeader,    // The pre-vote is refused because the voter is the leader or a candidate.
+    kUnable,      // The voter cannot store its vote.
   };
   Term term = 0;  // The term from the VoteRequest.
   Status status = Status::kGranted;
@@ -71,10 +71,10 @@ struct VoteReply {
 /// Sent by a leader to replicate entries, announce a commit or confirm that it still leads.
 struct AppendRequest {
   Term term = 0;
-  uint64_t probe = 0;  // If not 0, the follower replies immediately and echoes this number.
-  LogBase base;  // The follower may drop the entries up to this position.
+  uint64_t probe = 0;     // If not 0, the follower replies immediately and echoes this number.
+  LogBase base;           // The follower may drop the entries up to this position.
   LogPosition inherited;  // The last entry in the leader's log from before its own term.
-  LogPosition previous;  // The position of the entry that precedes `entries`.
+  LogPosition previous;   // The position of the entry that precedes `entries`.
   LogIndex committed = 0;
   std::vector<SharedEntry> entries;
   bool can_execute = true;  // False if the sender leads only in order to decide earlier entries.
@@ -83,9 +83,9 @@ struct AppendRequest {
 struct AppendReply {
   enum class Status : uint8_t {
     kOk = 0,
-    kMismatch,  // The follower lacks the entry AppendRequest::previous.
+    kMismatch,    // The follower lacks the entry AppendRequest::previous.
     kSuperseded,  // The follower has promised the later term given in `term`.
-    kUnable,  // The follower currently cannot store entries.
+    kUnable,      // The follower currently cannot store entries.
   };
   Term term = 0;
   Status status = Status::kOk;
@@ -93,10 +93,10 @@ struct AppendReply {
   bool is_recovering = false;
   bool can_lead = false;
   bool can_sync = false;
-  uint64_t probe = 0;  // The highest AppendRequest::probe received in this term.
+  uint64_t probe = 0;     // The highest AppendRequest::probe received in this term.
   LogIndex received = 0;  // The follower's log matches the leader's up to this index.
-  LogIndex stored = 0;  // The follower's log is durable up to this index.
-  LogIndex applied = 0;  // The follower has durably applied the entries up to this index.
+  LogIndex stored = 0;    // The follower's log is durable up to this index.
+  LogIndex applied = 0;   // The follower has durably applied the entries up to this index.
   LogIndex base = 0;
 };
 
@@ -154,8 +154,8 @@ struct ExecuteReply {
     /// This attempt was not executed, because the receiver does not lead in the requested term.
     kRefused,
     kOutOfOrder,  // This attempt was not executed, because its predecessor has not arrived.
-    kDeposed,  // The receiver is no longer the leader, and may have logged the request.
-    kMissing,  // A status query found that the leader is not working on the request.
+    kDeposed,     // The receiver is no longer the leader, and may have logged the request.
+    kMissing,     // A status query found that the leader is not working on the request.
     /// A status query found that the request is waiting for work that is making progress.
     kInProgress,
     kUnknown,  // The leader cannot tell whether an earlier attempt was executed.

@@ -30,7 +30,7 @@ struct LogPosition {
 /// Identifies an atomic request across retries.
 struct RequestId {
   uint64_t source = 0;  // A random id for the forwarding shard, chosen each time its node starts.
-  Stamp sequence = 0;  // An increasing number based on the forwarding node's clock.
+  Stamp sequence = 0;   // An increasing number based on the forwarding node's clock.
 
   friend constexpr auto operator<=>(const RequestId&, const RequestId&) = default;
 };
@@ -61,7 +61,7 @@ struct KeyEffect {
   /// The key, including its database prefix. Its partition is neither stored nor sent.
   KeyHolder key;
   Value record;  // The encoded full state or delta, which owns its bytes.
-  Dot highest;  // The key's highest dot after the entry is applied.
+  Dot highest;   // The key's highest dot after the entry is applied.
   /// Zero if `record` is a full state. Otherwise it is a delta, whose context lists the dots that
   /// were added or removed. The delta then holds all that `through.actor` did to the key after the
   /// timestamp `after`, up to `through.stamp`.
@@ -80,7 +80,7 @@ inline size_t effect_bytes(const std::vector<KeyEffect>& effects) {
 
 /// Identifies one attempt of a cross-partition transaction (docs/design/two-phase-commit.md).
 struct TransactionId {
-  uint16_t home = 0;  // The partition whose leader coordinates the transaction.
+  uint16_t home = 0;    // The partition whose leader coordinates the transaction.
   uint64_t number = 0;  // A counter that starts at a random value in each term.
 
   friend constexpr auto operator<=>(const TransactionId&, const TransactionId&) = default;
@@ -102,8 +102,8 @@ struct DecisionRecord {
 /// The effects and replies of a batch of requests. An entry does not change once it is in a log.
 struct LogEntry {
   LogPosition position;
-  Term previous_term = 0;  // The term of the preceding entry.
-  bool must_sync = false;  // True if a request in the batch asked for a synced write (DW).
+  Term previous_term = 0;          // The term of the preceding entry.
+  bool must_sync = false;          // True if a request in the batch asked for a synced write (DW).
   std::vector<KeyEffect> effects;  // One effect for each key, sorted by key hash.
   std::vector<LoggedReply> replies;
   /// The plain SETs, written outside the log, whose values the requests read.

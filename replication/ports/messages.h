@@ -44,7 +44,7 @@ struct Rounds {
 
 /// A placeholder that is sent instead of a large collection's record. The receiver fetches the
 /// differences with DifferenceFetch. The placeholder cannot be decoded as a record.
-inline constexpr std::string_view kRecordLeftOut = "\x03";
+inline constexpr std::string_view kRecordOmitted = "\x03";
 
 /// Asks a node to merge a state into its replica and to acknowledge once the result is stored.
 struct Replicate {
@@ -61,13 +61,13 @@ struct Replicate {
 enum class AckStatus : uint8_t {
   kStored = 0,
   /// The write is stored, but the replica is bootstrapping and does not count towards the quorum.
-  kFilling,
+  kBootstrapping,
   kNotOwner,  // The receiver has no usable replica of the partition.
-  kFailed,  // The storage engine refused the write.
-  kRefused,  // The record is corrupt, or the write is older than the last flush.
+  kFailed,    // The storage engine refused the write.
+  kRefused,   // The record is corrupt, or the write is older than the last flush.
   kOverloaded,
-  kStale,  // The write was refused because the sender's epoch is older than the receiver's.
-  kBehind,  // The write was refused because the receiver's epoch is older than the sender's.
+  kStale,    // The write was refused because the sender's epoch is older than the receiver's.
+  kBehind,   // The write was refused because the receiver's epoch is older than the sender's.
   kUnclean,  // The write was refused because it may contain data that has since been reaped.
 };
 
@@ -78,7 +78,7 @@ struct ReplicateAck {
   /// The replica's highest dot for the key before this write, including unapplied log entries.
   Dot highest;
   Round round = 0;  // With kUnclean, the last reap round that the replica knows to be committed.
-  Term term = 0;  // The replica's leader term when it merged the write.
+  Term term = 0;    // The replica's leader term when it merged the write.
   bool is_leader = false;  // True if the replica was the established leader of that term.
 };
 
@@ -89,7 +89,7 @@ struct Fetch {
   KeyRef key;
   bool full_state = false;
   bool from_hints = false;  // If true, the receiver acts as a fallback node and reads its hints.
-  /// If true, the receiver may send kRecordLeftOut instead of a large collection's full state.
+  /// If true, the receiver may send kRecordOmitted instead of a large collection's full state.
   bool unless_large = false;
   /// The receiver sets this for FetchReply::is_undecided. It is never transmitted.
   bool is_undecided = false;
@@ -99,11 +99,11 @@ struct Fetch {
 
 enum class FetchStatus : uint8_t {
   kOk = 0,
-  kFilling,
+  kBootstrapping,
   kNotOwner,
   kFailed,
   kOverloaded,
-  kStale,  // The sender's epoch is older than the receiver's.
+  kStale,   // The sender's epoch is older than the receiver's.
   kBehind,  // The receiver's epoch is older than the sender's.
   kNoHint,  // The fallback node has no hint for the key.
 };
@@ -128,12 +128,12 @@ struct RangeEntry {
   /// transmitted.
   Digest outlined = 0;
 
-  bool is_left_out() const { return record == kRecordLeftOut; }
+  bool is_omitted() const { return record == kRecordOmitted; }
 };
 
 /// A message about a partition's leader or log. The receiver routes it by its partition.
 struct LeaderMessage {
-  /// Identifies the transfer of a large message; see LargeRecordPorts::moved_us().
+  /// Identifies the transfer of a large message; see LargeRecordPorts::progress_us().
   MessageId id = 0;
   Epoch epoch = 0;
   Rounds rounds;
@@ -143,24 +143,24 @@ struct LeaderMessage {
 
 /// A client request that is forwarded to another node for coordination. The receiver runs or
 /// refuses it, and never forwards it to another coordinator.
-struct PassOn {
+struct Forward {
   MessageId id = 0;
   Epoch epoch = 0;
   const Operation* operation = nullptr;
   bool as_fallback = false;  // True if the sender cannot reach a fully bootstrapped replica.
 };
 
-enum class PassOnStatus : uint8_t {
+enum class ForwardStatus : uint8_t {
   kDone = 0,  // The request ran, and the reply holds its outcome.
-  kRefused,  // The receiver cannot coordinate the request, so the sender should try another node.
+  kRefused,   // The receiver cannot coordinate the request, so the sender should try another node.
   kOverloaded,  // The request did not run because the receiver is overloaded.
-  kStale,  // The request did not run because the sender's epoch is older.
-  kBehind,  // The request did not run because the receiver's epoch is older.
+  kStale,       // The request did not run because the sender's epoch is older.
+  kBehind,      // The request did not run because the receiver's epoch is older.
 };
 
-struct PassOnReply {
+struct ForwardReply {
   MessageId id = 0;
-  PassOnStatus status = PassOnStatus::kDone;
+  ForwardStatus status = ForwardStatus::kDone;
   const Outcome* outcome = nullptr;  // Set if the status is kDone.
 };
 
@@ -181,7 +181,7 @@ struct FetchRange {
   /// `last_slot` and `last_hash` are the inclusive end of the range.
   uint16_t last_slot = kSlotCount - 1;
   uint64_t last_hash = ~uint64_t{0};
-  /// If true, storage may return kRecordLeftOut for a huge collection, and the shard substitutes a
+  /// If true, storage may return kRecordOmitted for a huge collection, and the shard substitutes a
   /// summary (see RangeEntry). The flag is never transmitted.
   bool takes_outlines = false;
 };
@@ -256,7 +256,7 @@ enum class RoundPart : uint8_t {
   /// Asks each member to confirm that it has no hint from before the round and will accept none.
   kBar,
   kCommit,  // Tells each replica that the round is committed.
-  kAsk,  // Asks a replica for the partition's current reap round.
+  kAsk,     // Asks a replica for the partition's current reap round.
 };
 
 /// A request in the reap round protocol, which removes tombstones (docs/design/reaping.md).
@@ -267,17 +267,17 @@ struct RoundCall {
   uint64_t document = 0;  // The sender's version of the cluster configuration.
   uint16_t partition = 0;
   Round round = 0;
-  Round base = 0;  // The last round that was committed before `round`.
+  Round base = 0;                   // The last round that was committed before `round`.
   std::span<const ActorId> in_use;  // For kCommit, the replicas' current actors in ascending order.
   std::span<const ReapItem> items;  // For kPrepare and kCommit, the keys to clean up.
 };
 
 enum class RoundStatus : uint8_t {
   kOk = 0,
-  kNotNow,  // The replica is bootstrapping or moving, or has a different cluster configuration.
-  kHints,  // The node still has hints for the partition or a replica to hand off.
+  kNotNow,   // The replica is bootstrapping or moving, or has a different cluster configuration.
+  kHints,    // The node still has hints for the partition or a replica to hand off.
   kUnequal,  // None of the items matches the replica's state.
-  kFailed,  // The storage engine reported an error.
+  kFailed,   // The storage engine reported an error.
 };
 
 struct RoundReply {
@@ -292,8 +292,8 @@ struct RoundReply {
 /// The status of a client that is blocked on a key.
 enum class AwaitPart : uint8_t {
   kBegin = 0,  // The client found nothing and has started to wait.
-  kStill,  // The client is still waiting. This is sent periodically.
-  kEnd,  // The client has stopped waiting.
+  kStill,      // The client is still waiting. This is sent periodically.
+  kEnd,        // The client has stopped waiting.
 };
 
 /// Tells a replica that a client is blocked on a key (docs/design/waiting.md). The replica responds
@@ -317,7 +317,7 @@ struct Wake {
 
 enum class DifferencePart : uint8_t {
   kPage = 0,  // Asks for a page of differences from the snapshot that was taken for the first page.
-  kEnd,  // Releases the snapshot. There is no reply.
+  kEnd,       // Releases the snapshot. There is no reply.
   /// Asks the receiver to fetch the sender's differences and to reply once they are stored.
   kInvite,
 };
@@ -332,26 +332,26 @@ struct DifferenceFetch {
   uint32_t page = 0;
   /// The key's last flush. Replicas compare collections only if they agree on it.
   Stamp dead_up_to = 0;
-  std::string_view known = {};  // The requester's encoded context and floor.
+  std::string_view known = {};     // The requester's encoded context and floor.
   std::string_view question = {};  // The query that the requester's DifferenceWalk produced.
 };
 
 struct DifferenceReply {
   MessageId id = 0;
   Rounds rounds = {};
-  /// In a reply to kInvite, `kFilling` means that the catch-up is still running.
+  /// In a reply to kInvite, `kBootstrapping` means that the catch-up is still running.
   FetchStatus status = FetchStatus::kOk;
   uint32_t page = 0;
   /// The collection's type, or kTypeString if the key is not a large collection and `record` is its
   /// full state.
   uint8_t type = kTypeString;
-  Digest digest = 0;  // The digest of the snapshot.
+  Digest digest = 0;               // The digest of the snapshot.
   std::string_view verdicts = {};  // The encoded comparison results (see DifferencePage).
   std::string_view record = {};
 };
 
 using Message =
-    std::variant<Replicate, ReplicateAck, Fetch, FetchReply, PassOn, PassOnReply, FetchRange,
+    std::variant<Replicate, ReplicateAck, Fetch, FetchReply, Forward, ForwardReply, FetchRange,
                  FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch, KeyDigestsReply, RoundCall,
                  RoundReply, LeaderMessage, Await, Wake, DifferenceFetch, DifferenceReply>;
 

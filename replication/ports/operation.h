@@ -60,13 +60,13 @@ struct KeyRef {
 };
 
 enum class OpKind : uint8_t {
-  kRead = 1,  // A quorum read, such as GET or DGET.
+  kRead = 1,   // A quorum read, such as GET or DGET.
   kReadLocal,  // DGET ... LOCAL, which reads only this node's replica.
-  kPut,  // DPUT, which writes a version with a causal context.
-  kRemove,  // DDEL, which removes the versions that a causal context covers.
-  kSet,  // A plain SET, which is a last-write-wins write by default.
-  kModify,  // An atomic command, which the partition's leader executes.
-  kExplain,  // DEXPLAIN, which reports the state on every replica.
+  kPut,        // DPUT, which writes a version with a causal context.
+  kRemove,     // DDEL, which removes the versions that a causal context covers.
+  kSet,        // A plain SET, which is a last-write-wins write by default.
+  kModify,     // An atomic command, which the partition's leader executes.
+  kExplain,    // DEXPLAIN, which reports the state on every replica.
   /// WAIT, which sends the current state to all replicas and counts their acknowledgements.
   kSpread,
 };
@@ -85,30 +85,30 @@ constexpr bool is_write(OpKind kind) {
 /// string commands.
 enum class Modification : uint8_t {
   kNone = 0,
-  kSet,  // SETNX, GETSET, and SET with NX, XX, GET or KEEPTTL.
+  kSet,               // SETNX, GETSET, and SET with NX, XX, GET or KEEPTTL.
   kDelete,            // DEL, UNLINK
   kGetDelete,         // GETDEL
   kAppend,            // APPEND
   kSetRange,          // SETRANGE
   kIncrement,         // INCR, DECR, INCRBY, DECRBY
   kIncrementByFloat,  // INCRBYFLOAT
-  kExpire,  // The EXPIRE commands and GETEX with a TTL. They keep all siblings.
+  kExpire,            // The EXPIRE commands and GETEX with a TTL. They keep all siblings.
   kPersist,           // PERSIST, GETEX PERSIST
-  kBitfield,  // SETBIT and BITFIELD. The operation's value comes from encode_bitfield().
+  kBitfield,          // SETBIT and BITFIELD. The operation's value comes from encode_bitfield().
   /// A script, EXEC or multi-key command. ShardPorts::make_procedure() decodes the operation's
   /// value.
   kProcedure,
   kElements,  // A write to a collection. The operation's value comes from encode_request().
   /// Used with kPut to migrate a key. The operation's value is the record from the key's old
   /// location.
-  kCarry,
+  kMigrate,
 };
 
 /// Bits of Operation::flags.
 namespace op_flag {
-inline constexpr uint16_t kIfAbsent = 1;  // The NX option of SET.
-inline constexpr uint16_t kIfPresent = 2;  // The XX option of SET.
-inline constexpr uint16_t kReturnOld = 4;  // The GET option of SET, which returns the old value.
+inline constexpr uint16_t kIfAbsent = 1;    // The NX option of SET.
+inline constexpr uint16_t kIfPresent = 2;   // The XX option of SET.
+inline constexpr uint16_t kReturnOld = 4;   // The GET option of SET, which returns the old value.
 inline constexpr uint16_t kKeepExpiry = 8;  // The KEEPTTL option of SET.
 inline constexpr uint16_t kExpireIfNone = 16;      // EXPIRE NX
 inline constexpr uint16_t kExpireIfAny = 32;       // EXPIRE XX
@@ -123,8 +123,8 @@ inline constexpr uint16_t kWantResolved = 512;
 // then be `is_answered`, with the key's version fingerprint in `integer`. The flag applies only to
 // reads, so it reuses a write flag's bit.
 inline constexpr uint16_t kWantFingerprint = 8;
-// Makes a read evaluate the query in Operation::value (see encode_question()) and return its result
-// instead of the key's values.
+// Makes a read evaluate the query in Operation::value (see encode_string_query()) and return its
+// result instead of the key's values.
 inline constexpr uint16_t kWantAnswer = 1024;
 // Makes a read return the state without its values, which is enough for EXISTS and TTL.
 inline constexpr uint16_t kWithoutValues = 2048;
@@ -141,7 +141,7 @@ namespace effect {
 inline constexpr uint8_t kCreated = 1;  // The write created the key.
 inline constexpr uint8_t kRemoved = 2;  // The write removed the key.
 /// XADD trimmed the stream, or a group read or claim created a consumer.
-inline constexpr uint8_t kOnTheSide = 4;
+inline constexpr uint8_t kSecondaryChange = 4;
 inline constexpr uint8_t kUnchanged = 8;  // A bit operation left the value unchanged.
 /// The position of these bits within an encoded outcome's flags.
 inline constexpr unsigned kShift = 4;
@@ -183,13 +183,13 @@ struct Operation {
   bool has_flag(uint16_t flag) const { return (flags & flag) != 0; }
 
   /// Returns how many other replicas a WAIT operation waits for.
-  int64_t copies_wanted() const { return integer; }
+  int64_t replication_factor_for() const { return integer; }
   void set_copies_wanted(int64_t copies) { integer = copies; }
 
   /// Returns the cluster time at which a read was forwarded, or 0 if it was not. Reads have no
   /// expiry time, so that field is reused.
-  uint64_t passed_on_ms() const { return expire_at_ms; }
-  void set_passed_on_ms(uint64_t at_ms) { expire_at_ms = at_ms; }
+  uint64_t forwarded_ms() const { return expire_at_ms; }
+  void set_forwarded_ms(uint64_t at_ms) { expire_at_ms = at_ms; }
 
   /// Returns the Await::since of the blocked client that is retrying this operation, or 0 if the
   /// client has not blocked. The value is stored negated in `integer`.
@@ -203,13 +203,13 @@ struct Operation {
 
 enum class OutcomeCode : uint8_t {
   kOk = 0,
-  kNoReplicas,  // Too few nodes are up. Nothing was applied.
+  kNoReplicas,     // Too few nodes are up. Nothing was applied.
   kNoQuorumWrite,  // The write missed its quorum, and may or may not take effect.
   kNoQuorumRead,
-  kOverloaded,  // The node is overloaded. Nothing was applied.
-  kNotAReplica,  // A local read reached a node that has no replica of the key.
-  kNotWhole,  // The replica is still bootstrapping. No request currently returns this code.
-  kQuorumTooLarge,  // The command asked for a quorum larger than the replication factor.
+  kOverloaded,       // The node is overloaded. Nothing was applied.
+  kNotAReplica,      // A local read reached a node that has no replica of the key.
+  kNotBootstrapped,  // The replica is still bootstrapping. No request currently returns this code.
+  kQuorumTooLarge,   // The command asked for a quorum larger than the replication factor.
   kTooManySiblings,  // The key would exceed `max-siblings`. Nothing was applied.
   /// The request asked for DW, but the storage engine cannot sync. Nothing was applied.
   kCannotSync,
@@ -217,9 +217,9 @@ enum class OutcomeCode : uint8_t {
   kWrongType,
   kNotAnInteger,
   kNotAFloat,
-  kOverflow,  // An increment or decrement would overflow.
+  kOverflow,       // An increment or decrement would overflow.
   kNanOrInfinity,  // INCRBYFLOAT would produce NaN or infinity.
-  kTooLong,  // The value would exceed `proto-max-bulk-len`.
+  kTooLong,        // The value would exceed `proto-max-bulk-len`.
   kBadOffset,
   /// The command needs a single value, but the keyspace's resolver could not resolve the siblings.
   kConflict,
@@ -227,11 +227,11 @@ enum class OutcomeCode : uint8_t {
   /// This node's disk is read-only and no other node took over. Nothing was applied.
   kStorageReadOnly,
   kTooManyElements,  // The collection would exceed kElementsMax elements. Nothing was applied.
-  kBusyScript,  // A script has been running for too long. Nothing was applied.
-  kBusyFunction,  // A function has been running for too long. Nothing was applied.
+  kBusyScript,       // A script has been running for too long. Nothing was applied.
+  kBusyFunction,     // A function has been running for too long. Nothing was applied.
   /// The key is still being migrated. Nothing was applied. This code is never sent between nodes.
   kKeyMoves,
-  kRecordTooLarge,  // The record would exceed kRecordBytesMax. Nothing was applied.
+  kRecordTooLarge,   // The record would exceed kRecordBytesMax. Nothing was applied.
   kNoRoomForRecord,  // The record would fill the coordinator's disk. Nothing was applied.
   /// The key is locked by a prepared transaction that has lost its coordinator. Nothing was
   /// applied.
@@ -260,14 +260,14 @@ struct Outcome {
   uint8_t needed = 0;
   uint8_t seen = 0;
   QuorumPart unmet = QuorumPart::kCopies;
-  bool strict = true;  // True if the quorum was met without fallback nodes or leaderless mode.
+  bool strict = true;      // True if the quorum was met without fallback nodes or leaderless mode.
   bool has_value = false;  // False if the reply is nil and `value` is unused.
-  bool applied = false;  // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
+  bool applied = false;    // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
   /// True if `integer` or `value` holds the result of a kWantAnswer query.
   bool is_answered = false;
   uint8_t effects = 0;  // The write's side effects, if kWantEffects was set.
   int64_t integer = 0;  // The numeric result of a command such as DEL, INCR, APPEND or WAIT.
-  Dot dot;  // The write's dot, or zero if nothing was written.
+  Dot dot;              // The write's dot, or zero if nothing was written.
   /// The string result, such as the old value for GETDEL or the new value for INCRBYFLOAT.
   Value value;
   uint64_t epoch = 0;

@@ -23,7 +23,7 @@ using StoreToken = uint64_t;
 
 /// The result of repairing a partition, summed over all other replicas.
 struct RepairReport {
-  bool ok = false;  // True if the comparison with every other replica succeeded.
+  bool ok = false;         // True if the comparison with every other replica succeeded.
   uint32_t exchanges = 0;  // The number of completed anti-entropy exchanges.
   uint64_t keys_compared = 0;
   uint64_t keys_repaired = 0;
@@ -31,22 +31,22 @@ struct RepairReport {
 };
 
 enum class LoadStatus : uint8_t {
-  kLoaded,  // The state was loaded. For a missing key, State::never_written() is true.
+  kLoaded,   // The state was loaded. For a missing key, State::never_written() is true.
   kPending,  // The load would block. The shard must call load() and wait for Shard::loaded().
   kCorrupt,  // The stored record is corrupt. ShardCore::settle_load() converts this to kFailed.
-  kFailed,  // The storage engine reported an error.
+  kFailed,   // The storage engine reported an error.
 };
 
 /// The reason why the storage engine refuses writes.
-enum class StorageTrouble : uint8_t {
+enum class StorageFault : uint8_t {
   kNone,
-  kFull,  // The disk is full.
+  kFull,      // The disk is full.
   kReadOnly,  // The device is read-only.
-  kFailing,  // The device reports I/O errors.
+  kFailing,   // The device reports I/O errors.
 };
 
 enum class StoreStatus : uint8_t {
-  kDone,  // The write is visible to loads and has the requested durability.
+  kDone,     // The write is visible to loads and has the requested durability.
   kPending,  // The write is visible to loads, and Shard::stored() will report when it is durable.
   kFailed,
 };
@@ -120,10 +120,10 @@ class ShardPorts {
 
   /// Asks the driver to fetch the cluster configuration from `holder`, which has a newer one. It is
   /// called for every message that reveals this.
-  virtual void document_wanted(NodeId holder) = 0;
+  virtual void request_cluster_config(NodeId holder) = 0;
   /// Reports that a local replica changed its state or was removed (see Shard::transfers()). A
   /// configuration change that affects several replicas is reported once.
-  virtual void copies_changed() = 0;
+  virtual void replicas_changed() = 0;
 
   /// Runs the named conflict resolver on `values`, which are two or more distinct values in byte
   /// order. Returns false if the resolver is missing or fails. The call has no side effects.

@@ -26,8 +26,8 @@ class ProcedureKeys {
   /// Executes a kRead, kSet, kModify, kPut or kRemove on an open key. The outcome owns its values,
   /// and its dots and contexts are final. An operation that fails changes nothing.
   virtual Outcome run(const Operation& operation) = 0;
-  /// The version fingerprint of an open key that the procedure has not written, as witness()
-  /// computes it for WATCH.
+  /// The version fingerprint of an open key that the procedure has not written, as
+  /// version_fingerprint() computes it for WATCH.
   virtual uint64_t fingerprint(const KeyRef& key) = 0;
   /// The time by which keys expire, in Unix milliseconds. It is constant during a procedure.
   virtual uint64_t now_ms() const = 0;
@@ -47,7 +47,7 @@ class Procedure {
     kSuspended,
     /// The procedure lacks a resource. The leader unlocks its keys and recreates it shortly.
     kRetry,
-    kCommit,  // The procedure has finished. Its writes and its outcome are logged.
+    kCommit,    // The procedure has finished. Its writes and its outcome are logged.
     kRollback,  // The procedure has finished. Its writes are discarded and its outcome is returned.
   };
 

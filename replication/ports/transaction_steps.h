@@ -28,7 +28,7 @@ struct TransactionStep {
     kLock = 0,  // Lock `keys`.
     /// Execute the request's operation on a locked key that was not copied to the coordinator.
     kRun,
-    kPrepare,  // Log `effects` and the effects of the kRun steps, and unlock the other keys.
+    kPrepare,   // Log `effects` and the effects of the kRun steps, and unlock the other keys.
     kValidate,  // Confirm the reads, discard the writes and unlock all keys.
     kCommit,
     kAbort,
@@ -46,10 +46,10 @@ struct TransactionStep {
   /// Identifies the participant's set of locks. It comes from the reply to the first step.
   uint64_t incarnation = 0;
   LockAge age;
-  /// `now_ms` and `surely_ms` are the procedure's MutationTime, which decides whether keys have
-  /// expired.
+  /// `now_ms` and `earliest_now_ms` are the procedure's MutationTime, which decides whether keys
+  /// have expired.
   uint64_t now_ms = 0;
-  uint64_t surely_ms = 0;
+  uint64_t earliest_now_ms = 0;
   std::vector<KeyHolder> keys;
   std::vector<KeyEffect> effects;
 };
@@ -68,8 +68,8 @@ struct LockedKey {
 /// transaction's locks.
 struct StepReply {
   enum class Status : uint8_t {
-    kOk = 0,  // The step succeeded or, for an inquiry, the transaction is still running.
-    kAborted,  // The receiver has aborted the transaction or does not know it.
+    kOk = 0,     // The step succeeded or, for an inquiry, the transaction is still running.
+    kAborted,    // The receiver has aborted the transaction or does not know it.
     kCommitted,  // The transaction has committed. Only an inquiry gets this reply.
   };
   Status status = Status::kOk;

@@ -60,8 +60,8 @@ Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule)
   return first_unmet(rule, {in_reach, in_reach, primaries, 0});
 }
 
-[[gnu::flatten]] Verdict judge(const AckSet& acks, const QuorumRule& rule,
-                               Outstanding outstanding) {
+[[gnu::flatten]] Verdict evaluate_quorum(const AckSet& acks, const QuorumRule& rule,
+                                         Outstanding outstanding) {
   const Counted counted = count(acks, rule);
   auto missing = [](size_t have, size_t need) { return have < need ? need - have : 0; };
   const size_t copies_missing = missing(counted.copies, rule.needed);
@@ -78,24 +78,24 @@ Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule)
   return possible ? Verdict::kPending : Verdict::kImpossible;
 }
 
-[[gnu::noinline]] Verdict judge_both(const AckSet& acks, const QuorumRule& of_old,
-                                     const QuorumRule& of_new,
-                                     const OutstandingOfLists& outstanding) {
+[[gnu::noinline]] Verdict evaluate_joint_quorum(const AckSet& acks, const QuorumRule& of_old,
+                                                const QuorumRule& of_new,
+                                                const OutstandingOfLists& outstanding) {
   AckSet old_acks;
   AckSet new_acks;
   for (const Ack& ack : acks.all()) {
-    if (ack.is_old_owner) {
+    if (ack.is_old_replica) {
       old_acks.add(ack);
     }
-    if (ack.is_new_owner) {
+    if (ack.is_new_replica) {
       new_acks.add(ack);
     }
   }
-  const Verdict by_old = judge(old_acks, of_old, outstanding.of_old);
+  const Verdict by_old = evaluate_quorum(old_acks, of_old, outstanding.of_old);
   if (KINDRED_BUG(write_quorum_of_old_only)) {
     return by_old;
   }
-  const Verdict by_new = judge(new_acks, of_new, outstanding.of_new);
+  const Verdict by_new = evaluate_quorum(new_acks, of_new, outstanding.of_new);
   if (by_old == Verdict::kImpossible || by_new == Verdict::kImpossible) {
     return Verdict::kImpossible;
   }
@@ -104,7 +104,7 @@ Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule)
 
 bool are_strictly_met(const AckSet& acks, QuorumRule of_old, QuorumRule of_new) {
   of_old.is_strict = of_new.is_strict = true;
-  return judge_both(acks, of_old, of_new, OutstandingOfLists{}) == Verdict::kMet;
+  return evaluate_joint_quorum(acks, of_old, of_new, OutstandingOfLists{}) == Verdict::kMet;
 }
 
 namespace {
@@ -112,7 +112,7 @@ namespace {
 /// Returns how many replicas must be read to overlap every write quorum: N-W+1, capped at `copies`.
 /// It uses N rather than the current number of replicas, because a removed node may have been part
 /// of earlier quorums.
-uint8_t beside_write(uint8_t replicas, uint8_t write, uint8_t copies) {
+uint8_t overlap_size(uint8_t replicas, uint8_t write, uint8_t copies) {
   const uint8_t without = static_cast<uint8_t>(replicas - std::min(write, replicas));
   return std::min<uint8_t>(without + 1, copies);
 }
@@ -148,7 +148,7 @@ ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defa
   // Earlier writes used the configured W, so a larger W in this request must not shrink the read
   // quorum.
   const uint8_t earlier = std::min(result.write.needed, std::max<uint8_t>(1, defaults.write));
-  result.overlapping_read = std::max(result.read.needed, beside_write(replicas, earlier, copies));
+  result.overlapping_read = std::max(result.read.needed, overlap_size(replicas, earlier, copies));
   if (KINDRED_BUG(write_quorum_one_short)) {
     result.write.needed = std::max<uint8_t>(1, result.write.needed - 1);
   }
@@ -158,15 +158,15 @@ ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defa
   return result;
 }
 
-uint8_t fill_sources_needed(const QuorumDefaults& defaults, uint8_t replicas, uint8_t copies,
-                            bool is_member) {
+uint8_t bootstrap_sources_needed(const QuorumDefaults& defaults, uint8_t replicas, uint8_t copies,
+                                 bool is_member) {
   const auto sources = static_cast<uint8_t>(copies - (is_member ? 1 : 0));
   if (KINDRED_BUG(fill_from_one)) {
     return std::min<uint8_t>(1, sources);
   }
   // Log entries commit on a majority even if W is larger.
   const auto majority = static_cast<uint8_t>(replicas / 2 + 1);
-  return beside_write(replicas, std::clamp<uint8_t>(defaults.write, 1, majority), sources);
+  return overlap_size(replicas, std::clamp<uint8_t>(defaults.write, 1, majority), sources);
 }
 
 }  // namespace kindred

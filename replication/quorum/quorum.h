@@ -21,8 +21,8 @@ struct Ack {
   /// True if a fallback node answered a read without having a hint for the key.
   bool is_empty = false;
   /// These two flags say whether the node is a replica before and after the partition's move.
-  bool is_old_owner = true;
-  bool is_new_owner = true;
+  bool is_old_replica = true;
+  bool is_new_replica = true;
   Durability durability = Durability::kMemory;
 };
 
@@ -51,9 +51,9 @@ class AckSet {
 
 /// The numbers of responses that a request needs.
 struct QuorumRule {
-  uint8_t needed = 1;  // The required number of distinct nodes (R or W).
-  uint8_t durable = 0;  // The required number of nodes that synced the write to disk (DW).
-  uint8_t primary = 0;  // The required number of replicas, excluding fallback nodes (PR or PW).
+  uint8_t needed = 1;      // The required number of distinct nodes (R or W).
+  uint8_t durable = 0;     // The required number of nodes that synced the write to disk (DW).
+  uint8_t primary = 0;     // The required number of replicas, excluding fallback nodes (PR or PW).
   bool is_strict = false;  // If true, fallback nodes do not count at all.
 };
 
@@ -66,7 +66,8 @@ struct Outstanding {
 enum class Verdict : uint8_t { kPending, kMet, kImpossible };
 
 /// Decides whether `acks` meet the rule or, with the outstanding responses, still can.
-[[nodiscard]] Verdict judge(const AckSet& acks, const QuorumRule& rule, Outstanding outstanding);
+[[nodiscard]] Verdict evaluate_quorum(const AckSet& acks, const QuorumRule& rule,
+                                      Outstanding outstanding);
 
 /// A fast check for the common case: enough replicas and no fallback nodes have responded, and the
 /// rule has no DW. The quorum may still be met if this returns false.
@@ -78,7 +79,7 @@ enum class Verdict : uint8_t { kPending, kMet, kImpossible };
 /// Returns true if the rule is met without counting fallback nodes.
 [[nodiscard]] inline bool is_strictly_met(const AckSet& acks, QuorumRule rule) {
   rule.is_strict = true;
-  return is_plainly_met(acks, rule) || judge(acks, rule, Outstanding{}) == Verdict::kMet;
+  return is_plainly_met(acks, rule) || evaluate_quorum(acks, rule, Outstanding{}) == Verdict::kMet;
 }
 
 /// The outstanding responses from the old and new replicas of a moving partition.
@@ -89,8 +90,9 @@ struct OutstandingOfLists {
 
 /// Evaluates a write to a moving partition. The old and the new replicas must each meet their own
 /// rule.
-[[nodiscard]] Verdict judge_both(const AckSet& acks, const QuorumRule& of_old,
-                                 const QuorumRule& of_new, const OutstandingOfLists& outstanding);
+[[nodiscard]] Verdict evaluate_joint_quorum(const AckSet& acks, const QuorumRule& of_old,
+                                            const QuorumRule& of_new,
+                                            const OutstandingOfLists& outstanding);
 
 /// Returns true if both the old and the new replicas meet their rules without fallback nodes.
 [[nodiscard]] bool are_strictly_met(const AckSet& acks, QuorumRule of_old, QuorumRule of_new);
@@ -135,7 +137,7 @@ struct ResolvedQuorum {
 /// Returns how many other replicas a bootstrapping replica must merge from to be sure of every
 /// acknowledged write. `replicas` is N, and `copies` is the length of the preference list.
 /// `is_member` is true if the bootstrapping replica is itself on that list.
-[[nodiscard]] uint8_t fill_sources_needed(const QuorumDefaults& defaults, uint8_t replicas,
-                                          uint8_t copies, bool is_member);
+[[nodiscard]] uint8_t bootstrap_sources_needed(const QuorumDefaults& defaults, uint8_t replicas,
+                                               uint8_t copies, bool is_member);
 
 }  // namespace kindred

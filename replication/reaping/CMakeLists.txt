@@ -1,3 +1,3 @@
 kindred_room(kindred_reaping
-  COLD reaper.cc reaper_copies.cc round_voter.cc
+  COLD reaper.cc reaper_replicas.cc round_voter.cc
   DEPENDS kindred_core)

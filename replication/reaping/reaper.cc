@@ -4,7 +4,7 @@
 
 #include "replication/causal/bug_bank.h"
 #include "replication/core/deadlines.h"
-#include "replication/core/held_key.h"
+#include "replication/core/local_key_state.h"
 
 namespace kindred {
 
@@ -15,7 +15,7 @@ constexpr size_t kItemsMax = 64;
 constexpr uint32_t kPageEntriesMax = 256;
 constexpr uint32_t kPageBytesMax = 1U << 20;
 constexpr uint64_t kAnswerWithinUs = 2'000'000;
-constexpr uint64_t kTellAgainUs = 200'000;
+constexpr uint64_t kResendCommitUs = 200'000;
 // The longest grace period for expired keys, which is short because their values still use space.
 // The same period separates two full scans of a replica.
 constexpr uint64_t kExpiredGraceMsMax = 60'000;
@@ -28,7 +28,7 @@ uint64_t Reaper::next_id() {
 }
 
 bool Reaper::active() const {
-  return drive_.phase != Phase::kIdle || !due_.empty() || voter_.active() || has_unknown_ ||
+  return active_round_.phase != Phase::kIdle || !due_.empty() || voter_.active() || has_unknown_ ||
          core_.has_to_empty || emptying_.has_value();
 }
 
@@ -57,7 +57,7 @@ bool Reaper::is_due(uint16_t partition, Now now) {
   if (owners.empty() || owners.front() != core_.self) {
     return false;
   }
-  Copy& copy = core_.copies.at(partition);
+  LocalReplica& copy = core_.copies.at(partition);
   if (const auto found = passes_.find(partition); found != passes_.end()) {
     const Pass& pass = found->second;
     const bool rests = now.mono_us < pass.rests_until_us;
@@ -71,7 +71,7 @@ bool Reaper::is_due(uint16_t partition, Now now) {
   // case, scan the replica once per grace period regardless of the counts.
   const bool is_counted =
       core_.metrics.quarantined_records == 0 && core_.metrics.storage_failures == 0;
-  return copy.state != CopyState::kNone &&
+  return copy.state != ReplicaState::kNone &&
          (!is_counted || copy.count.dead(now.cluster_ms) != 0 || copy.count.crowded() != 0);
 }
 
@@ -79,33 +79,33 @@ void Reaper::tick(Now now) {
   if (!core_.has_cluster()) {
     return;
   }
-  look_after_copies(now);
-  if (drive_.phase == Phase::kScanning && drive_.request == 0) {
+  maintain_replicas(now);
+  if (active_round_.phase == Phase::kScanning && active_round_.request == 0) {
     if (core_.budget.may_begin(BackgroundWork::kReaping, now.mono_us)) {
       read_page(now);
     } else {
-      drive_.ends_us = now.mono_us + kAnswerWithinUs;
+      active_round_.ends_us = now.mono_us + kAnswerWithinUs;
     }
   }
-  if (drive_.phase == Phase::kTelling) {
-    tell_again(now);
-  } else if (drive_.phase != Phase::kIdle && now.mono_us > drive_.ends_us) {
-    give_up(drive_.waiting.empty() ? core_.self : drive_.waiting.front());
+  if (active_round_.phase == Phase::kAnnouncing) {
+    resend_commit(now);
+  } else if (active_round_.phase != Phase::kIdle && now.mono_us > active_round_.ends_us) {
+    give_up(active_round_.waiting.empty() ? core_.self : active_round_.waiting.front());
   }
   go_on(now);
 }
 
 void Reaper::go_on(Now now) {
-  while (drive_.phase == Phase::kIdle && !due_.empty()) {
+  while (active_round_.phase == Phase::kIdle && !due_.empty()) {
     const uint16_t partition = due_.front();
     due_.pop_front();
     // Do not reap during a key migration. A tombstone in the new slot keeps a deleted key from
     // being migrated again.
-    if (!core_.cluster().regrouping.is_under_way()) {
+    if (!core_.cluster().key_migration.is_under_way()) {
       begin(partition, now);
     }
   }
-  if (is_cycle_ && drive_.phase == Phase::kIdle) {
+  if (is_cycle_ && active_round_.phase == Phase::kIdle) {
     is_cycle_ = false;
     core_.metrics.reap_waiting = waiting_;
     core_.metrics.reap_held_up_by = held_up_by_;
@@ -114,7 +114,7 @@ void Reaper::go_on(Now now) {
 
 /// Returns a node that blocks reaping, or 0. All replicas must vote, and every member must confirm
 /// that it holds no hints for the partition.
-NodeId Reaper::who_is_missing(uint16_t partition) const {
+NodeId Reaper::find_blocking_node(uint16_t partition) const {
   if (core_.is_moving(partition) || !core_.serves(partition) ||
       core_.copies.at(partition).catches_up) {
     return core_.self;
@@ -128,43 +128,43 @@ NodeId Reaper::who_is_missing(uint16_t partition) const {
 }
 
 void Reaper::begin(uint16_t partition, Now now) {
-  if (const NodeId missing = who_is_missing(partition); missing != 0) {
+  if (const NodeId missing = find_blocking_node(partition); missing != 0) {
     ++waiting_;
     held_up_by_ = missing;
     return;
   }
-  drive_ = Drive{};
-  drive_.phase = Phase::kScanning;
-  drive_.partition = partition;
-  drive_.epoch = core_.epoch(partition);
-  drive_.document = core_.document_version();
-  drive_.actor = core_.copies.at(partition).actor;
-  drive_.ends_us = now.mono_us + kAnswerWithinUs;
+  active_round_ = ActiveRound{};
+  active_round_.phase = Phase::kScanning;
+  active_round_.partition = partition;
+  active_round_.epoch = core_.epoch(partition);
+  active_round_.document = core_.cluster_config_version();
+  active_round_.actor = core_.copies.at(partition).actor;
+  active_round_.ends_us = now.mono_us + kAnswerWithinUs;
   Pass& pass = passes_[partition];
   if (!pass.is_begun) {
     pass = Pass{};
     pass.is_begun = true;
-    pass.place.go_to_begin(partition, core_.partitions());
+    pass.place.seek_to_first(partition, core_.partitions());
   }
-  drive_.place = pass.place;
+  active_round_.place = pass.place;
 }
 
 /// Returns whether the configuration and the local replica are unchanged since the round began.
 bool Reaper::still_holds() const {
-  const Copy& copy = core_.copies.at(drive_.partition);
-  return core_.epoch(drive_.partition) == drive_.epoch &&
-         core_.document_version() == drive_.document && core_.serves(drive_.partition) &&
-         copy.actor == drive_.actor;
+  const LocalReplica& copy = core_.copies.at(active_round_.partition);
+  return core_.epoch(active_round_.partition) == active_round_.epoch &&
+         core_.cluster_config_version() == active_round_.document &&
+         core_.serves(active_round_.partition) && copy.actor == active_round_.actor;
 }
 
 void Reaper::read_page(Now now) {
-  FetchRange range = drive_.place.range(drive_.partition, next_id());
-  range.entries_max = passes_[drive_.partition].is_dense ? kItemsMax : kPageEntriesMax;
+  FetchRange range = active_round_.place.range(active_round_.partition, next_id());
+  range.entries_max = passes_[active_round_.partition].is_dense ? kItemsMax : kPageEntriesMax;
   range.bytes_max = kPageBytesMax;
   range.values_wanted = false;
   range.takes_outlines = true;
-  drive_.request = range.id;
-  drive_.ends_us = now.mono_us + kAnswerWithinUs;
+  active_round_.request = range.id;
+  active_round_.ends_us = now.mono_us + kAnswerWithinUs;
   core_.ports.read_range(range, range.id);
 }
 
@@ -172,8 +172,8 @@ void Reaper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> ent
                            Now now) {
   if (id == emptying_request_) {
     erase_page(ok, entries, done, now);
-  } else if (id == drive_.request && drive_.phase == Phase::kScanning) {
-    drive_.request = 0;
+  } else if (id == active_round_.request && active_round_.phase == Phase::kScanning) {
+    active_round_.request = 0;
     take_page(ok, entries, done, now);
     go_on(now);
   }
@@ -185,23 +185,23 @@ void Reaper::take_page(bool ok, std::span<const RangeEntry> entries, bool done, 
   }
   core_.budget.spend(BackgroundWork::kReaping, entries.size() * BackgroundBudget::kBytesPerKey);
   size_t taken = 0;
-  while (taken < entries.size() && drive_.items.size() < kItemsMax) {
-    if (std::optional<Item> item = judge(entries[taken], now); item) {
-      drive_.items.push_back(std::move(*item));
-      drive_.items.back().ref.key = drive_.items.back().key;
+  while (taken < entries.size() && active_round_.items.size() < kItemsMax) {
+    if (std::optional<Item> item = reap_candidate(entries[taken], now); item) {
+      active_round_.items.push_back(std::move(*item));
+      active_round_.items.back().ref.key = active_round_.items.back().key;
     }
     ++taken;
   }
   if (taken != 0) {
-    drive_.place.go_behind(entries[taken - 1].key);
+    active_round_.place.seek_after(entries[taken - 1].key);
   }
-  passes_[drive_.partition].is_dense = !drive_.items.empty();
-  drive_.is_last = done && taken == entries.size();
-  if (!drive_.is_last && drive_.items.size() < kItemsMax) {
+  passes_[active_round_.partition].is_dense = !active_round_.items.empty();
+  active_round_.is_last = done && taken == entries.size();
+  if (!active_round_.is_last && active_round_.items.size() < kItemsMax) {
     return;  // The next tick continues the scan.
   }
-  if (drive_.items.empty()) {
-    return end_drive(now);
+  if (active_round_.items.empty()) {
+    return finish_round(now);
   }
   prepare(now);
 }
@@ -212,19 +212,20 @@ uint64_t Reaper::expired_grace_ms() const {
 
 /// Returns an item if the key should be in the round: it has been deleted or expired for the grace
 /// period, or its version vector has too many obsolete entries.
-std::optional<Reaper::Item> Reaper::judge(const RangeEntry& entry, Now now) {
+std::optional<Reaper::Item> Reaper::reap_candidate(const RangeEntry& entry, Now now) {
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
     return std::nullopt;  // The next read of the key quarantines the record.
   }
   core_.filter(entry.key, state);
-  const LiveMark mark = live_mark(entry, state);
+  const KeyStats mark = key_stats(entry, state);
   if (!mark.written) {
     return std::nullopt;
   }
   uint64_t dead_since_ms = stamp_unix_ms(state.highest_stamp());
   if (mark.live) {
-    dead_since_ms = mark.dies_at_ms == 0 ? UINT64_MAX : std::max(dead_since_ms, mark.dies_at_ms);
+    dead_since_ms =
+        mark.expiry_time_ms == 0 ? UINT64_MAX : std::max(dead_since_ms, mark.expiry_time_ms);
   }
   const uint64_t grace_ms = mark.live ? expired_grace_ms() : core_.config.tombstone_grace_ms;
   const uint64_t due_ms =
@@ -234,7 +235,7 @@ std::optional<Reaper::Item> Reaper::judge(const RangeEntry& entry, Now now) {
     uint64_t& next_ms = passes_[entry.key.partition].next_due_ms;
     next_ms = std::min(next_ms, due_ms);
   }
-  if (!is_drop && !mark.is_crowded) {
+  if (!is_drop && !mark.needs_pruning) {
     return std::nullopt;
   }
   Item item;
@@ -247,22 +248,22 @@ std::optional<Reaper::Item> Reaper::judge(const RangeEntry& entry, Now now) {
 }
 
 void Reaper::prepare(Now now) {
-  for (Item& item : drive_.items) {
+  for (Item& item : active_round_.items) {
     item.ref.key = item.key;  // Growing the vector may have invalidated the view.
   }
-  const RoundMark& mark = core_.copies.at(drive_.partition).mark;
-  drive_.base = mark.round;
+  const RoundMark& mark = core_.copies.at(active_round_.partition).mark;
+  active_round_.base = mark.round;
   // The round number exceeds every reaped timestamp, so newer versions are known to be unaffected.
   Stamp above = std::max({mark.clean, mark.round, mark.bar, highest_seen_});
-  for (const Item& item : drive_.items) {
+  for (const Item& item : active_round_.items) {
     above = std::max(above, item.highest);
   }
-  drive_.round = core_.clock.next(now.cluster_ms, above);
-  drive_.in_use.clear();
-  if (drive_.round == 0 || !core_.is_credible(drive_.round)) {
+  active_round_.round = core_.clock.next(now.cluster_ms, above);
+  active_round_.in_use.clear();
+  if (active_round_.round == 0 || !core_.is_credible(active_round_.round)) {
     return give_up(core_.self);
   }
-  auto owners = core_.owners(drive_.partition);
+  auto owners = core_.owners(active_round_.partition);
   if (KINDRED_BUG(reap_without_one_owner) && owners.size() > 1) {
     owners = owners.first(owners.size() - 1);
   }
@@ -279,50 +280,50 @@ void Reaper::send_call(NodeId to, const RoundCall& message, Now now) {
 
 /// Starts a phase by sending its request to all `nodes`, which may include this node.
 void Reaper::call(Phase phase, std::span<const NodeId> nodes, Now now) {
-  drive_.phase = phase;
-  drive_.request = next_id();
-  drive_.ends_us = now.mono_us + kAnswerWithinUs;
-  drive_.waiting.assign(nodes.begin(), nodes.end());
+  active_round_.phase = phase;
+  active_round_.request = next_id();
+  active_round_.ends_us = now.mono_us + kAnswerWithinUs;
+  active_round_.waiting.assign(nodes.begin(), nodes.end());
   send_calls(now);
 }
 
 /// Resends the commit until the deadline, because a replica that misses it may spread the reaped
 /// tombstones again. Giving up is safe: the replica has voted, so it cannot resurrect data, and it
 /// learns of the round from the next message about the partition.
-void Reaper::tell_again(Now now) {
-  if (now.mono_us > drive_.ends_us) {
-    return end_drive(now);
+void Reaper::resend_commit(Now now) {
+  if (now.mono_us > active_round_.ends_us) {
+    return finish_round(now);
   }
-  if (now.mono_us >= drive_.tells_again_us) {
+  if (now.mono_us >= active_round_.resend_at_us) {
     send_calls(now);
   }
 }
 
 /// Sends the current phase's request to the nodes that have not replied.
 void Reaper::send_calls(Now now) {
-  const Phase phase = drive_.phase;
-  drive_.tells_again_us = now.mono_us + kTellAgainUs;
+  const Phase phase = active_round_.phase;
+  active_round_.resend_at_us = now.mono_us + kResendCommitUs;
   RoundCall message;
-  message.id = drive_.request;
+  message.id = active_round_.request;
   message.part = phase == Phase::kPreparing ? RoundPart::kPrepare
                  : phase == Phase::kBarring ? RoundPart::kBar
                                             : RoundPart::kCommit;
-  message.epoch = drive_.epoch;
-  message.document = drive_.document;
-  message.partition = drive_.partition;
-  message.round = drive_.round;
-  message.base = drive_.base;
+  message.epoch = active_round_.epoch;
+  message.document = active_round_.document;
+  message.partition = active_round_.partition;
+  message.round = active_round_.round;
+  message.base = active_round_.base;
   std::vector<ReapItem> items;
-  for (const Item& item : drive_.items) {
+  for (const Item& item : active_round_.items) {
     if (item.is_agreed && phase != Phase::kBarring) {
       items.push_back({item.ref, item.digest, item.is_drop});
     }
   }
   message.items = items;
   if (message.part == RoundPart::kCommit) {
-    message.in_use = drive_.in_use;
+    message.in_use = active_round_.in_use;
   }
-  const std::vector<NodeId> asked = drive_.waiting;
+  const std::vector<NodeId> asked = active_round_.waiting;
   for (const NodeId node : asked) {
     send_call(node, message, now);
   }
@@ -363,21 +364,22 @@ void Reaper::on_reply(NodeId from, const RoundReply& reply, Now now) {
   if (const auto asked = asked_.find(reply.id); asked != asked_.end()) {
     const uint16_t partition = asked->second;
     asked_.erase(asked);
-    told(partition, reply);
+    on_current_round(partition, reply);
     return asked_.empty() ? look_again(now) : void();
   }
-  const auto place = std::find(drive_.waiting.begin(), drive_.waiting.end(), from);
-  if (drive_.phase == Phase::kIdle || reply.id != drive_.request || place == drive_.waiting.end()) {
+  const auto place = std::find(active_round_.waiting.begin(), active_round_.waiting.end(), from);
+  if (active_round_.phase == Phase::kIdle || reply.id != active_round_.request ||
+      place == active_round_.waiting.end()) {
     return;
   }
-  drive_.waiting.erase(place);
+  active_round_.waiting.erase(place);
   if (core_.is_credible(reply.rounds.clean)) {
     highest_seen_ = std::max(highest_seen_, reply.rounds.clean);
   }
-  core_.see_round(drive_.partition, reply.rounds.committed);
-  if (drive_.phase == Phase::kTelling) {
-    if (drive_.waiting.empty()) {
-      end_drive(now);
+  core_.see_round(active_round_.partition, reply.rounds.committed);
+  if (active_round_.phase == Phase::kAnnouncing) {
+    if (active_round_.waiting.empty()) {
+      finish_round(now);
     }
     return go_on(now);
   }
@@ -385,34 +387,35 @@ void Reaper::on_reply(NodeId from, const RoundReply& reply, Now now) {
     give_up(from);
     return go_on(now);
   }
-  if (drive_.phase == Phase::kPreparing) {
+  if (active_round_.phase == Phase::kPreparing) {
     take_vote(from, reply, now);
   }
-  if (drive_.phase != Phase::kIdle && drive_.waiting.empty()) {
+  if (active_round_.phase != Phase::kIdle && active_round_.waiting.empty()) {
     phase_done(now);
   }
   go_on(now);
 }
 
 void Reaper::take_vote(NodeId from, const RoundReply& reply, Now) {
-  if (reply.agreed.size() != drive_.items.size()) {
+  if (reply.agreed.size() != active_round_.items.size()) {
     return give_up(from);
   }
   bool any = false;
-  for (size_t i = 0; i < drive_.items.size(); ++i) {
-    Item& item = drive_.items[i];
+  for (size_t i = 0; i < active_round_.items.size(); ++i) {
+    Item& item = active_round_.items[i];
     item.is_agreed = item.is_agreed && reply.agreed[i] != '\0';
     any = any || item.is_agreed;
   }
-  drive_.in_use.insert(std::upper_bound(drive_.in_use.begin(), drive_.in_use.end(), reply.actor),
-                       reply.actor);
+  active_round_.in_use.insert(
+      std::upper_bound(active_round_.in_use.begin(), active_round_.in_use.end(), reply.actor),
+      reply.actor);
   if (!any) {
     give_up(from);  // The replicas differ, so anti-entropy must run first.
   }
 }
 
 void Reaper::phase_done(Now now) {
-  switch (drive_.phase) {
+  switch (active_round_.phase) {
     case Phase::kPreparing: {
       std::vector<NodeId> members;
       for (const Member& member : core_.cluster().members) {
@@ -427,18 +430,18 @@ void Reaper::phase_done(Now now) {
     }
     case Phase::kCommitting: {
       ++core_.metrics.reap_rounds;
-      const std::vector<NodeId> owners(core_.owners(drive_.partition).begin(),
-                                       core_.owners(drive_.partition).end());
+      const std::vector<NodeId> owners(core_.owners(active_round_.partition).begin(),
+                                       core_.owners(active_round_.partition).end());
       std::vector<NodeId> others;
       std::copy_if(owners.begin(), owners.end(), std::back_inserter(others),
                    [this](NodeId node) { return node != core_.self; });
       if (others.empty()) {
-        return end_drive(now);
+        return finish_round(now);
       }
-      return call(Phase::kTelling, others, now);
+      return call(Phase::kAnnouncing, others, now);
     }
-    case Phase::kTelling:
-      return end_drive(now);
+    case Phase::kAnnouncing:
+      return finish_round(now);
     case Phase::kIdle:
     case Phase::kScanning:
       return;
@@ -448,31 +451,31 @@ void Reaper::phase_done(Now now) {
 void Reaper::give_up(NodeId because_of) {
   ++waiting_;
   held_up_by_ = because_of;
-  Pass& pass = passes_[drive_.partition];
+  Pass& pass = passes_[active_round_.partition];
   pass.next_due_ms = 0;  // The next pass retries these keys.
-  pass.is_begun = !drive_.is_last;
-  pass.place = drive_.place;  // Skip them for now, so that they do not block later keys.
-  drive_ = Drive{};
+  pass.is_begun = !active_round_.is_last;
+  pass.place = active_round_.place;  // Skip them for now, so that they do not block later keys.
+  active_round_ = ActiveRound{};
 }
 
-void Reaper::end_drive(Now now) {
-  Pass& pass = passes_[drive_.partition];
-  pass.is_begun = !drive_.is_last;
-  pass.place = drive_.place;
-  const bool all_agreed = std::all_of(drive_.items.begin(), drive_.items.end(),
+void Reaper::finish_round(Now now) {
+  Pass& pass = passes_[active_round_.partition];
+  pass.is_begun = !active_round_.is_last;
+  pass.place = active_round_.place;
+  const bool all_agreed = std::all_of(active_round_.items.begin(), active_round_.items.end(),
                                       [](const Item& item) { return item.is_agreed; });
   pass.next_due_ms = all_agreed ? pass.next_due_ms : 0;
-  if (drive_.is_last) {
+  if (active_round_.is_last) {
     const uint64_t due_in_ms =
         pass.next_due_ms > now.cluster_ms ? pass.next_due_ms - now.cluster_ms : 0;
     const uint64_t idles_ms = std::min({due_in_ms, core_.config.tombstone_grace_ms, kRestMsMax});
     pass.rests_until_us = all_agreed ? now.mono_us + expired_grace_ms() * kUsPerMs : 0;
     pass.idles_until_us = now.mono_us + idles_ms * kUsPerMs;
-    pass.dead_left = core_.copies.at(drive_.partition).count.dead(now.cluster_ms);
+    pass.dead_left = core_.copies.at(active_round_.partition).count.dead(now.cluster_ms);
   } else {
-    due_.push_back(drive_.partition);
+    due_.push_back(active_round_.partition);
   }
-  drive_ = Drive{};
+  active_round_ = ActiveRound{};
 }
 
 void Reaper::config_changed() {
@@ -483,9 +486,10 @@ void Reaper::config_changed() {
 }
 
 void Reaper::on_peer_down(NodeId peer, Now now) {
-  if (std::find(drive_.waiting.begin(), drive_.waiting.end(), peer) != drive_.waiting.end()) {
-    if (drive_.phase == Phase::kTelling) {
-      end_drive(now);  // The round is already committed.
+  if (std::find(active_round_.waiting.begin(), active_round_.waiting.end(), peer) !=
+      active_round_.waiting.end()) {
+    if (active_round_.phase == Phase::kAnnouncing) {
+      finish_round(now);  // The round is already committed.
     } else {
       give_up(peer);
     }

@@ -10,7 +10,7 @@
 #include <vector>
 
 #include "replication/core/shard_core.h"
-#include "replication/ports/key_place.h"
+#include "replication/ports/key_cursor.h"
 #include "replication/reaping/round_voter.h"
 
 namespace kindred {
@@ -50,7 +50,7 @@ class Reaper {
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
 
  private:
-  enum class Phase : uint8_t { kIdle, kScanning, kPreparing, kBarring, kCommitting, kTelling };
+  enum class Phase : uint8_t { kIdle, kScanning, kPreparing, kBarring, kCommitting, kAnnouncing };
   struct Item {
     std::string key;
     KeyRef ref;
@@ -60,7 +60,7 @@ class Reaper {
     bool is_agreed = true;
   };
   /// The state of the reap round in progress.
-  struct Drive {
+  struct ActiveRound {
     Phase phase = Phase::kIdle;
     uint16_t partition = 0;
     Epoch epoch = 0;
@@ -68,13 +68,13 @@ class Reaper {
     ActorId actor = 0;
     Round base = 0;
     Round round = 0;
-    KeyPlace place;
+    KeyCursor place;
     bool is_last = false;  // Whether the scan has reached the end of the partition.
     std::vector<Item> items;
     std::vector<ActorId> in_use;
     std::vector<NodeId> waiting;  // The nodes that have not replied yet.
-    uint64_t request = 0;  // The id of the outstanding request or range read, or 0.
-    uint64_t tells_again_us = 0;
+    uint64_t request = 0;         // The id of the outstanding request or range read, or 0.
+    uint64_t resend_at_us = 0;
     uint64_t ends_us = 0;  // The deadline of the current phase.
   };
 
@@ -82,27 +82,27 @@ class Reaper {
   void go_on(Now now);
   void begin(uint16_t partition, Now now);
   bool is_due(uint16_t partition, Now now);
-  NodeId who_is_missing(uint16_t partition) const;
+  NodeId find_blocking_node(uint16_t partition) const;
   bool still_holds() const;
   uint64_t expired_grace_ms() const;
   void read_page(Now now);
   void take_page(bool ok, std::span<const RangeEntry> entries, bool done, Now now);
-  std::optional<Item> judge(const RangeEntry& entry, Now now);
+  std::optional<Item> reap_candidate(const RangeEntry& entry, Now now);
   void prepare(Now now);
   void take_vote(NodeId from, const RoundReply& reply, Now now);
   void call(Phase phase, std::span<const NodeId> nodes, Now now);
   void send_calls(Now now);
-  void tell_again(Now now);
+  void resend_commit(Now now);
   void send_call(NodeId to, const RoundCall& message, Now now);
   void phase_done(Now now);
   void give_up(NodeId because_of);
-  void end_drive(Now now);
+  void finish_round(Now now);
   void answer_own(Now now);
 
-  void look_after_copies(Now now);
+  void maintain_replicas(Now now);
   bool is_unknown(uint16_t partition) const;
-  void ask_where(uint16_t partition);
-  void told(uint16_t partition, const RoundReply& reply);
+  void request_current_round(uint16_t partition);
+  void on_current_round(uint16_t partition, const RoundReply& reply);
   void empty_one();
   void erase_page(bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   void emptied();
@@ -111,14 +111,14 @@ class Reaper {
   RoundVoter voter_;
   /// The request id counter. Each run starts at a different value, so stale replies do not match.
   uint64_t counter_;
-  Drive drive_;
+  ActiveRound active_round_;
   std::deque<uint16_t> due_;
   struct Pass {
-    KeyPlace place;  // The position at which the next scan resumes.
-    bool is_begun = false;  // If false, the next scan starts from the beginning.
-    bool is_dense = false;  // Whether the last scan found keys to reap.
+    KeyCursor place;                    // The position at which the next scan resumes.
+    bool is_begun = false;              // If false, the next scan starts from the beginning.
+    bool is_dense = false;              // Whether the last scan found keys to reap.
     uint64_t next_due_ms = UINT64_MAX;  // The earliest time at which a scanned key can be reaped.
-    uint64_t rests_until_us = 0;  // No scan starts before this time.
+    uint64_t rests_until_us = 0;        // No scan starts before this time.
     /// No scan starts before this time unless the number of dead keys changes.
     uint64_t idles_until_us = 0;
     uint64_t dead_left = 0;  // The number of dead keys at the end of the last scan.
@@ -133,7 +133,7 @@ class Reaper {
   bool has_unknown_ = false;  // Whether a partition's reap round must be fetched from a peer.
   std::map<uint64_t, uint16_t> asked_;  // Maps request ids to partitions.
   std::optional<uint16_t> emptying_;
-  KeyPlace emptying_place_;
+  KeyCursor emptying_place_;
   uint64_t emptying_request_ = 0;
   bool emptying_is_read_ = false;  // Whether the replica being emptied was scanned to its end.
   bool emptying_starts_over_ = false;

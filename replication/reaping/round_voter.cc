@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "replication/causal/bug_bank.h"
-#include "replication/core/held_key.h"
+#include "replication/core/local_key_state.h"
 
 namespace kindred {
 
@@ -56,8 +56,8 @@ void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
   if (!is_known || !is_credible || table_.size() >= kCallsMax) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
-  if (call.document > core_.document_version()) {
-    core_.ports.document_wanted(from);
+  if (call.document > core_.cluster_config_version()) {
+    core_.ports.request_cluster_config(from);
   }
   switch (call.part) {
     case RoundPart::kPrepare:
@@ -73,8 +73,8 @@ void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
 
 /// Reports the partition's current reap round, which a new replica needs before it accepts data.
 void RoundVoter::ask(NodeId from, const RoundCall& call) {
-  const Copy& copy = core_.copies.at(call.partition);
-  const bool knows = copy.state == CopyState::kWhole && copy.empties_to == 0;
+  const LocalReplica& copy = core_.copies.at(call.partition);
+  const bool knows = copy.state == ReplicaState::kBootstrapped && copy.empties_to == 0;
   RoundReply reply;
   reply.id = call.id;
   reply.status = knows ? RoundStatus::kOk : RoundStatus::kNotNow;
@@ -85,8 +85,8 @@ void RoundVoter::ask(NodeId from, const RoundCall& call) {
 /// Returns whether this node and the sender are both replicas under the same configuration, the
 /// partition is not moving, and the local replica is fully bootstrapped.
 bool RoundVoter::may_vote(NodeId from, uint16_t partition, Epoch epoch, uint64_t document) const {
-  const Copy& copy = core_.copies.at(partition);
-  return document == core_.document_version() && epoch == core_.epoch(partition) &&
+  const LocalReplica& copy = core_.copies.at(partition);
+  return document == core_.cluster_config_version() && epoch == core_.epoch(partition) &&
          !core_.is_moving(partition) && core_.serves(partition) && !copy.catches_up &&
          copy.empties_to == 0 && is_owner_of(from, partition);
 }
@@ -136,16 +136,16 @@ void RoundVoter::prepare(NodeId from, const RoundCall& call, Now now) {
 /// Confirms that this node has no hints for the partition, and from now on rejects hints that could
 /// resurrect data reaped in this round.
 void RoundVoter::bar(NodeId from, const RoundCall& call, Now now) {
-  Copy& copy = core_.copies.at(call.partition);
+  LocalReplica& copy = core_.copies.at(call.partition);
   const bool is_owner = core_.cluster().holds(call.partition, core_.self);
-  const bool is_ready = call.document == core_.document_version() &&
+  const bool is_ready = call.document == core_.cluster_config_version() &&
                         is_owner_of(from, call.partition) && call.round >= copy.mark.bar &&
                         (!is_owner || core_.rounds(call.partition).clean >= call.round);
   if (!is_ready) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   const bool has_hints = !core_.hints.targets_in(call.partition).empty();
-  const bool has_other_copy = !is_owner && copy.state != CopyState::kNone;
+  const bool has_other_copy = !is_owner && copy.state != ReplicaState::kNone;
   if ((has_hints || has_other_copy) && !KINDRED_BUG(reap_without_hints_report)) {
     return answer(from, call.id, RoundStatus::kHints, call.partition);
   }
@@ -156,12 +156,12 @@ void RoundVoter::bar(NodeId from, const RoundCall& call, Now now) {
 }
 
 void RoundVoter::commit(NodeId from, const RoundCall& call, Now now) {
-  Copy& copy = core_.copies.at(call.partition);
+  LocalReplica& copy = core_.copies.at(call.partition);
   if (!is_owner_of(from, call.partition)) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   core_.see_round(call.partition, call.round);
-  if (copy.mark.round != call.round || copy.state != CopyState::kWhole) {
+  if (copy.mark.round != call.round || copy.state != ReplicaState::kBootstrapped) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   Task& task = make_task(from, call);
@@ -180,14 +180,14 @@ void RoundVoter::mark(Task& call, const RoundMark& mark, Now now) {
 
 void RoundVoter::marked(Task& call, bool ok, Now now) {
   call.is_marking = false;
-  Copy& copy = core_.copies.at(call.partition);
+  LocalReplica& copy = core_.copies.at(call.partition);
   if (!ok) {
     ++core_.metrics.storage_failures;
     return end(call, RoundStatus::kFailed);
   }
   if (call.part == RoundPart::kBar) {
-    return end(call,
-               call.document == core_.document_version() ? RoundStatus::kOk : RoundStatus::kNotNow);
+    return end(call, call.document == core_.cluster_config_version() ? RoundStatus::kOk
+                                                                     : RoundStatus::kNotNow);
   }
   if (call.part == RoundPart::kCommit) {
     answer(call.from, call.request, RoundStatus::kOk, call.partition);
@@ -258,7 +258,7 @@ void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now
   const bool is_ignored = (is_vote && KINDRED_BUG(reap_ignores_digests)) ||
                           (!is_vote && KINDRED_BUG(reap_changed_copy));
   const Collection* large = core_.large_keys.find(item.key.ref());
-  const LiveMark mark = large != nullptr ? live_mark(*large) : live_mark(state);
+  const KeyStats mark = large != nullptr ? key_stats(*large) : key_stats(state);
   const bool is_same = mark.digest == item.digest || is_ignored;
   if (!is_same || (is_vote && item.is_drop && state.has_live_sibling(now.cluster_ms))) {
     return;
@@ -276,7 +276,7 @@ void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now
 
 /// Stores the state again before voting for it. The vote promises that the state is as durable as a
 /// normal write, but the loaded state may not have reached the engine yet.
-void RoundVoter::hold_item(Task& call, size_t index, const State& state, const LiveMark& mark,
+void RoundVoter::hold_item(Task& call, size_t index, const State& state, const KeyStats& mark,
                            Now now) {
   const KeyRef key = call.items[index].key.ref();
   Collection* large = core_.large_keys.find(key);
@@ -296,12 +296,12 @@ void RoundVoter::hold_item(Task& call, size_t index, const State& state, const L
   call.agreed[index] = '\1';
 }
 
-void RoundVoter::reap_item(Task& call, size_t index, const State& state, const LiveMark& mark,
+void RoundVoter::reap_item(Task& call, size_t index, const State& state, const KeyStats& mark,
                            Now now) {
   const Item& item = call.items[index];
   const KeyRef key = item.key.ref();
   if (item.is_drop) {
-    const bool is_gone = core_.commit(key, mark, LiveMark{}, std::string_view(),
+    const bool is_gone = core_.commit(key, mark, KeyStats{}, std::string_view(),
                                       Durability::kMemory, 0, now) != StoreStatus::kFailed;
     core_.metrics.reaped_keys += is_gone && !state.never_written() ? 1 : 0;
     return;

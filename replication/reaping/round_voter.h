@@ -71,8 +71,8 @@ class RoundVoter {
   bool may_vote(NodeId from, uint16_t partition, Epoch epoch, uint64_t document) const;
   void take_items(Task& call, Now now);
   void take_item(Task& call, size_t index, const State& state, Now now);
-  void hold_item(Task& call, size_t index, const State& state, const LiveMark& mark, Now now);
-  void reap_item(Task& call, size_t index, const State& state, const LiveMark& mark, Now now);
+  void hold_item(Task& call, size_t index, const State& state, const KeyStats& mark, Now now);
+  void reap_item(Task& call, size_t index, const State& state, const KeyStats& mark, Now now);
   void item_done(Task& call, Now now);
   void items_done(Task& call, Now now);
   void mark(Task& call, const RoundMark& mark, Now now);

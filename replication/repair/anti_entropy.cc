@@ -22,7 +22,7 @@ void AntiEntropy::start_cycle(Now now) {
   if (!core_.has_cluster() || core_.draining || !core_.takes_writes()) {
     return;
   }
-  core_.has_unfit_tree = true;  // Check once per cycle whether the trees need resizing.
+  core_.may_need_tree_rebuild = true;  // Check once per cycle whether the trees need resizing.
   if (is_cycle_) {
     return;
   }
@@ -92,7 +92,7 @@ void AntiEntropy::on_peer_down(NodeId peer, Now now) {
 
 void AntiEntropy::go_on(Now now) {
   for (bool again = true; again;) {
-    for (const ExchangeEnd& end : exchanges_.take_ended()) {
+    for (const ExchangeResult& end : exchanges_.take_ended()) {
       take_end(end);
     }
     exchanges_.go_on(now);
@@ -106,7 +106,7 @@ void AntiEntropy::go_on(Now now) {
       waiting_.erase(pair);
       running_.push_back({next, ++begun_});
       if (!exchanges_.start(next.partition, next.peer, now)) {
-        end_pair(ExchangeEnd{next.partition, next.peer, false, 0, 0, 0});
+        end_pair(ExchangeResult{next.partition, next.peer, false, 0, 0, 0});
       }
       again = true;
       break;
@@ -120,7 +120,7 @@ void AntiEntropy::go_on(Now now) {
   }
 }
 
-void AntiEntropy::take_end(const ExchangeEnd& end) {
+void AntiEntropy::take_end(const ExchangeResult& end) {
   ShardMetrics& metrics = core_.metrics;
   ++(end.ok ? metrics.exchanges : metrics.failed_exchanges);
   metrics.exchanged_keys += end.keys_compared;
@@ -129,7 +129,7 @@ void AntiEntropy::take_end(const ExchangeEnd& end) {
   end_pair(end);
 }
 
-void AntiEntropy::end_pair(const ExchangeEnd& end) {
+void AntiEntropy::end_pair(const ExchangeResult& end) {
   const Pair pair{end.partition, end.peer};
   const auto ended = find_running(pair);
   const uint64_t number = ended->number;

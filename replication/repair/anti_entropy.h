@@ -58,8 +58,8 @@ class AntiEntropy {
 
   bool begins(uint16_t partition, NodeId peer) const;
   void go_on(Now now);
-  void take_end(const ExchangeEnd& end);
-  void end_pair(const ExchangeEnd& end);
+  void take_end(const ExchangeResult& end);
+  void end_pair(const ExchangeResult& end);
   auto find_running(const Pair& pair) {
     return std::find_if(running_.begin(), running_.end(),
                         [&pair](const Running& one) { return one.pair == pair; });

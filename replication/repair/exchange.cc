@@ -13,8 +13,8 @@ namespace {
 constexpr uint32_t kDigestsPerPage = 1024;
 constexpr uint32_t kOwnEntriesMax = 256;
 constexpr uint32_t kOwnBytesMax = 1U << 20;
-constexpr size_t kFetchesMax = 32;  // The limit on concurrent key fetches per exchange.
-constexpr size_t kDeepMax = 4;  // The limit on exchanges that go beyond the root hash.
+constexpr size_t kFetchesMax = 32;      // The limit on concurrent key fetches per exchange.
+constexpr size_t kDeepMax = 4;          // The limit on exchanges that go beyond the root hash.
 constexpr uint64_t kMessageBytes = 32;  // The approximate overhead of a message.
 
 // The order in which records are stored.
@@ -32,8 +32,8 @@ Exchanges::Exchanges(ShardCore& core, CatchUps& catch_ups)
       keys_(core.config.shard_index, IdKind::kExchangedKey, core.config.id_seed) {}
 
 bool Exchanges::start(uint16_t partition, NodeId peer, Now now) {
-  const Copy& copy = core_.copies.at(partition);
-  if (copy.state != CopyState::kWhole || !copy.tree.is_exact() || !core_.is_up(peer)) {
+  const LocalReplica& copy = core_.copies.at(partition);
+  if (copy.state != ReplicaState::kBootstrapped || !copy.tree.is_exact() || !core_.is_up(peer)) {
     return false;
   }
   Exchange& exchange = table_.make();
@@ -48,8 +48,8 @@ bool Exchanges::start(uint16_t partition, NodeId peer, Now now) {
 }
 
 bool Exchanges::may_go_on(const Exchange& exchange) const {
-  const Copy& copy = core_.copies.at(exchange.end.partition);
-  return copy.state == CopyState::kWhole && copy.tree.is_exact() &&
+  const LocalReplica& copy = core_.copies.at(exchange.end.partition);
+  return copy.state == ReplicaState::kBootstrapped && copy.tree.is_exact() &&
          core_.epoch(exchange.end.partition) == exchange.epoch &&
          core_.cluster().flush_stamp == exchange.flush_stamp && core_.is_up(exchange.end.peer);
 }
@@ -63,7 +63,7 @@ Exchanges::Exchange* Exchanges::find(NodeId from, uint64_t id) {
 /// Returns whether a reply succeeded, and requests the peer's configuration if ours is stale.
 bool Exchanges::usable(NodeId from, FetchStatus status) {
   if (status == FetchStatus::kStale) {
-    core_.ports.document_wanted(from);
+    core_.ports.request_cluster_config(from);
   }
   return status == FetchStatus::kOk;
 }
@@ -118,7 +118,7 @@ void Exchanges::advance(Exchange& exchange, Now now) {
     if (exchange.open_keys > 0) {
       return;
     }
-    if (!exchange.own_is_read && may_go_far(now)) {
+    if (!exchange.own_is_read && budget_allows(now)) {
       return read_own(exchange);
     }
     if (!exchange.own_is_read) {
@@ -128,10 +128,10 @@ void Exchanges::advance(Exchange& exchange, Now now) {
     if (exchange.page_is_last) {
       exchange.span.reset();
     } else {
-      exchange.page_start.go_behind(exchange.page.back().key.ref());
+      exchange.page_start.seek_after(exchange.page.back().key.ref());
     }
   }
-  if (may_go_far(now) && !ask_more(exchange)) {
+  if (budget_allows(now) && !ask_more(exchange)) {
     finish(exchange, /*ok=*/true);
   }
 }
@@ -140,7 +140,7 @@ void Exchanges::advance(Exchange& exchange, Now now) {
 bool Exchanges::next_span(Exchange& exchange) {
   exchange.span = exchange.descent->take_span(tree_of(exchange));
   if (exchange.span) {
-    exchange.page_start = KeyPlace{exchange.span->first.slot, exchange.span->first.hash, {}};
+    exchange.page_start = KeyCursor{exchange.span->first.slot, exchange.span->first.hash, {}};
   }
   return exchange.span.has_value();
 }
@@ -151,7 +151,7 @@ bool Exchanges::ask_more(Exchange& exchange) {
     ask_digests(exchange);
     return true;
   }
-  const NodesQuestion* question = exchange.descent->next(tree_of(exchange));
+  const TreeNodesQuery* question = exchange.descent->next(tree_of(exchange));
   if (question == nullptr) {
     if (!next_span(exchange)) {
       return false;
@@ -282,7 +282,7 @@ void Exchanges::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> 
     }
   }
   if (!entries.empty()) {
-    exchange->own.go_behind(entries.back().key);
+    exchange->own.seek_after(entries.back().key);
   }
   if (exchange->own_is_read) {
     want_rest(*exchange);
@@ -298,7 +298,7 @@ bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry, Now now) {
     return false;
   }
   core_.filter(entry.key, state);
-  const Digest mine = live_mark(entry, state).digest;
+  const Digest mine = key_stats(entry, state).digest;
   for (; exchange.compared < exchange.page.size(); ++exchange.compared) {
     const PeerKey& theirs = exchange.page[exchange.compared];
     if (!is_before(theirs.key.ref(), entry.key)) {

@@ -11,20 +11,20 @@
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
 #include "replication/entropy/descent.h"
+#include "replication/ports/key_cursor.h"
 #include "replication/ports/key_holder.h"
-#include "replication/ports/key_place.h"
 #include "replication/replica/catch_ups.h"
 
 namespace kindred {
 
 /// The result of an anti-entropy exchange.
-struct ExchangeEnd {
+struct ExchangeResult {
   uint16_t partition = 0;
   NodeId peer = 0;
   bool ok = false;  // Whether both replicas now hold everything that either held when compared.
   uint64_t keys_compared = 0;
   uint64_t keys_repaired = 0;  // Keys updated locally or sent to the peer.
-  uint64_t bytes = 0;  // Bytes transferred in both directions.
+  uint64_t bytes = 0;          // Bytes transferred in both directions.
 };
 
 /// Runs the anti-entropy exchanges that this node initiates. An exchange compares the Merkle trees
@@ -40,7 +40,7 @@ class Exchanges {
   size_t running() const { return table_.size(); }
   bool has_ended() const { return !ended_.empty(); }
   /// Returns the exchanges that have finished since the last call.
-  std::vector<ExchangeEnd> take_ended() { return std::exchange(ended_, {}); }
+  std::vector<ExchangeResult> take_ended() { return std::exchange(ended_, {}); }
 
   void on_tree_reply(NodeId from, const TreeReply& reply, Now now);
   void on_key_digests_reply(NodeId from, const KeyDigestsReply& reply, Now now);
@@ -61,27 +61,27 @@ class Exchanges {
   };
   struct Exchange {
     uint64_t id = 0;
-    ExchangeEnd end;
+    ExchangeResult end;
     Epoch epoch = 0;
     Stamp flush_stamp = 0;
     uint64_t begun_us = 0;
-    uint64_t heard_us = 0;  // The time of the last progress.
-    Rounds own_rounds;  // The reap rounds at the time the local page was requested.
+    uint64_t heard_us = 0;    // The time of the last progress.
+    Rounds own_rounds;        // The reap rounds at the time the local page was requested.
     bool is_waiting = false;  // Whether a reply from the peer or the engine is outstanding.
-    bool is_queued = false;  // Whether the concurrency limit has queued this exchange.
-    bool is_deep = false;  // Whether the exchange has gone beyond the root hash.
-    std::optional<Descent> descent;
+    bool is_queued = false;   // Whether the concurrency limit has queued this exchange.
+    bool is_deep = false;     // Whether the exchange has gone beyond the root hash.
+    std::optional<MerkleDescent> descent;
     std::optional<KeySpan> span;  // The key range being compared, page by page.
-    KeyPlace page_start;
-    KeyPlace own;  // The position of the local scan within the page.
+    KeyCursor page_start;
+    KeyCursor own;  // The position of the local scan within the page.
     bool has_page = false;
     bool page_is_last = false;
     bool own_is_read = false;  // Whether all local keys in the page's range have been read.
     std::vector<PeerKey> page;
-    size_t compared = 0;  // The number of entries of `page` compared so far.
+    size_t compared = 0;         // The number of entries of `page` compared so far.
     std::vector<size_t> wanted;  // The indexes in `page` of the keys to fetch.
-    size_t fetched = 0;  // The number of entries of `wanted` requested so far.
-    size_t open_keys = 0;  // The number of keys being transferred.
+    size_t fetched = 0;          // The number of entries of `wanted` requested so far.
+    size_t open_keys = 0;        // The number of keys being transferred.
     void reset() { *this = Exchange{}; }
   };
   /// A key whose local and remote states are being merged.
@@ -89,7 +89,7 @@ class Exchanges {
     uint64_t id = 0;
     uint64_t exchange = 0;
     KeyHolder key;
-    Value record;  // The peer's encoded state.
+    Value record;     // The peer's encoded state.
     Round clean = 0;  // The record contains nothing that was reaped up to this round.
     bool is_storing = false;
     bool is_sending = false;
@@ -114,14 +114,14 @@ class Exchanges {
   void merge_in(ExchangedKey& key, Exchange& exchange, const State& held, std::string_view record,
                 Now now);
   void catch_up(ExchangedKey& key, NodeId peer, Now now);
-  void key_came_on(ExchangedKey& key, Exchange& exchange, Now now);
+  void on_key_progress(ExchangedKey& key, Exchange& exchange, Now now);
   void note_moving_states(Exchange& exchange, Now now);
   void fail(Exchange& exchange);
   void finish(Exchange& exchange, bool ok);
   bool usable(NodeId from, FetchStatus status);
   Exchange* find(NodeId from, uint64_t id);
   void count_bytes(Exchange& exchange, uint64_t bytes);
-  bool may_go_far(Now now) {
+  bool budget_allows(Now now) {
     return core_.budget.may_begin(BackgroundWork::kExchanges, now.mono_us);
   }
   const MerkleTree& tree_of(const Exchange& exchange) const {
@@ -133,8 +133,8 @@ class Exchanges {
   OpTable<Exchange> table_;
   OpTable<ExchangedKey> keys_;
   std::deque<uint64_t> queued_;  // The ids of queued exchanges. Some may be stale.
-  size_t deep_ = 0;  // The number of exchanges that have gone beyond the root hash.
-  std::vector<ExchangeEnd> ended_;
+  size_t deep_ = 0;              // The number of exchanges that have gone beyond the root hash.
+  std::vector<ExchangeResult> ended_;
 };
 
 }  // namespace kindred

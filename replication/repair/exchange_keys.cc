@@ -25,7 +25,7 @@ void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
   if (!usable(from, reply.status) || !reply.has_record || !may_go_on(*exchange)) {
     return fail(*exchange);
   }
-  if (reply.record == kRecordLeftOut || core_.large_keys.find(key->key.ref()) != nullptr) {
+  if (reply.record == kRecordOmitted || core_.large_keys.find(key->key.ref()) != nullptr) {
     return catch_up(*key, from, now);
   }
   key->clean = reply.rounds.clean;
@@ -50,10 +50,10 @@ void Exchanges::catch_up(ExchangedKey& key, NodeId peer, Now now) {
       return;
     }
     count_bytes(*exchange, result.bytes);
-    waited->is_repaired = result.has_news || result.is_ahead;
-    result.ok&& may_go_on(*exchange) ? key_came_on(*waited, *exchange, later) : fail(*exchange);
+    waited->is_repaired = result.has_new_data || result.is_ahead;
+    result.ok&& may_go_on(*exchange) ? on_key_progress(*waited, *exchange, later) : fail(*exchange);
   };
-  catch_ups_.exchange(key.key.ref(), peer, CatchUps::Await::kBothCopies, now, then);
+  catch_ups_.exchange(key.key.ref(), peer, CatchUps::Await::kBothReplicas, now, then);
 }
 
 void Exchanges::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
@@ -89,14 +89,14 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& hel
     incoming.clear();  // This state has been reaped, but the peer has not removed it yet.
   }
   const State merged = merge(held, incoming);
-  const bool is_news_here = !includes(held, incoming);
-  const bool is_news_there = !includes(incoming, held) && !KINDRED_BUG(exchange_sends_nothing);
+  const bool local_needs_update = !includes(held, incoming);
+  const bool peer_needs_update = !includes(incoming, held) && !KINDRED_BUG(exchange_sends_nothing);
   // If the merged state is slow to encode, send the local state and let the peer merge it.
   const bool is_slow = core_.is_slow_to_encode(ref, merged);
   const std::string_view bytes = core_.ports.encode(ref, is_slow ? held : merged);
-  if (is_news_here) {
-    const LiveMark before = live_mark(held);
-    LiveMark after = live_mark(merged);
+  if (local_needs_update) {
+    const KeyStats before = key_stats(held);
+    KeyStats after = key_stats(merged);
     if (KINDRED_BUG(tree_not_updated_by_exchange)) {
       after.digest = before.digest;
     }
@@ -106,16 +106,16 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& hel
     if (status == StoreStatus::kFailed) {
       return fail(exchange);
     }
-    core_.news.note_arrival(ref, 0, now);
+    core_.notifications.note_arrival(ref, 0, now);
     key.is_storing = status == StoreStatus::kPending;
   }
-  if (is_news_there) {
+  if (peer_needs_update) {
     Rounds rounds = core_.rounds(exchange.end.partition);
     rounds.clean = std::min(rounds.clean, key.clean);
     send_state(key, exchange, bytes, rounds);
   }
-  key.is_repaired = is_news_here || is_news_there;
-  key_came_on(key, exchange, now);
+  key.is_repaired = local_needs_update || peer_needs_update;
+  on_key_progress(key, exchange, now);
 }
 
 void Exchanges::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
@@ -127,15 +127,15 @@ void Exchanges::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
   key->is_sending = false;
   core_.see_round(exchange->end.partition, ack.round);
   if (ack.status == AckStatus::kStale) {
-    core_.ports.document_wanted(from);
+    core_.ports.request_cluster_config(from);
   }
   if (!may_go_on(*exchange)) {
     return fail(*exchange);
   }
-  if (ack.status != AckStatus::kStored && ack.status != AckStatus::kFilling) {
+  if (ack.status != AckStatus::kStored && ack.status != AckStatus::kBootstrapping) {
     return fail(*exchange);
   }
-  key_came_on(*key, *exchange, now);
+  on_key_progress(*key, *exchange, now);
 }
 
 void Exchanges::on_stored(uint64_t id, bool ok, Now now) {
@@ -155,10 +155,10 @@ void Exchanges::on_stored(uint64_t id, bool ok, Now now) {
   if (!ok) {
     return fail(*exchange);
   }
-  key_came_on(*key, *exchange, now);
+  on_key_progress(*key, *exchange, now);
 }
 
-void Exchanges::key_came_on(ExchangedKey& key, Exchange& exchange, Now now) {
+void Exchanges::on_key_progress(ExchangedKey& key, Exchange& exchange, Now now) {
   exchange.heard_us = now.mono_us;
   if (key.is_storing || key.is_sending) {
     return;
@@ -201,11 +201,11 @@ void Exchanges::tick(Now now) {
 /// the end. A catch-up of a large collection has its own timeout.
 void Exchanges::note_moving_states(Exchange& exchange, Now now) {
   exchange.heard_us =
-      std::max(exchange.heard_us, core_.page_moved_us(exchange.id, exchange.begun_us));
+      std::max(exchange.heard_us, core_.page_progress_us(exchange.id, exchange.begun_us));
   for (const uint64_t id : keys_.ids()) {
     if (const ExchangedKey& key = *keys_.find(id); key.exchange == exchange.id) {
-      exchange.heard_us =
-          std::max(exchange.heard_us, key.is_catching_up ? now.mono_us : core_.large.moved_us(id));
+      exchange.heard_us = std::max(exchange.heard_us,
+                                   key.is_catching_up ? now.mono_us : core_.large.progress_us(id));
     }
   }
 }
@@ -227,7 +227,7 @@ void Exchanges::finish(Exchange& exchange, bool ok) {
   const bool is_fruitless = ok && exchange.end.keys_compared > 0 && exchange.end.keys_repaired == 0;
   if (is_fruitless && !KINDRED_BUG(wrong_tree_is_kept) &&
       core_.copies.at(exchange.end.partition).tree.note_fruitless_exchange()) {
-    core_.has_unfit_tree = true;
+    core_.may_need_tree_rebuild = true;
   }
   ended_.push_back(exchange.end);
   table_.free(exchange);

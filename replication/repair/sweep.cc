@@ -15,40 +15,40 @@ void Sweep::start(DatabaseSet databases) {
   partitions_.clear();
   request_ = 0;
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
-    Copy& copy = core_.copies.at(static_cast<uint16_t>(p));
+    LocalReplica& copy = core_.copies.at(static_cast<uint16_t>(p));
     // Also restart any recount that an earlier sweep left unfinished.
-    const DatabaseSet anew = databases | (copy.sweep ? copy.sweep->counts_anew : 0);
+    const DatabaseSet anew = databases | (copy.sweep ? copy.sweep->recounted_databases : 0);
     copy.sweep.reset();
-    if (copy.state != CopyState::kNone) {
+    if (copy.state != ReplicaState::kNone) {
       copy.count.reset(anew);
-      copy.sweep.emplace().counts_anew = anew;
+      copy.sweep.emplace().recounted_databases = anew;
       partitions_.push_back(static_cast<uint16_t>(p));
     }
   }
 }
 
-void Sweep::count_anew(uint16_t partition) {
-  Copy& copy = core_.copies.at(partition);
+void Sweep::recount_keys(uint16_t partition) {
+  LocalReplica& copy = core_.copies.at(partition);
   const bool was_sweeping = copy.sweep.has_value();
   copy.count.reset();
   copy.sweep.reset();
   if (was_sweeping && partitions_.back() == partition) {
     request_ = 0;
   }
-  if (copy.state == CopyState::kNone) {
+  if (copy.state == ReplicaState::kNone) {
     if (was_sweeping) {
       std::erase(partitions_, partition);
     }
     return;
   }
-  copy.sweep.emplace().counts_anew = kAllDatabases;
+  copy.sweep.emplace().recounted_databases = kAllDatabases;
   if (!was_sweeping) {
     partitions_.insert(partitions_.begin(), partition);
   }
 }
 
 void Sweep::add(uint16_t partition) {
-  if (Copy& copy = core_.copies.at(partition); !copy.sweep) {
+  if (LocalReplica& copy = core_.copies.at(partition); !copy.sweep) {
     copy.sweep.emplace();
     partitions_.insert(partitions_.begin(), partition);
   }
@@ -70,7 +70,7 @@ void Sweep::read(Now now) {
     return;  // The next tick tries again.
   }
   const uint16_t partition = partitions_.back();
-  const SweepTrack& track = *core_.copies.at(partition).sweep;
+  const SweepProgress& track = *core_.copies.at(partition).sweep;
   FetchRange range;
   range.id = counted_id(core_.config.shard_index, IdKind::kSweep, ++counter_);
   range.partition = partition;
@@ -86,7 +86,7 @@ void Sweep::read(Now now) {
 }
 
 /// Counts a record, or erases it if it was flushed. Returns false if the erase fails.
-bool Sweep::take(const RangeEntry& entry, SweepTrack& track, Now now) {
+bool Sweep::take(const RangeEntry& entry, SweepProgress& track, Now now) {
   if (track.written.contains(entry.key.hash)) {
     return true;  // A concurrent write has counted the key, and this entry may be stale.
   }
@@ -97,14 +97,14 @@ bool Sweep::take(const RangeEntry& entry, SweepTrack& track, Now now) {
   core_.filter(entry.key, state);
   if (!state.never_written()) {
     const DatabaseId database = database_of(entry.key.key);
-    if (has_database(track.counts_anew, database)) {
+    if (has_database(track.recounted_databases, database)) {
       core_.copies.at(entry.key.partition)
           .count.of(database)
-          .change(LiveMark(), live_mark(state), now.cluster_ms);
+          .change(KeyStats(), key_stats(state), now.cluster_ms);
     }
     return true;
   }
-  return core_.commit(entry.key, LiveMark(), LiveMark(), std::string_view(), Durability::kMemory, 0,
+  return core_.commit(entry.key, KeyStats(), KeyStats(), std::string_view(), Durability::kMemory, 0,
                       now) != StoreStatus::kFailed;
 }
 
@@ -117,9 +117,9 @@ void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entr
   if (!ok) {
     return;  // The next tick retries the page.
   }
-  Copy& copy = core_.copies.at(partitions_.back());
-  SweepTrack& track = *copy.sweep;
-  if (copy.state == CopyState::kNone && track.counts_anew != 0) {
+  LocalReplica& copy = core_.copies.at(partitions_.back());
+  SweepProgress& track = *copy.sweep;
+  if (copy.state == ReplicaState::kNone && track.recounted_databases != 0) {
     end_partition();  // The replica has been removed in the meantime.
     return;
   }

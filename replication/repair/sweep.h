@@ -20,14 +20,14 @@ class Sweep {
   void add(uint16_t partition);
   /// Sweeps and recounts one replica whose count was wrong or whose keys partly moved to another
   /// partition.
-  void count_anew(uint16_t partition);
+  void recount_keys(uint16_t partition);
   void tick(Now now);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   bool active() const { return !partitions_.empty(); }
 
  private:
   void read(Now now);
-  [[nodiscard]] bool take(const RangeEntry& entry, SweepTrack& track, Now now);
+  [[nodiscard]] bool take(const RangeEntry& entry, SweepProgress& track, Now now);
   void end_partition();
 
   ShardCore& core_;

@@ -1,6 +1,6 @@
 #include "replication/repair/tree_keeper.h"
 
-#include "replication/core/held_key.h"
+#include "replication/core/local_key_state.h"
 #include "replication/core/op_table.h"
 
 namespace kindred {
@@ -16,7 +16,7 @@ constexpr uint64_t kCheckRest = 19;
 
 void TreeKeeper::on_new_cluster() {
   for (uint32_t p = 0; p < core_.partitions().count(); ++p) {
-    CopyTree& tree = core_.copies.at(static_cast<uint16_t>(p)).tree;
+    ReplicaTree& tree = core_.copies.at(static_cast<uint16_t>(p)).tree;
     if (core_.is_mine(static_cast<uint16_t>(p)) && !tree.is_shaped()) {
       tree.shape(core_.partitions().slots_of(p));
     }
@@ -37,7 +37,7 @@ void TreeKeeper::tick(Now now) {
 
 /// Picks the next tree to scan. A rebuild preempts a running verification.
 void TreeKeeper::find_work() {
-  const bool is_found = core_.has_unfit_tree && find_unfit();
+  const bool is_found = core_.may_need_tree_rebuild && find_unfit();
   if (!is_found && partition_ == kNone && has_unchecked_) {
     find_unchecked();
   }
@@ -45,13 +45,13 @@ void TreeKeeper::find_work() {
 
 void TreeKeeper::begin(uint32_t partition) {
   partition_ = partition;
-  place_.go_to_begin(static_cast<uint16_t>(partition), core_.partitions());
+  place_.seek_to_first(static_cast<uint16_t>(partition), core_.partitions());
   request_ = 0;
 }
 
 void TreeKeeper::find_unchecked() {
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
-    CopyTree& tree = core_.copies.at(static_cast<uint16_t>(p)).tree;
+    ReplicaTree& tree = core_.copies.at(static_cast<uint16_t>(p)).tree;
     if (tree.is_unchecked()) {
       tree.begin_check();
       is_check_ = true;
@@ -64,8 +64,8 @@ void TreeKeeper::find_unchecked() {
 bool TreeKeeper::find_unfit() {
   for (uint32_t looked = 0; looked < core_.copies.size(); ++looked) {
     const uint32_t p = (next_ + looked) % core_.copies.size();
-    Copy& copy = core_.copies.at(static_cast<uint16_t>(p));
-    if (copy.state == CopyState::kNone || !copy.tree.fit(core_.tree_level_max())) {
+    LocalReplica& copy = core_.copies.at(static_cast<uint16_t>(p));
+    if (copy.state == ReplicaState::kNone || !copy.tree.fit(core_.tree_level_max())) {
       continue;
     }
     next_ = p + 1;
@@ -77,12 +77,12 @@ bool TreeKeeper::find_unfit() {
     begin(p);
     return true;
   }
-  core_.has_unfit_tree = false;
+  core_.may_need_tree_rebuild = false;
   return false;
 }
 
 void TreeKeeper::read(Now now) {
-  CopyTree& tree = core_.copies.at(static_cast<uint16_t>(partition_)).tree;
+  ReplicaTree& tree = core_.copies.at(static_cast<uint16_t>(partition_)).tree;
   if (tree.building() == nullptr) {
     partition_ = kNone;  // The tree was invalidated again, or the replica was removed.
     return;
@@ -108,7 +108,7 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
     return;
   }
   request_ = 0;
-  CopyTree& tree = core_.copies.at(static_cast<uint16_t>(partition_)).tree;
+  ReplicaTree& tree = core_.copies.at(static_cast<uint16_t>(partition_)).tree;
   if (tree.building() == nullptr) {
     partition_ = kNone;
     return;
@@ -126,7 +126,7 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
       return;
     }
     core_.filter(entry.key, state);
-    tree.building()->add({entry.key.slot, entry.key.hash}, live_mark(entry, state).digest);
+    tree.building()->add({entry.key.slot, entry.key.hash}, key_stats(entry, state).digest);
   }
   if (done) {
     tree.building()->end_last_page();
@@ -134,7 +134,7 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
   }
   if (!entries.empty()) {
     const KeyRef& last = entries.back().key;
-    place_.go_behind(last);
+    place_.seek_after(last);
     tree.building()->end_page({last.slot, last.hash});
   }
   page_taken(now);
@@ -150,7 +150,7 @@ void TreeKeeper::page_taken(Now now) {
 
 void TreeKeeper::walk_done() {
   const auto partition = static_cast<uint16_t>(partition_);
-  CopyTree& tree = core_.copies.at(partition).tree;
+  ReplicaTree& tree = core_.copies.at(partition).tree;
   partition_ = kNone;
   if (!is_check_) {
     return tree.finish_build();
@@ -159,7 +159,7 @@ void TreeKeeper::walk_done() {
   ++core_.metrics.checked_copies;
   if (!tree.finish_check()) {
     ++core_.metrics.mended_copies;
-    sweep_.count_anew(partition);
+    sweep_.recount_keys(partition);
   }
 }
 

@@ -5,7 +5,7 @@
 #include <string>
 
 #include "replication/core/shard_core.h"
-#include "replication/ports/key_place.h"
+#include "replication/ports/key_cursor.h"
 #include "replication/repair/sweep.h"
 
 namespace kindred {
@@ -24,7 +24,9 @@ class TreeKeeper {
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
   /// Notes that a tree was loaded from disk and needs to be verified.
   void note_unchecked() { has_unchecked_ = true; }
-  bool active() const { return partition_ != kNone || core_.has_unfit_tree || has_unchecked_; }
+  bool active() const {
+    return partition_ != kNone || core_.may_need_tree_rebuild || has_unchecked_;
+  }
 
  private:
   static constexpr uint32_t kNone = UINT32_MAX;
@@ -40,10 +42,10 @@ class TreeKeeper {
   ShardCore& core_;
   Sweep& sweep_;
   uint32_t partition_ = kNone;  // The partition being scanned.
-  uint32_t next_ = 0;  // The partition at which the search for work resumes.
+  uint32_t next_ = 0;           // The partition at which the search for work resumes.
   uint64_t counter_ = 0;
   uint64_t request_ = 0;
-  KeyPlace place_;
+  KeyCursor place_;
   bool has_unchecked_ = false;
   bool is_check_ = false;  // Whether the current scan is a verification instead of a rebuild.
   uint64_t asked_us_ = 0;  // The time at which the current page was requested.

@@ -44,7 +44,7 @@ void CatchUps::exchange(const KeyRef& key, NodeId peer, Await await, Now now, Th
          if (!pulled.ok || !pulled.is_ahead) {
            return then(pulled, later);
          }
-         if (await == Await::kOwnCopy) {
+         if (await == Await::kLocalReplica) {
            invite(kept.ref(), peer, later, nullptr);
            return then(pulled, later);
          }
@@ -61,14 +61,14 @@ CatchUps::Run* CatchUps::find(uint64_t id) {
   return place == by_id_.end() ? nullptr : place->second;
 }
 
-CatchUps::Premises CatchUps::premises_of(const KeyRef& key) const {
+CatchUps::Preconditions CatchUps::preconditions_of(const KeyRef& key) const {
   return {core_.copies.at(key.partition).actor, core_.admitted(key),
           KINDRED_BUG(catch_up_outlives_flush) ? 0 : core_.dead().up_to(key)};
 }
 
-bool CatchUps::may_take_in(const Run& run) const {
+bool CatchUps::may_merge(const Run& run) const {
   const KeyRef key = key_of(run);
-  return run.premises == premises_of(key) && core_.copies.at(key.partition).knows_round &&
+  return run.preconditions == preconditions_of(key) && core_.copies.at(key.partition).knows_round &&
          replica_.agreement(core_.self, key.partition, core_.epoch(key.partition)) ==
              Replica::Agreement::kSame;
 }
@@ -91,24 +91,24 @@ void CatchUps::begin(Run& run, Now now) {
 
 /// The callback may keep a reference to `run`, because a catch-up is never ended while it is
 /// loading.
-void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, HeldKey&, Now)) {
+void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, LocalKeyState&, Now)) {
   run.phase = Run::Phase::kLoading;
   const KeyRef key = key_of(run);
-  loads_.load(
-      {&key, 1}, now,
-      [this, &run, then](LoadStatus status, KeyLoads::Keys, std::span<HeldKey> held, Now later) {
-        if (status == LoadStatus::kLoaded) {
-          (this->*then)(run, held.front(), later);
-        } else {
-          run.phase = Run::Phase::kFailed;
-        }
-      });
+  loads_.load({&key, 1}, now,
+              [this, &run, then](LoadStatus status, KeyLoads::Keys, std::span<LocalKeyState> held,
+                                 Now later) {
+                if (status == LoadStatus::kLoaded) {
+                  (this->*then)(run, held.front(), later);
+                } else {
+                  run.phase = Run::Phase::kFailed;
+                }
+              });
 }
 
 /// Starts the comparison. If the local key is not a large collection, an empty hash is used until
 /// the peer's first page reveals the real type.
-void CatchUps::begin_walk(Run& run, HeldKey& held, Now now) {
-  run.premises = premises_of(key_of(run));
+void CatchUps::begin_walk(Run& run, LocalKeyState& held, Now now) {
+  run.preconditions = preconditions_of(key_of(run));
   run.heard_us = now.mono_us;
   set_walk(run, held.large != nullptr ? *held.large : Collection(kTypeHash));
   ask(run, now);
@@ -165,12 +165,12 @@ void CatchUps::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
   run->heard_us = now.mono_us;
   run->result.bytes += reply.verdicts.size() + reply.record.size();
   if (reply.status == FetchStatus::kStale) {
-    core_.ports.document_wanted(from);
+    core_.ports.request_cluster_config(from);
   }
   if (reply.status == FetchStatus::kFailed || reply.status == FetchStatus::kNotOwner) {
     return end(*run, /*ok=*/false, now);
   }
-  if (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kFilling) {
+  if (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kBootstrapping) {
     return pause(*run, now);
   }
   if (run->kind == Kind::kInvite) {
@@ -182,7 +182,7 @@ void CatchUps::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
   const bool is_same_snapshot =
       run->page == 0 || reply.digest == run->digest || KINDRED_BUG(difference_of_two_moments);
   if (!is_same_snapshot || (run->kind == Kind::kPull &&
-                            (!may_take_in(*run) || reply.rounds.clean < run->premises.round))) {
+                            (!may_merge(*run) || reply.rounds.clean < run->preconditions.round))) {
     return pause(*run, now);
   }
   take_page(*run, reply, now);
@@ -201,7 +201,7 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   run.result.head.floor = page.listed.floor;
   core_.clock.observe(now.cluster_ms, page.listed.highest_stamp());
   if (++run.page > kFewPages) {
-    core_.large.note_moved(key.hash);
+    core_.large.note_progress(key.hash);
     core_.copies.at(key.partition).pulls_until_us = now.mono_us + 2 * kAskAgainUs;
   }
   if (run.kind == Kind::kPull && core_.is_reaped(key, reply.digest)) {
@@ -231,15 +231,15 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
 
 /// Stores all pages at once. After a partial store, the context would cover missing elements, which
 /// would then look deleted.
-void CatchUps::store(Run& run, HeldKey& held, Now now) {
-  if (!may_take_in(run)) {
+void CatchUps::store(Run& run, LocalKeyState& held, Now now) {
+  if (!may_merge(run)) {
     return pause(run, now);
   }
   run.phase = Run::Phase::kStoring;
   const StoreStatus status =
       run.walk->is_done() ? store_merged(run, held, now) : store_record(run, held, now);
-  if (run.result.has_news && status != StoreStatus::kFailed) {
-    core_.news.note_arrival(key_of(run), 0, now);
+  if (run.result.has_new_data && status != StoreStatus::kFailed) {
+    core_.notifications.note_arrival(key_of(run), 0, now);
   }
   if (status != StoreStatus::kPending) {
     end(run, status == StoreStatus::kDone, now);
@@ -248,14 +248,14 @@ void CatchUps::store(Run& run, HeldKey& held, Now now) {
 
 /// Stores the merged collection. If an earlier write of the key is still pending and could fail,
 /// the collection is stored even though nothing changed.
-StoreStatus CatchUps::store_merged(Run& run, HeldKey& held, Now now) {
+StoreStatus CatchUps::store_merged(Run& run, LocalKeyState& held, Now now) {
   const KeyRef key = key_of(run);
   const Durability durability = core_.config.durability;
   const Digest before = held.digest();
   const auto is_needed = [&](Digest after) {
-    run.result.has_news = after != before;
+    run.result.has_new_data = after != before;
     run.result.is_ahead = after != run.digest;
-    return run.result.has_news || core_.ports.is_storing(key);
+    return run.result.has_new_data || core_.ports.is_storing(key);
   };
   Collection merged = run.walk->merged();
   if (held.large != nullptr && held.large->type() == merged.type()) {
@@ -266,7 +266,7 @@ StoreStatus CatchUps::store_merged(Run& run, HeldKey& held, Now now) {
                ? core_.commit_collection(key, *held.large, merged, durability, run.id, now)
                : StoreStatus::kDone;
   }
-  const LiveMark mark = held.mark();
+  const KeyStats mark = held.mark();
   held.take_full_state();
   if (merged.takes(held.state)) {
     merge_into(&merged, held.state);
@@ -280,7 +280,7 @@ StoreStatus CatchUps::store_merged(Run& run, HeldKey& held, Now now) {
 }
 
 /// Merges the full record from a peer on which the key is not a large collection.
-StoreStatus CatchUps::store_record(Run& run, HeldKey& held, Now now) {
+StoreStatus CatchUps::store_record(Run& run, LocalKeyState& held, Now now) {
   const KeyRef key = key_of(run);
   Replica::Incoming incoming;
   if (!core_.ports.decode(key, run.record.bytes(), &incoming.state)) {
@@ -290,9 +290,9 @@ StoreStatus CatchUps::store_record(Run& run, HeldKey& held, Now now) {
     run.result.is_ahead = !held.state.never_written();
     return StoreStatus::kDone;
   }
-  run.result.has_news = !includes(held.state, incoming.state);
+  run.result.has_new_data = !includes(held.state, incoming.state);
   run.result.is_ahead = !includes_context(incoming.state.context, held.state.context) ||
-                        (!run.result.has_news && held.digest() != run.digest);
+                        (!run.result.has_new_data && held.digest() != run.digest);
   return replica_.merge_in(key, held, incoming, run.record.bytes(), core_.config.durability, run.id,
                            now);
 }
@@ -332,7 +332,7 @@ void CatchUps::end(Run& run, bool ok, Now now) {
   }
 }
 
-void CatchUps::look_after(Run& run, Now now) {
+void CatchUps::check_timers(Run& run, Now now) {
   if (run.phase == Run::Phase::kLoading || run.phase == Run::Phase::kStoring) {
     return;
   }
@@ -345,11 +345,11 @@ void CatchUps::look_after(Run& run, Now now) {
   if (run.phase == Run::Phase::kPaused) {
     return begin(run, now);
   }
-  const uint64_t moved_us =
-      core_.moved_us(run.id, run.key.hash(), run.heard_us + ShardCore::kKeyWorkUsMax);
-  if (now.mono_us >= std::max(run.heard_us, moved_us) + kPeerSilenceUs) {
+  const uint64_t progress_us =
+      core_.progress_us(run.id, run.key.hash(), run.heard_us + ShardCore::kKeyWorkUsMax);
+  if (now.mono_us >= std::max(run.heard_us, progress_us) + kPeerSilenceUs) {
     end(run, /*ok=*/false, now);
-  } else if (now.mono_us >= core_.patient_until_us(run.id)) {
+  } else if (now.mono_us >= core_.extended_deadline_us(run.id)) {
     ask(run, now);  // Resend the request, since no large reply is in transit.
   }
 }
@@ -362,7 +362,7 @@ void CatchUps::tick(Now now) {
   }
   for (const uint64_t id : ids) {
     if (Run* run = find(id); run != nullptr) {
-      look_after(*run, now);
+      check_timers(*run, now);
     }
   }
 }

@@ -21,10 +21,10 @@ struct CaughtUp {
   bool ok = false;
   /// True if the peer was fully bootstrapped, so that it counts towards a quorum.
   bool counts = false;
-  bool has_news = false;  // True if the peer had data that the local replica lacked.
-  bool is_ahead = false;  // True if the local replica has data that the peer lacked.
-  State head;  // The peer's context and floor for the key.
-  uint64_t bytes = 0;  // The number of bytes sent and received.
+  bool has_new_data = false;  // True if the peer had data that the local replica lacked.
+  bool is_ahead = false;      // True if the local replica has data that the peer lacked.
+  State head;                 // The peer's context and floor for the key.
+  uint64_t bytes = 0;         // The number of bytes sent and received.
 };
 
 /// Runs catch-ups, which synchronise a large collection between two replicas by transferring only
@@ -46,7 +46,7 @@ class CatchUps {
   void invite(const KeyRef& key, NodeId peer, Now now, Then then) {
     add(key, peer, Kind::kInvite, now, std::move(then));
   }
-  enum class Await : uint8_t { kOwnCopy, kBothCopies };
+  enum class Await : uint8_t { kLocalReplica, kBothReplicas };
   /// Runs pull(), followed by invite() if the peer lacks something. `await` selects whether the
   /// callback waits for both.
   void exchange(const KeyRef& key, NodeId peer, Await await, Now now, Then then);
@@ -62,11 +62,11 @@ class CatchUps {
   using Name = std::tuple<std::string, NodeId, Kind>;
   /// The conditions under which a catch-up started. A change means that local data was lost, reaped
   /// or flushed, and the catch-up must restart.
-  struct Premises {
+  struct Preconditions {
     ActorId actor = 0;
     Round round = 0;
     Stamp dead_up_to = 0;
-    friend bool operator==(const Premises&, const Premises&) = default;
+    friend bool operator==(const Preconditions&, const Preconditions&) = default;
   };
   struct Run {
     enum class Phase : uint8_t {
@@ -85,10 +85,10 @@ class CatchUps {
     uint32_t page = 0;
     uint64_t due_us = 0;
     uint64_t heard_us = 0;
-    Premises premises;
+    Preconditions preconditions;
     std::optional<DifferenceWalk> walk;
     Digest digest = 0;  // The digest of the peer's snapshot.
-    Value record;  // The peer's full record, if the key is not a large collection on the peer.
+    Value record;       // The peer's full record, if the key is not a large collection on the peer.
     CaughtUp result;
     std::vector<Then> waiting;
     /// The callbacks that arrived after this catch-up started and wait for the next one.
@@ -97,22 +97,22 @@ class CatchUps {
 
   void add(const KeyRef& key, NodeId peer, Kind kind, Now now, Then then);
   void begin(Run& run, Now now);
-  void load(Run& run, Now now, void (CatchUps::*then)(Run&, HeldKey&, Now));
-  void begin_walk(Run& run, HeldKey& held, Now now);
+  void load(Run& run, Now now, void (CatchUps::*then)(Run&, LocalKeyState&, Now));
+  void begin_walk(Run& run, LocalKeyState& held, Now now);
   void set_walk(Run& run, const Collection& own) const;
   void ask(Run& run, Now now);
   void pause(Run& run, Now now);
   void take_page(Run& run, const DifferenceReply& reply, Now now);
-  void store(Run& run, HeldKey& held, Now now);
-  StoreStatus store_merged(Run& run, HeldKey& held, Now now);
-  StoreStatus store_record(Run& run, HeldKey& held, Now now);
+  void store(Run& run, LocalKeyState& held, Now now);
+  StoreStatus store_merged(Run& run, LocalKeyState& held, Now now);
+  StoreStatus store_record(Run& run, LocalKeyState& held, Now now);
   void end(Run& run, bool ok, Now now);
   void release_snapshot(const Run& run);
-  void look_after(Run& run, Now now);
+  void check_timers(Run& run, Now now);
   Run* find(uint64_t id);
   KeyRef key_of(const Run& run) const { return core_.placed(run.key.ref()); }
-  Premises premises_of(const KeyRef& key) const;
-  bool may_take_in(const Run& run) const;
+  Preconditions preconditions_of(const KeyRef& key) const;
+  bool may_merge(const Run& run) const;
 
   ShardCore& core_;
   Replica& replica_;

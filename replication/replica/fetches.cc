@@ -21,7 +21,7 @@ namespace kindred {
       return read_when_decided(from, message, entries);
     }
   }
-  read_copy(from, message);
+  read_replica(from, message);
 }
 
 [[gnu::noinline]] void Replica::read_when_decided(NodeId from, const Fetch& message,
@@ -31,11 +31,11 @@ namespace kindred {
   core_.logs->wait(entries, [this, from, fetch = message, key](bool is_decided, Now) mutable {
     fetch.key = key.ref();
     fetch.is_undecided = !is_decided;
-    read_copy(from, fetch);
+    read_replica(from, fetch);
   });
 }
 
-void Replica::read_copy(NodeId from, const Fetch& message) {
+void Replica::read_replica(NodeId from, const Fetch& message) {
   if (const auto agreed = agreement(from, message.key.partition, message.epoch);
       agreed != Agreement::kSame) {
     return fail_fetch(from, message.id, fetch_status(agreed));
@@ -63,14 +63,14 @@ FetchReply Replica::begin_reply(const Fetch& message) const {
   reply.id = message.id;
   reply.rounds = core_.rounds(message.key.partition);
   reply.is_undecided = message.is_undecided;
-  const bool filling = core_.copies.at(message.key.partition).state != CopyState::kWhole;
+  const bool filling = core_.copies.at(message.key.partition).state != ReplicaState::kBootstrapped;
   if (filling && !KINDRED_BUG(filling_copy_reads)) {
-    reply.status = FetchStatus::kFilling;
+    reply.status = FetchStatus::kBootstrapping;
   }
   return reply;
 }
 
-void Replica::tell_digest(NodeId from, const Fetch& message, Digest digest) {
+void Replica::send_digest(NodeId from, const Fetch& message, Digest digest) {
   FetchReply reply = begin_reply(message);
   reply.digest = digest;
   core_.ports.send(from, reply);
@@ -81,7 +81,7 @@ void Replica::tell_digest(NodeId from, const Fetch& message, Digest digest) {
   FetchReply reply = begin_reply(message);
   reply.digest = large.digest();
   reply.has_record = message.full_state;
-  reply.record = message.full_state ? kRecordLeftOut : std::string_view();
+  reply.record = message.full_state ? kRecordOmitted : std::string_view();
   core_.ports.send(from, reply);
 }
 
@@ -103,7 +103,7 @@ void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state
 
 void Replica::answer_with_state(NodeId from, const Fetch& message, const State& state) {
   if (!message.full_state) {
-    return tell_digest(from, message, digest(state));
+    return send_digest(from, message, digest(state));
   }
   FetchReply reply = begin_reply(message);
   reply.has_record = true;
@@ -186,7 +186,8 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
   if (!core_.has_cluster() || message.partition >= core_.copies.size()) {
     refusal.status = FetchStatus::kNotOwner;
     if (core_.has_cluster()) {
-      core_.ports.document_wanted(from);  // The sender knows of partitions that this node does not.
+      core_.ports.request_cluster_config(
+          from);  // The sender knows of partitions that this node does not.
       refusal.status = FetchStatus::kBehind;
     }
     return core_.ports.send(from, refusal);
@@ -198,7 +199,7 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
   }
   // The first page of a bootstrap reports a log position. The new replica receives later entries
   // through the log.
-  const bool is_bootstrap = TableId::kind_of(message.id) == IdKind::kFill;
+  const bool is_bootstrap = TableId::kind_of(message.id) == IdKind::kBootstrap;
   const bool starts_bootstrap = is_bootstrap && message.from_hash == 0 && message.after_key.empty();
   LogPosition log;
   const bool is_too_early =
@@ -223,7 +224,7 @@ void Replica::read_range(Task& task) {
   const uint16_t partition = task.range.partition;
   // A new replica receives prepared transactions with the log.
   const auto entries = core_.logs->pending(partition).ignoring_prepared_if(
-      TableId::kind_of(task.range.id) == IdKind::kFill);
+      TableId::kind_of(task.range.id) == IdKind::kBootstrap);
   // Do not wait if the reap round is unknown. This replica cannot apply entries then, and may
   // itself be waiting for the requester.
   if (!entries || !core_.copies.at(partition).knows_round) {
@@ -231,7 +232,7 @@ void Replica::read_range(Task& task) {
   }
   core_.logs->wait(entries, [this, &task](bool is_decided, Now) {
     const bool is_stored = is_decided && core_.takes_writes();
-    if (!is_stored && TableId::kind_of(task.range.id) == IdKind::kFill) {
+    if (!is_stored && TableId::kind_of(task.range.id) == IdKind::kBootstrap) {
       return on_range_read(task.id, /*ok=*/false, {}, /*done=*/false);
     }
     core_.ports.read_range(task.range, task.id);

@@ -25,9 +25,10 @@ Replica::Replica(ShardCore& core)
 
 /// A new replica of a moving partition has never lost data, so its acknowledgements count.
 AckStatus Replica::held_status(uint16_t partition) const {
-  const CopyState state = core_.copies.at(partition).state;
-  return state == CopyState::kWhole || state == CopyState::kArriving ? AckStatus::kStored
-                                                                     : AckStatus::kFilling;
+  const ReplicaState state = core_.copies.at(partition).state;
+  return state == ReplicaState::kBootstrapped || state == ReplicaState::kArriving
+             ? AckStatus::kStored
+             : AckStatus::kBootstrapping;
 }
 
 /// Two nodes agree on a partition's replicas only if they are in the same epoch. The check is made
@@ -36,12 +37,12 @@ Replica::Agreement Replica::agreement(NodeId from, uint16_t partition, Epoch the
   const Epoch mine = core_.epoch(partition);
   if (mine != theirs && !KINDRED_BUG(step_not_checked)) {
     if (theirs > mine) {
-      core_.ports.document_wanted(from);
+      core_.ports.request_cluster_config(from);
     }
     return theirs < mine ? Agreement::kStale : Agreement::kBehind;
   }
-  const Copy& copy = core_.copies.at(partition);
-  const bool is_held = copy.state != CopyState::kNone && copy.state != CopyState::kDeparting;
+  const LocalReplica& copy = core_.copies.at(partition);
+  const bool is_held = copy.state != ReplicaState::kNone && copy.state != ReplicaState::kHandingOff;
   return is_held && copy.empties_to == 0 ? Agreement::kSame : Agreement::kNotHeld;
 }
 
@@ -82,7 +83,7 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
     core_.see_round(message.key.partition, message.rounds.committed);
     // A replica accepts no writes while it is being emptied or does not know the current reap
     // round.
-    const Copy& copy = core_.copies.at(message.key.partition);
+    const LocalReplica& copy = core_.copies.at(message.key.partition);
     if (copy.empties_to != 0) {
       ack.status = AckStatus::kNotOwner;
       return acknowledge(from, ack);
@@ -206,7 +207,7 @@ bool Replica::take_in(NodeId from, const Replicate& message, Incoming* incoming,
 StoreStatus Replica::merge_in(const KeyRef& key, const State& held, const Incoming& incoming,
                               std::string_view record, Durability durability, StoreToken token,
                               Now now) {
-  const LiveMark before = live_mark(held);
+  const KeyStats before = key_stats(held);
   durability = durability_of(durability);
   if (includes(held, incoming.state)) {
     // Nothing is new, but store the state again to guarantee the requested durability.
@@ -217,13 +218,13 @@ StoreStatus Replica::merge_in(const KeyRef& key, const State& held, const Incomi
     // again.
     return incoming.is_changed
                ? core_.commit_state(key, before, incoming.state, durability, token, now)
-               : core_.commit(key, before, live_mark(incoming.state), record, durability, token,
+               : core_.commit(key, before, key_stats(incoming.state), record, durability, token,
                               now);
   }
   return core_.commit_state(key, before, merge(held, incoming.state), durability, token, now);
 }
 
-StoreStatus Replica::merge_in(const KeyRef& key, HeldKey& held, const Incoming& incoming,
+StoreStatus Replica::merge_in(const KeyRef& key, LocalKeyState& held, const Incoming& incoming,
                               std::string_view record, Durability durability, StoreToken token,
                               Now now) {
   if (held.large != nullptr && held.large->is_replaced_by(incoming.state)) {
@@ -255,9 +256,9 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
   if (message.id == 0 && includes(held, incoming.state)) {
     return;  // The state has nothing new, and the sender wants no acknowledgement.
   }
-  if (core_.news.wants_late && !includes(held, incoming.state)) [[unlikely]] {
-    core_.news.note_arrival(message.key, message.is_repair ? 0 : incoming.state.highest_stamp(),
-                            now);
+  if (core_.notifications.wants_late && !includes(held, incoming.state)) [[unlikely]] {
+    core_.notifications.note_arrival(message.key,
+                                     message.is_repair ? 0 : incoming.state.highest_stamp(), now);
   }
   Task& task = table_.make();
   task.kind = Task::Kind::kStoring;
@@ -276,14 +277,14 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
   if (!take_in(from, message, &incoming, now)) {
     return;
   }
-  HeldKey held{large.head(), &large};
+  LocalKeyState held{large.head(), &large};
   ReplicateAck ack = ack_of(message, held.state);
   ack.status = held_status(message.key.partition);
   ack.highest = held.highest_dot();
   core_.logs->annotate(message.key, incoming.state.highest_stamp(), &ack);
   if (!includes(held.state, incoming.state)) {
-    core_.news.note_arrival(message.key, message.is_repair ? 0 : incoming.state.highest_stamp(),
-                            now);
+    core_.notifications.note_arrival(message.key,
+                                     message.is_repair ? 0 : incoming.state.highest_stamp(), now);
   }
   Task& task = table_.make();
   task.kind = Task::Kind::kStoring;
@@ -426,7 +427,7 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
 
 void Replica::on_large_loaded(uint64_t id, Now now) {
   if (Task* task = table_.find(id); task != nullptr) {
-    task->kind == Task::Kind::kFetch ? read_copy(task->from, task->fetch)
+    task->kind == Task::Kind::kFetch ? read_replica(task->from, task->fetch)
                                      : on_replicate(task->from, task->replicate, now);
     table_.free(*task);
   }
@@ -443,8 +444,10 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   reply.done = done;
   reply.rounds = task->rounds;
   reply.log = task->log;
-  const bool whole = core_.copies.at(task->range.partition).state == CopyState::kWhole;
-  reply.status = !ok ? FetchStatus::kFailed : whole ? FetchStatus::kOk : FetchStatus::kFilling;
+  const bool whole = core_.copies.at(task->range.partition).state == ReplicaState::kBootstrapped;
+  reply.status = !ok     ? FetchStatus::kFailed
+                 : whole ? FetchStatus::kOk
+                         : FetchStatus::kBootstrapping;
   if (core_.rounds(task->range.partition).committed != task->rounds.committed &&
       !KINDRED_BUG(page_read_behind_a_commit)) {
     // A reap round completed during the read, so the page no longer matches its round numbers.
@@ -475,11 +478,11 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
     reply.entries = stripped;
   } else if (task->range.takes_outlines) {
     for (const RangeEntry& entry : entries) {
-      stripped.push_back({entry.key, entry.outlined != 0 ? kRecordLeftOut : entry.record});
+      stripped.push_back({entry.key, entry.outlined != 0 ? kRecordOmitted : entry.record});
     }
     reply.entries = stripped;
   }
-  if (TableId::kind_of(reply.id) == IdKind::kFill) {
+  if (TableId::kind_of(reply.id) == IdKind::kBootstrap) {
     for (const RangeEntry& entry : reply.entries) {
       core_.budget.spend_for_peer(BackgroundWork::kTransfers,
                                   BackgroundBudget::kBytesPerKey + entry.record.size());

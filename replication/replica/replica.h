@@ -59,9 +59,9 @@ class Replica {
                                      std::string_view record, Durability durability,
                                      StoreToken token, Now now);
   /// This overload also handles a large local collection, for which it stores only the changes.
-  [[nodiscard]] StoreStatus merge_in(const KeyRef& key, HeldKey& held, const Incoming& incoming,
-                                     std::string_view record, Durability durability,
-                                     StoreToken token, Now now);
+  [[nodiscard]] StoreStatus merge_in(const KeyRef& key, LocalKeyState& held,
+                                     const Incoming& incoming, std::string_view record,
+                                     Durability durability, StoreToken token, Now now);
 
  private:
   /// The maximum number of tasks waiting for storage. Further requests are answered with
@@ -79,12 +79,12 @@ class Replica {
     Replicate replicate;
     Fetch fetch;
     FetchRange range;
-    Rounds rounds;  // For a range read, the reap rounds at the time of the request.
+    Rounds rounds;    // For a range read, the reap rounds at the time of the request.
     LogPosition log;  // For a range read, the position to return in FetchRangeReply::log.
     ReplicateAck ack;
 
     void reset() {}
-    void let_go() { record = Value{}; }
+    void release_buffers() { record = Value{}; }
   };
 
   void apply(NodeId from, const Replicate& message, const State& held, Now now);
@@ -97,14 +97,14 @@ class Replica {
   Durability durability_of(Durability asked) const;
   void end_store(Task& task, StoreStatus status, const ReplicateAck& ack);
   void end_actor(const KeyRef& key);
-  void read_copy(NodeId from, const Fetch& message);
+  void read_replica(NodeId from, const Fetch& message);
   void read_when_decided(NodeId from, const Fetch& message, const PartitionLogs::Pending& entries);
   void read_range(Task& task);
   void fetch_from_hints(NodeId from, const Fetch& message);
   void answer_from_hints(NodeId from, const Fetch& message, const State& state);
   void acknowledge(NodeId to, const ReplicateAck& ack);
   FetchReply begin_reply(const Fetch& message) const;
-  void tell_digest(NodeId from, const Fetch& message, Digest digest);
+  void send_digest(NodeId from, const Fetch& message, Digest digest);
   void answer_of_large(NodeId from, const Fetch& message, const Collection& large);
   void answer_with_state(NodeId from, const Fetch& message, const State& state);
   void answer_fetch(NodeId from, const Fetch& message, const State& state);

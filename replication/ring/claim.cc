@@ -48,8 +48,8 @@ class BalancedPlan {
 
   const Ring* previous_;
   const PlacementParams params_;
-  std::vector<ClaimMember> members_;  // Sorted by id.
-  std::vector<std::uint32_t> zone_of_;  // The zone index of each member.
+  std::vector<ClaimMember> members_;       // Sorted by id.
+  std::vector<std::uint32_t> zone_of_;     // The zone index of each member.
   std::vector<std::uint32_t> zone_sizes_;  // The number of members in each zone.
   std::uint32_t copies_ = 0;
   std::vector<std::vector<std::uint32_t>> held_;  // Each partition's replicas, unordered.
@@ -122,7 +122,7 @@ void BalancedPlan::choose_holders() {
   const auto first_node = partition_vertex(partitions);
   MinCostFlow graph(first_node + static_cast<MinCostFlow::Vertex>(member_count()));
   graph.reserve_arcs(std::size_t{partitions} * (member_count() + zone_sizes_.size()));
-  const auto shares = copy_shares(members_, partitions, copies_);
+  const auto shares = replica_shares(members_, partitions, copies_);
   for (std::uint32_t m = 0; m < member_count(); ++m) {
     const auto node = first_node + static_cast<MinCostFlow::Vertex>(m);
     graph.add_arc(node, kSink, static_cast<std::int32_t>(shares[m].low), 0);

@@ -10,7 +10,7 @@ namespace kindred {
 
 struct PlacementParams {
   std::uint32_t partition_count = 256;  // Q, from 1 to kSlotCount.
-  std::uint32_t replicas = 3;  // N, from 1 to kReplicasMax.
+  std::uint32_t replicas = 3;           // N, from 1 to kReplicasMax.
 };
 
 inline constexpr std::uint32_t kReplicasMax = 64;

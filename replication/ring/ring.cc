@@ -31,12 +31,12 @@ bool has_duplicate(std::span<const NodeId> list) {
 }  // namespace
 
 std::optional<Ring> Ring::make(std::uint32_t partition_count, std::uint32_t replicas,
-                               std::uint32_t copies, std::vector<NodeId> flat_owners,
+                               std::uint32_t copies, std::vector<NodeId> flat_replicas,
                                std::uint32_t layers) {
   if (layers == 0 || partition_count == 0 || partition_count % layers != 0 ||
       partition_count / layers > kSlotCount || layers > layers_max(partition_count / layers) ||
       replicas == 0 || replicas > UINT8_MAX || copies > replicas ||
-      flat_owners.size() != std::uint64_t{partition_count} * copies) {
+      flat_replicas.size() != std::uint64_t{partition_count} * copies) {
     return std::nullopt;
   }
   Ring ring;
@@ -44,7 +44,7 @@ std::optional<Ring> Ring::make(std::uint32_t partition_count, std::uint32_t repl
   ring.layers_ = layers;
   ring.replicas_ = replicas;
   ring.copies_ = copies;
-  ring.owners_ = std::move(flat_owners);
+  ring.owners_ = std::move(flat_replicas);
   std::vector<std::uint8_t> lengths;
   for (PartitionIndex partition = 0; partition < partition_count; ++partition) {
     const std::optional<std::uint8_t> length = length_of(ring.owners(partition));
@@ -71,13 +71,13 @@ std::uint64_t ring_hash(const Ring& ring) {
   if (ring.layers() > 1) {
     hash = ring_detail::mix(hash, ring.layers());
   }
-  for (const NodeId node : ring.flat_owners()) {
+  for (const NodeId node : ring.flat_replicas()) {
     hash = ring_detail::mix(hash, node);
   }
   return hash;
 }
 
-std::uint64_t copies_to_transfer(const Ring& from, const Ring& to) {
+std::uint64_t replicas_to_transfer(const Ring& from, const Ring& to) {
   require(from.partition_count() == to.partition_count(),
           "compared rings have the same partition count");
   std::uint64_t count = 0;

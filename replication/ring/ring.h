@@ -39,7 +39,7 @@ class Ring {
   /// `copies` must not exceed `replicas`, and `partition_count` covers all layers. Returns nullopt
   /// if the sizes are invalid or a list has a duplicate or a gap, so untrusted input is safe.
   static std::optional<Ring> make(std::uint32_t partition_count, std::uint32_t replicas,
-                                  std::uint32_t copies, std::vector<NodeId> flat_owners,
+                                  std::uint32_t copies, std::vector<NodeId> flat_replicas,
                                   std::uint32_t layers = 1);
 
   /// Returns the number of partitions in all layers.
@@ -61,7 +61,7 @@ class Ring {
             lengths_.empty() ? copies_ : lengths_[partition]};
   }
   /// All preference lists one after the other, as make() takes them.
-  std::span<const NodeId> flat_owners() const { return owners_; }
+  std::span<const NodeId> flat_replicas() const { return owners_; }
 
   /// Returns the slot's partition in layer 0.
   PartitionIndex partition_of(SlotIndex slot) const {
@@ -85,6 +85,6 @@ std::uint64_t ring_hash(const Ring& ring);
 
 /// Returns how many replicas must be transferred to change ring `from` into `to`. Both must have
 /// the same partition count.
-std::uint64_t copies_to_transfer(const Ring& from, const Ring& to);
+std::uint64_t replicas_to_transfer(const Ring& from, const Ring& to);
 
 }  // namespace kindred

@@ -125,8 +125,8 @@ ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count, std::u
   return {1, std::min(zone_size, copies - zone_count + 1)};
 }
 
-std::vector<ShareRange> copy_shares(std::span<const ClaimMember> members,
-                                    std::uint32_t partition_count, std::uint32_t copies) {
+std::vector<ShareRange> replica_shares(std::span<const ClaimMember> members,
+                                       std::uint32_t partition_count, std::uint32_t copies) {
   require(copies <= members.size(), "there are at least as many members as replicas");
   Zones zones;
   for (const ClaimMember& member : members) {

@@ -28,8 +28,8 @@ ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count, std::u
 /// proportional to weight, subject to zone_bounds() and to one replica per node and partition; any
 /// excess is redistributed by weight. The arithmetic is exact. Weights must be from 1 to
 /// kWeightMax, and `copies` must not exceed the number of members.
-std::vector<ShareRange> copy_shares(std::span<const ClaimMember> members,
-                                    std::uint32_t partition_count, std::uint32_t copies);
+std::vector<ShareRange> replica_shares(std::span<const ClaimMember> members,
+                                       std::uint32_t partition_count, std::uint32_t copies);
 
 /// Returns how many preference lists should start with each member, in proportion to its weight.
 std::vector<ShareRange> first_place_shares(std::span<const ClaimMember> members,

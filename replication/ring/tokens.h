@@ -37,7 +37,7 @@ class TokenRing {
     std::uint32_t node;  // An index into `nodes_`.
   };
 
-  std::vector<NodeId> nodes_;  // Sorted by id.
+  std::vector<NodeId> nodes_;           // Sorted by id.
   std::vector<std::uint32_t> zone_of_;  // Parallel to `nodes_`.
   std::uint32_t zone_count_ = 0;
   std::vector<Token> tokens_;  // Sorted by position.

@@ -16,14 +16,14 @@ namespace {
 /// Returns true if this node remains a replica while the partition's number of replicas decreases.
 /// It must then merge from its peers, because the smaller quorums may not overlap earlier write
 /// quorums.
-bool has_to_catch_up(const ClusterDocument& cluster, uint16_t partition, NodeId self) {
+bool has_to_catch_up(const ClusterConfig& cluster, uint16_t partition, NodeId self) {
   const Move* move = cluster.find_move(partition);
   if (move == nullptr || move->phase != MovePhase::kReadOld) {
     return false;
   }
-  const auto& list = move->new_owners;
+  const auto& list = move->new_replicas;
   const bool gets_shorter = list.size() < cluster.ring.owners(partition).size();
-  const bool falls = cluster.replicas_most(partition) > cluster.replicas_of(partition);
+  const bool falls = cluster.max_replicas_of(partition) > cluster.replicas_of(partition);
   return (gets_shorter || falls) && cluster.ring.owns(partition, self) &&
          std::find(list.begin(), list.end(), self) != list.end();
 }
@@ -35,7 +35,7 @@ Shard::Shard(const ShardConfig& config, NodeId self, ShardPorts& ports, LargeRec
       loads_(core_),
       replica_(core_),
       catch_ups_(core_, replica_, loads_),
-      difference_answers_(core_, replica_, loads_, catch_ups_),
+      difference_responder_(core_, replica_, loads_, catch_ups_),
       leadership_(core_, loads_, replica_, catch_ups_,
                   [this](uint16_t partition, NodeId peer, Now now, std::function<void(bool)> done) {
                     anti_entropy_.exchange(partition, peer, now, std::move(done));
@@ -47,14 +47,14 @@ Shard::Shard(const ShardConfig& config, NodeId self, ShardPorts& ports, LargeRec
       scanner_(core_),
       sweep_(core_),
       tree_keeper_(core_, sweep_),
-      tree_answers_(core_),
+      tree_responder_(core_),
       anti_entropy_(core_, catch_ups_),
       reaper_(core_),
       waits_(core_, loads_),
       expiry_(core_) {}
 
-void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyState fresh_copies,
-                        Now now) {
+void Shard::set_cluster(std::shared_ptr<const ClusterConfig> cluster,
+                        ReplicaState initial_replica_state, Now now) {
   const bool is_first = !core_.has_cluster();
   const bool flushed = !is_first && cluster->flush_stamp > core_.cluster().flush_stamp;
   const uint32_t known_before = core_.copies.size();
@@ -67,13 +67,15 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
   core_.set_cluster(std::move(cluster));
   const bool has_split = !is_first && core_.copies.size() > known_before;
   if (has_split) {
-    split_copies(known_before);
+    split_replicas(known_before);
   }
   bool any_changed = false;
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
     if (core_.is_mine(partition)) {
-      any_changed = place_copy(partition, is_first, epochs_before[p], fresh_copies) || any_changed;
+      any_changed =
+          update_replica_state(partition, is_first, epochs_before[p], initial_replica_state) ||
+          any_changed;
       if (flushed) {
         core_.copies.at(partition).tree.reset();
         // Rebuild the tree from the records that are newer than the flush.
@@ -85,7 +87,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
   departure_.on_new_cluster();
   tree_keeper_.on_new_cluster();
   if (flushed) {
-    core_.has_unfit_tree = true;
+    core_.may_need_tree_rebuild = true;
     core_.clock.observe(stamp_unix_ms(core_.cluster().flush_stamp), core_.cluster().flush_stamp);
     const DatabaseSet databases = core_.dead().changed_since(dead_before);
     sweep_.start(databases);
@@ -93,7 +95,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
     flush_large_keys(now);
   }
   if (any_changed && !is_first) {
-    core_.ports.copies_changed();
+    core_.ports.replicas_changed();
   }
   if (has_split) {
     loads_.on_new_partitions();
@@ -109,7 +111,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyStat
 
 /// Creates the replicas of newly split partitions, and schedules recounting the keys of both the
 /// old and the new partitions.
-void Shard::split_copies(uint32_t known_before) {
+void Shard::split_replicas(uint32_t known_before) {
   const KeyPartitions& partitions = core_.partitions();
   const uint32_t count = partitions.slot_partitions();
   for (uint32_t to = known_before; to < core_.copies.size(); ++to) {
@@ -117,46 +119,46 @@ void Shard::split_copies(uint32_t known_before) {
     if (!core_.is_mine(from)) {
       continue;
     }
-    core_.split_copy(static_cast<uint16_t>(to), from);
+    core_.split_replica(static_cast<uint16_t>(to), from);
     for (const uint16_t partition : {from, static_cast<uint16_t>(to)}) {
-      Copy& copy = core_.copies.at(partition);
-      sweep_.count_anew(partition);
+      LocalReplica& copy = core_.copies.at(partition);
+      sweep_.recount_keys(partition);
       copy.tree.shape(partitions.slots_of(partition));
-      if (copy.state != CopyState::kNone) {
+      if (copy.state != ReplicaState::kNone) {
         copy.tree.doubt();  // Without a local replica, the empty tree is already correct.
       }
     }
   }
-  core_.has_unfit_tree = true;
+  core_.may_need_tree_rebuild = true;
 }
 
 /// Updates the local replica's state to match the cluster configuration. Returns true if the state
 /// changed.
-bool Shard::place_copy(uint16_t partition, bool is_first, Epoch epoch_before,
-                       CopyState fresh_copies) {
-  const ClusterDocument& cluster = core_.cluster();
-  Copy& copy = core_.copies.at(partition);
-  const CopyState before = copy.state;
+bool Shard::update_replica_state(uint16_t partition, bool is_first, Epoch epoch_before,
+                                 ReplicaState initial_replica_state) {
+  const ClusterConfig& cluster = core_.cluster();
+  LocalReplica& copy = core_.copies.at(partition);
+  const ReplicaState before = copy.state;
   const bool is_new_epoch = core_.epoch(partition) != epoch_before;
-  const bool was_held = before != CopyState::kNone && before != CopyState::kDeparting;
+  const bool was_held = before != ReplicaState::kNone && before != ReplicaState::kHandingOff;
   if (!cluster.holds(partition, core_.self)) {
-    copy.state = was_held ? CopyState::kDeparting : before;
+    copy.state = was_held ? ReplicaState::kHandingOff : before;
   } else {
     const Move* move = cluster.find_move(partition);
     const bool arrives = move != nullptr && move->phase == MovePhase::kReadOld &&
                          !cluster.ring.owns(partition, core_.self);
     if (arrives && (!was_held || is_new_epoch)) {
       // The replica may have missed writes, even if it was fully bootstrapped in an earlier epoch.
-      const bool has_lost = is_first && fresh_copies == CopyState::kFilling;
-      copy.state = has_lost ? CopyState::kFilling : CopyState::kArriving;
-      copy.state = KINDRED_BUG(arriving_copy_serves) ? CopyState::kWhole : copy.state;
+      const bool has_lost = is_first && initial_replica_state == ReplicaState::kBootstrapping;
+      copy.state = has_lost ? ReplicaState::kBootstrapping : ReplicaState::kArriving;
+      copy.state = KINDRED_BUG(arriving_copy_serves) ? ReplicaState::kBootstrapped : copy.state;
     } else if (!was_held) {
-      copy.state = fresh_copies;
-    } else if (!arrives && before == CopyState::kArriving) {
+      copy.state = initial_replica_state;
+    } else if (!arrives && before == ReplicaState::kArriving) {
       // The move advanced before this replica finished bootstrapping.
-      copy.state = CopyState::kFilling;
+      copy.state = ReplicaState::kBootstrapping;
     }
-    if (is_new_epoch && cluster.regrouping.phase == Regrouping::Phase::kCarrying &&
+    if (is_new_epoch && cluster.key_migration.phase == KeyMigration::Phase::kMigrating &&
         !KINDRED_BUG(actor_kept_for_carried_keys)) {
       // A migrated key may contain old dots of this replica's actor. Change the actor, so that a
       // new write does not cover versions that it has never seen.
@@ -170,21 +172,21 @@ bool Shard::place_copy(uint16_t partition, bool is_first, Epoch epoch_before,
   }
   note_round_known(copy, is_first, before);
   // A Merkle tree rebuild may have been postponed while there was no replica.
-  core_.has_unfit_tree = core_.has_unfit_tree || copy.state != before;
+  core_.may_need_tree_rebuild = core_.may_need_tree_rebuild || copy.state != before;
   const bool did_catch_up = copy.catches_up;
-  copy.catches_up = copy.state == CopyState::kWhole &&
+  copy.catches_up = copy.state == ReplicaState::kBootstrapped &&
                     (is_new_epoch ? has_to_catch_up(cluster, partition, core_.self) : did_catch_up);
   return copy.state != before || copy.catches_up != did_catch_up;
 }
 
 /// Records whether the replica knows the partition's reap round. A replica that is newly created by
 /// a move does not, and must ask a peer.
-void Shard::note_round_known(Copy& copy, bool is_first, CopyState before) {
+void Shard::note_round_known(LocalReplica& copy, bool is_first, ReplicaState before) {
   core_.has_to_empty = core_.has_to_empty || copy.empties_to != 0;
-  if (copy.state == CopyState::kNone || copy.state == before) {
+  if (copy.state == ReplicaState::kNone || copy.state == before) {
     return;
   }
-  if (before == CopyState::kNone && copy.state == CopyState::kArriving) {
+  if (before == ReplicaState::kNone && copy.state == ReplicaState::kArriving) {
     copy.knows_round = false;
     copy.mark.round = is_first ? copy.mark.round : 0;
     copy.mark.clean = is_first ? copy.mark.clean : 0;
@@ -214,9 +216,9 @@ void Shard::set_alive(NodeId peer, bool alive, Now now) {
   }
 }
 
-void Shard::set_storage(StorageTrouble trouble) {
-  const StorageTrouble before = std::exchange(core_.storage, trouble);
-  if (before == StorageTrouble::kNone || trouble != StorageTrouble::kNone) {
+void Shard::set_storage(StorageFault storage_fault) {
+  const StorageFault before = std::exchange(core_.storage, storage_fault);
+  if (before == StorageFault::kNone || storage_fault != StorageFault::kNone) {
     return;
   }
   // A reopened storage engine may contain writes that it reported as failed. They were never
@@ -224,7 +226,7 @@ void Shard::set_storage(StorageTrouble trouble) {
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
     core_.copies.at(static_cast<uint16_t>(p)).tree.doubt();
   }
-  core_.has_unfit_tree = true;
+  core_.may_need_tree_rebuild = true;
 }
 
 void Shard::submit(ClientToken token, const Operation& operation, Now now,
@@ -266,7 +268,7 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
       return coordinator_.on_stored(token, ok, now);
     case IdKind::kReplica:
       return replica_.on_stored(token, ok);
-    case IdKind::kFill:
+    case IdKind::kBootstrap:
       return fill_.on_stored(token, ok, now);
     case IdKind::kExchangedKey:
       return anti_entropy_.step(now,
@@ -274,8 +276,8 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
     case IdKind::kExchange:
     case IdKind::kScan:
     case IdKind::kSweep:
-    case IdKind::kDeparture:
-    case IdKind::kDepartureRead:
+    case IdKind::kOwnershipHandoff:
+    case IdKind::kOwnershipHandoffRead:
     case IdKind::kTree:
     case IdKind::kHintRead:
     case IdKind::kHandoff:
@@ -309,15 +311,15 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
   if (was_promised && was_written) {
     ++core_.metrics.storage_failures;
     core_.lose_writes(key.partition);
-    core_.vouch_no_more(key.partition);
+    core_.reset_reap_progress(key.partition);
   }
   if (shown != nullptr) {
     State before = lost;
     State after = *shown;
     core_.filter(key, before);
     core_.filter(key, after);
-    core_.copies.note_change(key, live_mark(before), live_mark(after), now.cluster_ms);
-    core_.expiries.note_change(key, live_mark(before), live_mark(after), now.cluster_ms);
+    core_.copies.note_change(key, key_stats(before), key_stats(after), now.cluster_ms);
+    core_.expiries.note_change(key, key_stats(before), key_stats(after), now.cluster_ms);
   }
 }
 
@@ -327,7 +329,7 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
       return loads_.on_loaded(token, status, state, now);
     case IdKind::kReplica:
       return replica_.on_loaded(token, status, state, now);
-    case IdKind::kFill:
+    case IdKind::kBootstrap:
       return fill_.on_loaded(token, status, state, now);
     case IdKind::kHandoff:
       return handoff_.on_loaded(token, status, state, now);
@@ -342,8 +344,8 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case IdKind::kExchange:
     case IdKind::kScan:
     case IdKind::kSweep:
-    case IdKind::kDeparture:
-    case IdKind::kDepartureRead:
+    case IdKind::kOwnershipHandoff:
+    case IdKind::kOwnershipHandoffRead:
     case IdKind::kTree:
     case IdKind::kHandoffRead:
     case IdKind::kTreeAnswer:
@@ -377,10 +379,10 @@ void Shard::hints_read(StoreToken token, LoadStatus status, const State& state, 
   if (!done.has_value()) {
     return;
   }
-  if (TableId::kind_of(done->asker) == IdKind::kLoad) {
+  if (TableId::kind_of(done->requester) == IdKind::kLoad) {
     loads_.on_hints_read(std::move(*done), now);
   } else {
-    replica_.on_hints_read(done->asker, done->status, done->hints.state);
+    replica_.on_hints_read(done->requester, done->status, done->hints.state);
   }
 }
 
@@ -400,9 +402,9 @@ void Shard::found_corrupt(const KeyRef& key) {
   for (uint32_t layer = 0; layer < core_.partitions().layers(); ++layer) {
     const uint16_t partition = core_.partitions().in_layer(key.partition, layer);
     core_.lose_writes(partition);
-    Copy& copy = core_.copies.at(partition);
+    LocalReplica& copy = core_.copies.at(partition);
     copy.knows_round = copy.knows_round && !is_mark;
-    any_fills = any_fills || copy.state == CopyState::kFilling;
+    any_fills = any_fills || copy.state == ReplicaState::kBootstrapping;
   }
   if (is_mark) {
     reaper_.note_unknown();
@@ -416,7 +418,7 @@ void Shard::found_corrupt(const KeyRef& key) {
 
 void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                        Now now) {
-  if (std::ranges::any_of(entries, &RangeEntry::is_left_out)) [[unlikely]] {
+  if (std::ranges::any_of(entries, &RangeEntry::is_omitted)) [[unlikely]] {
     return ok ? fill_in_outline(token, entries, done, now) : range_read(token, ok, {}, done, now);
   }
   if (!all_readable(entries)) {
@@ -432,14 +434,14 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
       return sweep_.on_range_read(token, ok, entries, done, now);
     case IdKind::kExpiry:
       return expiry_.on_range_read(token, ok, entries, done, now);
-    case IdKind::kDepartureRead:
+    case IdKind::kOwnershipHandoffRead:
       return departure_.on_range_read(token, ok, entries, done, now);
     case IdKind::kHandoffRead:
       return handoff_.on_range_read(token, ok, entries, done, now);
     case IdKind::kTree:
       return tree_keeper_.on_range_read(token, ok, entries, done, now);
     case IdKind::kTreeAnswer:
-      return tree_answers_.on_range_read(token, ok, entries, done);
+      return tree_responder_.on_range_read(token, ok, entries, done);
     case IdKind::kReap:
       return reaper_.on_range_read(token, ok, entries, done, now);
     case IdKind::kExchange:
@@ -448,8 +450,8 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
       });
     case IdKind::kExchangedKey:
     case IdKind::kCoordinated:
-    case IdKind::kFill:
-    case IdKind::kDeparture:
+    case IdKind::kBootstrap:
+    case IdKind::kOwnershipHandoff:
     case IdKind::kHintRead:
     case IdKind::kHandoff:
     case IdKind::kRoundVote:
@@ -468,7 +470,7 @@ void Shard::tick(Now now) {
   core_.budget.tick(now.mono_us);
   core_.trim_large_keys();
   catch_ups_.tick(now);
-  difference_answers_.tick(now);
+  difference_responder_.tick(now);
   leadership_.tick(now);
   coordinator_.tick(now);
   scanner_.tick(now);
@@ -486,13 +488,13 @@ void Shard::tick(Now now) {
   }
   reaper_.tick(now);
   waits_.tick(now);
-  tell_whether_it_may_go();
+  report_ready_to_leave();
 }
 
-void Shard::tell_whether_it_may_go() {
-  const bool may = core_.has_cluster() && may_go();
-  if (std::exchange(could_go_, may) != may) {
-    core_.ports.copies_changed();
+void Shard::report_ready_to_leave() {
+  const bool may = core_.has_cluster() && is_ready_to_leave();
+  if (std::exchange(was_ready_to_leave_, may) != may) {
+    core_.ports.replicas_changed();
   }
 }
 
@@ -504,25 +506,25 @@ bool Shard::has_late_writes() const {
   return moves && (leadership_.may_write(moves) || coordinator_.any_modified_key(moves));
 }
 
-bool Shard::may_go() const {
+bool Shard::is_ready_to_leave() const {
   const bool has_hints = core_.hints.pending_count() != 0 && !KINDRED_BUG(hints_left_behind);
-  return core_.is_leaving() && !has_hints && core_.copies.count(CopyState::kDeparting) == 0;
+  return core_.is_leaving() && !has_hints && core_.copies.count(ReplicaState::kHandingOff) == 0;
 }
 
 bool Shard::needs_tick() const {
   return leadership_.needs_tick() || !coordinator_.idle() || !scanner_.idle() || fill_.active() ||
          departure_.active() || sweep_.active() || handoff_.active() || tree_keeper_.active() ||
          anti_entropy_.active() || waits_.active() || catch_ups_.active() ||
-         difference_answers_.active() || core_.large_keys.needs_care() ||
+         difference_responder_.active() || core_.large_keys.needs_maintenance() ||
          (core_.has_cluster() && reaper_.active());
 }
 
 /// Returns the replica of a partition for which records were found at startup.
-Copy& Shard::note_found(uint16_t partition) {
-  Copy& copy = core_.copies.at(partition);
-  if (copy.state == CopyState::kNone) {
+LocalReplica& Shard::note_found(uint16_t partition) {
+  LocalReplica& copy = core_.copies.at(partition);
+  if (copy.state == ReplicaState::kNone) {
     // The process stopped before the handoff finished, so resume it.
-    copy.state = CopyState::kDeparting;
+    copy.state = ReplicaState::kHandingOff;
     copy.actor = core_.ports.random();
     departure_.look_again();
   }
@@ -547,12 +549,12 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
     sweep_.add(key.partition);
     return false;
   }
-  Copy& copy = note_found(key.partition);
+  LocalReplica& copy = note_found(key.partition);
   if (copy.tree.tree().keys() == 0) {
     copy.tree.deepen(core_.tree_level_max());
   }
-  const LiveMark mark = live_mark(current);
-  copy.count.of(database_of(key.key)).change(LiveMark{}, mark, now.cluster_ms);
+  const KeyStats mark = key_stats(current);
+  copy.count.of(database_of(key.key)).change(KeyStats{}, mark, now.cluster_ms);
   copy.tree.change({key.slot, key.hash}, 0, mark.digest);
   return true;
 }
@@ -561,13 +563,14 @@ std::vector<Transfer> Shard::transfers() const {
   std::vector<Transfer> result;
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    const Copy& copy = core_.copies.at(partition);
-    if (copy.state == CopyState::kNone || (copy.state == CopyState::kWhole && !copy.catches_up)) {
+    const LocalReplica& copy = core_.copies.at(partition);
+    if (copy.state == ReplicaState::kNone ||
+        (copy.state == ReplicaState::kBootstrapped && !copy.catches_up)) {
       continue;
     }
     Transfer transfer;
     transfer.partition = partition;
-    transfer.state = copy.catches_up ? CopyState::kArriving : copy.state;
+    transfer.state = copy.catches_up ? ReplicaState::kArriving : copy.state;
     if (const auto* filling = fill_.progress(partition); filling != nullptr) {
       transfer.source = filling->source;
       transfer.keys = filling->keys;

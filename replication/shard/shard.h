@@ -9,8 +9,8 @@
 #include "replication/causal/clock.h"
 #include "replication/coordinator/coordinator.h"
 #include "replication/coordinator/scanner.h"
-#include "replication/core/copies.h"
 #include "replication/core/key_loads.h"
+#include "replication/core/local_replicas.h"
 #include "replication/core/shard_core.h"
 #include "replication/expiry/expiry_watch.h"
 #include "replication/membership/cluster.h"
@@ -20,14 +20,14 @@
 #include "replication/ports/scan.h"
 #include "replication/reaping/reaper.h"
 #include "replication/repair/anti_entropy.h"
-#include "replication/repair/departure.h"
-#include "replication/repair/fill.h"
-#include "replication/repair/handoff.h"
+#include "replication/repair/bootstrap.h"
+#include "replication/repair/hinted_handoff.h"
+#include "replication/repair/ownership_handoff.h"
 #include "replication/repair/sweep.h"
 #include "replication/repair/tree_keeper.h"
-#include "replication/replica/difference_answers.h"
+#include "replication/replica/difference_responder.h"
 #include "replication/replica/replica.h"
-#include "replication/replica/tree_answers.h"
+#include "replication/replica/tree_responder.h"
 #include "replication/waiting/key_waits.h"
 
 namespace kindred {
@@ -36,7 +36,8 @@ namespace kindred {
 /// with each attempt.
 struct Transfer {
   uint16_t partition = 0;
-  CopyState state = CopyState::kNone;  // One of `kFilling`, `kArriving` and `kDeparting`.
+  ReplicaState state =
+      ReplicaState::kNone;  // One of `kBootstrapping`, `kArriving` and `kHandingOff`.
   /// The node that a bootstrap is currently reading from, or 0. A handoff has no source.
   NodeId source = 0;
   uint64_t keys = 0;
@@ -57,11 +58,12 @@ class Shard {
   Shard& operator=(const Shard&) = delete;
 
   /// Installs a committed cluster configuration. Call this before anything else, and again after
-  /// each change, including a flush. `fresh_copies` (`kWhole` or `kFilling`) is the state of the
-  /// replicas at startup and of those that the node gains without a move. Replicas gained by a move
-  /// become `kArriving`, and those no longer assigned to this node are handed off. Each new replica
-  /// gets a new actor.
-  void set_cluster(std::shared_ptr<const ClusterDocument> cluster, CopyState fresh_copies, Now now);
+  /// each change, including a flush. `initial_replica_state` (`kWhole` or `kBootstrapping`) is the
+  /// state of the replicas at startup and of those that the node gains without a move. Replicas
+  /// gained by a move become `kArriving`, and those no longer assigned to this node are handed off.
+  /// Each new replica gets a new actor.
+  void set_cluster(std::shared_ptr<const ClusterConfig> cluster, ReplicaState initial_replica_state,
+                   Now now);
   /// Reports whether the failure detector considers a peer alive. Work that waits for a dead peer
   /// is retried or fails.
   void set_alive(NodeId peer, bool alive, Now now);
@@ -110,7 +112,7 @@ class Shard {
   /// Reports the health of the storage engine. During a storage error, this node still answers
   /// reads, but acknowledges no writes and forwards them to other replicas. Report a recovery only
   /// if the engine still has every acknowledged write; otherwise the node must restart.
-  void set_storage(StorageTrouble trouble);
+  void set_storage(StorageFault storage_fault);
   /// Applies new settings after CONFIG SET. Requests in progress keep their old settings.
   void set_config(const ShardConfig& config) {
     core_.set_config(config);
@@ -133,25 +135,25 @@ class Shard {
   /// requests whose predecessors have finished. Call it at the end of each event loop iteration.
   /// Returns true if any request started.
   bool wake_clients(Now now) {
-    if (core_.awaited.any_to_look_at()) {
+    if (core_.awaited.has_keys_to_check()) {
       waits_.wake(now);
     }
     return coordinator_.may_have_woken() && coordinator_.begin_woken(now);
   }
   /// Selects which notifications are collected. Call it only after the stored records have been
   /// counted at startup.
-  void want_news(bool of_expiry, bool of_late_writes, Now now) {
+  void want_notifications(bool of_expiry, bool of_late_writes, Now now) {
     expiry_.turn(of_expiry, now);
-    core_.news.wants_late = of_late_writes;
+    core_.notifications.wants_late = of_late_writes;
   }
   /// Looks for expired keys. Call it every kExpiryLookMs while expiry notifications are enabled.
   void look_for_expired(Now now) { expiry_.look(now); }
   static constexpr uint64_t kExpiryLookMs = 50;
   /// Returns the collected notifications. While any are enabled, the caller must drain them in each
   /// event loop iteration.
-  CopyNews& news() {
+  ReplicaNotifications& notifications() {
     expiry_.tell_replaced();
-    return core_.news;
+    return core_.notifications;
   }
   /// Returns true while flushed records are being erased and keys recounted.
   bool is_sweeping() const { return sweep_.active(); }
@@ -160,7 +162,7 @@ class Shard {
   /// if anti-entropy is disabled.
   void start_reaping(Now now) {
     reaper_.start_cycle(now);
-    waits_.drop_silent(now);
+    waits_.drop_unresponsive(now);
     leadership_.expire_histories(now);
   }
   /// Starts a cycle that compares this shard's replicas with their peers and repairs the
@@ -197,26 +199,26 @@ class Shard {
   /// Returns a replica's Merkle tree and key counts for the next startup, or nullopt if they may be
   /// inaccurate. Call it after seal(). The result is valid only for the same flush timestamp and
   /// number of partitions.
-  [[nodiscard]] std::optional<SavedCopy> saved_copy(uint16_t partition);
+  [[nodiscard]] std::optional<SavedReplica> saved_copy(uint16_t partition);
   /// Restores the result of saved_copy(), which avoids calling count_existing() for each record. It
   /// is verified against storage later. Returns false if it is inconsistent, in which case the
   /// records must be counted.
-  [[nodiscard]] bool restore_copy(uint16_t partition, SavedCopy&& saved);
+  [[nodiscard]] bool restore_replica(uint16_t partition, SavedReplica&& saved);
   /// Reports a corrupt record that a storage scan found. The affected replica is bootstrapped
   /// again.
   void found_corrupt(const KeyRef& key);
 
   /// Returns the most recently installed cluster configuration.
-  const ClusterDocument& cluster() const { return core_.cluster(); }
+  const ClusterConfig& cluster() const { return core_.cluster(); }
   /// Returns the replicas that are bootstrapping or being handed off, in partition order.
   std::vector<Transfer> transfers() const;
   /// Returns true if this node is leaving the cluster and the shard has no replicas or hints left
-  /// to hand off. ShardPorts::copies_changed() is called when the result changes.
-  bool may_go() const;
+  /// to hand off. ShardPorts::replicas_changed() is called when the result changes.
+  bool is_ready_to_leave() const;
   const ShardMetrics& metrics() const { return core_.metrics; }
-  const BudgetFigures& background() const { return core_.budget.figures(); }
-  Copies& copies() { return core_.copies; }
-  const HintBook& hints() const { return core_.hints; }
+  const BudgetMetrics& background() const { return core_.budget.metrics_snapshot(); }
+  LocalReplicas& copies() { return core_.copies; }
+  const HintTracker& hints() const { return core_.hints; }
   /// Returns the origin of the request with this message id or storage token, or null if it has
   /// ended. A port may call this. The pointer is valid until the shard handles its next event.
   const Origin* origin_of(uint64_t id) { return coordinator_.origin_of(id); }
@@ -234,14 +236,14 @@ class Shard {
   Stamp highest_stamp() const { return core_.clock.highest(); }
 
  private:
-  void tell_whether_it_may_go();
+  void report_ready_to_leave();
   bool all_readable(std::span<const RangeEntry> entries);
   void receive_one(NodeId from, const Replicate& message, Now now);
   void receive_one(NodeId from, const ReplicateAck& message, Now now);
   void receive_one(NodeId from, const Fetch& message, Now now);
   void receive_one(NodeId from, const FetchReply& message, Now now);
-  void receive_one(NodeId from, const PassOn& message, Now now);
-  void receive_one(NodeId from, const PassOnReply& message, Now now);
+  void receive_one(NodeId from, const Forward& message, Now now);
+  void receive_one(NodeId from, const ForwardReply& message, Now now);
   void receive_one(NodeId from, const FetchRange& message, Now now);
   void receive_one(NodeId from, const FetchRangeReply& message, Now now);
   void receive_one(NodeId from, const TreeFetch& message, Now now);
@@ -259,33 +261,33 @@ class Shard {
   void flush_large_keys(Now now);
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
-  [[nodiscard]] bool place_copy(uint16_t partition, bool is_first, Epoch epoch_before,
-                                CopyState fresh_copies);
-  void split_copies(uint32_t known_before);
+  [[nodiscard]] bool update_replica_state(uint16_t partition, bool is_first, Epoch epoch_before,
+                                          ReplicaState initial_replica_state);
+  void split_replicas(uint32_t known_before);
   void submit_placed(const Origin& origin, const Operation& operation, Now now);
-  void note_round_known(Copy& copy, bool is_first, CopyState before);
-  Copy& note_found(uint16_t partition);
-  void refuse_pass_on(NodeId from, const PassOn& message, PassOnStatus status);
+  void note_round_known(LocalReplica& copy, bool is_first, ReplicaState before);
+  LocalReplica& note_found(uint16_t partition);
+  void refuse_forward(NodeId from, const Forward& message, ForwardStatus status);
 
   ShardCore core_;
   KeyLoads loads_;
   Replica replica_;
   CatchUps catch_ups_;
-  DifferenceAnswers difference_answers_;
+  DifferenceResponder difference_responder_;
   Leadership leadership_;
   Coordinator coordinator_;
-  Fill fill_;
-  Departure departure_;
-  Handoff handoff_;
+  ReplicaBootstrap fill_;
+  OwnershipHandoff departure_;
+  HintedHandoff handoff_;
   Scanner scanner_;
   Sweep sweep_;
   TreeKeeper tree_keeper_;
-  TreeAnswers tree_answers_;
+  TreeResponder tree_responder_;
   AntiEntropy anti_entropy_;
   Reaper reaper_;
   KeyWaits waits_;
   ExpiryWatch expiry_;
-  bool could_go_ = false;
+  bool was_ready_to_leave_ = false;
 };
 
 }  // namespace kindred

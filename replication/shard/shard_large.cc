@@ -68,28 +68,29 @@ void Shard::fill_in_outline(StoreToken token, std::span<const RangeEntry> entrie
     entry.key.key = kept.emplace_back(Value::kept(entry.key.key)).bytes();
     entry.record = kept.emplace_back(Value::kept(entry.record)).bytes();
   }
-  RangeEntry& first = *std::ranges::find_if(page, &RangeEntry::is_left_out);
+  RangeEntry& first = *std::ranges::find_if(page, &RangeEntry::is_omitted);
   const KeyRef key = first.key;
   if (const LargeKeys::Outline* known = core_.large_keys.find_outline(key); known != nullptr) {
     first.record = kept.emplace_back(core_.encode_to_keep(key, known->state)).bytes();
     first.outlined = std::max<Digest>(known->digest, 1);
     return range_read(token, /*ok=*/true, page, done, now);
   }
-  loads_.load({&key, 1}, now,
-              [this, token, done, page = std::move(page), kept = std::move(kept),
-               layers = core_.partitions().layers()](LoadStatus status, KeyLoads::Keys,
-                                                     std::span<HeldKey> held, Now later) mutable {
-                if (status != LoadStatus::kLoaded || layers != core_.partitions().layers()) {
-                  return range_read(token, /*ok=*/false, {}, /*done=*/false, later);
-                }
-                RangeEntry& entry = *std::ranges::find_if(page, &RangeEntry::is_left_out);
-                const auto& [state, large] = held.front();
-                kept.push_back(
-                    core_.encode_to_keep(entry.key, large != nullptr ? large->outline() : state));
-                entry.record = kept.back().bytes();
-                entry.outlined = large != nullptr ? live_mark(*large).digest : 0;
-                range_read(token, /*ok=*/true, page, done, later);
-              });
+  loads_.load(
+      {&key, 1}, now,
+      [this, token, done, page = std::move(page), kept = std::move(kept),
+       layers = core_.partitions().layers()](LoadStatus status, KeyLoads::Keys,
+                                             std::span<LocalKeyState> held, Now later) mutable {
+        if (status != LoadStatus::kLoaded || layers != core_.partitions().layers()) {
+          return range_read(token, /*ok=*/false, {}, /*done=*/false, later);
+        }
+        RangeEntry& entry = *std::ranges::find_if(page, &RangeEntry::is_omitted);
+        const auto& [state, large] = held.front();
+        kept.push_back(
+            core_.encode_to_keep(entry.key, large != nullptr ? large->outline() : state));
+        entry.record = kept.back().bytes();
+        entry.outlined = large != nullptr ? key_stats(*large).digest : 0;
+        range_read(token, /*ok=*/true, page, done, later);
+      });
 }
 
 }  // namespace kindred

@@ -16,7 +16,7 @@ void Shard::receive_one(NodeId from, const Replicate& message, Now now) {
 }
 
 void Shard::receive_one(NodeId from, const ReplicateAck& message, Now now) {
-  if (TableId::kind_of(message.id) == IdKind::kDeparture) {
+  if (TableId::kind_of(message.id) == IdKind::kOwnershipHandoff) {
     departure_.on_ack(from, message);
   } else if (TableId::kind_of(message.id) == IdKind::kHandoff) {
     handoff_.on_ack(from, message, now);
@@ -32,7 +32,7 @@ void Shard::receive_one(NodeId from, const Fetch& message, Now now) {
 }
 
 void Shard::receive_one(NodeId from, const FetchReply& message, Now now) {
-  if (TableId::kind_of(message.id) == IdKind::kDeparture) {
+  if (TableId::kind_of(message.id) == IdKind::kOwnershipHandoff) {
     departure_.on_fetch_reply(from, message, now);
   } else if (TableId::kind_of(message.id) == IdKind::kExchangedKey) {
     anti_entropy_.step(now,
@@ -44,41 +44,41 @@ void Shard::receive_one(NodeId from, const FetchReply& message, Now now) {
   }
 }
 
-void Shard::receive_one(NodeId from, const PassOn& message, Now now) {
+void Shard::receive_one(NodeId from, const Forward& message, Now now) {
   if (message.operation == nullptr) {
     return;
   }
   const Epoch mine = core_.has_cluster() ? core_.epoch(message.operation->key.partition) : 0;
   if (core_.has_cluster() && message.epoch != mine) {
     if (message.epoch > mine) {
-      core_.ports.document_wanted(from);
+      core_.ports.request_cluster_config(from);
     }
-    return refuse_pass_on(from, message,
-                          message.epoch < mine ? PassOnStatus::kStale : PassOnStatus::kBehind);
+    return refuse_forward(from, message,
+                          message.epoch < mine ? ForwardStatus::kStale : ForwardStatus::kBehind);
   }
   if (!core_.knows_time) {
     // Without sloppy quorums, make the sender retry, because all replicas may have just started.
-    return refuse_pass_on(
+    return refuse_forward(
         from, message,
-        core_.config.quorum.is_sloppy ? PassOnStatus::kRefused : PassOnStatus::kBehind);
+        core_.config.quorum.is_sloppy ? ForwardStatus::kRefused : ForwardStatus::kBehind);
   }
   Origin origin;
-  origin.passer = from;
-  origin.passed_id = message.id;
+  origin.forwarding_node = from;
+  origin.forwarded_id = message.id;
   origin.as_fallback = message.as_fallback;
   // The epochs match, so the key's partition is already correct.
   coordinator_.submit(origin, *message.operation, now);
 }
 
-void Shard::refuse_pass_on(NodeId from, const PassOn& message, PassOnStatus status) {
-  PassOnReply refusal;
+void Shard::refuse_forward(NodeId from, const Forward& message, ForwardStatus status) {
+  ForwardReply refusal;
   refusal.id = message.id;
   refusal.status = status;
   core_.ports.send(from, refusal);
 }
 
-void Shard::receive_one(NodeId from, const PassOnReply& message, Now now) {
-  coordinator_.on_pass_on_reply(from, message, now);
+void Shard::receive_one(NodeId from, const ForwardReply& message, Now now) {
+  coordinator_.on_forward_reply(from, message, now);
 }
 
 void Shard::receive_one(NodeId from, const FetchRange& message, Now now) {
@@ -86,7 +86,7 @@ void Shard::receive_one(NodeId from, const FetchRange& message, Now now) {
 }
 
 void Shard::receive_one(NodeId from, const FetchRangeReply& message, Now now) {
-  if (TableId::kind_of(message.id) == IdKind::kFill) {
+  if (TableId::kind_of(message.id) == IdKind::kBootstrap) {
     fill_.on_range_reply(from, message, now);
   } else {
     scanner_.on_range_reply(from, message, now);
@@ -94,7 +94,7 @@ void Shard::receive_one(NodeId from, const FetchRangeReply& message, Now now) {
 }
 
 void Shard::receive_one(NodeId from, const TreeFetch& message, Now) {
-  tree_answers_.on_tree_fetch(from, message);
+  tree_responder_.on_tree_fetch(from, message);
 }
 
 void Shard::receive_one(NodeId from, const TreeReply& message, Now now) {
@@ -103,7 +103,7 @@ void Shard::receive_one(NodeId from, const TreeReply& message, Now now) {
 }
 
 void Shard::receive_one(NodeId from, const KeyDigestsFetch& message, Now) {
-  tree_answers_.on_key_digests_fetch(from, message);
+  tree_responder_.on_key_digests_fetch(from, message);
 }
 
 void Shard::receive_one(NodeId from, const KeyDigestsReply& message, Now now) {
@@ -132,7 +132,7 @@ void Shard::receive_one(NodeId, const Wake& message, Now) {
 }
 
 void Shard::receive_one(NodeId from, const DifferenceFetch& message, Now now) {
-  difference_answers_.on_fetch(from, message, now);
+  difference_responder_.on_fetch(from, message, now);
 }
 
 void Shard::receive_one(NodeId from, const DifferenceReply& message, Now now) {

@@ -10,19 +10,19 @@ namespace kindred {
 void Shard::seal() {
   core_.draining = true;
   if (!KINDRED_BUG(write_after_the_save)) {
-    core_.storage = StorageTrouble::kFailing;
+    core_.storage = StorageFault::kFailing;
   }
 }
 
-std::optional<SavedCopy> Shard::saved_copy(uint16_t partition) {
-  const Copy& copy = core_.copies.at(partition);
+std::optional<SavedReplica> Shard::saved_copy(uint16_t partition) {
+  const LocalReplica& copy = core_.copies.at(partition);
   // The counts may be wrong after a storage error, so make the next startup recount the records.
   const bool has_lost =
       core_.metrics.quarantined_records != 0 || core_.metrics.storage_failures != 0;
-  if (has_lost || copy.state == CopyState::kNone || copy.sweep || !copy.tree.is_exact()) {
+  if (has_lost || copy.state == ReplicaState::kNone || copy.sweep || !copy.tree.is_exact()) {
     return std::nullopt;
   }
-  SavedCopy saved;
+  SavedReplica saved;
   saved.keys = copy.tree.tree().keys();
   if (saved.keys != 0) {
     saved.leaves = copy.tree.tree().leaves();
@@ -31,11 +31,11 @@ std::optional<SavedCopy> Shard::saved_copy(uint16_t partition) {
   return is_sound(saved) ? std::optional(std::move(saved)) : std::nullopt;
 }
 
-bool Shard::restore_copy(uint16_t partition, SavedCopy&& saved) {
+bool Shard::restore_replica(uint16_t partition, SavedReplica&& saved) {
   if (!is_sound(saved)) {
     return false;
   }
-  Copy& copy = core_.copies.at(partition);
+  LocalReplica& copy = core_.copies.at(partition);
   if (saved.keys != 0) {
     note_found(partition);
   } else {
@@ -43,7 +43,7 @@ bool Shard::restore_copy(uint16_t partition, SavedCopy&& saved) {
   }
   const SlotRange slots = core_.partitions().slots_of(partition);
   copy.tree.restore(MerkleTree::restored(slots, std::move(saved.leaves), saved.keys));
-  core_.has_unfit_tree = true;
+  core_.may_need_tree_rebuild = true;
   tree_keeper_.note_unchecked();
   copy.count.restore(saved);
   ++core_.metrics.restored_copies;

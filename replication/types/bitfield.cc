@@ -15,7 +15,8 @@ __extension__ using Wide = __int128;
 constexpr size_t kOpBytes = 4 + 2 * sizeof(uint64_t);
 // An encoded result is a presence byte followed by the number.
 constexpr size_t kResultBytes = 1 + sizeof(int64_t);
-static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the encodings assume a little-endian CPU");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__,
+              "the encodings assume a little-endian CPU");
 
 uint64_t read_bits(std::string_view bytes, uint64_t offset, unsigned count) {
   uint64_t value = 0;

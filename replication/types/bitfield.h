@@ -17,9 +17,9 @@ struct BitfieldOp {
   Kind kind = Kind::kGet;
   Overflow overflow = Overflow::kWrap;
   bool is_signed = false;
-  uint8_t bits = 1;  // The width: 1 to 64 if signed, and 1 to 63 if unsigned.
+  uint8_t bits = 1;          // The width: 1 to 64 if signed, and 1 to 63 if unsigned.
   uint64_t offset_bits = 0;  // At most kBitfieldOffsetMax.
-  int64_t value = 0;  // The value to set, or the increment.
+  int64_t value = 0;         // The value to set, or the increment.
 
   bool writes() const { return kind != Kind::kGet; }
   friend bool operator==(const BitfieldOp&, const BitfieldOp&) = default;

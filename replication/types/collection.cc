@@ -8,7 +8,7 @@
 
 #include "replication/causal/bug_bank.h"
 #include "replication/types/elements.h"
-#include "replication/types/list_places.h"
+#include "replication/types/list_positions.h"
 #include "replication/types/sorted_set.h"
 #include "replication/types/stream.h"
 
@@ -33,10 +33,10 @@ uint64_t order_of(std::string_view place) {
 }  // namespace
 
 uint64_t NameOrder::key(const Sibling& element) {
-  return walk_place(element_of(element).name);
+  return scan_hash(element_of(element).name);
 }
 
-bool NameOrder::stands_before(const Sibling& a, const Sibling& b) {
+bool NameOrder::sorts_before(const Sibling& a, const Sibling& b) {
   const std::string_view first = element_of(a).name;
   const std::string_view second = element_of(b).name;
   return first != second ? first < second : a.dot > b.dot;
@@ -50,27 +50,27 @@ uint64_t TypeOrder::key(const Sibling& element) const {
                            : order_of(score_of(element_of(element).value));
 }
 
-bool TypeOrder::stands_before(const Sibling& a, const Sibling& b) const {
+bool TypeOrder::sorts_before(const Sibling& a, const Sibling& b) const {
   if (type == kTypeStream) {
     const auto first = entry_id(element_of(a));
     const auto second = entry_id(element_of(b));
     return first != second ? first < second : a.dot > b.dot;
   }
   if (type == kTypeList) {
-    const int order = compare_places(a, b);
+    const int order = compare_positions(a, b);
     return order != 0 ? order < 0 : a.dot > b.dot;
   }
-  return NameOrder::stands_before(a, b);
+  return NameOrder::sorts_before(a, b);
 }
 
 bool Collection::suits(const State& state, size_t elements_min) {
   if (state.siblings.size() < elements_min || state.siblings.empty()) {
     return false;
   }
-  uint8_t type = kTypeEnd;
+  uint8_t type = kTypeExpiryMarker;
   for (const Sibling& sibling : state.siblings) {
-    const bool is_end = sibling.type == kTypeEnd;
-    type = is_end ? type : type == kTypeEnd ? sibling.type : type;
+    const bool is_end = sibling.type == kTypeExpiryMarker;
+    type = is_end ? type : type == kTypeExpiryMarker ? sibling.type : type;
     if (!sibling.is_register || (!is_end && sibling.type != type)) {
       return false;
     }
@@ -94,15 +94,15 @@ Collection::Collection(const State& state) {
     value_bytes_ += sibling.value.size();
     const Sibling* kept = SharedElement::make(sibling);
     all.push_back(kept);
-    (kept->type == kTypeEnd ? ends_ : elements).push_back(kept);
+    (kept->type == kTypeExpiryMarker ? ends_ : elements).push_back(kept);
   }
   type_ = elements.front()->type;
   by_dot_.assign(all);
   std::vector<const Sibling*> placed;
   std::copy_if(elements.begin(), elements.end(), std::back_inserter(placed),
                [this](const Sibling* element) { return has_place(*element); });
-  by_place_ = RankedElements<TypeOrder>(TypeOrder{type_});
-  by_place_.assign(placed);
+  by_position_ = RankedElements<TypeOrder>(TypeOrder{type_});
+  by_position_.assign(placed);
   if (!is_list()) {
     by_name_.assign(elements);
   }
@@ -116,7 +116,7 @@ Collection::Collection(const State& state) {
     return true;
   };
   if (is_list()) {
-    by_place_.visit(0, count_hidden);
+    by_position_.visit(0, count_hidden);
   } else {
     by_name_.visit(0, count_hidden);
   }
@@ -149,9 +149,9 @@ State Collection::full_state() const {
 
 State Collection::outline() const {
   State state = head_;
-  const size_t skipped = size() - std::min(size(), kOutlinedElements + ends_.size());
+  const size_t skipped = size() - std::min(size(), kSummaryElements + ends_.size());
   auto& siblings = state.siblings;
-  siblings.reserve(1 + kOutlinedElements + 2 * ends_.size());
+  siblings.reserve(1 + kSummaryElements + 2 * ends_.size());
   if (skipped > 0) {
     siblings.push_back(*by_dot_.at(0));
     for (const Sibling* end : ends_) {
@@ -159,7 +159,7 @@ State Collection::outline() const {
         siblings.push_back(*end);
       }
     }
-    std::sort(siblings.begin(), siblings.end(), DotOrder::stands_before);
+    std::sort(siblings.begin(), siblings.end(), DotOrder::sorts_before);
   }
   by_dot_.visit(skipped, [&siblings](const Sibling& sibling) {
     siblings.push_back(sibling);
@@ -182,11 +182,11 @@ bool Collection::is_over(uint64_t now_ms) const {
   for (const Sibling* end : ends_) {
     ends.siblings.push_back(*end);
   }
-  const uint64_t ended_ms = Lifetimes(ends).last_end_ms(now_ms);
+  const uint64_t ended_ms = ExpiryTimes(ends).last_passed_expiry_ms(now_ms);
   Stamp newest = 0;
   for (size_t rank = size(); rank > 0 && newest == 0; --rank) {
     const Sibling& sibling = *by_dot_.at(rank - 1);
-    newest = sibling.type == kTypeEnd ? 0 : sibling.dot.stamp;
+    newest = sibling.type == kTypeExpiryMarker ? 0 : sibling.dot.stamp;
   }
   return ended_ms != 0 && stamp_unix_ms(newest) < ended_ms;
 }
@@ -194,7 +194,7 @@ bool Collection::is_over(uint64_t now_ms) const {
 bool Collection::takes(const State& state) const {
   return std::ranges::all_of(state.siblings, [this](const Sibling& sibling) {
     return sibling.is_register &&
-           (sibling.type == type_ || sibling.type == kTypeEnd || !is_news(sibling.dot));
+           (sibling.type == type_ || sibling.type == kTypeExpiryMarker || !is_unseen(sibling.dot));
   });
 }
 
@@ -223,23 +223,23 @@ bool Collection::has_other(const Sibling& element) const {
   }
   const std::string place = place_of(element);
   const uint64_t head = order_of(place);
-  const size_t first = by_place_.count_before([&](uint64_t key, const Sibling& other) {
+  const size_t first = by_position_.count_before([&](uint64_t key, const Sibling& other) {
     return key != head ? key < head : place_of(other) < place;
   });
-  return first < by_place_.size() && place_of(*by_place_.at(first)) == place;
+  return first < by_position_.size() && place_of(*by_position_.at(first)) == place;
 }
 
 const Sibling* Collection::add(const Sibling& sibling) {
   const Sibling* kept = SharedElement::make(sibling);
   value_bytes_ += kept->value.size();
   by_dot_.insert(kept);
-  if (kept->type == kTypeEnd) {
+  if (kept->type == kTypeExpiryMarker) {
     ends_.insert(std::ranges::upper_bound(ends_, kept->dot, {}, &Sibling::dot), kept);
     return kept;
   }
   hidden_ += has_other(*kept) ? 1 : 0;
   if (has_place(*kept)) {
-    by_place_.insert(kept);
+    by_position_.insert(kept);
   }
   if (!is_list()) {
     by_name_.insert(kept);
@@ -249,11 +249,11 @@ const Sibling* Collection::add(const Sibling& sibling) {
 
 void Collection::remove(const Sibling* sibling) {
   value_bytes_ -= sibling->value.size();
-  if (sibling->type == kTypeEnd) {
+  if (sibling->type == kTypeExpiryMarker) {
     ends_.erase(std::find(ends_.begin(), ends_.end(), sibling));
   } else {
     if (has_place(*sibling)) {
-      by_place_.erase(sibling);
+      by_position_.erase(sibling);
     }
     if (!is_list()) {
       by_name_.erase(sibling);
@@ -320,7 +320,7 @@ Collection::Joined Collection::join(const State& change) {
     }
   }
   for (const Sibling& sibling : change.siblings) {
-    if (is_news(sibling.dot) && !(sibling.dot < change.floor)) {
+    if (is_unseen(sibling.dot) && !(sibling.dot < change.floor)) {
       joined.added.push_back(add(sibling));
     }
   }

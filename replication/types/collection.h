@@ -15,14 +15,14 @@ namespace kindred {
 struct DotOrder {
   static constexpr bool kIsPrimary = true;
   static uint64_t key(const Sibling& element) { return element.dot.stamp; }
-  static bool stands_before(const Sibling& a, const Sibling& b) { return a.dot < b.dot; }
+  static bool sorts_before(const Sibling& a, const Sibling& b) { return a.dot < b.dot; }
 };
 
 /// Orders elements by the hash of their name. Versions of one name are adjacent, newest first.
 struct NameOrder {
   static constexpr bool kIsPrimary = false;
   static uint64_t key(const Sibling& element);
-  static bool stands_before(const Sibling& a, const Sibling& b);
+  static bool sorts_before(const Sibling& a, const Sibling& b);
 };
 
 /// Orders sorted set members by score, list elements by position and stream entries by id.
@@ -30,7 +30,7 @@ struct TypeOrder {
   static constexpr bool kIsPrimary = false;
   uint8_t type = kTypeString;
   uint64_t key(const Sibling& element) const;
-  bool stands_before(const Sibling& a, const Sibling& b) const;
+  bool sorts_before(const Sibling& a, const Sibling& b) const;
 };
 
 /// The indexed in-memory form of a large hash, set, sorted set, list or stream. It holds the same
@@ -44,7 +44,7 @@ class Collection {
   /// Builds a collection from a state, which must satisfy `suits()`.
   explicit Collection(const State& state);
   /// Creates an empty collection of a supported type.
-  explicit Collection(uint8_t type) : type_(type), by_place_(TypeOrder{type}) {}
+  explicit Collection(uint8_t type) : type_(type), by_position_(TypeOrder{type}) {}
 
   uint8_t type() const { return type_; }
   /// Returns the version metadata (causal context and floor) as a State without siblings.
@@ -54,7 +54,7 @@ class Collection {
   /// Returns the total size of the elements' values.
   uint64_t value_bytes() const { return value_bytes_; }
   /// Returns an estimate of the memory used.
-  size_t memory_bytes() const { return size() * kBytesAnElement + value_bytes_; }
+  size_t memory_bytes() const { return size() * kBytesPerElement + value_bytes_; }
   /// Returns the same digest as the equivalent State would have.
   [[nodiscard]] Digest digest() const;
   [[nodiscard]] Dot highest_dot() const;
@@ -64,7 +64,7 @@ class Collection {
   /// newest few. It is enough to determine the key's type and expiry time. Never store or merge it,
   /// because the omitted elements would count as deleted.
   [[nodiscard]] State outline() const;
-  static constexpr size_t kOutlinedElements = 16;
+  static constexpr size_t kSummaryElements = 16;
   /// Returns the TTL markers, which are the siblings that hold the key's expiry times.
   const std::vector<const Sibling*>& ends() const { return ends_; }
   /// Returns whether a TTL has elapsed, in which case some elements may be expired.
@@ -95,7 +95,9 @@ class Collection {
   /// Returns the sibling with this dot, or null. The pointer is valid until it is removed.
   const Sibling* find(const Dot& dot) const;
   /// Returns whether a merge would add a sibling with this dot, instead of discarding it as known.
-  bool is_news(const Dot& dot) const { return !head_.context.covers(dot) && !(dot < head_.floor); }
+  bool is_unseen(const Dot& dot) const {
+    return !head_.context.covers(dot) && !(dot < head_.floor);
+  }
   /// Adds a new element of the collection's type or a TTL marker, without updating the context.
   const Sibling* add(const Sibling& sibling);
   /// Removes a sibling that find() returned.
@@ -112,7 +114,7 @@ class Collection {
   /// Returns the number of visible elements. For a stream, only entries count.
   size_t count() const {
     const bool has_names = type_ != kTypeList && type_ != kTypeStream;
-    return (has_names ? by_name_.size() : by_place_.size()) - hidden_;
+    return (has_names ? by_name_.size() : by_position_.size()) - hidden_;
   }
   /// Returns whether no element is hidden by a concurrent version, so that ranks in the indexes
   /// match those that clients see.
@@ -120,7 +122,7 @@ class Collection {
   /// Returns the index by name, which is empty for a list.
   const RankedElements<NameOrder>& by_name() const { return by_name_; }
   /// Returns the index by score (sorted sets), position (lists) or entry id (streams).
-  const RankedElements<TypeOrder>& by_place() const { return by_place_; }
+  const RankedElements<TypeOrder>& by_position() const { return by_position_; }
   /// Calls `visit(element)` for each version of the name, the newest first.
   template <typename Visit>
   void visit_versions(std::string_view name, Visit visit) const;
@@ -129,7 +131,7 @@ class Collection {
 
  private:
   /// The approximate size of a sibling and its index entries.
-  static constexpr size_t kBytesAnElement = 144;
+  static constexpr size_t kBytesPerElement = 144;
 
   bool is_list() const { return type_ == kTypeList; }
   bool has_place(const Sibling& element) const;
@@ -143,7 +145,7 @@ class Collection {
   std::vector<const Sibling*> ends_;
   RankedElements<DotOrder> by_dot_;  // This index owns the siblings.
   RankedElements<NameOrder> by_name_;
-  RankedElements<TypeOrder> by_place_;
+  RankedElements<TypeOrder> by_position_;
 };
 
 /// Returns the sorted union of two lists of dots.
@@ -161,7 +163,7 @@ namespace kindred {
 
 template <typename Visit>
 void Collection::visit_versions(std::string_view name, Visit visit) const {
-  by_name_.visit_key(walk_place(name), [&](const Sibling& element) {
+  by_name_.visit_key(scan_hash(name), [&](const Sibling& element) {
     if (element_of(element).name == name) {
       visit(element);
     }

@@ -14,8 +14,8 @@ namespace {
 enum class RangeVerdict : char {
   kSame = 0,
   kDiffers,
-  kEmpty,  // The range differs, and the responder has nothing in it.
-  kListed,  // The page lists all siblings in the range.
+  kEmpty,         // The range differs, and the responder has nothing in it.
+  kListed,        // The page lists all siblings in the range.
   kListedInPart,  // The page lists the range up to the timestamp of its last sibling.
 };
 
@@ -90,7 +90,7 @@ void merge_range(Collection* into, const StampRange& range, const State& head,
     into->remove(sibling);
   }
   for (const Sibling& sibling : listed) {
-    if (into->is_news(sibling.dot)) {
+    if (into->is_unseen(sibling.dot)) {
       into->add(sibling);
     }
   }
@@ -117,11 +117,11 @@ bool compare_range(const Collection& before, const Collection& after, const Stam
     });
   }
   const std::vector<const Sibling*> olds = old.siblings();
-  const std::vector<const Sibling*> news = fresh.siblings();
+  const std::vector<const Sibling*> fresh_siblings = fresh.siblings();
   const auto by_dot = [](const Sibling* a, const Sibling* b) { return a->dot < b->dot; };
   std::vector<const Sibling*> gone;
-  std::ranges::set_difference(olds, news, std::back_inserter(gone), by_dot);
-  std::ranges::set_difference(news, olds, std::back_inserter(found->added), by_dot);
+  std::ranges::set_difference(olds, fresh_siblings, std::back_inserter(gone), by_dot);
+  std::ranges::set_difference(fresh_siblings, olds, std::back_inserter(found->added), by_dot);
   std::ranges::transform(gone, std::back_inserter(found->removed), &Sibling::dot);
   return true;
 }
@@ -174,7 +174,7 @@ void merge_into(Collection* into, const Collection& other) {
     }
   }
   for (const Sibling* sibling : differing.added) {
-    if (into->is_news(sibling->dot)) {
+    if (into->is_unseen(sibling->dot)) {
       into->add(*sibling);
     }
   }
@@ -198,12 +198,12 @@ std::optional<DifferencePage> answer_difference(const Collection& all, const Cau
   Siblings& listed = page.listed.siblings;
   size_t bytes = 0;
   Stamp last = 0;
-  Taker taker(question);
+  PackedDecoder decoder(question);
   do {
-    const StampRange range{taker.take<Stamp>(), taker.take<Stamp>()};
-    const auto sum = taker.take<uint64_t>();
-    const bool wants_list = taker.take<uint8_t>() != 0;
-    if (!taker.ok() || range.first > range.last ||
+    const StampRange range{decoder.take<Stamp>(), decoder.take<Stamp>()};
+    const auto sum = decoder.take<uint64_t>();
+    const bool wants_list = decoder.take<uint8_t>() != 0;
+    if (!decoder.ok() || range.first > range.last ||
         (!page.verdicts.empty() && range.first <= last)) {
       return std::nullopt;
     }
@@ -216,7 +216,7 @@ std::optional<DifferencePage> answer_difference(const Collection& all, const Cau
       verdict = list_slice(slice, known, limits, &listed, &bytes);
     }
     page.verdicts.push_back(static_cast<char>(verdict));
-  } while (!taker.at_end() && page.verdicts.size() < limits.ranges_max &&
+  } while (!decoder.at_end() && page.verdicts.size() < limits.ranges_max &&
            listed.size() < limits.elements_max && bytes < limits.bytes_max);
   return page;
 }

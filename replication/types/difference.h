@@ -26,7 +26,7 @@ void merge_into(Collection* into, const State& other);
 /// The size limits of one reconciliation page. The two nodes may use different limits.
 struct DifferenceLimits {
   size_t ranges_max = 256;
-  size_t elements_max = 2048;  // The number of elements listed or removed.
+  size_t elements_max = 2048;            // The number of elements listed or removed.
   size_t bytes_max = size_t{128} << 10;  // The total size of values. The last may exceed it.
   /// If the requester has more elements in a range, it compares checksums before asking for a list.
   size_t listed_max = 8;
@@ -71,7 +71,7 @@ class DifferenceWalk {
  private:
   const Collection own_;
   const DifferenceLimits limits_;
-  Collection merged_;  // Its context is updated only after the last page.
+  Collection merged_;            // Its context is updated only after the last page.
   std::deque<StampRange> open_;  // The ranges left to compare, in ascending order.
 };
 

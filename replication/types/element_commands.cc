@@ -105,14 +105,15 @@ Outcome pick(const ElementRequest& request, const Elements& elements,
       return failure(OutcomeCode::kTooLong);
     }
   }
-  return tell_all(request.type, pick(elements.all(), request.integer, request.cursor));
+  return encode_element_reply(request.type, pick(elements.all(), request.integer, request.cursor));
 }
 
-Outcome page(const ElementRequest& request, const Elements& elements, const Beside& beside) {
+Outcome page(const ElementRequest& request, const Elements& elements,
+             const OmittedElements& beside) {
   const std::vector<Element> all = elements.all();
   std::vector<std::pair<uint64_t, const Element*>> places;
   for (const Element& element : all) {
-    if (const uint64_t place = walk_place(element.name); place >= request.cursor) {
+    if (const uint64_t place = scan_hash(element.name); place >= request.cursor) {
       places.emplace_back(place, &element);
     }
   }
@@ -201,7 +202,7 @@ Outcome increment_by_float(const ElementRequest& request, State* state, uint64_t
 
 Outcome take_elements(uint8_t type, const std::vector<Element>& taken, State* state,
                       uint64_t now_ms) {
-  Outcome outcome = tell_all(type, taken);
+  Outcome outcome = encode_element_reply(type, taken);
   outcome.integer = static_cast<int64_t>(taken.size());
   std::vector<std::string> names;  // Copy the names, because removing the elements frees them.
   names.reserve(taken.size());
@@ -231,23 +232,24 @@ std::optional<std::vector<Element>> members_meant(const ElementRequest& request,
   return members_in(range, sorted_members(state, now_ms));
 }
 
-Outcome tell_range(const ElementRequest& request, const State& state, uint64_t now_ms) {
+Outcome sorted_range_reply(const ElementRequest& request, const State& state, uint64_t now_ms) {
   const auto members = members_meant(request, state, now_ms);
   if (!members) {
     return failure(OutcomeCode::kStorageFailed);
   }
-  Outcome outcome = request.what == What::kRange ? tell_all(kTypeSortedSet, *members) : Outcome{};
+  Outcome outcome =
+      request.what == What::kRange ? encode_element_reply(kTypeSortedSet, *members) : Outcome{};
   outcome.integer = static_cast<int64_t>(members->size());
   return outcome;
 }
 
 Outcome take_range(const ElementRequest& request, State* state, uint64_t now_ms,
-                   const Beside& beside) {
+                   const OmittedElements& beside) {
   SortedRange range;
   if (request.arguments.size() != 1 || !decode_range(request.arguments.front(), &range)) {
     return failure(OutcomeCode::kStorageFailed);
   }
-  if (beside.count > 0) {  // An `Excerpt` holds exactly the members in the range.
+  if (beside.count > 0) {  // An `CollectionSubset` holds exactly the members in the range.
     range.by = SortedRange::By::kRank;
     range.first = 0;
     range.last = -1;
@@ -355,7 +357,7 @@ bool fits_type(const ElementRequest& request) {
 
 }  // namespace
 
-Outcome tell_all(uint8_t type, const std::vector<Element>& elements) {
+Outcome encode_element_reply(uint8_t type, const std::vector<Element>& elements) {
   ItemWriter items;
   for (const Element& element : elements) {
     add_element(&items, type, element);
@@ -365,8 +367,8 @@ Outcome tell_all(uint8_t type, const std::vector<Element>& elements) {
 
 Outcome run_read(const ElementRequest& request, const State& state, uint64_t now_ms,
                  const MutationLimits& limits) {
-  if (is_of_streams(request.what)) {
-    return read_of_stream(request, state, now_ms);
+  if (is_stream_request(request.what)) {
+    return run_stream_read(request, state, now_ms);
   }
   if (request.type == kTypeList) {
     return read_list(request, state, now_ms, limits.beside);
@@ -376,8 +378,9 @@ Outcome run_read(const ElementRequest& request, const State& state, uint64_t now
     case What::kFind:
       return find(request, elements);
     case What::kAll:
-      return tell_all(request.type, request.type == kTypeSortedSet ? sorted_members(state, now_ms)
-                                                                   : elements.all());
+      return encode_element_reply(request.type, request.type == kTypeSortedSet
+                                                    ? sorted_members(state, now_ms)
+                                                    : elements.all());
     case What::kCount: {
       Outcome outcome;
       outcome.integer =
@@ -390,11 +393,11 @@ Outcome run_read(const ElementRequest& request, const State& state, uint64_t now
       return page(request, elements, limits.beside);
     case What::kRange:
     case What::kRangeCount:
-      return tell_range(request, state, now_ms);
+      return sorted_range_reply(request, state, now_ms);
     case What::kRank:
       return rank(request, state, now_ms);
     case What::kGeoSearch:
-      return tell_places(request, state, now_ms);
+      return run_geo_search(request, state, now_ms);
     default:
       return failure(OutcomeCode::kStorageFailed);
   }
@@ -402,7 +405,7 @@ Outcome run_read(const ElementRequest& request, const State& state, uint64_t now
 
 Outcome run_write(const ElementRequest& request, State* state, uint64_t now_ms,
                   const MutationLimits& limits) {
-  if (is_of_streams(request.what)) {
+  if (is_stream_request(request.what)) {
     return write_to_stream(request, state, now_ms, limits);
   }
   if (request.type == kTypeList) {
@@ -465,7 +468,7 @@ Outcome replace_versions(const ElementRequest& request, const ClientContext& con
     }
     value = score_bytes(rounded);
   }
-  const Lifetimes lifetimes(*state);
+  const ExpiryTimes lifetimes(*state);
   const auto is_version = [&](const Sibling& sibling) {
     return sibling.type == request.type && element_of(sibling).name == name &&
            lifetimes.is_alive(sibling, now_ms);

@@ -19,7 +19,7 @@ inline constexpr size_t kElementsMax = size_t{1} << 24;
 inline constexpr size_t kPackedElementsMax = 128;
 
 /// Builds a reply with each element's name, followed by its value if the type has values.
-[[nodiscard]] Outcome tell_all(uint8_t type, const std::vector<Element>& elements);
+[[nodiscard]] Outcome encode_element_reply(uint8_t type, const std::vector<Element>& elements);
 
 /// Executes a read request. The key must be missing or have the request's type.
 [[nodiscard]] Outcome run_read(const ElementRequest& request, const State& state, uint64_t now_ms,

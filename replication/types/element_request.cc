@@ -8,7 +8,7 @@ namespace kindred {
 
 namespace {
 
-/// The first byte of an encoded request, which distinguishes it from a `StringQuestion`.
+/// The first byte of an encoded request, which distinguishes it from a `StringQuery`.
 constexpr uint8_t kMark = 0xe1;
 constexpr size_t kHeadBytes = 3;
 constexpr size_t kArgumentsAt = kHeadBytes + sizeof(int64_t) + sizeof(uint64_t);
@@ -22,17 +22,18 @@ bool is_request_of_type(uint8_t type, ElementRequest::What what) {
   if (type == kTypeHyperLogLog || is_of_hyperloglog(what)) {
     return type == kTypeHyperLogLog && is_of_hyperloglog(what);
   }
-  if (is_of_streams(what)) {
+  if (is_stream_request(what)) {
     return type == kTypeStream;
   }
   return (type >= kTypeHash && type <= kTypeList) || type == kTypeStream ||
-         (type == kTypeString && ElementRequest::is_of_versions(what));
+         (type == kTypeString && ElementRequest::is_versioned_write(what));
 }
 
 bool is_known(ElementRequest::What what) {
   return (what >= ElementRequest::What::kFind && what <= ElementRequest::What::kListEnd) ||
          (what >= ElementRequest::What::kPut && what <= ElementRequest::What::kTrim) ||
-         what == ElementRequest::What::kGeoSearch || is_of_streams(what) || is_of_hyperloglog(what);
+         what == ElementRequest::What::kGeoSearch || is_stream_request(what) ||
+         is_of_hyperloglog(what);
 }
 
 }  // namespace
@@ -61,18 +62,18 @@ uint8_t type_of_request(std::string_view bytes) {
 }
 
 bool decode_request(std::string_view bytes, ElementRequest* request) {
-  Taker taker(bytes);
-  const bool is_marked = taker.take<uint8_t>() == kMark;
-  request->what = static_cast<ElementRequest::What>(taker.take<uint8_t>());
-  request->type = taker.take<uint8_t>();
-  request->integer = taker.take<int64_t>();
-  request->cursor = taker.take<uint64_t>();
-  const auto count = taker.take<uint32_t>();
+  PackedDecoder decoder(bytes);
+  const bool is_marked = decoder.take<uint8_t>() == kMark;
+  request->what = static_cast<ElementRequest::What>(decoder.take<uint8_t>());
+  request->type = decoder.take<uint8_t>();
+  request->integer = decoder.take<int64_t>();
+  request->cursor = decoder.take<uint64_t>();
+  const auto count = decoder.take<uint32_t>();
   request->arguments.clear();
-  for (uint32_t i = 0; i < count && taker.ok(); ++i) {
-    request->arguments.push_back(taker.take_bytes());
+  for (uint32_t i = 0; i < count && decoder.ok(); ++i) {
+    request->arguments.push_back(decoder.take_bytes());
   }
-  return is_marked && taker.ok() && taker.at_end() && is_known(request->what) &&
+  return is_marked && decoder.ok() && decoder.at_end() && is_known(request->what) &&
          is_request_of_type(request->type, request->what);
 }
 
@@ -85,20 +86,20 @@ std::optional<ElementWriteHead> element_write_of(const Operation& operation) {
   ElementWriteHead head;
   head.what = static_cast<ElementRequest::What>(bytes[1]);
   head.type = static_cast<uint8_t>(bytes[2]);
-  head.cursor = Taker(bytes.substr(kHeadBytes + sizeof(int64_t))).take<uint64_t>();
-  head.arguments = Taker(bytes.substr(kArgumentsAt)).take<uint32_t>();
+  head.cursor = PackedDecoder(bytes.substr(kHeadBytes + sizeof(int64_t))).take<uint64_t>();
+  head.arguments = PackedDecoder(bytes.substr(kArgumentsAt)).take<uint32_t>();
   return head;
 }
 
-bool is_place_search(const Operation& operation) {
+bool is_geo_search(const Operation& operation) {
   const std::string_view bytes = operation.value.bytes();
   return operation.has_flag(op_flag::kWantAnswer) && is_element_request(bytes) &&
          bytes.size() > 1 &&
          static_cast<ElementRequest::What>(bytes[1]) == ElementRequest::What::kGeoSearch;
 }
 
-void tell_context_of_field(const Operation& operation, Outcome* outcome) {
-  if (const auto write = element_write_of(operation); write && write->goes_alone()) {
+void set_field_reply_context(const Operation& operation, Outcome* outcome) {
+  if (const auto write = element_write_of(operation); write && write->needs_own_dot()) {
     outcome->context = outcome->dot.is_zero()
                            ? operation.context
                            : context_of_put(operation.context, State{}, outcome->dot);
@@ -117,12 +118,12 @@ size_t ItemReader::count() const {
   ItemReader rest = *this;
   size_t count = 0;
   while (!rest.rest_.empty()) {
-    Taker taker(rest.rest_);
-    const auto size = taker.take<uint32_t>();
+    PackedDecoder decoder(rest.rest_);
+    const auto size = decoder.take<uint32_t>();
     if (size != kMissing) {
-      static_cast<void>(taker.take_bytes(size));
+      static_cast<void>(decoder.take_bytes(size));
     }
-    if (!taker.ok()) {
+    if (!decoder.ok()) {
       return 0;
     }
     static_cast<void>(rest.next());
@@ -132,11 +133,11 @@ size_t ItemReader::count() const {
 }
 
 std::optional<std::string_view> ItemReader::next() {
-  Taker taker(rest_);
-  const auto size = taker.take<uint32_t>();
-  const std::string_view item = size == kMissing ? std::string_view() : taker.take_bytes(size);
+  PackedDecoder decoder(rest_);
+  const auto size = decoder.take<uint32_t>();
+  const std::string_view item = size == kMissing ? std::string_view() : decoder.take_bytes(size);
   const size_t taken = sizeof size + item.size();
-  rest_ = taker.ok() ? rest_.substr(taken) : std::string_view();
+  rest_ = decoder.ok() ? rest_.substr(taken) : std::string_view();
   return size == kMissing ? std::nullopt : std::optional(item);
 }
 

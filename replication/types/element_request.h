@@ -17,38 +17,38 @@ namespace kindred {
 struct ElementRequest {
   enum class What : uint8_t {
     // Reads. Lists of results are encoded by ItemWriter, and numbers go in Outcome::integer.
-    kFind = 1,  // Returns the value of each named element. Set members have empty values.
-    kAll,  // Returns all elements: each name, and its value if the type has values.
-    kCount,  // Returns the number of elements.
-    kPick,  // Returns `integer` random elements. A negative count allows repetitions.
-    kPage,  // Scans from `cursor`. Returns the next cursor and about `integer` elements.
-    kRange,  // Takes a SortedRange and returns the members in it.
+    kFind = 1,    // Returns the value of each named element. Set members have empty values.
+    kAll,         // Returns all elements: each name, and its value if the type has values.
+    kCount,       // Returns the number of elements.
+    kPick,        // Returns `integer` random elements. A negative count allows repetitions.
+    kPage,        // Scans from `cursor`. Returns the next cursor and about `integer` elements.
+    kRange,       // Takes a SortedRange and returns the members in it.
     kRangeCount,  // Takes a SortedRange and counts the members in it.
-    kRank,  // Returns a member's rank, counted from the highest if `cursor` is 1.
+    kRank,        // Returns a member's rank, counted from the highest if `cursor` is 1.
     // List reads. As in Redis, negative indexes count from the tail.
     kListRange,  // LRANGE. Returns the elements from index `integer` to index `cursor`.
-    kListFind,  // LPOS. Takes the element, COUNT and MAXLEN, with RANK in `integer`.
-    kListEnd,  // Returns the element at the ListEnd given by `cursor`.
+    kListFind,   // LPOS. Takes the element, COUNT and MAXLEN, with RANK in `integer`.
+    kListEnd,    // Returns the element at the ListEnd given by `cursor`.
     // Stream reads (see stream_requests.h). Ids are encoded by bytes_of(), and a negative result is
-    // a `StreamFlaw`. Group requests start with the key, which is used only in replies.
+    // a `StreamError`. Group requests start with the key, which is used only in replies.
     kEntries = 13,  // Returns the entries between two ids, at most `integer` unless that is 0.
-    kExistence,  // Checks that the stream exists, and also the group if one is given.
+    kExistence,     // Checks that the stream exists, and also the group if one is given.
     /// XINFO. Returns the metadata, the groups, the first `integer` entries (all if 0) and the
     /// last.
     kStreamParts,
     kPendingEntries,  // XPENDING. Takes the key, the group and an optional PendingRange.
-    kGeoSearch = 24,  // Takes a GeoSearch. See `tell_places()`.
+    kGeoSearch = 24,  // Takes a GeoSearch. See `run_geo_search()`.
     // Writes.
-    kPut = 32,  // Sets the given elements and returns how many are new.
+    kPut = 32,     // Sets the given elements and returns how many are new.
     kPutIfAbsent,  // HSETNX. Takes a name and a value.
     /// Removes the named elements and returns how many existed. `has_value` is set if none remain.
     kRemove,
-    kIncrement,  // HINCRBY. Adds `integer` to the named field and returns the sum.
+    kIncrement,         // HINCRBY. Adds `integer` to the named field and returns the sum.
     kIncrementByFloat,  // HINCRBYFLOAT. Takes a name and an increment as text.
-    kTake,  // SPOP. Removes and returns `integer` random elements.
-    kReplace,  // Replaces the key, whatever its type, with the given elements.
-    kAddScored,  // ZADD. Takes score-member pairs. See add_scored().
-    kTakeRange,  // Removes and returns the members in a SortedRange.
+    kTake,              // SPOP. Removes and returns `integer` random elements.
+    kReplace,           // Replaces the key, whatever its type, with the given elements.
+    kAddScored,         // ZADD. Takes score-member pairs. See add_scored().
+    kTakeRange,         // Removes and returns the members in a SortedRange.
     /// DPUT FIELD. Takes a name and a value, and replaces the versions that the context covers.
     kPutVersion,
     kRemoveVersion,  // DDEL FIELD. Removes the versions that the context covers.
@@ -60,25 +60,25 @@ struct ElementRequest {
     /// bits are random. Returns -1 if the pivot is not found.
     kInsertAt,
     kRemoveEqual,  // LREM with the count in `integer`. Returns the number removed.
-    kTrim,  // LTRIM. Keeps the elements from index `integer` to index `cursor`.
+    kTrim,         // LTRIM. Keeps the elements from index `integer` to index `cursor`.
     // Stream writes.
-    kAddEntry = 50,  // XADD. Takes an id, a StreamTrim and the fields. Returns the id.
-    kTrimEntries,  // XTRIM. Takes a StreamTrim and returns the number removed.
-    kRemoveEntries,  // XDEL. Takes ids and returns the number removed.
-    kSetLastId,  // XSETID. Takes a `StreamFiguresGiven`.
-    kCreateGroup,  // Takes the key, group and last id, with ENTRIESREAD in `integer`.
-    kSetGroupId,  // XGROUP SETID. Takes the same arguments as kCreateGroup.
-    kDestroyGroup,  // Takes the key and group.
+    kAddEntry = 50,   // XADD. Takes an id, a StreamTrim and the fields. Returns the id.
+    kTrimEntries,     // XTRIM. Takes a StreamTrim and returns the number removed.
+    kRemoveEntries,   // XDEL. Takes ids and returns the number removed.
+    kSetLastId,       // XSETID. Takes a `StreamSetIdArgs`.
+    kCreateGroup,     // Takes the key, group and last id, with ENTRIESREAD in `integer`.
+    kSetGroupId,      // XGROUP SETID. Takes the same arguments as kCreateGroup.
+    kDestroyGroup,    // Takes the key and group.
     kCreateConsumer,  // Takes the key, group and consumer.
     kDeleteConsumer,  // Takes the key, group and consumer. Returns its pending count.
-    kReadGroup,  // XREADGROUP. Takes the key, group, consumer and an id unless it is ">".
-    kAcknowledge,  // XACK. Takes the key, group and ids. Returns how many were pending.
-    kClaim,  // XCLAIM. Takes the key, group, consumer, a StreamClaim and ids.
+    kReadGroup,       // XREADGROUP. Takes the key, group, consumer and an id unless it is ">".
+    kAcknowledge,     // XACK. Takes the key, group and ids. Returns how many were pending.
+    kClaim,           // XCLAIM. Takes the key, group, consumer, a StreamClaim and ids.
     /// XAUTOCLAIM. Takes kClaim's arguments without ids. Returns a cursor, entries and deleted ids.
     kClaimNext,
-    // HyperLogLog writes. They return 1 if the key changed, 0 if not, or a `HyperLogLogFlaw`.
+    // HyperLogLog writes. They return 1 if the key changed, 0 if not, or a `HyperLogLogError`.
     kAddHashed = 70,  // PFADD. Takes the elements to count.
-    kMergeHashed,  // PFMERGE. Takes the encoded source HyperLogLogs.
+    kMergeHashed,     // PFMERGE. Takes the encoded source HyperLogLogs.
   };
   What what = What::kAll;
   /// The expected type. For DPUT and DDEL, kTypeString means whichever type the key has.
@@ -89,7 +89,7 @@ struct ElementRequest {
 
   bool writes() const { return what >= What::kPut; }
   /// Returns whether the request is a DPUT or DDEL on a field.
-  static bool is_of_versions(What what) {
+  static bool is_versioned_write(What what) {
     return what == What::kPutVersion || what == What::kRemoveVersion;
   }
 };
@@ -98,7 +98,7 @@ struct ElementRequest {
 /// input. The decoded arguments point into `bytes`.
 [[nodiscard]] std::string encode_request(const ElementRequest& request);
 [[nodiscard]] bool decode_request(std::string_view bytes, ElementRequest* request);
-/// Returns whether the bytes encode an ElementRequest instead of a `StringQuestion`.
+/// Returns whether the bytes encode an ElementRequest instead of a `StringQuery`.
 [[nodiscard]] bool is_element_request(std::string_view bytes);
 /// Returns the type that an encoded request expects, or kTypeString if it is no ElementRequest.
 [[nodiscard]] uint8_t type_of_request(std::string_view bytes);
@@ -111,17 +111,17 @@ struct ElementWriteHead {
   uint32_t arguments = 0;
 
   /// Whether the write needs a dot of its own, because its reply contains a causal context.
-  bool goes_alone() const { return ElementRequest::is_of_versions(what); }
+  bool needs_own_dot() const { return ElementRequest::is_versioned_write(what); }
 };
 /// Returns the request header, or nullopt if the operation is not a collection write.
 [[nodiscard]] std::optional<ElementWriteHead> element_write_of(const Operation& operation);
 
 /// Returns whether the operation is a geospatial search.
-[[nodiscard]] bool is_place_search(const Operation& operation);
+[[nodiscard]] bool is_geo_search(const Operation& operation);
 
 /// Sets the reply context of a DPUT or DDEL on a field: the client's context plus the dot of the
 /// write. Does nothing for other operations.
-void tell_context_of_field(const Operation& operation, Outcome* outcome);
+void set_field_reply_context(const Operation& operation, Outcome* outcome);
 
 /// Encodes a list of reply items, each of which is a byte string or missing (nil).
 class ItemWriter {

@@ -7,7 +7,7 @@
 
 #include "replication/causal/bug_bank.h"
 #include "replication/types/hyperloglog.h"
-#include "replication/types/list_places.h"
+#include "replication/types/list_positions.h"
 
 namespace kindred {
 
@@ -89,7 +89,7 @@ class NameFilter {
 }  // namespace
 
 /// FNV-1a with a final mixing step.
-uint64_t walk_place(std::string_view name) {
+uint64_t scan_hash(std::string_view name) {
   uint64_t hash = 0xcbf29ce484222325ULL;
   for (const char byte : name) {
     hash = (hash ^ static_cast<uint8_t>(byte)) * 0x100000001b3ULL;
@@ -154,34 +154,34 @@ std::optional<Sibling> collection_of(const State& state, uint64_t now_ms) {
   if (!has_elements(state)) [[likely]] {
     return std::nullopt;
   }
-  const Lifetimes lifetimes(state);
-  const bool may_be_dead = lifetimes.has_ends();
+  const ExpiryTimes lifetimes(state);
+  const bool may_be_dead = lifetimes.has_expiry_markers();
   Sibling shown;
-  shown.type = kTypeEnd;
+  shown.type = kTypeExpiryMarker;
   shown.is_register = true;
   for (const Sibling& sibling : state.siblings) {
-    if (sibling.type == kTypeString || sibling.type == kTypeEnd ||
+    if (sibling.type == kTypeString || sibling.type == kTypeExpiryMarker ||
         (may_be_dead && !lifetimes.is_alive(sibling, now_ms))) {
       continue;
     }
-    shown.type = KINDRED_BUG(higher_type_shows) && shown.type != kTypeEnd
+    shown.type = KINDRED_BUG(higher_type_shows) && shown.type != kTypeExpiryMarker
                      ? std::max(shown.type, sibling.type)
                      : std::min(shown.type, sibling.type);
     shown.dot = std::max(shown.dot, sibling.dot);
   }
-  shown.expire_at_ms = lifetimes.next_end_ms(now_ms);
+  shown.expire_at_ms = lifetimes.next_expiry_ms(now_ms);
   if (shown.type == kTypeHyperLogLog) {
     shown.type = kTypeString;
-    shown.value = shown_hyperloglog(state, now_ms);
+    shown.value = merged_hyperloglog(state, now_ms);
   }
-  return shown.type == kTypeEnd ? std::nullopt : std::optional(shown);
+  return shown.type == kTypeExpiryMarker ? std::nullopt : std::optional(shown);
 }
 
 bool is_collection(const State& state, uint64_t now_ms) {
   if (!has_elements(state)) [[likely]] {
     return false;
   }
-  const Lifetimes lifetimes(state);
+  const ExpiryTimes lifetimes(state);
   return std::any_of(state.siblings.begin(), state.siblings.end(), [&](const Sibling& sibling) {
     return sibling.type != kTypeString && lifetimes.is_alive(sibling, now_ms);
   });
@@ -254,7 +254,7 @@ std::vector<Element> Elements::all() const {
 size_t remove_elements(State* state, uint8_t type, std::span<const std::string_view> names,
                        uint64_t now_ms) {
   const Names wanted(names);
-  const Lifetimes lifetimes(*state);
+  const ExpiryTimes lifetimes(*state);
   std::vector<bool> was_there(names.size());
   erase_siblings(*state, [&](const Sibling& sibling) {
     if (sibling.type != type || !lifetimes.is_alive(sibling, now_ms)) {
@@ -290,18 +290,18 @@ size_t put_elements(State* state, uint8_t type, std::span<const Element> element
 }
 
 void remove_living(State* state, uint64_t now_ms) {
-  const Lifetimes lifetimes(*state);
+  const ExpiryTimes lifetimes(*state);
   erase_siblings(*state, [&](const Sibling& sibling) {
-    return sibling.type == kTypeEnd
+    return sibling.type == kTypeExpiryMarker
                ? sibling.expire_at_ms > now_ms
                : sibling.type == kTypeString || lifetimes.is_alive(sibling, now_ms);
   });
 }
 
 void drop_dead_elements(State* state, uint64_t now_ms) {
-  const Lifetimes lifetimes(*state);
+  const ExpiryTimes lifetimes(*state);
   erase_siblings(*state, [&](const Sibling& sibling) {
-    return sibling.type == kTypeEnd
+    return sibling.type == kTypeExpiryMarker
                ? sibling.expire_at_ms <= now_ms
                : sibling.type != kTypeString && !lifetimes.is_alive(sibling, now_ms);
   });
@@ -311,13 +311,13 @@ void drop_elements(State* state) {
   erase_siblings(*state, [](const Sibling& sibling) { return sibling.type != kTypeString; });
 }
 
-void set_end(State* state, uint64_t end_ms, uint64_t now_ms) {
+void set_collection_expiry(State* state, uint64_t end_ms, uint64_t now_ms) {
   erase_siblings(*state, [now_ms](const Sibling& sibling) {
-    return sibling.type == kTypeEnd && sibling.expire_at_ms > now_ms;
+    return sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms;
   });
   if (end_ms != 0) {
     Sibling end;
-    end.type = kTypeEnd;
+    end.type = kTypeExpiryMarker;
     end.is_register = true;
     end.expire_at_ms = end_ms;
     // Insert at the front, because the last new sibling gets the dot that is returned to the

@@ -29,7 +29,7 @@ constexpr bool has_values(uint8_t type) {
 
 /// Returns the hash that orders an element in HSCAN, SSCAN and ZSCAN. It has 52 bits, because some
 /// clients store cursors as doubles.
-[[nodiscard]] uint64_t walk_place(std::string_view name);
+[[nodiscard]] uint64_t scan_hash(std::string_view name);
 
 /// Decodes the element stored in a sibling.
 [[nodiscard]] Element element_of(const Sibling& sibling);
@@ -68,7 +68,7 @@ class Elements {
   const State& state_;
   uint8_t type_;
   uint64_t now_ms_;
-  Lifetimes lifetimes_;
+  ExpiryTimes lifetimes_;
 };
 
 // The following functions modify a state. The caller assigns dots to new elements afterwards.
@@ -87,6 +87,6 @@ void drop_dead_elements(State* state, uint64_t now_ms);
 /// Removes all collection elements and TTL markers, keeping only string versions.
 void drop_elements(State* state);
 /// Sets a collection's expiry time by replacing its pending TTL marker. 0 removes the TTL.
-void set_end(State* state, uint64_t end_ms, uint64_t now_ms);
+void set_collection_expiry(State* state, uint64_t end_ms, uint64_t now_ms);
 
 }  // namespace kindred

@@ -6,14 +6,14 @@
 
 namespace kindred {
 
-uint64_t witness(const State& state, uint64_t now_ms) {
-  const Lifetimes lifetimes(state);
+uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
+  const ExpiryTimes lifetimes(state);
   State seen;
   seen.floor = state.floor;
   for (const Sibling& sibling : state.siblings) {
     // A pending TTL counts too, because EXPIRE is a write.
     if (lifetimes.is_alive(sibling, now_ms) ||
-        (sibling.type == kTypeEnd && sibling.expire_at_ms > now_ms)) {
+        (sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms)) {
       Sibling bare;
       bare.dot = sibling.dot;
       seen.siblings.push_back(bare);
@@ -22,16 +22,17 @@ uint64_t witness(const State& state, uint64_t now_ms) {
   return digest(seen);
 }
 
-uint64_t witness(const Collection& all, uint64_t now_ms) {
+uint64_t version_fingerprint(const Collection& all, uint64_t now_ms) {
   const auto is_to_come = [now_ms](const Sibling* end) { return end->expire_at_ms > now_ms; };
   if (all.size() >= kManyElements && std::ranges::all_of(all.ends(), is_to_come)) {
     return digest_of_many({}, all.head().floor, all.by_dot().sum_before(all.size()));
   }
-  return witness(all.is_over(now_ms) ? all.outline() : all.full_state(), now_ms);
+  return version_fingerprint(all.is_over(now_ms) ? all.outline() : all.full_state(), now_ms);
 }
 
-uint64_t witness(const Outcome& read, uint64_t now_ms) {
-  return read.is_answered ? static_cast<uint64_t>(read.integer) : witness(read.state, now_ms);
+uint64_t version_fingerprint(const Outcome& read, uint64_t now_ms) {
+  return read.is_answered ? static_cast<uint64_t>(read.integer)
+                          : version_fingerprint(read.state, now_ms);
 }
 
 }  // namespace kindred

@@ -61,7 +61,7 @@ double edge_of(uint32_t place, double limit, unsigned bits) {
 }
 
 double radians(double degrees) {
-  return degrees * kRadiansADegree;
+  return degrees * kRadiansPerDegree;
 }
 
 }  // namespace

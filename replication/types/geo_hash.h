@@ -17,7 +17,7 @@ struct GeoPoint {
 inline constexpr double kLongitudeMax = 180;
 inline constexpr double kLatitudeMax = 85.05112878;
 
-inline constexpr double kRadiansADegree = std::numbers::pi / 180.0;
+inline constexpr double kRadiansPerDegree = std::numbers::pi / 180.0;
 inline constexpr double kEarthRadiusM = 6372797.560856;  // The value that Redis uses.
 
 /// Bits of each coordinate in a score.
@@ -46,7 +46,7 @@ struct GeoCell {
   friend bool operator==(const GeoCell&, const GeoCell&) = default;
 };
 struct GeoBounds {
-  GeoPoint low;  // The south-west corner.
+  GeoPoint low;   // The south-west corner.
   GeoPoint high;  // The north-east corner.
 };
 

@@ -34,11 +34,11 @@ unsigned bits_for(double radius_m, double latitude) {
 GeoBounds bounds_around(const GeoSearch& search, const GeoPoint& center) {
   const double half_height_m = search.unit_m * search.radius.value_or(search.height / 2);
   const double half_width_m = search.unit_m * search.radius.value_or(search.width / 2);
-  const double up = half_height_m / kEarthRadiusM / kRadiansADegree;
+  const double up = half_height_m / kEarthRadiusM / kRadiansPerDegree;
   // A degree of longitude is shortest at the edge that lies nearer to a pole.
   const double edge = center.latitude < 0 ? center.latitude - up : center.latitude + up;
   const double across =
-      half_width_m / kEarthRadiusM / std::cos(edge * kRadiansADegree) / kRadiansADegree;
+      half_width_m / kEarthRadiusM / std::cos(edge * kRadiansPerDegree) / kRadiansPerDegree;
   return {{center.longitude - across, center.latitude - up},
           {center.longitude + across, center.latitude + up}};
 }
@@ -148,26 +148,26 @@ std::string encode_search(const GeoSearch& search) {
 }
 
 bool decode_search(std::string_view bytes, GeoSearch* search) {
-  Taker taker(bytes);
-  const auto flags = taker.take<uint8_t>();
-  search->order = taker.take<GeoSearch::Order>();
-  search->count = taker.take<int64_t>();
+  PackedDecoder decoder(bytes);
+  const auto flags = decoder.take<uint8_t>();
+  search->order = decoder.take<GeoSearch::Order>();
+  search->count = decoder.take<int64_t>();
   search->is_any = (flags & kIsAny) != 0;
-  search->center.longitude = taker.take<double>();
-  search->center.latitude = taker.take<double>();
-  const auto radius = taker.take<double>();
+  search->center.longitude = decoder.take<double>();
+  search->center.latitude = decoder.take<double>();
+  const auto radius = decoder.take<double>();
   search->radius = (flags & kIsCircle) != 0 ? std::optional(radius) : std::nullopt;
-  search->width = taker.take<double>();
-  search->height = taker.take<double>();
-  search->unit_m = taker.take<double>();
-  const std::string_view member = taker.take_bytes();
+  search->width = decoder.take<double>();
+  search->height = decoder.take<double>();
+  search->unit_m = decoder.take<double>();
+  const std::string_view member = decoder.take_bytes();
   search->member = (flags & kAroundMember) != 0 ? std::optional(member) : std::nullopt;
-  return taker.ok() && taker.at_end() && flags < 8 && search->count >= 0 &&
+  return decoder.ok() && decoder.at_end() && flags < 8 && search->count >= 0 &&
          search->order <= GeoSearch::Order::kFarthest && is_on_map(search->center);
 }
 
-std::vector<GeoMatch> find_places(const GeoSearch& search, const GeoPoint& center,
-                                  const std::vector<Element>& members) {
+std::vector<GeoMatch> find_geo_matches(const GeoSearch& search, const GeoPoint& center,
+                                       const std::vector<Element>& members) {
   const SearchedCells cells(search, center);
   std::vector<Found> found;
   for (const Element& member : members) {
@@ -203,7 +203,7 @@ std::vector<GeoMatch> find_places(const GeoSearch& search, const GeoPoint& cente
   return matches;
 }
 
-Outcome tell_places(const ElementRequest& request, const State& state, uint64_t now_ms) {
+Outcome run_geo_search(const ElementRequest& request, const State& state, uint64_t now_ms) {
   GeoSearch search;
   if (request.arguments.size() != 1 || !decode_search(request.arguments.front(), &search)) {
     return failure(OutcomeCode::kStorageFailed);
@@ -220,7 +220,7 @@ Outcome tell_places(const ElementRequest& request, const State& state, uint64_t 
     }
     search.center = geo_point(score_of(around->value));
   }
-  const std::vector<GeoMatch> places = find_places(search, search.center, members);
+  const std::vector<GeoMatch> places = find_geo_matches(search, search.center, members);
   ItemWriter items;
   for (const GeoMatch& place : places) {
     items.add(place.element.name);

@@ -27,7 +27,7 @@ struct GeoSearch {
   double height = 0;
   double unit_m = 1;
   Order order = Order::kNone;
-  int64_t count = 0;  // The maximum number of results, or 0 for no limit.
+  int64_t count = 0;    // The maximum number of results, or 0 for no limit.
   bool is_any = false;  // The ANY option, which keeps the first `count` matches found.
 };
 
@@ -43,13 +43,14 @@ struct GeoMatch {
 
 /// Returns the members within the search area around `center`, in the requested order. Unsorted
 /// results come in the order in which Redis visits the grid cells.
-[[nodiscard]] std::vector<GeoMatch> find_places(const GeoSearch& search, const GeoPoint& center,
-                                                const std::vector<Element>& members);
+[[nodiscard]] std::vector<GeoMatch> find_geo_matches(const GeoSearch& search,
+                                                     const GeoPoint& center,
+                                                     const std::vector<Element>& members);
 
-/// The result of a search whose centre member does not exist. Otherwise `tell_places()` returns the
-/// number of matches, and for each its name, score and distance (encoded by score_bytes()).
+/// The result of a search whose centre member does not exist. Otherwise `run_geo_search()` returns
+/// the number of matches, and for each its name, score and distance (encoded by score_bytes()).
 inline constexpr int64_t kNoSuchMember = -1;
-[[nodiscard]] Outcome tell_places(const ElementRequest& request, const State& state,
-                                  uint64_t now_ms);
+[[nodiscard]] Outcome run_geo_search(const ElementRequest& request, const State& state,
+                                     uint64_t now_ms);
 
 }  // namespace kindred

@@ -129,13 +129,13 @@ class Counted {
   }
 
  private:
-  Lifetimes lifetimes_;
+  ExpiryTimes lifetimes_;
   uint64_t now_ms_;
 };
 
-Outcome flaw(HyperLogLogFlaw flaw) {
+Outcome defect(HyperLogLogError defect) {
   Outcome outcome;
-  outcome.integer = flaw;
+  outcome.integer = defect;
   return outcome;
 }
 
@@ -276,7 +276,7 @@ int64_t count_of_hyperloglog(std::string_view payload) {
   return log.merge(payload) ? static_cast<int64_t>(log.count()) : kCorrupted;
 }
 
-Value shown_hyperloglog(const State& state, uint64_t now_ms) {
+Value merged_hyperloglog(const State& state, uint64_t now_ms) {
   const Counted is_counted(state, now_ms);
   const auto first = std::find_if(state.siblings.rbegin(), state.siblings.rend(), is_counted);
   if (first == state.siblings.rend()) {
@@ -306,19 +306,19 @@ Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t 
       continue;
     }
     if (!log.merge(sibling.value.bytes())) {
-      return flaw(kCorrupted);
+      return defect(kCorrupted);
     }
     rises = false;
     string_end_ms = sibling.type == kTypeString ? sibling.expire_at_ms : 0;
   }
   if (rises && living_strings(*state, now_ms) > 0) {
-    return flaw(kNoHyperLogLog);
+    return defect(kNoHyperLogLog);
   }
   for (const std::string_view argument : request.arguments) {
     if (request.what == ElementRequest::What::kAddHashed) {
       rises = log.add(argument) || rises;
     } else if (!log.merge(argument)) {
-      return flaw(kCorrupted);
+      return defect(kCorrupted);
     }
   }
   Outcome outcome;
@@ -329,7 +329,7 @@ Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t 
   state->siblings.erase(std::remove_if(state->siblings.begin(), state->siblings.end(), is_counted),
                         state->siblings.end());
   if (string_end_ms != 0) {
-    set_end(state, string_end_ms, now_ms);
+    set_collection_expiry(state, string_end_ms, now_ms);
   }
   Sibling& written = state->siblings.emplace_back();
   written.type = kTypeHyperLogLog;

@@ -14,9 +14,9 @@
 namespace kindred {
 
 /// Error codes that are returned in place of a HyperLogLog count.
-enum HyperLogLogFlaw : int64_t {
+enum HyperLogLogError : int64_t {
   kNoHyperLogLog = -1,  // The string is not a HyperLogLog.
-  kCorrupted = -2,  // The header is valid, but the registers are not.
+  kCorrupted = -2,      // The header is valid, but the registers are not.
 };
 
 /// Estimates the number of distinct elements with 16,384 registers (Flajolet et al. 2007).
@@ -52,12 +52,12 @@ class HyperLogLog {
   bool is_dense_ = false;
 };
 
-/// Returns the estimated cardinality of an encoded HyperLogLog, or a `HyperLogLogFlaw`.
+/// Returns the estimated cardinality of an encoded HyperLogLog, or a `HyperLogLogError`.
 [[nodiscard]] int64_t count_of_hyperloglog(std::string_view payload);
 
 /// Returns the union of a key's live HyperLogLog versions, including strings in that format.
 /// `state` must have a live sibling of type kTypeHyperLogLog.
-[[nodiscard]] Value shown_hyperloglog(const State& state, uint64_t now_ms);
+[[nodiscard]] Value merged_hyperloglog(const State& state, uint64_t now_ms);
 
 /// Executes PFADD or PFMERGE. The key must be missing or appear to clients as a string.
 [[nodiscard]] Outcome write_hyperloglog(const ElementRequest& request, State* state,

@@ -9,7 +9,7 @@
 
 #include "replication/types/element_commands.h"
 #include "replication/types/integers.h"
-#include "replication/types/list_places.h"
+#include "replication/types/list_positions.h"
 #include "replication/types/packing.h"
 
 namespace kindred {
@@ -20,7 +20,7 @@ using What = ElementRequest::What;
 /// Indexes into State::siblings, in list order. See list_order().
 using Order = std::vector<uint32_t>;
 
-Outcome told_items(ItemWriter&& items) {
+Outcome items_outcome(ItemWriter&& items) {
   Outcome outcome;
   outcome.has_value = true;
   outcome.value = items.take();
@@ -34,12 +34,12 @@ Outcome changed(size_t length) {
   return outcome;
 }
 
-Outcome tell_elements(std::span<const uint32_t> meant, const State& state) {
+Outcome list_elements_reply(std::span<const uint32_t> meant, const State& state) {
   ItemWriter items;
   for (const uint32_t place : meant) {
     items.add(bytes_of_element(state.siblings[place]));
   }
-  return told_items(std::move(items));
+  return items_outcome(std::move(items));
 }
 
 /// Returns the elements from index `first` to `last`, following the rules of LRANGE.
@@ -66,10 +66,10 @@ ListEnd end_of(const ElementRequest& request) {
 
 Outcome tell_end(const ElementRequest& request, const State& state, const Order& order) {
   if (order.empty()) {
-    return told_items(ItemWriter());
+    return items_outcome(ItemWriter());
   }
   const uint32_t meant = end_of(request) == ListEnd::kFirst ? order.front() : order.back();
-  return tell_elements({&meant, 1}, state);
+  return list_elements_reply({&meant, 1}, state);
 }
 
 /// Removes the siblings at these indexes, and any concurrent versions that they hide.
@@ -104,7 +104,7 @@ size_t added_by(const ElementRequest& request) {
 /// pass, because merging after a network partition can leave a list above the limit.
 OutcomeCode check_list_size(const ElementRequest& request, const State& state, const Order& order,
                             const MutationLimits& limits) {
-  const Beside beside = request.what == What::kReplace ? Beside{} : limits.beside;
+  const OmittedElements beside = request.what == What::kReplace ? OmittedElements{} : limits.beside;
   const size_t added = added_by(request);
   if (added == 0 && request.what != What::kSetAt) {
     return OutcomeCode::kOk;
@@ -137,7 +137,7 @@ Outcome push(const ElementRequest& request, State* state, size_t length) {
 
 Outcome pop(const ElementRequest& request, State* state, const Order& order, size_t length) {
   const Order taken = taken_from(order, end_of(request), request.integer);
-  Outcome outcome = tell_elements(taken, *state);
+  Outcome outcome = list_elements_reply(taken, *state);
   outcome.applied = !taken.empty();
   outcome.integer = static_cast<int64_t>(length);
   if (outcome.applied) {
@@ -154,7 +154,7 @@ Outcome set_at(const ElementRequest& request, State* state, const Order& order) 
     return outcome;
   }
   Sibling& old = state->siblings[meant.front()];
-  Sibling written = element_instead(old, request.arguments.front());
+  Sibling written = replacement_element(old, request.arguments.front());
   if (old.dot.is_zero()) {
     old = std::move(written);
   } else {
@@ -184,13 +184,13 @@ bool insert_between(State* state, uint32_t before, uint32_t behind, std::string_
   }
   const auto side = (request.cursor & 1U) == 0 ? ListEnd::kFirst : ListEnd::kLast;
   std::string place =
-      place_between(place_of(state->siblings[before]), place_of(state->siblings[behind]), side);
+      position_between(place_of(state->siblings[before]), place_of(state->siblings[behind]), side);
   // A random suffix gives concurrent insertions at the same spot distinct positions.
   put(&place, static_cast<uint32_t>(request.cursor >> 1U));
-  if (place.size() > kPlaceBytesMax) {
+  if (place.size() > kPositionBytesMax) {
     return false;
   }
-  state->siblings.push_back(placed_element(place, element));
+  state->siblings.push_back(positioned_element(place, element));
   return true;
 }
 
@@ -307,22 +307,22 @@ Outcome find_in_list(const ElementRequest& request, size_t length,
     items.add(std::to_string(place));
     ++found;
   }
-  return told_items(std::move(items));
+  return items_outcome(std::move(items));
 }
 
 Outcome read_list(const ElementRequest& request, const State& state, uint64_t now_ms,
-                  const Beside& beside) {
+                  const OmittedElements& beside) {
   const Order order = list_order(state, now_ms);
   switch (request.what) {
     case What::kAll:
-      return tell_elements(order, state);
+      return list_elements_reply(order, state);
     case What::kCount: {
       Outcome outcome;
       outcome.integer = static_cast<int64_t>(order.size() + beside.count);
       return outcome;
     }
     case What::kListRange:
-      return tell_elements(
+      return list_elements_reply(
           list_part_of(order, request.integer, static_cast<int64_t>(request.cursor)), state);
     case What::kListFind:
       return find_in_list(request, order.size(),

@@ -25,7 +25,7 @@ struct Trimmed {
 
 /// These implement run_read() and run_write() of element_commands.h for lists.
 [[nodiscard]] Outcome read_list(const ElementRequest& request, const State& state, uint64_t now_ms,
-                                const Beside& beside);
+                                const OmittedElements& beside);
 [[nodiscard]] Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
                                  const MutationLimits& limits);
 

@@ -38,7 +38,7 @@ Mutation write_bytes(std::string&& bytes, const Sibling* old) {
   return write_string_value(Value::taken(std::move(bytes)), old != nullptr ? old->expire_at_ms : 0);
 }
 
-void tell_old(Mutation& mutation, const Sibling* old) {
+void return_old_value(Mutation& mutation, const Sibling* old) {
   mutation.outcome.has_value = old != nullptr;
   if (old != nullptr) {
     mutation.outcome.value = old->value;
@@ -47,7 +47,7 @@ void tell_old(Mutation& mutation, const Sibling* old) {
 }
 
 Mutation mutate_set(string_change::ConditionalSet set, const Sibling* old, uint64_t now_ms) {
-  if (set.terms.tells_old && is_no_string(old)) {
+  if (set.terms.returns_old && is_no_string(old)) {
     return refuse(OutcomeCode::kWrongType);
   }
   const bool refused = old != nullptr ? set.terms.if_absent : set.terms.if_present;
@@ -59,15 +59,15 @@ Mutation mutate_set(string_change::ConditionalSet set, const Sibling* old, uint6
       result.effect = old != nullptr ? Mutation::Effect::kDelete : Mutation::Effect::kNothing;
     }
   }
-  if (set.terms.tells_old) {
-    tell_old(result, old);
+  if (set.terms.returns_old) {
+    return_old_value(result, old);
   }
   return result;
 }
 
 Mutation mutate_delete(string_change::Delete removal, const Sibling* old) {
   Mutation result;
-  if (removal.tells_old && is_no_string(old)) {
+  if (removal.returns_old && is_no_string(old)) {
     return refuse(OutcomeCode::kWrongType);
   }
   if (old != nullptr) {
@@ -75,8 +75,8 @@ Mutation mutate_delete(string_change::Delete removal, const Sibling* old) {
     result.outcome.applied = true;
     result.outcome.integer = 1;
   }
-  if (removal.tells_old) {
-    tell_old(result, old);
+  if (removal.returns_old) {
+    return_old_value(result, old);
   }
   return result;
 }
@@ -190,14 +190,14 @@ bool expiry_allowed(const string_change::Expire& expire, uint64_t current) {
 }
 
 /// Builds the result of EXPIRE or PERSIST after its conditions have determined `change`.
-Mutation mutate_expiry(Mutation::Effect change, uint64_t at_ms, bool tells_old,
+Mutation mutate_expiry(Mutation::Effect change, uint64_t at_ms, bool returns_old,
                        const Sibling* old) {
-  if (tells_old && is_no_string(old)) {
+  if (returns_old && is_no_string(old)) {
     return refuse(OutcomeCode::kWrongType);
   }
   Mutation result;
-  if (tells_old) {
-    tell_old(result, old);
+  if (returns_old) {
+    return_old_value(result, old);
   }
   if (change != Mutation::Effect::kNothing) {
     result.effect = change;
@@ -225,12 +225,12 @@ struct Mutating {
   Mutation operator()(string_change::Expire expire) const {
     const bool is_allowed = old != nullptr && expiry_allowed(expire, old->expire_at_ms);
     const Effect change = expire.at_ms <= now_ms ? Effect::kDelete : Effect::kKeepSiblings;
-    return mutate_expiry(is_allowed ? change : Effect::kNothing, expire.at_ms, expire.tells_old,
+    return mutate_expiry(is_allowed ? change : Effect::kNothing, expire.at_ms, expire.returns_old,
                          old);
   }
   Mutation operator()(string_change::Persist persist) const {
     const bool expires = old != nullptr && old->expire_at_ms != 0;
-    return mutate_expiry(expires ? Effect::kKeepSiblings : Effect::kNothing, 0, persist.tells_old,
+    return mutate_expiry(expires ? Effect::kKeepSiblings : Effect::kNothing, 0, persist.returns_old,
                          old);
   }
   Mutation operator()(string_change::Append append) const {
@@ -258,7 +258,7 @@ struct Mutating {
 };
 
 [[gnu::noinline]] const Sibling* last_alive(const State& state, uint64_t now_ms) {
-  const Lifetimes lifetimes(state);
+  const ExpiryTimes lifetimes(state);
   for (size_t i = state.siblings.size(); i > 0; --i) {
     if (lifetimes.is_alive(state.siblings[i - 1], now_ms)) {
       return &state.siblings[i - 1];

@@ -18,11 +18,11 @@ namespace kindred {
 /// The computed result of a read-modify-write. The caller assigns its timestamp and stores it.
 struct Mutation {
   enum class Effect : uint8_t {
-    kNothing,  // Writes nothing.
-    kRegister,  // Replaces all versions that were read with `value`.
-    kDelete,  // Deletes the key.
+    kNothing,       // Writes nothing.
+    kRegister,      // Replaces all versions that were read with `value`.
+    kDelete,        // Deletes the key.
     kKeepSiblings,  // Rewrites every live sibling with a new dot and `expire_at_ms`.
-    kElements,  // Applies the collection update in `elements`.
+    kElements,      // Applies the collection update in `elements`.
   };
   Effect effect = Effect::kNothing;
   Value value;
@@ -32,8 +32,8 @@ struct Mutation {
 };
 
 /// A summary of the elements that were omitted from a state because the request does not need them.
-struct Beside {
-  size_t count = 0;  // The number of omitted elements that a client would count.
+struct OmittedElements {
+  size_t count = 0;     // The number of omitted elements that a client would count.
   size_t siblings = 0;  // Also counts hidden versions and stream metadata.
   uint64_t bytes = 0;
   uint8_t type = kTypeString;
@@ -42,7 +42,7 @@ struct Beside {
 struct MutationLimits {
   uint64_t value_bytes_max = 512ULL << 20;
   size_t siblings_max = SIZE_MAX;  // The maximum number of concurrent versions of a value.
-  Beside beside = {};
+  OmittedElements beside = {};
 };
 
 /// Computes a kModify operation other than kElements. `old` is the value that a client sees in

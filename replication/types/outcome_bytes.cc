@@ -46,13 +46,13 @@ void put_causal_head(std::string* out, const CausalContext& context, const Dot& 
   }
 }
 
-void take_causal_head(Taker& taker, CausalContext* context, Dot* floor) {
-  *floor = taker.take<Dot>();
-  for (auto left = taker.take<uint32_t>(); left > 0 && taker.ok(); --left) {
-    taker.expect(context->append_entry(taker.take<CausalContext::Entry>()));
+void take_causal_head(PackedDecoder& decoder, CausalContext* context, Dot* floor) {
+  *floor = decoder.take<Dot>();
+  for (auto left = decoder.take<uint32_t>(); left > 0 && decoder.ok(); --left) {
+    decoder.expect(context->append_entry(decoder.take<CausalContext::Entry>()));
   }
-  for (auto left = taker.take<uint32_t>(); left > 0 && taker.ok(); --left) {
-    taker.expect(context->append_dot(taker.take<Dot>()));
+  for (auto left = decoder.take<uint32_t>(); left > 0 && decoder.ok(); --left) {
+    decoder.expect(context->append_dot(decoder.take<Dot>()));
   }
 }
 
@@ -67,14 +67,14 @@ void put_outcome_siblings(std::string* out, const Siblings& siblings) {
   }
 }
 
-void take_outcome_siblings(Taker& taker, State* state) {
-  for (auto left = taker.take<uint32_t>(); left > 0 && taker.ok(); --left) {
+void take_outcome_siblings(PackedDecoder& decoder, State* state) {
+  for (auto left = decoder.take<uint32_t>(); left > 0 && decoder.ok(); --left) {
     Sibling& sibling = state->siblings.emplace_back();
-    sibling.dot = taker.take<Dot>();
-    sibling.expire_at_ms = taker.take<uint64_t>();
-    sibling.type = taker.take<uint8_t>();
-    sibling.is_register = taker.take<uint8_t>() != 0;
-    sibling.value = Value::borrowed(taker.take_bytes());
+    sibling.dot = decoder.take<Dot>();
+    sibling.expire_at_ms = decoder.take<uint64_t>();
+    sibling.type = decoder.take<uint8_t>();
+    sibling.is_register = decoder.take<uint8_t>() != 0;
+    sibling.value = Value::borrowed(decoder.take_bytes());
   }
   state->own();
 }
@@ -128,9 +128,9 @@ std::string encode_outcome(const Outcome& outcome) {
 }
 
 bool decode_outcome(std::string_view bytes, Outcome* outcome) {
-  Taker taker(bytes);
-  const auto flags = taker.take<uint8_t>();
-  const auto has = [sections = taker.take<uint8_t>()](uint8_t section) {
+  PackedDecoder decoder(bytes);
+  const auto flags = decoder.take<uint8_t>();
+  const auto has = [sections = decoder.take<uint8_t>()](uint8_t section) {
     return (sections & section) != 0;
   };
   *outcome = Outcome{};
@@ -140,35 +140,35 @@ bool decode_outcome(std::string_view bytes, Outcome* outcome) {
   outcome->is_answered = (flags & outcome_flag::kAnswered) != 0;
   outcome->effects = flags >> effect::kShift;
   if (has(outcome_section::kError)) {
-    outcome->code = taker.take<OutcomeCode>();
-    outcome->needed = taker.take<uint8_t>();
-    outcome->seen = taker.take<uint8_t>();
-    outcome->unmet = taker.take<QuorumPart>();
-    taker.expect(outcome->code <= OutcomeCode::kLocksLost &&
-                 outcome->unmet <= QuorumPart::kDurable);
+    outcome->code = decoder.take<OutcomeCode>();
+    outcome->needed = decoder.take<uint8_t>();
+    outcome->seen = decoder.take<uint8_t>();
+    outcome->unmet = decoder.take<QuorumPart>();
+    decoder.expect(outcome->code <= OutcomeCode::kLocksLost &&
+                   outcome->unmet <= QuorumPart::kDurable);
   }
   if (has(outcome_section::kShortInteger)) {
-    outcome->integer = taker.take<int16_t>();
+    outcome->integer = decoder.take<int16_t>();
   }
   if (has(outcome_section::kLongInteger)) {
-    outcome->integer = taker.take<int64_t>();
+    outcome->integer = decoder.take<int64_t>();
   }
   if (has(outcome_section::kDot)) {
-    outcome->dot = taker.take<Dot>();
+    outcome->dot = decoder.take<Dot>();
   }
   if (has(outcome_section::kContext)) {
-    take_causal_head(taker, &outcome->context.covered, &outcome->context.floor);
+    take_causal_head(decoder, &outcome->context.covered, &outcome->context.floor);
   }
   if (has(outcome_section::kStateHead)) {
-    take_causal_head(taker, &outcome->state.context, &outcome->state.floor);
+    take_causal_head(decoder, &outcome->state.context, &outcome->state.floor);
   }
   if (has(outcome_section::kSiblings)) {
-    take_outcome_siblings(taker, &outcome->state);
+    take_outcome_siblings(decoder, &outcome->state);
   }
   if (has(outcome_section::kValue)) {
-    outcome->value = Value::copied(taker.take_bytes());
+    outcome->value = Value::copied(decoder.take_bytes());
   }
-  return taker.ok() && taker.at_end();
+  return decoder.ok() && decoder.at_end();
 }
 
 }  // namespace kindred

@@ -22,9 +22,9 @@ inline void put_bytes(std::string* out, std::string_view bytes) {
 
 /// Decodes values written by put() and put_bytes(). After reading past the end, ok() stays false.
 /// Returned views point into the input.
-class Taker {
+class PackedDecoder {
  public:
-  explicit Taker(std::string_view bytes) : rest_(bytes) {}
+  explicit PackedDecoder(std::string_view bytes) : rest_(bytes) {}
 
   template <typename T>
   T take() {

@@ -19,7 +19,7 @@ namespace kindred {
 /// Sarnak, Sleator and Tarjan 1989). Each copy may be used by a different thread.
 ///
 /// `Order` provides `uint64_t key(const Sibling&)`, a sort key that is cached in the tree, and
-/// `bool stands_before(const Sibling&, const Sibling&)` to break ties. If `Order::kIsPrimary` is
+/// `bool sorts_before(const Sibling&, const Sibling&)` to break ties. If `Order::kIsPrimary` is
 /// set, the elements must be SharedElements, and the tree owns references to them and keeps
 /// checksums. Otherwise it does not own them.
 template <typename Order>
@@ -37,9 +37,9 @@ class RankedElements {
       all.push_back({order_.key(*element), element});
       hold(element);
     }
-    const auto stands_before = [this](const Entry& a, const Entry& b) { return precedes(a, b); };
-    if (!std::is_sorted(all.begin(), all.end(), stands_before)) {
-      std::sort(all.begin(), all.end(), stands_before);
+    const auto sorts_before = [this](const Entry& a, const Entry& b) { return precedes(a, b); };
+    if (!std::is_sorted(all.begin(), all.end(), sorts_before)) {
+      std::sort(all.begin(), all.end(), sorts_before);
     }
     std::vector<Subtree> level = grouped<Leaf>(std::move(all));
     while (level.size() > 1) {
@@ -83,12 +83,12 @@ class RankedElements {
     return found;
   }
 
-  /// Counts the leading elements for which `stands_before(key, element)` is true. As with
+  /// Counts the leading elements for which `sorts_before(key, element)` is true. As with
   /// std::partition_point, the predicate must hold for a prefix only.
-  template <typename StandsBefore>
-  size_t count_before(StandsBefore stands_before) const {
+  template <typename SortsBefore>
+  size_t count_before(SortsBefore sorts_before) const {
     const auto is_before = [&](const Entry& entry) {
-      return stands_before(entry.key, *entry.element);
+      return sorts_before(entry.key, *entry.element);
     };
     if (size() == 0 || is_before(root_.last)) {
       return size();
@@ -102,7 +102,7 @@ class RankedElements {
       for (const Subtree* before = children.data(); before != tree; ++before) {
         count += before->count;
       }
-      bring_near(*tree);
+      prefetch_node(*tree);
     }
     const auto& entries = items<Leaf>(*tree);
     const auto place = std::partition_point(entries.begin(), entries.end(), is_before);
@@ -121,7 +121,7 @@ class RankedElements {
     for (const Subtree* tree = &root_; tree->count > Leaf::kItemsMax && key <= tree->last.key;) {
       tree = &*std::ranges::find_if(items<Branch>(*tree),
                                     [key](const Subtree& child) { return child.last.key >= key; });
-      bring_near(*tree);
+      prefetch_node(*tree);
     }
   }
   /// Returns the last element, or null if the tree is empty.
@@ -215,10 +215,10 @@ class RankedElements {
   }
   bool precedes(const Entry& a, const Entry& b) const {
     return a.key != b.key ? a.key < b.key
-                          : a.element != b.element && order_.stands_before(*a.element, *b.element);
+                          : a.element != b.element && order_.sorts_before(*a.element, *b.element);
   }
   /// Prefetches a node, so that a binary search does not miss the cache on every probe.
-  static void bring_near(const Subtree& tree) {
+  static void prefetch_node(const Subtree& tree) {
     constexpr size_t kLineBytes = 64;
     for (size_t at = 0; at < std::min(sizeof(Leaf), sizeof(Branch)); at += kLineBytes) {
       __builtin_prefetch(reinterpret_cast<const char*>(tree.node.get()) + at);
@@ -343,7 +343,7 @@ class RankedElements {
     } else {
       auto& children = own_items<Branch>(tree);
       const auto child = child_for(children, entry);
-      bring_near(*child);
+      prefetch_node(*child);
       erase_from(*child, entry, sum);
       if (child->count == 0) {
         children.erase(child);
@@ -365,7 +365,7 @@ class RankedElements {
   /// Requires `key <= tree.last.key`.
   template <typename Visit>
   static void visit_key_in(const Subtree& tree, uint64_t key, Visit& visit) {
-    bring_near(tree);
+    prefetch_node(tree);
     if (tree.node->is_leaf) {
       const auto& entries = items<Leaf>(tree);
       for (auto entry = std::ranges::lower_bound(entries, key, {}, &Entry::key);

@@ -36,22 +36,22 @@ void answer_request(std::string_view bytes, const Sibling* shown, uint64_t now_m
 
 void answer_string_question(std::string_view bytes, const Sibling* shown, uint64_t now_ms,
                             Outcome* outcome) {
-  StringQuestion asked;
-  if (!decode_question(bytes, &asked)) {
+  StringQuery asked;
+  if (!decode_string_query(bytes, &asked)) {
     return;
   }
   const bool is_collection = shown != nullptr && shown->type != kTypeString;
-  if (is_collection && asked.what == StringQuestion::What::kEncoding) {
+  if (is_collection && asked.what == StringQuery::What::kEncoding) {
     outcome->has_value = true;
     outcome->value = Value::copied(encoding_of_elements(outcome->state, shown->type, now_ms));
-  } else if (is_collection && asked.what == StringQuestion::What::kContents) {
+  } else if (is_collection && asked.what == StringQuery::What::kContents) {
     ElementRequest request;
     request.type = shown->type;
     request.what = ElementRequest::What::kAll;
     take_answer(run_read(request, outcome->state, now_ms, MutationLimits{}), outcome);
     outcome->integer = shown->type;
   } else {
-    answer_question(asked, shown, outcome);
+    evaluate_string_query(asked, shown, outcome);
   }
   outcome->is_answered = true;
 }
@@ -59,7 +59,7 @@ void answer_string_question(std::string_view bytes, const Sibling* shown, uint64
 }  // namespace
 
 bool answer_elements(uint16_t flags, std::string_view question, const State& state,
-                     const Beside& beside, const Sibling* shown, uint64_t now_ms,
+                     const OmittedElements& beside, const Sibling* shown, uint64_t now_ms,
                      Outcome* outcome) {
   ElementRequest request;
   const bool is_collection = shown != nullptr && shown->type != kTypeString;

@@ -16,7 +16,7 @@ void answer_read(uint16_t flags, std::string_view question, uint64_t now_ms, Out
 /// Answers an ElementRequest on an existing collection without copying or consuming `state`.
 /// Returns false for any other kind of read.
 [[nodiscard]] bool answer_elements(uint16_t flags, std::string_view question, const State& state,
-                                   const Beside& beside, const Sibling* shown, uint64_t now_ms,
-                                   Outcome* outcome);
+                                   const OmittedElements& beside, const Sibling* shown,
+                                   uint64_t now_ms, Outcome* outcome);
 
 }  // namespace kindred

@@ -22,7 +22,7 @@ Resolution::Resolution(const State& state, const Keyspace* keyspace, const KeyRe
   if (state.siblings.size() < 2) {
     return;
   }
-  const Lifetimes lifetimes(state);
+  const ExpiryTimes lifetimes(state);
   living_ = static_cast<size_t>(
       std::count_if(state.siblings.begin(), state.siblings.end(),
                     [&](const Sibling& sibling) { return lifetimes.is_alive(sibling, now_ms); }));
@@ -36,7 +36,7 @@ void Resolution::resolve(const State& state, const Keyspace& keyspace, const Key
   std::vector<std::string_view> values;
   bool are_strings = true;
   uint64_t expire_at_ms = 1;
-  const Lifetimes lifetimes(state);
+  const ExpiryTimes lifetimes(state);
   for (const Sibling& sibling : state.siblings) {
     if (!lifetimes.is_alive(sibling, now_ms)) {
       continue;

@@ -17,7 +17,7 @@ class SharedElement : public Sibling {
   /// Copies a sibling and its value. The reference count starts at 0, so the caller must hold() it.
   static const Sibling* make(const Sibling& sibling) {
     const std::string_view bytes = sibling.value.bytes();
-    if (!lies_with_value(sibling)) {
+    if (!has_inline_value(sibling)) {
       return new SharedElement(sibling, Value::copied(bytes));
     }
     constexpr size_t kPadding = -sizeof(ByteBlock) % alignof(SharedElement);
@@ -39,7 +39,7 @@ class SharedElement : public Sibling {
     if (shared->holders_.fetch_sub(1, std::memory_order_acq_rel) != 1) {
       return;
     }
-    if (!lies_with_value(*shared)) {
+    if (!has_inline_value(*shared)) {
       delete shared;
       return;
     }
@@ -50,7 +50,7 @@ class SharedElement : public Sibling {
  private:
   SharedElement(const Sibling& of, Value own)
       : Sibling{of.dot, of.expire_at_ms, std::move(own), of.type, of.is_register} {}
-  static bool lies_with_value(const Sibling& sibling) {
+  static bool has_inline_value(const Sibling& sibling) {
     return sibling.value.size() < kLargeValueBytes / 2;
   }
 

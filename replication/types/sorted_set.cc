@@ -21,13 +21,13 @@ void put_bound(std::string* bytes, const SortedRange::NameBound& bound) {
   put_bytes(bytes, bound.name);
 }
 
-SortedRange::NameBound take_bound(Taker& taker) {
+SortedRange::NameBound take_bound(PackedDecoder& decoder) {
   SortedRange::NameBound bound;
-  const auto flags = taker.take<uint8_t>();
+  const auto flags = decoder.take<uint8_t>();
   bound.is_open = (flags & kIsOpen) != 0;
   bound.is_lowest = (flags & kIsLowest) != 0;
   bound.is_highest = (flags & kIsHighest) != 0;
-  bound.name = taker.take_bytes();
+  bound.name = decoder.take_bytes();
   return bound;
 }
 
@@ -73,12 +73,12 @@ std::string score_bytes(double score) {
 }
 
 double score_of(std::string_view value) {
-  const auto score = Taker(value).take<double>();
+  const auto score = PackedDecoder(value).take<double>();
   return std::isnan(score) ? 0 : score;
 }
 
 bool is_score(std::string_view value) {
-  return value.size() == sizeof(double) && !std::isnan(Taker(value).take<double>());
+  return value.size() == sizeof(double) && !std::isnan(PackedDecoder(value).take<double>());
 }
 
 std::string encode_range(const SortedRange& range) {
@@ -97,20 +97,20 @@ std::string encode_range(const SortedRange& range) {
 }
 
 bool decode_range(std::string_view bytes, SortedRange* range) {
-  Taker taker(bytes);
-  range->by = taker.take<SortedRange::By>();
-  const auto flags = taker.take<uint8_t>();
+  PackedDecoder decoder(bytes);
+  range->by = decoder.take<SortedRange::By>();
+  const auto flags = decoder.take<uint8_t>();
   range->is_reversed = (flags & 1U) != 0;
   range->is_low_open = (flags & 2U) != 0;
   range->is_high_open = (flags & 4U) != 0;
   for (int64_t* number : {&range->first, &range->last, &range->skipped, &range->count}) {
-    *number = taker.take<int64_t>();
+    *number = decoder.take<int64_t>();
   }
-  range->low = taker.take<double>();
-  range->high = taker.take<double>();
-  range->from = take_bound(taker);
-  range->to = take_bound(taker);
-  return taker.ok() && taker.at_end() && range->by <= SortedRange::By::kName && flags < 8;
+  range->low = decoder.take<double>();
+  range->high = decoder.take<double>();
+  range->from = take_bound(decoder);
+  range->to = take_bound(decoder);
+  return decoder.ok() && decoder.at_end() && range->by <= SortedRange::By::kName && flags < 8;
 }
 
 std::vector<Element> sorted_members(const State& state, uint64_t now_ms) {

@@ -24,13 +24,13 @@ struct SortedRange {
   /// One bound of a lexicographic range, as in ZRANGEBYLEX.
   struct NameBound {
     std::string_view name;
-    bool is_open = false;  // Whether the bound is exclusive.
-    bool is_lowest = false;  // The bound "-", which is below all names.
+    bool is_open = false;     // Whether the bound is exclusive.
+    bool is_lowest = false;   // The bound "-", which is below all names.
     bool is_highest = false;  // The bound "+", which is above all names.
   };
   By by = By::kRank;
   bool is_reversed = false;  // Whether results and ranks start from the highest member.
-  int64_t first = 0;  // The bounds for kRank. Negative ranks count from the end.
+  int64_t first = 0;         // The bounds for kRank. Negative ranks count from the end.
   int64_t last = -1;
   double low = 0;  // The bounds for kScore.
   double high = 0;
@@ -39,7 +39,7 @@ struct SortedRange {
   NameBound from;  // The bounds for kName.
   NameBound to;
   int64_t skipped = 0;  // The LIMIT offset. A negative offset selects nothing.
-  int64_t count = -1;  // The LIMIT count. A negative count means no limit.
+  int64_t count = -1;   // The LIMIT count. A negative count means no limit.
 };
 
 /// These convert a range to and from a request argument. Decoding returns false for malformed
@@ -60,7 +60,7 @@ inline constexpr uint64_t kIfPresent = 2;      // XX
 inline constexpr uint64_t kIfGreater = 4;      // GT
 inline constexpr uint64_t kIfLess = 8;         // LT
 inline constexpr uint64_t kCountChanged = 16;  // CH
-inline constexpr uint64_t kIncrement = 32;  // INCR, which returns the new score.
+inline constexpr uint64_t kIncrement = 32;     // INCR, which returns the new score.
 /// Rewrites members even if their score is unchanged. It is set for writes without a quorum, so
 /// that the member survives a removal on an unreachable replica.
 inline constexpr uint64_t kUnchangedToo = 64;

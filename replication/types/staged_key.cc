@@ -4,10 +4,10 @@
 #include <optional>
 #include <utility>
 
-#include "replication/types/excerpt.h"
+#include "replication/types/collection_subset.h"
 #include "replication/types/fingerprint.h"
 #include "replication/types/read_answer.h"
-#include "replication/types/read_telling.h"
+#include "replication/types/read_reply.h"
 
 namespace kindred {
 
@@ -23,8 +23,8 @@ bool read_elements_in_place(const Operation& operation, const State& state, uint
     return false;
   }
   if (operation.has_flag(op_flag::kWantAnswer)) {
-    return answer_elements(operation.flags, operation.value.bytes(), state, Beside(), &*shown,
-                           now_ms, outcome);
+    return answer_elements(operation.flags, operation.value.bytes(), state, OmittedElements(),
+                           &*shown, now_ms, outcome);
   }
   if (operation.has_flag(op_flag::kWithoutValues)) {
     shown->value = Value{};
@@ -39,10 +39,10 @@ Outcome read_staged_state(const Operation& operation, const State& state,
   Outcome outcome;
   if (!read_elements_in_place(operation, state, now_ms, &outcome)) {
     outcome.state.siblings = state.siblings;
-    if (!is_told_as_read(operation.flags, state)) {
-      tell_read({OpKind::kRead, operation.flags, operation.key, operation.value.bytes(),
-                 context.keyspace, now_ms},
-                *context.resolve, &outcome);
+    if (!needs_no_reply_processing(operation.flags, state)) {
+      build_read_reply({OpKind::kRead, operation.flags, operation.key, operation.value.bytes(),
+                        context.keyspace, now_ms},
+                       *context.resolve, &outcome);
     }
   }
   outcome.state.context = state.context;
@@ -59,7 +59,7 @@ Outcome read_staged_collection(const Operation& operation, const Collection& all
     Outcome outcome;
     outcome.state = all.head();
     outcome.is_answered = true;
-    outcome.integer = static_cast<int64_t>(witness(all, context.time.now_ms));
+    outcome.integer = static_cast<int64_t>(version_fingerprint(all, context.time.now_ms));
     return outcome;
   }
   std::optional<Outcome> answer =
@@ -108,7 +108,7 @@ Outcome StagedKey::run(const Operation& operation, const StagingContext& context
 }
 
 uint64_t StagedKey::fingerprint(uint64_t now_ms) const {
-  return is_large() ? witness(*large_, now_ms) : witness(head(), now_ms);
+  return is_large() ? version_fingerprint(*large_, now_ms) : version_fingerprint(head(), now_ms);
 }
 
 // In dot order, this version consists of a subsequence of the base's siblings followed by the new

@@ -17,7 +17,7 @@ struct StagingContext {
   MutationTime time{0};
   MutationLimits limits;
   const Keyspace* keyspace = nullptr;  // The key's keyspace, or null.
-  const Resolve* resolve = nullptr;  // Must not be null.
+  const Resolve* resolve = nullptr;    // Must not be null.
   /// A key with at least this many elements is held as a Collection.
   size_t large_elements_min = kManyElements;
   /// New versions get dots of this actor, above `stamp_above` and above all that the key holds.
@@ -45,7 +45,7 @@ class StagedKey {
   /// that a coordinator gives for the same operation, and owns its values. Its dot is the highest
   /// one that was issued, and is zero exactly if the key did not change.
   Outcome run(const Operation& operation, const StagingContext& context);
-  /// The version fingerprint for WATCH; see witness().
+  /// The version fingerprint for WATCH; see version_fingerprint().
   [[nodiscard]] uint64_t fingerprint(uint64_t now_ms) const;
 
   /// Returns the update that brings a replica from `base` to this version. There must be at least

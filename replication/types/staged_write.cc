@@ -3,7 +3,7 @@
 #include <limits>
 #include <utility>
 
-#include "replication/types/excerpt.h"
+#include "replication/types/collection_subset.h"
 #include "replication/types/staged_key.h"
 
 namespace kindred {
@@ -65,7 +65,8 @@ Mutation compute_on_siblings(const Operation& operation, const State& state,
                              const StagingContext& context) {
   const MutationTime& time = context.time;
   const Resolution seen(state, context.keyspace, operation.key,
-                        acquires_lock(operation) ? time.surely_ms : time.now_ms, *context.resolve);
+                        acquires_lock(operation) ? time.earliest_now_ms : time.now_ms,
+                        *context.resolve);
   if (seen.is_open() && needs_old_value(operation)) {
     Mutation refused;
     refused.outcome = sibling_error(OutcomeCode::kConflict, 1, seen.living());
@@ -95,8 +96,8 @@ Mutation compute_in_workspace(Workspace& workspace, const Operation& operation,
 }
 
 /// Computes a kSet or kModify. `beside` describes the elements that `state` omits.
-Mutation compute_write(const Operation& operation, const State& state, const Beside& beside,
-                       const StagingContext& context) {
+Mutation compute_write(const Operation& operation, const State& state,
+                       const OmittedElements& beside, const StagingContext& context) {
   const MutationTime& time = context.time;
   if (operation.kind == OpKind::kSet) {
     return compute_set(operation, beside.count > 0 || state.has_live_sibling(time.now_ms), context);
@@ -105,7 +106,7 @@ Mutation compute_write(const Operation& operation, const State& state, const Bes
   const bool is_simple = operation.modification == Modification::kElements || beside.count > 0 ||
                          state.siblings.empty() ||
                          (is_one_string && state.siblings.front().is_register) ||
-                         is_collection(state, time.surely_ms);
+                         is_collection(state, time.earliest_now_ms);
   if (!is_simple) {
     return compute_on_siblings(operation, state, context);
   }
@@ -114,18 +115,18 @@ Mutation compute_write(const Operation& operation, const State& state, const Bes
     return {};  // The lock expired before its client could hold it.
   }
   Workspace workspace(state, is_one_string ? &state.siblings.front() : winner(state, time.now_ms),
-                      time, default_ttl_ms(context), Sight::kQuorum, beside);
+                      time, default_ttl_ms(context), ReadCoverage::kQuorum, beside);
   return compute_in_workspace(workspace, operation, context.limits);
 }
 
 /// Like compute_write(), but moves the elements of a live collection instead of copying them. They
 /// end up in the mutation, or back in `state` if nothing is written.
-Mutation compute_by_moving(const Operation& operation, State* state, const Beside& beside,
+Mutation compute_by_moving(const Operation& operation, State* state, const OmittedElements& beside,
                            const StagingContext& context) {
   const uint64_t now_ms = context.time.now_ms;
   if ((operation.modification != Modification::kElements && !changes_ttl(operation)) ||
       (beside.count == 0 && !is_collection(*state, now_ms)) ||
-      Lifetimes(*state).last_end_ms(now_ms) != 0) {
+      ExpiryTimes(*state).last_passed_expiry_ms(now_ms) != 0) {
     return compute_write(operation, *state, beside, context);
   }
   Workspace workspace(std::exchange(state->siblings, {}), context.time, default_ttl_ms(context),
@@ -143,12 +144,12 @@ void stamp_mutation(Mutation& mutation, const StagingContext& context, State* st
   Dot dot{std::max(context.stamp_above, state->highest_stamp()) + 1, context.actor};
   if (mutation.effect == Mutation::Effect::kElements) {
     ElementsWrite& write = mutation.elements;
-    // keep_within_end() may rewrite each TTL, which then needs a timestamp too.
+    // keep_expiry_after_write() may rewrite each TTL, which then needs a timestamp too.
     const auto needed = std::ranges::count_if(write.left, [](const Sibling& sibling) {
-      return sibling.dot.is_zero() || sibling.type == kTypeEnd;
+      return sibling.dot.is_zero() || sibling.type == kTypeExpiryMarker;
     });
     dot.stamp = std::max(dot.stamp, stamp_at_ms(write.ended_ms)) + static_cast<Stamp>(needed);
-    keep_within_end(write, dot.stamp, now_ms);
+    keep_expiry_after_write(write, dot.stamp, now_ms);
   } else if (mutation.effect == Mutation::Effect::kKeepSiblings) {
     dot.stamp += living_strings(*state, now_ms);
   }
@@ -177,7 +178,7 @@ void write_back_excerpt(std::span<const Dot> read, const State& after, Collectio
 }  // namespace
 
 Outcome StagedKey::write(const Operation& operation, const StagingContext& context) {
-  if (!is_write(operation.kind) || operation.modification == Modification::kCarry ||
+  if (!is_write(operation.kind) || operation.modification == Modification::kMigrate ||
       lacks_stamps(head(), std::max(context.stamp_above, operation.context.highest_stamp()))) {
     return failure(OutcomeCode::kStorageFailed);
   }
@@ -185,14 +186,15 @@ Outcome StagedKey::write(const Operation& operation, const StagingContext& conte
     return put_version(operation, context);
   }
   Outcome outcome = is_large() ? write_large(operation, context) : write_small(operation, context);
-  tell_context_of_field(operation, &outcome);
+  set_field_reply_context(operation, &outcome);
   return outcome;
 }
 
 Outcome StagedKey::write_small(const Operation& operation, const StagingContext& context) {
   const bool is_private = small_.use_count() == 1;
-  Mutation mutation = is_private ? compute_by_moving(operation, small_.get(), Beside(), context)
-                                 : compute_write(operation, head(), Beside(), context);
+  Mutation mutation = is_private
+                          ? compute_by_moving(operation, small_.get(), OmittedElements(), context)
+                          : compute_write(operation, head(), OmittedElements(), context);
   if (mutation.effect == Mutation::Effect::kNothing) {
     return std::move(mutation.outcome);
   }
@@ -213,14 +215,15 @@ Outcome StagedKey::write_small(const Operation& operation, const StagingContext&
 
 Outcome StagedKey::write_large(const Operation& operation, const StagingContext& context) {
   const bool has_ended = large_->has_ended(context.time.now_ms);
-  Excerpt excerpt(*large_);
-  Beside beside = !has_ended && excerpt.add(operation) ? excerpt.beside() : Beside();
+  CollectionSubset excerpt(*large_);
+  OmittedElements beside =
+      !has_ended && excerpt.add(operation) ? excerpt.beside() : OmittedElements();
   State part;
   if (beside.count > 0) {
     excerpt.prefetch();
     part = excerpt.state();
   } else {
-    beside = Beside();
+    beside = OmittedElements();
     part = large_->is_over(context.time.now_ms) ? large_->outline() : large_->full_state();
   }
   constexpr size_t kUsualDots = 8;
@@ -231,7 +234,7 @@ Outcome StagedKey::write_large(const Operation& operation, const StagingContext&
     return std::move(mutation.outcome);
   }
   const bool replaces_all =
-      has_ended || mutation.effect != Mutation::Effect::kElements || mutation.elements.drops_beside;
+      has_ended || mutation.effect != Mutation::Effect::kElements || mutation.elements.drops_unread;
   stamp_mutation(mutation, context, &part);
   if (replaces_all || (beside.count == 0 && 2 * part.siblings.size() < read.size())) {
     assign(std::move(part), context);

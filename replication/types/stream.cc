@@ -14,11 +14,11 @@ namespace {
 
 /// The kind of a stream element, stored in the first byte of its name.
 enum class Kind : uint8_t {
-  kFigures = 1,  // Holds the last id, the number of entries added and the highest deleted id.
-  kEntry,  // Named by id. Holds the entry's fields.
-  kGroup,  // Named by group. Holds the last delivered id and the number of entries read.
-  kConsumer,  // Named by group and consumer. Holds the last-seen time.
-  kPending,  // Named by group and id. Holds the delivery time, delivery count and consumer.
+  kMetadata = 1,  // Holds the last id, the number of entries added and the highest deleted id.
+  kEntry,         // Named by id. Holds the entry's fields.
+  kGroup,         // Named by group. Holds the last delivered id and the number of entries read.
+  kConsumer,      // Named by group and consumer. Holds the last-seen time.
+  kPending,       // Named by group and id. Holds the delivery time, delivery count and consumer.
 };
 
 std::string element_name_of(Kind kind) {
@@ -48,14 +48,14 @@ void put_in_order(std::vector<Part>& parts) {
 }  // namespace
 
 std::optional<StreamId> entry_id(const Element& element) {
-  Taker name(element.name);
+  PackedDecoder name(element.name);
   const bool is_entry = name.take<uint8_t>() == static_cast<uint8_t>(Kind::kEntry);
   const auto id = name.take<StreamId>();
   return is_entry && name.ok() && name.at_end() ? std::optional(id) : std::nullopt;
 }
 
-std::string figures_name() {
-  return element_name_of(Kind::kFigures);
+std::string metadata_name() {
+  return element_name_of(Kind::kMetadata);
 }
 
 std::string entry_name(const StreamId& id) {
@@ -79,7 +79,7 @@ std::string pending_name(std::string_view group, const StreamId& id) {
 }
 
 StreamId last_delivered(const Element& group) {
-  return Taker(group.value).take<StreamId>();
+  return PackedDecoder(group.value).take<StreamId>();
 }
 
 std::optional<StreamId> id_after(const StreamId& id) {
@@ -132,24 +132,24 @@ const StreamEntry* Stream::find_entry(const StreamId& id) const {
 }
 
 int64_t Stream::entries_up_to(const StreamId& id) const {
-  const auto added = static_cast<int64_t>(figures.entries_added);
-  if (added == 0 || id == figures.last_id || (length == 0 && id < figures.last_id)) {
+  const auto added = static_cast<int64_t>(metadata.entries_added);
+  if (added == 0 || id == metadata.last_id || (length == 0 && id < metadata.last_id)) {
     return added;
   }
-  const bool has_gaps = !figures.max_deleted_id.is_zero() && figures.max_deleted_id >= first_id();
-  if (id > figures.last_id || id > first_id() || has_gaps) {
+  const bool has_gaps = !metadata.max_deleted_id.is_zero() && metadata.max_deleted_id >= first_id();
+  if (id > metadata.last_id || id > first_id() || has_gaps) {
     return StreamGroup::kUnknown;
   }
   return added - static_cast<int64_t>(length) + (id == first_id() ? 1 : 0);
 }
 
 bool Stream::has_gap_after(const StreamId& id) const {
-  const StreamId& deleted = figures.max_deleted_id;
+  const StreamId& deleted = metadata.max_deleted_id;
   return length != 0 && !deleted.is_zero() && first_id() <= deleted && id <= deleted;
 }
 
 std::optional<int64_t> Stream::lag_of(const StreamGroup& group) const {
-  if (figures.entries_added == 0) {
+  if (metadata.entries_added == 0) {
     return 0;
   }
   const bool is_counted =
@@ -158,7 +158,7 @@ std::optional<int64_t> Stream::lag_of(const StreamGroup& group) const {
   if (read == StreamGroup::kUnknown) {
     return std::nullopt;
   }
-  return static_cast<int64_t>(figures.entries_added) - read;
+  return static_cast<int64_t>(metadata.entries_added) - read;
 }
 
 StreamGroup& StreamReader::group_of(std::string_view name) {
@@ -170,8 +170,8 @@ StreamGroup& StreamReader::group_of(std::string_view name) {
 }
 
 bool StreamReader::add(const Element& element) {
-  Taker name(element.name);
-  Taker value(element.value);
+  PackedDecoder name(element.name);
+  PackedDecoder value(element.value);
   const auto kind = static_cast<Kind>(name.take<uint8_t>());
   if (kind == Kind::kEntry) [[likely]] {
     const StreamId id = name.take<StreamId>();
@@ -181,12 +181,12 @@ bool StreamReader::add(const Element& element) {
     stream_.entries.push_back({id, element.value});
     return true;
   }
-  if (kind == Kind::kFigures) {
+  if (kind == Kind::kMetadata) {
     // Take the maximum of concurrent versions, so that no id is ever reused.
-    StreamFigures& figures = stream_.figures;
-    figures.last_id = std::max(figures.last_id, value.take<StreamId>());
-    figures.entries_added = std::max(figures.entries_added, value.take<uint64_t>());
-    figures.max_deleted_id = std::max(figures.max_deleted_id, value.take<StreamId>());
+    StreamMetadata& metadata = stream_.metadata;
+    metadata.last_id = std::max(metadata.last_id, value.take<StreamId>());
+    metadata.entries_added = std::max(metadata.entries_added, value.take<uint64_t>());
+    metadata.max_deleted_id = std::max(metadata.max_deleted_id, value.take<StreamId>());
     stream_.exists = true;
     return value.ok() && value.at_end();
   }
@@ -228,9 +228,9 @@ Stream StreamReader::finish() {
   stream_.length = stream_.entries.size();
   if (stream_.length > 0) {
     stream_.exists = true;
-    StreamFigures& figures = stream_.figures;
-    figures.last_id = std::max(figures.last_id, stream_.entries.back().id);
-    figures.entries_added = std::max(figures.entries_added, stream_.length);
+    StreamMetadata& metadata = stream_.metadata;
+    metadata.last_id = std::max(metadata.last_id, stream_.entries.back().id);
+    metadata.entries_added = std::max(metadata.entries_added, stream_.length);
   }
   // Ignore leftovers of destroyed groups, which a write that timed out can add later.
   std::erase_if(stream_.groups, [](const auto& group) { return !group.second.is_there; });
@@ -250,7 +250,7 @@ Stream StreamReader::finish() {
 
 Stream read_stream(const State& state, uint64_t now_ms, StreamReader::Parts parts) {
   StreamReader reader(parts);
-  const Lifetimes lifetimes(state);
+  const ExpiryTimes lifetimes(state);
   for (const Sibling& sibling : state.siblings) {
     if (sibling.type == kTypeStream && lifetimes.is_alive(sibling, now_ms)) {
       reader.add(element_of(sibling));
@@ -259,12 +259,12 @@ Stream read_stream(const State& state, uint64_t now_ms, StreamReader::Parts part
   return reader.finish();
 }
 
-void StreamChange::put_figures(const StreamFigures& figures) {
+void StreamChange::put_metadata(const StreamMetadata& metadata) {
   std::string value;
-  put(&value, figures.last_id);
-  put(&value, figures.entries_added);
-  put(&value, figures.max_deleted_id);
-  put_.push_back({figures_name(), std::move(value)});
+  put(&value, metadata.last_id);
+  put(&value, metadata.entries_added);
+  put(&value, metadata.max_deleted_id);
+  put_.push_back({metadata_name(), std::move(value)});
 }
 
 void StreamChange::put_entry(const StreamEntry& entry) {
@@ -318,7 +318,7 @@ ItemWriter StreamChange::items() const {
 }
 
 bool StreamChange::is_removed(const Element& element) const {
-  Taker name(element.name);
+  PackedDecoder name(element.name);
   const auto kind = static_cast<Kind>(name.take<uint8_t>());
   if (kind == Kind::kEntry && (keeps_no_entries_ || name.take<StreamId>() < lowest_kept_)) {
     return true;
@@ -337,7 +337,7 @@ OutcomeCode StreamChange::apply(State* state, uint64_t now_ms, const MutationLim
     removed_.push_back(part.name);
   }
   std::sort(removed_.begin(), removed_.end());
-  const Lifetimes lifetimes(*state);
+  const ExpiryTimes lifetimes(*state);
   const auto goes = [&](const Sibling& sibling) {
     return sibling.type == kTypeStream && lifetimes.is_alive(sibling, now_ms) &&
            is_removed(element_of(sibling));

@@ -42,7 +42,7 @@ inline constexpr StreamId kHighestStreamId{UINT64_MAX, UINT64_MAX};
 /// Returns the id of a stream entry, or nullopt if the element is of another kind.
 [[nodiscard]] std::optional<StreamId> entry_id(const Element& element);
 /// These build the internal names of a stream's elements.
-[[nodiscard]] std::string figures_name();
+[[nodiscard]] std::string metadata_name();
 [[nodiscard]] std::string entry_name(const StreamId& id);
 [[nodiscard]] std::string group_name(std::string_view group);
 [[nodiscard]] std::string consumer_name(std::string_view group, std::string_view consumer);
@@ -55,7 +55,7 @@ struct StreamEntry {
   std::string_view fields;  // Alternating names and values, encoded by ItemWriter.
 };
 
-struct StreamFigures {
+struct StreamMetadata {
   StreamId last_id;  // The highest id ever added.
   uint64_t entries_added = 0;
   StreamId max_deleted_id;  // The highest id removed by XDEL.
@@ -73,16 +73,16 @@ struct StreamGroup {
   static constexpr int64_t kUnknown = -1;
 
   bool is_there = false;  // False if only orphaned consumers or pending entries remain.
-  StreamId last_id;  // The last delivered id.
+  StreamId last_id;       // The last delivered id.
   int64_t entries_read = kUnknown;
   std::map<std::string_view, uint64_t> consumers;  // Maps names to last-seen times.
-  std::vector<PendingEntry> pending;  // Sorted by id.
+  std::vector<PendingEntry> pending;               // Sorted by id.
 };
 
 /// A stream decoded from its elements. Its views point into those elements.
 struct Stream {
   bool exists = false;
-  StreamFigures figures;
+  StreamMetadata metadata;
   uint64_t length = 0;
   std::vector<StreamEntry> entries;  // Sorted by id.
   std::map<std::string_view, StreamGroup> groups;
@@ -125,7 +125,7 @@ class StreamReader {
 /// Collects a command's changes to a stream and applies them in one pass.
 class StreamChange {
  public:
-  void put_figures(const StreamFigures& figures);
+  void put_metadata(const StreamMetadata& metadata);
   void put_entry(const StreamEntry& entry);
   /// Writes only the group's own record, without its consumers and pending entries.
   void put_group(std::string_view name, const StreamGroup& group);

@@ -15,7 +15,7 @@ using What = ElementRequest::What;
 using Parts = StreamReader::Parts;
 
 /// Approximate trimming removes entries in blocks of this size (stream-node-max-entries in Redis).
-constexpr size_t kEntriesANode = 100;
+constexpr size_t kEntriesPerNode = 100;
 
 /// Returns how many of the oldest entries a trim removes. `beside` counts newer entries that were
 /// omitted from `stream` and are all kept.
@@ -58,22 +58,22 @@ Outcome add_entry(const ElementRequest& request, State* state, uint64_t now_ms,
   if (!stream.exists && (request.cursor & stream_flag::kOnlyIfPresent) != 0) {
     return {};
   }
-  StreamFigures& figures = stream.figures;
-  if (figures.last_id == kHighestStreamId) {
-    return flawed(StreamFlaw::kNoIdLeft);
+  StreamMetadata& metadata = stream.metadata;
+  if (metadata.last_id == kHighestStreamId) {
+    return stream_error_outcome(StreamError::kNoIdLeft);
   }
-  const auto id = id_to_add(*given, request.cursor, figures.last_id, now_ms);
+  const auto id = id_to_add(*given, request.cursor, metadata.last_id, now_ms);
   if (!id) {
-    return flawed(StreamFlaw::kNoSequenceLeft);
+    return stream_error_outcome(StreamError::kNoSequenceLeft);
   }
-  if (*id <= figures.last_id) {
-    return flawed(StreamFlaw::kIdTooLow);
+  if (*id <= metadata.last_id) {
+    return stream_error_outcome(StreamError::kIdTooLow);
   }
-  figures.last_id = *id;
-  ++figures.entries_added;
+  metadata.last_id = *id;
+  ++metadata.entries_added;
   stream.entries.push_back({*id, request.arguments[2]});
   StreamChange change;
-  change.put_figures(figures);
+  change.put_metadata(metadata);
   const size_t over = entries_over(trim, stream, limits.beside.count);
   if (over < stream.entries.size()) {
     change.put_entry(stream.entries.back());
@@ -82,8 +82,8 @@ Outcome add_entry(const ElementRequest& request, State* state, uint64_t now_ms,
     take_off(over, stream, &change);
   }
   Outcome outcome = answer_of(bytes_of(*id));
-  outcome.effects = over > 0 ? effect::kOnTheSide : 0;
-  return carried_out(change, std::move(outcome), state, now_ms, limits);
+  outcome.effects = over > 0 ? effect::kSecondaryChange : 0;
+  return apply_stream_change(change, std::move(outcome), state, now_ms, limits);
 }
 
 Outcome trim_entries(const ElementRequest& request, State* state, uint64_t now_ms,
@@ -98,9 +98,9 @@ Outcome trim_entries(const ElementRequest& request, State* state, uint64_t now_m
     return {};
   }
   StreamChange change;
-  change.put_figures(stream.figures);
+  change.put_metadata(stream.metadata);
   take_off(over, stream, &change);
-  return carried_out(change, counted(over), state, now_ms, limits);
+  return apply_stream_change(change, counted(over), state, now_ms, limits);
 }
 
 Outcome remove_entries(const ElementRequest& request, State* state, uint64_t now_ms,
@@ -117,49 +117,49 @@ Outcome remove_entries(const ElementRequest& request, State* state, uint64_t now
   for (const StreamId& id : *ids) {
     if (stream.find_entry(id) != nullptr) {
       change.remove_entry(id);
-      stream.figures.max_deleted_id = std::max(stream.figures.max_deleted_id, id);
+      stream.metadata.max_deleted_id = std::max(stream.metadata.max_deleted_id, id);
       ++removed;
     }
   }
   if (removed == 0) {
     return {};
   }
-  change.put_figures(stream.figures);
-  return carried_out(change, counted(removed), state, now_ms, limits);
+  change.put_metadata(stream.metadata);
+  return apply_stream_change(change, counted(removed), state, now_ms, limits);
 }
 
 Outcome set_last_id(const ElementRequest& request, State* state, uint64_t now_ms,
                     const MutationLimits& limits) {
-  StreamFiguresGiven given;
+  StreamSetIdArgs given;
   if (request.arguments.size() != 1 || !decode(request.arguments.front(), &given)) {
     return malformed();
   }
   Stream stream = read_stream(*state, now_ms, Parts::kEntries);
   if (!stream.exists) {
-    return flawed(StreamFlaw::kNoKey);
+    return stream_error_outcome(StreamError::kNoKey);
   }
   if (stream.length > 0 && given.last_id < stream.entries.back().id) {
-    return flawed(StreamFlaw::kBelowTopEntry);
+    return stream_error_outcome(StreamError::kBelowTopEntry);
   }
   const bool has_added = given.entries_added >= 0;
   const auto added = static_cast<uint64_t>(given.entries_added);
   if (has_added && stream.length > 0 && stream.length > added) {
-    return flawed(StreamFlaw::kFewerThanThere);
+    return stream_error_outcome(StreamError::kEntriesAddedTooSmall);
   }
-  stream.figures.last_id = given.last_id;
+  stream.metadata.last_id = given.last_id;
   if (has_added) {
-    stream.figures.entries_added = added;
+    stream.metadata.entries_added = added;
   }
   if (!given.max_deleted_id.is_zero()) {
-    stream.figures.max_deleted_id = given.max_deleted_id;
+    stream.metadata.max_deleted_id = given.max_deleted_id;
   }
   StreamChange change;
-  change.put_figures(stream.figures);
-  return carried_out(change, {}, state, now_ms, limits);
+  change.put_metadata(stream.metadata);
+  return apply_stream_change(change, {}, state, now_ms, limits);
 }
 
 /// Executes XRANGE or XREVRANGE. `has_value` reports whether the stream exists.
-Outcome tell_entries(const ElementRequest& request, const Stream& stream) {
+Outcome run_xrange(const ElementRequest& request, const Stream& stream) {
   const auto ids = ids_of(request, 0);
   if (!ids || ids->size() != 2 || request.integer < 0) {
     return malformed();
@@ -171,28 +171,29 @@ Outcome tell_entries(const ElementRequest& request, const Stream& stream) {
   const auto wanted = request.integer == 0 ? SIZE_MAX : static_cast<size_t>(request.integer);
   const bool is_reversed = (request.cursor & stream_flag::kReversed) != 0;
   for (size_t told = 0; first < end && told < wanted; ++told) {
-    tell_entry(stream.entries[is_reversed ? --end : first++], &items);
+    encode_stream_entry(stream.entries[is_reversed ? --end : first++], &items);
   }
   Outcome outcome = answer_of(items.bytes());
   outcome.has_value = stream.exists;
   return outcome;
 }
 
-Outcome tell_existence(const ElementRequest& request, const Stream& stream) {
+Outcome check_stream_exists(const ElementRequest& request, const Stream& stream) {
   if (!stream.exists) {
-    return flawed(StreamFlaw::kNoKey);
+    return stream_error_outcome(StreamError::kNoKey);
   }
   const bool is_there =
       request.arguments.empty() || stream.find_group(request.arguments.front()) != nullptr;
-  return is_there ? answer_of(bytes_of(stream.figures.last_id)) : flawed(StreamFlaw::kNoGroup);
+  return is_there ? answer_of(bytes_of(stream.metadata.last_id))
+                  : stream_error_outcome(StreamError::kNoGroup);
 }
 
-Outcome tell_parts(const ElementRequest& request, const Stream& stream) {
+Outcome run_xinfo(const ElementRequest& request, const Stream& stream) {
   if (!stream.exists) {
-    return flawed(StreamFlaw::kNoKey);
+    return stream_error_outcome(StreamError::kNoKey);
   }
   StreamChange parts;
-  parts.put_figures(stream.figures);
+  parts.put_metadata(stream.metadata);
   const size_t wanted = request.integer <= 0 ? SIZE_MAX : static_cast<size_t>(request.integer);
   const size_t count = std::min(wanted, stream.entries.size());
   for (size_t i = 0; i < count; ++i) {
@@ -215,27 +216,27 @@ Outcome tell_parts(const ElementRequest& request, const Stream& stream) {
 }  // namespace
 
 size_t entries_to_trim(const StreamTrim& trim, size_t over, size_t size) {
-  if (!trim.is_about) {
+  if (!trim.is_approximate) {
     return over;
   }
   if (trim.limit != 0 && trim.limit < over) {
     over = static_cast<size_t>(trim.limit);
   }
-  return over == size ? over : over - over % kEntriesANode;
+  return over == size ? over : over - over % kEntriesPerNode;
 }
 
-Outcome read_of_stream(const ElementRequest& request, const State& state, uint64_t now_ms) {
+Outcome run_stream_read(const ElementRequest& request, const State& state, uint64_t now_ms) {
   const Parts parts = request.what == What::kEntries ? Parts::kEntries : Parts::kAll;
   const Stream stream = read_stream(state, now_ms, parts);
   switch (request.what) {
     case What::kEntries:
-      return tell_entries(request, stream);
+      return run_xrange(request, stream);
     case What::kExistence:
-      return tell_existence(request, stream);
+      return check_stream_exists(request, stream);
     case What::kStreamParts:
-      return tell_parts(request, stream);
+      return run_xinfo(request, stream);
     case What::kPendingEntries:
-      return tell_pending(request, stream, now_ms);
+      return list_pending_entries(request, stream, now_ms);
     default:
       return malformed();
   }

@@ -10,8 +10,8 @@ namespace kindred {
 
 // These implement run_read() and run_write() of element_commands.h for stream requests.
 
-[[nodiscard]] Outcome read_of_stream(const ElementRequest& request, const State& state,
-                                     uint64_t now_ms);
+[[nodiscard]] Outcome run_stream_read(const ElementRequest& request, const State& state,
+                                      uint64_t now_ms);
 [[nodiscard]] Outcome write_to_stream(const ElementRequest& request, State* state, uint64_t now_ms,
                                       const MutationLimits& limits);
 

@@ -37,13 +37,13 @@ class GroupWrite {
 
   Outcome create() {
     if (!stream_.exists && !has_flag(stream_flag::kMakesStream)) {
-      return flawed(StreamFlaw::kNoKey);
+      return stream_error_outcome(StreamError::kNoKey);
     }
     if (group_.is_there) {
-      return flawed(StreamFlaw::kGroupExists);
+      return stream_error_outcome(StreamError::kGroupExists);
     }
     if (!stream_.exists) {
-      change_.put_figures(stream_.figures);
+      change_.put_metadata(stream_.metadata);
     }
     change_.remove_group(name_);  // Clears any leftovers of an earlier group with this name.
     return place({});
@@ -123,7 +123,7 @@ class GroupWrite {
     for (size_t left = wanted(); place < stream_.entries.size() && left > 0; ++place, --left) {
       const StreamEntry& entry = stream_.entries[place];
       note_read(entry.id);
-      tell_entry(entry, &items);
+      encode_stream_entry(entry, &items);
       if (!has_flag(stream_flag::kNotPending)) {
         change_.put_pending(name_, {entry.id, consumer(), now_ms_, 1});
       }
@@ -168,7 +168,7 @@ class GroupWrite {
       }
       take_over(claim, &pending);
       claimed[id] = pending;
-      tell_claimed(claim, *entry, &items);
+      encode_claimed(claim, *entry, &items);
       if (items.bytes().size() > limits_.value_bytes_max) {
         return failure(OutcomeCode::kTooLong);
       }
@@ -207,7 +207,7 @@ class GroupWrite {
         PendingEntry pending = *next;
         take_over(claim, &pending);
         change_.put_pending(name_, pending);
-        tell_claimed(claim, *entry, &entries);
+        encode_claimed(claim, *entry, &entries);
         ++told_count;
         --left;
       }
@@ -231,11 +231,11 @@ class GroupWrite {
   }
   bool is_missing() const { return !group_.is_there; }
   Outcome missing() const {
-    return flawed(stream_.exists ? StreamFlaw::kNoGroup : StreamFlaw::kNoKey);
+    return stream_error_outcome(stream_.exists ? StreamError::kNoGroup : StreamError::kNoKey);
   }
   Outcome done(Outcome outcome) {
-    outcome.effects = has_new_consumer_ ? effect::kOnTheSide : 0;
-    return carried_out(change_, std::move(outcome), state_, now_ms_, limits_);
+    outcome.effects = has_new_consumer_ ? effect::kSecondaryChange : 0;
+    return apply_stream_change(change_, std::move(outcome), state_, now_ms_, limits_);
   }
 
   /// Sets the group's last delivered id and entries-read counter from the request.
@@ -244,7 +244,7 @@ class GroupWrite {
     if (!id) {
       return malformed();
     }
-    group_.last_id = has_flag(stream_flag::kOfLastEntry) ? stream_.figures.last_id : *id;
+    group_.last_id = has_flag(stream_flag::kOfLastEntry) ? stream_.metadata.last_id : *id;
     group_.entries_read = request_.integer;
     change_.put_group(name_, group_);
     return done(std::move(outcome));
@@ -285,7 +285,7 @@ class GroupWrite {
       }
       --left;
       if (const StreamEntry* entry = stream_.find_entry(held.id); entry != nullptr) {
-        tell_entry(*entry, &items);
+        encode_stream_entry(*entry, &items);
         change_.put_pending(name_, {held.id, held.consumer, now_ms_, held.deliveries + 1});
       } else {
         items.add(bytes_of(held.id));
@@ -305,15 +305,15 @@ class GroupWrite {
     }
     pending->consumer = consumer();
     pending->delivered_ms = static_cast<uint64_t>(delivered_ms);
-    pending->deliveries =
-        claim.deliveries.value_or(pending->deliveries + (claim.tells_ids ? 0 : 1));
+    pending->deliveries = claim.deliveries.value_or(pending->deliveries + (claim.ids_only ? 0 : 1));
   }
 
-  static void tell_claimed(const StreamClaim& claim, const StreamEntry& entry, ItemWriter* items) {
-    if (claim.tells_ids) {
+  static void encode_claimed(const StreamClaim& claim, const StreamEntry& entry,
+                             ItemWriter* items) {
+    if (claim.ids_only) {
       items->add(bytes_of(entry.id));
     } else {
-      tell_entry(entry, items);
+      encode_stream_entry(entry, items);
     }
   }
 
@@ -344,7 +344,7 @@ class GroupWrite {
   bool has_changed_ = false;
 };
 
-Outcome tell_summary(const StreamGroup& group) {
+Outcome pending_summary(const StreamGroup& group) {
   ItemWriter items;
   if (!group.pending.empty()) {
     std::map<std::string_view, size_t> counts;
@@ -365,14 +365,14 @@ Outcome tell_summary(const StreamGroup& group) {
 
 }  // namespace
 
-Outcome tell_pending(const ElementRequest& request, const Stream& stream, uint64_t now_ms) {
+Outcome list_pending_entries(const ElementRequest& request, const Stream& stream, uint64_t now_ms) {
   const StreamGroup* group =
       request.arguments.size() < 2 ? nullptr : stream.find_group(request.arguments[1]);
   if (group == nullptr) {
-    return flawed(stream.exists ? StreamFlaw::kNoGroup : StreamFlaw::kNoKey);
+    return stream_error_outcome(stream.exists ? StreamError::kNoGroup : StreamError::kNoKey);
   }
   if (request.arguments.size() == 2) {
-    return tell_summary(*group);
+    return pending_summary(*group);
   }
   PendingRange range;
   if (!decode(request.arguments[2], &range)) {

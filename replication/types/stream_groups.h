@@ -11,8 +11,8 @@ namespace kindred {
 /// Executes XPENDING. With a range, it returns each entry's id, consumer, idle time and delivery
 /// count. Without one, it returns the total in `integer`, and as items the lowest id, the highest
 /// id and each consumer with its count.
-[[nodiscard]] Outcome tell_pending(const ElementRequest& request, const Stream& stream,
-                                   uint64_t now_ms);
+[[nodiscard]] Outcome list_pending_entries(const ElementRequest& request, const Stream& stream,
+                                           uint64_t now_ms);
 
 /// Executes XGROUP, XREADGROUP, XACK, XCLAIM or XAUTOCLAIM.
 [[nodiscard]] Outcome write_to_groups(const ElementRequest& request, State* state, uint64_t now_ms,

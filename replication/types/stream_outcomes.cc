@@ -2,9 +2,9 @@
 
 namespace kindred {
 
-Outcome flawed(StreamFlaw flaw) {
+Outcome stream_error_outcome(StreamError defect) {
   Outcome outcome;
-  outcome.integer = static_cast<int64_t>(flaw);
+  outcome.integer = static_cast<int64_t>(defect);
   return outcome;
 }
 
@@ -21,8 +21,8 @@ Outcome answer_of(std::string_view bytes) {
   return outcome;
 }
 
-Outcome carried_out(StreamChange& change, Outcome outcome, State* state, uint64_t now_ms,
-                    const MutationLimits& limits) {
+Outcome apply_stream_change(StreamChange& change, Outcome outcome, State* state, uint64_t now_ms,
+                            const MutationLimits& limits) {
   if (const OutcomeCode code = change.apply(state, now_ms, limits); code != OutcomeCode::kOk) {
     return failure(code);
   }
@@ -42,7 +42,7 @@ std::optional<std::vector<StreamId>> ids_of(const ElementRequest& request, size_
   return ids;
 }
 
-void tell_entry(const StreamEntry& entry, ItemWriter* items) {
+void encode_stream_entry(const StreamEntry& entry, ItemWriter* items) {
   items->add(bytes_of(entry.id));
   items->add(entry.fields);
 }

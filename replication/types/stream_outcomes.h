@@ -19,16 +19,16 @@ namespace kindred {
 [[nodiscard]] inline Outcome malformed() {
   return failure(OutcomeCode::kStorageFailed);
 }
-[[nodiscard]] Outcome flawed(StreamFlaw flaw);
+[[nodiscard]] Outcome stream_error_outcome(StreamError defect);
 [[nodiscard]] Outcome counted(size_t count);
 [[nodiscard]] Outcome answer_of(std::string_view bytes);
 /// Applies `change` and returns `outcome`, or returns an error if it cannot be applied.
-[[nodiscard]] Outcome carried_out(StreamChange& change, Outcome outcome, State* state,
-                                  uint64_t now_ms, const MutationLimits& limits);
+[[nodiscard]] Outcome apply_stream_change(StreamChange& change, Outcome outcome, State* state,
+                                          uint64_t now_ms, const MutationLimits& limits);
 
 /// Decodes the arguments from index `first` as stream ids. Returns nullopt if one is invalid.
 [[nodiscard]] std::optional<std::vector<StreamId>> ids_of(const ElementRequest& request,
                                                           size_t first);
-void tell_entry(const StreamEntry& entry, ItemWriter* items);
+void encode_stream_entry(const StreamEntry& entry, ItemWriter* items);
 
 }  // namespace kindred

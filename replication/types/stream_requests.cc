@@ -11,9 +11,9 @@ void put_given(std::string* out, const std::optional<int64_t>& number) {
   put(out, number.value_or(0));
 }
 
-std::optional<int64_t> take_given(Taker& taker) {
-  const bool is_given = taker.take<uint8_t>() != 0;
-  const auto number = taker.take<int64_t>();
+std::optional<int64_t> take_given(PackedDecoder& decoder) {
+  const bool is_given = decoder.take<uint8_t>() != 0;
+  const auto number = decoder.take<int64_t>();
   return is_given ? std::optional(number) : std::nullopt;
 }
 
@@ -22,7 +22,7 @@ std::optional<int64_t> take_given(Taker& taker) {
 std::string encode(const StreamTrim& trim) {
   std::string bytes;
   put(&bytes, trim.by);
-  put(&bytes, static_cast<uint8_t>(trim.is_about ? 1 : 0));
+  put(&bytes, static_cast<uint8_t>(trim.is_approximate ? 1 : 0));
   put(&bytes, trim.length);
   put(&bytes, trim.id);
   put(&bytes, trim.limit);
@@ -30,29 +30,29 @@ std::string encode(const StreamTrim& trim) {
 }
 
 bool decode(std::string_view bytes, StreamTrim* trim) {
-  Taker taker(bytes);
-  trim->by = taker.take<StreamTrim::By>();
-  trim->is_about = taker.take<uint8_t>() != 0;
-  trim->length = taker.take<uint64_t>();
-  trim->id = taker.take<StreamId>();
-  trim->limit = taker.take<uint64_t>();
-  return taker.ok() && taker.at_end() && trim->by <= StreamTrim::By::kId;
+  PackedDecoder decoder(bytes);
+  trim->by = decoder.take<StreamTrim::By>();
+  trim->is_approximate = decoder.take<uint8_t>() != 0;
+  trim->length = decoder.take<uint64_t>();
+  trim->id = decoder.take<StreamId>();
+  trim->limit = decoder.take<uint64_t>();
+  return decoder.ok() && decoder.at_end() && trim->by <= StreamTrim::By::kId;
 }
 
-std::string encode(const StreamFiguresGiven& figures) {
+std::string encode(const StreamSetIdArgs& metadata) {
   std::string bytes;
-  put(&bytes, figures.last_id);
-  put(&bytes, figures.entries_added);
-  put(&bytes, figures.max_deleted_id);
+  put(&bytes, metadata.last_id);
+  put(&bytes, metadata.entries_added);
+  put(&bytes, metadata.max_deleted_id);
   return bytes;
 }
 
-bool decode(std::string_view bytes, StreamFiguresGiven* figures) {
-  Taker taker(bytes);
-  figures->last_id = taker.take<StreamId>();
-  figures->entries_added = taker.take<int64_t>();
-  figures->max_deleted_id = taker.take<StreamId>();
-  return taker.ok() && taker.at_end();
+bool decode(std::string_view bytes, StreamSetIdArgs* metadata) {
+  PackedDecoder decoder(bytes);
+  metadata->last_id = decoder.take<StreamId>();
+  metadata->entries_added = decoder.take<int64_t>();
+  metadata->max_deleted_id = decoder.take<StreamId>();
+  return decoder.ok() && decoder.at_end();
 }
 
 std::string encode(const StreamClaim& claim) {
@@ -63,24 +63,24 @@ std::string encode(const StreamClaim& claim) {
   put_given(&bytes, claim.deliveries);
   put(&bytes, claim.last_id);
   put(&bytes, static_cast<uint8_t>(claim.is_forced ? 1 : 0));
-  put(&bytes, static_cast<uint8_t>(claim.tells_ids ? 1 : 0));
+  put(&bytes, static_cast<uint8_t>(claim.ids_only ? 1 : 0));
   put(&bytes, claim.from);
   put(&bytes, claim.count);
   return bytes;
 }
 
 bool decode(std::string_view bytes, StreamClaim* claim) {
-  Taker taker(bytes);
-  claim->idle_min_ms = taker.take<int64_t>();
-  claim->idle_ms = take_given(taker);
-  claim->delivered_ms = take_given(taker);
-  claim->deliveries = take_given(taker);
-  claim->last_id = taker.take<StreamId>();
-  claim->is_forced = taker.take<uint8_t>() != 0;
-  claim->tells_ids = taker.take<uint8_t>() != 0;
-  claim->from = taker.take<StreamId>();
-  claim->count = taker.take<int64_t>();
-  return taker.ok() && taker.at_end();
+  PackedDecoder decoder(bytes);
+  claim->idle_min_ms = decoder.take<int64_t>();
+  claim->idle_ms = take_given(decoder);
+  claim->delivered_ms = take_given(decoder);
+  claim->deliveries = take_given(decoder);
+  claim->last_id = decoder.take<StreamId>();
+  claim->is_forced = decoder.take<uint8_t>() != 0;
+  claim->ids_only = decoder.take<uint8_t>() != 0;
+  claim->from = decoder.take<StreamId>();
+  claim->count = decoder.take<int64_t>();
+  return decoder.ok() && decoder.at_end();
 }
 
 std::string encode(const PendingRange& range) {
@@ -94,15 +94,15 @@ std::string encode(const PendingRange& range) {
 }
 
 bool decode(std::string_view bytes, PendingRange* range) {
-  Taker taker(bytes);
-  range->from = taker.take<StreamId>();
-  range->to = taker.take<StreamId>();
-  range->count = taker.take<int64_t>();
-  range->idle_min_ms = taker.take<int64_t>();
-  const bool has_consumer = taker.take<uint8_t>() != 0;
-  const std::string_view consumer = taker.take_rest();
+  PackedDecoder decoder(bytes);
+  range->from = decoder.take<StreamId>();
+  range->to = decoder.take<StreamId>();
+  range->count = decoder.take<int64_t>();
+  range->idle_min_ms = decoder.take<int64_t>();
+  const bool has_consumer = decoder.take<uint8_t>() != 0;
+  const std::string_view consumer = decoder.take_rest();
   range->consumer = has_consumer ? std::optional(consumer) : std::nullopt;
-  return taker.ok();
+  return decoder.ok();
 }
 
 }  // namespace kindred

@@ -15,25 +15,25 @@ namespace kindred {
 /// fields of an Operation. String views do not own their bytes.
 namespace string_change {
 
-struct SetTerms {
+struct SetConditions {
   bool if_absent = false;     // NX
   bool if_present = false;    // XX
-  bool tells_old = false;     // GET
+  bool returns_old = false;   // GET
   bool keeps_expiry = false;  // KEEPTTL
 
-  friend bool operator==(const SetTerms&, const SetTerms&) = default;
+  friend bool operator==(const SetConditions&, const SetConditions&) = default;
 };
 
 /// SET with options, SETNX and GETSET.
 struct ConditionalSet {
   Value value = {};
   uint64_t expire_at_ms = 0;  // The expiry time on the cluster clock, or 0 for none.
-  SetTerms terms = {};
+  SetConditions terms = {};
 };
 
 /// DEL, UNLINK, GETDEL.
 struct Delete {
-  bool tells_old = false;
+  bool returns_old = false;
 };
 
 struct Append {
@@ -55,25 +55,25 @@ struct IncrementByFloat {
 };
 
 /// The conditions of EXPIRE. As in Redis, a key without a TTL counts as having an infinite one.
-struct ExpireTerms {
+struct ExpireConditions {
   bool if_none = false;     // NX
   bool if_any = false;      // XX
   bool if_later = false;    // GT
   bool if_earlier = false;  // LT
 
-  friend bool operator==(const ExpireTerms&, const ExpireTerms&) = default;
+  friend bool operator==(const ExpireConditions&, const ExpireConditions&) = default;
 };
 
 /// The EXPIRE family, GETEX with a time.
 struct Expire {
   uint64_t at_ms = 0;  // The expiry time on the cluster clock. A past time deletes the key.
-  ExpireTerms terms = {};
-  bool tells_old = false;
+  ExpireConditions terms = {};
+  bool returns_old = false;
 };
 
 /// PERSIST, GETEX PERSIST.
 struct Persist {
-  bool tells_old = false;
+  bool returns_old = false;
 };
 
 /// SETBIT, BITFIELD.
@@ -101,11 +101,11 @@ class Packing {
     operation_.expire_at_ms = set.expire_at_ms;
     flag(op_flag::kIfAbsent, set.terms.if_absent);
     flag(op_flag::kIfPresent, set.terms.if_present);
-    flag(op_flag::kReturnOld, set.terms.tells_old);
+    flag(op_flag::kReturnOld, set.terms.returns_old);
     flag(op_flag::kKeepExpiry, set.terms.keeps_expiry);
   }
   void operator()(Delete removal) const {
-    name(removal.tells_old ? Modification::kGetDelete : Modification::kDelete);
+    name(removal.returns_old ? Modification::kGetDelete : Modification::kDelete);
   }
   void operator()(Append append) const {
     name(Modification::kAppend);
@@ -131,11 +131,11 @@ class Packing {
     flag(op_flag::kExpireIfAny, expire.terms.if_any);
     flag(op_flag::kExpireIfLater, expire.terms.if_later);
     flag(op_flag::kExpireIfEarlier, expire.terms.if_earlier);
-    flag(op_flag::kReturnOld, expire.tells_old);
+    flag(op_flag::kReturnOld, expire.returns_old);
   }
   void operator()(Persist persist) const {
     name(Modification::kPersist);
-    flag(op_flag::kReturnOld, persist.tells_old);
+    flag(op_flag::kReturnOld, persist.returns_old);
   }
   void operator()(EditBits edit) const {
     name(Modification::kBitfield);
@@ -182,12 +182,12 @@ auto visit_change(const Operation& operation, const Visitor& visitor) {
                                     .expire_at_ms = operation.expire_at_ms,
                                     .terms = {.if_absent = has(op_flag::kIfAbsent),
                                               .if_present = has(op_flag::kIfPresent),
-                                              .tells_old = has(op_flag::kReturnOld),
+                                              .returns_old = has(op_flag::kReturnOld),
                                               .keeps_expiry = has(op_flag::kKeepExpiry)}});
     case Modification::kDelete:
       return visitor(Delete{});
     case Modification::kGetDelete:
-      return visitor(Delete{.tells_old = true});
+      return visitor(Delete{.returns_old = true});
     case Modification::kAppend:
       return visitor(Append{.tail = operation.value.bytes()});
     case Modification::kSetRange:
@@ -202,9 +202,9 @@ auto visit_change(const Operation& operation, const Visitor& visitor) {
                                       .if_any = has(op_flag::kExpireIfAny),
                                       .if_later = has(op_flag::kExpireIfLater),
                                       .if_earlier = has(op_flag::kExpireIfEarlier)},
-                            .tells_old = has(op_flag::kReturnOld)});
+                            .returns_old = has(op_flag::kReturnOld)});
     case Modification::kPersist:
-      return visitor(Persist{.tells_old = has(op_flag::kReturnOld)});
+      return visitor(Persist{.returns_old = has(op_flag::kReturnOld)});
     case Modification::kBitfield:
       return visitor(EditBits{.program = operation.value.bytes()});
     default:

@@ -41,7 +41,7 @@ struct BitSpan {
 };
 
 /// Converts the query's range to bit offsets in a string of this size. Returns nullopt if empty.
-std::optional<BitSpan> span_of(const StringQuestion& question, size_t bytes) {
+std::optional<BitSpan> span_of(const StringQuery& question, size_t bytes) {
   const auto units = static_cast<int64_t>(bytes) * (question.is_in_bits ? 8 : 1);
   const int64_t from =
       std::max<int64_t>(question.first < 0 ? question.first + units : question.first, 0);
@@ -92,7 +92,7 @@ std::optional<uint64_t> find_bit(std::string_view value, const BitSpan& span, bo
 
 /// Executes BITPOS. As in Redis, a search for 0 without an end offset treats the string as padded
 /// with zeros.
-int64_t bit_position(std::string_view value, const StringQuestion& question) {
+int64_t bit_position(std::string_view value, const StringQuery& question) {
   const auto span = span_of(question, value.size());
   if (!span) {
     return -1;
@@ -126,7 +126,7 @@ void tell(Outcome* outcome, std::string_view value) {
 
 }  // namespace
 
-std::string encode_question(const StringQuestion& question) {
+std::string encode_string_query(const StringQuery& question) {
   std::string bytes(kReadHeadBytes, '\0');
   bytes[0] = static_cast<char>(question.what);
   bytes[1] = static_cast<char>((question.is_in_bits ? kIsInBits : 0) |
@@ -137,14 +137,13 @@ std::string encode_question(const StringQuestion& question) {
   return bytes.append(question.program);
 }
 
-bool decode_question(std::string_view bytes, StringQuestion* question) {
-  if (bytes.size() < kReadHeadBytes ||
-      bytes[0] < static_cast<char>(StringQuestion::What::kLength) ||
-      bytes[0] > static_cast<char>(StringQuestion::What::kDistinct) ||
+bool decode_string_query(std::string_view bytes, StringQuery* question) {
+  if (bytes.size() < kReadHeadBytes || bytes[0] < static_cast<char>(StringQuery::What::kLength) ||
+      bytes[0] > static_cast<char>(StringQuery::What::kDistinct) ||
       static_cast<uint8_t>(bytes[1]) > kAllFlags) {
     return false;
   }
-  question->what = static_cast<StringQuestion::What>(bytes[0]);
+  question->what = static_cast<StringQuery::What>(bytes[0]);
   question->is_in_bits = (bytes[1] & kIsInBits) != 0;
   question->is_end_given = (bytes[1] & kIsEndGiven) != 0;
   question->is_set_wanted = (bytes[1] & kIsSetWanted) != 0;
@@ -154,34 +153,34 @@ bool decode_question(std::string_view bytes, StringQuestion* question) {
   return true;
 }
 
-void answer_question(const StringQuestion& question, const Sibling* found, Outcome* outcome) {
+void evaluate_string_query(const StringQuery& question, const Sibling* found, Outcome* outcome) {
   if (found != nullptr && found->type != kTypeString) {
     outcome->code = OutcomeCode::kWrongType;
     return;
   }
   const std::string_view value = found == nullptr ? std::string_view() : found->value.bytes();
   switch (question.what) {
-    case StringQuestion::What::kLength:
+    case StringQuery::What::kLength:
       outcome->integer = static_cast<int64_t>(value.size());
       return;
-    case StringQuestion::What::kRange:
+    case StringQuery::What::kRange:
       return tell(outcome, slice(value, question.first, question.last));
-    case StringQuestion::What::kBit:
+    case StringQuery::What::kBit:
       outcome->integer = bit_at(value, question.first);
       return;
-    case StringQuestion::What::kBitCount: {
+    case StringQuery::What::kBitCount: {
       const bool is_empty =
           question.first < 0 && question.last < 0 && question.first > question.last;
       const auto span = is_empty ? std::nullopt : span_of(question, value.size());
       outcome->integer = span ? count_bits(value, *span) : 0;
       return;
     }
-    case StringQuestion::What::kBitPosition:
+    case StringQuery::What::kBitPosition:
       outcome->integer = found != nullptr         ? bit_position(value, question)
                          : question.is_set_wanted ? -1
                                                   : 0;
       return;
-    case StringQuestion::What::kBitfield: {
+    case StringQuery::What::kBitfield: {
       std::vector<BitfieldOp> ops;
       if (!decode_bitfield(question.program, &ops) || bytes_written(ops) > 0) {
         outcome->code = OutcomeCode::kStorageFailed;
@@ -189,17 +188,17 @@ void answer_question(const StringQuestion& question, const Sibling* found, Outco
       }
       return tell(outcome, encode_results(read_bitfield(ops, value)));
     }
-    case StringQuestion::What::kEncoding:
+    case StringQuery::What::kEncoding:
       if (found != nullptr) {
         tell(outcome, encoding_of(value));
       }
       return;
-    case StringQuestion::What::kContents:
+    case StringQuery::What::kContents:
       if (found != nullptr) {
         tell(outcome, value);
       }
       return;
-    case StringQuestion::What::kDistinct:
+    case StringQuery::What::kDistinct:
       outcome->integer = found == nullptr ? 0 : count_of_hyperloglog(value);
       return;
   }

@@ -17,7 +17,7 @@ namespace kindred {
 namespace {
 
 /// Returns whether the write creates the key or resets its TTL, so that the default TTL applies.
-bool begins_life(const Operation& operation, const Sibling* old) {
+bool resets_ttl(const Operation& operation, const Sibling* old) {
   return old == nullptr || (operation.modification == Modification::kSet &&
                             !operation.has_flag(op_flag::kKeepExpiry));
 }
@@ -25,23 +25,27 @@ bool begins_life(const Operation& operation, const Sibling* old) {
 }  // namespace
 
 Workspace::Workspace(const State& state, const Sibling* old, const MutationTime& time,
-                     uint64_t ttl_ms, Sight sight, const Beside& beside)
-    : time_(time), ttl_ms_(ttl_ms), sight_(sight), beside_(beside) {
+                     uint64_t ttl_ms, ReadCoverage sight, const OmittedElements& beside)
+    : time_(time), ttl_ms_(ttl_ms), coverage_(sight), omitted_(beside) {
   // Keep a collection until it has expired by every node's clock, because SET NX must still see it.
-  if (beside.count > 0 ||
-      (has_elements(state) && (sight == Sight::kPart || is_collection(state, time_.surely_ms)))) {
+  if (beside.count > 0 || (has_elements(state) && (sight == ReadCoverage::kPart ||
+                                                   is_collection(state, time_.earliest_now_ms)))) {
     state_.siblings = state.siblings;
   } else if (old != nullptr) {
     state_.siblings.push_back(*old);
   }
-  const Lifetimes lifetimes(state);
-  ended_ms_ = lifetimes.last_end_ms(time_.now_ms);
-  may_have_ends_ = lifetimes.has_ends();
+  const ExpiryTimes lifetimes(state);
+  ended_ms_ = lifetimes.last_passed_expiry_ms(time_.now_ms);
+  may_have_ttl_markers_ = lifetimes.has_expiry_markers();
 }
 
 Workspace::Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms,
-                     const Beside& beside)
-    : time_(time), ttl_ms_(ttl_ms), sight_(Sight::kQuorum), beside_(beside), may_have_ends_(false) {
+                     const OmittedElements& beside)
+    : time_(time),
+      ttl_ms_(ttl_ms),
+      coverage_(ReadCoverage::kQuorum),
+      omitted_(beside),
+      may_have_ttl_markers_(false) {
   state_.siblings = std::move(elements);
 }
 
@@ -50,8 +54,8 @@ Workspace& Workspace::operator=(Workspace&&) noexcept = default;
 Workspace::~Workspace() = default;
 
 void Workspace::begin_write() {
-  if (may_have_ends_ && sight_ == Sight::kQuorum && has_elements(state_)) {
-    const uint64_t ended_ms = Lifetimes(state_).last_end_ms(time_.now_ms);
+  if (may_have_ttl_markers_ && coverage_ == ReadCoverage::kQuorum && has_elements(state_)) {
+    const uint64_t ended_ms = ExpiryTimes(state_).last_passed_expiry_ms(time_.now_ms);
     if (ended_ms != 0) {
       ended_ms_ = std::max(ended_ms_, ended_ms);
       drop_dead_elements(&state_, time_.now_ms);
@@ -60,17 +64,17 @@ void Workspace::begin_write() {
 }
 
 bool Workspace::has_collection() const {
-  return beside_.count > 0 || is_collection(state_, time_.now_ms);
+  return omitted_.count > 0 || is_collection(state_, time_.now_ms);
 }
 
-void Workspace::drop_beside() {
-  beside_ = Beside();
-  drops_beside_ = true;
+void Workspace::drop_omitted() {
+  omitted_ = OmittedElements();
+  drops_omitted_ = true;
 }
 
-void Workspace::move_end(uint64_t end_ms) {
-  may_have_ends_ = may_have_ends_ || end_ms != 0;
-  set_end(&state_, end_ms, time_.now_ms);
+void Workspace::update_expiry(uint64_t end_ms) {
+  may_have_ttl_markers_ = may_have_ttl_markers_ || end_ms != 0;
+  set_collection_expiry(&state_, end_ms, time_.now_ms);
 }
 
 Outcome Workspace::run(const Operation& action, const MutationLimits& limits) {
@@ -89,7 +93,7 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
   if (action.kind == OpKind::kRead) {
     Outcome outcome;
     const Sibling* shown = value();
-    if (answer_elements(action.flags, action.value.bytes(), state_, beside_, shown, time_.now_ms,
+    if (answer_elements(action.flags, action.value.bytes(), state_, omitted_, shown, time_.now_ms,
                         &outcome)) {
       return outcome;
     }
@@ -111,11 +115,11 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
   if (!is_lock) {
     begin_write();
   }
-  const Sibling* old = value_at(is_lock ? time_.surely_ms : time_.now_ms);
+  const Sibling* old = value_at(is_lock ? time_.earliest_now_ms : time_.now_ms);
   const bool is_collection = collection_.has_value();  // This includes a HyperLogLog.
   Mutation mutation = mutate(operation, state_, old, time_.now_ms, limits);
   if (mutation.effect == Mutation::Effect::kRegister && mutation.expire_at_ms == 0 &&
-      ttl_ms_ != 0 && begins_life(operation, old)) {
+      ttl_ms_ != 0 && resets_ttl(operation, old)) {
     mutation.expire_at_ms = time_.now_ms + ttl_ms_;
   }
   apply(mutation, is_collection);
@@ -130,8 +134,8 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   }
   begin_write();
   Sibling large;  // A placeholder that gives the type without scanning the elements.
-  large.type = beside_.type;
-  const Sibling* old = beside_.count > 0 ? &large : value();
+  large.type = omitted_.type;
+  const Sibling* old = omitted_.count > 0 ? &large : value();
   const bool is_there = old != nullptr;
   const bool replaces = request.what == ElementRequest::What::kReplace;
   if (request.type == kTypeString) {
@@ -147,30 +151,30 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   if (is_there && replaces && action.has_flag(op_flag::kIfAbsent)) {
     return {};
   }
-  if (!is_there && sight_ == Sight::kQuorum) {
+  if (!is_there && coverage_ == ReadCoverage::kQuorum) {
     state_.siblings.clear();
   }
-  const Beside beside = beside_;
-  const bool dropped_before = drops_beside_;
+  const OmittedElements beside = omitted_;
+  const bool dropped_before = drops_omitted_;
   if (replaces) {
-    drop_beside();
+    drop_omitted();
   }
   MutationLimits limits_here = limits;
-  limits_here.beside = beside_;
-  if (sight_ == Sight::kPart && request.what == ElementRequest::What::kAddScored) {
+  limits_here.beside = omitted_;
+  if (coverage_ == ReadCoverage::kPart && request.what == ElementRequest::What::kAddScored) {
     request.cursor |= score_flag::kUnchangedToo;
   }
-  const bool is_of_versions = ElementRequest::is_of_versions(request.what);
-  Outcome outcome = is_counted       ? write_hyperloglog(request, &state_, time_.now_ms)
-                    : is_of_versions ? replace_versions(request, action.context, &state_,
-                                                        time_.now_ms, limits_here)
-                                     : run_write(request, &state_, time_.now_ms, limits_here);
+  const bool is_versioned_write = ElementRequest::is_versioned_write(request.what);
+  Outcome outcome = is_counted           ? write_hyperloglog(request, &state_, time_.now_ms)
+                    : is_versioned_write ? replace_versions(request, action.context, &state_,
+                                                            time_.now_ms, limits_here)
+                                         : run_write(request, &state_, time_.now_ms, limits_here);
   if (!outcome.applied) {
-    beside_ = beside;
-    drops_beside_ = dropped_before;
+    omitted_ = beside;
+    drops_omitted_ = dropped_before;
     return outcome;
   }
-  has_changed_ = is_of_elements_ = true;
+  has_changed_ = is_collection_update_ = true;
   replaces_ = replaces_ || replaces;
   const bool adds = request.what == ElementRequest::What::kPut ||
                     request.what == ElementRequest::What::kPutIfAbsent ||
@@ -184,11 +188,11 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   }
   const uint64_t given_ms = ttl_ms_ == 0 ? 0 : time_.now_ms + ttl_ms_;
   if (!is_left && !KINDRED_BUG(end_outlives_elements)) {
-    move_end(0);  // Otherwise the old TTL would apply to elements added later.
+    update_expiry(0);  // Otherwise the old TTL would apply to elements added later.
   } else if (replaces) {
-    move_end(action.expire_at_ms != 0 ? action.expire_at_ms : given_ms);
+    update_expiry(action.expire_at_ms != 0 ? action.expire_at_ms : given_ms);
   } else if (!is_there && given_ms != 0) {
-    move_end(given_ms);
+    update_expiry(given_ms);
   }
   return outcome;
 }
@@ -206,16 +210,16 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
     return;
   }
   has_changed_ = true;
-  is_of_elements_ =
+  is_collection_update_ =
       is_collection && mutation.effect != Effect::kRegister &&
       !(mutation.effect == Effect::kDelete && KINDRED_BUG(collection_deleted_by_stamp));
-  replaces_ = replaces_ || (!is_of_elements_ && mutation.effect != Effect::kKeepSiblings);
+  replaces_ = replaces_ || (!is_collection_update_ && mutation.effect != Effect::kKeepSiblings);
   switch (mutation.effect) {
     case Effect::kNothing:
     case Effect::kElements:  // Only result() produces this effect.
       break;
     case Effect::kRegister: {
-      drop_beside();
+      drop_omitted();
       Sibling written;
       // This dot is provisional. The combined write gets the real one.
       written.dot = {stamp_at_ms(time_.now_ms), 1};
@@ -225,16 +229,16 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
       break;
     }
     case Effect::kDelete:
-      drop_beside();
-      if (is_of_elements_) {
+      drop_omitted();
+      if (is_collection_update_) {
         remove_living(&state_, time_.now_ms);
       } else {
         state_.siblings.clear();
       }
       break;
     case Effect::kKeepSiblings:
-      if (is_of_elements_) {
-        move_end(mutation.expire_at_ms);
+      if (is_collection_update_) {
+        update_expiry(mutation.expire_at_ms);
         break;
       }
       for (Sibling& sibling : state_.siblings) {
@@ -246,11 +250,11 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
 
 const Sibling* Workspace::value_at(uint64_t now_ms) const {
   collection_ = collection_of(state_, now_ms);
-  if (beside_.count > 0 && !collection_) {
+  if (omitted_.count > 0 && !collection_) {
     collection_.emplace();
-    collection_->type = beside_.type;
+    collection_->type = omitted_.type;
     collection_->is_register = true;
-    collection_->expire_at_ms = Lifetimes(state_).next_end_ms(now_ms);
+    collection_->expire_at_ms = ExpiryTimes(state_).next_expiry_ms(now_ms);
   }
   return collection_ ? &*collection_ : winner(state_, now_ms);
 }
@@ -260,18 +264,19 @@ Mutation Workspace::result() {
   if (!has_changed_) {
     return result;
   }
-  if (is_of_elements_) {
+  if (is_collection_update_) {
     result.effect = Mutation::Effect::kElements;
     if (overlay_) [[unlikely]] {
       state_.siblings = overlay_->changed();
       read_beside_ = overlay_->removed();
     }
     result.elements.left = std::move(state_.siblings);
-    result.elements.read_beside = std::move(read_beside_);
+    result.elements.read_outside_subset = std::move(read_beside_);
     result.elements.replaces = replaces_;
     result.elements.ended_ms = ended_ms_;
-    result.elements.is_end_sure = sight_ == Sight::kQuorum || KINDRED_BUG(one_copy_ends_elements);
-    result.elements.drops_beside = drops_beside_;
+    result.elements.is_expiry_confirmed =
+        coverage_ == ReadCoverage::kQuorum || KINDRED_BUG(one_copy_ends_elements);
+    result.elements.drops_unread = drops_omitted_;
     return result;
   }
   const Sibling* left = value();

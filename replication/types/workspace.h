@@ -19,18 +19,18 @@ class Overlay;
 struct MutationTime {
   /// Assumes that there is no clock skew.
   MutationTime(uint64_t now)
-      : now_ms(now), surely_ms(now) {}  // NOLINT(google-explicit-constructor)
-  MutationTime(uint64_t now, uint64_t surely) : now_ms(now), surely_ms(surely) {}
+      : now_ms(now), earliest_now_ms(now) {}  // NOLINT(google-explicit-constructor)
+  MutationTime(uint64_t now, uint64_t surely) : now_ms(now), earliest_now_ms(surely) {}
 
   uint64_t now_ms;
   /// A time that every node's clock has passed. SET NX uses it, so that a lock is never freed
   /// early.
-  uint64_t surely_ms;
+  uint64_t earliest_now_ms;
 };
 
 /// Whether a write is based on a quorum of replicas or only on the reachable ones, which may have
 /// missed a TTL change.
-enum class Sight : uint8_t { kQuorum, kPart };
+enum class ReadCoverage : uint8_t { kQuorum, kPart };
 
 /// Executes a sequence of requests on a private copy of a key and combines them into one Mutation.
 class Workspace {
@@ -39,14 +39,16 @@ class Workspace {
   /// null. `ttl_ms` is the keyspace's default TTL, or 0 for none. `beside` summarizes elements that
   /// `state` omits, which the requests must not need.
   Workspace(const State& state, const Sibling* old, const MutationTime& time, uint64_t ttl_ms,
-            Sight sight = Sight::kQuorum, const Beside& beside = Beside());
+            ReadCoverage sight = ReadCoverage::kQuorum,
+            const OmittedElements& beside = OmittedElements());
   /// Starts from a snapshot of a large collection that has no elapsed TTL. Requests copy only the
   /// elements that they use, until one needs all. result() is relative to a state that holds only
   /// the TTL markers.
   Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms,
-            Sight sight = Sight::kQuorum);
+            ReadCoverage sight = ReadCoverage::kQuorum);
   /// Takes over the siblings of a live collection that has no expired TTL.
-  Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms, const Beside& beside);
+  Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms,
+            const OmittedElements& beside);
   Workspace(Workspace&&) noexcept;
   Workspace& operator=(Workspace&&) noexcept;
   ~Workspace();
@@ -67,10 +69,10 @@ class Workspace {
   Outcome compute(const Operation& action, const MutationLimits& limits);
   const Sibling* value_at(uint64_t now_ms) const;
   bool has_collection() const;
-  void drop_beside();
+  void drop_omitted();
   /// Removes expired elements if a quorum has confirmed their expiry.
   void begin_write();
-  void move_end(uint64_t end_ms);
+  void update_expiry(uint64_t end_ms);
   Outcome run_elements(const Operation& action, const MutationLimits& limits);
   void apply(const Mutation& mutation, bool is_collection);
 
@@ -85,14 +87,14 @@ class Workspace {
   mutable std::optional<Sibling> collection_;  // The collection summary that value() returns.
   MutationTime time_;
   uint64_t ttl_ms_;
-  Sight sight_;
-  Beside beside_;
-  bool drops_beside_ = false;
-  uint64_t ended_ms_ = 0;  // The latest elapsed expiry time. See ElementsWrite.
-  bool may_have_ends_ = true;  // If false, the check for elapsed TTL markers is skipped.
+  ReadCoverage coverage_;
+  OmittedElements omitted_;
+  bool drops_omitted_ = false;
+  uint64_t ended_ms_ = 0;             // The latest elapsed expiry time. See ElementsWrite.
+  bool may_have_ttl_markers_ = true;  // If false, the check for elapsed TTL markers is skipped.
   bool has_changed_ = false;
-  bool is_of_elements_ = false;  // Whether the last change was a collection update.
-  bool replaces_ = false;  // Whether a request replaced the key's entire value.
+  bool is_collection_update_ = false;  // Whether the last change was a collection update.
+  bool replaces_ = false;              // Whether a request replaced the key's entire value.
 };
 
 }  // namespace kindred

@@ -1,6 +1,6 @@
 // The Workspace methods that execute requests on a large collection.
 
-#include "replication/types/excerpt.h"
+#include "replication/types/collection_subset.h"
 #include "replication/types/overlay.h"
 #include "replication/types/workspace.h"
 
@@ -11,15 +11,17 @@ namespace {
 /// The overlay's dots are provisional, so it cannot run a request whose reply depends on dots.
 bool differs_on_overlay(const Operation& action) {
   const auto write = element_write_of(action);
-  return write && write->goes_alone();
+  return write && write->needs_own_dot();
 }
 
 }  // namespace
 
-Workspace::Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms, Sight sight)
-    : Workspace(Excerpt(all).state(), nullptr, time, ttl_ms, sight, Excerpt(all).beside()) {
+Workspace::Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms,
+                     ReadCoverage sight)
+    : Workspace(CollectionSubset(all).state(), nullptr, time, ttl_ms, sight,
+                CollectionSubset(all).beside()) {
   overlay_ = std::make_unique<Overlay>(all);
-  if (beside_.count == 0) {
+  if (omitted_.count == 0) {
     leave_overlay();
   }
 }
@@ -32,31 +34,32 @@ Outcome Workspace::compute_on_overlay(const Operation& action, const MutationLim
       return std::move(*answer);
     }
   }
-  Excerpt part(all);
-  beside_ = is_read || differs_on_overlay(action) || !part.add(action) ? Beside() : part.beside();
-  if (beside_.count == 0) {
+  CollectionSubset part(all);
+  omitted_ = is_read || differs_on_overlay(action) || !part.add(action) ? OmittedElements()
+                                                                        : part.beside();
+  if (omitted_.count == 0) {
     leave_overlay();
     return compute(action, limits);
   }
   const Siblings before = part.state().siblings;
   state_.siblings = before;
   Outcome outcome = compute(action, limits);
-  if (drops_beside_) {
+  if (drops_omitted_) {
     overlay_.reset();
     return outcome;
   }
   outcome.value.own();
   overlay_->apply(before, state_.siblings);
-  const Excerpt ends(all);
+  const CollectionSubset ends(all);
   state_.siblings = ends.state().siblings;
-  beside_ = ends.beside();
+  omitted_ = ends.beside();
   return outcome;
 }
 
 /// Copies the entire collection into `state_` and stops using the overlay.
 void Workspace::leave_overlay() {
   state_.siblings = overlay_->all();
-  beside_ = Beside();
+  omitted_ = OmittedElements();
   read_beside_ = overlay_->removed();
   for (const Sibling& sibling : state_.siblings) {
     if (!sibling.dot.is_zero()) {

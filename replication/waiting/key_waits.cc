@@ -18,7 +18,7 @@ constexpr size_t kLookedAtMax = 1024;
 
 /// Returns the timestamps of the key's live elements in ascending order, or nothing if the key has
 /// a different type.
-std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, uint64_t now_ms) {
+std::vector<Stamp> living_elements(LocalKeyState& held, uint8_t type, uint64_t now_ms) {
   std::vector<Stamp> stamps;
   if (held.large != nullptr && !held.large->has_ended(now_ms)) {
     const auto& elements = held.large->by_dot();
@@ -26,7 +26,7 @@ std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, uint64_t now_ms)
     const size_t first = count - std::min(count, kLookedAtMax);
     elements.visit(held.large->type() == type ? first : elements.size(),
                    [&stamps](const Sibling& sibling) {
-                     if (sibling.type != kTypeEnd) {
+                     if (sibling.type != kTypeExpiryMarker) {
                        stamps.push_back(sibling.dot.stamp);
                      }
                      return true;
@@ -42,7 +42,7 @@ std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, uint64_t now_ms)
   if (!shown || shown->type != type) {
     return stamps;
   }
-  const Lifetimes lifetimes(state);
+  const ExpiryTimes lifetimes(state);
   for (const Sibling& sibling : state.siblings) {
     if (sibling.type == type && lifetimes.is_alive(sibling, now_ms)) {
       stamps.push_back(sibling.dot.stamp);
@@ -55,7 +55,7 @@ std::vector<Stamp> living_elements(HeldKey& held, uint8_t type, uint64_t now_ms)
 
 /// Returns the replica that should hold the partition's wait queues, or 0 if none is reachable. Any
 /// replica would work, but the first responsive one usually sees new elements first.
-NodeId KeyWaits::meeting_place(uint16_t partition) const {
+NodeId KeyWaits::queue_node(uint16_t partition) const {
   NodeId silent = 0;
   for (const NodeId node : core_.owners(partition)) {
     if (node == core_.self) {
@@ -78,7 +78,7 @@ void KeyWaits::place(const Await& wait, Now now) {
   }
   Await placed = wait;
   placed.key = core_.placed(wait.key);
-  const NodeId node = meeting_place(placed.key.partition);
+  const NodeId node = queue_node(placed.key.partition);
   if (node == core_.self) {
     on_await(core_.self, placed, now);
   } else if (node != 0) {
@@ -111,7 +111,7 @@ void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
   Name name{hash, std::string(wait.key.key), wait.type, wait.takes};
   auto queue = queues_.find(name);
   if (wait.part != AwaitPart::kStill) {
-    core_.woken_tries.cancel(hash, wait.since);
+    core_.woken_retries.cancel(hash, wait.since);
   }
   if (wait.part == AwaitPart::kEnd) {
     if (queue != queues_.end()) {
@@ -146,7 +146,7 @@ KeyWaits::Queues::iterator KeyWaits::first_of(uint64_t key_hash) {
 }
 
 void KeyWaits::wake(Now now) {
-  for (const uint64_t hash : core_.awaited.take_to_look_at()) {
+  for (const uint64_t hash : core_.awaited.take_keys_to_check()) {
     // Advance the iterator first, in case serving the last waiter removes the queue.
     for (auto queue = first_of(hash); queue != queues_.end() && queue->first.hash == hash;) {
       look(queue++, now);
@@ -158,14 +158,14 @@ void KeyWaits::look(Queues::iterator queue, Now now) {
   const KeyRef key = queue->second.key.ref();
   loads_.load({&key, 1}, now,
               [this, name = queue->first](LoadStatus status, KeyLoads::Keys,
-                                          std::span<HeldKey> held, Now then) {
+                                          std::span<LocalKeyState> held, Now then) {
                 if (status == LoadStatus::kLoaded) {
                   serve(name, held.front(), then);
                 }
               });
 }
 
-void KeyWaits::serve(const Name& name, HeldKey& held, Now now) {
+void KeyWaits::serve(const Name& name, LocalKeyState& held, Now now) {
   const auto queue = queues_.find(name);
   if (queue == queues_.end()) {
     return;
@@ -174,7 +174,7 @@ void KeyWaits::serve(const Name& name, HeldKey& held, Now now) {
   const uint64_t writes = core_.awaited.writes(name.hash);
   for (const WaitQueue::Waiter& waiter : queue->second.waiters.wake(living, writes, now.mono_us)) {
     woken_.push_back({now.mono_us, name.hash});
-    core_.woken_tries.expect(name.hash, waiter.since, now.mono_us);
+    core_.woken_retries.expect(name.hash, waiter.since, now.mono_us);
     answer(waiter);
   }
 }
@@ -188,7 +188,7 @@ void KeyWaits::answer(const WaitQueue::Waiter& waiter) {
 }
 
 void KeyWaits::tick(Now now) {
-  while (!woken_.empty() && woken_.front().at_us + WaitQueue::kPatienceUs <= now.mono_us) {
+  while (!woken_.empty() && woken_.front().at_us + WaitQueue::kTimeoutUs <= now.mono_us) {
     const Woken woken = woken_.front();
     woken_.pop_front();
     for (auto queue = first_of(woken.key_hash);
@@ -202,9 +202,9 @@ void KeyWaits::tick(Now now) {
   }
 }
 
-void KeyWaits::drop_silent(Now now) {
+void KeyWaits::drop_unresponsive(Now now) {
   for (auto queue = queues_.begin(); queue != queues_.end();) {
-    queue = change(queue, [now](WaitQueue& waiters) { waiters.drop_silent(now.mono_us); });
+    queue = change(queue, [now](WaitQueue& waiters) { waiters.drop_unresponsive(now.mono_us); });
   }
 }
 

@@ -40,7 +40,7 @@ class KeyWaits {
   /// Returns true if a woken client may still have to report the result of its retry.
   bool active() const { return !woken_.empty(); }
   /// Drops the clients whose nodes have stopped renewing their waits.
-  void drop_silent(Now now);
+  void drop_unresponsive(Now now);
   void on_peer_down(NodeId peer);
   void on_new_cluster();
 
@@ -64,11 +64,11 @@ class KeyWaits {
     uint64_t key_hash = 0;
   };
 
-  NodeId meeting_place(uint16_t partition) const;
+  NodeId queue_node(uint16_t partition) const;
   Queues::iterator first_of(uint64_t key_hash);
   void look(Queues::iterator queue, Now now);
   void answer(const WaitQueue::Waiter& waiter);
-  void serve(const Name& name, HeldKey& held, Now now);
+  void serve(const Name& name, LocalKeyState& held, Now now);
   template <typename Change>
   Queues::iterator change(Queues::iterator queue, Change change);
 

@@ -9,16 +9,16 @@ namespace kindred {
 bool WaitQueue::hear(const Waiter& waiter, Stamp seen, uint64_t writes, uint64_t now_us) {
   const auto woken = woken_.extract(waiter);
   if (!woken.empty() && woken.mapped().writes == writes) {
-    is_in_vain_ = true;
+    last_wake_found_nothing_ = true;
     writes_then_ = writes;
   }
   const auto [place, is_new] = waiting_.try_emplace(waiter);
   place->second = {.seen = seen, .heard_us = now_us};
   const bool is_due_again = !is_new && now_us - looked_us_ >= kLookAgainUs;
   if (is_due_again) {
-    is_in_vain_ = false;
+    last_wake_found_nothing_ = false;
   }
-  return is_due_again || (is_new && !(is_in_vain_ && writes_then_ == writes));
+  return is_due_again || (is_new && !(last_wake_found_nothing_ && writes_then_ == writes));
 }
 
 bool WaitQueue::end(const Waiter& waiter) {
@@ -28,7 +28,7 @@ bool WaitQueue::end(const Waiter& waiter) {
   return woken_.erase(waiter) > 0 && !waiting_.empty();
 }
 
-bool WaitQueue::is_served(const Wish& wish, std::span<const Stamp> living) const {
+bool WaitQueue::is_served(const WaiterState& wish, std::span<const Stamp> living) const {
   const auto newer = living.end() - std::upper_bound(living.begin(), living.end(), wish.seen);
   return static_cast<size_t>(newer) > (takes_ ? woken_.size() : 0);
 }
@@ -37,10 +37,10 @@ std::vector<WaitQueue::Waiter> WaitQueue::wake(std::span<const Stamp> living, ui
                                                uint64_t now_us) {
   std::vector<Waiter> due;
   looked_us_ = now_us;
-  if (is_in_vain_ && writes_then_ == writes) {
+  if (last_wake_found_nothing_ && writes_then_ == writes) {
     return due;
   }
-  is_in_vain_ = false;
+  last_wake_found_nothing_ = false;
   for (auto place = waiting_.begin(); place != waiting_.end();) {
     if (!is_served(place->second, living)) {
       if (takes_) {
@@ -66,7 +66,7 @@ bool WaitQueue::drop_node(NodeId node) {
   return std::erase_if(woken_, is_there) > 0 && !waiting_.empty();
 }
 
-void WaitQueue::drop_silent(uint64_t now_us) {
+void WaitQueue::drop_unresponsive(uint64_t now_us) {
   std::erase_if(waiting_, [now_us](const auto& place) {
     return place.second.heard_us + kSilenceUs <= now_us;
   });

@@ -24,7 +24,7 @@ class WaitQueue {
   };
 
   /// A woken client that does not respond within this time is skipped.
-  static constexpr uint64_t kPatienceUs = 100'000;
+  static constexpr uint64_t kTimeoutUs = 100'000;
   /// Nodes renew each client's wait about once a second. A wait that is not renewed for this long
   /// is dropped.
   static constexpr uint64_t kSilenceUs = 5'000'000;
@@ -51,22 +51,22 @@ class WaitQueue {
 
   // Removes all clients of a node. Returns true if other clients may now be served.
   [[nodiscard]] bool drop_node(NodeId node);
-  void drop_silent(uint64_t now_us);
+  void drop_unresponsive(uint64_t now_us);
   void drop_all();
   /// Removes the clients that were woken at or before `woken_us` and have not responded. Returns
   /// their number.
   size_t drop_woken_until(uint64_t woken_us);
 
  private:
-  struct Wish {
+  struct WaiterState {
     Stamp seen = 0;
     uint64_t heard_us = 0;
     uint64_t woken_us = 0;
     uint64_t writes = 0;  // The key's write count when the client was woken.
   };
-  using Places = std::map<Waiter, Wish>;
+  using Places = std::map<Waiter, WaiterState>;
 
-  bool is_served(const Wish& wish, std::span<const Stamp> living) const;
+  bool is_served(const WaiterState& wish, std::span<const Stamp> living) const;
 
   bool takes_;
   Places waiting_;
@@ -74,7 +74,7 @@ class WaitQueue {
   uint64_t looked_us_ = 0;
   /// True if a woken client found nothing, so that waking another is pointless until the key is
   /// written.
-  bool is_in_vain_ = false;
+  bool last_wake_found_nothing_ = false;
   uint64_t writes_then_ = 0;
 };
 

@@ -8,10 +8,10 @@ namespace kindred {
 void AccessLog::add(Entry entry, uint64_t now_ms) {
   entry.object.resize(std::min(entry.object.size(), kTextBytesMax));
   entry.user.resize(std::min(entry.user.size(), kTextBytesMax));
-  entry.made_ms = now_ms;
+  entry.logged_at_ms = now_ms;
   const std::lock_guard lock(mutex_);
   const auto same = std::find_if(entries_.begin(), entries_.end(), [&](const Entry& known) {
-    return now_ms < known.made_ms + kSameWithinMs && known.reason == entry.reason &&
+    return now_ms < known.logged_at_ms + kSameWithinMs && known.reason == entry.reason &&
            known.context == entry.context && known.object == entry.object &&
            known.user == entry.user;
   });

@@ -14,13 +14,13 @@ namespace kindred {
 class AccessLog {
  public:
   struct Entry {
-    std::string reason;  // One of "command", "key", "channel" or "auth".
+    std::string reason;   // One of "command", "key", "channel" or "auth".
     std::string context;  // Where the command ran, such as "toplevel" or "multi".
-    std::string object;  // The command, key or channel that was denied.
+    std::string object;   // The command, key or channel that was denied.
     std::string user;
     std::string client;  // The client's description in CLIENT LIST format.
     uint64_t count = 1;
-    uint64_t made_ms = 0;
+    uint64_t logged_at_ms = 0;
   };
 
   void add(Entry entry, uint64_t now_ms);

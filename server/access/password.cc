@@ -66,7 +66,7 @@ std::optional<PasswordDigest> digest_from_hex(std::string_view hex) {
 }
 
 bool same_digest(const PasswordDigest& a, const PasswordDigest& b) {
-  return same_bytes(as_bytes(a), as_bytes(b));
+  return constant_time_equals(as_bytes(a), as_bytes(b));
 }
 
 std::string random_password(unsigned bits) {

@@ -34,29 +34,29 @@ bool is_replaced_by(std::string_view earlier, std::string_view name) {
 
 }  // namespace
 
-std::string_view text_of(RuleFlaw flaw) {
-  switch (flaw) {
-    case RuleFlaw::kNone:
+std::string_view text_of(RuleDefect defect) {
+  switch (defect) {
+    case RuleDefect::kNone:
       return "";
-    case RuleFlaw::kSyntax:
+    case RuleDefect::kSyntax:
       return "Syntax error";
-    case RuleFlaw::kUnknownCommand:
+    case RuleDefect::kUnknownCommand:
       return "Unknown command or category name in ACL";
-    case RuleFlaw::kPatternAfterAllKeys:
+    case RuleDefect::kPatternAfterAllKeys:
       return "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and does "
              "not have any effect. Try 'resetkeys' to start with an empty list of patterns";
-    case RuleFlaw::kPatternAfterAllChannels:
+    case RuleDefect::kPatternAfterAllChannels:
       return "Adding a pattern after the * pattern (or the 'allchannels' flag) is not valid and "
              "does not have any effect. Try 'resetchannels' to start with an empty list of "
              "channels";
-    case RuleFlaw::kBadPasswordHash:
+    case RuleDefect::kBadPasswordHash:
       return "The password hash must be exactly 64 characters and contain only lowercase "
              "hexadecimal characters";
-    case RuleFlaw::kNoSuchPassword:
+    case RuleDefect::kNoSuchPassword:
       return "The password you are trying to remove from the user does not exist";
-    case RuleFlaw::kFirstArgOfSubcommand:
+    case RuleDefect::kFirstArgOfSubcommand:
       return "Allowing first-arg of a subcommand is not supported";
-    case RuleFlaw::kBadLimit:
+    case RuleDefect::kBadLimit:
       return "A limit must be a number from 0 to 1000000000000";
   }
   return "";
@@ -64,7 +64,7 @@ std::string_view text_of(RuleFlaw flaw) {
 
 // --- rules ---
 
-RuleFlaw Selector::apply(std::string_view rule) {
+RuleDefect Selector::apply(std::string_view rule) {
   if (equals_ignoring_case(rule, "allkeys") || rule == "~*") {
     all_keys_ = true;
     keys_.clear();
@@ -90,14 +90,14 @@ RuleFlaw Selector::apply(std::string_view rule) {
   } else if (rule.starts_with('+') || rule.starts_with('-')) {
     return change_command(rule.substr(1), rule[0] == '+');
   } else {
-    return RuleFlaw::kSyntax;
+    return RuleDefect::kSyntax;
   }
-  return RuleFlaw::kNone;
+  return RuleDefect::kNone;
 }
 
-RuleFlaw Selector::add_key_pattern(std::string_view rule) {
+RuleDefect Selector::add_key_pattern(std::string_view rule) {
   if (all_keys_) {
-    return RuleFlaw::kPatternAfterAllKeys;
+    return RuleDefect::kPatternAfterAllKeys;
   }
   uint8_t access = kRead | kWrite;
   if (rule[0] == '%') {
@@ -107,17 +107,17 @@ RuleFlaw Selector::add_key_pattern(std::string_view rule) {
       const char letter = ascii_upper(rule[0]);
       const uint8_t bit = letter == 'R' ? kRead : letter == 'W' ? kWrite : 0;
       if (bit == 0 || (access & bit) != 0) {
-        return RuleFlaw::kSyntax;
+        return RuleDefect::kSyntax;
       }
       access |= bit;
     }
     if (rule.empty() || access == 0) {
-      return RuleFlaw::kSyntax;
+      return RuleDefect::kSyntax;
     }
   }
   const std::string_view glob = rule.substr(1);
   if (has_blanks(glob)) {
-    return RuleFlaw::kSyntax;
+    return RuleDefect::kSyntax;
   }
   const auto known = std::find_if(keys_.begin(), keys_.end(),
                                   [glob](const KeyPattern& key) { return key.glob == glob; });
@@ -126,27 +126,27 @@ RuleFlaw Selector::add_key_pattern(std::string_view rule) {
   } else {
     keys_.push_back({access, std::string(glob)});
   }
-  return RuleFlaw::kNone;
+  return RuleDefect::kNone;
 }
 
-RuleFlaw Selector::add_channel_pattern(std::string_view rule) {
+RuleDefect Selector::add_channel_pattern(std::string_view rule) {
   const std::string_view glob = rule.substr(1);
   if (all_channels_) {
-    return RuleFlaw::kPatternAfterAllChannels;
+    return RuleDefect::kPatternAfterAllChannels;
   }
   if (has_blanks(glob)) {
-    return RuleFlaw::kSyntax;
+    return RuleDefect::kSyntax;
   }
   if (std::find(channels_.begin(), channels_.end(), glob) == channels_.end()) {
     channels_.emplace_back(glob);
   }
-  return RuleFlaw::kNone;
+  return RuleDefect::kNone;
 }
 
-RuleFlaw Selector::change_category(std::string_view name, bool allow) {
+RuleDefect Selector::change_category(std::string_view name, bool allow) {
   const auto category = find_category(name);
   if (!category) {
-    return RuleFlaw::kUnknownCommand;
+    return RuleDefect::kUnknownCommand;
   }
   for (const CommandSpec* command : all_commands()) {
     if (acl_categories(*command).has(*category)) {
@@ -159,52 +159,52 @@ RuleFlaw Selector::change_category(std::string_view name, bool allow) {
     }
   }
   note_rule("@" + lower_case(name), allow);
-  return RuleFlaw::kNone;
+  return RuleDefect::kNone;
 }
 
-RuleFlaw Selector::change_command(std::string_view name, bool allow) {
+RuleDefect Selector::change_command(std::string_view name, bool allow) {
   const CommandSpec* spec = find_command_by_full_name(name);
   if (spec == nullptr && is_missing_command(name.substr(0, name.find('|')))) {
     // The rule names a Redis command that Kindred lacks. Keep it so that Redis ACL files load.
     all_commands_ = all_commands_ && allow;
     note_rule(lower_case(name), allow);
-    return RuleFlaw::kNone;
+    return RuleDefect::kNone;
   }
   if (spec == nullptr) {
     return allow && name.find('|') != std::string_view::npos ? allow_first_arg(name)
-                                                             : RuleFlaw::kUnknownCommand;
+                                                             : RuleDefect::kUnknownCommand;
   }
   change(*spec, allow);
   for (const CommandSpec& subcommand : spec->subcommands) {
     change(subcommand, allow);
   }
   note_rule(spec->name, allow);
-  return RuleFlaw::kNone;
+  return RuleDefect::kNone;
 }
 
 /// Handles rules such as +select|0, which allow a command only with a given first argument.
-RuleFlaw Selector::allow_first_arg(std::string_view rule) {
+RuleDefect Selector::allow_first_arg(std::string_view rule) {
   const size_t bar = rule.rfind('|');
   const CommandSpec* spec = find_command_by_full_name(rule.substr(0, bar));
   const std::string_view argument = rule.substr(bar + 1);
   if (spec == nullptr) {
-    return RuleFlaw::kUnknownCommand;
+    return RuleDefect::kUnknownCommand;
   }
   if (short_name(*spec).size() != spec->name.size()) {
-    return RuleFlaw::kFirstArgOfSubcommand;
+    return RuleDefect::kFirstArgOfSubcommand;
   }
   if (spec->is_container()) {
-    return RuleFlaw::kUnknownCommand;
+    return RuleDefect::kUnknownCommand;
   }
   if (argument.empty() || has_blanks(argument)) {
-    return RuleFlaw::kSyntax;
+    return RuleDefect::kSyntax;
   }
   std::vector<std::string>& known = first_args_[spec->id];
   if (std::find(known.begin(), known.end(), argument) == known.end()) {
     known.emplace_back(argument);
   }
   note_rule(std::string(spec->name) + "|" + std::string(argument), true);
-  return RuleFlaw::kNone;
+  return RuleDefect::kNone;
 }
 
 void Selector::change(const CommandSpec& spec, bool allow) {

@@ -13,7 +13,7 @@
 namespace kindred {
 
 /// The reason why an ACL rule is invalid, or `kNone` if it is valid.
-enum class RuleFlaw : uint8_t {
+enum class RuleDefect : uint8_t {
   kNone,
   kSyntax,
   kUnknownCommand,
@@ -25,7 +25,7 @@ enum class RuleFlaw : uint8_t {
   kBadLimit,
 };
 /// Returns the error message for an invalid rule, in Redis's wording.
-std::string_view text_of(RuleFlaw flaw);
+std::string_view text_of(RuleDefect defect);
 
 /// The permission check that a request failed. A higher value means that it passed more checks.
 enum class Denial : uint8_t { kNone, kCommand, kKey, kChannel };
@@ -44,14 +44,14 @@ struct Refusal {
 class Selector {
  public:
   /// Applies one command, key or channel rule, such as +get, -@all, %R~key* or &channel*.
-  [[nodiscard]] RuleFlaw apply(std::string_view rule);
+  [[nodiscard]] RuleDefect apply(std::string_view rule);
 
   /// Checks whether the request is allowed. `args` starts with the command name and must have
   /// passed spec.accepts_arg_count().
   [[nodiscard]] Refusal check(const CommandSpec& spec,
                               std::span<const std::string_view> args) const;
   /// Returns whether subscribing to the channel or channel pattern is allowed.
-  bool may_listen(std::string_view channel, bool is_pattern) const {
+  bool may_subscribe(std::string_view channel, bool is_pattern) const {
     return all_channels_ || allows_channel(channel, is_pattern);
   }
   /// Returns true if all commands, keys and channels are allowed.
@@ -76,11 +76,11 @@ class Selector {
     bool operator==(const KeyPattern&) const = default;
   };
 
-  RuleFlaw add_key_pattern(std::string_view rule);
-  RuleFlaw add_channel_pattern(std::string_view rule);
-  RuleFlaw change_category(std::string_view name, bool allow);
-  RuleFlaw change_command(std::string_view name, bool allow);
-  RuleFlaw allow_first_arg(std::string_view rule);
+  RuleDefect add_key_pattern(std::string_view rule);
+  RuleDefect add_channel_pattern(std::string_view rule);
+  RuleDefect change_category(std::string_view name, bool allow);
+  RuleDefect change_command(std::string_view name, bool allow);
+  RuleDefect allow_first_arg(std::string_view rule);
   void change(const CommandSpec& spec, bool allow);
   void set_all_commands(bool allow);
   void note_rule(std::string_view rule, bool allow);
@@ -91,7 +91,7 @@ class Selector {
   bool all_keys_ = false;
   bool all_channels_ = false;
   bool all_commands_ = false;  // Includes commands that are added in the future.
-  bool base_allows_ = false;  // True if +@all was applied more recently than -@all.
+  bool base_allows_ = false;   // True if +@all was applied more recently than -@all.
   std::bitset<static_cast<size_t>(CommandId::kCount)> commands_;
   /// The first arguments allowed by rules such as +select|0.
   std::map<CommandId, std::vector<std::string>> first_args_;

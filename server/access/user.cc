@@ -26,12 +26,12 @@ std::vector<std::string_view> words_of(std::string_view text, std::string_view b
   return words;
 }
 
-RuleFlaw User::apply(std::string_view rule) {
+RuleDefect User::apply(std::string_view rule) {
   if (rule.empty()) {
-    return RuleFlaw::kNone;
+    return RuleDefect::kNone;
   }
   if (rule.front() == '(') {
-    return rule.back() == ')' ? add_selector(rule.substr(1, rule.size() - 2)) : RuleFlaw::kSyntax;
+    return rule.back() == ')' ? add_selector(rule.substr(1, rule.size() - 2)) : RuleDefect::kSyntax;
   }
   if (rule.front() == '>' || rule.front() == '<') {
     const PasswordDigest digest = digest_of(rule.substr(1));
@@ -40,7 +40,7 @@ RuleFlaw User::apply(std::string_view rule) {
   if (rule.front() == '#' || rule.front() == '!') {
     const auto digest = digest_from_hex(rule.substr(1));
     if (!digest) {
-      return RuleFlaw::kBadPasswordHash;
+      return RuleDefect::kBadPasswordHash;
     }
     return rule.front() == '#' ? add_password(*digest) : remove_password(*digest);
   }
@@ -71,16 +71,16 @@ RuleFlaw User::apply(std::string_view rule) {
   } else {
     return selectors_.front().apply(rule);
   }
-  return RuleFlaw::kNone;
+  return RuleDefect::kNone;
 }
 
-RuleFlaw User::set_limit(std::string_view number, uint64_t* limit) {
+RuleDefect User::set_limit(std::string_view number, uint64_t* limit) {
   const auto given = parse_int64(number);
   if (!given || *given < 0 || *given > kLimitMax) {
-    return RuleFlaw::kBadLimit;
+    return RuleDefect::kBadLimit;
   }
   *limit = static_cast<uint64_t>(*given);
-  return RuleFlaw::kNone;
+  return RuleDefect::kNone;
 }
 
 void User::reset() {
@@ -90,30 +90,30 @@ void User::reset() {
   payloads_ = Payloads::kSanitize;
 }
 
-RuleFlaw User::add_selector(std::string_view rules) {
+RuleDefect User::add_selector(std::string_view rules) {
   Selector selector;
   for (const std::string_view rule : words_of(rules, " ")) {
     // A pattern that ends in ')' would close the selector early when the saved rules are parsed
     // again.
-    const RuleFlaw flaw = rule.ends_with(')') ? RuleFlaw::kSyntax : selector.apply(rule);
-    if (flaw != RuleFlaw::kNone) {
-      return flaw;
+    const RuleDefect defect = rule.ends_with(')') ? RuleDefect::kSyntax : selector.apply(rule);
+    if (defect != RuleDefect::kNone) {
+      return defect;
     }
   }
   selectors_.push_back(std::move(selector));
-  return RuleFlaw::kNone;
+  return RuleDefect::kNone;
 }
 
-RuleFlaw User::add_password(const PasswordDigest& digest) {
+RuleDefect User::add_password(const PasswordDigest& digest) {
   needs_no_password_ = false;
   if (std::find(passwords_.begin(), passwords_.end(), digest) == passwords_.end()) {
     passwords_.push_back(digest);
   }
-  return RuleFlaw::kNone;
+  return RuleDefect::kNone;
 }
 
-RuleFlaw User::remove_password(const PasswordDigest& digest) {
-  return std::erase(passwords_, digest) > 0 ? RuleFlaw::kNone : RuleFlaw::kNoSuchPassword;
+RuleDefect User::remove_password(const PasswordDigest& digest) {
+  return std::erase(passwords_, digest) > 0 ? RuleDefect::kNone : RuleDefect::kNoSuchPassword;
 }
 
 void User::set_only_password(std::string_view password) {
@@ -124,7 +124,7 @@ void User::set_only_password(std::string_view password) {
   }
 }
 
-bool User::admits(std::string_view password) const {
+bool User::accepts_password(std::string_view password) const {
   const PasswordDigest given = digest_of(password);
   bool is_known = false;
   for (const PasswordDigest& digest : passwords_) {
@@ -148,9 +148,9 @@ Refusal User::check(const CommandSpec& spec, std::span<const std::string_view> a
   return nearest;
 }
 
-bool User::may_listen(std::string_view channel, bool is_pattern) const {
+bool User::may_subscribe(std::string_view channel, bool is_pattern) const {
   return std::any_of(selectors_.begin(), selectors_.end(), [&](const Selector& selector) {
-    return selector.may_listen(channel, is_pattern);
+    return selector.may_subscribe(channel, is_pattern);
   });
 }
 
@@ -159,7 +159,7 @@ std::vector<std::string_view> User::flags() const {
   if (needs_no_password_) {
     flags.emplace_back("nopass");
   }
-  if (payloads_ != Payloads::kUnsaid) {
+  if (payloads_ != Payloads::kUnspecified) {
     flags.emplace_back(payloads_ == Payloads::kSanitize ? "sanitize-payload"
                                                         : "skip-sanitize-payload");
   }

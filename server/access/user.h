@@ -28,13 +28,13 @@ class User {
   std::span<const Selector> selectors() const { return selectors_; }
 
   /// Applies one ACL rule. An invalid rule changes nothing.
-  [[nodiscard]] RuleFlaw apply(std::string_view rule);
+  [[nodiscard]] RuleDefect apply(std::string_view rule);
   /// Replaces all passwords, as `requirepass` does. An empty password sets `nopass`.
   void set_only_password(std::string_view password);
 
   /// Returns whether the user is enabled and the password is correct. The check takes the same time
   /// for correct and incorrect passwords.
-  [[nodiscard]] bool admits(std::string_view password) const;
+  [[nodiscard]] bool accepts_password(std::string_view password) const;
   /// Checks whether the request is allowed. If all selectors deny it, returns the denial from the
   /// selector that came closest to allowing it.
   [[nodiscard]] Refusal check(const CommandSpec& spec,
@@ -45,7 +45,7 @@ class User {
     return std::any_of(selectors_.begin(), selectors_.end(),
                        [](const Selector& selector) { return selector.allows_all_keys(); });
   }
-  bool may_listen(std::string_view channel, bool is_pattern) const;
+  bool may_subscribe(std::string_view channel, bool is_pattern) const;
   const RateLimits& limits() const { return limits_; }
   /// Returns this node's rate meter for the user. The meter survives rule changes.
   RateMeter& meter() const { return *meter_.meter; }
@@ -60,19 +60,19 @@ class User {
   bool operator==(const User&) const = default;
 
  private:
-  enum class Payloads : uint8_t { kUnsaid, kSanitize, kSkipSanitize };
+  enum class Payloads : uint8_t { kUnspecified, kSanitize, kSkipSanitize };
 
-  RuleFlaw add_selector(std::string_view rules);
-  RuleFlaw add_password(const PasswordDigest& digest);
-  RuleFlaw remove_password(const PasswordDigest& digest);
-  RuleFlaw set_limit(std::string_view number, uint64_t* limit);
+  RuleDefect add_selector(std::string_view rules);
+  RuleDefect add_password(const PasswordDigest& digest);
+  RuleDefect remove_password(const PasswordDigest& digest);
+  RuleDefect set_limit(std::string_view number, uint64_t* limit);
   void reset();
 
   std::string name_;
   bool is_enabled_ = false;
   bool needs_no_password_ = false;
   /// Kept for display only, because RESTORE always validates payloads.
-  Payloads payloads_ = Payloads::kUnsaid;
+  Payloads payloads_ = Payloads::kUnspecified;
   std::vector<PasswordDigest> passwords_;
   std::vector<Selector> selectors_ = std::vector<Selector>(1);
   RateLimits limits_;

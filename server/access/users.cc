@@ -27,14 +27,14 @@ bool is_user_name(std::string_view name) {
 
 struct FailedRule {
   std::string rule;
-  RuleFlaw flaw = RuleFlaw::kNone;
+  RuleDefect defect = RuleDefect::kNone;
 };
 
 std::optional<FailedRule> apply_all(User& user, std::span<const std::string> rules) {
   for (const std::string& rule : rules) {
-    const RuleFlaw flaw = user.apply(rule);
-    if (flaw != RuleFlaw::kNone) {
-      return FailedRule{rule, flaw};
+    const RuleDefect defect = user.apply(rule);
+    if (defect != RuleDefect::kNone) {
+      return FailedRule{rule, defect};
     }
   }
   return std::nullopt;
@@ -45,8 +45,8 @@ std::string unmatched_text(const std::string& begin) {
 }
 
 /// Builds a new user from its rules. Returns an error message, or an empty string on success.
-std::string made_user(std::string_view name, std::span<const std::string_view> words,
-                      std::optional<User>* made) {
+std::string build_user(std::string_view name, std::span<const std::string_view> words,
+                       std::optional<User>* made) {
   std::vector<std::string> rules;
   std::string unmatched;
   if (!join_selectors(words, &rules, &unmatched)) {
@@ -55,7 +55,7 @@ std::string made_user(std::string_view name, std::span<const std::string_view> w
   User user{std::string(name)};
   if (const auto failed = apply_all(user, rules)) {
     return "Error in applying operation '" + rule_without_secret(failed->rule) +
-           "': " + std::string(text_of(failed->flaw));
+           "': " + std::string(text_of(failed->defect));
   }
   *made = std::move(user);
   return "";
@@ -66,7 +66,7 @@ std::string configured_user(std::string_view name, std::span<const std::string_v
                             std::optional<User>* made) {
   std::vector<std::string_view> rules = {"reset"};
   rules.insert(rules.end(), words.begin(), words.end());
-  return made_user(name, rules, made);
+  return build_user(name, rules, made);
 }
 
 }  // namespace
@@ -130,7 +130,7 @@ std::string set_user(Users& users, std::string_view name, std::span<const std::s
   User user = known != nullptr ? *known : User{std::string(name)};
   if (const auto failed = apply_all(user, rules)) {
     return "ERR Error in ACL SETUSER modifier '" + failed->rule +
-           "': " + std::string(text_of(failed->flaw));
+           "': " + std::string(text_of(failed->defect));
   }
   users.put(std::move(user));
   return "";
@@ -173,7 +173,7 @@ Users with_committed(Users users, const std::vector<CommittedUser>& committed) {
       continue;
     }
     std::optional<User> made;
-    const std::string wrong = made_user(user.name, words_of(user.rules, kBlanks), &made);
+    const std::string wrong = build_user(user.name, words_of(user.rules, kBlanks), &made);
     users.put(wrong.empty() ? std::move(*made) : User(user.name));
   }
   return users;

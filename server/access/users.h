@@ -56,7 +56,7 @@ inline constexpr std::string_view kNoAclFile =
 struct UserChange {
   enum class Kind : uint8_t { kSet, kDelete, kLoad, kSave };
   Kind kind = Kind::kSet;
-  std::string name;  // The user name, for kSet.
+  std::string name;                // The user name, for kSet.
   std::vector<std::string> words;  // The rules for kSet, or the user names for kDelete.
 };
 /// Applies a kSet or kDelete change and sets `*count` to the number of users affected. On failure,

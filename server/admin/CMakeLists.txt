@@ -5,5 +5,5 @@ find_package(nlohmann_json REQUIRED)
 kindred_room(kindred_admin
   CATCHING http_request.cc http_response.cc
   COLD metric_table.cc metrics.cc pages.cc
-  DEPENDS Boost::headers kindred_access kindred_figures kindred_resp kindred_session nlohmann_json::nlohmann_json
+  DEPENDS Boost::headers kindred_access kindred_metrics kindred_resp kindred_session nlohmann_json::nlohmann_json
           OpenSSL::Crypto)

@@ -30,7 +30,7 @@ std::string string_of(boost::beast::string_view text) {
   return std::string(text.data(), text.size());
 }
 
-bool is_one_letter_case(std::string_view text, std::string_view word) {
+bool equals_any_case(std::string_view text, std::string_view word) {
   return boost::beast::iequals({text.data(), text.size()}, {word.data(), word.size()});
 }
 
@@ -69,7 +69,7 @@ HttpRequestParser::Progress HttpRequestParser::next(HttpRequest* request) {
 std::optional<BasicCredentials> basic_credentials(std::string_view authorization) {
   constexpr std::string_view kScheme = "Basic ";
   if (authorization.size() < kScheme.size() ||
-      !is_one_letter_case(authorization.substr(0, kScheme.size()), kScheme)) {
+      !equals_any_case(authorization.substr(0, kScheme.size()), kScheme)) {
     return std::nullopt;
   }
   std::string_view encoded = authorization.substr(kScheme.size());

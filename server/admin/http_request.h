@@ -12,7 +12,7 @@ namespace kindred {
 /// The parts of an HTTP request header that the admin pages use.
 struct HttpRequest {
   std::string method;
-  std::string path;  // Excludes the query string.
+  std::string path;           // Excludes the query string.
   std::string authorization;  // The value of the Authorization header.
   bool keeps_alive = false;
   bool has_body = false;
@@ -31,8 +31,8 @@ class HttpRequestParser {
   static constexpr size_t kHeadBytesMax = 8192;
 
   enum class Progress : uint8_t {
-    kMore,  // More input is needed.
-    kRequest,  // `*request` is complete. Call next() again for the following request.
+    kMore,      // More input is needed.
+    kRequest,   // `*request` is complete. Call next() again for the following request.
     kTooLarge,  // The header exceeds the limit. Parsing cannot continue after either error.
     kMalformed,
   };

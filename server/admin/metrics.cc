@@ -51,8 +51,9 @@ std::string label(std::string_view name, std::string_view value) {
   return std::string(name) + "=" + quoted(value);
 }
 
-void write_table(const NodeFigures& figures, std::string* out) {
-  const MetricFigures values{figures, process_figures(figures.sum.engine.mapped_bytes)};
+void write_table(const NodeMetrics& metrics_snapshot, std::string* out) {
+  const MetricMetrics values{metrics_snapshot,
+                             process_metrics(metrics_snapshot.sum.engine.mapped_bytes)};
   for (const MetricSpec& metric : metric_table()) {
     const bool is_counter = metric.kind == MetricSpec::Kind::kCounter;
     head(metric.name, is_counter ? "counter" : "gauge", metric.help, out);
@@ -60,11 +61,14 @@ void write_table(const NodeFigures& figures, std::string* out) {
   }
 }
 
-void write_node(const NodeFigures& figures, std::string* out) {
-  head("kindred_node_info", "gauge", "The node's version, name, storage engine and durability.", out);
+void write_node(const NodeMetrics& metrics_snapshot, std::string* out) {
+  head("kindred_node_info", "gauge", "The node's version, name, storage engine and durability.",
+       out);
   sample("kindred_node_info",
-         label("version", figures.version) + "," + label("node", figures.node_name) + "," +
-             label("engine", figures.engine) + "," + label("durability", figures.durability),
+         label("version", metrics_snapshot.version) + "," +
+             label("node", metrics_snapshot.node_name) + "," +
+             label("engine", metrics_snapshot.engine) + "," +
+             label("durability", metrics_snapshot.durability),
          1, out);
 }
 
@@ -78,19 +82,19 @@ void write_key_classes(std::string_view name, std::string_view by, std::string_v
   }
 }
 
-void write_background(const NodeFigures& figures, std::string* out) {
+void write_background(const NodeMetrics& metrics_snapshot, std::string* out) {
   constexpr std::string_view kName = "kindred_background_bytes_total";
   head(kName, "counter", "Bytes processed by background work, by kind.", out);
   for (size_t work = 0; work < kBackgroundWorks; ++work) {
     sample(kName, label("work", kBackgroundWorkNames[work]),
-           static_cast<double>(figures.sum.background.spent_bytes[work]), out);
+           static_cast<double>(metrics_snapshot.sum.background.spent_bytes[work]), out);
   }
 }
 
-void write_errors(const NodeFigures& figures, std::string* out) {
+void write_errors(const NodeMetrics& metrics_snapshot, std::string* out) {
   constexpr std::string_view kName = "kindred_errors_total";
   head(kName, "counter", "Error replies, by error prefix.", out);
-  for (const SessionStats::Error& error : figures.sum.sessions.errors) {
+  for (const SessionStats::Error& error : metrics_snapshot.sum.sessions.errors) {
     sample(kName, label("error", error.prefix), static_cast<double>(error.count), out);
   }
 }
@@ -105,11 +109,12 @@ void for_each_command(Visit visit) {
   }
 }
 
-void write_command_counts(const NodeFigures& figures, std::string_view name, std::string_view help,
-                          uint64_t SessionStats::Command::*count, std::string* out) {
+void write_command_counts(const NodeMetrics& metrics_snapshot, std::string_view name,
+                          std::string_view help, uint64_t SessionStats::Command::*count,
+                          std::string* out) {
   head(name, "counter", help, out);
   for_each_command([&](const CommandSpec& spec) {
-    const auto& command = figures.sum.sessions.commands[static_cast<size_t>(spec.id)];
+    const auto& command = metrics_snapshot.sum.sessions.commands[static_cast<size_t>(spec.id)];
     if (command.calls > 0 || command.rejected > 0) {
       sample(name, label("command", spec.name), static_cast<double>(command.*count), out);
     }
@@ -137,18 +142,19 @@ void write_latency(const CommandSpec& spec, const LatencyHistogram& latency, std
   sample("kindred_command_duration_seconds_count", command, count, out);
 }
 
-void write_commands(const NodeFigures& figures, std::string* out) {
-  write_command_counts(figures, "kindred_command_calls_total", "Commands run, by command.",
+void write_commands(const NodeMetrics& metrics_snapshot, std::string* out) {
+  write_command_counts(metrics_snapshot, "kindred_command_calls_total", "Commands run, by command.",
                        &SessionStats::Command::calls, out);
-  write_command_counts(figures, "kindred_command_rejected_total",
+  write_command_counts(metrics_snapshot, "kindred_command_rejected_total",
                        "Commands refused before they ran.", &SessionStats::Command::rejected, out);
-  write_command_counts(figures, "kindred_command_failed_total",
+  write_command_counts(metrics_snapshot, "kindred_command_failed_total",
                        "Commands that ran and returned an error.", &SessionStats::Command::failed,
                        out);
   head("kindred_command_duration_seconds", "histogram",
        "Command latency, including the time spent waiting for quorums.", out);
   for_each_command([&](const CommandSpec& spec) {
-    const auto& latency = figures.sum.sessions.commands[static_cast<size_t>(spec.id)].latency;
+    const auto& latency =
+        metrics_snapshot.sum.sessions.commands[static_cast<size_t>(spec.id)].latency;
     if (latency.count() > 0) {
       write_latency(spec, latency, out);
     }
@@ -157,17 +163,19 @@ void write_commands(const NodeFigures& figures, std::string* out) {
 
 }  // namespace
 
-std::string metrics_text(const NodeFigures& figures) {
+std::string metrics_text(const NodeMetrics& metrics_snapshot) {
   std::string out;
-  write_node(figures, &out);
-  write_table(figures, &out);
+  write_node(metrics_snapshot, &out);
+  write_table(metrics_snapshot, &out);
   write_key_classes("kindred_keys_by_siblings", "siblings",
-                    "Keys on this node, by number of concurrent versions.", figures.sum.by_siblings, &out);
+                    "Keys on this node, by number of concurrent versions.",
+                    metrics_snapshot.sum.by_siblings, &out);
   write_key_classes("kindred_keys_by_clock_size", "entries",
-                    "Keys on this node, by number of version vector entries.", figures.sum.by_clock, &out);
-  write_background(figures, &out);
-  write_errors(figures, &out);
-  write_commands(figures, &out);
+                    "Keys on this node, by number of version vector entries.",
+                    metrics_snapshot.sum.by_clock, &out);
+  write_background(metrics_snapshot, &out);
+  write_errors(metrics_snapshot, &out);
+  write_commands(metrics_snapshot, &out);
   return out;
 }
 

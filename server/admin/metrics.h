@@ -5,15 +5,15 @@
 #include <string>
 #include <string_view>
 
-#include "server/figures/figures.h"
-#include "server/figures/process_figures.h"
+#include "server/metrics/metrics.h"
+#include "server/metrics/process_metrics.h"
 
 namespace kindred {
 
 /// The values from which the /metrics page is built.
-struct MetricFigures {
-  const NodeFigures& node;
-  ProcessFigures process;
+struct MetricMetrics {
+  const NodeMetrics& node;
+  ProcessMetrics process;
 };
 
 /// Describes a Prometheus metric without labels.
@@ -23,11 +23,11 @@ struct MetricSpec {
   Kind kind;
   std::string_view info;  // The INFO field that reports the same value.
   std::string_view help;
-  double (*value)(const MetricFigures& figures);
+  double (*value)(const MetricMetrics& metrics_snapshot);
 };
 std::span<const MetricSpec> metric_table();
 
 /// Formats all metrics, with and without labels, in the Prometheus text format 0.0.4.
-std::string metrics_text(const NodeFigures& figures);
+std::string metrics_text(const NodeMetrics& metrics_snapshot);
 
 }  // namespace kindred

@@ -26,7 +26,7 @@ constexpr AdminPageSpec kPages[] = {
 std::shared_ptr<const User> user_of(const HttpRequest& request, const Users& users) {
   const std::optional<BasicCredentials> given = basic_credentials(request.authorization);
   const std::shared_ptr<const User> user = given ? users.find(given->user) : nullptr;
-  return user != nullptr && user->admits(given->password) ? user : nullptr;
+  return user != nullptr && user->accepts_password(given->password) ? user : nullptr;
 }
 
 bool may_run(const User& user, std::string_view command) {
@@ -113,7 +113,7 @@ AdminRoute route_request(const HttpRequest& request, const AdminAccess& access) 
   return page->page;
 }
 
-HttpResponse refuse_bytes(HttpRequestParser::Progress progress) {
+HttpResponse bad_request_response(HttpRequestParser::Progress progress) {
   return progress == HttpRequestParser::Progress::kTooLarge
              ? plain_response(431, "The request header exceeds 8192 bytes")
              : plain_response(400, "Malformed HTTP/1.1 request");
@@ -140,10 +140,10 @@ HttpResponse readiness_page(std::string_view why_not) {
   return why_not.empty() ? plain_response(200, "ready") : plain_response(503, why_not);
 }
 
-HttpResponse metrics_page(const NodeFigures& figures) {
+HttpResponse metrics_page(const NodeMetrics& metrics_snapshot) {
   HttpResponse response;
   response.content_type = "text/plain; version=0.0.4; charset=utf-8";
-  response.body = metrics_text(figures);
+  response.body = metrics_text(metrics_snapshot);
   return response;
 }
 

@@ -9,7 +9,7 @@
 #include "server/access/users.h"
 #include "server/admin/http_request.h"
 #include "server/admin/http_response.h"
-#include "server/figures/figures.h"
+#include "server/metrics/metrics.h"
 
 namespace kindred {
 
@@ -35,14 +35,14 @@ using AdminRoute = std::variant<AdminPage, HttpResponse>;
 [[nodiscard]] AdminRoute route_request(const HttpRequest& request, const AdminAccess& access);
 
 /// Returns the error response for a malformed or oversized request.
-[[nodiscard]] HttpResponse refuse_bytes(HttpRequestParser::Progress progress);
+[[nodiscard]] HttpResponse bad_request_response(HttpRequestParser::Progress progress);
 
 /// These functions render the pages. All but the first two need a snapshot of the node's state.
 [[nodiscard]] HttpResponse index_page();
 [[nodiscard]] HttpResponse health_page();
 /// `why_not` is the reason why the node is not ready for clients, or empty if it is ready.
 [[nodiscard]] HttpResponse readiness_page(std::string_view why_not);
-[[nodiscard]] HttpResponse metrics_page(const NodeFigures& figures);
+[[nodiscard]] HttpResponse metrics_page(const NodeMetrics& metrics_snapshot);
 /// `reply` is the RESP3 reply to RING STATUS, or empty if the node has not joined a cluster yet.
 [[nodiscard]] HttpResponse ring_page(std::string_view reply);
 

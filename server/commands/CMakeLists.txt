@@ -8,7 +8,7 @@ kindred_room(kindred_commands
        transactions.cc versions.cc watch.cc
   COLD acl.cc backup.cc client_modes.cc client_tracking.cc clients.cc cluster.cc config.cc databases.cc dump.cc
        families.cc functions.cc introspection.cc keyspaces.cc latency.cc library_load.cc memory.cc monitor.cc moves.cc
-       pause.cc places.cc ring.cc ring_changes.cc ring_status.cc running_scripts.cc save.cc server.cc slowlog.cc
+       pause.cc geo_format.cc ring.cc ring_changes.cc ring_status.cc running_scripts.cc save.cc server.cc slowlog.cc
        stream_info.cc
   DEPENDS kindred_rdb kindred_session)
 

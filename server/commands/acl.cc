@@ -21,16 +21,16 @@ constexpr int64_t kPasswordBits = 256;
 
 class ChangeUsers final : public Task {
  public:
-  ChangeUsers(UserChange change, bool tells_count)
-      : change_(std::move(change)), tells_count_(tells_count) {}
+  ChangeUsers(UserChange change, bool returns_count)
+      : change_(std::move(change)), returns_count_(returns_count) {}
 
   void start(Call& call) override {
-    call.ask_service([&](NodeService& service, ClientToken token) {
+    call.call_service([&](NodeService& service, ClientToken token) {
       service.change_users(token, std::move(change_));
     });
   }
   void number_done(Call& call, uint64_t count) override {
-    if (tells_count_) {
+    if (returns_count_) {
       call.reply().integer(static_cast<int64_t>(count));
     } else {
       call.reply().ok();
@@ -40,7 +40,7 @@ class ChangeUsers final : public Task {
 
  private:
   UserChange change_;
-  bool tells_count_;
+  bool returns_count_;
 };
 
 std::vector<std::string> words_from(Call& call, size_t first) {
@@ -91,7 +91,8 @@ void write_log_entry(ReplyWriter& reply, const AccessLog::Entry& entry, uint64_t
     reply.bulk(value);
   }
   reply.bulk("age-seconds");
-  reply.number(static_cast<double>(std::max(now_ms, entry.made_ms) - entry.made_ms) / 1000);
+  reply.number(static_cast<double>(std::max(now_ms, entry.logged_at_ms) - entry.logged_at_ms) /
+               1000);
   reply.bulk("client-info");
   reply.bulk(entry.client);
 }

@@ -29,15 +29,15 @@ class Backup final : public Task {
   explicit Backup(std::string name) : name_(std::move(name)) {}
 
   void start(Call& call) override {
-    call.ask_service([this](NodeService& service, ClientToken token) {
+    call.call_service([this](NodeService& service, ClientToken token) {
       service.backup(token, {name_, /*everywhere=*/true});
     });
   }
 
-  void ring_figures_done(Call& call, RingFigures& figures) override {
+  void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot) override {
     ReplyWriter& reply = call.reply();
-    reply.array(figures.backups.size());
-    for (const BackupFigure& figure : figures.backups) {
+    reply.array(metrics_snapshot.backups.size());
+    for (const BackupSummary& figure : metrics_snapshot.backups) {
       reply.map(3);
       write_text_field(reply, "node", figure.node);
       write_text_field(reply, "result", figure.error.empty() ? "complete" : figure.error);
@@ -55,7 +55,8 @@ void run_ring_backup(Call& call) {
   const std::string_view name = call.arg(2);
   if (!is_name(name)) {
     return call.error(
-        "ERR a backup's name must consist of 1 to 64 letters, digits, '-', '_' or '.', and must not start with '.'");
+        "ERR a backup's name must consist of 1 to 64 letters, digits, '-', '_' or '.', and must "
+        "not start with '.'");
   }
   call.start(std::make_unique<Backup>(std::string(name)));
 }

@@ -46,7 +46,7 @@ std::optional<uint64_t> bit_offset(Call& call, std::string_view text, unsigned b
 
 // --- SETBIT, GETBIT, BITFIELD ---
 
-void tell_first_result(Call& call, Outcome& outcome) {
+void render_first_result(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -58,7 +58,7 @@ void tell_first_result(Call& call, Outcome& outcome) {
   call.reply().integer(results.front().value_or(0));
 }
 
-void tell_bitfield_results(Call& call, Outcome& outcome) {
+void render_bitfield_results(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -176,7 +176,7 @@ class BitfieldWords {
 
 /// Parses [start [end [BYTE|BIT]]] at `index` and returns the error text, if any. The error is not
 /// written yet, because Redis reports it only if the key exists.
-std::string_view take_bit_range(Call& call, size_t index, StringQuestion* range) {
+std::string_view take_bit_range(Call& call, size_t index, StringQuery* range) {
   const size_t given = call.arg_count() - std::min(index, call.arg_count());
   if (given > 3) {
     return error_text::kSyntax;
@@ -207,9 +207,9 @@ std::string_view take_bit_range(Call& call, size_t index, StringQuestion* range)
 
 /// Runs the query. If `wrong` holds a range error, replies with that error unless the key is
 /// missing.
-void ask_or_refuse(Call& call, const StringQuestion& question, std::string_view wrong) {
+void submit_bit_query(Call& call, const StringQuery& question, std::string_view wrong) {
   if (wrong.empty()) {
-    ask_string(call, question);
+    submit_string_query(call, question);
     return;
   }
   read_then(call, 1, [question, wrong](Call& answered, Outcome& outcome) {
@@ -218,7 +218,7 @@ void ask_or_refuse(Call& call, const StringQuestion& question, std::string_view 
     if (read == StringRead::kFound) {
       answered.error(wrong);
     } else if (read == StringRead::kMissing) {
-      answer_question(question, nullptr, &outcome);
+      evaluate_string_query(question, nullptr, &outcome);
       answered.reply().integer(outcome.integer);
     }
   });
@@ -254,7 +254,7 @@ class CombineBits final : public Stages {
     for (size_t i = kFirstSource; i < args().size(); ++i) {
       reads.push_back(operation(call, OpKind::kRead, i));
     }
-    ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       combine_read(answered, outcomes);
     });
   }
@@ -286,7 +286,7 @@ class CombineBits final : public Stages {
       pack_change(string_change::Delete{}, &write);
     }
     write.value = result;
-    ask_one(call, write, [size = result.size()](Call& answered, std::vector<Outcome>& written) {
+    submit_one(call, write, [size = result.size()](Call& answered, std::vector<Outcome>& written) {
       if (!any_failed(answered, written, false)) {
         answered.reply().integer(static_cast<int64_t>(size));
       }
@@ -311,13 +311,14 @@ void run_setbit(Call& call) {
   op.offset_bits = *offset;
   op.value = *bit;
   const std::string program = encode_bitfield({&op, 1});
-  call.submit(call.modification(string_change::EditBits{.program = program}), tell_first_result);
+  call.submit(call.modification(string_change::EditBits{.program = program}), render_first_result);
 }
 
 void run_getbit(Call& call) {
   const auto offset = bit_offset(call, call.arg(2), 1, false);
   if (offset) {
-    ask_string(call, {.what = StringQuestion::What::kBit, .first = static_cast<int64_t>(*offset)});
+    submit_string_query(call,
+                        {.what = StringQuery::What::kBit, .first = static_cast<int64_t>(*offset)});
   }
 }
 
@@ -329,20 +330,20 @@ void run_bitfield_command(Call& call) {
   if (bytes_written(*ops) > 0) {
     const std::string program = encode_bitfield(*ops);
     call.submit(call.modification(string_change::EditBits{.program = program}),
-                tell_bitfield_results);
+                render_bitfield_results);
     return;
   }
   const std::string program = encode_bitfield(*ops);
-  ask_string(call, {.what = StringQuestion::What::kBitfield, .program = program});
+  submit_string_query(call, {.what = StringQuery::What::kBitfield, .program = program});
 }
 
 void run_bitcount(Call& call) {
-  StringQuestion range{.what = StringQuestion::What::kBitCount};
+  StringQuery range{.what = StringQuery::What::kBitCount};
   std::string_view wrong = take_bit_range(call, 2, &range);
   if (wrong.empty() && call.arg_count() == 3) {
     wrong = error_text::kSyntax;
   }
-  ask_or_refuse(call, range, wrong);
+  submit_bit_query(call, range, wrong);
 }
 
 void run_bitpos(Call& call) {
@@ -354,9 +355,9 @@ void run_bitpos(Call& call) {
     call.error("ERR The bit argument must be 1 or 0.");
     return;
   }
-  StringQuestion range{.what = StringQuestion::What::kBitPosition, .is_set_wanted = *bit == 1};
+  StringQuery range{.what = StringQuery::What::kBitPosition, .is_set_wanted = *bit == 1};
   const std::string_view wrong = take_bit_range(call, 3, &range);
-  ask_or_refuse(call, range, wrong);
+  submit_bit_query(call, range, wrong);
 }
 
 void run_bitop(Call& call) {

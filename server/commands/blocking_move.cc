@@ -35,7 +35,7 @@ class BlockingMove final : public ProcedureCall {
     // The leader returns an empty outcome if other clients already wait for the list.
     const bool is_behind_others =
         part == 0 && outcome.code == OutcomeCode::kOk && outcome.value.size() == 0;
-    if (is_behind_others || wait_.passes_over(outcome)) {
+    if (is_behind_others || wait_.should_keep_waiting(outcome)) {
       wait_.found_nothing(call);
     } else if (part != kSourceCheckPart) {
       ProcedureCall::operation_done(call, part, outcome);
@@ -50,11 +50,11 @@ class BlockingMove final : public ProcedureCall {
   /// Redis sends a null array only if the command was allowed to block.
   static void reply_timeout(Call& call) {
     const bool might_wait =
-        !call.session().transaction().running() && !call.session().is_of_script();
+        !call.session().transaction().running() && !call.session().is_internal();
     might_wait ? call.reply().null_array() : call.reply().null();
   }
 
-  void prepare(Operation* operation) const override { wait_.put_in_line(operation); }
+  void prepare(Operation* operation) const override { wait_.set_wait_position(operation); }
 
   void finish(Call& call, std::vector<CommandResult> results) override {
     const std::string_view reply = results.front().reply.bytes();

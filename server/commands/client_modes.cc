@@ -20,9 +20,9 @@ class UnblockClient final : public Task {
   UnblockClient(uint64_t id, WaitEnd end) : id_(id), end_(end) {}
 
   void start(Call& call) override {
-    call.ask_service([this](NodeService& service, ClientToken token) {
+    call.call_service([this](NodeService& service, ClientToken token) {
       service.visit_hubs(token, [id = id_, end = end_](SessionHub& hub) {
-        return std::string(hub.end_wait_of(id, end) ? "1" : "");
+        return std::string(hub.unblock_client(id, end) ? "1" : "");
       });
     });
   }

@@ -35,7 +35,7 @@ class StartTracking final : public Task {
     if (options_.redirect == 0) {
       return turn_on(call);
     }
-    call.ask_service([this](NodeService& service, ClientToken token) {
+    call.call_service([this](NodeService& service, ClientToken token) {
       service.visit_hubs(token, [id = options_.redirect](SessionHub& hub) {
         return std::string(hub.tracking().add_target(id) ? "1" : "");
       });
@@ -56,7 +56,7 @@ class StartTracking final : public Task {
   void turn_on(Call& call) {
     is_on_ = true;
     call.hub().tracking().start(call.session(), std::move(options_));
-    call.ask_service([](NodeService& service, ClientToken token) { service.poll(token, {}); });
+    call.call_service([](NodeService& service, ClientToken token) { service.poll(token, {}); });
   }
 
   TrackingOptions options_;
@@ -166,7 +166,7 @@ std::vector<std::string_view> tracking_flags(const Tracker& tracker) {
       {options.opts_out, "optout"},
       {options.opts_out && tracker.caching, "caching-no"},
       {options.no_loop, "noloop"},
-      {tracker.was_told_so, "broken_redirect"}};
+      {tracker.is_redirect_broken, "broken_redirect"}};
   std::vector<std::string_view> flags;
   for (const auto& [is_set, flag] : all) {
     if (is_set) {

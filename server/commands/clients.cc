@@ -39,7 +39,7 @@ struct ClientFilter {
   bool passes(const Session& session) const {
     const ClientInfo& info = session.info();
     const bool id_passes = ids.empty() || std::find(ids.begin(), ids.end(), info.id) != ids.end();
-    return !nobody && id_passes && (!listens || *listens == !session.listened().empty()) &&
+    return !nobody && id_passes && (!listens || *listens == !session.subscriptions().empty()) &&
            (peer_address.empty() || peer_address == info.peer_address) &&
            (local_address.empty() || local_address == info.local_address) &&
            (user.empty() || user == info.user);
@@ -139,7 +139,7 @@ class ListClients final : public Task {
   explicit ListClients(ClientFilter filter) : filter_(std::move(filter)) {}
 
   void start(Call& call) override {
-    call.ask_service([this](NodeService& service, ClientToken token) {
+    call.call_service([this](NodeService& service, ClientToken token) {
       service.visit_hubs(token, [filter = std::move(filter_)](SessionHub& hub) {
         std::string lines;
         hub.for_each([&](const Session& session) {
@@ -178,11 +178,11 @@ class ListClients final : public Task {
 /// Implements CLIENT KILL. A client that kills itself still receives the reply.
 class KillClients final : public Task {
  public:
-  KillClients(ClientFilter filter, bool tells_count)
-      : filter_(std::move(filter)), tells_count_(tells_count) {}
+  KillClients(ClientFilter filter, bool returns_count)
+      : filter_(std::move(filter)), returns_count_(returns_count) {}
 
   void start(Call& call) override {
-    call.ask_service([&](NodeService& service, ClientToken token) {
+    call.call_service([&](NodeService& service, ClientToken token) {
       service.visit_hubs(
           token, [filter = std::move(filter_), self = call.session().info().id](SessionHub& hub) {
             return std::to_string(end_clients(hub, filter, self));
@@ -195,7 +195,7 @@ class KillClients final : public Task {
     for (const std::string& count : workers) {
       killed += parse_int64(count).value_or(0);
     }
-    if (tells_count_) {
+    if (returns_count_) {
       call.reply().integer(killed);
     } else if (killed == 0) {
       call.error("ERR No such client");
@@ -223,7 +223,7 @@ class KillClients final : public Task {
   }
 
   ClientFilter filter_;
-  bool tells_count_;
+  bool returns_count_;
 };
 
 void run_client_info(Call& call) {
@@ -277,7 +277,8 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Returns the id of the client that receives invalidations, 0 if they are not redirected, or -1 if tracking is off."},
+     .summary = "Returns the id of the client that receives invalidations, 0 if they are not "
+                "redirected, or -1 if tracking is off."},
     {.name = "client|help",
      .id = CommandId::kClientHelp,
      .run = run_help,
@@ -415,7 +416,8 @@ constexpr CommandSpec kClientSubcommands[] = {
      .group = "connection",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Controls invalidation messages for client-side caching. They cover changes made through any node.",
+     .summary = "Controls invalidation messages for client-side caching. They cover changes made "
+                "through any node.",
      .syntax =
          "<ON | OFF> [REDIRECT client-id] [PREFIX prefix ...] [BCAST] [OPTIN] [OPTOUT] [NOLOOP]"},
     {.name = "client|trackinginfo",

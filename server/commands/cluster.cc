@@ -18,7 +18,7 @@ namespace {
 
 /// A snapshot of the cluster, from which the CLUSTER subcommands build their replies.
 struct View {
-  const ClusterDocument* cluster = nullptr;  // Null if the node has not joined a cluster.
+  const ClusterConfig* cluster = nullptr;  // Null if the node has not joined a cluster.
   NodeId self = 0;
   std::vector<MemberStatus> statuses;
   std::vector<HeldRange> ranges;
@@ -169,7 +169,7 @@ class KeysInSlot final : public Task {
       : slot_(slot), limit_(limit), count_only_(count_only) {}
 
   void start(Call& call) override {
-    call.ask_service([&](NodeService& service, ClientToken token) {
+    call.call_service([&](NodeService& service, ClientToken token) {
       service.keys_in_slot(token, slot_, limit_);
     });
   }

@@ -19,7 +19,7 @@ class ConfigSet final : public Task {
     for (size_t i = 2; i < call.arg_count(); i += 2) {
       settings.emplace_back(call.arg(i), call.arg(i + 1));
     }
-    call.ask_service([&](NodeService& service, ClientToken token) {
+    call.call_service([&](NodeService& service, ClientToken token) {
       service.config_set(token, std::move(settings));
     });
   }
@@ -35,7 +35,7 @@ class ConfigSet final : public Task {
 class ConfigRewrite final : public Task {
  public:
   void start(Call& call) override {
-    call.ask_service(
+    call.call_service(
         [](NodeService& service, ClientToken token) { service.rewrite_config(token); });
   }
   void status_done(Call& call, std::string& error) override {
@@ -50,7 +50,7 @@ class ConfigRewrite final : public Task {
 class ResetStats final : public Task {
  public:
   void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) {
+    call.call_service([](NodeService& service, ClientToken token) {
       service.visit_hubs(token, [](SessionHub& hub) {
         hub.stats().reset();
         return std::string();

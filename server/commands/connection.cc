@@ -17,7 +17,7 @@ bool authenticate(Call& call, std::string_view name, std::string_view password) 
   // Check an unknown user against a dummy, so that timing does not reveal which users exist.
   static const User kNobody{std::string()};
   const std::shared_ptr<const User> user = call.hub().users().find(name);
-  if (!(user != nullptr ? *user : kNobody).admits(password)) {
+  if (!(user != nullptr ? *user : kNobody).accepts_password(password)) {
     call.session().log_refusal("auth", call.arg(0), name);
     call.session().note_wrong_password();
     call.error(error_text::kWrongPass);
@@ -45,7 +45,7 @@ bool set_name(Call& call, std::string_view name) {
   return true;
 }
 
-void tell_hello(Call& call) {
+void render_hello(Call& call) {
   ReplyWriter& reply = call.reply();
   reply.map(7);
   reply.bulk("server");
@@ -91,7 +91,7 @@ std::optional<HelloOptions> hello_options(Call& call) {
 void run_ping(Call& call) {
   if (call.arg_count() > 2) {
     call.error(arity_error(call.spec()));
-  } else if (!call.session().listened().empty() &&
+  } else if (!call.session().subscriptions().empty() &&
              call.session().resp_version() == RespVersion::kResp2) {
     // A subscribed RESP2 client expects every reply to be an array.
     call.reply().array(2);
@@ -166,7 +166,7 @@ void run_hello(Call& call) {
     return;
   }
   session.set_resp_version(version);
-  tell_hello(call);
+  render_hello(call);
 }
 
 constexpr CommandSpec kConnectionCommands[] = {
@@ -205,7 +205,8 @@ constexpr CommandSpec kConnectionCommands[] = {
      .group = "connection",
      .since = "6.0.0",
      .complexity = "O(1)",
-     .summary = "Selects the protocol version and describes the server. It can also authenticate and name the connection.",
+     .summary = "Selects the protocol version and describes the server. It can also authenticate "
+                "and name the connection.",
      .syntax = "[protover [AUTH username password] [SETNAME clientname]]"},
     {.name = "ping",
      .id = CommandId::kPing,

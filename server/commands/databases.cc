@@ -17,11 +17,12 @@ namespace kindred {
 namespace {
 
 /// Makes one NodeService request and replies with its result: an integer, OK or an error.
-class AskNode final : public Task {
+class NodeRequestTask final : public Task {
  public:
-  explicit AskNode(std::function<void(NodeService&, ClientToken)> ask) : ask_(std::move(ask)) {}
+  explicit NodeRequestTask(std::function<void(NodeService&, ClientToken)> ask)
+      : ask_(std::move(ask)) {}
 
-  void start(Call& call) override { call.ask_service(ask_); }
+  void start(Call& call) override { call.call_service(ask_); }
   bool holds_arguments() const override { return true; }  // Later commands must wait for this one.
   void number_done(Call& call, uint64_t number) override {
     if (const StoreOverlay* const overlay = call.session().store_overlay()) {
@@ -45,8 +46,8 @@ void run_select(Call& call) {
 }
 
 void run_dbsize(Call& call) {
-  if (!refuse_while_carried(call)) {
-    call.start(std::make_unique<AskNode>(
+  if (!reject_during_migration(call)) {
+    call.start(std::make_unique<NodeRequestTask>(
         [id = call.database_id()](NodeService& service, ClientToken token) {
           service.count_keys(token, id);
         }));
@@ -63,7 +64,7 @@ void run_flush(Call& call) {
   const bool of_all = call.spec().id == CommandId::kFlushall;
   call.session().forget_last_write();
   const DatabaseSet databases = of_all ? kAllDatabases : only_database(call.database_id());
-  call.start(std::make_unique<AskNode>(
+  call.start(std::make_unique<NodeRequestTask>(
       [databases](NodeService& service, ClientToken token) { service.flush(token, databases); }));
 }
 
@@ -80,9 +81,10 @@ void run_swapdb(Call& call) {
   if (one == other) {
     return call.reply().ok();
   }
-  call.start(std::make_unique<AskNode>([one, other](NodeService& service, ClientToken token) {
-    service.swap_databases(token, *one, *other);
-  }));
+  call.start(
+      std::make_unique<NodeRequestTask>([one, other](NodeService& service, ClientToken token) {
+        service.swap_databases(token, *one, *other);
+      }));
 }
 
 constexpr CommandSpec kDatabasesCommands[] = {
@@ -171,10 +173,10 @@ std::optional<uint8_t> database_argument(Call& call, size_t index, std::string_v
   return std::nullopt;
 }
 
-bool refuse_while_carried(Call& call) {
-  const bool is_carried = call.hub().layout().is_being_carried(call.session().database());
+bool reject_during_migration(Call& call) {
+  const bool is_carried = call.hub().layout().is_being_migrated(call.session().database());
   if (is_carried) {
-    call.error(kRegroupingUnderWay);
+    call.error(kKeyMigrationUnderWay);
   }
   return is_carried;
 }

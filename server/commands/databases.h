@@ -16,6 +16,6 @@ namespace kindred {
 
 /// If keys of the session's database are being migrated, writes an error reply and returns true.
 /// Commands such as SCAN and DBSIZE could otherwise see a key twice.
-[[nodiscard]] bool refuse_while_carried(Call& call);
+[[nodiscard]] bool reject_during_migration(Call& call);
 
 }  // namespace kindred

@@ -28,7 +28,7 @@ constexpr std::string_view kNoFrequency =
     "ERR An LFU maxmemory policy is not selected, access frequency not tracked. Please note that "
     "when switching between policies at runtime LRU and LFU data will take some time to adjust.";
 
-void tell_restored(Call& call, Outcome& outcome) {
+void render_restored(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -40,7 +40,7 @@ void tell_restored(Call& call, Outcome& outcome) {
   }
 }
 
-void tell_object(Call& call, Outcome& outcome) {
+void render_object(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -152,15 +152,16 @@ bool read_elements(uint8_t type, std::string_view value, ElementRequest* request
 }
 
 /// Returns the error reply for a payload that could not be decoded.
-std::string error_of(rdb::Flaw flaw, std::string_view payload) {
+std::string error_of(rdb::DecodeError defect, std::string_view payload) {
   Outcome outcome;
-  switch (flaw) {
-    case rdb::Flaw::kUnknownType:
-      return "ERR Bad data format: " + rdb::refused_value(payload) + " is not supported";
-    case rdb::Flaw::kTooLong:
+  switch (defect) {
+    case rdb::DecodeError::kUnknownType:
+      return "ERR Bad data format: " + rdb::describe_unsupported_value(payload) +
+             " is not supported";
+    case rdb::DecodeError::kTooLong:
       outcome.code = OutcomeCode::kTooLong;
       break;
-    case rdb::Flaw::kTooManyElements:
+    case rdb::DecodeError::kTooManyElements:
       outcome.code = OutcomeCode::kTooManyElements;
       break;
     default:
@@ -199,21 +200,21 @@ bool read_payload(Call& call, std::string_view payload, bool replace, Operation*
     // when they are written.
     const rdb::ContentLimits limits{.bytes_max = call.hub().settings().value_bytes_max(),
                                     .elements_max = 2 * kElementsMax};
-    const rdb::Flaw flaw = rdb::decode_payload(payload, limits, &contents);
-    if (flaw != rdb::Flaw::kNone) {
-      call.error(error_of(flaw, payload));
+    const rdb::DecodeError defect = rdb::decode_payload(payload, limits, &contents);
+    if (defect != rdb::DecodeError::kNone) {
+      call.error(error_of(defect, payload));
       return false;
     }
     items = contents.items.bytes();
     const size_t unpacked = contents.unpacked.size() + items.size();
-    if (unpacked > payload.size() + kUnpackedAheadMax && call.must_be_alone()) {
+    if (unpacked > payload.size() + kUnpackedAheadMax && call.stall_until_first()) {
       return false;
     }
   }
   if (contents.type != kTypeString) {
     ElementRequest request;
     if (!read_elements(contents.type, items, &request)) {
-      call.error(error_of(rdb::Flaw::kMalformed, payload));
+      call.error(error_of(rdb::DecodeError::kMalformed, payload));
       return false;
     }
     *write = request_operation(call.key(1), request, &call.slot().key);
@@ -228,17 +229,17 @@ bool read_payload(Call& call, std::string_view payload, bool replace, Operation*
 }
 
 void run_dump(Call& call) {
-  ask_string(call, {.what = StringQuestion::What::kContents});
+  submit_string_query(call, {.what = StringQuery::What::kContents});
 }
 
 void run_object(Call& call) {
   if (call.spec().id == CommandId::kObjectEncoding) {
-    ask_string(call, {.what = StringQuestion::What::kEncoding}, 2);
+    submit_string_query(call, {.what = StringQuery::What::kEncoding}, 2);
     return;
   }
   Operation operation = call.operation(OpKind::kRead, 2);
   operation.flags = op_flag::kWithoutValues;
-  call.submit(operation, tell_object);
+  call.submit(operation, render_object);
 }
 
 void run_restore(Call& call) {
@@ -271,7 +272,7 @@ void run_restore(Call& call) {
   operation.flags = options->replace ? uint16_t{0} : op_flag::kIfAbsent;
   operation.expire_at_ms = end_ms;
   call.slot().number = options->replace ? 1 : 0;
-  call.submit(operation, tell_restored);
+  call.submit(operation, render_restored);
 }
 
 constexpr CommandSpec kObjectSubcommands[] = {
@@ -355,7 +356,8 @@ constexpr CommandSpec kDumpCommands[] = {
      .group = "generic",
      .since = "2.6.0",
      .complexity = "O(N) in the length of the value",
-     .summary = "Serializes a value for RESTORE. Redis 4.0 or later also accepts the payload, or Redis 7.0 or later for a stream.",
+     .summary = "Serializes a value for RESTORE. Redis 4.0 or later also accepts the payload, or "
+                "Redis 7.0 or later for a stream.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
     {.name = "object",

@@ -47,13 +47,13 @@ class PackThenWrite final : public Stages {
 
   void begin(Call& call) override {
     make_value(
-        call, kAsideBytesMin, [owned = owned_] { return encode_request(owned->request); },
+        call, kBackgroundBytesMin, [owned = owned_] { return encode_request(owned->request); },
         [this](Call& later, const Value& packed) {
-          ask_one(later,
-                  operation_of(later.session().key(arg(key_index_)), owned_->request, packed),
-                  [this](Call& answered, std::vector<Outcome>& outcomes) {
-                    render_(answered, outcomes.front());
-                  });
+          submit_one(later,
+                     operation_of(later.session().key(arg(key_index_)), owned_->request, packed),
+                     [this](Call& answered, std::vector<Outcome>& outcomes) {
+                       render_(answered, outcomes.front());
+                     });
         });
   }
 
@@ -65,7 +65,9 @@ class PackThenWrite final : public Stages {
 /// Returns whether to encode the request in the background. Consumer group commands are excluded,
 /// because their renderers read the encoded request from the reply slot.
 bool is_slow_to_pack(Call& call, const ElementRequest& request) {
-  const auto is_large = [](std::string_view argument) { return argument.size() >= kAsideBytesMin; };
+  const auto is_large = [](std::string_view argument) {
+    return argument.size() >= kBackgroundBytesMin;
+  };
   return std::ranges::any_of(request.arguments, is_large) && request.writes() &&
          (request.type != kTypeStream || call.spec().id == CommandId::kXadd) && call.may_wait() &&
          call.slot().task == nullptr;
@@ -81,7 +83,7 @@ Operation request_operation(const KeyRef& key, const ElementRequest& request, st
 void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer render,
                     size_t key_index) {
   if (is_slow_to_pack(call, request)) [[unlikely]] {
-    if (!call.must_be_alone()) {
+    if (!call.stall_until_first()) {
       call.start(std::make_unique<PackThenWrite>(request, render, key_index));
     }
     return;
@@ -100,7 +102,7 @@ ElementRequest request_of(Call& call, uint8_t type, ElementRequest::What what, s
   return request;
 }
 
-bool has_answer(Call& call, Outcome& outcome) {
+bool check_outcome(Call& call, Outcome& outcome) {
   return !call.failed(outcome);
 }
 
@@ -113,26 +115,26 @@ std::vector<std::string_view> items_of(const Outcome& outcome) {
   return items;
 }
 
-void tell_count_of(Call& call, Outcome& outcome) {
-  if (has_answer(call, outcome)) {
+void render_count_of(Call& call, Outcome& outcome) {
+  if (check_outcome(call, outcome)) {
     call.reply().integer(outcome.integer);
   }
 }
 
-void tell_applied(Call& call, Outcome& outcome) {
+void render_applied(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     call.reply().integer(outcome.applied ? 1 : 0);
   }
 }
 
-void tell_whether(Call& call, Outcome& outcome) {
-  if (has_answer(call, outcome)) {
+void render_exists(Call& call, Outcome& outcome) {
+  if (check_outcome(call, outcome)) {
     call.reply().integer(ItemReader(outcome.value.bytes()).next() ? 1 : 0);
   }
 }
 
-void tell_one(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_one(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   ItemReader items(outcome.value.bytes());
@@ -197,8 +199,8 @@ void write_page(std::string_view cursor, const std::vector<std::string_view>& it
 
 /// Redis checks the key before the options, so an invalid option is reported only if the key
 /// exists.
-void tell_flaw(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_scan_option_error(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   if (outcome.integer == 0) {
@@ -209,8 +211,8 @@ void tell_flaw(Call& call, Outcome& outcome) {
 }
 
 /// Replies with the elements that match the pattern, including hash values or scores.
-void tell_page(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_page(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   const std::vector<std::string_view> items = items_of(outcome);
@@ -237,15 +239,15 @@ void tell_page(Call& call, Outcome& outcome) {
 
 }  // namespace
 
-void tell_items(Call& call, Outcome& outcome) {
-  if (has_answer(call, outcome)) {
+void render_items(Call& call, Outcome& outcome) {
+  if (check_outcome(call, outcome)) {
     call.reply().array(ItemReader(outcome.value.bytes()).count());
     write_items(outcome, call.reply());
   }
 }
 
-void tell_items_as_set(Call& call, Outcome& outcome) {
-  if (has_answer(call, outcome)) {
+void render_items_as_set(Call& call, Outcome& outcome) {
+  if (check_outcome(call, outcome)) {
     call.reply().set(ItemReader(outcome.value.bytes()).count());
     write_items(outcome, call.reply());
   }
@@ -288,20 +290,20 @@ void run_element_scan(Call& call, uint8_t type) {
     return;
   }
   PageOptions options;
-  const std::string_view flaw = read_page_options(call, &options);
+  const std::string_view defect = read_page_options(call, &options);
   ElementRequest request;
   request.type = type;
-  if (!flaw.empty()) {
+  if (!defect.empty()) {
     request.what = ElementRequest::What::kCount;
-    call.slot().number = flaw == error_text::kSyntax ? 0 : 1;
-    submit_request(call, request, tell_flaw);
+    call.slot().number = defect == error_text::kSyntax ? 0 : 1;
+    submit_request(call, request, render_scan_option_error);
     return;
   }
   request.what = ElementRequest::What::kPage;
   request.cursor = *cursor;
   request.integer = options.count;
   request.arguments = {options.pattern};  // Only the renderer uses the pattern.
-  submit_request(call, request, tell_page);
+  submit_request(call, request, render_page);
 }
 
 }  // namespace kindred

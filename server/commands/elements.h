@@ -29,22 +29,22 @@ void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer r
                                         size_t first = 2);
 
 /// Checks that the operation succeeded. On failure, writes an error reply and returns false.
-[[nodiscard]] bool has_answer(Call& call, Outcome& outcome);
+[[nodiscard]] bool check_outcome(Call& call, Outcome& outcome);
 
 // These renderers are shared by the collection commands.
-void tell_count_of(Call& call, Outcome& outcome);  // Replies with the outcome's integer.
-void tell_applied(Call& call, Outcome& outcome);  // Replies 1 if the write was applied, else 0.
-void tell_whether(Call& call, Outcome& outcome);  // Replies 1 if the item exists, else 0.
-void tell_one(Call& call, Outcome& outcome);  // Replies with the only item, or null.
-void tell_items(Call& call, Outcome& outcome);  // Replies with an array of all items.
-void tell_items_as_set(Call& call, Outcome& outcome);
+void render_count_of(Call& call, Outcome& outcome);  // Replies with the outcome's integer.
+void render_applied(Call& call, Outcome& outcome);   // Replies 1 if the write was applied, else 0.
+void render_exists(Call& call, Outcome& outcome);    // Replies 1 if the item exists, else 0.
+void render_one(Call& call, Outcome& outcome);       // Replies with the only item, or null.
+void render_items(Call& call, Outcome& outcome);     // Replies with an array of all items.
+void render_items_as_set(Call& call, Outcome& outcome);
 
 /// Returns views of the outcome's items. A missing item becomes an empty string.
 [[nodiscard]] std::vector<std::string_view> items_of(const Outcome& outcome);
 
 struct RandomRenderers {
-  OutcomeRenderer one;  // Used if no count was given.
-  OutcomeRenderer names;  // Used if only a count was given.
+  OutcomeRenderer one;          // Used if no count was given.
+  OutcomeRenderer names;        // Used if only a count was given.
   OutcomeRenderer with_values;  // Used with WITHVALUES or WITHSCORES.
 };
 /// Implements HRANDFIELD and ZRANDMEMBER. `values_word` is the lowercase option that also requests

@@ -151,7 +151,7 @@ bool inspect_versions_command(Session& client, const ProcedureCommand& command,
   KeyAccess no_keys(hub, input->request, unused);
   session->begin({.user = client.shared_user(), .keys = &no_keys});
   // Marking the command as a Lua call keeps it off the background threads.
-  session->select(command.database, /*is_of_lua=*/true);
+  session->select(command.database, /*is_lua_call=*/true);
   session->run(*command.spec, command.args, command.version, command.spec->run);
   const Operation* const operation = session->blocked_operation();
   const bool is_for_leader =

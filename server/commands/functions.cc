@@ -27,10 +27,10 @@ constexpr size_t kLibraryBytesMax = size_t{1} << 20;
 
 /// Parses a library's source. On failure, writes an error reply and returns null.
 std::shared_ptr<Library> read_library(Call& call, std::string_view body) {
-  std::string flaw;
-  std::shared_ptr<Library> library = make_library(body, &flaw);
+  std::string defect;
+  std::shared_ptr<Library> library = make_library(body, &defect);
   if (library == nullptr) {
-    call.error("ERR " + flaw);
+    call.error("ERR " + defect);
   } else if (body.size() > kLibraryBytesMax) {
     call.error("ERR the library '" + library->name + "' is larger than 1 MB");
     return nullptr;
@@ -63,9 +63,9 @@ void run_function_load(Call& call) {
 }
 
 void run_function_delete(Call& call) {
-  auto news = call.hub().scripts().libraries().remove(call.arg(2), stamp_of(call));
-  if (news) {
-    tell_libraries(call, std::move(*news));
+  auto notifications = call.hub().scripts().libraries().remove(call.arg(2), stamp_of(call));
+  if (notifications) {
+    replicate_libraries(call, std::move(*notifications));
   } else {
     call.error("ERR Library not found");
   }
@@ -78,7 +78,7 @@ void run_function_flush(Call& call) {
              !is_word(call.arg(2), "async")) {
     call.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   } else {
-    tell_libraries(call, call.hub().scripts().libraries().flush(stamp_of(call)));
+    replicate_libraries(call, call.hub().scripts().libraries().flush(stamp_of(call)));
   }
 }
 
@@ -106,10 +106,10 @@ void run_function_restore(Call& call) {
     call.error("ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
     return;
   }
-  std::string flaw;
-  const auto bodies = rdb::decode_functions(call.arg(2), LibraryStore::kBytesMax, &flaw);
+  std::string defect;
+  const auto bodies = rdb::decode_functions(call.arg(2), LibraryStore::kBytesMax, &defect);
   if (!bodies) {
-    call.error("ERR " + flaw);
+    call.error("ERR " + defect);
     return;
   }
   std::vector<std::shared_ptr<Library>> libraries;

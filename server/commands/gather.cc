@@ -27,15 +27,15 @@ void Gather::ask_next(Call& call) {
     if (asked_ == total_) {
       return false;
     }
-    if (asked_ - wave_begin_ == kPartsMax) {
+    if (asked_ - batch_begin_ == kPartsMax) {
       if (answered_ != asked_) {
         return false;
       }
-      wave_begin_ = asked_;
+      batch_begin_ = asked_;
     }
     const size_t index = first_ + asked_ * stride_;
     const Operation next = operation(call, index);
-    const auto part = static_cast<uint32_t>(asked_ - wave_begin_);
+    const auto part = static_cast<uint32_t>(asked_ - batch_begin_);
     ++asked_;
     call.ask(next, part);
     return true;
@@ -48,7 +48,7 @@ void Gather::ask_next(Call& call) {
 
 void Gather::operation_done(Call& call, uint32_t part, Outcome& outcome) {
   ++answered_;
-  took(call, wave_begin_ + part, outcome);
+  took(call, batch_begin_ + part, outcome);
   ask_next(call);
 }
 

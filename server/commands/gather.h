@@ -50,11 +50,11 @@ class Gather : public Task {
   size_t total_ = 0;
   size_t asked_ = 0;
   size_t answered_ = 0;
-  size_t wave_begin_ = 0;  // The first key of the batch in flight.
+  size_t batch_begin_ = 0;  // The first key of the batch in flight.
   Pump pump_;
   bool ended_ = false;
   bool some_written_ = false;  // Whether any key may have been written.
-  Outcome failure_;  // The first failed outcome.
+  Outcome failure_;            // The first failed outcome.
 };
 
 }  // namespace kindred

@@ -7,8 +7,8 @@
 #include "replication/types/sorted_set.h"
 #include "server/commands/elements.h"
 #include "server/commands/families.h"
+#include "server/commands/geo_format.h"
 #include "server/commands/options.h"
-#include "server/commands/places.h"
 
 // Implements the basic geo commands. A location is a sorted set member whose score encodes its
 // coordinates (see geo_hash.h).
@@ -23,8 +23,8 @@ using What = ElementRequest::What;
 
 /// Calls `write(score)` for each requested member, or `none()` if the member is missing.
 template <typename Write, typename None>
-void tell_each(Call& call, Outcome& outcome, Write write, None none) {
-  if (!has_answer(call, outcome)) {
+void render_each(Call& call, Outcome& outcome, Write write, None none) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   ItemReader items(outcome.value.bytes());
@@ -39,21 +39,21 @@ void tell_each(Call& call, Outcome& outcome, Write write, None none) {
   }
 }
 
-void tell_points(Call& call, Outcome& outcome) {
-  tell_each(
+void render_points(Call& call, Outcome& outcome) {
+  render_each(
       call, outcome, [&](double score) { write_point(geo_point(score), call.reply()); },
       [&] { call.reply().null_array(); });
 }
 
-void tell_texts(Call& call, Outcome& outcome) {
-  tell_each(
+void render_texts(Call& call, Outcome& outcome) {
+  render_each(
       call, outcome, [&](double score) { call.reply().bulk(geo_text(score)); },
       [&] { call.reply().null(); });
 }
 
 /// Replies with the distance between two members. The slot's `number` holds the metres per unit.
-void tell_distance(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_distance(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   ItemReader items(outcome.value.bytes());
@@ -107,7 +107,7 @@ void run_geoadd(Call& call) {
     request.arguments.push_back(scores[i]);
     request.arguments.push_back(call.arg(first + 3 * i + 2));
   }
-  submit_request(call, request, tell_count_of);
+  submit_request(call, request, render_count_of);
 }
 
 void run_geodist(Call& call) {
@@ -122,15 +122,15 @@ void run_geodist(Call& call) {
   ElementRequest request = request_of(call, kTypeSortedSet, What::kFind, call.arg_count());
   request.arguments = {call.arg(2), call.arg(3)};
   call.slot().number = std::bit_cast<int64_t>(*unit);
-  submit_request(call, request, tell_distance);
+  submit_request(call, request, render_distance);
 }
 
 void run_geopos(Call& call) {
-  submit_request(call, request_of(call, kTypeSortedSet, What::kFind), tell_points);
+  submit_request(call, request_of(call, kTypeSortedSet, What::kFind), render_points);
 }
 
 void run_geohash(Call& call) {
-  submit_request(call, request_of(call, kTypeSortedSet, What::kFind), tell_texts);
+  submit_request(call, request_of(call, kTypeSortedSet, What::kFind), render_texts);
 }
 
 constexpr CommandSpec kGeoCommands[] = {

@@ -9,8 +9,8 @@
 #include "replication/types/sorted_set.h"
 #include "server/commands/elements.h"
 #include "server/commands/families.h"
+#include "server/commands/geo_format.h"
 #include "server/commands/options.h"
-#include "server/commands/places.h"
 #include "server/commands/store_members.h"
 
 // Implements GEOSEARCH, GEORADIUS and their variants. The search runs on the node that coordinates
@@ -21,7 +21,7 @@ namespace kindred {
 namespace {
 
 /// Each match consists of a name, a score and a distance.
-constexpr size_t kItemsAPlace = 3;
+constexpr size_t kItemsPerGeoMatch = 3;
 
 /// The flags for WITHDIST, WITHHASH and WITHCOORD, stored in the reply slot's `number`.
 enum GeoDetail : int64_t { kDistance = 1, kScore = 2, kPoint = 4 };
@@ -234,15 +234,15 @@ std::optional<SearchOptions> search_options(Call& call) {
 
 /// Checks that the member at the centre of the search exists. On failure, writes an error reply and
 /// returns false.
-bool has_places(Call& call, const Outcome& outcome) {
+bool check_center_member(Call& call, const Outcome& outcome) {
   if (outcome.integer == kNoSuchMember) {
     call.error("ERR could not decode requested zset member");
   }
   return outcome.integer != kNoSuchMember;
 }
 
-void tell_places_found(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome) || !has_places(call, outcome)) {
+void render_geo_matches(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome) || !check_center_member(call, outcome)) {
     return;
   }
   const std::vector<std::string_view> items = items_of(outcome);
@@ -250,8 +250,8 @@ void tell_places_found(Call& call, Outcome& outcome) {
   const auto has = [told](GeoDetail what) { return (told & what) != 0; };
   const size_t parts = 1 + (has(kDistance) ? 1 : 0) + (has(kScore) ? 1 : 0) + (has(kPoint) ? 1 : 0);
   ReplyWriter& reply = call.reply();
-  reply.array(items.size() / kItemsAPlace);
-  for (size_t i = 0; i + kItemsAPlace <= items.size(); i += kItemsAPlace) {
+  reply.array(items.size() / kItemsPerGeoMatch);
+  for (size_t i = 0; i + kItemsPerGeoMatch <= items.size(); i += kItemsPerGeoMatch) {
     if (parts > 1) {
       reply.array(parts);
     }
@@ -278,9 +278,9 @@ ElementRequest search_request(std::string_view search) {
 }
 
 /// Implements GEOSEARCHSTORE and GEORADIUS STORE, which store the matches in another sorted set.
-class StorePlaces final : public StoreMembers {
+class StoreGeoMatches final : public StoreMembers {
  public:
-  StorePlaces(const SearchOptions& options, size_t source_at)
+  StoreGeoMatches(const SearchOptions& options, size_t source_at)
       : search_(encode_search(options.search)),
         source_at_(source_at),
         store_at_(options.store_at),
@@ -289,21 +289,21 @@ class StorePlaces final : public StoreMembers {
  private:
   void begin(Call& call) override {
     const KeyRef source = operation(call, OpKind::kRead, source_at_).key;
-    ask_one(
-        call, request_operation(source, search_request(search_), &bytes_),
-        [this](Call& answered, std::vector<Outcome>& outcomes) {
-          if (!any_failed(answered, outcomes, false) && has_places(answered, outcomes.front())) {
-            found_ = std::move(outcomes.front());
-            store_found(answered);
-          }
-        });
+    submit_one(call, request_operation(source, search_request(search_), &bytes_),
+               [this](Call& answered, std::vector<Outcome>& outcomes) {
+                 if (!any_failed(answered, outcomes, false) &&
+                     check_center_member(answered, outcomes.front())) {
+                   found_ = std::move(outcomes.front());
+                   store_found(answered);
+                 }
+               });
   }
 
   void store_found(Call& call) {
     const std::vector<std::string_view> items = items_of(found_);
     std::vector<std::string_view> members;
     members.reserve(items.size());
-    for (size_t i = 0; i + kItemsAPlace <= items.size(); i += kItemsAPlace) {
+    for (size_t i = 0; i + kItemsPerGeoMatch <= items.size(); i += kItemsPerGeoMatch) {
       members.push_back(items[i]);
       members.push_back(items[i + value_at_]);
     }
@@ -324,12 +324,12 @@ void run_search(Call& call) {
   }
   if (options->store_at != 0) {
     const size_t source_at = call.spec().id == CommandId::kGeosearchstore ? 2 : 1;
-    call.start(std::make_unique<StorePlaces>(*options, source_at));
+    call.start(std::make_unique<StoreGeoMatches>(*options, source_at));
     return;
   }
   call.slot().number = options->told;
   const std::string search = encode_search(options->search);
-  submit_request(call, search_request(search), tell_places_found);
+  submit_request(call, search_request(search), render_geo_matches);
 }
 
 constexpr CommandSpec kGeoSearchCommands[] = {

@@ -20,8 +20,8 @@ ElementRequest hash_request(Call& call, What what, size_t first = 2) {
 // --- renderers ---
 
 /// Replies with every second item, starting at `first`, which selects either fields or values.
-void tell_half(Call& call, Outcome& outcome, size_t first) {
-  if (!has_answer(call, outcome)) {
+void render_half(Call& call, Outcome& outcome, size_t first) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   const std::vector<std::string_view> items = items_of(outcome);
@@ -31,16 +31,16 @@ void tell_half(Call& call, Outcome& outcome, size_t first) {
   }
 }
 
-void tell_fields(Call& call, Outcome& outcome) {
-  tell_half(call, outcome, 0);
+void render_fields(Call& call, Outcome& outcome) {
+  render_half(call, outcome, 0);
 }
 
-void tell_values(Call& call, Outcome& outcome) {
-  tell_half(call, outcome, 1);
+void render_values(Call& call, Outcome& outcome) {
+  render_half(call, outcome, 1);
 }
 
-void tell_map(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_map(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   const std::vector<std::string_view> items = items_of(outcome);
@@ -51,8 +51,8 @@ void tell_map(Call& call, Outcome& outcome) {
 }
 
 /// Replies to HRANDFIELD WITHVALUES, with pairs in RESP3 and a flat array in RESP2.
-void tell_pairs(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_pairs(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   const std::vector<std::string_view> items = items_of(outcome);
@@ -66,15 +66,15 @@ void tell_pairs(Call& call, Outcome& outcome) {
   }
 }
 
-void tell_length(Call& call, Outcome& outcome) {
-  if (has_answer(call, outcome)) {
+void render_length(Call& call, Outcome& outcome) {
+  if (check_outcome(call, outcome)) {
     const auto value = ItemReader(outcome.value.bytes()).next();
     call.reply().integer(static_cast<int64_t>(value ? value->size() : 0));
   }
 }
 
 /// Replies to HINCRBY and HINCRBYFLOAT, for which Redis has hash-specific error texts.
-void tell_sum(Call& call, Outcome& outcome) {
+void render_sum(Call& call, Outcome& outcome) {
   if (outcome.code == OutcomeCode::kNotAnInteger) {
     call.error("ERR hash value is not an integer");
   } else if (outcome.code == OutcomeCode::kNotAFloat) {
@@ -88,7 +88,7 @@ void tell_sum(Call& call, Outcome& outcome) {
   }
 }
 
-void tell_set(Call& call, Outcome& outcome) {
+void render_set(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -106,47 +106,47 @@ void run_hset(Call& call) {
     call.error(arity_error(call.spec()));
     return;
   }
-  submit_request(call, hash_request(call, What::kPut), tell_set);
+  submit_request(call, hash_request(call, What::kPut), render_set);
 }
 
 void run_hsetnx(Call& call) {
-  submit_request(call, hash_request(call, What::kPutIfAbsent), tell_count_of);
+  submit_request(call, hash_request(call, What::kPutIfAbsent), render_count_of);
 }
 
 void run_hdel(Call& call) {
-  submit_request(call, hash_request(call, What::kRemove), tell_count_of);
+  submit_request(call, hash_request(call, What::kRemove), render_count_of);
 }
 
 void run_hget(Call& call) {
-  submit_request(call, hash_request(call, What::kFind), tell_one);
+  submit_request(call, hash_request(call, What::kFind), render_one);
 }
 
 void run_hmget(Call& call) {
-  submit_request(call, hash_request(call, What::kFind), tell_items);
+  submit_request(call, hash_request(call, What::kFind), render_items);
 }
 
 void run_hexists(Call& call) {
-  submit_request(call, hash_request(call, What::kFind), tell_whether);
+  submit_request(call, hash_request(call, What::kFind), render_exists);
 }
 
 void run_hstrlen(Call& call) {
-  submit_request(call, hash_request(call, What::kFind), tell_length);
+  submit_request(call, hash_request(call, What::kFind), render_length);
 }
 
 void run_hlen(Call& call) {
-  submit_request(call, hash_request(call, What::kCount), tell_count_of);
+  submit_request(call, hash_request(call, What::kCount), render_count_of);
 }
 
 void run_hgetall(Call& call) {
-  submit_request(call, hash_request(call, What::kAll), tell_map);
+  submit_request(call, hash_request(call, What::kAll), render_map);
 }
 
 void run_hkeys(Call& call) {
-  submit_request(call, hash_request(call, What::kAll), tell_fields);
+  submit_request(call, hash_request(call, What::kAll), render_fields);
 }
 
 void run_hvals(Call& call) {
-  submit_request(call, hash_request(call, What::kAll), tell_values);
+  submit_request(call, hash_request(call, What::kAll), render_values);
 }
 
 void run_hincrby(Call& call) {
@@ -156,7 +156,7 @@ void run_hincrby(Call& call) {
   }
   ElementRequest request = hash_request(call, What::kIncrement);
   request.integer = *by;
-  submit_request(call, request, tell_sum);
+  submit_request(call, request, render_sum);
 }
 
 void run_hincrbyfloat(Call& call) {
@@ -169,11 +169,11 @@ void run_hincrbyfloat(Call& call) {
     call.error("ERR value is NaN or Infinity");
     return;
   }
-  submit_request(call, hash_request(call, What::kIncrementByFloat), tell_sum);
+  submit_request(call, hash_request(call, What::kIncrementByFloat), render_sum);
 }
 
 void run_hrandfield(Call& call) {
-  run_random_elements(call, kTypeHash, "withvalues", {tell_one, tell_fields, tell_pairs});
+  run_random_elements(call, kTypeHash, "withvalues", {render_one, render_fields, render_pairs});
 }
 
 void run_hscan(Call& call) {

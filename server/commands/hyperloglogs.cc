@@ -32,14 +32,14 @@ void write_count(Call& call, int64_t count) {
   }
 }
 
-void tell_pfadd(Call& call, Outcome& outcome) {
+void render_pfadd(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     write_count(call, outcome.integer);
   }
 }
 
 void run_pfadd(Call& call) {
-  submit_request(call, request_of(call, kTypeHyperLogLog, What::kAddHashed), tell_pfadd);
+  submit_request(call, request_of(call, kTypeHyperLogLog, What::kAddHashed), render_pfadd);
 }
 
 /// Merges the HyperLogLogs of several keys in any order. If several keys are invalid, it reports
@@ -103,11 +103,11 @@ void run_pfcount(Call& call) {
     call.start(std::make_unique<CountUnion>());
     return;
   }
-  const std::string question = encode_question({.what = StringQuestion::What::kDistinct});
+  const std::string question = encode_string_query({.what = StringQuery::What::kDistinct});
   Operation read = call.operation(OpKind::kRead);
   read.flags = op_flag::kWantAnswer;
   read.value = Value::borrowed(question);
-  call.submit(read, tell_pfadd);
+  call.submit(read, render_pfadd);
 }
 
 /// Implements PFMERGE. It reads the sources a few at a time, and merges their union into the
@@ -126,7 +126,7 @@ class MergeLogs final : public Stages {
     if (reads.empty()) {
       return write(call);
     }
-    ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {
         return;
       }
@@ -147,17 +147,17 @@ class MergeLogs final : public Stages {
     request.type = kTypeHyperLogLog;
     request.what = What::kMergeHashed;
     request.arguments = {payload};
-    ask_one(call, request_operation(operation(call, OpKind::kModify, 1).key, request, &bytes_),
-            [](Call& answered, std::vector<Outcome>& outcomes) {
-              if (any_failed(answered, outcomes, false)) {
-                return;
-              }
-              if (outcomes.front().integer < 0) {
-                write_count(answered, outcomes.front().integer);
-              } else {
-                answered.reply().ok();
-              }
-            });
+    submit_one(call, request_operation(operation(call, OpKind::kModify, 1).key, request, &bytes_),
+               [](Call& answered, std::vector<Outcome>& outcomes) {
+                 if (any_failed(answered, outcomes, false)) {
+                   return;
+                 }
+                 if (outcomes.front().integer < 0) {
+                   write_count(answered, outcomes.front().integer);
+                 } else {
+                   answered.reply().ok();
+                 }
+               });
   }
 
   size_t next_ = 2;  // The argument index of the next source key.

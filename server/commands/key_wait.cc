@@ -15,9 +15,9 @@ namespace {
 
 /// A blocked client renews its registration at this interval, plus jitter. Renewals are aligned to
 /// a common tick, because waking the thread costs more than sending the message.
-constexpr uint64_t kSayAgainMs = 1000;
-constexpr uint64_t kSayAgainSpreadMs = 400;
-constexpr uint64_t kSayAtOnceMs = 100;
+constexpr uint64_t kWaitRenewalMs = 1000;
+constexpr uint64_t kWaitRenewalJitterMs = 400;
+constexpr uint64_t kWaitRenewalTickMs = 100;
 
 constexpr std::string_view kUnblockedByClient = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
 constexpr std::string_view kUnblockedByStop =
@@ -28,7 +28,7 @@ constexpr std::string_view kUnblockedByStop =
 void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
   args_ = args;
   seen_.resize(terms_.keys);
-  if (!call.session().transaction().running() && !call.session().is_of_script()) {
+  if (!call.session().transaction().running() && !call.session().is_internal()) {
     hub_ = &call.hub();
     database_ = call.session().database();
     token_ = call.token(0);
@@ -43,21 +43,21 @@ void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
 
 void KeyWait::found_nothing(Call& call) {
   if (hub_ == nullptr) {
-    return tell_timeout_(call);
+    return render_timeout_(call);
   }
   if (end_ != WaitEnd::kNone || is_over(call)) {
-    return tell_end(call);
+    return render_end(call);
   }
   if (!woken_.empty()) {
     return try_again(call, std::exchange(woken_, {}));
   }
   is_trying_ = false;
   if (!has_waited()) {
-    turn_ = call.hub().take_turn();
-    say_of_all(AwaitPart::kBegin);
+    turn_ = call.hub().next_wait_ticket();
+    send_wait_for_all_keys(AwaitPart::kBegin);
   } else {
     for (const uint32_t key : tried_) {
-      say(AwaitPart::kBegin, key);
+      send_wait(AwaitPart::kBegin, key);
     }
   }
   tried_.clear();
@@ -65,10 +65,10 @@ void KeyWait::found_nothing(Call& call) {
 }
 
 bool KeyWait::is_client_gone(Call& call) const {
-  return hub_ != nullptr && (call.session().is_closed() || call.session().has_left_a_wait());
+  return hub_ != nullptr && (call.session().is_closed() || call.session().has_abandoned_wait());
 }
 
-void KeyWait::put_in_line(Operation* operation) const {
+void KeyWait::set_wait_position(Operation* operation) const {
   if (has_waited()) {
     operation->set_turn(turn_);
   } else if (is_behind_others()) {
@@ -76,7 +76,7 @@ void KeyWait::put_in_line(Operation* operation) const {
   }
 }
 
-bool KeyWait::passes_over(const Outcome& outcome) {
+bool KeyWait::should_keep_waiting(const Outcome& outcome) {
   switch (outcome.code) {
     case OutcomeCode::kWrongType:  // Another client may have changed the key's type.
       return has_waited();
@@ -116,19 +116,19 @@ void KeyWait::try_again(Call& call, std::vector<uint32_t> keys) {
   again_(call, keys);
 }
 
-void KeyWait::time_came(Call& call) {
+void KeyWait::on_timer(Call& call) {
   if (is_trying_) {
     return set_time(call);  // Let the attempt in flight finish first.
   }
   if (is_over(call)) {
-    return tell_end(call);
+    return render_end(call);
   }
   if (std::exchange(retries_, false) && !call.hub().is_paused()) {
     std::vector<uint32_t> all(terms_.keys);
     std::iota(all.begin(), all.end(), 0);
     return try_again(call, std::move(all));
   }
-  say_of_all(AwaitPart::kStill);
+  send_wait_for_all_keys(AwaitPart::kStill);
   set_time(call);
   if (terms_.checks && !call.hub().is_paused()) {
     try_again(call, {});
@@ -137,21 +137,21 @@ void KeyWait::time_came(Call& call) {
 
 void KeyWait::owners_changed(Call&) {
   if (!is_trying_) {
-    say_of_all(AwaitPart::kBegin);
+    send_wait_for_all_keys(AwaitPart::kBegin);
   }
 }
 
 void KeyWait::end_wait(Call& call, WaitEnd why) {
   end_ = why;
   if (why == WaitEnd::kGone && has_waited()) {
-    call.session().note_left_a_wait();
+    call.session().mark_wait_abandoned();
   }
   if (!is_trying_) {
-    tell_end(call);
+    render_end(call);
   }
 }
 
-void KeyWait::say(AwaitPart part, uint32_t key) {
+void KeyWait::send_wait(AwaitPart part, uint32_t key) {
   Await wait;
   wait.part = part;
   wait.type = terms_.type;
@@ -164,18 +164,18 @@ void KeyWait::say(AwaitPart part, uint32_t key) {
   hub_->service().await(token_ + key % kPartsMax, wait);
 }
 
-void KeyWait::say_of_all(AwaitPart part) {
+void KeyWait::send_wait_for_all_keys(AwaitPart part) {
   for (uint32_t key = 0; key < terms_.keys; ++key) {
-    say(part, key);
+    send_wait(part, key);
   }
 }
 
 void KeyWait::set_time(Call& call) {
   const uint64_t now_ms = call.service().mono_ms();
-  const uint64_t due_ms = now_ms + kSayAgainMs + call.hub().random() % kSayAgainSpreadMs;
-  const uint64_t next_ms = (due_ms / kSayAtOnceMs + 1) * kSayAtOnceMs;
+  const uint64_t due_ms = now_ms + kWaitRenewalMs + call.hub().random() % kWaitRenewalJitterMs;
+  const uint64_t next_ms = (due_ms / kWaitRenewalTickMs + 1) * kWaitRenewalTickMs;
   const uint64_t end_ms = ends_ms_ > now_ms ? ends_ms_ : next_ms;
-  call.hub().await_time(call.session(), std::min(next_ms, end_ms));
+  call.hub().set_wait_timer(call.session(), std::min(next_ms, end_ms));
 }
 
 bool KeyWait::is_over(Call& call) const {
@@ -184,21 +184,21 @@ bool KeyWait::is_over(Call& call) const {
 
 void KeyWait::replied() {
   if (has_waited()) {
-    say_of_all(AwaitPart::kEnd);
+    send_wait_for_all_keys(AwaitPart::kEnd);
   }
 }
 
-void KeyWait::tell_end(Call& call) {
+void KeyWait::render_end(Call& call) {
   call.slot().started_us = call.service().mono_us();
   if (end_ == WaitEnd::kGone) {
-    call.session().note_left_a_wait();
+    call.session().mark_wait_abandoned();
   }
   if (end_ == WaitEnd::kUnblocked) {
     call.error(kUnblockedByClient);
   } else if (end_ == WaitEnd::kStopping) {
     call.error(kUnblockedByStop);
   } else {
-    tell_timeout_(call);
+    render_timeout_(call);
   }
 }
 

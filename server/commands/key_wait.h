@@ -31,19 +31,19 @@ class KeyWait final : public Waiter {
     uint8_t type = 0;  // The data type to wait for.
     /// Whether the command consumes elements, so that each goes to only one client.
     bool takes = true;
-    size_t first_key = 1;  // The argument index of the first key.
-    size_t keys = 1;  // The number of keys.
+    size_t first_key = 1;     // The argument index of the first key.
+    size_t keys = 1;          // The number of keys.
     uint64_t timeout_ms = 0;  // The timeout, or 0 to wait forever.
-    bool checks = false;  // Whether to also call `again`, with no keys, about once a second.
+    bool checks = false;      // Whether to also call `again`, with no keys, about once a second.
   };
   /// Starts another attempt. `keys` holds the zero-based numbers of the keys that caused the
   /// wake-up. Other keys may have data too.
   using Again = std::function<void(Call& call, std::span<const uint32_t> keys)>;
   /// Writes the reply for a timeout.
-  using TellTimeout = void (*)(Call& call);
+  using TimeoutRenderer = void (*)(Call& call);
 
-  KeyWait(const Terms& terms, Again again, TellTimeout tell_timeout)
-      : terms_(terms), again_(std::move(again)), tell_timeout_(tell_timeout) {}
+  KeyWait(const Terms& terms, Again again, TimeoutRenderer render_timeout)
+      : terms_(terms), again_(std::move(again)), render_timeout_(render_timeout) {}
 
   /// Prepares the wait. `args` are the command's arguments, which must outlive this object.
   void begin(Call& call, std::span<const std::string_view> args);
@@ -56,34 +56,34 @@ class KeyWait final : public Waiter {
   void saw(uint32_t key, Stamp stamp) { seen_[key] = stamp; }
   /// Tags a consuming operation with the client's position among the blocked clients. A first
   /// attempt finds nothing if other clients are already waiting, because they have priority.
-  void put_in_line(Operation* operation) const;
+  void set_wait_position(Operation* operation) const;
   /// Returns whether a client that is already blocked should keep waiting after this error, because
   /// nothing was consumed and a later attempt may succeed.
-  bool passes_over(const Outcome& outcome);
+  bool should_keep_waiting(const Outcome& outcome);
   bool is_behind_others() const { return hub_ != nullptr && terms_.takes && !has_waited(); }
   bool has_waited() const { return turn_ != 0; }
 
  private:
   void woken(Call& call, uint32_t part) override;
-  void time_came(Call& call) override;
+  void on_timer(Call& call) override;
   void owners_changed(Call& call) override;
   void end_wait(Call& call, WaitEnd why) override;
   void replied() override;
 
   void try_again(Call& call, std::vector<uint32_t> keys);
-  void say(AwaitPart part, uint32_t key);
-  void say_of_all(AwaitPart part);
+  void send_wait(AwaitPart part, uint32_t key);
+  void send_wait_for_all_keys(AwaitPart part);
   void set_time(Call& call);
   bool is_over(Call& call) const;
-  void tell_end(Call& call);
+  void render_end(Call& call);
 
   Terms terms_;
   Again again_;
-  TellTimeout tell_timeout_;
+  TimeoutRenderer render_timeout_;
   std::span<const std::string_view> args_;
   SessionHub* hub_ = nullptr;  // Null if the command may not block.
-  ClientToken token_ = 0;  // The token of the first key.
-  uint64_t ends_ms_ = 0;  // The monotonic deadline, or 0 for none.
+  ClientToken token_ = 0;      // The token of the first key.
+  uint64_t ends_ms_ = 0;       // The monotonic deadline, or 0 for none.
   uint64_t turn_ = 0;  // The arrival ticket (Await::since), or 0 before the command first blocks.
   uint8_t database_ = 0;
   bool is_trying_ = true;
@@ -91,7 +91,7 @@ class KeyWait final : public Waiter {
   WaitEnd end_ = WaitEnd::kNone;
   std::vector<uint32_t> tried_;  // The keys tried since the command last blocked.
   std::vector<uint32_t> woken_;  // The keys whose wake-ups arrived during an attempt.
-  std::vector<Stamp> seen_;  // The highest timestamp seen in each key.
+  std::vector<Stamp> seen_;      // The highest timestamp seen in each key.
 };
 
 /// Parses a timeout in seconds and returns it in milliseconds. On failure, writes an error reply

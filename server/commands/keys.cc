@@ -16,19 +16,19 @@ namespace kindred {
 
 namespace {
 
-void tell_count(Call& call, Outcome& outcome) {
+void render_count(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     call.reply().integer(outcome.integer);
   }
 }
 
-void tell_whether_found(Call& call, Outcome& outcome) {
+void render_whether_found(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     call.reply().integer(found_sibling(outcome, call.now_ms()) != nullptr ? 1 : 0);
   }
 }
 
-void tell_type(Call& call, Outcome& outcome) {
+void render_type(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -42,7 +42,7 @@ void tell_type(Call& call, Outcome& outcome) {
 
 /// Replies to TTL, PTTL, EXPIRETIME and PEXPIRETIME. The result is -2 for a missing key and -1 for
 /// a key without an expiry time. Seconds are rounded to the nearest integer.
-void tell_expiry(Call& call, Outcome& outcome) {
+void render_expiry(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -93,7 +93,7 @@ class CountMany final : public Gather {
 };
 
 /// Returns the field of `terms` that an NX, XX, GT or LT option sets, or null for any other text.
-bool* expire_condition(std::string_view text, string_change::ExpireTerms* terms) {
+bool* expire_condition(std::string_view text, string_change::ExpireConditions* terms) {
   return is_word(text, "nx")   ? &terms->if_none
          : is_word(text, "xx") ? &terms->if_any
          : is_word(text, "gt") ? &terms->if_later
@@ -102,7 +102,7 @@ bool* expire_condition(std::string_view text, string_change::ExpireTerms* terms)
 }
 
 /// Parses the conditions of EXPIRE. On failure, writes an error reply and returns false.
-bool expire_conditions(Call& call, string_change::ExpireTerms* terms) {
+bool expire_conditions(Call& call, string_change::ExpireConditions* terms) {
   for (size_t i = 3; i < call.arg_count(); ++i) {
     bool* const term = expire_condition(call.arg(i), terms);
     if (term == nullptr) {
@@ -173,22 +173,22 @@ class Wait final : public Task {
 };
 
 /// Reads a key's metadata without its value.
-void ask_about(Call& call, OutcomeRenderer tell) {
+void read_key_metadata(Call& call, OutcomeRenderer tell) {
   Operation operation = call.operation(OpKind::kRead);
   operation.flags = op_flag::kWithoutValues;
   call.submit(operation, tell);
 }
 
 void run_type(Call& call) {
-  ask_about(call, tell_type);
+  read_key_metadata(call, render_type);
 }
 
 void run_ttl(Call& call) {
-  ask_about(call, tell_expiry);
+  read_key_metadata(call, render_expiry);
 }
 
 void run_persist(Call& call) {
-  call.submit(call.modification(string_change::Persist{}), tell_applied);
+  call.submit(call.modification(string_change::Persist{}), render_applied);
 }
 
 void run_expire(Call& call) {
@@ -210,12 +210,12 @@ void run_expire(Call& call) {
   }
   // Use at least 1, because 0 means no expiry. Any time in the past deletes the key.
   expire.at_ms = static_cast<uint64_t>(std::max<int64_t>(*at_ms, 1));
-  call.submit(call.modification(expire), tell_applied);
+  call.submit(call.modification(expire), render_applied);
 }
 
 void run_del(Call& call) {
   if (call.arg_count() == 2) {
-    call.submit(call.modification(string_change::Delete{}), tell_count);
+    call.submit(call.modification(string_change::Delete{}), render_count);
     return;
   }
   call.start(std::make_unique<DeleteMany>());
@@ -223,7 +223,7 @@ void run_del(Call& call) {
 
 void run_exists(Call& call) {
   if (call.arg_count() == 2) {
-    ask_about(call, tell_whether_found);
+    read_key_metadata(call, render_whether_found);
     return;
   }
   call.start(std::make_unique<CountMany>());
@@ -457,7 +457,8 @@ constexpr CommandSpec kKeysCommands[] = {
      .group = "generic",
      .since = "3.0.0",
      .complexity = "O(1)",
-     .summary = "Waits until the connection's last write has reached a number of additional replicas, and returns how many it has reached.",
+     .summary = "Waits until the connection's last write has reached a number of additional "
+                "replicas, and returns how many it has reached.",
      .syntax = "numreplicas timeout",
      .tips = "request_policy:all_shards response_policy:agg_min"},
 };

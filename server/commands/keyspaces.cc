@@ -5,7 +5,7 @@
 #include <string>
 #include <utility>
 
-#include "replication/keyspace/keyspace_words.h"
+#include "replication/keyspace/keyspace_parser.h"
 #include "server/commands/databases.h"
 #include "server/commands/families.h"
 #include "server/commands/handlers.h"
@@ -22,13 +22,13 @@ class ChangeKeyspaces final : public Task {
   explicit ChangeKeyspaces(KeyspaceRequest request) : request_(std::move(request)) {}
 
   void start(Call& call) override {
-    tells_count_ = request_.kind == KeyspaceRequest::kDelete;
-    call.ask_service([&](NodeService& service, ClientToken token) {
+    returns_count_ = request_.kind == KeyspaceRequest::kDelete;
+    call.call_service([&](NodeService& service, ClientToken token) {
       service.change_keyspaces(token, std::move(request_));
     });
   }
   void number_done(Call& call, uint64_t count) override {
-    if (tells_count_) {
+    if (returns_count_) {
       call.reply().integer(static_cast<int64_t>(count));
     } else {
       call.reply().ok();
@@ -38,7 +38,7 @@ class ChangeKeyspaces final : public Task {
 
  private:
   KeyspaceRequest request_;
-  bool tells_count_ = false;
+  bool returns_count_ = false;
 };
 
 /// Writes a keyspace's settings. For n, r and w, 0 means the default. For ttl, 0 means no expiry.
@@ -57,17 +57,17 @@ void write_keyspace(ReplyWriter& reply, const Keyspace& keyspace) {
 }
 
 /// Returns the replication factor that a pattern inherits if it does not set its own.
-uint32_t copies_around(const ClusterDocument& cluster, std::string_view pattern) {
+uint32_t inherited_replicas(const ClusterConfig& cluster, std::string_view pattern) {
   Keyspaces others = cluster.keyspaces;
   remove_keyspace(others, pattern);
-  return copies_wanted(others, pattern, cluster.replicas);
+  return replication_factor_for(others, pattern, cluster.replicas);
 }
 
 void run_keyspace_set(Call& call) {
   KeyspaceRequest request;
   const std::string wrong = parse_keyspace(
       call.args().subspan(2),
-      copies_around(*call.service().cluster(), full_pattern(call.database_id(), call.arg(2))),
+      inherited_replicas(*call.service().cluster(), full_pattern(call.database_id(), call.arg(2))),
       &request.keyspace, call.database_id());
   if (!wrong.empty()) {
     return call.error("ERR " + wrong);
@@ -164,7 +164,8 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
      .group = "keyspace",
      .since = "0.1.0",
      .complexity = "O(N) in the number of partitions",
-     .summary = "Configures the keys that match a pattern, which is a key name or a prefix followed by *. Omitted options take their defaults.",
+     .summary = "Configures the keys that match a pattern, which is a key name or a prefix "
+                "followed by *. Omitted options take their defaults.",
      .syntax = "pattern [N copies] [R copies] [W copies] [REGISTERS <ON | OFF>] [RESOLVER name] "
                "[TTL milliseconds] [TOGETHER parts]"},
 };
@@ -176,7 +177,8 @@ constexpr CommandSpec kKeyspacesCommands[] = {
      .group = "keyspace",
      .since = "0.1.0",
      .complexity = "Depends on the subcommand",
-     .summary = "Configures replication, quorums, conflict resolution, TTL and colocation by key pattern.",
+     .summary =
+         "Configures replication, quorums, conflict resolution, TTL and colocation by key pattern.",
      .subcommands = kKeyspaceSubcommands},
 };
 

@@ -20,12 +20,12 @@ struct Sum {
   SessionStats stats;
 };
 
-class TellHistograms final : public Task {
+class LatencyHistogramTask final : public Task {
  public:
-  explicit TellHistograms(std::vector<const CommandSpec*> specs) : specs_(std::move(specs)) {}
+  explicit LatencyHistogramTask(std::vector<const CommandSpec*> specs) : specs_(std::move(specs)) {}
 
   void start(Call& call) override {
-    call.ask_service([&](NodeService& service, ClientToken token) {
+    call.call_service([&](NodeService& service, ClientToken token) {
       service.visit_hubs(token, [sum = sum_](SessionHub& hub) {
         const std::lock_guard lock(sum->mutex);
         sum->stats.add(hub.stats());
@@ -98,7 +98,7 @@ void run_latency_histogram(Call& call) {
       add_with_subcommands(*spec, &specs);
     }
   }
-  call.start(std::make_unique<TellHistograms>(std::move(specs)));
+  call.start(std::make_unique<LatencyHistogramTask>(std::move(specs)));
 }
 
 /// LATENCY LATEST and LATENCY HISTORY always return an empty array.
@@ -116,7 +116,8 @@ void run_latency_graph(Call& call) {
 
 void run_latency_doctor(Call& call) {
   call.reply().verbatim("txt",
-                        "Kindred does not monitor latency spikes. Use LATENCY HISTOGRAM for command latencies and SLOWLOG GET for the slowest commands.\n");
+                        "Kindred does not monitor latency spikes. Use LATENCY HISTOGRAM for "
+                        "command latencies and SLOWLOG GET for the slowest commands.\n");
 }
 
 constexpr CommandSpec kLatencySubcommands[] = {

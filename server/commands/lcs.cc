@@ -102,8 +102,9 @@ class Lcs final : public Stages {
  private:
   void begin(Call& call) override {
     const auto reads = both_reads(call);
-    ask_all(call, reads,
-            [this](Call& answered, std::vector<Outcome>& outcomes) { tell(answered, outcomes); });
+    submit_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
+      tell(answered, outcomes);
+    });
   }
 
   std::array<Operation, 2> both_reads(Call& call) const {
@@ -136,13 +137,13 @@ class Lcs final : public Stages {
     std::vector<LcsMatch> matches;
     const std::string common = table.trace(&matches);
     if (options_.with_ranges) {
-      tell_matches(table.length(), matches, call.reply());
+      render_matches(table.length(), matches, call.reply());
     } else {
       call.reply().bulk(common);
     }
   }
 
-  void tell_matches(uint32_t length, std::vector<LcsMatch>& matches, ReplyWriter& reply) const {
+  void render_matches(uint32_t length, std::vector<LcsMatch>& matches, ReplyWriter& reply) const {
     std::erase_if(matches, [&](const LcsMatch& match) {
       return options_.length_min > 0 && match.length() < options_.length_min;
     });

@@ -12,16 +12,16 @@ using Pause = ScriptRunner::Pause;
 
 /// The load timeout, in time slices of one millisecond. A library only has to register its
 /// functions.
-constexpr int kTurnsMax = 500;
+constexpr int kLoadTimeSlicesMax = 500;
 
-class TellLibraries final : public Task {
+class ReplicateLibraries final : public Task {
  public:
-  explicit TellLibraries(LibraryNews news)
-      : news_(std::make_shared<LibraryNews>(std::move(news))) {}
+  explicit ReplicateLibraries(LibraryUpdate notifications)
+      : notifications_(std::make_shared<LibraryUpdate>(std::move(notifications))) {}
 
   void start(Call& call) override {
-    call.ask_service([this](NodeService& service, ClientToken token) {
-      service.tell_libraries(token, std::move(news_));
+    call.call_service([this](NodeService& service, ClientToken token) {
+      service.replicate_libraries(token, std::move(notifications_));
     });
   }
   void status_done(Call& call, std::string& error) override {
@@ -33,13 +33,13 @@ class TellLibraries final : public Task {
   }
 
  private:
-  std::shared_ptr<const LibraryNews> news_;
+  std::shared_ptr<const LibraryUpdate> notifications_;
 };
 
 }  // namespace
 
-void tell_libraries(Call& call, LibraryNews news) {
-  call.start(std::make_unique<TellLibraries>(std::move(news)));
+void replicate_libraries(Call& call, LibraryUpdate notifications) {
+  call.start(std::make_unique<ReplicateLibraries>(std::move(notifications)));
 }
 
 LibraryStamp stamp_of(Call& call) {
@@ -65,36 +65,36 @@ void LoadLibraries::start(Call& call) {
     call.error("TRYAGAIN too many scripts are running on this node, nothing was applied");
     return;
   }
-  go_on(call);
+  advance(call);
 }
 
 void LoadLibraries::number_done(Call& call, uint64_t) {
-  go_on(call);
+  advance(call);
 }
 
-void LoadLibraries::go_on(Call& call) {
+void LoadLibraries::advance(Call& call) {
   ScriptRunner& runner = *runner_;
-  std::string flaw;
+  std::string defect;
   while (next_ < libraries_.size()) {
     if (!runner.is_loading()) {
       turns_ = 0;
-      if (!runner.start_load(libraries_[next_], &flaw)) {
-        fail(call, flaw);
+      if (!runner.start_load(libraries_[next_], &defect)) {
+        fail(call, defect);
         return;
       }
     }
     if (runner.resume() != Pause::kEnd) {
-      if (++turns_ == kTurnsMax) {
+      if (++turns_ == kLoadTimeSlicesMax) {
         runner.abort("FUNCTION LOAD timeout");
       }
-      call.wait_turn();
+      call.yield_task();
       return;
     }
     if (!take_functions(call)) {
       return;
     }
     if (next_ < libraries_.size()) {
-      call.wait_turn();
+      call.yield_task();
       return;
     }
   }
@@ -103,9 +103,9 @@ void LoadLibraries::go_on(Call& call) {
 
 bool LoadLibraries::take_functions(Call& call) {
   ScriptRunner& runner = *runner_;
-  std::string flaw;
-  if (!runner.end_load(&flaw)) {
-    fail(call, flaw);
+  std::string defect;
+  if (!runner.end_load(&defect)) {
+    fail(call, defect);
     return false;
   }
   libraries_[next_]->functions = runner.take_functions();
@@ -117,8 +117,8 @@ bool LoadLibraries::take_functions(Call& call) {
   return true;
 }
 
-void LoadLibraries::fail(Call& call, const std::string& flaw) {
-  call.error("ERR " + flaw);
+void LoadLibraries::fail(Call& call, const std::string& defect) {
+  call.error("ERR " + defect);
 }
 
 /// Redis quotes the name in errors from FUNCTION LOAD, but not in those from FUNCTION RESTORE.
@@ -134,10 +134,12 @@ void LoadLibraries::add(Call& call) {
   } else if (!change.function.empty()) {
     fail(call, "Function " + change.function + " already exists");
   } else if (!change.has_room) {
-    call.error("OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");
+    call.error(
+        "OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");
   } else {
-    call.ask_service([&](NodeService& service, ClientToken token) {
-      service.tell_libraries(token, std::make_shared<LibraryNews>(std::move(change.news)));
+    call.call_service([&](NodeService& service, ClientToken token) {
+      service.replicate_libraries(token,
+                                  std::make_shared<LibraryUpdate>(std::move(change.notifications)));
     });
   }
 }

@@ -28,10 +28,10 @@ class LoadLibraries final : public Task {
   void status_done(Call& call, std::string& error) override;
 
  private:
-  void go_on(Call& call);
+  void advance(Call& call);
   bool take_functions(Call& call);
   void add(Call& call);
-  void fail(Call& call, const std::string& flaw);
+  void fail(Call& call, const std::string& defect);
   std::string name_for_error(const std::string& name) const;
 
   WorkerScripts& scripts_;
@@ -40,11 +40,11 @@ class LoadLibraries final : public Task {
   LibraryStore::Policy policy_;
   From from_;
   size_t next_ = 0;  // The index of the library that is loading.
-  int turns_ = 0;  // The number of time slices that this library has used.
+  int turns_ = 0;    // The number of time slices that this library has used.
 };
 
 /// Persists and replicates a change of the libraries, and then replies OK.
-void tell_libraries(Call& call, LibraryNews news);
+void replicate_libraries(Call& call, LibraryUpdate notifications);
 
 /// Returns the timestamp for a library change that this node makes now.
 [[nodiscard]] LibraryStamp stamp_of(Call& call);

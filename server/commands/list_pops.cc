@@ -33,7 +33,7 @@ class PopElements final : public PopFirst {
   }
 
   /// Pushes the elements back in reverse, which restores their original order.
-  ElementRequest request_back(const Items& items) const override {
+  ElementRequest restore_request(const Items& items) const override {
     ElementRequest request;
     request.type = kTypeList;
     request.what = What::kPush;
@@ -80,7 +80,7 @@ void run_bpop(Call& call) {
 }
 
 /// Handles BLMOVE and BRPOPLPUSH.
-void move_when_there(Call& call, ListEnd from, ListEnd to) {
+void run_blocking_move(Call& call, ListEnd from, ListEnd to) {
   const auto timeout_ms = wait_seconds(call, call.arg_count() - 1);
   if (!timeout_ms) {
     return;
@@ -96,12 +96,12 @@ void run_blmove(Call& call) {
   const auto from = list_end_argument(call, 3);
   const auto to = from ? list_end_argument(call, 4) : std::nullopt;
   if (to) {
-    move_when_there(call, *from, *to);
+    run_blocking_move(call, *from, *to);
   }
 }
 
 void run_brpoplpush(Call& call) {
-  move_when_there(call, ListEnd::kLast, ListEnd::kFirst);
+  run_blocking_move(call, ListEnd::kLast, ListEnd::kFirst);
 }
 
 constexpr CommandSpec kListPopsCommands[] = {
@@ -193,7 +193,8 @@ constexpr CommandSpec kListPopsCommands[] = {
      .group = "list",
      .since = "2.2.0",
      .complexity = "O(N) in the number of elements",
-     .summary = "Moves the last element of a list to the head of another. Blocks while the source is empty.",
+     .summary = "Moves the last element of a list to the head of another. Blocks while the source "
+                "is empty.",
      .syntax = "source destination timeout",
      .deprecated_since = "6.2.0",
      .replaced_by = "BLMOVE with RIGHT and LEFT"},

@@ -31,7 +31,7 @@ void run_push(Call& call) {
   const bool is_for_existing = id == CommandId::kLpushx || id == CommandId::kRpushx;
   request.cursor =
       (is_at_first ? push_flag::kAtFirst : 0) | (is_for_existing ? push_flag::kIfListExists : 0);
-  submit_request(call, request, tell_count_of);
+  submit_request(call, request, render_count_of);
 }
 
 void run_linsert(Call& call) {
@@ -43,16 +43,16 @@ void run_linsert(Call& call) {
   ElementRequest request = list_request(call, What::kInsertAt, 3);
   constexpr uint64_t kChanceMax = uint64_t{1} << 32;
   request.cursor = (call.hub().random() % kChanceMax) << 1U | (is_after ? 1U : 0U);
-  submit_request(call, request, tell_count_of);
+  submit_request(call, request, render_count_of);
 }
 
 // --- pops ---
 
-void tell_taken(Call& call, Outcome& outcome) {
+void render_taken(Call& call, Outcome& outcome) {
   if (outcome.code == OutcomeCode::kOk && outcome.integer == 0) {
     call.reply().null_array();
   } else {
-    tell_items(call, outcome);
+    render_items(call, outcome);
   }
 }
 
@@ -67,7 +67,7 @@ void run_pop(Call& call) {
       static_cast<uint64_t>(call.spec().id == CommandId::kLpop ? ListEnd::kFirst : ListEnd::kLast);
   request.integer = 1;
   if (call.arg_count() == 2) {
-    submit_request(call, request, tell_one);
+    submit_request(call, request, render_one);
     return;
   }
   const auto count = parse_int64(call.arg(2));
@@ -76,7 +76,7 @@ void run_pop(Call& call) {
     return;
   }
   request.integer = *count;
-  submit_request(call, request, tell_taken);
+  submit_request(call, request, render_taken);
 }
 
 void run_lmove(Call& call) {
@@ -94,8 +94,8 @@ void run_rpoplpush(Call& call) {
 // --- access by index ---
 
 /// Redis checks the key before the index, so an invalid index is reported only if the key exists.
-void tell_flaw_of_place(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_index_error(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   if (outcome.integer > 0) {
@@ -109,24 +109,24 @@ void tell_flaw_of_place(Call& call, Outcome& outcome) {
 
 /// Parses the index in argument 2. If it is invalid, submits a read that decides the reply, and
 /// returns nullopt.
-std::optional<int64_t> place_argument(Call& call) {
+std::optional<int64_t> list_index_argument(Call& call) {
   const auto place = parse_int64(call.arg(2));
   if (!place) {
-    submit_request(call, list_request(call, What::kCount, call.arg_count()), tell_flaw_of_place);
+    submit_request(call, list_request(call, What::kCount, call.arg_count()), render_index_error);
   }
   return place;
 }
 
 void run_lindex(Call& call) {
-  if (const auto place = place_argument(call); place) {
+  if (const auto place = list_index_argument(call); place) {
     ElementRequest request = list_request(call, What::kListRange, call.arg_count());
     request.integer = *place;
     request.cursor = static_cast<uint64_t>(*place);
-    submit_request(call, request, tell_one);
+    submit_request(call, request, render_one);
   }
 }
 
-void tell_whether_set(Call& call, Outcome& outcome) {
+void render_whether_set(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -138,18 +138,18 @@ void tell_whether_set(Call& call, Outcome& outcome) {
 }
 
 void run_lset(Call& call) {
-  if (const auto place = place_argument(call); place) {
+  if (const auto place = list_index_argument(call); place) {
     ElementRequest request = list_request(call, What::kSetAt, 3);
     request.integer = *place;
-    submit_request(call, request, tell_whether_set);
+    submit_request(call, request, render_whether_set);
   }
 }
 
 void run_llen(Call& call) {
-  submit_request(call, list_request(call, What::kCount, 2), tell_count_of);
+  submit_request(call, list_request(call, What::kCount, 2), render_count_of);
 }
 
-void tell_trimmed(Call& call, Outcome& outcome) {
+void render_trimmed(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     call.reply().ok();
   }
@@ -167,7 +167,7 @@ void run_on_range(Call& call) {
       list_request(call, trims ? What::kTrim : What::kListRange, call.arg_count());
   request.integer = *first;
   request.cursor = static_cast<uint64_t>(*last);
-  submit_request(call, request, trims ? tell_trimmed : tell_items);
+  submit_request(call, request, trims ? render_trimmed : render_items);
 }
 
 // --- search by value ---
@@ -179,7 +179,7 @@ void run_lrem(Call& call) {
   }
   ElementRequest request = list_request(call, What::kRemoveEqual, 3);
   request.integer = *count;
-  submit_request(call, request, tell_count_of);
+  submit_request(call, request, render_count_of);
 }
 
 struct FindOptions {
@@ -226,8 +226,8 @@ std::optional<FindOptions> find_options(Call& call) {
   return options;
 }
 
-void tell_positions(Call& call, Outcome& outcome) {
-  if (has_answer(call, outcome)) {
+void render_positions(Call& call, Outcome& outcome) {
+  if (check_outcome(call, outcome)) {
     const std::vector<std::string_view> places = items_of(outcome);
     call.reply().array(places.size());
     for (const std::string_view place : places) {
@@ -236,8 +236,8 @@ void tell_positions(Call& call, Outcome& outcome) {
   }
 }
 
-void tell_place(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_position(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   if (const std::vector<std::string_view> places = items_of(outcome); !places.empty()) {
@@ -257,7 +257,7 @@ void run_lpos(Call& call) {
   const std::string compared_max = std::to_string(options->compared_max);
   request.integer = options->rank;
   request.arguments = {call.arg(2), count, compared_max};
-  submit_request(call, request, options->count ? tell_positions : tell_place);
+  submit_request(call, request, options->count ? render_positions : render_position);
 }
 
 constexpr CommandSpec kListsCommands[] = {

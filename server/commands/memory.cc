@@ -46,7 +46,7 @@ constexpr MemoryField kMemoryFields[] = {
 };
 
 /// Returns the sum of the numbers that follow each occurrence of `mark` in `text`.
-double sum_behind(const std::string& text, const std::string& mark) {
+double sum_numbers_after(const std::string& text, const std::string& mark) {
   double sum = 0;
   for (size_t at = text.find(mark); at != std::string::npos; at = text.find(mark, at + 1)) {
     sum += std::strtod(text.c_str() + at + mark.size(), nullptr);
@@ -57,13 +57,13 @@ double sum_behind(const std::string& text, const std::string& mark) {
 class MemoryStats final : public Task {
  public:
   void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) {
+    call.call_service([](NodeService& service, ClientToken token) {
       service.info(token, {"memory", "keyspace"});
     });
   }
   void text_done(Call& call, std::string& info) override {
     const auto number_of = [&info](std::string_view field) {
-      return sum_behind(info, std::string("\n").append(field).append(":"));
+      return sum_numbers_after(info, std::string("\n").append(field).append(":"));
     };
     ReplyWriter& reply = call.reply();
     reply.map(std::size(kMemoryFields) + 2);
@@ -72,7 +72,7 @@ class MemoryStats final : public Task {
       reply.bulk(field.name);
       field.is_fraction ? reply.number(number) : reply.integer(static_cast<int64_t>(number));
     }
-    const double keys = sum_behind(info, ":keys=");
+    const double keys = sum_numbers_after(info, ":keys=");
     reply.bulk("keys.count");
     reply.integer(static_cast<int64_t>(keys));
     reply.bulk("keys.bytes-per-key");
@@ -84,7 +84,7 @@ class MemoryStats final : public Task {
 constexpr size_t kKeyOverheadBytes = 64;
 
 /// Replies with a size estimate, based on either the key's full state or a string's length.
-void tell_memory(Call& call, Outcome& outcome) {
+void render_memory(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -104,18 +104,18 @@ void tell_memory(Call& call, Outcome& outcome) {
 class MemoryUsage final : public Stages {
  private:
   void begin(Call& call) override {
-    question_ = encode_question({.what = StringQuestion::What::kLength});
+    question_ = encode_string_query({.what = StringQuery::What::kLength});
     Operation length = operation(call, OpKind::kRead, 2);
     // Request the state too, so that the conflict resolver does not hide siblings.
     length.flags = op_flag::kWantAnswer | op_flag::kWantState;
     length.value = Value::borrowed(question_);
-    ask_one(call, length, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_one(call, length, [this](Call& answered, std::vector<Outcome>& outcomes) {
       Outcome& outcome = outcomes.front();
       if (outcome.code == OutcomeCode::kWrongType ||
           (outcome.is_answered && outcome.state.siblings.size() > 1)) {
         fetch(answered);
       } else {
-        tell_memory(answered, outcome);
+        render_memory(answered, outcome);
       }
     });
   }
@@ -123,8 +123,8 @@ class MemoryUsage final : public Stages {
   void fetch(Call& call) {
     Operation all = operation(call, OpKind::kRead, 2);
     all.flags = op_flag::kWantState;
-    ask_one(call, all, [](Call& answered, std::vector<Outcome>& outcomes) {
-      tell_memory(answered, outcomes.front());
+    submit_one(call, all, [](Call& answered, std::vector<Outcome>& outcomes) {
+      render_memory(answered, outcomes.front());
     });
   }
 
@@ -141,9 +141,10 @@ void run_memory_doctor(Call& call) {
   constexpr size_t kWorthALook = size_t{64} << 20;
   const bool is_scattered = heap.fordblks > used && heap.fordblks > kWorthALook;
   call.reply().verbatim(
-      "txt", is_scattered
-                 ? "More than half of the allocator's memory is unused. Run MEMORY PURGE to release it.\n"
-                 : "Nothing to report.\n");
+      "txt",
+      is_scattered
+          ? "More than half of the allocator's memory is unused. Run MEMORY PURGE to release it.\n"
+          : "Nothing to report.\n");
 }
 
 void run_memory_malloc_stats(Call& call) {

@@ -41,40 +41,41 @@ std::optional<ListEnd> list_end_argument(Call& call, size_t index) {
 }
 
 void MoveElement::begin(Call& call) {
-  ask_one(call,
-          request_operation(call.session().key(arg(1)), request_at(What::kListEnd, from_), &bytes_),
-          [this](Call& answered, std::vector<Outcome>& outcomes) {
-            if (answered.failed(outcomes.front())) {
-              return;
-            }
-            const std::vector<std::string_view> items = items_of(outcomes.front());
-            if (items.empty()) {
-              return answered.reply().null();
-            }
-            element_ = items.front();
-            push(answered);
-          });
+  submit_one(
+      call,
+      request_operation(call.session().key(arg(1)), request_at(What::kListEnd, from_), &bytes_),
+      [this](Call& answered, std::vector<Outcome>& outcomes) {
+        if (answered.failed(outcomes.front())) {
+          return;
+        }
+        const std::vector<std::string_view> items = items_of(outcomes.front());
+        if (items.empty()) {
+          return answered.reply().null();
+        }
+        element_ = items.front();
+        push(answered);
+      });
 }
 
 void MoveElement::push(Call& call) {
   ElementRequest request = push_at(to_);
   request.arguments = {element_};
-  ask_one(call, request_operation(call.session().key(arg(2)), request, &bytes_),
-          [this](Call& answered, std::vector<Outcome>& outcomes) {
-            if (!answered.failed(outcomes.front())) {
-              pop(answered);
-            }
-          });
+  submit_one(call, request_operation(call.session().key(arg(2)), request, &bytes_),
+             [this](Call& answered, std::vector<Outcome>& outcomes) {
+               if (!answered.failed(outcomes.front())) {
+                 pop(answered);
+               }
+             });
 }
 
 void MoveElement::pop(Call& call) {
-  ask_one(call,
-          request_operation(call.session().key(arg(1)), request_at(What::kPop, from_), &bytes_),
-          [this](Call& answered, std::vector<Outcome>& outcomes) {
-            if (!any_failed(answered, outcomes, true)) {
-              answered.reply().bulk(element_);
-            }
-          });
+  submit_one(call,
+             request_operation(call.session().key(arg(1)), request_at(What::kPop, from_), &bytes_),
+             [this](Call& answered, std::vector<Outcome>& outcomes) {
+               if (!any_failed(answered, outcomes, true)) {
+                 answered.reply().bulk(element_);
+               }
+             });
 }
 
 }  // namespace kindred

@@ -3,7 +3,7 @@
 #include <optional>
 #include <string>
 
-#include "replication/types/list_places.h"
+#include "replication/types/list_positions.h"
 #include "server/commands/elements.h"
 #include "server/commands/stages.h"
 

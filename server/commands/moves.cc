@@ -48,7 +48,7 @@ class CopyTo : public Stages {
   void begin(Call& call) final {
     Operation read = operation(call, OpKind::kRead, 1);
     read.flags = op_flag::kWantState | op_flag::kWantResolved;
-    ask_one(call, read, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_one(call, read, [this](Call& answered, std::vector<Outcome>& outcomes) {
       write(answered, outcomes.front());
     });
   }
@@ -79,7 +79,7 @@ class CopyTo : public Stages {
       write.expire_at_ms = shown.expire_at_ms;
     }
     write.flags = target_.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
-    ask_one(call, write, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_one(call, write, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {
         return;
       }
@@ -123,7 +123,7 @@ class CopyKey final : public CopyTo {
 
 class Rename final : public CopyTo {
  public:
-  explicit Rename(CopyTarget target) : CopyTo(target), tells_number_(target.only_if_absent) {}
+  explicit Rename(CopyTarget target) : CopyTo(target), returns_number_(target.only_if_absent) {}
 
  private:
   void source_missing(Call& call) override {
@@ -134,32 +134,32 @@ class Rename final : public CopyTo {
   void copied(Call& call) override {
     Operation remove = operation(call, OpKind::kModify, 1);
     pack_change(string_change::Delete{}, &remove);
-    ask_one(call, remove, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_one(call, remove, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (!any_failed(answered, outcomes, true)) {
         done(answered);
       }
     });
   }
   void done(Call& call) const {
-    if (tells_number_) {
+    if (returns_number_) {
       call.reply().integer(1);
     } else {
       call.reply().ok();
     }
   }
 
-  bool tells_number_;
+  bool returns_number_;
 };
 
 /// Handles renaming a key to itself, which only checks that the key exists.
-void rename_to_itself(Call& call, bool tells_number) {
-  read_then(call, 1, [tells_number](Call& answered, Outcome& outcome) {
+void rename_to_itself(Call& call, bool returns_number) {
+  read_then(call, 1, [returns_number](Call& answered, Outcome& outcome) {
     if (answered.failed(outcome)) {
       return;
     }
     if (found_sibling(outcome, answered.now_ms()) == nullptr) {
       answered.error(error_text::kNoSuchKey);
-    } else if (tells_number) {
+    } else if (returns_number) {
       answered.reply().integer(0);
     } else {
       answered.reply().ok();
@@ -178,7 +178,7 @@ class SetManyIfAbsent final : public Stages {
     }
     Operation read = operation(call, OpKind::kRead, index);
     read.flags = op_flag::kWithoutValues;
-    ask_one(call, read, [this, index](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_one(call, read, [this, index](Call& answered, std::vector<Outcome>& outcomes) {
       if (answered.failed(outcomes.front())) {
         return;
       }
@@ -199,15 +199,16 @@ class SetManyIfAbsent final : public Stages {
     pack_change(string_change::ConditionalSet{.value = Value::borrowed(arg(index + 1)),
                                               .terms = {.if_absent = if_absent}},
                 &write);
-    ask_one(call, write, [this, index, if_absent](Call& answered, std::vector<Outcome>& outcomes) {
-      if (any_failed(answered, outcomes, index > 1)) {
-        return;
-      }
-      if (if_absent && !outcomes.front().applied) {
-        return write_from(answered, index, /*if_absent=*/false);
-      }
-      write_from(answered, index + 2);
-    });
+    submit_one(call, write,
+               [this, index, if_absent](Call& answered, std::vector<Outcome>& outcomes) {
+                 if (any_failed(answered, outcomes, index > 1)) {
+                   return;
+                 }
+                 if (if_absent && !outcomes.front().applied) {
+                   return write_from(answered, index, /*if_absent=*/false);
+                 }
+                 write_from(answered, index + 2);
+               });
   }
 };
 

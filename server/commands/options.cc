@@ -115,7 +115,7 @@ class StringWords {
   size_t take(Call& call, size_t index) {
     const std::string_view word = call.arg(index);
     if (command_ == StringCommand::kSet) {
-      string_change::SetTerms& terms = options_.terms;
+      string_change::SetConditions& terms = options_.terms;
       if (is_word(word, "nx") && !terms.if_present) {
         return note(&terms.if_absent);
       }
@@ -123,7 +123,7 @@ class StringWords {
         return note(&terms.if_present);
       }
       if (is_word(word, "get")) {
-        return note(&terms.tells_old);
+        return note(&terms.returns_old);
       }
       if (is_word(word, "keepttl") && expiry_index_ == 0) {
         return note(&terms.keeps_expiry);
@@ -262,7 +262,7 @@ bool take_quorum(Call& call, size_t index, QuorumSpec* quorum) {
     call.error("ERR " + name + " must be " + (may_be_zero ? "at least 0" : "at least 1"));
     return false;
   }
-  const ClusterDocument* cluster = call.hub().cluster();
+  const ClusterConfig* cluster = call.hub().cluster();
   constexpr size_t kKey = 1;  // Every command with quorum options has its key here.
   const int64_t replicas =
       cluster == nullptr ? 1 : cluster->replicas_of(call.session().key(call.arg(kKey)).partition);

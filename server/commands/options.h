@@ -14,7 +14,7 @@ namespace kindred {
 
 /// Describes the format of an expiry argument.
 struct TimeArgument {
-  bool in_seconds = false;  // If false, the unit is milliseconds.
+  bool in_seconds = false;   // If false, the unit is milliseconds.
   bool is_absolute = false;  // Whether the value is a Unix time rather than a TTL.
 };
 
@@ -37,7 +37,7 @@ struct TimeArgument {
 
 /// The options of SET and GETEX.
 struct StringOptions {
-  string_change::SetTerms terms;
+  string_change::SetConditions terms;
   bool persist = false;
   uint64_t expire_at_ms = 0;
 };

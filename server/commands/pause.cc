@@ -19,7 +19,7 @@ class AtAllHubs final : public Task {
   explicit AtAllHubs(NodeService::HubVisit visit) : visit_(std::move(visit)) {}
 
   void start(Call& call) override {
-    call.ask_service([&](NodeService& service, ClientToken token) {
+    call.call_service([&](NodeService& service, ClientToken token) {
       service.visit_hubs(token, std::move(visit_));
     });
   }

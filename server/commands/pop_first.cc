@@ -54,8 +54,8 @@ void PopFirst::begin(Call& call) {
     wait_.emplace(
         terms,
         [this](Call& woken, std::span<const uint32_t> keys) {
-          promising_.assign(keys.begin(), keys.end());
-          std::sort(promising_.begin(), promising_.end());
+          woken_keys_.assign(keys.begin(), keys.end());
+          std::sort(woken_keys_.begin(), woken_keys_.end());
           try_all(woken);
         },
         [](Call& late) { late.reply().null_array(); });
@@ -71,7 +71,7 @@ void PopFirst::try_all(Call& call) {
   next_ = 0;
   keys_.clear();
   if (options_.keys > 1) {
-    return look_at(call, 0);
+    return check_sizes(call, 0);
   }
   keys_.push_back(0);
   try_next(call);
@@ -79,7 +79,7 @@ void PopFirst::try_all(Call& call) {
 
 /// Checks the sizes of many keys in parallel, since most are usually empty. A key that woke the
 /// client is tried even if it looks empty, because a plain read may not see the write yet.
-void PopFirst::look_at(Call& call, size_t first) {
+void PopFirst::check_sizes(Call& call, size_t first) {
   ElementRequest count;
   count.type = request().type;
   count.what = ElementRequest::What::kCount;
@@ -94,15 +94,15 @@ void PopFirst::look_at(Call& call, size_t first) {
   for (Operation& look : looks) {
     look.value = Value::borrowed(bytes_);
   }
-  ask_all(call, looks, [this, first, end](Call& answered, std::vector<Outcome>& outcomes) {
+  submit_all(call, looks, [this, first, end](Call& answered, std::vector<Outcome>& outcomes) {
     for (size_t key = first; key < end; ++key) {
       const Outcome& told = outcomes[key - first];
       const bool is_empty = told.code == OutcomeCode::kOk && told.is_answered && told.integer == 0;
-      if (!is_empty || std::binary_search(promising_.begin(), promising_.end(), key)) {
+      if (!is_empty || std::binary_search(woken_keys_.begin(), woken_keys_.end(), key)) {
         keys_.push_back(static_cast<uint32_t>(key));
       }
     }
-    looked_at_ = end;
+    checked_keys_ = end;
     try_next(answered);
   });
 }
@@ -111,21 +111,21 @@ Operation PopFirst::take(Call& call, uint32_t key) {
   const KeyRef ref = operation(call, OpKind::kModify, options_.first_key + key).key;
   Operation operation = request_operation(ref, request(), &bytes_);
   if (wait_) {
-    wait_->put_in_line(&operation);
+    wait_->set_wait_position(&operation);
   }
   return operation;
 }
 
 void PopFirst::try_next(Call& call) {
   if (next_ == keys_.size()) {
-    if (looked_at_ < options_.keys && options_.keys > 1) {
-      return look_at(call, looked_at_);
+    if (checked_keys_ < options_.keys && options_.keys > 1) {
+      return check_sizes(call, checked_keys_);
     }
     wait_ ? wait_->found_nothing(call) : call.reply().null_array();
     return;
   }
   const uint32_t key = keys_[next_++];
-  ask_one(call, take(call, key), [this, key](Call& answered, std::vector<Outcome>& outcomes) {
+  submit_one(call, take(call, key), [this, key](Call& answered, std::vector<Outcome>& outcomes) {
     took(answered, key, outcomes.front());
   });
 }
@@ -138,7 +138,7 @@ void PopFirst::took(Call& call, uint32_t key, Outcome& outcome) {
     // must be popped before those of later keys.
     return wait_->found_nothing(call);
   }
-  if (has_failed ? wait_ && wait_->passes_over(outcome) : items.empty()) {
+  if (has_failed ? wait_ && wait_->should_keep_waiting(outcome) : items.empty()) {
     return try_next(call);
   }
   if (call.failed(outcome)) {
@@ -152,8 +152,8 @@ void PopFirst::took(Call& call, uint32_t key, Outcome& outcome) {
 
 void PopFirst::put_back(Call& call, uint32_t key, const Items& items) {
   const KeyRef ref = operation(call, OpKind::kModify, options_.first_key + key).key;
-  ask_one(call, request_operation(ref, request_back(items), &bytes_),
-          [](Call& answered, std::vector<Outcome>&) { answered.reply().null_array(); });
+  submit_one(call, request_operation(ref, restore_request(items), &bytes_),
+             [](Call& answered, std::vector<Outcome>&) { answered.reply().null_array(); });
 }
 
 }  // namespace kindred

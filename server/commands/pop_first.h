@@ -44,7 +44,7 @@ class PopFirst : public Stages {
   virtual ElementRequest request() const = 0;
   /// Returns the request that restores popped elements if the client has disconnected. It may point
   /// into `items`.
-  virtual ElementRequest request_back(const Items& items) const = 0;
+  virtual ElementRequest restore_request(const Items& items) const = 0;
   /// Writes the reply for the `items` that were popped from `key`.
   virtual void tell(Call& call, std::string_view key, const Items& items) = 0;
 
@@ -53,7 +53,7 @@ class PopFirst : public Stages {
 
   Operation take(Call& call, uint32_t key);
   void try_all(Call& call);
-  void look_at(Call& call, size_t first);
+  void check_sizes(Call& call, size_t first);
   void try_next(Call& call);
   void took(Call& call, uint32_t key, Outcome& outcome);
   void put_back(Call& call, uint32_t key, const Items& items);
@@ -61,11 +61,11 @@ class PopFirst : public Stages {
   PopOptions options_;
   std::optional<uint64_t> timeout_ms_;
   std::optional<KeyWait> wait_;
-  std::vector<uint32_t> keys_;  // The zero-based numbers of the keys to try.
-  std::vector<uint32_t> promising_;  // The keys that woke the client.
+  std::vector<uint32_t> keys_;        // The zero-based numbers of the keys to try.
+  std::vector<uint32_t> woken_keys_;  // The keys that woke the client.
   size_t next_ = 0;
-  size_t looked_at_ = 0;  // How many keys have had their size checked.
-  std::string bytes_;  // The storage for the encoded request in flight.
+  size_t checked_keys_ = 0;  // How many keys have had their size checked.
+  std::string bytes_;        // The storage for the encoded request in flight.
 };
 
 /// Starts a blocking pop, such as BLMPOP, whose timeout is in argument `timeout_index`.

@@ -14,36 +14,36 @@ namespace kindred {
 
 namespace {
 
-ListenKind listen_kind_of(CommandId id) {
+SubscriptionKind subscription_kind_of(CommandId id) {
   switch (id) {
     case CommandId::kPsubscribe:
     case CommandId::kPunsubscribe:
-      return ListenKind::kPattern;
+      return SubscriptionKind::kPattern;
     case CommandId::kSsubscribe:
     case CommandId::kSunsubscribe:
     case CommandId::kSpublish:
     case CommandId::kPubsubShardchannels:
     case CommandId::kPubsubShardnumsub:
-      return ListenKind::kShardChannel;
+      return SubscriptionKind::kShardChannel;
     default:
-      return ListenKind::kChannel;
+      return SubscriptionKind::kChannel;
   }
 }
 
 /// Returns the subscription count for a reply. Channels and patterns are counted together, and
 /// shard channels separately.
-int64_t counted_channels(const Session& session, ListenKind kind) {
-  const ListenedNames& names = session.listened();
-  const size_t count =
-      kind == ListenKind::kShardChannel
-          ? names.of(kind).size()
-          : names.of(ListenKind::kChannel).size() + names.of(ListenKind::kPattern).size();
+int64_t counted_channels(const Session& session, SubscriptionKind kind) {
+  const Subscriptions& names = session.subscriptions();
+  const size_t count = kind == SubscriptionKind::kShardChannel
+                           ? names.of(kind).size()
+                           : names.of(SubscriptionKind::kChannel).size() +
+                                 names.of(SubscriptionKind::kPattern).size();
   return static_cast<int64_t>(count);
 }
 
 /// Writes one confirmation, such as ["subscribe", name, count]. It is a push message, so CLIENT
 /// REPLY OFF does not suppress it.
-void tell_change(Call& call, ListenKind kind, const std::string* name) {
+void render_change(Call& call, SubscriptionKind kind, const std::string* name) {
   call.slot().suppressed = false;
   ReplyWriter& reply = call.reply();
   reply.push(3);
@@ -58,22 +58,22 @@ void tell_change(Call& call, ListenKind kind, const std::string* name) {
 
 /// Sends a PUBLISH or PUBSUB query to all nodes. A message is handed to the subscribers before the
 /// publisher receives its reply.
-class AskListeners final : public Task {
+class PubSubQuery final : public Task {
  public:
-  AskListeners(Call& call, Question::Kind kind, std::span<const std::string_view> words)
+  PubSubQuery(Call& call, PollQuery::Kind kind, std::span<const std::string_view> words)
       : question_{kind,
-                  listen_kind_of(call.spec().id) == ListenKind::kShardChannel,
-                  {words.begin(), words.end() - (kind == Question::Kind::kPublish ? 1 : 0)}} {
-    if (kind == Question::Kind::kPublish) {
+                  subscription_kind_of(call.spec().id) == SubscriptionKind::kShardChannel,
+                  {words.begin(), words.end() - (kind == PollQuery::Kind::kPublish ? 1 : 0)}} {
+    if (kind == PollQuery::Kind::kPublish) {
       question_.add_message(words.back());
     }
   }
 
   void start(Call& call) override {
-    Question asked = question_.kind == Question::Kind::kListeners
-                         ? question_
-                         : std::exchange(question_, {question_.kind});
-    call.ask_service(
+    PollQuery asked = question_.kind == PollQuery::Kind::kListeners
+                          ? question_
+                          : std::exchange(question_, {question_.kind});
+    call.call_service(
         [&](NodeService& service, ClientToken token) { service.poll(token, std::move(asked)); });
   }
 
@@ -81,20 +81,20 @@ class AskListeners final : public Task {
     Tally tally = unpack_tally(packed);
     ReplyWriter& reply = call.reply();
     switch (question_.kind) {
-      case Question::Kind::kChannels:
+      case PollQuery::Kind::kChannels:
         reply.array(tally.size());
         for (const auto& [name, count] : tally) {
           reply.bulk(name);
         }
         break;
-      case Question::Kind::kListeners:
+      case PollQuery::Kind::kListeners:
         reply.array(2 * question_.words.size());
         for (const std::string& name : question_.words) {
           reply.bulk(name);
           reply.integer(static_cast<int64_t>(tally[name]));
         }
         break;
-      case Question::Kind::kPatterns:
+      case PollQuery::Kind::kPatterns:
         reply.integer(static_cast<int64_t>(tally.size()));
         break;
       default:
@@ -103,41 +103,41 @@ class AskListeners final : public Task {
   }
 
  private:
-  Question question_;  // After start(), this keeps only the parts that the reply needs.
+  PollQuery question_;  // After start(), this keeps only the parts that the reply needs.
 };
 
 void run_subscribe(Call& call) {
-  const ListenKind kind = listen_kind_of(call.spec().id);
+  const SubscriptionKind kind = subscription_kind_of(call.spec().id);
   for (size_t i = 1; i < call.arg_count(); ++i) {
     const std::string name(call.arg(i));
     call.session().listen(kind, name);
-    tell_change(call, kind, &name);
+    render_change(call, kind, &name);
   }
 }
 
 void run_unsubscribe(Call& call) {
-  const ListenKind kind = listen_kind_of(call.spec().id);
+  const SubscriptionKind kind = subscription_kind_of(call.spec().id);
   Session& session = call.session();
   std::vector<std::string> names;
   for (size_t i = 1; i < call.arg_count(); ++i) {
     names.emplace_back(call.arg(i));
   }
   if (names.empty()) {
-    const ListenedNames::Names& all = session.listened().of(kind);
+    const Subscriptions::Names& all = session.subscriptions().of(kind);
     names.assign(all.begin(), all.end());
   }
   if (names.empty()) {
-    tell_change(call, kind, nullptr);
+    render_change(call, kind, nullptr);
   }
   for (const std::string& name : names) {
-    session.listen_no_more(kind, name);
-    tell_change(call, kind, &name);
+    session.unsubscribe(kind, name);
+    render_change(call, kind, &name);
   }
 }
 
 void run_publish(Call& call) {
   call.start(
-      std::make_unique<AskListeners>(call, Question::Kind::kPublish, call.args().subspan(1)));
+      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kPublish, call.args().subspan(1)));
 }
 
 void run_pubsub_channels(Call& call) {
@@ -148,17 +148,17 @@ void run_pubsub_channels(Call& call) {
   }
   const std::string_view pattern = call.arg_count() == 3 ? call.arg(2) : "*";
   call.start(
-      std::make_unique<AskListeners>(call, Question::Kind::kChannels, std::span(&pattern, 1)));
+      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kChannels, std::span(&pattern, 1)));
 }
 
 void run_pubsub_numsub(Call& call) {
   call.start(
-      std::make_unique<AskListeners>(call, Question::Kind::kListeners, call.args().subspan(2)));
+      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kListeners, call.args().subspan(2)));
 }
 
 void run_pubsub_numpat(Call& call) {
   call.start(
-      std::make_unique<AskListeners>(call, Question::Kind::kPatterns, call.args().subspan(2)));
+      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kPatterns, call.args().subspan(2)));
 }
 
 constexpr CommandSpec kPubsubSubcommands[] = {
@@ -253,7 +253,8 @@ constexpr CommandSpec kPubsubCommands[] = {
      .group = "pubsub",
      .since = "2.0.0",
      .complexity = "O(N) in the number of subscribers and patterns",
-     .summary = "Sends a message to a channel's subscribers on all nodes, and returns their number. Delivery is at most once.",
+     .summary = "Sends a message to a channel's subscribers on all nodes, and returns their "
+                "number. Delivery is at most once.",
      .syntax = "channel message"},
     {.name = "pubsub",
      .id = CommandId::kPubsub,
@@ -288,7 +289,8 @@ constexpr CommandSpec kPubsubCommands[] = {
      .group = "pubsub",
      .since = "7.0.0",
      .complexity = "O(N) in the number of subscribers",
-     .summary = "Sends a message to a shard channel's subscribers on all nodes. Delivery is at most once.",
+     .summary =
+         "Sends a message to a shard channel's subscribers on all nodes. Delivery is at most once.",
      .syntax = "shardchannel message"},
     {.name = "ssubscribe",
      .id = CommandId::kSsubscribe,

@@ -49,7 +49,7 @@ StringRead read_string(Call& call, const Outcome& outcome, std::string_view* val
 
 namespace {
 
-void tell_results(const Outcome& outcome, Call& call) {
+void render_results(const Outcome& outcome, Call& call) {
   std::vector<BitfieldResult> results;
   if (!decode_results(outcome.value.bytes(), &results)) {
     call.error("ERR could not decode the response from the coordinating node");
@@ -59,9 +59,9 @@ void tell_results(const Outcome& outcome, Call& call) {
 }
 
 /// Encodes the DUMP payload of a large value on a background thread.
-class TellPayload final : public Stages {
+class DumpPayloadTask final : public Stages {
  public:
-  TellPayload(uint8_t type, Value contents) : type_(type), contents_(std::move(contents)) {}
+  DumpPayloadTask(uint8_t type, Value contents) : type_(type), contents_(std::move(contents)) {}
 
   bool holds_arguments() const override { return false; }
   void begin(Call& call) override {
@@ -78,32 +78,32 @@ class TellPayload final : public Stages {
   Value contents_;
 };
 
-void tell_payload(Call& call, const Outcome& outcome) {
+void render_payload(Call& call, const Outcome& outcome) {
   const auto type = static_cast<uint8_t>(outcome.integer);
-  if (outcome.value.size() < kAsideBytesMin || !call.may_wait()) {
+  if (outcome.value.size() < kBackgroundBytesMin || !call.may_wait()) {
     return call.reply().bulk(rdb::encode_payload(type, outcome.value.bytes()));
   }
-  auto task = std::make_unique<TellPayload>(type, Value::kept(outcome.value.bytes()));
-  TellPayload& telling = *task;
+  auto task = std::make_unique<DumpPayloadTask>(type, Value::kept(outcome.value.bytes()));
+  DumpPayloadTask& telling = *task;
   call.slot().task = std::move(task);
   telling.begin(call);
 }
 
-void tell_answer(Call& call, Outcome& outcome) {
-  StringQuestion question;
-  // Decoding cannot fail, because ask_string() encoded the query.
-  static_cast<void>(decode_question(call.slot().key, &question));
+void render_answer(Call& call, Outcome& outcome) {
+  StringQuery question;
+  // Decoding cannot fail, because submit_string_query() encoded the query.
+  static_cast<void>(decode_string_query(call.slot().key, &question));
   if (call.failed(outcome)) {
     return;
   }
   switch (question.what) {
-    case StringQuestion::What::kBitfield:
-      return tell_results(outcome, call);
-    case StringQuestion::What::kRange:
-    case StringQuestion::What::kEncoding:
+    case StringQuery::What::kBitfield:
+      return render_results(outcome, call);
+    case StringQuery::What::kRange:
+    case StringQuery::What::kEncoding:
       return outcome.has_value ? call.reply().bulk(outcome.value.bytes()) : call.reply().null();
-    case StringQuestion::What::kContents:
-      return outcome.has_value ? tell_payload(call, outcome) : call.reply().null();
+    case StringQuery::What::kContents:
+      return outcome.has_value ? render_payload(call, outcome) : call.reply().null();
     default:
       return call.reply().integer(outcome.integer);
   }
@@ -122,12 +122,12 @@ void write_results(const std::vector<BitfieldResult>& results, ReplyWriter& repl
   }
 }
 
-void ask_string(Call& call, const StringQuestion& question, size_t key_index) {
-  call.slot().key = encode_question(question);
+void submit_string_query(Call& call, const StringQuery& question, size_t key_index) {
+  call.slot().key = encode_string_query(question);
   Operation operation = call.operation(OpKind::kRead, key_index);
   operation.flags = op_flag::kWantAnswer;
   operation.value = Value::borrowed(call.slot().key);
-  call.submit(operation, tell_answer);
+  call.submit(operation, render_answer);
 }
 
 bool find_string(Call& call, Outcome& outcome, Value* value) {

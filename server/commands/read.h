@@ -23,7 +23,7 @@ namespace kindred {
 [[nodiscard]] std::optional<uint8_t> type_named(std::string_view name);
 
 enum class StringRead : uint8_t {
-  kFailed,  // An error reply has been written.
+  kFailed,   // An error reply has been written.
   kMissing,  // The key does not exist, and `value` is empty.
   kFound,
 };
@@ -40,6 +40,6 @@ void write_results(const std::vector<BitfieldResult>& results, ReplyWriter& repl
 
 /// Submits a query, such as a length or range, about the key at argument `key_index`, and replies
 /// with the result.
-void ask_string(Call& call, const StringQuestion& question, size_t key_index = 1);
+void submit_string_query(Call& call, const StringQuery& question, size_t key_index = 1);
 
 }  // namespace kindred

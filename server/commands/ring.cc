@@ -36,30 +36,30 @@ std::string directive_text(Call& call, std::string_view name) {
 class Status final : public Task {
  public:
   void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) { service.ring_figures(token); });
+    call.call_service([](NodeService& service, ClientToken token) { service.ring_metrics(token); });
   }
 
-  void ring_figures_done(Call& call, RingFigures& figures) override {
+  void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot) override {
     const RingView view = ring_view(call);
     write_ring_status(call.reply(), view,
                       {.read_quorum = directive_number(call, "read-quorum"),
                        .write_quorum = directive_number(call, "write-quorum"),
                        .sloppy_quorum = directive_text(call, "sloppy-quorum") == "yes",
-                       .hints = hint_count(figures)});
+                       .hints = hint_count(metrics_snapshot)});
   }
 };
 
 class Hints final : public Task {
  public:
   void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) { service.ring_figures(token); });
+    call.call_service([](NodeService& service, ClientToken token) { service.ring_metrics(token); });
   }
 
-  void ring_figures_done(Call& call, RingFigures& figures) override {
+  void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot) override {
     const RingView view = ring_view(call);
     ReplyWriter& reply = call.reply();
-    reply.array(figures.hints.size());
-    for (const HintFigure& figure : figures.hints) {
+    reply.array(metrics_snapshot.hints.size());
+    for (const HintSummary& figure : metrics_snapshot.hints) {
       reply.map(5);
       write_text_field(reply, "node", view.name_of(figure.target));
       write_text_field(reply, "state", view.is_up(figure.target) ? "up" : "down");
@@ -72,19 +72,19 @@ class Hints final : public Task {
 
 /// Implements RING TRANSFERS, which lists the moving partitions and this node's bootstrapping
 /// replicas.
-class TellTransfers final : public Task {
+class RingTransfersTask final : public Task {
  public:
   void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) { service.ring_figures(token); });
+    call.call_service([](NodeService& service, ClientToken token) { service.ring_metrics(token); });
   }
 
-  void ring_figures_done(Call& call, RingFigures& figures) override {
+  void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot) override {
     const RingView view = ring_view(call);
-    std::map<PartitionIndex, TransferFigure> rows;
+    std::map<PartitionIndex, TransferSummary> rows;
     for (const Move& move : view.cluster->moves) {
       rows[move.partition] = {.copy = copy_here(*view.cluster, view.self, move.partition)};
     }
-    for (const TransferFigure& figure : figures.transfers) {
+    for (const TransferSummary& figure : metrics_snapshot.transfers) {
       rows[figure.partition] = figure;
     }
     call.reply().array(rows.size());
@@ -94,14 +94,14 @@ class TellTransfers final : public Task {
   }
 
  private:
-  static std::string_view copy_here(const ClusterDocument& cluster, NodeId self,
+  static std::string_view copy_here(const ClusterConfig& cluster, NodeId self,
                                     PartitionIndex partition) {
     return cluster.holds(partition, self) ? "whole" : "none";
   }
 
   static void write_row(ReplyWriter& reply, const RingView& view, PartitionIndex partition,
-                        const TransferFigure& figure) {
-    const ClusterDocument& cluster = *view.cluster;
+                        const TransferSummary& figure) {
+    const ClusterConfig& cluster = *view.cluster;
     const Move* move = cluster.find_move(partition);
     const std::span<const NodeId> old_owners = cluster.ring.owners(partition);
     reply.map(8);
@@ -112,7 +112,7 @@ class TellTransfers final : public Task {
                                                           : "read-new");
     write_names(reply, view, "from", old_owners);
     write_names(reply, view, "to",
-                move == nullptr ? old_owners : std::span<const NodeId>(move->new_owners));
+                move == nullptr ? old_owners : std::span<const NodeId>(move->new_replicas));
     write_text_field(reply, "copy", figure.copy);
     write_text_field(reply, "source",
                      figure.source == 0 ? std::string() : view.name_of(figure.source));
@@ -127,21 +127,21 @@ class Repair final : public Task {
   explicit Repair(std::optional<PartitionIndex> partition) : partition_(partition) {}
 
   void start(Call& call) override {
-    call.ask_service(
+    call.call_service(
         [this](NodeService& service, ClientToken token) { service.repair(token, partition_); });
   }
 
-  void ring_figures_done(Call& call, RingFigures& figures) override {
+  void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot) override {
     const RingView view = ring_view(call);
-    if (partition_ && figures.repairs.empty()) {
+    if (partition_ && metrics_snapshot.repairs.empty()) {
       return refuse(call, view);
     }
     std::sort(
-        figures.repairs.begin(), figures.repairs.end(),
-        [](const RepairFigure& a, const RepairFigure& b) { return a.partition < b.partition; });
+        metrics_snapshot.repairs.begin(), metrics_snapshot.repairs.end(),
+        [](const RepairSummary& a, const RepairSummary& b) { return a.partition < b.partition; });
     ReplyWriter& reply = call.reply();
-    reply.array(figures.repairs.size());
-    for (const RepairFigure& figure : figures.repairs) {
+    reply.array(metrics_snapshot.repairs.size());
+    for (const RepairSummary& figure : metrics_snapshot.repairs) {
       reply.map(6);
       write_number_field(reply, "partition", figure.partition);
       write_text_field(reply, "result", figure.is_complete ? "complete" : "incomplete");
@@ -154,9 +154,9 @@ class Repair final : public Task {
 
  private:
   void refuse(Call& call, const RingView& view) const {
-    std::string error = "ERR this node holds no replica of partition " + std::to_string(*partition_) +
-                        "; run the command on one of:";
-    for (const NodeId owner : view.cluster->serving_owners(*partition_)) {
+    std::string error = "ERR this node holds no replica of partition " +
+                        std::to_string(*partition_) + "; run the command on one of:";
+    for (const NodeId owner : view.cluster->serving_replicas(*partition_)) {
       error += ' ' + view.name_of(owner);
     }
     call.error(error);
@@ -198,7 +198,7 @@ void run_ring_members(Call& call) {
 
 void run_ring_owners(Call& call) {
   const RingView view = ring_view(call);
-  const ClusterDocument& cluster = *view.cluster;
+  const ClusterConfig& cluster = *view.cluster;
   const uint32_t partitions = cluster.ring.partition_count();
   ReplyWriter& reply = call.reply();
   reply.array(partitions);
@@ -212,7 +212,7 @@ void run_ring_owners(Call& call) {
     write_number_field(reply, "first_slot", slots.first);
     write_number_field(reply, "last_slot", slots.last);
     write_number_field(reply, "step", cluster.epoch_of(p));
-    write_names(reply, view, "nodes", cluster.serving_owners(p));
+    write_names(reply, view, "nodes", cluster.serving_replicas(p));
   }
 }
 
@@ -221,7 +221,7 @@ void run_ring_preflist(Call& call) {
 }
 
 void run_ring_transfers(Call& call) {
-  call.start(std::make_unique<TellTransfers>());
+  call.start(std::make_unique<RingTransfersTask>());
 }
 
 constexpr std::string_view kFacts = "nondeterministic_output";
@@ -275,10 +275,9 @@ constexpr CommandSpec kRingSubcommands[] = {
      .summary = "Creates a named backup of the current data on every node.",
      .syntax = "name",
      .tips = kFacts},
-    change_row(
-        "ring|clear", CommandId::kRingClear, run_ring_clear, -2,
-        "Discards the staged changes. With GOSSIP, clears this node's gossip state instead.",
-        "[GOSSIP]"),
+    change_row("ring|clear", CommandId::kRingClear, run_ring_clear, -2,
+               "Discards the staged changes. With GOSSIP, clears this node's gossip state instead.",
+               "[GOSSIP]"),
     change_row("ring|commit", CommandId::kRingCommit, run_ring_commit, 2,
                "Commits the staged membership changes and returns the new epoch.", ""),
     change_row("ring|drain", CommandId::kRingDrain, run_ring_drain, 2,
@@ -295,10 +294,9 @@ constexpr CommandSpec kRingSubcommands[] = {
     question("ring|hints", CommandId::kRingHints, run_ring_hints,
              "Lists the writes that this node holds for unreachable nodes (hints), by target.",
              "O(N) in the number of members"),
-    change_row(
-        "ring|join", CommandId::kRingJoin, run_ring_join, -3,
-        "Stages a join. On a member, name the new node. On the new node, name any member.",
-        "host:peerport [NOW]"),
+    change_row("ring|join", CommandId::kRingJoin, run_ring_join, -3,
+               "Stages a join. On a member, name the new node. On the new node, name any member.",
+               "host:peerport [NOW]"),
     change_row("ring|leave", CommandId::kRingLeave, run_ring_leave, -2,
                "Stages the graceful removal of a node, by default this one, with data handoff.",
                "[node] [NOW]"),
@@ -336,7 +334,8 @@ constexpr CommandSpec kRingSubcommands[] = {
      .group = "ring",
      .since = "0.1.0",
      .complexity = "O(N) in the number of partitions and differing keys",
-     .summary = "Compares this node's partitions, or one of them, with their other replicas and repairs any differences.",
+     .summary = "Compares this node's partitions, or one of them, with their other replicas and "
+                "repairs any differences.",
      .syntax = "[partition]",
      .tips = kFacts},
     change_row("ring|replace", CommandId::kRingReplace, run_ring_replace, -4,

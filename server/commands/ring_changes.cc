@@ -24,13 +24,13 @@ class ChangeRing final : public Task {
 
   void start(Call& call) override {
     const bool commits = request_.now || request_.force || request_.kind == RingRequest::kCommit;
-    tells_epoch_ = commits;
-    call.ask_service([&](NodeService& service, ClientToken token) {
+    returns_epoch_ = commits;
+    call.call_service([&](NodeService& service, ClientToken token) {
       service.change_ring(token, std::move(request_));
     });
   }
   void number_done(Call& call, uint64_t epoch) override {
-    if (tells_epoch_) {
+    if (returns_epoch_) {
       call.reply().integer(static_cast<int64_t>(epoch));
     } else {
       call.reply().ok();
@@ -40,7 +40,7 @@ class ChangeRing final : public Task {
 
  private:
   RingRequest request_;
-  bool tells_epoch_ = false;
+  bool returns_epoch_ = false;
 };
 
 /// Parses between `nodes_min` and `nodes_max` node names, optionally followed by NOW and FORCE. On
@@ -77,7 +77,7 @@ void change(Call& call, RingRequest::Kind kind, size_t nodes_min, size_t nodes_m
 }
 
 /// Returns the number of new replicas that a partition move creates.
-size_t copies_to_get(const RingPlan::PartitionMove& move) {
+size_t replicas_to_receive(const RingPlan::PartitionMove& move) {
   return static_cast<size_t>(std::count_if(move.to.begin(), move.to.end(), [&](NodeId node) {
     return std::find(move.from.begin(), move.from.end(), node) == move.from.end();
   }));
@@ -88,10 +88,10 @@ size_t copies_to_get(const RingPlan::PartitionMove& move) {
 class Plan final : public Task {
  public:
   void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) { service.ring_figures(token); });
+    call.call_service([](NodeService& service, ClientToken token) { service.ring_metrics(token); });
   }
 
-  void ring_figures_done(Call& call, RingFigures& figures) override {
+  void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot) override {
     const RingView view = ring_view(call);
     if (view.cluster->staged.empty()) {
       call.reply().array(0);
@@ -102,9 +102,10 @@ class Plan final : public Task {
       call.error(plan.error);
       return;
     }
-    bytes_a_copy_ = figures.copies == 0 ? 0 : figures.data_bytes / figures.copies;
+    bytes_per_replica_ =
+        metrics_snapshot.copies == 0 ? 0 : metrics_snapshot.data_bytes / metrics_snapshot.copies;
     // Include joining and leaving nodes, so that the reply can show their names.
-    ClusterDocument planned;
+    ClusterConfig planned;
     planned.members = std::move(plan.members);
     for (const Member& member : view.cluster->members) {
       if (planned.find_member(member.id) == nullptr) {
@@ -115,7 +116,7 @@ class Plan final : public Task {
   }
 
  private:
-  void write(ReplyWriter& reply, const ClusterDocument& cluster, const RingView& view,
+  void write(ReplyWriter& reply, const ClusterConfig& cluster, const RingView& view,
              const RingPlan& plan) const {
     reply.array(1);
     reply.map(5);
@@ -126,12 +127,12 @@ class Plan final : public Task {
     }
     write_number_field(reply, "partitions_that_move", plan.moves.size());
     reply.bulk("transfers");
-    reply.array(plan.copies_to_get.size());
-    for (const auto& [node, copies] : plan.copies_to_get) {
+    reply.array(plan.replicas_to_receive.size());
+    for (const auto& [node, copies] : plan.replicas_to_receive) {
       reply.map(3);
       write_text_field(reply, "to", view.name_of(node));
       write_number_field(reply, "copies", copies);
-      write_number_field(reply, "bytes", copies * bytes_a_copy_);
+      write_number_field(reply, "bytes", copies * bytes_per_replica_);
     }
     reply.bulk("moves");
     reply.array(plan.moves.size());
@@ -140,7 +141,7 @@ class Plan final : public Task {
       write_number_field(reply, "partition", move.partition);
       write_names(reply, view, "from", move.from);
       write_names(reply, view, "to", move.to);
-      write_number_field(reply, "bytes", copies_to_get(move) * bytes_a_copy_);
+      write_number_field(reply, "bytes", replicas_to_receive(move) * bytes_per_replica_);
     }
     reply.bulk("crowded");
     reply.array(plan.crowded.size());
@@ -152,17 +153,17 @@ class Plan final : public Task {
     }
   }
 
-  uint64_t bytes_a_copy_ = 0;
+  uint64_t bytes_per_replica_ = 0;
 };
 
 /// Calls a NodeService method that takes no arguments, and replies with its status.
-class OrderNode final : public Task {
+class NodeActionTask final : public Task {
  public:
   using Request = void (NodeService::*)(ClientToken);
-  explicit OrderNode(Request request) : request_(request) {}
+  explicit NodeActionTask(Request request) : request_(request) {}
 
   void start(Call& call) override {
-    call.ask_service(
+    call.call_service(
         [this](NodeService& service, ClientToken token) { (service.*request_)(token); });
   }
   void status_done(Call& call, std::string& error) override {
@@ -180,7 +181,7 @@ class OrderNode final : public Task {
 }  // namespace
 
 void run_ring_drain(Call& call) {
-  call.start(std::make_unique<OrderNode>(&NodeService::drain));
+  call.start(std::make_unique<NodeActionTask>(&NodeService::drain));
 }
 
 void run_ring_join(Call& call) {
@@ -205,7 +206,7 @@ void run_ring_commit(Call& call) {
 
 void run_ring_clear(Call& call) {
   if (call.arg_count() == 3 && is_word(call.arg(2), "gossip")) {
-    call.start(std::make_unique<OrderNode>(&NodeService::clear_gossip));
+    call.start(std::make_unique<NodeActionTask>(&NodeService::clear_gossip));
     return;
   }
   change(call, RingRequest::kClear, 0, 0);

@@ -6,7 +6,7 @@
 #include <span>
 
 #include "server/session/cluster_text.h"
-#include "server/session/ring_figures.h"
+#include "server/session/ring_metrics.h"
 #include "server/session/ring_view.h"
 
 namespace kindred {
@@ -25,11 +25,11 @@ struct Holdings {
   uint64_t copies = 0;  // The total number of serving replicas.
 };
 
-Holdings holdings(const ClusterDocument& cluster) {
+Holdings holdings(const ClusterConfig& cluster) {
   Holdings all;
   auto& result = all.by_node;
   for (PartitionIndex p = 0; p < cluster.ring.partition_count(); ++p) {
-    const std::span<const NodeId> owners = cluster.serving_owners(p);
+    const std::span<const NodeId> owners = cluster.serving_replicas(p);
     all.copies += owners.size();
     for (const NodeId owner : owners) {
       ++result[owner].partitions;
@@ -39,7 +39,7 @@ Holdings holdings(const ClusterDocument& cluster) {
     }
     const Move* move = cluster.find_move(p);
     if (move != nullptr && move->phase == MovePhase::kReadOld) {
-      for (const NodeId node : move->new_owners) {
+      for (const NodeId node : move->new_replicas) {
         const bool is_new = std::find(owners.begin(), owners.end(), node) == owners.end();
         result[node].arriving += is_new ? 1 : 0;
       }
@@ -97,7 +97,7 @@ void write_gossip(ReplyWriter& reply, const RingView& view, NodeId member) {
 }  // namespace
 
 void write_members(ReplyWriter& reply, const RingView& view) {
-  const ClusterDocument& cluster = *view.cluster;
+  const ClusterConfig& cluster = *view.cluster;
   const Holdings held = holdings(cluster);
   reply.array(cluster.members.size());
   for (const Member& member : cluster.members) {
@@ -119,13 +119,14 @@ void write_members(ReplyWriter& reply, const RingView& view) {
   }
 }
 
-uint64_t hint_count(const RingFigures& figures) {
-  return std::accumulate(figures.hints.begin(), figures.hints.end(), uint64_t{0},
-                         [](uint64_t sum, const HintFigure& figure) { return sum + figure.hints; });
+uint64_t hint_count(const RingMetrics& metrics_snapshot) {
+  return std::accumulate(
+      metrics_snapshot.hints.begin(), metrics_snapshot.hints.end(), uint64_t{0},
+      [](uint64_t sum, const HintSummary& figure) { return sum + figure.hints; });
 }
 
 void write_ring_status(ReplyWriter& reply, const RingView& view, const RingStatusFacts& facts) {
-  const ClusterDocument& cluster = *view.cluster;
+  const ClusterConfig& cluster = *view.cluster;
   reply.array(1);
   reply.map(16);
   write_text_field(reply, "cluster_id", id_text(cluster.cluster_id));

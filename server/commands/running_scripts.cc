@@ -21,9 +21,9 @@ class Kill final : public Task {
   explicit Kill(bool of_functions) : of_functions_(of_functions) {}
 
   void start(Call& call) override {
-    call.ask_service([this](NodeService& service, ClientToken token) {
+    call.call_service([this](NodeService& service, ClientToken token) {
       service.poll(token,
-                   {.kind = Question::Kind::kKillScripts, .number = of_functions_ ? 1U : 0U});
+                   {.kind = PollQuery::Kind::kKillScripts, .number = of_functions_ ? 1U : 0U});
     });
   }
 
@@ -52,8 +52,8 @@ class FunctionStats final : public Task {
  public:
   void start(Call& call) override {
     table_ = call.hub().scripts().libraries().table();
-    call.ask_service([](NodeService& service, ClientToken token) {
-      service.poll(token, {.kind = Question::Kind::kBusyFunctions});
+    call.call_service([](NodeService& service, ClientToken token) {
+      service.poll(token, {.kind = PollQuery::Kind::kBusyFunctions});
     });
   }
 

@@ -17,7 +17,7 @@ class Save final : public Task {
   explicit Save(bool in_background) : in_background_(in_background) {}
 
   void start(Call& call) override {
-    call.ask_service(
+    call.call_service(
         [this](NodeService& service, ClientToken token) { service.save(token, in_background_); });
   }
   void status_done(Call& call, std::string& error) override {
@@ -91,7 +91,8 @@ constexpr CommandSpec kSaveCommands[] = {
      .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
-     .summary = "Returns the Unix time of this node's last checkpoint, or of its start if there has been none.",
+     .summary = "Returns the Unix time of this node's last checkpoint, or of its start if there "
+                "has been none.",
      .tips = "nondeterministic_output"},
     {.name = "save",
      .id = CommandId::kSave,

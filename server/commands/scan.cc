@@ -27,18 +27,18 @@ constexpr uint64_t kPassedAsOne = 1000;
 
 /// Selects what counts towards the request timeout: the whole scan, or only the time spent waiting
 /// for slow nodes. The latter lets commands such as KEYS scan a large store.
-enum class Patience : uint8_t { kForAll, kForWaiting };
+enum class TimeoutScope : uint8_t { kForAll, kForWaiting };
 
 /// Reads the cluster's keys page by page, starting at a cursor. Subclasses decide what to do with
 /// the keys and when to stop.
 class Walk : public Task {
  public:
-  Walk(uint64_t cursor, uint32_t count, Patience patience)
-      : cursor_(cursor), count_(count), patience_(patience) {}
+  Walk(uint64_t cursor, uint32_t count, TimeoutScope timeout)
+      : cursor_(cursor), count_(count), timeout_(timeout) {}
 
   void start(Call& call) final {
     timeout_ms_ = call.hub().settings().request_timeout_ms;
-    go_on(call);
+    advance(call);
   }
 
   /// Later commands must wait, so that the scan does not see their writes.
@@ -47,14 +47,15 @@ class Walk : public Task {
   void scan_done(Call& call, ScanPage& page) final {
     waiting_ = false;
     const uint64_t page_ms = call.service().mono_ms() - asked_at_ms_;
-    const uint64_t work_ms = patience_ == Patience::kForAll ? 0 : std::min(page_ms, work_ms_max());
+    const uint64_t work_ms =
+        timeout_ == TimeoutScope::kForAll ? 0 : std::min(page_ms, work_ms_max());
     spent_ms_ += page_ms - work_ms;
     if (!page.ok) {
       ended_ = true;
       call.error(scan_error(page, call.hub().settings().request_timeout_ms));
       return;
     }
-    if (refuse_while_carried(call)) {
+    if (reject_during_migration(call)) {
       ended_ = true;
       return;
     }
@@ -73,7 +74,7 @@ class Walk : public Task {
       }
     }
     ends_met_ += cursor_ == 0 ? 1 : 0;
-    go_on(call);
+    advance(call);
   }
 
  protected:
@@ -92,7 +93,7 @@ class Walk : public Task {
   virtual void finish(Call& call) = 0;
 
  private:
-  void go_on(Call& call) {
+  void advance(Call& call) {
     pump_.run([&] {
       if (waiting_ || ended_ || (started_ && !wants_more())) {
         return false;
@@ -105,7 +106,7 @@ class Walk : public Task {
           .count = std::max(count_, static_cast<uint32_t>(
                                         std::min<uint64_t>(passed_ / (seen_ + 1), kPassedAsOne))),
           .timeout_ms = page_timeout_ms()};
-      call.ask_service(
+      call.call_service(
           [&](NodeService& service, ClientToken token) { service.submit_scan(token, request); });
       return true;
     });
@@ -119,13 +120,13 @@ class Walk : public Task {
   uint64_t work_ms_max() const { return timeout_ms_ / 4; }
   uint32_t page_timeout_ms() const {
     const uint64_t left_ms = timeout_ms_ - std::min<uint64_t>(spent_ms_, timeout_ms_);
-    const uint64_t work_ms = patience_ == Patience::kForAll ? 0 : work_ms_max();
+    const uint64_t work_ms = timeout_ == TimeoutScope::kForAll ? 0 : work_ms_max();
     return static_cast<uint32_t>(std::clamp<uint64_t>(left_ms + work_ms, 1, timeout_ms_));
   }
 
   uint64_t cursor_;
   uint32_t count_;
-  Patience patience_;
+  TimeoutScope timeout_;
   uint32_t timeout_ms_ = 0;
   uint64_t asked_at_ms_ = 0;
   uint64_t spent_ms_ = 0;
@@ -151,7 +152,7 @@ struct Filter {
 class Scan final : public Walk {
  public:
   Scan(uint64_t cursor, uint32_t count, Filter filter)
-      : Walk(cursor, count, Patience::kForAll), wanted_(count), filter_(std::move(filter)) {}
+      : Walk(cursor, count, TimeoutScope::kForAll), wanted_(count), filter_(std::move(filter)) {}
 
  private:
   void take(ScannedKey& key) override {
@@ -177,7 +178,7 @@ class Scan final : public Walk {
 
 class Keys final : public Walk {
  public:
-  explicit Keys(std::string_view pattern) : Walk(0, kPageKeys, Patience::kForWaiting) {
+  explicit Keys(std::string_view pattern) : Walk(0, kPageKeys, TimeoutScope::kForWaiting) {
     filter_.pattern = pattern;
   }
 
@@ -206,7 +207,7 @@ class Keys final : public Walk {
 class RandomKey final : public Walk {
  public:
   explicit RandomKey(uint64_t random)
-      : Walk(random % kCursorEnd, kPageKeys, Patience::kForWaiting), random_(random) {}
+      : Walk(random % kCursorEnd, kPageKeys, TimeoutScope::kForWaiting), random_(random) {}
 
  private:
   static constexpr uint32_t kPageKeys = 16;

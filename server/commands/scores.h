@@ -13,7 +13,7 @@ namespace kindred {
 
 enum class Scores : uint8_t {
   kNone,
-  kFlat,  // Each score follows its member in a flat array.
+  kFlat,     // Each score follows its member in a flat array.
   kInPairs,  // Like kFlat, but RESP3 puts each member and its score in a nested array.
 };
 

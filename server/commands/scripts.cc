@@ -39,7 +39,7 @@ class AwaitOtherNodes final : public Task {
 
  private:
   void ask(Call& call) const {
-    call.ask_service([this](NodeService& service, ClientToken token) {
+    call.call_service([this](NodeService& service, ClientToken token) {
       service.poll(token, {.words = {loaded_ != nullptr ? loaded_->sha : std::string()}});
     });
   }
@@ -95,7 +95,7 @@ void run_script_flush(Call& call) {
     return;
   }
   call.hub().scripts().store().flush(call.service().cluster_now_ms());
-  call.service().tell_script_flush();
+  call.service().replicate_script_flush();
   call.service().run_at_hubs([](SessionHub& hub) { hub.scripts().engine().forget_compiled(); });
   if (may_await_other_nodes(call)) {
     return call.start(std::make_unique<AwaitOtherNodes>(nullptr));

@@ -25,7 +25,7 @@ class Info final : public Task {
     if (sections.empty()) {
       sections.emplace_back("default");
     }
-    call.ask_service(
+    call.call_service(
         [&](NodeService& service, ClientToken token) { service.info(token, std::move(sections)); });
   }
   void text_done(Call& call, std::string& text) override { call.reply().verbatim("txt", text); }

@@ -68,7 +68,7 @@ class CombineSets final : public Stages {
       reads.push_back(read);
       reads.back().key = operation(call, OpKind::kRead, next_).key;
     }
-    ask_all(call, reads, [this, read](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_all(call, reads, [this, read](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {
         return;
       }
@@ -117,7 +117,7 @@ class CombineSets final : public Stages {
       write.value = Value{};
     }
     const auto count = static_cast<int64_t>(result_.size());
-    ask_one(call, write, [count](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_one(call, write, [count](Call& answered, std::vector<Outcome>& outcomes) {
       if (!any_failed(answered, outcomes, false)) {
         answered.reply().integer(count);
       }

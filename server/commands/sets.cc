@@ -21,27 +21,27 @@ ElementRequest set_request(Call& call, What what) {
 }
 
 void run_sadd(Call& call) {
-  submit_request(call, set_request(call, What::kPut), tell_count_of);
+  submit_request(call, set_request(call, What::kPut), render_count_of);
 }
 
 void run_srem(Call& call) {
-  submit_request(call, set_request(call, What::kRemove), tell_count_of);
+  submit_request(call, set_request(call, What::kRemove), render_count_of);
 }
 
 void run_scard(Call& call) {
-  submit_request(call, set_request(call, What::kCount), tell_count_of);
+  submit_request(call, set_request(call, What::kCount), render_count_of);
 }
 
 void run_smembers(Call& call) {
-  submit_request(call, set_request(call, What::kAll), tell_items_as_set);
+  submit_request(call, set_request(call, What::kAll), render_items_as_set);
 }
 
 void run_sismember(Call& call) {
-  submit_request(call, set_request(call, What::kFind), tell_whether);
+  submit_request(call, set_request(call, What::kFind), render_exists);
 }
 
-void tell_each_whether(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_each_exists(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   ItemReader items(outcome.value.bytes());
@@ -53,7 +53,7 @@ void tell_each_whether(Call& call, Outcome& outcome) {
 }
 
 void run_smismember(Call& call) {
-  submit_request(call, set_request(call, What::kFind), tell_each_whether);
+  submit_request(call, set_request(call, What::kFind), render_each_exists);
 }
 
 /// Handles SPOP and SRANDMEMBER. The reply is one member, or an array if a count is given.
@@ -69,7 +69,7 @@ void run_pick(Call& call) {
   request.cursor = call.hub().random();
   request.integer = 1;
   if (call.arg_count() == 2) {
-    submit_request(call, request, tell_one);
+    submit_request(call, request, render_one);
     return;
   }
   const auto count = takes ? parse_int64(call.arg(2)) : integer_argument(call, 2);
@@ -85,7 +85,7 @@ void run_pick(Call& call) {
     return;
   }
   request.integer = *count;
-  submit_request(call, request, takes ? tell_items_as_set : tell_items);
+  submit_request(call, request, takes ? render_items_as_set : render_items);
 }
 
 void run_spop(Call& call) {
@@ -117,7 +117,7 @@ class MoveMember final : public Stages {
   void begin(Call& call) override {
     const Operation looks[] = {at(call, 1, What::kFind, &bytes_[0]),
                                at(call, 2, What::kFind, &bytes_[1])};
-    ask_all(call, looks, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_all(call, looks, [this](Call& answered, std::vector<Outcome>& outcomes) {
       const Outcome& source = outcomes.front();
       if (source.code == OutcomeCode::kOk && source.state.siblings.empty()) {
         // Redis does not check the destination's type if the source is missing.
@@ -139,21 +139,21 @@ class MoveMember final : public Stages {
   }
 
   void add(Call& call) {
-    ask_one(call, at(call, 2, What::kPut, &bytes_[0]),
-            [this](Call& answered, std::vector<Outcome>& outcomes) {
-              if (!any_failed(answered, outcomes, false)) {
-                remove(answered);
-              }
-            });
+    submit_one(call, at(call, 2, What::kPut, &bytes_[0]),
+               [this](Call& answered, std::vector<Outcome>& outcomes) {
+                 if (!any_failed(answered, outcomes, false)) {
+                   remove(answered);
+                 }
+               });
   }
 
   void remove(Call& call) {
-    ask_one(call, at(call, 1, What::kRemove, &bytes_[0]),
-            [](Call& answered, std::vector<Outcome>& outcomes) {
-              if (!any_failed(answered, outcomes, true)) {
-                answered.reply().integer(1);
-              }
-            });
+    submit_one(call, at(call, 1, What::kRemove, &bytes_[0]),
+               [](Call& answered, std::vector<Outcome>& outcomes) {
+                 if (!any_failed(answered, outcomes, true)) {
+                   answered.reply().integer(1);
+                 }
+               });
   }
 
   std::string bytes_[2];  // The storage for the encoded requests in flight.

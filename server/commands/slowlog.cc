@@ -26,7 +26,7 @@ class GetSlow final : public Task {
   explicit GetSlow(size_t count) : count_(count) {}
 
   void start(Call& call) override {
-    call.ask_service([&](NodeService& service, ClientToken token) {
+    call.call_service([&](NodeService& service, ClientToken token) {
       service.visit_hubs(token, [gathered = gathered_](SessionHub& hub) {
         const auto& commands = hub.slow_log().commands();
         const std::lock_guard lock(gathered->mutex);
@@ -66,7 +66,7 @@ class GetSlow final : public Task {
 class CountSlow final : public Task {
  public:
   void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) {
+    call.call_service([](NodeService& service, ClientToken token) {
       service.visit_hubs(
           token, [](SessionHub& hub) { return std::to_string(hub.slow_log().commands().size()); });
     });
@@ -84,7 +84,7 @@ class CountSlow final : public Task {
 class ResetSlow final : public Task {
  public:
   void start(Call& call) override {
-    call.ask_service([](NodeService& service, ClientToken token) {
+    call.call_service([](NodeService& service, ClientToken token) {
       service.visit_hubs(token, [](SessionHub& hub) {
         hub.slow_log().clear();
         return std::string();

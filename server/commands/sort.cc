@@ -33,7 +33,7 @@ struct SortOptions {
   bool is_descending = false;
   bool is_alpha = false;
   int64_t offset = 0;
-  int64_t count = -1;  // A negative count means no limit.
+  int64_t count = -1;   // A negative count means no limit.
   std::string_view by;  // The BY pattern, or empty to sort by the elements themselves.
   std::vector<std::string_view> get;
   size_t store_at = 0;  // The argument index of the STORE key, or 0 to return the result.
@@ -124,11 +124,11 @@ class Sort final : public Stages {
   };
 
   void begin(Call& call) override {
-    bytes_.assign(1, encode_question({.what = StringQuestion::What::kContents}));
+    bytes_.assign(1, encode_string_query({.what = StringQuery::What::kContents}));
     Operation read = operation(call, OpKind::kRead, 1);
     read.flags = op_flag::kWantAnswer;
     read.value = Value::borrowed(bytes_.front());
-    ask_one(call, read, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_one(call, read, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {
         return;
       }
@@ -144,7 +144,7 @@ class Sort final : public Stages {
         items_.emplace_back().element = items[i];
       }
       is_of_scores_ = is_sorted_set;
-      if (is_set && (options_.store_at != 0 || answered.session().is_of_lua()) &&
+      if (is_set && (options_.store_at != 0 || answered.session().is_lua_call()) &&
           !options_.is_sorted()) {
         options_.by = {};  // Sets are unordered, so sort them to get a deterministic result.
         options_.is_alpha = true;
@@ -236,7 +236,7 @@ class Sort final : public Stages {
       write.value = Value{};
     }
     const auto count = static_cast<int64_t>(request.arguments.size());
-    ask_one(call, write, [count](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_one(call, write, [count](Call& answered, std::vector<Outcome>& outcomes) {
       if (!any_failed(answered, outcomes, false)) {
         answered.reply().integer(count);
       }
@@ -287,19 +287,20 @@ class Sort final : public Stages {
       }
       reads.push_back(read);
     }
-    ask_all(call, reads,
-            [this, count, then = std::move(then)](Call& answered, std::vector<Outcome>& outcomes) {
-              for (size_t i = 0; i < count; ++i) {
-                Outcome& outcome = outcomes[i];
-                const Wanted& wanted = wanted_[wanted_.size() - count + i];
-                if (outcome.code != OutcomeCode::kWrongType && answered.failed(outcome)) {
-                  return;
-                }
-                take(answered, outcome, wanted);
-              }
-              wanted_.resize(wanted_.size() - count);
-              look_up(answered, then);
-            });
+    submit_all(
+        call, reads,
+        [this, count, then = std::move(then)](Call& answered, std::vector<Outcome>& outcomes) {
+          for (size_t i = 0; i < count; ++i) {
+            Outcome& outcome = outcomes[i];
+            const Wanted& wanted = wanted_[wanted_.size() - count + i];
+            if (outcome.code != OutcomeCode::kWrongType && answered.failed(outcome)) {
+              return;
+            }
+            take(answered, outcome, wanted);
+          }
+          wanted_.resize(wanted_.size() - count);
+          look_up(answered, then);
+        });
   }
 
   static void take(Call& call, Outcome& outcome, const Wanted& wanted) {
@@ -348,9 +349,8 @@ constexpr CommandSpec kSortCommands[] = {
               .store_from = 2},
      .group = "generic",
      .since = "1.0.0",
-     .complexity =
-         "O(N log N) in the number of elements, plus one read per key that a pattern "
-         "refers to",
+     .complexity = "O(N log N) in the number of elements, plus one read per key that a pattern "
+                   "refers to",
      .summary = "Sorts the elements of a list, set or sorted set, and returns or stores them.",
      .syntax = "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] "
                "[ALPHA] [STORE destination]"},
@@ -366,9 +366,8 @@ constexpr CommandSpec kSortCommands[] = {
      .keys = {.first = 1, .last = 1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
      .group = "generic",
      .since = "7.0.0",
-     .complexity =
-         "O(N log N) in the number of elements, plus one read per key that a pattern "
-         "refers to",
+     .complexity = "O(N log N) in the number of elements, plus one read per key that a pattern "
+                   "refers to",
      .summary = "Returns the sorted elements of a list, set or sorted set.",
      .syntax = "key [BY pattern] [LIMIT offset count] [GET pattern [GET pattern ...]] [ASC | DESC] "
                "[ALPHA]"},

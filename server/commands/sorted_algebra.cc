@@ -133,7 +133,7 @@ class CombineSorted final : public StoreMembers {
     is_union_ = is_union(call.spec().id);
     order_.resize(options_.count);
     std::iota(order_.begin(), order_.end(), 0);
-    question_ = encode_question({.what = StringQuestion::What::kContents});
+    question_ = encode_string_query({.what = StringQuery::What::kContents});
     // Reading a missing key twice would emit two keymiss events.
     const bool tells_misses = (call.hub().settings().notify_events & event_class::kKeyMiss) != 0;
     const bool may_skip =
@@ -157,7 +157,7 @@ class CombineSorted final : public StoreMembers {
     for (size_t i = 0; i < options_.count; ++i) {
       counts.push_back(ask_sorted(call, i, {.what = What::kCount}, &bytes[i]));
     }
-    ask_all(call, counts, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_all(call, counts, [this](Call& answered, std::vector<Outcome>& outcomes) {
       for (const Outcome& told : outcomes) {
         const bool is_counted = told.code == OutcomeCode::kOk && told.is_answered;
         sizes_.push_back(is_counted ? static_cast<size_t>(told.integer) : 0);
@@ -198,7 +198,7 @@ class CombineSorted final : public StoreMembers {
     for (size_t i = taken_; i < options_.count && reads.size() < at_once; ++i) {
       reads.push_back(read_at(call, i, &bytes));
     }
-    ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {
         return;
       }
@@ -360,13 +360,13 @@ class StoreRange final : public StoreMembers {
     request.type = kTypeSortedSet;
     request.what = What::kRange;
     request.arguments = {range_};
-    ask_one(call, request_operation(operation(call, OpKind::kRead, 2).key, request, &bytes_),
-            [this](Call& answered, std::vector<Outcome>& outcomes) {
-              if (!any_failed(answered, outcomes, false)) {
-                found_ = std::move(outcomes.front());
-                store(answered, 1, items_of(found_));
-              }
-            });
+    submit_one(call, request_operation(operation(call, OpKind::kRead, 2).key, request, &bytes_),
+               [this](Call& answered, std::vector<Outcome>& outcomes) {
+                 if (!any_failed(answered, outcomes, false)) {
+                   found_ = std::move(outcomes.front());
+                   store(answered, 1, items_of(found_));
+                 }
+               });
   }
 
   std::string range_;

@@ -32,7 +32,7 @@ class PopMembers final : public PopFirst {
   }
 
   /// Restores only members that are still absent, so that a newer score is not overwritten.
-  ElementRequest request_back(const Items& items) const override {
+  ElementRequest restore_request(const Items& items) const override {
     ElementRequest request;
     request.type = kTypeSortedSet;
     request.what = What::kAddScored;

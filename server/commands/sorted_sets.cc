@@ -24,12 +24,12 @@ ElementRequest sorted_request(Call& call, What what, size_t first = 2) {
 // --- renderers ---
 
 /// Replies with one score, or null.
-void tell_score(Call& call, Outcome& outcome) {
+void render_score(Call& call, Outcome& outcome) {
   if (outcome.code == OutcomeCode::kNanOrInfinity) {
     call.error("ERR resulting score is not a number (NaN)");
     return;
   }
-  if (!has_answer(call, outcome)) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   // ZINCRBY and ZADD INCR return a bare score rather than a list of items.
@@ -41,8 +41,8 @@ void tell_score(Call& call, Outcome& outcome) {
   return score ? call.reply().number(score_of(*score)) : call.reply().null();
 }
 
-void tell_scores(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_scores(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   ItemReader items(outcome.value.bytes());
@@ -54,27 +54,27 @@ void tell_scores(Call& call, Outcome& outcome) {
   }
 }
 
-void tell_members(Call& call, Outcome& outcome) {
-  if (has_answer(call, outcome)) {
+void render_members(Call& call, Outcome& outcome) {
+  if (check_outcome(call, outcome)) {
     write_members(items_of(outcome), Scores::kNone, call.reply());
   }
 }
 
-void tell_members_with_scores(Call& call, Outcome& outcome) {
-  if (has_answer(call, outcome)) {
+void render_members_with_scores(Call& call, Outcome& outcome) {
+  if (check_outcome(call, outcome)) {
     write_members(items_of(outcome), Scores::kInPairs, call.reply());
   }
 }
 
 /// Replies to ZPOPMIN or ZPOPMAX without a count, with a flat member and score pair.
-void tell_popped(Call& call, Outcome& outcome) {
-  if (has_answer(call, outcome)) {
+void render_popped(Call& call, Outcome& outcome) {
+  if (check_outcome(call, outcome)) {
     write_members(items_of(outcome), Scores::kFlat, call.reply());
   }
 }
 
-void tell_rank(Call& call, Outcome& outcome) {
-  if (has_answer(call, outcome)) {
+void render_rank(Call& call, Outcome& outcome) {
+  if (check_outcome(call, outcome)) {
     outcome.has_value ? call.reply().integer(outcome.integer) : call.reply().null();
   }
 }
@@ -152,7 +152,7 @@ void run_zadd(Call& call) {
   std::vector<std::string> scores;
   if (scored_arguments(call, options->first, &scores, &request)) {
     const bool tells_score = (options->flags & score_flag::kIncrement) != 0;
-    submit_request(call, request, tells_score ? tell_score : tell_count_of);
+    submit_request(call, request, tells_score ? render_score : render_count_of);
   }
 }
 
@@ -161,30 +161,30 @@ void run_zincrby(Call& call) {
   request.cursor = score_flag::kIncrement;
   std::vector<std::string> scores;
   if (scored_arguments(call, 2, &scores, &request)) {
-    submit_request(call, request, tell_score);
+    submit_request(call, request, render_score);
   }
 }
 
 void run_zcard(Call& call) {
-  submit_request(call, sorted_request(call, What::kCount), tell_count_of);
+  submit_request(call, sorted_request(call, What::kCount), render_count_of);
 }
 
 void run_zscore(Call& call) {
-  submit_request(call, sorted_request(call, What::kFind), tell_score);
+  submit_request(call, sorted_request(call, What::kFind), render_score);
 }
 
 void run_zmscore(Call& call) {
-  submit_request(call, sorted_request(call, What::kFind), tell_scores);
+  submit_request(call, sorted_request(call, What::kFind), render_scores);
 }
 
 void run_zrem(Call& call) {
-  submit_request(call, sorted_request(call, What::kRemove), tell_count_of);
+  submit_request(call, sorted_request(call, What::kRemove), render_count_of);
 }
 
 void run_zrank(Call& call) {
   ElementRequest request = sorted_request(call, What::kRank);
   request.cursor = call.spec().id == CommandId::kZrevrank ? 1 : 0;
-  submit_request(call, request, tell_rank);
+  submit_request(call, request, render_rank);
 }
 
 void ask_range(Call& call, What what, const SortedRange& range, OutcomeRenderer render) {
@@ -199,7 +199,7 @@ void run_zrange(Call& call) {
   const auto options = range_options(call, 1);
   if (options) {
     ask_range(call, What::kRange, options->range,
-              options->with_scores ? tell_members_with_scores : tell_members);
+              options->with_scores ? render_members_with_scores : render_members);
   }
 }
 
@@ -210,7 +210,7 @@ void run_bounded(Call& call) {
   range.by = range_by(call.spec().id);
   if (read_bounds(call, 2, 3, &range)) {
     const bool removes = call.spec().has(CommandFlag::kWrite);
-    ask_range(call, removes ? What::kTakeRange : What::kRangeCount, range, tell_count_of);
+    ask_range(call, removes ? What::kTakeRange : What::kRangeCount, range, render_count_of);
   }
 }
 
@@ -232,12 +232,12 @@ void run_zpop(Call& call) {
     range.last = *count == 0 ? 0 : *count - 1;
   }
   ask_range(call, What::kTakeRange, range,
-            call.arg_count() == 3 ? tell_members_with_scores : tell_popped);
+            call.arg_count() == 3 ? render_members_with_scores : render_popped);
 }
 
 void run_zrandmember(Call& call) {
   run_random_elements(call, kTypeSortedSet, "withscores",
-                      {tell_one, tell_members, tell_members_with_scores});
+                      {render_one, render_members, render_members_with_scores});
 }
 
 void run_zscan(Call& call) {

@@ -19,7 +19,7 @@ Operation Stages::operation(Call& call, OpKind kind, size_t key_index) const {
   return operation;
 }
 
-void Stages::ask_all(Call& call, std::span<const Operation> operations, Next next) {
+void Stages::submit_all(Call& call, std::span<const Operation> operations, Next next) {
   next_ = std::move(next);
   missing_ = operations.size();
   outcomes_.clear();
@@ -31,7 +31,7 @@ void Stages::ask_all(Call& call, std::span<const Operation> operations, Next nex
   }
   asking_ = false;
   if (missing_ == 0) {
-    go_on(call);
+    advance(call);
   }
 }
 
@@ -41,29 +41,29 @@ void Stages::operation_done(Call& call, uint32_t part, Outcome& outcome) {
   outcomes_[part].state.own();
   --missing_;
   if (missing_ == 0 && !asking_) {
-    go_on(call);
+    advance(call);
   }
 }
 
 void Stages::make_value(Call& call, size_t bytes, std::function<std::string()> make,
                         std::function<void(Call& call, const Value& made)> next) {
-  if (bytes < kAsideBytesMin || !call.may_wait()) {
+  if (bytes < kBackgroundBytesMin || !call.may_wait()) {
     return next(call, Value::taken(make()));
   }
   const auto made = std::make_shared<Value>();
   next_ = [made, next = std::move(next)](Call& later, std::vector<Outcome>&) {
     next(later, *made);
   };
-  call.run_aside([made, make = std::move(make)] { *made = Value::taken(make()); });
+  call.run_in_background([made, make = std::move(make)] { *made = Value::taken(make()); });
 }
 
 void Stages::number_done(Call& call, uint64_t) {
-  go_on(call);
+  advance(call);
 }
 
 /// Runs the next stage. It loops instead of recursing, because thousands of stages may complete
 /// synchronously.
-void Stages::go_on(Call& call) {
+void Stages::advance(Call& call) {
   if (is_over_ != nullptr) {
     is_due_ = true;
     return;

@@ -42,9 +42,9 @@ class Stages : public Task {
 
   /// Submits between 1 and kPartsMax operations. `next` receives their outcomes in the same order,
   /// and must either start another stage or write the reply.
-  void ask_all(Call& call, std::span<const Operation> operations, Next next);
-  void ask_one(Call& call, const Operation& operation, Next next) {
-    ask_all(call, {&operation, 1}, std::move(next));
+  void submit_all(Call& call, std::span<const Operation> operations, Next next);
+  void submit_one(Call& call, const Operation& operation, Next next) {
+    submit_all(call, {&operation, 1}, std::move(next));
   }
   /// Calls `make` and passes its result to `next`. If the estimated size `bytes` is large, `make`
   /// runs on a background thread, so it must own all its data.
@@ -56,14 +56,15 @@ class Stages : public Task {
                                        bool some_written);
 
  private:
-  void go_on(Call& call);
+  void advance(Call& call);
 
   std::span<const std::string_view> args_;
   std::vector<Outcome> outcomes_;
   size_t missing_ = 0;
   bool asking_ = false;
-  bool* is_over_ = nullptr;  // Points to a flag in the running go_on(), which the destructor sets.
-  bool is_due_ = false;  // Whether the running go_on() must run another stage.
+  bool* is_over_ =
+      nullptr;           // Points to a flag in the running advance(), which the destructor sets.
+  bool is_due_ = false;  // Whether the running advance() must run another stage.
   Next next_;
 };
 

@@ -17,7 +17,7 @@ void StoreMembers::store(Call& call, size_t key_index,
     write.value = Value{};
   }
   const auto count = static_cast<int64_t>(members.size() / 2);
-  ask_one(call, write, [count](Call& answered, std::vector<Outcome>& outcomes) {
+  submit_one(call, write, [count](Call& answered, std::vector<Outcome>& outcomes) {
     if (!any_failed(answered, outcomes, false)) {
       answered.reply().integer(count);
     }

@@ -47,7 +47,7 @@ GroupNames names_sent(Call& call) {
 /// Checks that the request succeeded and the group exists. On failure, writes an error reply and
 /// returns false.
 bool has_group(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+  if (!check_outcome(call, outcome)) {
     return false;
   }
   if (outcome.integer < 0) {
@@ -58,22 +58,22 @@ bool has_group(Call& call, Outcome& outcome) {
   return true;
 }
 
-void tell_changed_group(Call& call, Outcome& outcome) {
+void render_changed_group(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  switch (static_cast<StreamFlaw>(outcome.integer)) {
-    case StreamFlaw::kNoKey:
+  switch (static_cast<StreamError>(outcome.integer)) {
+    case StreamError::kNoKey:
       call.error(
           "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want "
           "to use the MKSTREAM option to create an empty stream automatically.");
       return;
-    case StreamFlaw::kNoGroup: {
+    case StreamError::kNoGroup: {
       const GroupNames names = names_sent(call);
       call.error(no_group_of_key_error(names.key, names.group));
       return;
     }
-    case StreamFlaw::kGroupExists:
+    case StreamError::kGroupExists:
       call.error("BUSYGROUP Consumer Group name already exists");
       return;
     default:
@@ -87,7 +87,7 @@ void tell_changed_group(Call& call, Outcome& outcome) {
 }
 
 /// Handles XGROUP CREATE and XGROUP SETID.
-void run_xgroup_place(Call& call) {
+void run_xgroup_create_or_setid(Call& call) {
   const bool creates = call.spec().id == CommandId::kXgroupCreate;
   ElementRequest request = group_request(call, creates ? What::kCreateGroup : What::kSetGroupId, 2);
   request.integer = StreamGroup::kUnknown;
@@ -121,11 +121,11 @@ void run_xgroup_place(Call& call) {
     id = *given;
   }
   request.arguments.push_back(bytes_of(id));
-  submit_request(call, request, tell_changed_group, 2);
+  submit_request(call, request, render_changed_group, 2);
 }
 
 void run_xgroup_destroy(Call& call) {
-  submit_request(call, group_request(call, What::kDestroyGroup, 2), tell_changed_group, 2);
+  submit_request(call, group_request(call, What::kDestroyGroup, 2), render_changed_group, 2);
 }
 
 /// Handles XGROUP CREATECONSUMER and XGROUP DELCONSUMER.
@@ -134,7 +134,7 @@ void run_xgroup_consumer(Call& call) {
   ElementRequest request =
       group_request(call, creates ? What::kCreateConsumer : What::kDeleteConsumer, 2);
   request.arguments.push_back(call.arg(4));
-  submit_request(call, request, tell_changed_group, 2);
+  submit_request(call, request, render_changed_group, 2);
 }
 
 void run_xack(Call& call) {
@@ -144,7 +144,7 @@ void run_xack(Call& call) {
     refuse_stream_ids(call, call.arg(2));
     return;
   }
-  submit_request(call, request, tell_count_of);
+  submit_request(call, request, render_count_of);
 }
 
 /// Parses argument `index` as an integer. On failure, replies with `error` and returns nullopt.
@@ -157,8 +157,8 @@ std::optional<int64_t> number_or_error(Call& call, size_t index, std::string_vie
 }
 
 void write_claimed(Call& call, ItemReader& items, size_t count) {
-  const bool tells_ids = call.slot().number != 0;
-  if (!tells_ids) {
+  const bool ids_only = call.slot().number != 0;
+  if (!ids_only) {
     write_stream_entries(items, count, call.reply());
     return;
   }
@@ -168,7 +168,7 @@ void write_claimed(Call& call, ItemReader& items, size_t count) {
   }
 }
 
-void tell_claimed(Call& call, Outcome& outcome) {
+void render_claimed(Call& call, Outcome& outcome) {
   if (has_group(call, outcome)) {
     ItemReader items(outcome.value.bytes());
     write_claimed(call, items, items.count() / (call.slot().number != 0 ? 1 : 2));
@@ -184,7 +184,7 @@ bool read_claim_options(Call& call, size_t index, StreamClaim* claim) {
     if (is_word(word, "force")) {
       claim->is_forced = true;
     } else if (is_word(word, "justid")) {
-      claim->tells_ids = true;
+      claim->ids_only = true;
     } else if (has_value && is_word(word, "idle")) {
       claim->idle_ms =
           number_or_error(call, ++index, "ERR Invalid IDLE option argument for XCLAIM");
@@ -246,11 +246,11 @@ void run_xclaim(Call& call) {
   request.arguments.push_back(call.arg(3));
   request.arguments.push_back(options);
   std::transform(ids.begin(), ids.end(), std::back_inserter(request.arguments), bytes_of);
-  call.slot().number = claim.tells_ids ? 1 : 0;
-  submit_request(call, request, tell_claimed);
+  call.slot().number = claim.ids_only ? 1 : 0;
+  submit_request(call, request, render_claimed);
 }
 
-void tell_next_claimed(Call& call, Outcome& outcome) {
+void render_next_claimed(Call& call, Outcome& outcome) {
   if (!has_group(call, outcome)) {
     return;
   }
@@ -291,7 +291,7 @@ void run_xautoclaim(Call& call) {
       }
       claim.count = *count;
     } else if (is_word(call.arg(i), "justid")) {
-      claim.tells_ids = true;
+      claim.ids_only = true;
     } else {
       call.error(error_text::kSyntax);
       return;
@@ -301,11 +301,11 @@ void run_xautoclaim(Call& call) {
   ElementRequest request = group_request(call, What::kClaimNext);
   request.arguments.push_back(call.arg(3));
   request.arguments.push_back(options);
-  call.slot().number = claim.tells_ids ? 1 : 0;
-  submit_request(call, request, tell_next_claimed);
+  call.slot().number = claim.ids_only ? 1 : 0;
+  submit_request(call, request, render_next_claimed);
 }
 
-void tell_pending_summary(Call& call, Outcome& outcome) {
+void render_pending_summary(Call& call, Outcome& outcome) {
   if (!has_group(call, outcome)) {
     return;
   }
@@ -329,7 +329,7 @@ void tell_pending_summary(Call& call, Outcome& outcome) {
   }
 }
 
-void tell_pending_entries(Call& call, Outcome& outcome) {
+void render_pending_entries(Call& call, Outcome& outcome) {
   constexpr size_t kItemsEach = 4;
   if (!has_group(call, outcome)) {
     return;
@@ -349,7 +349,7 @@ void tell_pending_entries(Call& call, Outcome& outcome) {
 void run_xpending(Call& call) {
   ElementRequest request = group_request(call, What::kPendingEntries);
   if (call.arg_count() == 3) {
-    submit_request(call, request, tell_pending_summary);
+    submit_request(call, request, render_pending_summary);
     return;
   }
   if (call.arg_count() < 6 || call.arg_count() > 9) {
@@ -384,13 +384,13 @@ void run_xpending(Call& call) {
   }
   const std::string wanted = encode(range);
   request.arguments.push_back(wanted);
-  submit_request(call, request, tell_pending_entries);
+  submit_request(call, request, render_pending_entries);
 }
 
 constexpr CommandSpec kXgroupSubcommands[] = {
     {.name = "xgroup|create",
      .id = CommandId::kXgroupCreate,
-     .run = run_xgroup_place,
+     .run = run_xgroup_create_or_setid,
      .needs_cluster = true,
      .arity = -5,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
@@ -452,7 +452,7 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .summary = "Lists the subcommands."},
     {.name = "xgroup|setid",
      .id = CommandId::kXgroupSetid,
-     .run = run_xgroup_place,
+     .run = run_xgroup_create_or_setid,
      .needs_cluster = true,
      .arity = -5,
      .flags = {CommandFlag::kWrite},

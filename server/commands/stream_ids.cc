@@ -98,7 +98,7 @@ void refuse_stream_ids(Call& call, std::optional<std::string_view> group) {
     request.arguments = {*group};
   }
   submit_request(call, request, [](Call& answered, Outcome& outcome) {
-    if (!has_answer(answered, outcome)) {
+    if (!check_outcome(answered, outcome)) {
       return;
     }
     if (outcome.integer == 0) {

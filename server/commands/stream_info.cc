@@ -21,7 +21,7 @@ namespace kindred {
 namespace {
 
 /// Requests a stream's metadata, its consumer groups and up to `entries` of its entries.
-void ask_for_parts(Call& call, int64_t entries, uint64_t flags, OutcomeRenderer render) {
+void request_stream_parts(Call& call, int64_t entries, uint64_t flags, OutcomeRenderer render) {
   ElementRequest request;
   request.type = kTypeStream;
   request.what = ElementRequest::What::kStreamParts;
@@ -34,8 +34,8 @@ void ask_for_parts(Call& call, int64_t entries, uint64_t flags, OutcomeRenderer 
 
 /// Decodes the requested parts of the stream. The result points into `outcome`. On failure, writes
 /// an error reply and returns nullopt.
-std::optional<Stream> stream_told(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+std::optional<Stream> decode_stream_outcome(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return std::nullopt;
   }
   if (outcome.integer < 0) {
@@ -93,8 +93,8 @@ PendingOfConsumers pending_of_consumers(const StreamGroup& group) {
   return pending;
 }
 
-void tell_groups(Call& call, Outcome& outcome) {
-  const auto stream = stream_told(call, outcome);
+void render_groups(Call& call, Outcome& outcome) {
+  const auto stream = decode_stream_outcome(call, outcome);
   if (!stream) {
     return;
   }
@@ -112,16 +112,16 @@ void tell_groups(Call& call, Outcome& outcome) {
 }
 
 void run_xinfo_groups(Call& call) {
-  ask_for_parts(call, 1, stream_flag::kFullGroups, tell_groups);
+  request_stream_parts(call, 1, stream_flag::kFullGroups, render_groups);
 }
 
-void tell_consumers(Call& call, Outcome& outcome) {
-  const auto stream = stream_told(call, outcome);
+void render_consumers(Call& call, Outcome& outcome) {
+  const auto stream = decode_stream_outcome(call, outcome);
   if (!stream) {
     return;
   }
   ElementRequest request;
-  // Decoding cannot fail, because ask_for_parts() built the request.
+  // Decoding cannot fail, because request_stream_parts() built the request.
   static_cast<void>(decode_request(call.slot().key, &request));
   const StreamGroup* group = stream->find_group(request.arguments[1]);
   if (group == nullptr) {
@@ -142,19 +142,19 @@ void tell_consumers(Call& call, Outcome& outcome) {
 }
 
 void run_xinfo_consumers(Call& call) {
-  ask_for_parts(call, 1, stream_flag::kFullGroups, tell_consumers);
+  request_stream_parts(call, 1, stream_flag::kFullGroups, render_consumers);
 }
 
 /// Writes the fields that XINFO STREAM reports both with and without FULL.
-void write_figures(const Stream& stream, ReplyWriter& reply) {
-  constexpr uint64_t kEntriesANode = 100;  // Redis's default stream-node-max-entries.
-  const uint64_t keys = (stream.length + kEntriesANode - 1) / kEntriesANode;
+void write_metrics(const Stream& stream, ReplyWriter& reply) {
+  constexpr uint64_t kEntriesPerNode = 100;  // Redis's default stream-node-max-entries.
+  const uint64_t keys = (stream.length + kEntriesPerNode - 1) / kEntriesPerNode;
   write_number("length", stream.length, reply);
   write_number("radix-tree-keys", keys, reply);
   write_number("radix-tree-nodes", keys + 1, reply);
-  write_id("last-generated-id", stream.figures.last_id, reply);
-  write_id("max-deleted-entry-id", stream.figures.max_deleted_id, reply);
-  write_number("entries-added", stream.figures.entries_added, reply);
+  write_id("last-generated-id", stream.metadata.last_id, reply);
+  write_id("max-deleted-entry-id", stream.metadata.max_deleted_id, reply);
+  write_number("entries-added", stream.metadata.entries_added, reply);
   write_id("recorded-first-entry-id", stream.first_id(), reply);
 }
 
@@ -162,14 +162,14 @@ void write_entry(const StreamEntry& entry, ReplyWriter& reply) {
   write_stream_entry(bytes_of(entry.id), entry.fields, reply);
 }
 
-void tell_stream(Call& call, Outcome& outcome) {
-  const auto stream = stream_told(call, outcome);
+void render_stream(Call& call, Outcome& outcome) {
+  const auto stream = decode_stream_outcome(call, outcome);
   if (!stream) {
     return;
   }
   ReplyWriter& reply = call.reply();
   reply.map(10);
-  write_figures(*stream, reply);
+  write_metrics(*stream, reply);
   write_number("groups", stream->groups.size(), reply);
   for (const bool is_first : {true, false}) {
     reply.bulk(is_first ? "first-entry" : "last-entry");
@@ -225,15 +225,15 @@ void write_full_group(const Stream& stream, std::string_view name, const StreamG
   }
 }
 
-void tell_full_stream(Call& call, Outcome& outcome) {
-  const auto stream = stream_told(call, outcome);
+void render_full_stream(Call& call, Outcome& outcome) {
+  const auto stream = decode_stream_outcome(call, outcome);
   if (!stream) {
     return;
   }
   const size_t count = call.slot().number == 0 ? SIZE_MAX : static_cast<size_t>(call.slot().number);
   ReplyWriter& reply = call.reply();
   reply.map(9);
-  write_figures(*stream, reply);
+  write_metrics(*stream, reply);
   reply.bulk("entries");
   const size_t entries = std::min(count, stream->entries.size());
   reply.array(entries);
@@ -250,7 +250,7 @@ void tell_full_stream(Call& call, Outcome& outcome) {
 void run_xinfo_stream(Call& call) {
   constexpr int64_t kUsualCount = 10;
   if (call.arg_count() == 3) {
-    ask_for_parts(call, 1, 0, tell_stream);
+    request_stream_parts(call, 1, 0, render_stream);
     return;
   }
   const bool has_count = call.arg_count() == 6;
@@ -268,7 +268,7 @@ void run_xinfo_stream(Call& call) {
     count = *given < 0 ? kUsualCount : *given;
   }
   call.slot().number = count;
-  ask_for_parts(call, count, stream_flag::kFullGroups, tell_full_stream);
+  request_stream_parts(call, count, stream_flag::kFullGroups, render_full_stream);
 }
 
 constexpr CommandSpec kXinfoSubcommands[] = {

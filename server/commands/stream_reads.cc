@@ -89,7 +89,7 @@ class ReadStreams final : public Stages {
       std::iota(keys_.begin(), keys_.end(), 0);
     }
     answers_.assign(options_.keys, Outcome{});
-    told_bytes_ = 0;
+    reply_bytes_ = 0;
     const bool has_open_id = std::find(ids_.begin(), ids_.end(), std::nullopt) != ids_.end();
     const bool looks =
         is_of_group() ? wait_.has_value() || options_.keys > 1 : wait_.has_value() && has_open_id;
@@ -130,10 +130,10 @@ class ReadStreams final : public Stages {
     for (size_t i = first; i < end; ++i) {
       operations.push_back(operation_on(call, keys_[i], what, &bytes[i - first]));
       if (wait_ && what == What::kReadGroup) {
-        wait_->put_in_line(&operations.back());
+        wait_->set_wait_position(&operations.back());
       }
     }
-    ask_all(
+    submit_all(
         call, operations, [this, first, end, what](Call& answered, std::vector<Outcome>& outcomes) {
           if (what == What::kReadGroup && has_handed_out(outcomes)) {
             leave_out_failed(&outcomes);
@@ -141,16 +141,17 @@ class ReadStreams final : public Stages {
           if (has_lost_a_stream(outcomes)) {
             return answered.error("UNBLOCKED the stream key no longer exists");
           }
-          if (passes_over(outcomes)) {
+          if (should_keep_waiting(outcomes)) {
             return wait_->found_nothing(answered);
           }
           if (is_refused(answered, outcomes, first)) {
             return;
           }
-          what == What::kExistence ? take_looks(outcomes, first) : take_answers(outcomes, first);
-          if (told_bytes_ > kToldBytesMax && !is_of_group()) {
+          what == What::kExistence ? take_metadata(outcomes, first) : take_answers(outcomes, first);
+          if (reply_bytes_ > kStreamReplyBytesMax && !is_of_group()) {
             return answered.error(
-                "ERR the reply would be too long (over 512 MB); use COUNT to request fewer entries");
+                "ERR the reply would be too long (over 512 MB); use COUNT to request fewer "
+                "entries");
           }
           if (end < keys_.size()) {
             ask_from(answered, end, what);
@@ -186,17 +187,17 @@ class ReadStreams final : public Stages {
            std::ranges::any_of(outcomes, [](const Outcome& outcome) {
              return outcome.code == OutcomeCode::kWrongType ||
                     (outcome.code == OutcomeCode::kOk &&
-                     outcome.integer == static_cast<int64_t>(StreamFlaw::kNoKey));
+                     outcome.integer == static_cast<int64_t>(StreamError::kNoKey));
            });
   }
 
-  bool passes_over(const std::vector<Outcome>& outcomes) {
+  bool should_keep_waiting(const std::vector<Outcome>& outcomes) {
     return wait_ && std::any_of(outcomes.begin(), outcomes.end(), [this](const Outcome& outcome) {
-             return outcome.code != OutcomeCode::kOk && wait_->passes_over(outcome);
+             return outcome.code != OutcomeCode::kOk && wait_->should_keep_waiting(outcome);
            });
   }
 
-  void take_looks(const std::vector<Outcome>& outcomes, size_t first) {
+  void take_metadata(const std::vector<Outcome>& outcomes, size_t first) {
     for (size_t i = 0; i < outcomes.size(); ++i) {
       const uint32_t key = keys_[first + i];
       if (wait_ && !only_checks_) {
@@ -214,7 +215,7 @@ class ReadStreams final : public Stages {
       if (wait_ && !is_of_group()) {
         wait_->saw(key, outcomes[i].state.highest_stamp());
       }
-      told_bytes_ += outcomes[i].value.size();
+      reply_bytes_ += outcomes[i].value.size();
       answers_[key] = std::move(outcomes[i]);
     }
   }
@@ -266,15 +267,14 @@ class ReadStreams final : public Stages {
   ReadOptions options_;
   // The start id for each key, or nullopt for "$" and ">".
   std::vector<std::optional<StreamId>> ids_;
-  std::vector<uint32_t> keys_;  // The keys of the current attempt.
+  std::vector<uint32_t> keys_;    // The keys of the current attempt.
   std::vector<Outcome> answers_;  // The outcome for each key.
-  static constexpr size_t kToldBytesMax = size_t{512} << 20;
-  size_t told_bytes_ = 0;  // The total size of those outcomes.
+  static constexpr size_t kStreamReplyBytesMax = size_t{512} << 20;
+  size_t reply_bytes_ = 0;  // The total size of those outcomes.
   std::optional<KeyWait> wait_;
   // Whether this attempt only checks that the streams and groups still exist. Deleting them does
   // not wake blocked clients.
-  bool only_checks_ =
-      false;
+  bool only_checks_ = false;
 };
 
 /// Parses the BLOCK timeout. On failure, writes an error reply and returns nullopt.
@@ -297,7 +297,7 @@ std::optional<ReadOptions> read_options(Call& call, bool is_of_group) {
     const std::string_view word = call.arg(i);
     const size_t left = call.arg_count() - i - 1;
     if (left > 0 && is_word(word, "block")) {
-      if (call.session().is_of_lua()) {
+      if (call.session().is_lua_call()) {
         call.error("ERR " + std::string(call.arg(0)) +
                    " command is not allowed with BLOCK option from scripts");
         return std::nullopt;

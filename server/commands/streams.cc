@@ -56,7 +56,7 @@ bool read_trim(Call& call, size_t* index, StreamTrim::By by, StreamTrim* trim) {
   trim->by = by;
   size_t at = *index + 1;
   const bool has_sign = at + 1 < call.arg_count() && (call.arg(at) == "~" || call.arg(at) == "=");
-  trim->is_about = has_sign && call.arg(at) == "~";
+  trim->is_approximate = has_sign && call.arg(at) == "~";
   at += has_sign ? 1 : 0;
   *index = at;
   if (by == StreamTrim::By::kId) {
@@ -74,14 +74,14 @@ bool read_trim(Call& call, size_t* index, StreamTrim::By by, StreamTrim* trim) {
 }
 
 /// Returns the error for an invalid combination of options, or an empty string.
-std::string_view flaw_of(const StreamTrim& trim, bool has_limit, bool adds) {
+std::string_view defect_of(const StreamTrim& trim, bool has_limit, bool adds) {
   if (trim.limit != 0 && trim.by == StreamTrim::By::kNothing) {
     return "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
   }
   if (!adds && trim.by == StreamTrim::By::kNothing) {
     return "ERR syntax error, XTRIM must be called with a trimming strategy";
   }
-  if (has_limit && !trim.is_about) {
+  if (has_limit && !trim.is_approximate) {
     return "ERR syntax error, LIMIT cannot be used without the special ~ option";
   }
   return {};
@@ -126,19 +126,19 @@ std::optional<TrimOptions> trim_options(Call& call, bool adds) {
     }
   }
   options.end = i;
-  if (const std::string_view flaw = flaw_of(options.trim, has_limit, adds); !flaw.empty()) {
+  if (const std::string_view defect = defect_of(options.trim, has_limit, adds); !defect.empty()) {
     // Redis reports an invalid XADD id before an invalid combination of options.
     const bool is_id = !adds || i >= call.arg_count() || parse_id_to_add(call.arg(i)).has_value();
-    call.error(is_id ? flaw : kInvalidStreamId);
+    call.error(is_id ? defect : kInvalidStreamId);
     return std::nullopt;
   }
-  if (options.trim.is_about && !has_limit) {
+  if (options.trim.is_approximate && !has_limit) {
     options.trim.limit = kUsualLimit;
   }
   return options;
 }
 
-void tell_added(Call& call, Outcome& outcome) {
+void render_added(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -146,16 +146,16 @@ void tell_added(Call& call, Outcome& outcome) {
     write_stream_id(outcome.value.bytes(), call.reply());
     return;
   }
-  switch (static_cast<StreamFlaw>(outcome.integer)) {
-    case StreamFlaw::kIdTooLow:
+  switch (static_cast<StreamError>(outcome.integer)) {
+    case StreamError::kIdTooLow:
       call.error(
           "ERR The ID specified in XADD is equal or smaller than the target stream top item");
       return;
-    case StreamFlaw::kNoSequenceLeft:
+    case StreamError::kNoSequenceLeft:
       // Redis uses this text when the sequence number overflows.
       call.error("ERR Elements are too large to be stored");
       return;
-    case StreamFlaw::kNoIdLeft:
+    case StreamError::kNoIdLeft:
       call.error("ERR The stream has exhausted the last possible ID, unable to add more items");
       return;
     default:
@@ -194,7 +194,7 @@ void run_xadd(Call& call) {
   request.what = What::kAddEntry;
   request.cursor = id->flags | (options->only_if_present ? stream_flag::kOnlyIfPresent : 0);
   request.arguments = {bytes_of(id->id), trim, fields.bytes()};
-  submit_request(call, request, tell_added);
+  submit_request(call, request, render_added);
 }
 
 void run_xtrim(Call& call) {
@@ -207,7 +207,7 @@ void run_xtrim(Call& call) {
   request.type = kTypeStream;
   request.what = What::kTrimEntries;
   request.arguments = {trim};
-  submit_request(call, request, tell_count_of);
+  submit_request(call, request, render_count_of);
 }
 
 void run_xdel(Call& call) {
@@ -219,25 +219,25 @@ void run_xdel(Call& call) {
     refuse_stream_ids(call, {});
     return;
   }
-  submit_request(call, request, tell_count_of);
+  submit_request(call, request, render_count_of);
 }
 
 void run_xlen(Call& call) {
-  submit_request(call, request_of(call, kTypeStream, What::kCount), tell_count_of);
+  submit_request(call, request_of(call, kTypeStream, What::kCount), render_count_of);
 }
 
-void tell_last_id_set(Call& call, Outcome& outcome) {
+void render_last_id_set(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  switch (static_cast<StreamFlaw>(outcome.integer)) {
-    case StreamFlaw::kNoKey:
+  switch (static_cast<StreamError>(outcome.integer)) {
+    case StreamError::kNoKey:
       call.error(error_text::kNoSuchKey);
       return;
-    case StreamFlaw::kBelowTopEntry:
+    case StreamError::kBelowTopEntry:
       call.error("ERR The ID specified in XSETID is smaller than the target stream top item");
       return;
-    case StreamFlaw::kFewerThanThere:
+    case StreamError::kEntriesAddedTooSmall:
       call.error(
           "ERR The entries_added specified in XSETID is smaller than the target stream length");
       return;
@@ -252,7 +252,7 @@ void run_xsetid(Call& call) {
   if (!id) {
     return;
   }
-  StreamFiguresGiven given;
+  StreamSetIdArgs given;
   given.last_id = *id;
   for (size_t i = 3; i < call.arg_count(); i += 2) {
     const bool has_value = i + 1 < call.arg_count();
@@ -282,16 +282,16 @@ void run_xsetid(Call& call) {
       return;
     }
   }
-  const std::string figures = encode(given);
+  const std::string metrics_snapshot = encode(given);
   ElementRequest request;
   request.type = kTypeStream;
   request.what = What::kSetLastId;
-  request.arguments = {figures};
-  submit_request(call, request, tell_last_id_set);
+  request.arguments = {metrics_snapshot};
+  submit_request(call, request, render_last_id_set);
 }
 
-void tell_stream_range(Call& call, Outcome& outcome) {
-  if (!has_answer(call, outcome)) {
+void render_stream_range(Call& call, Outcome& outcome) {
+  if (!check_outcome(call, outcome)) {
     return;
   }
   const bool wants_none = call.slot().number == 0;
@@ -335,7 +335,7 @@ void run_range(Call& call) {
   request.cursor = is_reversed ? stream_flag::kReversed : 0;
   request.arguments = {bytes_of(*lowest), bytes_of(*highest)};
   call.slot().number = wanted;
-  submit_request(call, request, tell_stream_range);
+  submit_request(call, request, render_stream_range);
 }
 
 constexpr CommandSpec kStreamsCommands[] = {

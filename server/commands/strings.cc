@@ -19,19 +19,19 @@ namespace {
 
 // --- renderers ---
 
-void tell_ok(Call& call, Outcome& outcome) {
+void render_ok(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     call.reply().ok();
   }
 }
 
-void tell_integer(Call& call, Outcome& outcome) {
+void render_integer(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     call.reply().integer(outcome.integer);
   }
 }
 
-void tell_ok_or_null(Call& call, Outcome& outcome) {
+void render_ok_or_null(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -42,7 +42,7 @@ void tell_ok_or_null(Call& call, Outcome& outcome) {
   }
 }
 
-void tell_value(Call& call, Outcome& outcome) {
+void render_value(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -53,7 +53,7 @@ void tell_value(Call& call, Outcome& outcome) {
   }
 }
 
-void tell_string(Call& call, Outcome& outcome) {
+void render_string(Call& call, Outcome& outcome) {
   std::string_view value;
   switch (read_string(call, outcome, &value)) {
     case StringRead::kFailed:
@@ -124,19 +124,19 @@ class SetMany final : public Gather {
 };
 
 /// Submits a conditional SET. It is not inlined, to keep the plain SET path small.
-[[gnu::noinline]] void submit_set(Call& call, uint64_t expire_at_ms, string_change::SetTerms terms,
-                                  OutcomeRenderer render) {
+[[gnu::noinline]] void submit_set(Call& call, uint64_t expire_at_ms,
+                                  string_change::SetConditions terms, OutcomeRenderer render) {
   call.submit(call.modification(
                   string_change::ConditionalSet{Value::borrowed(call.arg(2)), expire_at_ms, terms}),
               render);
 }
 
 void run_get(Call& call) {
-  call.submit(call.operation(OpKind::kRead), tell_string);
+  call.submit(call.operation(OpKind::kRead), render_string);
 }
 
 void run_strlen(Call& call) {
-  ask_string(call, {.what = StringQuestion::What::kLength});
+  submit_string_query(call, {.what = StringQuery::What::kLength});
 }
 
 void run_set(Call& call) {
@@ -146,16 +146,16 @@ void run_set(Call& call) {
     if (!options) {
       return;
     }
-    if (options->terms != string_change::SetTerms{}) {
+    if (options->terms != string_change::SetConditions{}) {
       return submit_set(call, options->expire_at_ms, options->terms,
-                        options->terms.tells_old ? tell_value : tell_ok_or_null);
+                        options->terms.returns_old ? render_value : render_ok_or_null);
     }
     expire_at_ms = options->expire_at_ms;
   }
   Operation operation = call.operation(OpKind::kSet);
   operation.value = Value::borrowed(call.arg(2));
   operation.expire_at_ms = expire_at_ms;
-  call.submit(operation, tell_ok);
+  call.submit(operation, render_ok);
 }
 
 void run_setex(Call& call) {
@@ -167,19 +167,19 @@ void run_setex(Call& call) {
   Operation operation = call.operation(OpKind::kSet);
   operation.value = Value::borrowed(call.arg(3));
   operation.expire_at_ms = *at_ms;
-  call.submit(operation, tell_ok);
+  call.submit(operation, render_ok);
 }
 
 void run_setnx(Call& call) {
-  submit_set(call, 0, {.if_absent = true}, tell_applied);
+  submit_set(call, 0, {.if_absent = true}, render_applied);
 }
 
 void run_getset(Call& call) {
-  submit_set(call, 0, {.tells_old = true}, tell_value);
+  submit_set(call, 0, {.returns_old = true}, render_value);
 }
 
 void run_getdel(Call& call) {
-  call.submit(call.modification(string_change::Delete{.tells_old = true}), tell_value);
+  call.submit(call.modification(string_change::Delete{.returns_old = true}), render_value);
 }
 
 void run_getex(Call& call) {
@@ -191,14 +191,14 @@ void run_getex(Call& call) {
     run_get(call);
     return;
   }
-  call.submit(options->persist ? call.modification(string_change::Persist{.tells_old = true})
+  call.submit(options->persist ? call.modification(string_change::Persist{.returns_old = true})
                                : call.modification(string_change::Expire{
-                                     .at_ms = options->expire_at_ms, .tells_old = true}),
-              tell_value);
+                                     .at_ms = options->expire_at_ms, .returns_old = true}),
+              render_value);
 }
 
 void run_append(Call& call) {
-  call.submit(call.modification(string_change::Append{.tail = call.arg(2)}), tell_integer);
+  call.submit(call.modification(string_change::Append{.tail = call.arg(2)}), render_integer);
 }
 
 void run_setrange(Call& call) {
@@ -211,7 +211,7 @@ void run_setrange(Call& call) {
     return;
   }
   call.submit(call.modification(string_change::SetRange{.offset = *offset, .patch = call.arg(3)}),
-              tell_integer);
+              render_integer);
 }
 
 void run_getrange(Call& call) {
@@ -223,7 +223,7 @@ void run_getrange(Call& call) {
   if (!end) {
     return;
   }
-  ask_string(call, {.what = StringQuestion::What::kRange, .first = *start, .last = *end});
+  submit_string_query(call, {.what = StringQuery::What::kRange, .first = *start, .last = *end});
 }
 
 void run_increment(Call& call) {
@@ -243,11 +243,11 @@ void run_increment(Call& call) {
     }
     by = -by;
   }
-  call.submit(call.modification(string_change::Increment{.by = by}), tell_integer);
+  call.submit(call.modification(string_change::Increment{.by = by}), render_integer);
 }
 
 void run_incrbyfloat(Call& call) {
-  call.submit(call.modification(string_change::IncrementByFloat{.by = call.arg(2)}), tell_value);
+  call.submit(call.modification(string_change::IncrementByFloat{.by = call.arg(2)}), render_value);
 }
 
 void run_mget(Call& call) {

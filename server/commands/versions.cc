@@ -114,7 +114,7 @@ std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
     }
     return shown;
   }
-  const Lifetimes lifetimes(state);
+  const ExpiryTimes lifetimes(state);
   std::copy_if(state.siblings.begin(), state.siblings.end(), std::back_inserter(shown),
                [&](const Sibling& sibling) { return lifetimes.is_alive(sibling, now_ms); });
   return shown;
@@ -125,7 +125,7 @@ std::vector<Sibling> versions_of_field(const State& state, std::string_view fiel
                                        uint64_t now_ms) {
   std::vector<Sibling> shown;
   const auto collection = collection_of(state, now_ms);
-  const Lifetimes lifetimes(state);
+  const ExpiryTimes lifetimes(state);
   for (const Sibling& sibling : state.siblings) {
     const Element element = element_of(sibling);
     if (collection && sibling.type == collection->type && element.name == field &&
@@ -189,7 +189,7 @@ void write_versions(Call& call, std::string_view key, const Outcome& outcome, bo
   }
 }
 
-void tell_versions(Call& call, Outcome& outcome) {
+void render_versions(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -249,7 +249,7 @@ class ReadMany final : public Gather {
   std::vector<Answer> answers_;
 };
 
-void tell_context(Call& call, Outcome& outcome) {
+void render_context(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
     call.reply().bulk(context_text(call, call.slot().key, outcome.context));
   }
@@ -273,7 +273,7 @@ void write_replica(Call& call, ReplyWriter& reply, const ReplicaReport& report) 
   }
 }
 
-void tell_explanation(Call& call, Outcome& outcome) {
+void render_explanation(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
@@ -322,7 +322,7 @@ class ExplainContext final : public Task {
     for (const Dot& dot : covered.dots()) {
       actors.push_back(dot.actor);
     }
-    call.ask_service([&](NodeService& service, ClientToken token) {
+    call.call_service([&](NodeService& service, ClientToken token) {
       service.name_actors(token, std::move(actors));
     });
   }
@@ -383,7 +383,7 @@ void run_dget(Call& call) {
     call.slot().key += *options->field;
     call.slot().number = static_cast<int64_t>(options->field->size());
   }
-  call.submit(operation, tell_versions);
+  call.submit(operation, render_versions);
 }
 
 void run_dmget(Call& call) {
@@ -419,7 +419,7 @@ void run_dput(Call& call) {
   }
   operation.quorum = options->quorum;
   call.slot().key = call.arg(1);
-  call.submit(operation, tell_context);
+  call.submit(operation, render_context);
 }
 
 void run_ddel(Call& call) {
@@ -442,14 +442,14 @@ void run_ddel(Call& call) {
   }
   operation.quorum = options->quorum;
   call.slot().key = call.arg(1);
-  call.submit(operation, tell_context);
+  call.submit(operation, render_context);
 }
 
 void run_dexplain(Call& call) {
   const Operation operation = call.operation(OpKind::kExplain);
   call.slot().key = call.arg(1);
   call.slot().number = operation.key.slot;
-  call.submit(operation, tell_explanation);
+  call.submit(operation, render_explanation);
 }
 
 void run_dcontext(Call& call) {
@@ -545,7 +545,8 @@ constexpr CommandSpec kVersionsCommands[] = {
      .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of versions",
-     .summary = "Writes a value that replaces exactly the versions that a context covers, and returns the new context.",
+     .summary = "Writes a value that replaces exactly the versions that a context covers, and "
+                "returns the new context.",
      .syntax = "key context value [FIELD field] [W copies] [DW copies] [PW copies] [EX seconds | "
                "PX milliseconds "
                "| EXAT unix-time-seconds | PXAT unix-time-milliseconds] [TIMEOUT milliseconds]"},

@@ -21,13 +21,13 @@ class Watch final : public Stages {
       reads.back().flags =
           op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
     }
-    ask_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
+    submit_all(call, reads, [this](Call& answered, std::vector<Outcome>& outcomes) {
       if (any_failed(answered, outcomes, false)) {
         return;
       }
       for (size_t i = 0; i < outcomes.size(); ++i) {
         answered.session().watches().add(answered.session().key(arg(i + 1)),
-                                         witness(outcomes[i], answered.now_ms()));
+                                         version_fingerprint(outcomes[i], answered.now_ms()));
       }
       answered.reply().ok();
     });

@@ -4,7 +4,7 @@
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/glob.h"
 #include "server/config/directives.h"
-#include "server/config/fixed_answers.h"
+#include "server/config/fixed_directives.h"
 #include "server/config/value_text.h"
 
 namespace kindred {
@@ -38,7 +38,7 @@ std::string set_at_runtime(Config& config,
   Config changed = config;
   for (size_t i = 0; i < settings.size(); ++i) {
     const auto& [name, value] = settings[i];
-    if (const FixedAnswer* fixed = find_fixed_answer(name)) {
+    if (const FixedDirective* fixed = find_fixed_directive(name)) {
       if (lower_case(value) != fixed->value) {
         return refused_setting(
             name, "it is always '" + std::string(fixed->value) + "': " + std::string(fixed->why));
@@ -67,7 +67,7 @@ std::string set_at_runtime(Config& config,
       return refused_setting(name, wrong);
     }
   }
-  const TooLarge quorum = quorum_above_replicas(changed);
+  const QuorumConfigError quorum = quorum_above_replicas(changed);
   if (!quorum.name.empty()) {
     return refused_setting(std::string(quorum.name), quorum.why);
   }
@@ -83,7 +83,7 @@ std::vector<std::pair<std::string, std::string>> matching_directives(
       found.emplace_back(directive.name, directive.print(config));
     }
   }
-  for (const FixedAnswer& fixed : fixed_answers()) {
+  for (const FixedDirective& fixed : fixed_directives()) {
     if (matches(fixed.name, globs)) {
       found.emplace_back(fixed.name, fixed.value);
     }

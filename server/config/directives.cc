@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "protocol/resp/ascii.h"
-#include "replication/keyspace/keyspace_words.h"
+#include "replication/keyspace/keyspace_parser.h"
 #include "server/access/users.h"
 #include "server/config/directive_setters.h"
 
@@ -439,7 +439,7 @@ const Directive* find_directive(std::string_view name) {
   return nullptr;
 }
 
-TooLarge quorum_above_replicas(const Config& config) {
+QuorumConfigError quorum_above_replicas(const Config& config) {
   for (const auto& [quorum, name] : {std::pair(config.read_quorum, "read-quorum"),
                                      std::pair(config.write_quorum, "write-quorum"),
                                      std::pair(config.durable_quorum, "durable-quorum")}) {

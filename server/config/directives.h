@@ -14,7 +14,7 @@ namespace kindred {
 /// and the reference page.
 struct Directive {
   std::string_view name;
-  std::string_view argument;  // The argument syntax shown in help.
+  std::string_view argument;      // The argument syntax shown in help.
   std::string_view default_text;  // The default value shown in help.
   bool settable_at_runtime = false;
   bool repeatable = false;
@@ -38,11 +38,11 @@ const Directive* find_directive(std::string_view name);
 
 /// Identifies a directive whose quorum exceeds the number of replicas. `name` is empty if all
 /// directives are valid.
-struct TooLarge {
+struct QuorumConfigError {
   std::string_view name;
   std::string why;  // The error, worded to follow "directive 'name' ".
 };
-[[nodiscard]] TooLarge quorum_above_replicas(const Config& config);
+[[nodiscard]] QuorumConfigError quorum_above_replicas(const Config& config);
 
 /// Applies CONFIG SET atomically. On failure, returns an error reply without the leading '-'.
 [[nodiscard]] std::string set_at_runtime(

@@ -133,7 +133,7 @@ std::string check_across_directives(Config* config) {
       return error;
     }
   }
-  const TooLarge quorum = quorum_above_replicas(*config);
+  const QuorumConfigError quorum = quorum_above_replicas(*config);
   return quorum.name.empty() ? "" : "directive '" + std::string(quorum.name) + "' " + quorum.why;
 }
 

@@ -77,7 +77,7 @@ uint64_t Loop::unix_ms() {
       std::chrono::duration_cast<std::chrono::milliseconds>(since_epoch).count());
 }
 
-struct TurnEnd::Handles {
+struct IterationHook::Handles {
   uv_prepare_t prepare;
   uv_check_t check;
   uv_idle_t idle;  // While this handle is active, the loop polls without blocking.
@@ -103,7 +103,7 @@ struct TurnEnd::Handles {
   }
 };
 
-TurnEnd::TurnEnd(Loop& loop, std::function<void()> callback) : handles_(new Handles) {
+IterationHook::IterationHook(Loop& loop, std::function<void()> callback) : handles_(new Handles) {
   handles_->callback = std::move(callback);
   handles_->prepare.data = handles_;
   handles_->check.data = handles_;
@@ -121,7 +121,7 @@ TurnEnd::TurnEnd(Loop& loop, std::function<void()> callback) : handles_(new Hand
       "uv_check_start");
 }
 
-TurnEnd::~TurnEnd() {
+IterationHook::~IterationHook() {
   const uv_close_cb closed = [](uv_handle_t* handle) {
     auto* handles = static_cast<Handles*>(handle->data);
     if (--handles->open == 0) {
@@ -133,7 +133,7 @@ TurnEnd::~TurnEnd() {
   uv_close(reinterpret_cast<uv_handle_t*>(&handles_->idle), closed);
 }
 
-void TurnEnd::nap() {
+void IterationHook::nap() {
   handles_->naps = true;
 }
 

@@ -37,12 +37,12 @@ class Loop {
 
 /// Runs a callback twice per event loop iteration: before the loop waits, and after it has handled
 /// socket events. The callback is the place to flush output that was buffered during the iteration.
-class TurnEnd {
+class IterationHook {
  public:
-  TurnEnd(Loop& loop, std::function<void()> callback);
-  ~TurnEnd();
-  TurnEnd(const TurnEnd&) = delete;
-  TurnEnd& operator=(const TurnEnd&) = delete;
+  IterationHook(Loop& loop, std::function<void()> callback);
+  ~IterationHook();
+  IterationHook(const IterationHook&) = delete;
+  IterationHook& operator=(const IterationHook&) = delete;
 
   /// Replaces the loop's next wait with an uninterruptible sleep of about 60 microseconds. The loop
   /// then handles pending events and runs the callback again. Call this only from the callback.

@@ -27,7 +27,7 @@ constexpr size_t kRetainedBytes = 4096;
 
 // Closes the connection if sent data stays unacknowledged for a few seconds. Otherwise TCP's
 // exponential backoff would delay recovery after a network partition heals.
-void give_up_soon(uv_tcp_t* raw) {
+void set_user_timeout(uv_tcp_t* raw) {
   uv_os_fd_t descriptor = -1;
   if (uv_fileno(reinterpret_cast<uv_handle_t*>(raw), &descriptor) == 0) {
     ::setsockopt(descriptor, IPPROTO_TCP, TCP_USER_TIMEOUT, &kUnansweredMsMax,
@@ -41,7 +41,7 @@ struct TcpConnection::Handle {
   uv_tcp_t raw;
   uv_connect_t connect;
   uv_write_t write;
-  std::string held;  // The bytes that libuv is currently writing.
+  std::string held;               // The bytes that libuv is currently writing.
   TcpHandler* handler = nullptr;  // Null after the connection was destroyed or closed() was called.
   bool connected = false;
   bool writing = false;
@@ -62,7 +62,7 @@ struct TcpConnection::Handle {
 
   // Gives libuv an empty buffer so that it only reports readability. Calling recv() directly is
   // cheaper than libuv's read(), which goes through the kernel's file layer.
-  static void on_room(uv_handle_t*, size_t, uv_buf_t* buffer) { *buffer = {}; }
+  static void on_allocate(uv_handle_t*, size_t, uv_buf_t* buffer) { *buffer = {}; }
 
   static void on_readable(uv_stream_t* raw, ssize_t, const uv_buf_t*) {
     Handle* self = of(raw->data);
@@ -78,7 +78,7 @@ struct TcpConnection::Handle {
     if (handler == nullptr || !reading) {
       return false;
     }
-    const std::span<char> room = handler->read_room();
+    const std::span<char> room = handler->read_buffer();
     if (room.empty()) {
       end(UV_ENOBUFS);
       return false;
@@ -90,7 +90,7 @@ struct TcpConnection::Handle {
     }
     if (size == 0) {
       uv_read_stop(stream());
-      if (!goes_on_without_input()) {
+      if (!handle_input_end()) {
         end(UV_EOF);
       }
     } else if (errno != EAGAIN && errno != EINTR) {
@@ -101,7 +101,7 @@ struct TcpConnection::Handle {
 
   // Handles the end of input, and returns false if the connection must be closed. If this returns
   // true, the handler may already have destroyed the connection.
-  bool goes_on_without_input() {
+  bool handle_input_end() {
     if (broken || handler == nullptr) {
       return false;
     }
@@ -140,7 +140,7 @@ struct TcpConnection::Handle {
   void start_reading() {
     // After the end of input, reading resumes only to report a broken connection.
     if (!reading && connected && handler != nullptr && (!input_ended || broken)) {
-      reading = uv_read_start(stream(), on_room, on_readable) == 0;
+      reading = uv_read_start(stream(), on_allocate, on_readable) == 0;
     }
   }
 
@@ -212,7 +212,7 @@ std::unique_ptr<TcpConnection> TcpConnection::dial(Loop& loop, const std::string
   }
   uv_tcp_nodelay(&handle->raw, 1);
   uv_tcp_keepalive(&handle->raw, 1, 30);
-  give_up_soon(&handle->raw);
+  set_user_timeout(&handle->raw);
   handle->handler = &handler;
   return connection;
 }

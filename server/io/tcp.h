@@ -34,7 +34,7 @@ class TcpHandler {
   /// already started.
   virtual void connected() {}
   /// Returns the buffer for the next read, which must not be empty.
-  virtual std::span<char> read_room() = 0;
+  virtual std::span<char> read_buffer() = 0;
   virtual void received(size_t bytes) = 0;
   /// Called when all bytes accepted by send() have been written to the kernel.
   virtual void drained() = 0;

@@ -14,7 +14,7 @@ namespace kindred {
 
 namespace {
 constexpr int kBacklog = 511;
-constexpr int kAcceptsPerTurn = 64;
+constexpr int kAcceptsPerIteration = 64;
 }  // namespace
 
 struct TcpListener::Handle {
@@ -24,7 +24,7 @@ struct TcpListener::Handle {
   std::function<void(int)> on_socket;
 
   void accept_ready() {
-    for (int i = 0; i < kAcceptsPerTurn && socket >= 0; ++i) {
+    for (int i = 0; i < kAcceptsPerIteration && socket >= 0; ++i) {
       const int accepted = ::accept4(socket, nullptr, nullptr, SOCK_NONBLOCK | SOCK_CLOEXEC);
       if (accepted >= 0) {
         on_socket(accepted);

@@ -15,7 +15,7 @@ namespace kindred {
 
 namespace {
 
-constexpr int kDepthMax = 1000;  // cjson's default nesting limit.
+constexpr int kDepthMax = 1000;       // cjson's default nesting limit.
 constexpr int kStackDepthMax = 3900;  // The nesting that fits in a C function's Lua stack.
 constexpr size_t kKeptBufferBytesMax = size_t{1} << 20;
 

@@ -33,7 +33,7 @@ bool read_words(const std::vector<std::string_view>& words, std::string* name, s
 
 }  // namespace
 
-const char* flaw_of_name(std::string_view name) {
+const char* library_name_error(std::string_view name) {
   constexpr size_t kLibraryNameBytesMax = 255;
   if (name.size() > kLibraryNameBytesMax) {
     return "Names of libraries and functions can be 255 characters long at most";
@@ -69,8 +69,8 @@ std::shared_ptr<Library> make_library(std::string_view body, std::string* error)
   if (!read_words(words, &library->name, error)) {
     return nullptr;
   }
-  if (const char* flaw = flaw_of_name(library->name); flaw != nullptr) {
-    *error = flaw;
+  if (const char* defect = library_name_error(library->name); defect != nullptr) {
+    *error = defect;
     return nullptr;
   }
   const std::string_view engine = words.front().substr(kMark.size());

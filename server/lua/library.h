@@ -20,8 +20,8 @@ struct LibraryFunction {
 /// A function library from FUNCTION LOAD. Once loaded, it is immutable and shared between threads.
 struct Library {
   std::string name;
-  std::string sha;  // The SHA-1 digest of `body`.
-  std::string body;  // The full source, including the shebang line.
+  std::string sha;          // The SHA-1 digest of `body`.
+  std::string body;         // The full source, including the shebang line.
   size_t header_bytes = 0;  // The length of the shebang line, without its newline.
   std::vector<LibraryFunction> functions;
 
@@ -34,7 +34,7 @@ inline constexpr const char* kBadLibraryName =
     "Library names can only contain letters, numbers, or underscores(_) and must be at least one "
     "character long";
 /// Returns the error message for an invalid library or function name, or null if the name is valid.
-[[nodiscard]] const char* flaw_of_name(std::string_view name);
+[[nodiscard]] const char* library_name_error(std::string_view name);
 
 /// Creates a library from its source. Its functions are unknown until the code has run. Returns
 /// null and sets `error` unless the first line is a valid "#!lua name=...".

@@ -15,7 +15,7 @@ constexpr size_t kStampBytes = 2 * sizeof(uint64_t);
 constexpr size_t kFunctionBytesMin = 3;
 
 /// The kind of an encoded entry: a timestamp only, a deletion, or a full library.
-enum class Told : uint8_t { kNothing = 0, kDeleted = 1, kLibrary = 2 };
+enum class LibraryEntryKind : uint8_t { kNothing = 0, kDeleted = 1, kLibrary = 2 };
 
 constexpr bool ScriptFlags::*kFlagsByBit[] = {&ScriptFlags::no_writes, &ScriptFlags::allow_oom,
                                               &ScriptFlags::allow_stale, &ScriptFlags::no_cluster,
@@ -71,8 +71,8 @@ void encode_library(ByteWriter& writer, const Library& library) {
 
 /// Returns null if the library is malformed.
 std::shared_ptr<const Library> decode_library(ByteReader& reader, std::string_view name) {
-  std::string flaw;
-  std::shared_ptr<Library> library = make_library(reader.sized(), &flaw);
+  std::string defect;
+  std::shared_ptr<Library> library = make_library(reader.sized(), &defect);
   if (library == nullptr || library->name != name) {
     return nullptr;
   }
@@ -86,65 +86,65 @@ std::shared_ptr<const Library> decode_library(ByteReader& reader, std::string_vi
 
 }  // namespace
 
-std::string encode_libraries(const LibraryNews& news) {
+std::string encode_libraries(const LibraryUpdate& notifications) {
   std::string bytes;
   ByteWriter writer(&bytes);
   writer.u8(kFormat);
-  write_stamp(writer, news.flushed);
-  writer.varint(news.entries.size());
-  for (const auto& [name, entry] : news.entries) {
+  write_stamp(writer, notifications.flushed);
+  writer.varint(notifications.entries.size());
+  for (const auto& [name, entry] : notifications.entries) {
     writer.sized(name);
     write_stamp(writer, entry.stamp);
-    const Told told = entry.is_deleted           ? Told::kDeleted
-                      : entry.library == nullptr ? Told::kNothing
-                                                 : Told::kLibrary;
+    const LibraryEntryKind told = entry.is_deleted           ? LibraryEntryKind::kDeleted
+                                  : entry.library == nullptr ? LibraryEntryKind::kNothing
+                                                             : LibraryEntryKind::kLibrary;
     writer.u8(static_cast<uint8_t>(told));
-    if (told == Told::kLibrary) {
+    if (told == LibraryEntryKind::kLibrary) {
       encode_library(writer, *entry.library);
     }
   }
   return bytes;
 }
 
-bool decode_libraries(std::string_view bytes, LibraryNews* news) {
+bool decode_libraries(std::string_view bytes, LibraryUpdate* notifications) {
   ByteReader reader(bytes);
   if (reader.u8() != kFormat) {
     return false;
   }
-  news->flushed = read_stamp(reader);
+  notifications->flushed = read_stamp(reader);
   const size_t count = reader.count(kStampBytes);
   for (size_t i = 0; i < count && reader.ok(); ++i) {
     std::string name(reader.sized());
     LibraryEntry entry;
     entry.stamp = read_stamp(reader);
     const uint8_t told = reader.u8();
-    entry.is_deleted = told == static_cast<uint8_t>(Told::kDeleted);
-    if (told == static_cast<uint8_t>(Told::kLibrary)) {
+    entry.is_deleted = told == static_cast<uint8_t>(LibraryEntryKind::kDeleted);
+    if (told == static_cast<uint8_t>(LibraryEntryKind::kLibrary)) {
       entry.library = decode_library(reader, name);
     }
-    if (told > static_cast<uint8_t>(Told::kLibrary) ||
-        (told == static_cast<uint8_t>(Told::kLibrary) && entry.library == nullptr)) {
+    if (told > static_cast<uint8_t>(LibraryEntryKind::kLibrary) ||
+        (told == static_cast<uint8_t>(LibraryEntryKind::kLibrary) && entry.library == nullptr)) {
       return false;
     }
-    news->entries.insert_or_assign(std::move(name), std::move(entry));
+    notifications->entries.insert_or_assign(std::move(name), std::move(entry));
   }
   return reader.complete();
 }
 
-std::string encode_libraries_file(const LibraryNews& news) {
-  std::string file = encode_libraries(news);
+std::string encode_libraries_file(const LibraryUpdate& notifications) {
+  std::string file = encode_libraries(notifications);
   const uint64_t checksum = hash64(file);
   ByteWriter(&file).u64(checksum);
   return file;
 }
 
-bool decode_libraries_file(std::string_view file, LibraryNews* news) {
+bool decode_libraries_file(std::string_view file, LibraryUpdate* notifications) {
   if (file.size() < sizeof(uint64_t)) {
     return false;
   }
   const std::string_view bytes = file.substr(0, file.size() - sizeof(uint64_t));
   return load_le<uint64_t>(bytes.data() + bytes.size()) == hash64(bytes) &&
-         decode_libraries(bytes, news);
+         decode_libraries(bytes, notifications);
 }
 
 }  // namespace kindred

@@ -8,12 +8,12 @@
 namespace kindred {
 
 /// Encodes library changes for transfer to other nodes.
-std::string encode_libraries(const LibraryNews& news);
+std::string encode_libraries(const LibraryUpdate& notifications);
 /// Decodes the output of encode_libraries(). Returns false if it is malformed.
-[[nodiscard]] bool decode_libraries(std::string_view bytes, LibraryNews* news);
+[[nodiscard]] bool decode_libraries(std::string_view bytes, LibraryUpdate* notifications);
 
 /// These handle the on-disk format, which adds a checksum.
-std::string encode_libraries_file(const LibraryNews& news);
-[[nodiscard]] bool decode_libraries_file(std::string_view file, LibraryNews* news);
+std::string encode_libraries_file(const LibraryUpdate& notifications);
+[[nodiscard]] bool decode_libraries_file(std::string_view file, LibraryUpdate* notifications);
 
 }  // namespace kindred

@@ -67,8 +67,8 @@ LibraryStamp LibraryStore::next_stamp(LibraryStamp now) {
   return {highest_ms_, now.node};
 }
 
-void LibraryStore::set(const std::string& name, LibraryEntry entry, LibraryNews* news) {
-  news->entries.insert_or_assign(name, entry);
+void LibraryStore::set(const std::string& name, LibraryEntry entry, LibraryUpdate* notifications) {
+  notifications->entries.insert_or_assign(name, entry);
   known_.entries.insert_or_assign(name, std::move(entry));
 }
 
@@ -133,36 +133,36 @@ LibraryStore::Change LibraryStore::add(const std::vector<std::shared_ptr<const L
   }
   const LibraryStamp stamp = next_stamp(now);
   for (const std::shared_ptr<const Library>& library : added) {
-    set(library->name, {stamp, false, library}, &change.news);
+    set(library->name, {stamp, false, library}, &change.notifications);
   }
-  change.news.flushed = known_.flushed;
+  change.notifications.flushed = known_.flushed;
   table_ = std::move(table);
   return change;
 }
 
-std::optional<LibraryNews> LibraryStore::remove(std::string_view name, LibraryStamp now) {
+std::optional<LibraryUpdate> LibraryStore::remove(std::string_view name, LibraryStamp now) {
   constexpr uint64_t kAtAllNodesMs = 10'000;
   const std::scoped_lock lock(mutex_);
-  LibraryNews news;
+  LibraryUpdate notifications;
   if (!table_->libraries.contains(name)) {
     const auto known = known_.entries.find(name);
     const bool is_done = known != known_.entries.end() && known->second.is_deleted &&
                          known->second.stamp.node != now.node &&
                          known->second.stamp.ms + kAtAllNodesMs > now.ms;
-    return is_done ? std::optional(news) : std::nullopt;
+    return is_done ? std::optional(notifications) : std::nullopt;
   }
   auto table = std::make_shared<LibraryTable>(*table_);
   remove_from(table.get(), std::string(name));
-  set(std::string(name), {next_stamp(now), true, nullptr}, &news);
+  set(std::string(name), {next_stamp(now), true, nullptr}, &notifications);
   if (KINDRED_SCRIPT_BUG(deleted_library_forgotten)) {
     known_.entries.erase(std::string(name));
   }
-  news.flushed = known_.flushed;
+  notifications.flushed = known_.flushed;
   table_ = std::move(table);
-  return news;
+  return notifications;
 }
 
-LibraryNews LibraryStore::flush(LibraryStamp now) {
+LibraryUpdate LibraryStore::flush(LibraryStamp now) {
   const std::scoped_lock lock(mutex_);
   flush_up_to(next_stamp(now));
   table_ = std::make_shared<LibraryTable>();
@@ -184,34 +184,34 @@ uint64_t LibraryStore::digest() const {
   return hash64(text);
 }
 
-LibraryNews LibraryStore::stamps() const {
-  LibraryNews stamps = all();
+LibraryUpdate LibraryStore::stamps() const {
+  LibraryUpdate stamps = all();
   for (auto& [name, entry] : stamps.entries) {
     entry.library = nullptr;
   }
   return stamps;
 }
 
-LibraryNews LibraryStore::all() const {
+LibraryUpdate LibraryStore::all() const {
   const std::scoped_lock lock(mutex_);
   return known_;
 }
 
-LibraryNews LibraryStore::missing_in(const LibraryNews& known) const {
+LibraryUpdate LibraryStore::missing_in(const LibraryUpdate& known) const {
   const std::scoped_lock lock(mutex_);
-  LibraryNews missing;
+  LibraryUpdate missing;
   missing.flushed = known_.flushed;
   for (const auto& [name, entry] : known_.entries) {
     const auto told = known.entries.find(name);
-    const bool is_news = told == known.entries.end() || entry.is_above(told->second);
-    if (is_news && entry.stamp > known.flushed) {
+    const bool is_notifications = told == known.entries.end() || entry.is_above(told->second);
+    if (is_notifications && entry.stamp > known.flushed) {
       missing.entries.emplace(name, entry);
     }
   }
   return missing;
 }
 
-bool LibraryStore::lacks(const LibraryNews& known) const {
+bool LibraryStore::lacks(const LibraryUpdate& known) const {
   const std::scoped_lock lock(mutex_);
   return known.flushed > known_.flushed ||
          std::any_of(known.entries.begin(), known.entries.end(), [&](const auto& told) {
@@ -221,15 +221,15 @@ bool LibraryStore::lacks(const LibraryNews& known) const {
          });
 }
 
-LibraryStore::Heard LibraryStore::hear(const LibraryNews& news) {
+LibraryStore::Heard LibraryStore::hear(const LibraryUpdate& notifications) {
   const std::scoped_lock lock(mutex_);
   Heard heard;
-  highest_ms_ = std::max(highest_ms_, news.flushed.ms);
-  if (news.flushed > known_.flushed) {
-    flush_up_to(news.flushed);
+  highest_ms_ = std::max(highest_ms_, notifications.flushed.ms);
+  if (notifications.flushed > known_.flushed) {
+    flush_up_to(notifications.flushed);
     heard.has_changed = true;
   }
-  for (const auto& [name, entry] : news.entries) {
+  for (const auto& [name, entry] : notifications.entries) {
     highest_ms_ = std::max(highest_ms_, entry.stamp.ms);
     const auto own = known_.entries.find(name);
     const bool is_told = entry.is_deleted != (entry.library != nullptr);

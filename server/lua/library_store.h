@@ -34,7 +34,7 @@ struct LibraryEntry {
 };
 
 /// The library state that nodes exchange, either in full or as a set of changes.
-struct LibraryNews {
+struct LibraryUpdate {
   LibraryStamp flushed;  // The timestamp of the last flush. Entries at or below it are void.
   std::map<std::string, LibraryEntry, std::less<>> entries;
 };
@@ -65,10 +65,10 @@ class LibraryStore {
 
   enum class Policy : uint8_t { kAppend, kReplace, kFlush };
   struct Change {
-    std::string library;  // Set if this library name is already in use.
+    std::string library;   // Set if this library name is already in use.
     std::string function;  // Set if this function name is already in use.
     bool has_room = true;
-    LibraryNews news;
+    LibraryUpdate notifications;
 
     bool is_done() const { return library.empty() && function.empty() && has_room; }
   };
@@ -81,26 +81,26 @@ class LibraryStore {
   [[nodiscard]] bool has_from_others(const Library& library, uint64_t node) const;
   /// Deletes a library. Returns nullopt if it does not exist, unless another node has just deleted
   /// it.
-  [[nodiscard]] std::optional<LibraryNews> remove(std::string_view name, LibraryStamp now);
-  [[nodiscard]] LibraryNews flush(LibraryStamp now);
+  [[nodiscard]] std::optional<LibraryUpdate> remove(std::string_view name, LibraryStamp now);
+  [[nodiscard]] LibraryUpdate flush(LibraryStamp now);
 
   // Synchronisation between nodes.
 
   /// Returns a hash that is equal on nodes with the same state.
   uint64_t digest() const;
   /// Returns all entries with their timestamps, but without the libraries.
-  LibraryNews stamps() const;
-  LibraryNews all() const;
+  LibraryUpdate stamps() const;
+  LibraryUpdate all() const;
   /// Returns the entries that a node with the state `known` is missing.
-  LibraryNews missing_in(const LibraryNews& known) const;
+  LibraryUpdate missing_in(const LibraryUpdate& known) const;
   /// Returns whether `known` contains changes that this node is missing.
-  bool lacks(const LibraryNews& known) const;
+  bool lacks(const LibraryUpdate& known) const;
   struct Heard {
     bool has_changed = false;
     /// The libraries that were deleted because a newer library defines one of their functions.
     std::vector<std::string> superseded;
   };
-  Heard hear(const LibraryNews& news);
+  Heard hear(const LibraryUpdate& notifications);
 
   /// The limit on library names. It includes deleted libraries, whose tombstones must be kept.
   static constexpr size_t kNamesMax = 10'000;
@@ -108,13 +108,13 @@ class LibraryStore {
 
  private:
   LibraryStamp next_stamp(LibraryStamp now);
-  void set(const std::string& name, LibraryEntry entry, LibraryNews* news);
+  void set(const std::string& name, LibraryEntry entry, LibraryUpdate* notifications);
   void flush_up_to(LibraryStamp stamp);
   std::vector<std::string> renew_table();
   bool is_from_others(const Library& library, uint64_t node) const;
 
   mutable std::mutex mutex_;
-  LibraryNews known_;
+  LibraryUpdate known_;
   uint64_t highest_ms_ = 0;  // The highest timestamp seen so far.
   std::shared_ptr<const LibraryTable> table_ = std::make_shared<LibraryTable>();
 };

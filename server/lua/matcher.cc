@@ -48,18 +48,18 @@ bool has_one_of(std::string_view text, size_t at, std::string_view signs) {
 
 }  // namespace
 
-void Matcher::require(bool holds, const char* flaw) const {
+void Matcher::require(bool holds, const char* defect) const {
   if (!holds) {
-    luaL_error(lua_, "%s", flaw);
+    luaL_error(lua_, "%s", defect);
   }
 }
 
 void Matcher::spend(size_t bytes) {
-  constexpr size_t kBytesPerLook = 4096;
+  constexpr size_t kBytesPerTimeCheck = 4096;
   spent_ += bytes;
-  if (spent_ >= kBytesPerLook) {
+  if (spent_ >= kBytesPerTimeCheck) {
     spent_ = 0;
-    ScriptEngine::of(lua_).running().look_at_time(lua_);
+    ScriptEngine::of(lua_).running().check_time_slice(lua_);
   }
 }
 

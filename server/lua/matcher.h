@@ -55,7 +55,7 @@ class Matcher {
   End pass_balanced(size_t at, char opening, char closing);
   std::string_view take_item(std::string_view* rest) const;
   bool fits(size_t at, std::string_view item);
-  void require(bool holds, const char* flaw) const;
+  void require(bool holds, const char* defect) const;
 
   lua_State* lua_;
   std::string_view text_;

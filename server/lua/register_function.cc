@@ -100,9 +100,9 @@ const char* read_named(lua_State* lua, NamedArguments arguments) {
   }
   lua_pushnil(lua);  // Reserves stack index 2 for the callback.
   for (lua_pushnil(lua); lua_next(lua, 1) != 0; lua_pop(lua, 1)) {
-    const char* flaw = read_field(lua, &arguments);
-    if (flaw != nullptr) {
-      return flaw;
+    const char* defect = read_field(lua, &arguments);
+    if (defect != nullptr) {
+      return defect;
     }
   }
   if (!arguments.have_name) {
@@ -124,22 +124,22 @@ int register_function(lua_State* lua) {
   ScriptEngine& engine = ScriptEngine::of(lua);
   ScriptRunner& runner = engine.running();
   const int count = lua_gettop(lua);
-  const char* flaw = nullptr;
+  const char* defect = nullptr;
   if (!runner.is_loading()) {
-    flaw = "redis.register_function can only be called on FUNCTION LOAD command";
+    defect = "redis.register_function can only be called on FUNCTION LOAD command";
   } else if (count < 1 || count > 2) {
-    flaw = "wrong number of arguments to redis.register_function";
+    defect = "wrong number of arguments to redis.register_function";
   } else {
     LibraryFunction& function = runner.next_function();
-    flaw = count == 1 ? read_named(lua, {&function, &engine.scratch()})
-                      : read_positional(lua, &function);
-    if (flaw == nullptr) {
+    defect = count == 1 ? read_named(lua, {&function, &engine.scratch()})
+                        : read_positional(lua, &function);
+    if (defect == nullptr) {
       lua_settop(lua, 2);
-      flaw = runner.add_function(lua);
+      defect = runner.add_function(lua);
     }
   }
-  if (flaw != nullptr) {
-    push_error(lua, flaw);
+  if (defect != nullptr) {
+    push_error(lua, defect);
     return lua_error(lua);
   }
   return 0;

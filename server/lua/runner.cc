@@ -18,9 +18,9 @@ namespace kindred {
 namespace {
 
 /// The time slice after which a script yields to the worker's other clients.
-constexpr uint64_t kTurnNs = 1'000'000;
+constexpr uint64_t kTimeSliceNs = 1'000'000;
 // The time is checked this often, because any instruction may be a slow C call.
-constexpr int kInstructionsPerLook = 250;
+constexpr int kInstructionsPerCheck = 250;
 
 uint64_t now_ns() {
   const auto now = std::chrono::steady_clock::now().time_since_epoch();
@@ -39,8 +39,8 @@ size_t format_argument(double number, std::span<char> text) {
   return static_cast<size_t>(std::snprintf(text.data(), text.size(), "%.17g", number));
 }
 
-void look_at_time(lua_State* lua, lua_Debug*) {
-  ScriptEngine::of(lua).running().look_at_time(lua);
+void check_time_slice(lua_State* lua, lua_Debug*) {
+  ScriptEngine::of(lua).running().check_time_slice(lua);
 }
 
 }  // namespace
@@ -56,7 +56,7 @@ ScriptRunner::ScriptRunner(ScriptEngine& engine) : engine_(engine) {
   variables_ = luaL_ref(lua_, LUA_REGISTRYINDEX);
   engine_.sandbox().push_library_globals(lua_);
   library_globals_ = luaL_ref(lua_, LUA_REGISTRYINDEX);
-  show_to_libraries(variables_);
+  set_library_globals(variables_);
   reset_hook();
   fiber_ = std::make_unique<Fiber>([this] {
     while (!is_closing_) {
@@ -75,7 +75,7 @@ ScriptRunner::~ScriptRunner() {
 }
 
 void ScriptRunner::reset_hook() {
-  lua_sethook(lua_, kindred::look_at_time, LUA_MASKCOUNT, kInstructionsPerLook);
+  lua_sethook(lua_, kindred::check_time_slice, LUA_MASKCOUNT, kInstructionsPerCheck);
 }
 
 void ScriptRunner::begin(std::string_view name, int32_t seed) {
@@ -112,7 +112,7 @@ ScriptRunner::Pause ScriptRunner::resume() {
   engine_.running_ = this;
   // The time slice continues across redis.call(), because some scripts spend most of their time in
   // commands.
-  if (reason_ == Pause::kTurn || reason_ == Pause::kEnd) {
+  if (reason_ == Pause::kTimeSliceOver || reason_ == Pause::kEnd) {
     begin_turn();
   }
   fiber_->resume();
@@ -120,12 +120,12 @@ ScriptRunner::Pause ScriptRunner::resume() {
   return reason_;
 }
 
-bool ScriptRunner::is_turn_over() const {
-  return now_ns() >= turn_ends_ns_;
+bool ScriptRunner::is_time_slice_over() const {
+  return now_ns() >= time_slice_end_ns_;
 }
 
 void ScriptRunner::begin_turn() {
-  turn_ends_ns_ = now_ns() + kTurnNs;
+  time_slice_end_ns_ = now_ns() + kTimeSliceNs;
 }
 
 void ScriptRunner::run() {
@@ -137,7 +137,7 @@ void ScriptRunner::run() {
 
 void ScriptRunner::clear() {
   if (is_loading()) {
-    give_up_load();
+    clear_load_state();
   }
   next_function_ = {};
   is_in_use_ = false;
@@ -192,17 +192,17 @@ void ScriptRunner::pause(lua_State* lua, Pause reason) {
   end_if_aborted(lua);
 }
 
-void ScriptRunner::look_at_time(lua_State* lua) {
+void ScriptRunner::check_time_slice(lua_State* lua) {
   end_if_aborted(lua);
-  if (now_ns() >= turn_ends_ns_) {
-    pause(lua, Pause::kTurn);
+  if (now_ns() >= time_slice_end_ns_) {
+    pause(lua, Pause::kTimeSliceOver);
   }
 }
 
 /// The script may catch the error, but the next instruction raises it again.
 void ScriptRunner::end_if_aborted(lua_State* lua) {
   if (!abort_text_.empty()) {
-    lua_sethook(lua, kindred::look_at_time, LUA_MASKCOUNT, 1);
+    lua_sethook(lua, kindred::check_time_slice, LUA_MASKCOUNT, 1);
     push_error(lua, abort_text_);
     lua_error(lua);
   }
@@ -264,7 +264,7 @@ bool ScriptRunner::push_access(lua_State* lua) {
 // --- the result ---
 
 void ScriptRunner::write_result(ReplyWriter& reply) {
-  if (is_aborted() && !tells_abort()) {  // The script caught the abort error and then ended.
+  if (is_aborted() && !is_abort_error()) {  // The script caught the abort error and then ended.
     reply.error("ERR " + abort_text_);
   } else if (has_failed_) {
     write_error(reply);
@@ -274,7 +274,7 @@ void ScriptRunner::write_result(ReplyWriter& reply) {
   lua_settop(lua_, 0);
 }
 
-bool ScriptRunner::tells_abort() {
+bool ScriptRunner::is_abort_error() {
   if (!has_failed_ || lua_istable(lua_, -1) == 0) {
     return false;
   }

@@ -29,8 +29,8 @@ class ScriptRunner {
     /// The script called redis.call() or redis.pcall(). Respond with answer() or refuse().
     kCommand,
     kAccess,  // The script called redis.acl_check_cmd(). Respond with answer_access() or refuse().
-    kTurn,  // The script's time slice is over.
-    kEnd,  // The script has ended. Call write_result().
+    kTimeSliceOver,  // The script's time slice is over.
+    kEnd,            // The script has ended. Call write_result().
   };
 
   explicit ScriptRunner(ScriptEngine& engine);
@@ -64,8 +64,8 @@ class ScriptRunner {
   /// it.
   int call_line() const;
   /// Returns whether the script's time slice is over, even if it paused for another reason.
-  bool is_turn_over() const;
-  /// Starts a new time slice. resume() does this automatically after kTurn.
+  bool is_time_slice_over() const;
+  /// Starts a new time slice. resume() does this automatically after kTimeSliceOver.
   void begin_turn();
   /// Returns the protocol version selected by redis.setresp().
   RespVersion resp_version() const { return resp_version_; }
@@ -107,7 +107,7 @@ class ScriptRunner {
   const char* add_function(lua_State* lua);
   /// Yields if the time slice is over, and raises an error if the script is aborted. Lua's
   /// instruction count hook calls this.
-  void look_at_time(lua_State* lua);
+  void check_time_slice(lua_State* lua);
   /// Records that the script changed cjson's settings, which must be reset afterwards.
   void note_json_changed() { is_json_changed_ = true; }
   bool is_json_changed() const { return is_json_changed_; }
@@ -124,18 +124,18 @@ class ScriptRunner {
   void reset_hook();
   void run();
   void clear();
-  void show_to_libraries(int table);
-  void give_up_load();
+  void set_library_globals(int table);
+  void clear_load_state();
   void forget_library(const std::string& name);
   void forget_libraries();
   void end_if_aborted(lua_State* lua);
-  bool tells_abort();
+  bool is_abort_error();
   void write_error(ReplyWriter& reply);
 
   ScriptEngine& engine_;
   std::unique_ptr<Fiber> fiber_;
   lua_State* lua_ = nullptr;  // This runner's Lua thread within the engine's state.
-  int thread_ = 0;  // This and the next three fields are Lua registry references.
+  int thread_ = 0;            // This and the next three fields are Lua registry references.
   int globals_ = 0;
   int variables_ = 0;
   int library_globals_ = 0;
@@ -146,7 +146,7 @@ class ScriptRunner {
   Pause reason_ = Pause::kEnd;
   bool has_failed_ = false;
   bool is_closing_ = false;
-  uint64_t turn_ends_ns_ = 0;
+  uint64_t time_slice_end_ns_ = 0;
   std::vector<std::string_view> arguments_;
   lua_State* caller_ = nullptr;  // The Lua thread whose stack holds `arguments_`.
   std::string answer_;

@@ -21,7 +21,7 @@ constexpr size_t kFunctionsBytesMax = ScriptRunner::kTextBytesMax;
 }  // namespace
 
 /// Sets the globals that library code sees. `table` is a Lua registry reference.
-void ScriptRunner::show_to_libraries(int table) {
+void ScriptRunner::set_library_globals(int table) {
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, table);
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, library_globals_);
   Sandbox::show(lua_);
@@ -61,21 +61,21 @@ bool ScriptRunner::end_load(std::string* error) {
       *error += lua_isstring(lua_, -1) != 0 ? lua_tostring(lua_, -1) : "execution failure";
     }
     functions_ = {};
-    give_up_load();
+    clear_load_state();
     return false;
   }
   forget_library(loading_->name);
   const std::string& name = loading_->name;
   libraries_.emplace(name, Loaded{loading_, std::exchange(callbacks_, LUA_NOREF)});
-  give_up_load();
+  clear_load_state();
   return true;
 }
 
-void ScriptRunner::give_up_load() {
+void ScriptRunner::clear_load_state() {
   luaL_unref(lua_, LUA_REGISTRYINDEX, std::exchange(callbacks_, LUA_NOREF));
   loading_ = nullptr;
   lua_settop(lua_, 0);
-  show_to_libraries(variables_);
+  set_library_globals(variables_);
 }
 
 bool ScriptRunner::has_loaded(const Library& library) const {
@@ -118,8 +118,8 @@ LibraryFunction& ScriptRunner::next_function() {
 /// Runs on the script's fiber.
 const char* ScriptRunner::add_function(lua_State* lua) {
   const std::string& name = next_function_.name;
-  if (const char* flaw = flaw_of_name(name); flaw != nullptr) {
-    return flaw;
+  if (const char* defect = library_name_error(name); defect != nullptr) {
+    return defect;
   }
   // Function names are case-insensitive.
   if (std::any_of(functions_.begin(), functions_.end(), [&](const LibraryFunction& other) {
@@ -129,7 +129,8 @@ const char* ScriptRunner::add_function(lua_State* lua) {
   }
   functions_bytes_ += name.size() + next_function_.description.value_or("").size();
   if (functions_.size() == kFunctionsMax || functions_bytes_ > kFunctionsBytesMax) {
-    return "The library has too many functions (over 10000), or their names and descriptions exceed 1 MB";
+    return "The library has too many functions (over 10000), or their names and descriptions "
+           "exceed 1 MB";
   }
   lua_rawgeti(lua, LUA_REGISTRYINDEX, callbacks_);
   lua_pushvalue(lua, 2);

@@ -37,7 +37,7 @@ int refuse_unknown_global(lua_State* lua) {
 }
 
 /// Calls the wrapped C function, which is the first upvalue.
-int go_on(lua_State* lua) {
+int call_original(lua_State* lua) {
   return lua_tocfunction(lua, lua_upvalueindex(1))(lua);
 }
 
@@ -48,14 +48,14 @@ int change_table(lua_State* lua) {
     lua_pushstring(lua, kReadonly);
     return lua_error(lua);
   }
-  return go_on(lua);
+  return call_original(lua);
 }
 
 /// Wraps functions that read a table without consulting its metatable, so that they see through
 /// proxies.
-int look_at_table(lua_State* lua) {
-  sandbox_of(lua).unveil(lua, 1);
-  return go_on(lua);
+int read_through_proxy(lua_State* lua) {
+  sandbox_of(lua).unwrap_proxy(lua, 1);
+  return call_original(lua);
 }
 
 int walk_table(lua_State* lua) {
@@ -79,12 +79,12 @@ int match_pattern(lua_State* lua) {
       }) > kRepeatsMax) {
     return luaL_error(lua, "pattern too complex");
   }
-  return go_on(lua);
+  return call_original(lua);
 }
 
 int find_text(lua_State* lua) {
   const bool is_plain = lua_toboolean(lua, 4) != 0;
-  return is_plain ? go_on(lua) : match_pattern(lua);
+  return is_plain ? call_original(lua) : match_pattern(lua);
 }
 
 /// Short-circuits string.rep() for an empty string. Lua could otherwise loop two billion times
@@ -94,7 +94,7 @@ int repeat_text(lua_State* lua) {
     lua_settop(lua, 1);
     return 1;
   }
-  return go_on(lua);
+  return call_original(lua);
 }
 
 int collect_garbage(lua_State* lua) {
@@ -159,7 +159,7 @@ int bits_to_hex(lua_State* lua) {
     lua_pushnumber(lua, std::isfinite(digits) ? std::clamp(digits, -8.0, 8.0) : 8);
     lua_replace(lua, 2);
   }
-  return go_on(lua);
+  return call_original(lua);
 }
 
 const char* read_piece(lua_State* lua, void* is_first, size_t* size) {
@@ -305,11 +305,11 @@ void Sandbox::open_libraries(lua_State* lua) {
 
 /// Replaces the unsafe functions in the globals on top of the stack.
 void Sandbox::guard_functions(lua_State* lua) {
-  wrap(lua, "next", look_at_table);
+  wrap(lua, "next", read_through_proxy);
   lua_getfield(lua, -1, "next");
   lua_pushcclosure(lua, walk_table, 1);
   lua_setfield(lua, -2, "pairs");
-  wrap(lua, "rawget", look_at_table);
+  wrap(lua, "rawget", read_through_proxy);
   wrap(lua, "rawset", change_table);
   wrap(lua, "setmetatable", change_table);
   constexpr luaL_Reg kReplaced[] = {
@@ -323,7 +323,7 @@ void Sandbox::guard_functions(lua_State* lua) {
     wrap(lua, name, change_table);
   }
   for (const char* name : {"foreach", "foreachi"}) {
-    wrap(lua, name, look_at_table);
+    wrap(lua, name, read_through_proxy);
   }
   lua_pop(lua, 1);
 
@@ -442,7 +442,7 @@ bool Sandbox::is_locked(lua_State* lua, int index) const {
   return locked_.contains(lua_topointer(lua, index));
 }
 
-void Sandbox::unveil(lua_State* lua, int index) const {
+void Sandbox::unwrap_proxy(lua_State* lua, int index) const {
   const auto found = locked_.find(lua_topointer(lua, index));
   if (found != locked_.end()) {
     lua_rawgeti(lua, LUA_REGISTRYINDEX, found->second);

@@ -29,7 +29,7 @@ class Sandbox {
 
   bool is_locked(lua_State* lua, int index) const;
   /// If the value at `index` is a read-only proxy, replaces it with the underlying table.
-  void unveil(lua_State* lua, int index) const;
+  void unwrap_proxy(lua_State* lua, int index) const;
 
   /// Installs a new cjson with default settings in the globals on top of the stack.
   void renew_json(lua_State* lua);
@@ -43,7 +43,7 @@ class Sandbox {
 
   /// Maps each proxy to a registry reference to its underlying table.
   boost::container::flat_map<const void*, int> locked_;
-  int guard_ = 0;  // A registry reference to the table that getmetatable() returns for a proxy.
+  int guard_ = 0;    // A registry reference to the table that getmetatable() returns for a proxy.
   int library_ = 0;  // A registry reference to the globals that all scripts share.
   int registration_ = 0;  // A registry reference to the globals for loading a library.
 };

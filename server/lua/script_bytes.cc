@@ -26,8 +26,8 @@ ScriptStore::Known next_script(std::string_view* file) {
   if (!size || *size < 0 || static_cast<uint64_t>(*size) > rest.size()) {
     return nullptr;
   }
-  std::string flaw;
-  ScriptStore::Known script = make_script(rest.substr(0, static_cast<size_t>(*size)), &flaw);
+  std::string defect;
+  ScriptStore::Known script = make_script(rest.substr(0, static_cast<size_t>(*size)), &defect);
   if (script == nullptr || script->sha != file->substr(0, blank)) {
     return nullptr;
   }

@@ -159,13 +159,13 @@ void ScriptStore::flush(uint64_t now_ms) {
   flush_up_to(std::max({now_ms, highest_ms_, flushed_ms_ + 1}));
 }
 
-bool ScriptStore::hear_flush(uint64_t flushed_ms) {
+bool ScriptStore::merge_flush(uint64_t flushed_ms) {
   const std::scoped_lock lock(mutex_);
-  const bool is_news = flushed_ms > flushed_ms_;
-  if (is_news) {
+  const bool is_notifications = flushed_ms > flushed_ms_;
+  if (is_notifications) {
     flush_up_to(flushed_ms);
   }
-  return is_news;
+  return is_notifications;
 }
 
 void ScriptStore::flush_up_to(uint64_t stamp_ms) {

@@ -57,7 +57,7 @@ class ScriptStore {
   /// Merges a script from another node or from disk. Returns whether it is now stored.
   bool hear(Stamped told);
   /// Merges a flush from another node or from disk. Returns whether it was newer than the last one.
-  bool hear_flush(uint64_t flushed_ms);
+  bool merge_flush(uint64_t flushed_ms);
 
   size_t size();
   size_t bytes();

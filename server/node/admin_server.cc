@@ -39,7 +39,7 @@ class AdminServer::Client final : public TcpHandler {
  private:
   enum class State : uint8_t { kReading, kAsked, kDelayed, kSending, kClosing };
 
-  std::span<char> read_room() override { return room_; }
+  std::span<char> read_buffer() override { return room_; }
 
   void received(size_t bytes) override {
     if (state_ == State::kClosing) {
@@ -94,7 +94,7 @@ class AdminServer::Client final : public TcpHandler {
     deadline_.stop();
     if (progress != HttpRequestParser::Progress::kRequest) {
       is_head_ = keeps_alive_ = false;
-      respond(refuse_bytes(progress));
+      respond(bad_request_response(progress));
       return true;
     }
     is_head_ = request.method == "HEAD";
@@ -194,10 +194,11 @@ std::unique_ptr<AdminServer> AdminServer::open(Loop& loop, Setup setup, std::str
 }
 
 void AdminServer::accept(int socket) {
-  if (setup_.is_stranger(socket)) {
-    refuse_socket(socket, response_bytes(plain_response(403,
-                                                        "Protected mode: only local connections are accepted"),
-                                         false, false));
+  if (setup_.is_untrusted(socket)) {
+    refuse_socket(
+        socket,
+        response_bytes(plain_response(403, "Protected mode: only local connections are accepted"),
+                       false, false));
     return;
   }
   if (clients_.size() >= kConnectionsMax && !make_room()) {

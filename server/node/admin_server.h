@@ -32,7 +32,7 @@ class AdminServer {
     uint16_t port = 0;
     std::function<AdminAccess()> access;
     /// Returns true if protected mode must reject the connection.
-    std::function<bool(int socket)> is_stranger;
+    std::function<bool(int socket)> is_untrusted;
     /// Renders a page. It may call `respond` later, and the call is ignored if the server is gone.
     std::function<void(AdminPage page, const Respond& respond)> ask;
   };

@@ -60,7 +60,8 @@ std::string check_backup(const std::string& backup, const std::string& engine) {
   if (decode_node_record(read_file(record), &unused) == NodeRecordBytes::kValid) {
     return "";
   }
-  return "'" + record + "' is damaged, or was written by a later version of Kindred: restore another backup";
+  return "'" + record +
+         "' is damaged, or was written by a later version of Kindred: restore another backup";
 }
 
 }  // namespace

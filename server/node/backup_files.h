@@ -13,7 +13,7 @@ namespace kindred {
 /// The names of the files in a node's data directory. Backups use the same names.
 inline constexpr char kNodeRecordFile[] = "node";
 inline constexpr char kLibrariesFile[] = "functions";  // library_bytes.h defines the format.
-inline constexpr char kScriptsFile[] = "scripts";  // script_bytes.h defines the format.
+inline constexpr char kScriptsFile[] = "scripts";      // script_bytes.h defines the format.
 inline constexpr char kBackupsDirectory[] = "backups";
 /// The directory for SAVE and BGSAVE. It holds the latest checkpoint and any checkpoint in
 /// progress.

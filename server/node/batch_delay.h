@@ -58,10 +58,10 @@ class BatchDelay {
  private:
   uint64_t period_ = 0;
   uint32_t busy_ = 0;
-  uint32_t most_busy_ = 0;  // The peak of `busy_` in the current period.
+  uint32_t most_busy_ = 0;         // The peak of `busy_` in the current period.
   uint32_t most_busy_before_ = 0;  // The peak of `busy_` in the previous period.
-  uint32_t reads_ = 0;  // The number of socket reads in the current batch.
-  uint32_t reads_before_ = 0;  // The value of `reads_` at the end of the previous iteration.
+  uint32_t reads_ = 0;             // The number of socket reads in the current batch.
+  uint32_t reads_before_ = 0;      // The value of `reads_` at the end of the previous iteration.
   uint64_t first_read_us_ = 0;
 };
 

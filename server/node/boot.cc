@@ -51,7 +51,7 @@ DurabilityDirective effective_durability(DurabilityDirective configured,
                                                                        : configured;
 }
 
-bool copies_need_filling(const BootSituation& situation) {
+bool replicas_need_bootstrap(const BootSituation& situation) {
   if (!situation.engine_persistent || !situation.engine_had_data || !situation.has_record) {
     return true;
   }

@@ -23,7 +23,7 @@ struct BootSituation {
   bool has_record = false;  // False if the boot file is missing or unreadable.
   BootRecord before;
   std::string machine_boot_id;  // The current boot ID, or empty if it is unavailable.
-  std::string engine;  // The storage engine configured now.
+  std::string engine;           // The storage engine configured now.
   bool engine_persistent = false;
   bool engine_had_data = false;  // True if the engine's data directory already existed.
 };
@@ -39,7 +39,7 @@ inline constexpr char kBootFile[] = "boot";
 
 /// Returns whether the local replicas may have lost acknowledged writes. If so, they must be
 /// bootstrapped from other nodes before they count towards quorums.
-[[nodiscard]] bool copies_need_filling(const BootSituation& situation);
+[[nodiscard]] bool replicas_need_bootstrap(const BootSituation& situation);
 
 std::string encode_boot_record(const BootRecord& record);
 /// Parses a boot record. Returns false if the text is malformed.

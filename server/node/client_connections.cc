@@ -15,15 +15,15 @@ constexpr size_t kReadBytes = 16 * 1024;
 constexpr size_t kGatheredBytesMax = 512;
 /// The number of clients per prefetch batch. With more, data could leave the CPU cache before use.
 constexpr size_t kClientsAtOnce = 16;
-constexpr uint64_t kLookAfterMs = 1000;
+constexpr uint64_t kSessionCheckMs = 1000;
 }  // namespace
 
 struct ClientConnections::Client final : TcpHandler {
   Client(ClientConnections& owner_in) : owner(owner_in) {}
 
-  std::span<char> read_room() override {
+  std::span<char> read_buffer() override {
     const std::span<char> room = session->writable(kReadBytes);
-    return session->arriving_value_bytes() < LargePace::kValueBytesMin
+    return session->arriving_value_bytes() < LargeValueThrottle::kValueBytesMin
                ? room
                : room.first(std::min(room.size(), owner.pace_.piece_bytes(Loop::mono_us())));
   }
@@ -47,7 +47,7 @@ struct ClientConnections::Client final : TcpHandler {
     const uint64_t now_us = owner.hub_.service().mono_us();
     owner.batch_delay_.note_read(in_batches, now_us);
     session->process();
-    if (session->arriving_value_bytes() >= LargePace::kValueBytesMin) {
+    if (session->arriving_value_bytes() >= LargeValueThrottle::kValueBytesMin) {
       owner.pause(*this, bytes);
     } else {
       owner.pace_.note_small_request(now_us);
@@ -83,7 +83,7 @@ struct ClientConnections::Client final : TcpHandler {
   BatchDelay::Client in_batches;
 };
 
-ClientConnections::ClientConnections(Loop& loop, SessionHub& hub, LargePace& pace,
+ClientConnections::ClientConnections(Loop& loop, SessionHub& hub, LargeValueThrottle& pace,
                                      std::function<void()> before_commands,
                                      std::function<void(std::string_view)> closed)
     : loop_(loop),
@@ -94,25 +94,25 @@ ClientConnections::ClientConnections(Loop& loop, SessionHub& hub, LargePace& pac
       held_check_(loop,
                   [this] {
                     before_commands_();
-                    hub_.end_holds();
+                    hub_.end_login_delays();
                   }),
       wait_check_(loop,
                   [this] {
                     before_commands_();
                     // The timer may have fired early, so let it be set again.
                     wait_check_ms_.reset();
-                    hub_.look_at_waits();
+                    hub_.fire_wait_timers();
                   }),
-      look_after_(loop,
-                  [this] {
-                    before_commands_();
-                    hub_.look_after_sessions();
-                  }),
-      next_turn_(loop,
-                 [this] {
-                   before_commands_();
-                   hub_.begin_turn();
-                 }),
+      session_check_(loop,
+                     [this] {
+                       before_commands_();
+                       hub_.maintain_sessions();
+                     }),
+      yield_timer_(loop,
+                   [this] {
+                     before_commands_();
+                     hub_.begin_turn();
+                   }),
       pause_end_(loop, [this] { end_pauses(); }) {}
 
 ClientConnections::~ClientConnections() = default;
@@ -185,7 +185,7 @@ bool ClientConnections::pump() {
 }
 
 void ClientConnections::watch_times() {
-  const uint64_t held_ms = hub_.held_for_ms();
+  const uint64_t held_ms = hub_.next_login_delay_ms();
   if (held_ms > 0 && !held_check_.active()) {
     held_check_.start(held_ms);
   }
@@ -194,21 +194,21 @@ void ClientConnections::watch_times() {
     const uint64_t now_ms = hub_.service().mono_ms();
     wait_ms ? wait_check_.start(*wait_ms > now_ms ? *wait_ms - now_ms : 0) : wait_check_.stop();
   }
-  if (hub_.any_watched() && !look_after_.active()) {
-    look_after_.start(kLookAfterMs);
+  if (hub_.needs_maintenance() && !session_check_.active()) {
+    session_check_.start(kSessionCheckMs);
   }
   if (!paused_.empty() && !pause_end_.active()) {
     pause_end_.start(pause_ms_);
   }
-  if (hub_.any_yields() && !next_turn_.active()) {
-    next_turn_.start(0);
+  if (hub_.any_yields() && !yield_timer_.active()) {
+    yield_timer_.start(0);
   }
 }
 
 void ClientConnections::send_output(Client& client) {
   Session& session = *client.session;
   for (std::string_view output; !(output = session.output()).empty();) {
-    const bool is_paced = session.leaving_value_bytes() >= LargePace::kValueBytesMin;
+    const bool is_paced = session.leaving_value_bytes() >= LargeValueThrottle::kValueBytesMin;
     if (is_paced && client.is_paused) {
       return;
     }
@@ -229,7 +229,7 @@ void ClientConnections::send_output(Client& client) {
 /// iteration.
 void ClientConnections::pause(Client& client, size_t moved_bytes) {
   client.piece_bytes += moved_bytes;
-  if (client.piece_bytes < LargePace::kPieceBytes) {
+  if (client.piece_bytes < LargeValueThrottle::kPieceBytes) {
     return;
   }
   const size_t bytes = std::exchange(client.piece_bytes, 0);
@@ -254,8 +254,8 @@ void ClientConnections::update(SessionId id) {
     return;
   }
   Client& client = *clients_[id.index];
-  const bool is_stranger = session->login_needed();
-  if (is_stranger) {
+  const bool is_untrusted = session->login_needed();
+  if (is_untrusted) {
     // The server cannot see how much output lies unread in the client's socket buffer. While an
     // unauthenticated client keeps pipelining commands, assume that it has read nothing.
     client.ahead_bytes =
@@ -264,8 +264,8 @@ void ClientConnections::update(SessionId id) {
   send_output(client);
   const bool is_draining = client.connection->draining();
   const size_t undelivered =
-      is_draining || is_stranger ? client.connection->undelivered_bytes() : 0;
-  session->note_undelivered(std::max(undelivered, is_stranger ? client.ahead_bytes : 0));
+      is_draining || is_untrusted ? client.connection->undelivered_bytes() : 0;
+  session->note_undelivered(std::max(undelivered, is_untrusted ? client.ahead_bytes : 0));
   hub_.count_memory(*session);
   // Do not wait for a killed client's output to drain, because it may never be read.
   if (session->wants_close() && (session->killed() || !is_draining)) {
@@ -305,7 +305,7 @@ void ClientConnections::stop_reading() {
 void ClientConnections::close_idle(uint64_t cluster_ms) {
   for (const auto& client : clients_) {
     if (client != nullptr && client->session->in_flight() == 0 &&
-        client->session->listened().empty() && !client->session->monitors() &&
+        client->session->subscriptions().empty() && !client->session->monitors() &&
         client->session->info().last_active_ms < cluster_ms) {
       constexpr std::string_view kReason = "idle for longer than timeout";
       if (client->session->output().empty() && !client->connection->draining()) {

@@ -10,7 +10,7 @@
 
 #include "server/io/tcp.h"
 #include "server/node/batch_delay.h"
-#include "server/node/large_pace.h"
+#include "server/node/large_value_throttle.h"
 #include "server/session/hub.h"
 #include "server/tls/tls_context.h"
 
@@ -22,7 +22,7 @@ class ClientConnections {
  public:
   /// `before_commands` is called before sessions execute commands. `closed` is called after a
   /// client disconnects, with a reason to log, or with an empty string for a routine disconnect.
-  ClientConnections(Loop& loop, SessionHub& hub, LargePace& pace,
+  ClientConnections(Loop& loop, SessionHub& hub, LargeValueThrottle& pace,
                     std::function<void()> before_commands,
                     std::function<void(std::string_view)> closed);
   ~ClientConnections();
@@ -63,7 +63,7 @@ class ClientConnections {
 
   Loop& loop_;
   SessionHub& hub_;
-  LargePace& pace_;
+  LargeValueThrottle& pace_;
   const std::function<void()> before_commands_;
   const std::function<void(std::string_view)> closed_;
   std::vector<std::unique_ptr<Client>> clients_;  // Indexed by SessionId::index.
@@ -73,10 +73,10 @@ class ClientConnections {
   Timer held_check_;  // Resumes sessions that were delayed, for example after a failed login.
   Timer wait_check_;  // Checks clients that are blocked on keys.
   std::optional<uint64_t> wait_check_ms_;  // The time at which `wait_check_` fires.
-  Timer look_after_;  // Runs the periodic checks on sessions that need them.
-  Timer next_turn_;  // Resumes sessions that yielded to let other clients run.
+  Timer session_check_;                    // Runs the periodic checks on sessions that need them.
+  Timer yield_timer_;              // Resumes sessions that yielded to let other clients run.
   std::vector<SessionId> paused_;  // The sessions pausing between chunks of a very large value.
-  uint64_t pause_ms_ = 0;  // The length of the most recently requested pause.
+  uint64_t pause_ms_ = 0;          // The length of the most recently requested pause.
   Timer pause_end_;
   BatchDelay batch_delay_;
   size_t open_count_ = 0;

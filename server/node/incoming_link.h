@@ -19,7 +19,7 @@ namespace kindred {
 class PeerLinks::Incoming final : public TcpHandler {
  public:
   explicit Incoming(PeerLinks& owner)
-      : owner_(owner), go_on_(owner.loop_, [this] { connection_->start_reading(); }) {
+      : owner_(owner), resume_timer_(owner.loop_, [this] { connection_->start_reading(); }) {
     set_cluster(owner.cluster_id_);
     reader_.set_payload_max(kHelloBytesMax);
   }
@@ -33,60 +33,60 @@ class PeerLinks::Incoming final : public TcpHandler {
     if (connection_ == nullptr) {
       return false;
     }
-    is_proven_ = owner_.secret_.empty();
-    return owner_.tls_ != nullptr || ask_for_proof();
+    is_authenticated_ = owner_.secret_.empty();
+    return owner_.tls_ != nullptr || send_challenge();
   }
 
-  bool is_stranger() const { return !greeted_; }
-  uint64_t came_us() const { return came_us_; }
+  bool is_untrusted() const { return !greeted_; }
+  uint64_t accepted_us() const { return accepted_us_; }
 
   void set_cluster(ClusterId cluster_id) {
     reader_.set_cluster(cluster_id);
     large_.set_cluster(cluster_id);
   }
 
-  std::span<char> read_room() override {
-    return reader_.writable(greeted_ ? kReadBytes : kStrangerReadBytes);
+  std::span<char> read_buffer() override {
+    return reader_.writable(greeted_ ? kReadBytes : kHandshakeReadBytes);
   }
 
   void received(size_t bytes) override {
     owner_.metrics_.bytes_received += bytes;
     reader_.commit(bytes);
     if (reader_.knows_length()) {
-      silent_checks_ = 0;
+      stalled_checks_ = 0;
     }
     if (!take_all()) {
       return;
     }
     if (reader_.buffered_bytes() > 0) {
-      owner_.watch_silence();
+      owner_.watch_for_stalls();
     }
     if (large_.has_begun() && bytes >= kReadBytes) {
       connection_->stop_reading();
-      go_on_.start(0);
+      resume_timer_.start(0);
     }
     if (reader_.capacity_bytes() > kRetainedBytes) {
       reader_.shrink_idle(kRetainedBytes);
     }
   }
 
-  /// Returns true if a partially received frame has stalled. It is called every `kSilenceCheckMs`
+  /// Returns true if a partially received frame has stalled. It is called every `kStallCheckMs`
   /// and counts calls instead of elapsed time, so that a pause of this node is not blamed on the
   /// peer.
-  bool has_fallen_silent() {
+  bool has_stalled() {
     if (reader_.buffered_bytes() == 0) {
       return false;
     }
     // Wait longer during a large frame, because retransmitting it is expensive.
-    const uint64_t patience_ms = large_.has_begun() ? kStuckUsMax / 1000 : kSilentMsMax;
-    return ++silent_checks_ > patience_ms / kSilenceCheckMs;
+    const uint64_t max_wait_ms = large_.has_begun() ? kStuckUsMax / 1000 : kStallMsMax;
+    return ++stalled_checks_ > max_wait_ms / kStallCheckMs;
   }
-  bool has_half_a_frame() const { return reader_.buffered_bytes() > 0; }
-  void close_silent() { reject("timed out waiting for the rest of a frame"); }
+  bool has_partial_frame() const { return reader_.buffered_bytes() > 0; }
+  void close_stalled() { reject("timed out waiting for the rest of a frame"); }
 
   // The TLS handshake is complete, so continue as on a plain connection.
   void connected() override {
-    if (!ask_for_proof()) {
+    if (!send_challenge()) {
       forget();
     }
   }
@@ -94,7 +94,7 @@ class PeerLinks::Incoming final : public TcpHandler {
   void closed(std::string_view reason) override {
     if (reason.starts_with("TLS")) {
       ++owner_.metrics_.unproven_links;
-      owner_.tell_rejection(connection_->remote_address(), reason);
+      owner_.log_rejection(connection_->remote_address(), reason);
     }
     forget();
   }
@@ -109,7 +109,7 @@ class PeerLinks::Incoming final : public TcpHandler {
     Frame frame;
     FrameStatus status = FrameStatus::kFrame;
     while ((status = reader_.next(&frame)) == FrameStatus::kFrame) {
-      silent_checks_ = 0;
+      stalled_checks_ = 0;
       if (frame.header.kind == FrameKind::kPart) {
         if (!take_part(frame.payload)) {
           return false;
@@ -117,7 +117,7 @@ class PeerLinks::Incoming final : public TcpHandler {
         continue;
       }
       ++owner_.metrics_.frames_received;
-      if (!is_proven_) {
+      if (!is_authenticated_) {
         if (!prove(frame)) {
           ++owner_.metrics_.unproven_links;
           reject("the peer has a different cluster-secret, or none");
@@ -147,7 +147,7 @@ class PeerLinks::Incoming final : public TcpHandler {
       reject_for(large_.error(), name_of(large_.error()));
       return false;
     }
-    owner_.events_.frame_moves(large_.id());
+    owner_.events_.note_frame_progress(large_.id());
     if (status == FrameStatus::kNeedMore) {
       offer_kept_parts();
       return true;
@@ -171,14 +171,14 @@ class PeerLinks::Incoming final : public TcpHandler {
     if (mark) {
       owner_.kept_.erase(kept);
       std::string frame;
-      encode_parts_mark(FrameKind::kPartsKept, {owner_.cluster_id_, 0}, *mark, &frame);
+      encode_resume_offset(FrameKind::kPartsKept, {owner_.cluster_id_, 0}, *mark, &frame);
       owner_.send(from_.peer_address, frame);
     }
   }
 
   bool take_mark(const Frame& frame) {
-    PartsMark mark;
-    if (!decode_parts_mark(frame.payload, &mark)) {
+    ResumeOffset mark;
+    if (!decode_resume_offset(frame.payload, &mark)) {
       return false;
     }
     if (frame.header.kind == FrameKind::kPartsSkipped) {
@@ -201,8 +201,8 @@ class PeerLinks::Incoming final : public TcpHandler {
     reject(why);
   }
 
-  bool ask_for_proof() {
-    if (is_proven_) {
+  bool send_challenge() {
+    if (is_authenticated_) {
       return true;
     }
     handshake_.emplace(owner_.secret_);
@@ -224,7 +224,7 @@ class PeerLinks::Incoming final : public TcpHandler {
     }
     reader_.expect_tags(handshake_->frame_mac());
     handshake_.reset();
-    is_proven_ = true;
+    is_authenticated_ = true;
     return true;
   }
 
@@ -250,29 +250,29 @@ class PeerLinks::Incoming final : public TcpHandler {
 
   void reject(std::string_view why) {
     ++owner_.metrics_.rejected_frames;
-    owner_.tell_rejection(connection_->remote_address(), why);
+    owner_.log_rejection(connection_->remote_address(), why);
     forget();
   }
 
   void forget() {
-    if (KeptParts parts = large_.interrupt(); parts.frame != nullptr) {
+    if (PartialFrame parts = large_.interrupt(); parts.frame != nullptr) {
       owner_.kept_[from_.peer_address] = {std::move(parts), Loop::mono_us()};
     }
     owner_.incoming_.remove_if([this](const auto& link) { return link.get() == this; });
   }
 
   PeerLinks& owner_;
-  Timer go_on_;  // Resumes reading a large frame after other connections have been served.
+  Timer resume_timer_;  // Resumes reading a large frame after other connections have been served.
   std::unique_ptr<Connection> connection_;
   FrameReader reader_;
   PartReader large_;
   LinkHello from_;
-  const uint64_t came_us_ = Loop::mono_us();
+  const uint64_t accepted_us_ = Loop::mono_us();
   std::optional<LinkHandshake> handshake_;  // Present until the peer has authenticated.
-  bool is_proven_ = false;
+  bool is_authenticated_ = false;
   bool greeted_ = false;
   /// The number of checks since a frame ended or a frame of known length made progress.
-  uint64_t silent_checks_ = 0;
+  uint64_t stalled_checks_ = 0;
 };
 
 }  // namespace kindred

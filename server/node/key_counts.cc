@@ -10,14 +10,14 @@ namespace {
 constexpr std::string_view kNobodyUp = "NOREPLICAS read needs R=1 replicas, up=0";
 }
 
-void KeyCounts::begin(Asker asker, DatabaseId database, uint32_t partition_count,
+void KeyCounts::begin(Requester requester, DatabaseId database, uint32_t partition_count,
                       uint32_t timeout_ms, uint64_t now_us) {
   const auto at = counts_.try_emplace(++last_number_).first;
   Count& count = at->second;
-  count.asker = asker;
+  count.requester = requester;
   count.database = database;
   count.timeout_ms = timeout_ms;
-  count.patience_ends_us = now_us + uint64_t{timeout_ms} * 500;
+  count.retry_at_us = now_us + uint64_t{timeout_ms} * 500;
   count.deadline_us = now_us + uint64_t{timeout_ms} * 1000;
   std::vector<uint16_t> all(partition_count);
   for (uint32_t partition = 0; partition < partition_count; ++partition) {
@@ -29,7 +29,7 @@ void KeyCounts::begin(Asker asker, DatabaseId database, uint32_t partition_count
 }
 
 NodeId KeyCounts::holder_of(const Count& count, uint16_t partition) {
-  const std::vector<NodeId> owners = ports_.owners_in_reach(partition);
+  const std::vector<NodeId> owners = ports_.reachable_replicas(partition);
   const auto holder = std::find_if(owners.begin(), owners.end(),
                                    [&](NodeId owner) { return !count.silent.contains(owner); });
   return holder == owners.end() ? 0 : *holder;
@@ -64,7 +64,7 @@ void KeyCounts::answered(uint64_t question, uint64_t keys) {
     count.keys += keys;
     count.open.erase(open);
     if (count.open.empty()) {
-      ports_.counted(count.asker, count.keys);
+      ports_.counted(count.requester, count.keys);
       counts_.erase(at);
     }
     return;
@@ -82,10 +82,10 @@ bool KeyCounts::ask_others(Count& count, const std::set<NodeId>& silent) {
     }
   }
   for (const uint64_t question : unanswered) {
-    const Question asked = count.open[question];
+    const PollQuery asked = count.open[question];
     if (ask(count, asked.partitions)) {
       count.open.erase(question);
-    } else if (!ports_.is_in_reach(asked.holder)) {
+    } else if (!ports_.is_node_reachable(asked.holder)) {
       return false;
     }
   }
@@ -100,20 +100,20 @@ void KeyCounts::tick(uint64_t now_us) {
                         " ms for some of the keys");
       continue;
     }
-    const bool patience_is_over = now_us >= count.patience_ends_us;
+    const bool is_retry_due = now_us >= count.retry_at_us;
     std::set<NodeId> silent;
     for (const auto& [question, open] : count.open) {
-      if (patience_is_over || !ports_.is_in_reach(open.holder)) {
+      if (is_retry_due || !ports_.is_node_reachable(open.holder)) {
         silent.insert(open.holder);
       }
     }
-    count.patience_ends_us = patience_is_over ? count.deadline_us : count.patience_ends_us;
+    count.retry_at_us = is_retry_due ? count.deadline_us : count.retry_at_us;
     at = ask_others(count, silent) ? std::next(at) : fail(at, kNobodyUp);
   }
 }
 
 KeyCounts::CountMap::iterator KeyCounts::fail(CountMap::iterator at, std::string_view error) {
-  ports_.count_failed(at->second.asker, error);
+  ports_.count_failed(at->second.requester, error);
   return counts_.erase(at);
 }
 

@@ -19,15 +19,15 @@ class KeyCountPorts {
  public:
   virtual ~KeyCountPorts() = default;
   /// Returns the partition's live replicas in order of preference.
-  virtual std::vector<NodeId> owners_in_reach(uint16_t partition) = 0;
-  virtual bool is_in_reach(NodeId node) = 0;
+  virtual std::vector<NodeId> reachable_replicas(uint16_t partition) = 0;
+  virtual bool is_node_reachable(NodeId node) = 0;
   /// Asks a node to count its live keys in `partitions`. The reply, if any, goes to
   /// KeyCounts::answered().
   virtual void ask_count(NodeId holder, uint64_t question, DatabaseId database,
                          std::vector<uint16_t> partitions) = 0;
-  virtual void counted(Asker asker, uint64_t keys) = 0;
+  virtual void counted(Requester requester, uint64_t keys) = 0;
   /// Reports a failure. `error` is an error reply without the leading '-'.
-  virtual void count_failed(Asker asker, std::string_view error) = 0;
+  virtual void count_failed(Requester requester, std::string_view error) = 0;
 };
 
 /// Implements DBSIZE by adding up the live keys of one replica of each partition. If a node goes
@@ -39,26 +39,26 @@ class KeyCounts {
   /// `ports` must outlive this object.
   explicit KeyCounts(KeyCountPorts& ports) : ports_(ports) {}
 
-  void begin(Asker asker, DatabaseId database, uint32_t partition_count, uint32_t timeout_ms,
-             uint64_t now_us);
+  void begin(Requester requester, DatabaseId database, uint32_t partition_count,
+             uint32_t timeout_ms, uint64_t now_us);
   void answered(uint64_t question, uint64_t keys);
   /// Checks for timeouts. Call this regularly unless idle() is true.
   void tick(uint64_t now_us);
   bool idle() const { return counts_.empty(); }
 
  private:
-  struct Question {
+  struct PollQuery {
     NodeId holder = 0;
     std::vector<uint16_t> partitions;
   };
   struct Count {
-    Asker asker;
+    Requester requester;
     DatabaseId database = 0;
     uint64_t keys = 0;
     uint32_t timeout_ms = 0;
-    uint64_t patience_ends_us = 0;  // When to give up on the nodes that were asked first.
+    uint64_t retry_at_us = 0;  // When to give up on the nodes that were asked first.
     uint64_t deadline_us = 0;
-    std::map<uint64_t, Question> open;
+    std::map<uint64_t, PollQuery> open;
     std::set<NodeId> silent;
   };
   using CountMap = std::map<uint64_t, Count>;

@@ -16,7 +16,7 @@ namespace kindred {
 class LargeWork {
  public:
   /// The interval between progress reports.
-  static constexpr uint64_t kTellUs = 50'000;
+  static constexpr uint64_t kReportIntervalUs = 50'000;
   /// Replaces the waiting node's ID if progress is reported only by key, to all nodes.
   static constexpr NodeId kAnybody = 0;
   static constexpr uint64_t kSlowestBytesPerS = 4 << 20;

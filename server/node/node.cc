@@ -8,7 +8,7 @@
 #include <thread>
 
 #include "protocol/membership/node_record_codec.h"
-#include "server/figures/process_figures.h"
+#include "server/metrics/process_metrics.h"
 #include "server/node/backup_files.h"
 #include "server/node/boot.h"
 #include "server/node/service_manager.h"
@@ -78,7 +78,7 @@ std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
 
 void Node::make_workers() {
   shared_.sessions.advisor.set_log([this](std::string_view advice) { log_.notice(advice); });
-  troubles_.assign(worker_count_, StorageTrouble::kNone);
+  troubles_.assign(worker_count_, StorageFault::kNone);
   for (uint8_t i = 0; i < worker_count_; ++i) {
     Worker::Setup setup;
     setup.index = i;
@@ -127,7 +127,7 @@ void Node::accept(int socket, bool with_tls) {
     refuse_socket(socket, kTooManyClients);
     return;
   }
-  if (is_stranger(socket)) {
+  if (is_untrusted(socket)) {
     ++rejected_connections_;
     refuse_socket(socket, kProtected);
     return;
@@ -143,14 +143,14 @@ void Node::accept(int socket, bool with_tls) {
 }
 
 // Returns true if protected mode rejects the client: it is remote and no password is required.
-bool Node::is_stranger(int socket) const {
+bool Node::is_untrusted(int socket) const {
   return config_->protected_mode && users_->default_user().needs_no_password() &&
          !is_loopback(peer_of(socket).host);
 }
 
 void Node::post_to_all(const std::function<void(Worker&)>& run) {
   for (const auto& worker : workers_) {
-    worker->post_errand([run, &target = *worker] { run(target); });
+    worker->post_job([run, &target = *worker] { run(target); });
   }
 }
 
@@ -170,10 +170,10 @@ int Node::run() {
   ready_timer_.emplace(loop, [this] { announce_when_ready(); });
   persist_retry_.emplace(loop, [this] { persist_next(); });
   reopen_check_.emplace(loop, [this] { reopen_when_writable(); });
-  question_timer_.emplace(loop, [this] { end_late_questions(); });
-  regroup_timer_.emplace(loop, [this] { look_at_regrouping(); });
-  open_news();
-  startup_bytes_ = process_figures().used_bytes;
+  query_timer_.emplace(loop, [this] { expire_queries(); });
+  migration_timer_.emplace(loop, [this] { tick_key_migration(); });
+  open_notifications();
+  startup_bytes_ = process_metrics().used_bytes;
   write_pidfile();
   for (const auto& worker : workers_) {
     if (worker->index() != 0) {
@@ -195,7 +195,7 @@ int Node::run() {
 
   for (const auto& worker : workers_) {
     if (worker->index() != 0) {
-      worker->post_errand([&target = *worker] {
+      worker->post_job([&target = *worker] {
         target.close_storage();
         target.quit();
       });
@@ -203,11 +203,11 @@ int Node::run() {
     }
   }
   main_worker.close_storage();
-  save_copies();
+  save_replicas();
   backup_thread_.reset();
   background_.reset();
   const std::string error = close_engines();
-  if (!error.empty() && (!next_run_ || !next_run_->copies_filling)) {
+  if (!error.empty() && (!next_run_ || !next_run_->replicas_bootstrapping)) {
     log_.warning(error);
     exit_code_ = 1;
   }
@@ -244,13 +244,13 @@ void Node::finish_install(const Inventory& inventory) {
   if (inventory.damaged > 0) {
     log_.warning(std::to_string(inventory.damaged) + " damaged records were quarantined");
   }
-  known_copies_ += inventory.known_copies;
+  known_copies_ += inventory.known_replicas;
   if (--installs_missing_ == 0) {
-    drop_taken_copies();
-    are_copies_known_ = true;
-    copies_known_us_ = Loop::mono_us();
+    delete_saved_trees();
+    is_startup_scan_done_ = true;
+    startup_scan_done_us_ = Loop::mono_us();
     after_membership_step();  // This may start serving clients.
-    take_early();
+    replay_early_frames();
   }
 }
 
@@ -266,18 +266,18 @@ void Node::begin_serving() {
 void Node::announce_when_ready() {
   refresh_view();
   const bool all_up = membership_->members_up() == document_->members.size();
-  if (all_up || Loop::mono_us() > copies_known_us_ + kReadyWaitUsMax) {
+  if (all_up || Loop::mono_us() > startup_scan_done_us_ + kReadyWaitUsMax) {
     ready_timer_->stop();
     log_.notice("Node " + membership_->record().name + " sees " +
                 std::to_string(membership_->members_up()) + " of " +
                 std::to_string(document_->members.size()) + " members, itself included");
     log_.notice("Ready to accept connections on port " + std::to_string(config_->client_port()));
-    tell_manager("READY=1");
+    notify_manager("READY=1");
   }
 }
 
-void Node::tell_manager(std::string_view state) {
-  if (!tell_service_manager(state)) {
+void Node::notify_manager(std::string_view state) {
+  if (!notify_service_manager(state)) {
     log_.warning("can't send the service manager " + std::string(state) + " through NOTIFY_SOCKET");
   }
 }
@@ -288,12 +288,12 @@ void Node::stop() {
   }
   stopping_ = true;
   log_.notice("Shutting down: finishing the requests in flight");
-  tell_manager("STOPPING=1");
+  notify_manager("STOPPING=1");
   ready_timer_->stop();
   listeners_.clear();
   // Shards must accept requests until the clients of all workers have finished their current
   // commands.
-  stop_workers(&Worker::finish_begun,
+  stop_workers(&Worker::finish_in_flight,
                [this] { stop_workers(&Worker::drain, [this] { workers_.front()->quit(); }); });
 }
 
@@ -302,7 +302,7 @@ void Node::stop_workers(void (Worker::*part)(uint64_t, std::function<void()>),
                         std::function<void()> next) {
   stops_missing_ = workers_.size();
   const auto done = [this, then = std::move(next)] {
-    workers_.front()->post_errand([this, then] {
+    workers_.front()->post_job([this, then] {
       if (--stops_missing_ == 0) {
         then();
       }
@@ -316,10 +316,10 @@ void Node::stop_workers(void (Worker::*part)(uint64_t, std::function<void()>),
 // regardless of the durability setting.
 std::string Node::close_engines() {
   // If writes were blocked throughout this run, the previous run's files are still accurate.
-  const bool has_news = !are_writes_held();
+  const bool has_new_writes = !are_writes_held();
   for (const auto& engine : engines_) {
     plugins::Status status;
-    if (engine_capabilities_.can_sync && has_news) {
+    if (engine_capabilities_.can_sync && has_new_writes) {
       status = engine->apply(plugins::WriteBatch(), plugins::Durability::kGroup);
     }
     if (status.ok()) {
@@ -329,7 +329,7 @@ std::string Node::close_engines() {
       return "closing the storage engine: " + status.text();
     }
   }
-  if (exit_code_ != 0 || !has_news || (next_run_ && next_run_->copies_filling)) {
+  if (exit_code_ != 0 || !has_new_writes || (next_run_ && next_run_->replicas_bootstrapping)) {
     return "";
   }
   BootRecord clean = boot_record(least_durability_);
@@ -352,7 +352,7 @@ void Node::persist(const NodeRecord& record, PersistToken token) {
 void Node::persist_next() {
   background_->post([this, content = persisting_.front().bytes] {
     const std::string error = directory_->write(kNodeRecordFile, content);
-    workers_.front()->post_errand([this, error] {
+    workers_.front()->post_job([this, error] {
       if (!error.empty()) {
         if (!is_persist_failing_) {
           log_.warning(error + "; trying again");

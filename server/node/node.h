@@ -16,29 +16,29 @@
 #include "plugins/api/registry.h"
 #include "replication/membership/membership.h"
 #include "server/config/config.h"
-#include "server/figures/figures.h"
-#include "server/figures/gossip_count.h"
 #include "server/io/loop.h"
 #include "server/io/tcp.h"
 #include "server/log/log.h"
 #include "server/lua/library_store.h"
+#include "server/metrics/gossip_count.h"
+#include "server/metrics/metrics.h"
 #include "server/node/admin_server.h"
 #include "server/node/background_thread.h"
 #include "server/node/boot.h"
 #include "server/node/key_counts.h"
-#include "server/node/news_desk.h"
 #include "server/node/node_directory.h"
 #include "server/node/node_shared.h"
+#include "server/node/notification_service.h"
 #include "server/node/peer_links.h"
 #include "server/node/worker.h"
-#include "server/routing/regrouper.h"
+#include "server/routing/migration_driver.h"
 #include "server/storage/held_writes.h"
 
 namespace kindred {
 
 /// The state passed to the next Node when the node restarts within the same process.
 struct NextRun {
-  bool copies_filling = false;  // The replicas may have lost acknowledged writes.
+  bool replicas_bootstrapping = false;  // The replicas may have lost acknowledged writes.
   bool salvages = false;  // The engine's files are damaged, so readable records must be salvaged.
 };
 
@@ -48,7 +48,7 @@ class Node final : public NodeControl,
                    public MembershipPorts,
                    public PeerLinkEvents,
                    private KeyCountPorts,
-                   private RegrouperPorts {
+                   private MigrationDriverPorts {
  public:
   struct Setup {
     Config config;
@@ -72,18 +72,18 @@ class Node final : public NodeControl,
   const std::optional<NextRun>& next_run() const { return next_run_; }
 
  private:
-  struct ActorQuestion {
-    Asker asker;
+  struct ActorQuery {
+    Requester requester;
     std::vector<ActorId> actors;
     std::vector<std::string> names;  // The node name for each actor, or empty if it is unknown.
     size_t answers_missing = 0;
     uint64_t deadline_us = 0;
   };
-  struct BackupQuestion {
-    Asker asker;
+  struct BackupQuery {
+    Requester requester;
     std::string name;
     std::vector<NodeId> missing;  // The members that have not answered yet.
-    RingFigures figures;
+    RingMetrics metrics_snapshot;
     uint64_t deadline_us = 0;
   };
 
@@ -92,10 +92,10 @@ class Node final : public NodeControl,
   // Opening storage at startup (node_start.cc).
   std::string open_engines();
   std::string open_engine(unsigned index, const plugins::OpenOptions& options);
-  std::string note_run(const BootSituation& situation);
-  std::string go_on_without_notes(const std::string& error);
-  std::string note_filling(bool is_needed);
-  std::string drop_void_data();
+  std::string record_startup(const BootSituation& situation);
+  std::string start_read_only(const std::string& error);
+  std::string record_bootstrap_needed(bool is_needed);
+  std::string erase_former_cluster_data();
   bool are_writes_held() const { return held_writes_ && held_writes_->is_held(); }
 
   // Starting and stopping (node.cc).
@@ -104,14 +104,14 @@ class Node final : public NodeControl,
   void accept(int socket, bool with_tls);
   std::string load_tls(const Config& config);
   void reload_tls();
-  bool is_stranger(int socket) const;
+  bool is_untrusted(int socket) const;
   void finish_install(const Inventory& inventory);
   void begin_serving();
   void announce_when_ready();
-  void tell_manager(std::string_view state);
-  std::string take_saved_copies(const BootSituation& situation);
-  void save_copies();
-  void drop_taken_copies();
+  void notify_manager(std::string_view state);
+  std::string adopt_saved_trees(const BootSituation& situation);
+  void save_replicas();
+  void delete_saved_trees();
   std::string close_engines();
   void post_to_all(const std::function<void(Worker&)>& run);
   void stop_workers(void (Worker::*part)(uint64_t, std::function<void()>),
@@ -121,32 +121,33 @@ class Node final : public NodeControl,
   // Keyspace and database changes in the cluster configuration (node_keyspaces.cc).
   /// Proposes a configuration change. `done` receives the outcome (see
   /// MembershipPorts::change_done).
-  void edit_document(Membership::DocumentEdit edit,
-                     std::function<void(std::string_view error, uint64_t epoch)> done) override;
-  void regroup(Asker asker, Keyspaces wanted, uint64_t count);
-  void look_at_regrouping();
-  void answer_once_known(Asker asker, uint64_t epoch, uint64_t deadline_us);
-  std::shared_ptr<const ClusterDocument> document() override { return document_; }
+  void edit_cluster_config(
+      Membership::ConfigEdit edit,
+      std::function<void(std::string_view error, uint64_t epoch)> done) override;
+  void regroup(Requester requester, Keyspaces wanted, uint64_t count);
+  void tick_key_migration();
+  void answer_once_known(Requester requester, uint64_t epoch, uint64_t deadline_us);
+  std::shared_ptr<const ClusterConfig> document() override { return document_; }
   NodeId driver_for(NodeId named) override;
   void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) override;
-  void carry_all(std::function<void(bool ok, uint64_t keys)> done) override;
-  void tell_operator(std::string_view text) override { log_.notice(text); }
+  void migrate_all(std::function<void(bool ok, uint64_t keys)> done) override;
+  void log_notice(std::string_view text) override { log_.notice(text); }
   void after_all_workers(const std::function<void()>& done);
-  void answer_count(Asker asker, const std::string& error, uint64_t count);
+  void answer_count(Requester requester, const std::string& error, uint64_t count);
   /// Warns about keyspaces that newly name an unknown resolver. For the first configuration, also
   /// warns about `keyspace` directives that disagree with it.
-  void look_at_keyspaces(const Keyspaces& before, bool is_first);
+  void warn_about_keyspaces(const Keyspaces& before, bool is_first);
 
-  // Notifications between nodes (node_news.cc).
-  void open_news();
-  void refresh_news_peers();
+  // Notifications between nodes (node_notifications.cc).
+  void open_notifications();
+  void refresh_notifications_peers();
 
   // Users (node_users.cc).
   std::string make_users();
-  std::shared_ptr<const Users> effective_users(const ClusterDocument* document) const;
-  void take_users();
+  std::shared_ptr<const Users> effective_users(const ClusterConfig* document) const;
+  void apply_users();
   std::string load_acl_file(Users* users);
-  void load_users_for_all(Asker asker);
+  void load_users_for_all(Requester requester);
   void save_acl_file(const std::function<void(const std::string& error, uint64_t)>& answer);
   void set_users(std::shared_ptr<const Users> users, bool end_changed,
                  const std::function<void()>& done);
@@ -155,7 +156,7 @@ class Node final : public NodeControl,
   std::string open_admin();
   void answer_admin(AdminPage page, const AdminServer::Respond& respond);
   std::string why_not_ready() const;
-  std::string ring_status(const RingFigures& sum) const;
+  std::string ring_status(const RingMetrics& sum) const;
 
   // Driving the membership state machine (node_membership.cc).
   static LocalTime local_time();
@@ -168,7 +169,7 @@ class Node final : public NodeControl,
   void commit_ring(std::function<void(std::string_view error, uint64_t epoch)> done);
   void clear_ring(std::function<void(std::string_view error, uint64_t epoch)> done);
   void refresh_view();
-  bool all_copies_whole() const;
+  bool all_replicas_bootstrapped() const;
   struct LiveMembers {
     std::vector<NodeId> live;
     std::vector<NodeId> whole;
@@ -176,28 +177,28 @@ class Node final : public NodeControl,
   };
   LiveMembers live_members() const;
   std::vector<NodeId> first_live_holders(const LiveMembers& members) const;
-  void say_hello();
-  bool is_yielding(NodeId member) const;
-  void tell_yielding();
-  void sum_ring_figures(const std::function<void(Worker&, const FiguresAnswer&)>& ask,
-                        const FiguresAnswer& done);
-  FiguresAnswer to_asker(Asker asker);
-  void sum_worker_figures(const std::function<void(const WorkerFigures&)>& done);
-  void hear_yielding(NodeId member);
+  void update_hello();
+  bool is_member_drained(NodeId member) const;
+  void announce_drain();
+  void sum_ring_metrics(const std::function<void(Worker&, const MetricsAnswer&)>& ask,
+                        const MetricsAnswer& done);
+  MetricsAnswer to_requester(Requester requester);
+  void sum_worker_metrics(const std::function<void(const WorkerMetrics&)>& done);
+  void receive_drain_notice(NodeId member);
 
-  // Queries that span workers or nodes (node_questions.cc).
-  std::vector<NodeId> owners_in_reach(uint16_t partition) override;
-  bool is_in_reach(NodeId node) override;
+  // Queries that span workers or nodes (node_queries.cc).
+  std::vector<NodeId> reachable_replicas(uint16_t partition) override;
+  bool is_node_reachable(NodeId node) override;
   void ask_count(NodeId holder, uint64_t question, DatabaseId database,
                  std::vector<uint16_t> partitions) override;
-  void counted(Asker asker, uint64_t keys) override;
-  void count_failed(Asker asker, std::string_view error) override;
+  void counted(Requester requester, uint64_t keys) override;
+  void count_failed(Requester requester, std::string_view error) override;
   void count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
                       const std::function<void(uint64_t)>& done);
   void find_own_actors(const std::vector<ActorId>& actors,
                        const std::function<void(const std::vector<ActorId>&)>& done);
   void add_actors(uint64_t id, NodeId node, const std::vector<ActorId>& own);
-  void end_late_actor_questions(uint64_t now_us);
+  void expire_actor_queries(uint64_t now_us);
 
   // Backups (node_backup.cc) and checkpoints (node_save.cc).
   using BackupDone = std::function<void(const std::string& error)>;
@@ -208,27 +209,27 @@ class Node final : public NodeControl,
   void write_checkpoint(const std::string& target, const BackupDone& done);
   void note_saved();
   void save_done(const std::string& target, const std::string& error);
-  void answer_status(Asker asker, const std::string& error);
+  void answer_status(Requester requester, const std::string& error);
   void add_backup(uint64_t id, NodeId member, const std::string& error,
                   const std::string& directory);
-  void end_late_backups(uint64_t now_us);
+  void expire_backups(uint64_t now_us);
   void answer_backup(const LinkHello& from, const MakeBackup& asked);
   void stop_idle_timer();
   FrameOrigin origin() const;
-  void end_late_questions();
+  void expire_queries();
   void answer_control(const LinkHello& from, const ControlMessage& message);
 
   // Replication of scripts loaded with SCRIPT LOAD (node_scripts.cc).
   void load_scripts();
   void save_scripts();
   std::string scripts_file() const;
-  void tell_script(NodeId peer, const Address& to, const Script& script, uint64_t stamp_ms);
-  void tell_scripts(NodeId peer, const Address& to, const ScriptsKnown& known);
-  void tell_missed_scripts(NodeId peer);
+  void send_script(NodeId peer, const Address& to, const Script& script, uint64_t stamp_ms);
+  void send_missing_scripts(NodeId peer, const Address& to, const ScriptsKnown& known);
+  void resync_scripts(NodeId peer);
   void compare_scripts(NodeId peer);
-  void ask_scripts(const LinkHello& peer);
-  void hear_script(std::string_view body, uint64_t stamp_ms);
-  void hear_script_flush(uint64_t flushed_ms);
+  void request_scripts(const LinkHello& peer);
+  void receive_script(std::string_view body, uint64_t stamp_ms);
+  void receive_script_flush(uint64_t flushed_ms);
   /// Handles a script replication message. Returns false for any other message.
   bool answer_scripts(const LinkHello& from, const ControlMessage& message);
 
@@ -236,63 +237,70 @@ class Node final : public NodeControl,
   void load_libraries();
   void save_libraries(std::function<void(const std::string& error)> done);
   void compare_libraries();
-  void tell_digest(const Address& to);
+  void send_library_digest(const Address& to);
   /// Handles a library replication message. Returns false for any other message.
   bool answer_libraries(const LinkHello& from, const ControlMessage& message);
   void answer_known(const Address& from, const LibrariesKnown& known);
-  void hear_libraries(const std::string& bytes);
-  NodeFigures figures(const WorkerFigures& sum) const;
+  void receive_libraries(const std::string& bytes);
+  NodeMetrics metrics_snapshot(const WorkerMetrics& sum) const;
 
-  void flush(Asker asker, DatabaseSet databases) override;
-  void swap_databases(Asker asker, uint8_t one, uint8_t other) override;
-  void count_keys(Asker asker, DatabaseId database) override;
-  void name_actors(Asker asker, std::vector<ActorId> actors) override;
-  void tell_info(Asker asker, std::vector<std::string> sections) override;
-  void tell_ring_figures(Asker asker) override;
-  void repair(Asker asker, std::optional<PartitionIndex> partition) override;
-  void backup(Asker asker, const BackupRequest& request) override;
-  void save(Asker asker, bool in_background) override;
-  void ask_ring_change(Asker asker, const RingRequest& request) override;
-  void drain_node(Asker asker) override;
-  void clear_gossip(Asker asker) override;
-  void change_keyspaces(Asker asker, const KeyspaceRequest& request) override;
-  void change_users(Asker asker, const UserChange& change) override;
-  void set_config(Asker asker, std::vector<std::pair<std::string, std::string>> settings) override;
-  void rewrite_config(Asker asker) override;
-  void poll(Asker asker, Question question) override { news_->poll(asker, std::move(question)); }
-  void tell_changes(Changes changes) override { news_->tell_changes(std::move(changes)); }
+  void flush(Requester requester, DatabaseSet databases) override;
+  void swap_databases(Requester requester, uint8_t one, uint8_t other) override;
+  void count_keys(Requester requester, DatabaseId database) override;
+  void name_actors(Requester requester, std::vector<ActorId> actors) override;
+  void report_info(Requester requester, std::vector<std::string> sections) override;
+  void report_ring_metrics(Requester requester) override;
+  void repair(Requester requester, std::optional<PartitionIndex> partition) override;
+  void backup(Requester requester, const BackupRequest& request) override;
+  void save(Requester requester, bool in_background) override;
+  void ask_ring_change(Requester requester, const RingRequest& request) override;
+  void drain_node(Requester requester) override;
+  void clear_gossip(Requester requester) override;
+  void change_keyspaces(Requester requester, const KeyspaceRequest& request) override;
+  void change_users(Requester requester, const UserChange& change) override;
+  void set_config(Requester requester,
+                  std::vector<std::pair<std::string, std::string>> settings) override;
+  void rewrite_config(Requester requester) override;
+  void poll(Requester requester, PollQuery question) override {
+    notifications_->poll(requester, std::move(question));
+  }
+  void publish_changes(Changes changes) override {
+    notifications_->publish_changes(std::move(changes));
+  }
   void keep_script(const Script& script) override;
-  void tell_script_flush() override;
-  void tell_libraries(Asker asker, const LibraryNews& news) override;
+  void replicate_script_flush() override;
+  void replicate_libraries(Requester requester, const LibraryUpdate& notifications) override;
   void stop() override;
-  void copies_changed() override;
-  void copies_came(uint8_t worker, MemberProgress progress) override;
-  void want_document(NodeId holder) override;
-  void storage_changed(uint8_t worker, StorageTrouble trouble, const std::string& text) override;
+  void replicas_changed() override;
+  void report_replica_progress(uint8_t worker, MemberProgress progress) override;
+  void fetch_config_from(NodeId holder) override;
+  void storage_changed(uint8_t worker, StorageFault storage_fault,
+                       const std::string& text) override;
   void engine_damaged(const std::string& text) override;
-  void copies_mended(uint64_t copies) override;
-  void run_again(const NextRun& next, const std::string& why);
+  void report_rebuilt_trees(uint64_t copies) override;
+  void restart_node(const NextRun& next, const std::string& why);
   bool takes_writes() const;
-  void reopen_where_it_may_forget();
+  void schedule_reopen_if_unsynced();
   void reopen_when_writable();
   BootRecord boot_record(DurabilityDirective durability) const;
-  void note_durability(Asker asker, std::vector<std::pair<std::string, std::string>> settings,
-                       DurabilityDirective durability);
+  void record_durability(Requester requester,
+                         std::vector<std::pair<std::string, std::string>> settings,
+                         DurabilityDirective durability);
   void persist_next();
   void send_frame(NodeId to, std::string_view frame) override;
   void send_large(NodeId to, LargeFrame frame) override;
-  void tell_still_at_it(NodeId waits, MessageId id) override;
-  void key_moves(uint64_t key_hash) override;
+  void send_progress_notice(NodeId waits, MessageId id) override;
+  void note_key_progress(uint64_t key_hash) override;
 
   void send(const Address& to, const MembershipMessage& message) override;
   void persist(const NodeRecord& record, PersistToken token) override;
-  void installed(std::shared_ptr<const ClusterDocument> document, NodeId self,
-                 bool copies_filling) override;
+  void installed(std::shared_ptr<const ClusterConfig> document, NodeId self,
+                 bool replicas_bootstrapping) override;
   void alive_changed(NodeId member, bool is_up) override;
   void collect_stamp(StampToken token) override;
   void flush_done(FlushToken token, std::string_view error) override;
   void change_done(ChangeToken token, std::string_view error, uint64_t epoch) override;
-  void left(std::string_view why, bool starts_anew) override;
+  void left(std::string_view why, bool restarts_empty) override;
   void log(kindred::LogLevel level, std::string_view text) override;
   void fatal(std::string_view text) override;
   uint64_t random() override;
@@ -300,14 +308,14 @@ class Node final : public NodeControl,
   void link_up(const Address& address) override;
   void link_down(const Address& address) override;
   uint64_t large_pause_ms(size_t bytes) override {
-    return shared_.large_pace.pause_ms(bytes, Loop::mono_us());
+    return shared_.large_value_throttle.pause_ms(bytes, Loop::mono_us());
   }
-  void frame_moves(MessageId id) override { shared_.transfers.moved(id, Loop::mono_us()); }
+  void note_frame_progress(MessageId id) override { shared_.transfers.moved(id, Loop::mono_us()); }
   [[nodiscard]] bool frame_arrived(const LinkHello& from, const Frame& frame) override;
   [[nodiscard]] bool large_frame_arrived(const LinkHello& from, const Frame& frame,
                                          const boost::intrusive_ptr<ByteBlock>& assembled) override;
-  void keep_early(const LinkHello& from, const Frame& frame);
-  void take_early();
+  void buffer_early_frame(const LinkHello& from, const Frame& frame);
+  void replay_early_frames();
   void frame_rejected(const std::string& from, std::string_view why) override;
   void between_pieces(const plugins::Progress& progress);
   void route_data(NodeId from, const Frame& frame);
@@ -322,8 +330,8 @@ class Node final : public NodeControl,
   std::shared_ptr<const Config> config_;
   uint8_t worker_count_ = 1;
   std::shared_ptr<const Users> own_users_;  // The users from the local directives and ACL file.
-  std::shared_ptr<const Users> users_;  // `own_users_` overridden by the cluster's users.
-  uint32_t acl_loads_ = 0;  // The number of ACL LOAD commands in progress.
+  std::shared_ptr<const Users> users_;      // `own_users_` overridden by the cluster's users.
+  uint32_t acl_loads_ = 0;                  // The number of ACL LOAD commands in progress.
   std::shared_ptr<const TlsContext> client_tls_;  // Null unless tls-port is set.
   std::shared_ptr<AccessLog> access_log_ = std::make_shared<AccessLog>();
   std::shared_ptr<ScriptStore> scripts_ = std::make_shared<ScriptStore>();
@@ -354,19 +362,20 @@ class Node final : public NodeControl,
   std::optional<Membership> membership_;
   std::optional<Timer> membership_timer_;
   std::optional<Timer> ready_timer_;
-  std::optional<Timer> question_timer_;
-  std::optional<NewsDesk> news_;
-  std::optional<Regrouper> regrouper_;  // Created with the first cluster configuration.
-  std::optional<Timer> regroup_timer_;
+  std::optional<Timer> query_timer_;
+  std::optional<NotificationService> notifications_;
+  std::optional<MigrationDriver>
+      migration_driver_;  // Created with the first cluster configuration.
+  std::optional<Timer> migration_timer_;
   std::vector<std::unique_ptr<SignalWatcher>> signals_;
 
   bool is_drained_ = false;  // Set by RING DRAIN.
-  uint64_t yielding_told_us_ = 0;
+  uint64_t drain_announced_us_ = 0;
   /// Bounds the state kept for peers that are not in the cluster configuration.
   static constexpr size_t kPeersKnownMax = 4096;
   std::set<NodeId> known_peers_;  // The peers that have sent a frame since this node started.
   /// For each drained peer, the time at which its last drain announcement expires.
-  std::map<NodeId, uint64_t> yielding_until_us_;
+  std::map<NodeId, uint64_t> drained_until_us_;
   /// Link up and down events, queued for delivery between membership steps.
   std::vector<std::pair<Address, bool>> link_changes_;
   std::map<NodeId, Address> peer_addresses_;
@@ -379,12 +388,12 @@ class Node final : public NodeControl,
   /// Frames buffered until all workers have installed the first cluster configuration.
   std::vector<EarlyFrame> early_frames_;
   size_t early_bytes_ = 0;
-  std::shared_ptr<const ClusterDocument> document_;
+  std::shared_ptr<const ClusterConfig> document_;
   NodeId self_ = 0;
   std::shared_ptr<const ClusterView> view_;
   uint8_t installs_missing_ = 0;
-  bool are_copies_known_ = false;  // True once all workers have scanned their stored records.
-  uint64_t copies_known_us_ = 0;
+  bool is_startup_scan_done_ = false;  // True once all workers have scanned their stored records.
+  uint64_t startup_scan_done_us_ = 0;
   bool ready_ = false;  // True once the startup scan is done and the cluster time is known.
   uint64_t links_swept_us_ = 0;
   std::optional<LiveMembers> members_of_view_;  // The live members from which `view_` was built.
@@ -392,19 +401,19 @@ class Node final : public NodeControl,
   uint64_t inventory_damaged_ = 0;
   /// Identifies the Merkle trees saved at the last clean shutdown. It is reset once all workers
   /// have started.
-  std::optional<SaveMark> save_;
+  std::optional<ShutdownMarker> save_;
   /// The number of replicas restored at startup without scanning their records.
   uint64_t known_copies_ = 0;
 
   KeyCounts key_counts_{*this};
-  std::map<uint64_t, ActorQuestion> actor_questions_;
-  std::map<uint64_t, BackupQuestion> backup_questions_;
-  SaveFigures saves_;
-  std::map<FlushToken, Asker> flushes_;
+  std::map<uint64_t, ActorQuery> actor_queries_;
+  std::map<uint64_t, BackupQuery> backup_queries_;
+  SaveMetrics saves_;
+  std::map<FlushToken, Requester> flushes_;
   std::map<ChangeToken, std::function<void(std::string_view, uint64_t)>> ring_changes_;
   std::vector<MemberProgress> worker_progress_;
   uint64_t startup_bytes_ = 0;
-  uint64_t last_question_ = 0;
+  uint64_t last_query_id_ = 0;
   uint64_t rejected_connections_ = 0;
   size_t next_worker_ = 0;
   // Splits incoming frames among the workers. It is present only if there are several workers.
@@ -418,8 +427,8 @@ class Node final : public NodeControl,
   std::deque<Persisting> persisting_;  // Node records to write. The first one is being written.
   std::optional<Timer> persist_retry_;
   bool is_persist_failing_ = false;
-  std::vector<StorageTrouble> troubles_;  // Indexed by worker.
-  std::string trouble_text_;
+  std::vector<StorageFault> troubles_;  // Indexed by worker.
+  std::string fault_text_;
   /// The weakest durability used since the node started.
   DurabilityDirective least_durability_ = DurabilityDirective::kNone;
   /// The durability to record in the boot file.

@@ -18,7 +18,7 @@ std::string Node::open_admin() {
   setup.access = [this, beyond_loopback] {
     return AdminAccess{users_.get(), beyond_loopback && users_->login_needed()};
   };
-  setup.is_stranger = [this](int socket) { return is_stranger(socket); };
+  setup.is_untrusted = [this](int socket) { return is_untrusted(socket); };
   setup.ask = [this](AdminPage page, const AdminServer::Respond& respond) {
     answer_admin(page, respond);
   };
@@ -36,12 +36,13 @@ void Node::answer_admin(AdminPage page, const AdminServer::Respond& respond) {
     case AdminPage::kReadiness:
       return respond(readiness_page(why_not_ready()));
     case AdminPage::kMetrics:
-      return sum_worker_figures(
-          [this, respond](const WorkerFigures& sum) { respond(metrics_page(figures(sum))); });
+      return sum_worker_metrics([this, respond](const WorkerMetrics& sum) {
+        respond(metrics_page(metrics_snapshot(sum)));
+      });
     case AdminPage::kRing:
-      return sum_ring_figures(
-          [](Worker& worker, const FiguresAnswer& answer) { answer(worker.ring_figures()); },
-          [this, respond](RingFigures&& sum) { respond(ring_page(ring_status(sum))); });
+      return sum_ring_metrics(
+          [](Worker& worker, const MetricsAnswer& answer) { answer(worker.ring_metrics()); },
+          [this, respond](RingMetrics&& sum) { respond(ring_page(ring_status(sum))); });
   }
 }
 
@@ -57,7 +58,7 @@ std::string Node::why_not_ready() const {
   if (document_ == nullptr) {
     return "not in a cluster yet";
   }
-  if (!are_copies_known_) {
+  if (!is_startup_scan_done_) {
     return "loading: the stored records are being checked";
   }
   if (!ready_) {
@@ -67,7 +68,7 @@ std::string Node::why_not_ready() const {
 }
 
 /// Returns the RESP3 reply to RING STATUS, or an empty string if the node has not joined a cluster.
-std::string Node::ring_status(const RingFigures& sum) const {
+std::string Node::ring_status(const RingMetrics& sum) const {
   if (document_ == nullptr) {
     return "";
   }

@@ -21,13 +21,13 @@ std::string backup_place_of(const NodeDirectory& directory, const std::string& n
 
 }  // namespace
 
-void Node::backup(Asker asker, const BackupRequest& request) {
-  const uint64_t id = ++last_question_;
-  BackupQuestion& question = backup_questions_[id];
-  question.asker = asker;
+void Node::backup(Requester requester, const BackupRequest& request) {
+  const uint64_t id = ++last_query_id_;
+  BackupQuery& question = backup_queries_[id];
+  question.requester = requester;
   question.name = request.name;
   question.deadline_us = Loop::mono_us() + kBackupUsMax;
-  question_timer_->start(kBackupCheckMs, kBackupCheckMs);
+  query_timer_->start(kBackupCheckMs, kBackupCheckMs);
   std::string frame;
   encode_frame(FrameKind::kControl, origin(), encode_control(MakeBackup{id, request.name}), &frame);
   question.missing.push_back(self_);
@@ -37,7 +37,7 @@ void Node::backup(Asker asker, const BackupRequest& request) {
       continue;
     }
     question.missing.push_back(member.id);
-    if (is_in_reach(member.id)) {
+    if (is_node_reachable(member.id)) {
       send_frame(member.id, frame);
     } else {
       unable.push_back(member.id);
@@ -53,35 +53,35 @@ void Node::backup(Asker asker, const BackupRequest& request) {
 
 void Node::add_backup(uint64_t id, NodeId member, const std::string& error,
                       const std::string& directory) {
-  const auto found = backup_questions_.find(id);
-  if (found == backup_questions_.end()) {
+  const auto found = backup_queries_.find(id);
+  if (found == backup_queries_.end()) {
     return;
   }
-  BackupQuestion& question = found->second;
+  BackupQuery& question = found->second;
   const auto place = std::find(question.missing.begin(), question.missing.end(), member);
   if (place == question.missing.end()) {
     return;
   }
   question.missing.erase(place);
   const Member* known = document_->find_member(member);
-  question.figures.backups.push_back(
+  question.metrics_snapshot.backups.push_back(
       {known != nullptr ? known->name : "?", error, error.empty() ? directory : ""});
   if (!question.missing.empty()) {
     return;
   }
-  const auto figures = std::make_shared<RingFigures>(std::move(question.figures));
-  Worker& worker = *workers_[question.asker.worker];
-  worker.post_errand([&worker, token = question.asker.token, figures] {
-    worker.hub().ring_figures_done(token, std::move(*figures));
+  const auto metrics_snapshot = std::make_shared<RingMetrics>(std::move(question.metrics_snapshot));
+  Worker& worker = *workers_[question.requester.worker];
+  worker.post_job([&worker, token = question.requester.token, metrics_snapshot] {
+    worker.hub().ring_metrics_done(token, std::move(*metrics_snapshot));
   });
-  backup_questions_.erase(found);
+  backup_queries_.erase(found);
 }
 
-void Node::end_late_backups(uint64_t now_us) {
+void Node::expire_backups(uint64_t now_us) {
   std::vector<std::pair<uint64_t, NodeId>> late;
-  for (const auto& [id, question] : backup_questions_) {
+  for (const auto& [id, question] : backup_queries_) {
     for (const NodeId member : question.missing) {
-      if (member != self_ && (question.deadline_us <= now_us || !is_in_reach(member))) {
+      if (member != self_ && (question.deadline_us <= now_us || !is_node_reachable(member))) {
         late.emplace_back(id, member);
       }
     }
@@ -103,13 +103,15 @@ void Node::answer_backup(const LinkHello& from, const MakeBackup& asked) {
 /// Returns why the engine cannot make checkpoints, or an empty string if it can.
 std::string Node::why_no_checkpoint() const {
   const bool can = engine_capabilities_.checkpoint && !engine_capabilities_.thread_bound;
-  return can ? "" : "the storage engine '" + config_->storage_engine + "' does not support checkpoints";
+  return can ? ""
+             : "the storage engine '" + config_->storage_engine + "' does not support checkpoints";
 }
 
 void Node::make_backup(const std::string& name, const BackupDone& done) {
-  if (document_ != nullptr && document_->regrouping.is_under_way()) {
-    return done("keys are being moved after a KEYSPACE TOGETHER change; retry when that has "
-                "finished");
+  if (document_ != nullptr && document_->key_migration.is_under_way()) {
+    return done(
+        "keys are being moved after a KEYSPACE TOGETHER change; retry when that has "
+        "finished");
   }
   // Validate the name, because it may come from a peer and becomes part of a path.
   const bool is_name = !name.empty() && name.front() != '.' && name.find('/') == std::string::npos;
@@ -123,7 +125,7 @@ void Node::make_checkpoint(const std::string& target, const BackupDone& done) {
   const auto missing = std::make_shared<size_t>(workers_.size());
   post_to_all([this, missing, target, done](Worker& worker) {
     const auto written = [this, missing, target, done] {
-      workers_.front()->post_errand([this, missing, target, done] {
+      workers_.front()->post_job([this, missing, target, done] {
         if (--*missing == 0) {
           write_checkpoint(target, done);
         }
@@ -145,7 +147,7 @@ void Node::write_checkpoint(const std::string& target, const BackupDone& done) {
   backup_thread_->post([this, target, record, libraries, engine = config_->storage_engine, done] {
     const std::string error =
         write_backup(target, engine, engines_, record, libraries, scripts_file());
-    workers_.front()->post_errand([this, target, error, done] {
+    workers_.front()->post_job([this, target, error, done] {
       if (error.empty()) {
         log_.notice("Backup '" + target + "' is complete");
       } else {

@@ -35,7 +35,8 @@ std::string rewrite_file(const Config& config) {
 
 }  // namespace
 
-void Node::set_config(Asker asker, std::vector<std::pair<std::string, std::string>> settings) {
+void Node::set_config(Requester requester,
+                      std::vector<std::pair<std::string, std::string>> settings) {
   Config changed = *config_;
   std::string error = set_at_runtime(changed, settings);
   const auto sets = [&settings](std::string_view name) {
@@ -59,7 +60,7 @@ void Node::set_config(Asker asker, std::vector<std::pair<std::string, std::strin
         "not writable";
   }
   if (error.empty() && durability < least_durability_) {
-    note_durability(asker, std::move(settings), durability);
+    record_durability(requester, std::move(settings), durability);
     return;
   }
   const auto touched_tls = std::find_if(settings.begin(), settings.end(), [](const auto& set) {
@@ -85,52 +86,53 @@ void Node::set_config(Asker asker, std::vector<std::pair<std::string, std::strin
       auto users = std::make_shared<Users>(*own_users_);
       users->put(std::move(changed_user));
       own_users_ = std::move(users);
-      take_users();
+      apply_users();
     }
-    news_->set_config(*config_, sets_events);
+    notifications_->set_config(*config_, sets_events);
     if (sets_events) {
-      return news_->poll(Question{},
-                         [this, asker](const Tally&, bool) { answer_status(asker, ""); });
+      return notifications_->poll(
+          PollQuery{}, [this, requester](const Tally&, bool) { answer_status(requester, ""); });
     }
   }
-  answer_status(asker, error);
+  answer_status(requester, error);
 }
 
 // Records a weaker durability in the boot file and then retries the CONFIG SET. The record must
 // come first, because crash recovery needs to know the weakest durability with which writes were
 // acknowledged.
-void Node::note_durability(Asker asker, std::vector<std::pair<std::string, std::string>> settings,
-                           DurabilityDirective durability) {
+void Node::record_durability(Requester requester,
+                             std::vector<std::pair<std::string, std::string>> settings,
+                             DurabilityDirective durability) {
   boot_durability_ = std::min(boot_durability_, durability);
-  background_->post([this, asker, wanted = std::move(settings), durability,
+  background_->post([this, requester, wanted = std::move(settings), durability,
                      record = encode_boot_record(boot_record(boot_durability_))] {
     const std::string error = directory_->write(kBootFile, record);
-    workers_.front()->post_errand([this, asker, wanted, durability, error] {
+    workers_.front()->post_job([this, requester, wanted, durability, error] {
       if (error.empty()) {
         least_durability_ = std::min(least_durability_, durability);
-        reopen_where_it_may_forget();
-        set_config(asker, wanted);
+        schedule_reopen_if_unsynced();
+        set_config(requester, wanted);
         return;
       }
-      answer_status(asker,
+      answer_status(requester,
                     "ERR CONFIG SET failed (possibly related to argument 'durability') - " + error);
     });
   });
 }
 
-void Node::rewrite_config(Asker asker) {
+void Node::rewrite_config(Requester requester) {
   if (config_->config_file.empty()) {
-    return answer_status(asker, "ERR The server is running without a config file");
+    return answer_status(requester, "ERR The server is running without a config file");
   }
-  background_->post([this, asker, config = config_] {
+  background_->post([this, requester, config = config_] {
     const std::string error = rewrite_file(*config);
-    workers_.front()->post_errand([this, asker, error] {
+    workers_.front()->post_job([this, requester, error] {
       if (error.empty()) {
         log_.notice("CONFIG REWRITE executed with success.");
       } else {
         log_.warning("CONFIG REWRITE failed: " + error);
       }
-      answer_status(asker, error);
+      answer_status(requester, error);
     });
   });
 }

@@ -37,10 +37,9 @@ std::string read_node_files(const NodeDirectory& directory, NodeFiles* files) {
   if (boot && decode_boot_record(*boot, &before)) {
     files->boot = before;
   } else if (boot) {
-    files->warning =
-        "'" + directory.path_of(kBootFile) +
-        "', which records how the last run ended, is damaged: assuming a crash, "
-        "bootstrapping the replicas from other members and rewriting the file";
+    files->warning = "'" + directory.path_of(kBootFile) +
+                     "', which records how the last run ended, is damaged: assuming a crash, "
+                     "bootstrapping the replicas from other members and rewriting the file";
   }
   return error;
 }

@@ -14,8 +14,7 @@ struct NodeFiles {
   NodeRecord record;  // Default-constructed if the directory has no node record.
   /// Empty if the boot file is missing or damaged, in which case the replicas are bootstrapped
   /// again.
-  std::optional<BootRecord>
-      boot;
+  std::optional<BootRecord> boot;
   std::string warning;  // A message to log, if any.
 };
 

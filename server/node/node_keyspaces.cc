@@ -7,7 +7,7 @@
 #include <utility>
 
 #include "replication/keyspace/key_groups.h"
-#include "replication/keyspace/keyspace_words.h"
+#include "replication/keyspace/keyspace_parser.h"
 #include "replication/membership/key_edits.h"
 #include "server/node/node.h"
 
@@ -41,104 +41,105 @@ std::string apply_request(const KeyspaceRequest& request, Keyspaces* keyspaces, 
 
 }  // namespace
 
-void Node::edit_document(Membership::DocumentEdit edit,
-                         std::function<void(std::string_view error, uint64_t epoch)> done) {
-  const ChangeToken token = ++last_question_;
+void Node::edit_cluster_config(Membership::ConfigEdit edit,
+                               std::function<void(std::string_view error, uint64_t epoch)> done) {
+  const ChangeToken token = ++last_query_id_;
   ring_changes_[token] = std::move(done);
   membership_->request_edit(token, std::move(edit), local_time());
   after_membership_step();
 }
 
 // The client is answered once every worker uses the new cluster configuration.
-void Node::change_keyspaces(Asker asker, const KeyspaceRequest& request) {
+void Node::change_keyspaces(Requester requester, const KeyspaceRequest& request) {
   const std::string& resolver = request.keyspace.resolver;
   if (request.kind == KeyspaceRequest::kSet && !resolvers_.knows(resolver)) {
     return answer_count(
-        asker,
-        "ERR unknown resolver '" + resolver + "'; known:" + known_names(resolvers_), 0);
+        requester, "ERR unknown resolver '" + resolver + "'; known:" + known_names(resolvers_), 0);
   }
   const auto count = std::make_shared<uint64_t>(0);
   Keyspaces wanted = document_->keyspaces;
   if (apply_request(request, &wanted, count.get()).empty() &&
       KeyGroups(wanted) != KeyGroups(document_->keyspaces)) {
-    return regroup(asker, std::move(wanted), *count);
+    return regroup(requester, std::move(wanted), *count);
   }
-  edit_document(
-      [request, count](ClusterDocument* next) {
+  edit_cluster_config(
+      [request, count](ClusterConfig* next) {
         Keyspaces changed = next->keyspaces;
         std::string error = apply_request(request, &changed, count.get());
-        if (next->regrouping.is_under_way() || KeyGroups(changed) != KeyGroups(next->keyspaces)) {
-          return std::string(kRegroupingUnderWay);
+        if (next->key_migration.is_under_way() ||
+            KeyGroups(changed) != KeyGroups(next->keyspaces)) {
+          return std::string(kKeyMigrationUnderWay);
         }
         next->keyspaces = std::move(changed);
         return error;
       },
-      [this, asker, count](std::string_view error, uint64_t /*epoch*/) {
-        after_all_workers(
-            [this, asker, count, text = std::string(error)] { answer_count(asker, text, *count); });
+      [this, requester, count](std::string_view error, uint64_t /*epoch*/) {
+        after_all_workers([this, requester, count, text = std::string(error)] {
+          answer_count(requester, text, *count);
+        });
       });
 }
 
-void Node::regroup(Asker asker, Keyspaces wanted, uint64_t count) {
-  regrouper_->begin(
+void Node::regroup(Requester requester, Keyspaces wanted, uint64_t count) {
+  migration_driver_->begin(
       std::move(wanted),
-      [this, asker, count](std::string_view error) {
-        answer_count(asker, std::string(error), count);
+      [this, requester, count](std::string_view error) {
+        answer_count(requester, std::string(error), count);
       },
       Loop::mono_us() / 1000);
-  regroup_timer_->start(0, Regrouper::kTickMs);
+  migration_timer_->start(0, MigrationDriver::kTickMs);
 }
 
-void Node::look_at_regrouping() {
-  if (stopping_ || regrouper_->is_idle()) {
-    regroup_timer_->stop();
+void Node::tick_key_migration() {
+  if (stopping_ || migration_driver_->is_idle()) {
+    migration_timer_->stop();
   } else if (ready_) {
-    regrouper_->tick(Loop::mono_us() / 1000);
+    migration_driver_->tick(Loop::mono_us() / 1000);
   }
 }
 
 NodeId Node::driver_for(NodeId named) {
-  return is_in_reach(named) ? named : std::ranges::min(live_members().live);
+  return is_node_reachable(named) ? named : std::ranges::min(live_members().live);
 }
 
 void Node::ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) {
-  news_->poll({.kind = Question::Kind::kState, .number = epoch},
-              [then = std::move(done)](Tally tally, bool all_answered) {
-                then({all_answered, tally[worker_state::kBehind] != 0,
-                      tally[worker_state::kWrites] != 0, tally[worker_state::kSweeps] != 0});
-              });
+  notifications_->poll(
+      {.kind = PollQuery::Kind::kState, .number = epoch},
+      [then = std::move(done)](Tally tally, bool all_answered) {
+        then({all_answered, tally[worker_state::kBehind] != 0, tally[worker_state::kWrites] != 0,
+              tally[worker_state::kSweeps] != 0});
+      });
 }
 
-void Node::carry_all(std::function<void(bool ok, uint64_t keys)> done) {
-  workers_.front()->hub().router().carrier().carry_all(std::move(done));
+void Node::migrate_all(std::function<void(bool ok, uint64_t keys)> done) {
+  workers_.front()->hub().router().migrator().migrate_all(std::move(done));
 }
 
-void Node::swap_databases(Asker asker, uint8_t one, uint8_t other) {
-  edit_document(
-      [one, other,
-       seen = std::make_shared<std::optional<ClusterDocument>>()](ClusterDocument* next) {
+void Node::swap_databases(Requester requester, uint8_t one, uint8_t other) {
+  edit_cluster_config(
+      [one, other, seen = std::make_shared<std::optional<ClusterConfig>>()](ClusterConfig* next) {
         // The edit may be retried. Remember the configuration of the first attempt, so that a retry
         // can recognise that its swap has already been applied.
-        const ClusterDocument& first = *seen ? **seen : seen->emplace(*next);
+        const ClusterConfig& first = *seen ? **seen : seen->emplace(*next);
         return kindred::swap_databases(one, other, first, next);
       },
-      [this, asker](std::string_view error, uint64_t epoch) {
+      [this, requester](std::string_view error, uint64_t epoch) {
         if (!error.empty()) {
-          return answer_status(asker, std::string(error));
+          return answer_status(requester, std::string(error));
         }
-        answer_once_known(asker, epoch,
+        answer_once_known(requester, epoch,
                           Loop::mono_us() + uint64_t{config_->request_timeout_ms} * 1000);
       });
 }
 
 // Delays the reply until the other members have reached `epoch` or the deadline passes, so that
 // their clients see the change too.
-void Node::answer_once_known(Asker asker, uint64_t epoch, uint64_t deadline_us) {
-  ask_members(epoch, [this, asker, epoch, deadline_us](const MembersState& members) {
+void Node::answer_once_known(Requester requester, uint64_t epoch, uint64_t deadline_us) {
+  ask_members(epoch, [this, requester, epoch, deadline_us](const MembersState& members) {
     if (members.any_behind && Loop::mono_us() < deadline_us) {
-      return answer_once_known(asker, epoch, deadline_us);
+      return answer_once_known(requester, epoch, deadline_us);
     }
-    answer_status(asker, "");
+    answer_status(requester, "");
   });
 }
 
@@ -146,7 +147,7 @@ void Node::answer_once_known(Asker asker, uint64_t epoch, uint64_t deadline_us) 
 void Node::after_all_workers(const std::function<void()>& done) {
   const auto missing = std::make_shared<size_t>(workers_.size());
   post_to_all([this, missing, done](Worker&) {
-    workers_.front()->post_errand([missing, done] {
+    workers_.front()->post_job([missing, done] {
       if (--*missing == 0) {
         done();
       }
@@ -154,9 +155,9 @@ void Node::after_all_workers(const std::function<void()>& done) {
   });
 }
 
-void Node::answer_count(Asker asker, const std::string& error, uint64_t count) {
-  Worker& worker = *workers_[asker.worker];
-  worker.post_errand([&worker, token = asker.token, error, count] {
+void Node::answer_count(Requester requester, const std::string& error, uint64_t count) {
+  Worker& worker = *workers_[requester.worker];
+  worker.post_job([&worker, token = requester.token, error, count] {
     if (error.empty()) {
       worker.hub().number_done(token, count);
     } else {
@@ -165,7 +166,7 @@ void Node::answer_count(Asker asker, const std::string& error, uint64_t count) {
   });
 }
 
-void Node::look_at_keyspaces(const Keyspaces& before, bool is_first) {
+void Node::warn_about_keyspaces(const Keyspaces& before, bool is_first) {
   for (const Keyspace& keyspace : document_->keyspaces) {
     const Keyspace* earlier = find_pattern(before, keyspace.pattern);
     const bool is_new = earlier == nullptr || earlier->resolver != keyspace.resolver;

@@ -16,22 +16,22 @@ namespace {
 constexpr uint64_t kCompareUs = 1'000'000;
 
 /// The target size of a message. A message may exceed it by one library.
-constexpr size_t kToldBytes = size_t{1} << 20;
+constexpr size_t kLibraryMessageBytes = size_t{1} << 20;
 
 /// Splits a library update into frames that are small enough not to monopolise a link.
-std::vector<std::string> frames_of(const FrameOrigin& origin, const LibraryNews& news) {
+std::vector<std::string> frames_of(const FrameOrigin& origin, const LibraryUpdate& notifications) {
   std::vector<std::string> frames;
-  LibraryNews part{news.flushed, {}};
+  LibraryUpdate part{notifications.flushed, {}};
   size_t bytes = 0;
   const auto end_part = [&] {
-    frames.push_back(control_frame(origin, LibrariesTold{encode_libraries(part)}));
+    frames.push_back(control_frame(origin, LibrariesUpdate{encode_libraries(part)}));
     part.entries.clear();
     bytes = 0;
   };
-  for (const auto& [name, entry] : news.entries) {
+  for (const auto& [name, entry] : notifications.entries) {
     part.entries.emplace(name, entry);
     bytes += entry.library == nullptr ? name.size() : entry.library->bytes();
-    if (bytes > kToldBytes) {
+    if (bytes > kLibraryMessageBytes) {
       end_part();
     }
   }
@@ -53,14 +53,15 @@ void Node::load_libraries() {
   if (!file) {
     return;
   }
-  LibraryNews news;
-  if (!decode_libraries_file(*file, &news)) {
-    log_.warning("'" + directory_->path_of(kLibrariesFile) +
-                 "' is damaged: functions will be fetched from other nodes; if there are none, load "
-                 "the libraries again or restore the file from a backup");
+  LibraryUpdate notifications;
+  if (!decode_libraries_file(*file, &notifications)) {
+    log_.warning(
+        "'" + directory_->path_of(kLibrariesFile) +
+        "' is damaged: functions will be fetched from other nodes; if there are none, load "
+        "the libraries again or restore the file from a backup");
     return;
   }
-  libraries_->hear(news);
+  libraries_->hear(notifications);
   libraries_saved_ = libraries_->digest();
 }
 
@@ -78,7 +79,7 @@ void Node::save_libraries(std::function<void(const std::string& error)> done) {
       error = directory_->write(kLibrariesFile, encode_libraries_file(libraries_->all()));
       libraries_saved_ = error.empty() ? digest : 0;
     }
-    workers_.front()->post_errand([this, done, error] {
+    workers_.front()->post_job([this, done, error] {
       if (!error.empty()) {
         log_.warning("Could not save the function libraries: " + error);
       }
@@ -87,8 +88,8 @@ void Node::save_libraries(std::function<void(const std::string& error)> done) {
   });
 }
 
-void Node::tell_libraries(Asker asker, const LibraryNews& news) {
-  const std::vector<std::string> frames = frames_of(origin(), news);
+void Node::replicate_libraries(Requester requester, const LibraryUpdate& notifications) {
+  const std::vector<std::string> frames = frames_of(origin(), notifications);
   for (const MemberStatus& status : shared_.member_statuses()) {
     for (const std::string& frame : frames) {
       if (status.id != self_ && status.up) {
@@ -96,10 +97,12 @@ void Node::tell_libraries(Asker asker, const LibraryNews& news) {
       }
     }
   }
-  save_libraries([this, asker](const std::string& error) {
-    answer_status(asker, error.empty()
-                             ? ""
-                             : "ERR the change was applied, but this node could not save it to disk: " + error);
+  save_libraries([this, requester](const std::string& error) {
+    answer_status(
+        requester,
+        error.empty()
+            ? ""
+            : "ERR the change was applied, but this node could not save it to disk: " + error);
   });
 }
 
@@ -124,7 +127,7 @@ void Node::compare_libraries() {
   }
 }
 
-void Node::tell_digest(const Address& to) {
+void Node::send_library_digest(const Address& to) {
   links_->send(to, control_frame(origin(), LibrariesDigest{libraries_->digest()}));
 }
 
@@ -141,15 +144,15 @@ bool Node::answer_libraries(const LinkHello& from, const ControlMessage& message
     answer_known(from.peer_address, *known);
     return true;
   }
-  if (const auto* told = std::get_if<LibrariesTold>(&message)) {
-    hear_libraries(told->news);
+  if (const auto* told = std::get_if<LibrariesUpdate>(&message)) {
+    receive_libraries(told->notifications);
     return true;
   }
   return false;
 }
 
 void Node::answer_known(const Address& from, const LibrariesKnown& known) {
-  LibraryNews theirs;
+  LibraryUpdate theirs;
   if (!decode_libraries(known.stamps, &theirs)) {
     log_.warning("Could not decode the function library list from another node");
     return;
@@ -163,18 +166,17 @@ void Node::answer_known(const Address& from, const LibrariesKnown& known) {
   }
 }
 
-void Node::hear_libraries(const std::string& bytes) {
-  LibraryNews news;
-  if (!decode_libraries(bytes, &news)) {
+void Node::receive_libraries(const std::string& bytes) {
+  LibraryUpdate notifications;
+  if (!decode_libraries(bytes, &notifications)) {
     log_.warning("Could not decode a function library update from another node");
     return;
   }
-  const LibraryStore::Heard heard = libraries_->hear(news);
+  const LibraryStore::Heard heard = libraries_->hear(notifications);
   for (const std::string& name : heard.superseded) {
-    log_.warning(
-        "The library '" + name +
-        "' was deleted because a library loaded concurrently on another node defines a "
-        "function of the same name");
+    log_.warning("The library '" + name +
+                 "' was deleted because a library loaded concurrently on another node defines a "
+                 "function of the same name");
   }
   if (heard.has_changed) {
     save_libraries([](const std::string&) {});

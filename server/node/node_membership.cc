@@ -63,22 +63,22 @@ void Node::after_membership_step() {
     return;
   }
   if (self_ == 0 && membership_->self() != 0) {
-    say_hello();
+    update_hello();
   }
   const ClockSetting& clock = membership_->clock_setting();
   shared_.clock_offset_ms.store(clock.offset_ms, std::memory_order_relaxed);
   shared_.clock_base_ms.store(clock.base_ms, std::memory_order_relaxed);
   shared_.clock_error_ms.store(membership_->clock_error_ms(), std::memory_order_relaxed);
   if (document_ != nullptr) {
-    tell_yielding();
-    if (are_copies_known_) {
-      membership_->set_whole(all_copies_whole(), local_time());
+    announce_drain();
+    if (is_startup_scan_done_) {
+      membership_->set_bootstrapped(all_replicas_bootstrapped(), local_time());
     }
-    if (are_copies_known_ && !ready_ && !stopping_ && membership_->knows_time()) {
+    if (is_startup_scan_done_ && !ready_ && !stopping_ && membership_->knows_time()) {
       begin_serving();
     }
     refresh_view();
-    refresh_news_peers();
+    refresh_notifications_peers();
     compare_libraries();
   }
   const uint64_t now_us = Loop::mono_us();
@@ -95,23 +95,24 @@ void Node::after_membership_step() {
   }
 }
 
-void Node::copies_changed() {
+void Node::replicas_changed() {
   if (membership_ && exit_code_ == 0) {
     after_membership_step();
   }
 }
 
 // The node's overall progress is that of its slowest worker.
-void Node::copies_came(uint8_t worker, MemberProgress progress) {
+void Node::report_replica_progress(uint8_t worker, MemberProgress progress) {
   worker_progress_[worker] = std::move(progress);
   MemberProgress sum = worker_progress_.front();
   for (size_t i = 1; i < worker_progress_.size(); ++i) {
     const MemberProgress& each = worker_progress_[i];
     sum.epoch = std::min(sum.epoch, each.epoch);
-    sum.not_whole.insert(sum.not_whole.end(), each.not_whole.begin(), each.not_whole.end());
+    sum.not_bootstrapped.insert(sum.not_bootstrapped.end(), each.not_bootstrapped.begin(),
+                                each.not_bootstrapped.end());
     sum.is_departing |= each.is_departing;
   }
-  std::sort(sum.not_whole.begin(), sum.not_whole.end());
+  std::sort(sum.not_bootstrapped.begin(), sum.not_bootstrapped.end());
   if (membership_ && exit_code_ == 0) {
     membership_->set_progress(std::move(sum), local_time());
     membership_timer_->start(0);
@@ -120,21 +121,21 @@ void Node::copies_came(uint8_t worker, MemberProgress progress) {
 
 void Node::change_ring(const RingChange& change,
                        std::function<void(std::string_view error, uint64_t epoch)> done) {
-  const ChangeToken token = ++last_question_;
+  const ChangeToken token = ++last_query_id_;
   ring_changes_[token] = std::move(done);
   membership_->request_change(token, change, local_time());
   after_membership_step();
 }
 
 void Node::commit_ring(std::function<void(std::string_view error, uint64_t epoch)> done) {
-  const ChangeToken token = ++last_question_;
+  const ChangeToken token = ++last_query_id_;
   ring_changes_[token] = std::move(done);
   membership_->commit_staged(token, local_time());
   after_membership_step();
 }
 
 void Node::clear_ring(std::function<void(std::string_view error, uint64_t epoch)> done) {
-  const ChangeToken token = ++last_question_;
+  const ChangeToken token = ++last_query_id_;
   ring_changes_[token] = std::move(done);
   membership_->clear_staged(token, local_time());
   after_membership_step();
@@ -149,26 +150,26 @@ void Node::change_done(ChangeToken token, std::string_view error, uint64_t epoch
   }
 }
 
-void Node::left(std::string_view why, bool starts_anew) {
+void Node::left(std::string_view why, bool restarts_empty) {
   log_.warning(why);
-  if (starts_anew) {
+  if (restarts_empty) {
     next_run_.emplace();
   }
   stop();
 }
 
-void Node::want_document(NodeId holder) {
+void Node::fetch_config_from(NodeId holder) {
   if (membership_ && exit_code_ == 0) {
-    membership_->want_document(holder, local_time());
+    membership_->fetch_config_from(holder, local_time());
   }
 }
 
-void Node::say_hello() {
+void Node::update_hello() {
   links_->set_hello({membership_->self(),
                      announced(config_->announce_peer_port, config_->effective_peer_port())});
 }
 
-bool Node::all_copies_whole() const {
+bool Node::all_replicas_bootstrapped() const {
   return std::all_of(workers_.begin(), workers_.end(),
                      [](const auto& worker) { return worker->filling_copies() == 0; });
 }
@@ -176,13 +177,13 @@ bool Node::all_copies_whole() const {
 Node::LiveMembers Node::live_members() const {
   LiveMembers members;
   members.live.push_back(self_);
-  if (all_copies_whole() && !is_yielding(self_)) {
+  if (all_replicas_bootstrapped() && !is_member_drained(self_)) {
     members.whole.push_back(self_);
   }
   for (const MemberView& member : membership_->others()) {
     if (member.is_up) {
       members.live.push_back(member.id);
-      if (member.is_whole && !is_yielding(member.id)) {
+      if (member.is_whole && !is_member_drained(member.id)) {
         members.whole.push_back(member.id);
       }
     }
@@ -198,7 +199,7 @@ std::vector<NodeId> Node::first_live_holders(const LiveMembers& members) const {
   const Ring& ring = document_->ring;
   std::vector<NodeId> holders(ring.partition_count());
   for (uint32_t partition = 0; partition < ring.partition_count(); ++partition) {
-    const std::span<const NodeId> owners = document_->serving_owners(partition);
+    const std::span<const NodeId> owners = document_->serving_replicas(partition);
     const NodeId whole_holder = first_of(owners, members.whole);
     holders[partition] = whole_holder != 0 ? whole_holder : first_of(owners, members.live);
   }
@@ -236,12 +237,12 @@ void Node::refresh_view() {
   view_ = std::make_shared<const ClusterView>(std::move(view));
   workers_.front()->set_view(view_);
   for (size_t i = 1; i < workers_.size(); ++i) {
-    workers_[i]->post_errand([&worker = *workers_[i], shown = view_] { worker.set_view(shown); });
+    workers_[i]->post_job([&worker = *workers_[i], shown = view_] { worker.set_view(shown); });
   }
 }
 
-void Node::installed(std::shared_ptr<const ClusterDocument> document, NodeId self,
-                     bool copies_filling) {
+void Node::installed(std::shared_ptr<const ClusterConfig> document, NodeId self,
+                     bool replicas_bootstrapping) {
   const bool is_first = document_ == nullptr;
   const auto before = std::exchange(document_, std::move(document));
   self_ = self;
@@ -249,9 +250,9 @@ void Node::installed(std::shared_ptr<const ClusterDocument> document, NodeId sel
     peer_addresses_[member.id] = member.peer_address;
   }
   links_->set_cluster(document_->cluster_id);
-  say_hello();
+  update_hello();
   if (is_first) {
-    regrouper_.emplace(self_, static_cast<RegrouperPorts&>(*this));
+    migration_driver_.emplace(self_, static_cast<MigrationDriverPorts&>(*this));
     installs_missing_ = worker_count_;
     if (worker_count_ > 1) {
       // The slot alone determines a key's worker, so routing can ignore ring layers.
@@ -259,30 +260,31 @@ void Node::installed(std::shared_ptr<const ClusterDocument> document, NodeId sel
       routed_.resize(worker_count_);
     }
   }
-  if (document_->regrouping.is_under_way()) {
-    regroup_timer_->start(0, Regrouper::kTickMs);
+  if (document_->key_migration.is_under_way()) {
+    migration_timer_->start(0, MigrationDriver::kTickMs);
   }
-  look_at_keyspaces(is_first ? Keyspaces{} : before->keyspaces, is_first);
+  warn_about_keyspaces(is_first ? Keyspaces{} : before->keyspaces, is_first);
   if (is_first || before->users != document_->users) {
-    take_users();
+    apply_users();
   }
   view_ = std::make_shared<const ClusterView>(ClusterView{document_, self_, {}, ready_});
   members_of_view_.reset();
-  const CopyState fresh = copies_filling ? CopyState::kFilling : CopyState::kWhole;
+  const ReplicaState fresh =
+      replicas_bootstrapping ? ReplicaState::kBootstrapping : ReplicaState::kBootstrapped;
   const auto install = [this, is_first, fresh, view = view_](Worker& worker) {
     worker.set_cluster(view, fresh);
     if (is_first) {
       const Inventory inventory = worker.take_inventory(save_, [this](uint64_t records) {
         log_.notice("Checked " + std::to_string(records) + " stored records so far");
       });
-      workers_.front()->post_errand([this, inventory] { finish_install(inventory); });
+      workers_.front()->post_job([this, inventory] { finish_install(inventory); });
     }
   };
   for (const auto& worker : workers_) {
     if (worker->index() == 0) {
       install(*worker);
     } else {
-      worker->post_errand([install, &target = *worker] { install(target); });
+      worker->post_job([install, &target = *worker] { install(target); });
     }
   }
 }
@@ -292,13 +294,13 @@ void Node::alive_changed(NodeId member, bool is_up) {
       !is_up && address != peer_addresses_.end()) {
     links_->drop_large(address->second);
   } else if (address != peer_addresses_.end()) {
-    tell_missed_scripts(member);
+    resync_scripts(member);
   }
   for (const auto& worker : workers_) {
     if (worker->index() == 0) {
       worker->set_alive(member, is_up);
     } else {
-      worker->post_errand([&target = *worker, member, is_up] { target.set_alive(member, is_up); });
+      worker->post_job([&target = *worker, member, is_up] { target.set_alive(member, is_up); });
     }
   }
 }
@@ -313,7 +315,7 @@ void Node::collect_stamp(StampToken token) {
   const auto collection = std::make_shared<Gathering>(Gathering{workers_.size()});
   post_to_all([this, token, collection](Worker& worker) {
     const Stamp highest = worker.driver() != nullptr ? worker.driver()->shard().highest_stamp() : 0;
-    workers_.front()->post_errand([this, token, collection, highest] {
+    workers_.front()->post_job([this, token, collection, highest] {
       collection->highest = std::max(collection->highest, highest);
       if (--collection->missing == 0) {
         membership_->stamp_collected(token, collection->highest, local_time());
@@ -369,7 +371,7 @@ void Node::link_down(const Address& address) {
 }
 
 /// Buffers a data frame that arrives before the workers have installed a cluster configuration.
-void Node::keep_early(const LinkHello& from, const Frame& frame) {
+void Node::buffer_early_frame(const LinkHello& from, const Frame& frame) {
   if (early_bytes_ + frame.payload.size() > kEarlyBytesMax) {
     return;  // Drop the frame. Senders already tolerate lost frames.
   }
@@ -377,7 +379,7 @@ void Node::keep_early(const LinkHello& from, const Frame& frame) {
   early_frames_.push_back({from, frame.header, std::string(frame.payload)});
 }
 
-void Node::take_early() {
+void Node::replay_early_frames() {
   early_bytes_ = 0;
   for (const EarlyFrame& early : std::exchange(early_frames_, {})) {
     if (early.header.origin.cluster_id == document_->cluster_id) {
@@ -389,12 +391,12 @@ void Node::take_early() {
 
 bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
   if (known_peers_.size() < kPeersKnownMax && known_peers_.insert(from.node).second) {
-    ask_scripts(from);
-    tell_digest(from.peer_address);
+    request_scripts(from);
+    send_library_digest(from.peer_address);
   }
   const bool is_data = frame.header.kind == FrameKind::kData;
   if (is_data && (document_ == nullptr || installs_missing_ > 0)) {
-    keep_early(from, frame);
+    buffer_early_frame(from, frame);
     return true;
   }
   if (document_ == nullptr && frame.header.kind != FrameKind::kMembership) {
@@ -434,7 +436,7 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
       return true;
     }
     case FrameKind::kPublication:
-      return news_->receive(from.node, frame.payload);
+      return notifications_->receive(from.node, frame.payload);
     case FrameKind::kHello:
     case FrameKind::kPart:
     case FrameKind::kPartsKept:

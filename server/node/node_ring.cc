@@ -8,55 +8,55 @@ namespace kindred {
 
 namespace {
 // A drain announcement stays valid for this long.
-constexpr uint64_t kYieldingUs = 4 * Membership::kBeatUs;
+constexpr uint64_t kDrainNoticeUs = 4 * Membership::kHeartbeatUs;
+}  // namespace
+
+void Node::report_ring_metrics(Requester requester) {
+  sum_ring_metrics(
+      [](Worker& worker, const MetricsAnswer& answer) { answer(worker.ring_metrics()); },
+      to_requester(requester));
 }
 
-void Node::tell_ring_figures(Asker asker) {
-  sum_ring_figures(
-      [](Worker& worker, const FiguresAnswer& answer) { answer(worker.ring_figures()); },
-      to_asker(asker));
+void Node::repair(Requester requester, std::optional<PartitionIndex> partition) {
+  sum_ring_metrics([partition](Worker& worker,
+                               const MetricsAnswer& answer) { worker.repair(partition, answer); },
+                   to_requester(requester));
 }
 
-void Node::repair(Asker asker, std::optional<PartitionIndex> partition) {
-  sum_ring_figures([partition](Worker& worker,
-                               const FiguresAnswer& answer) { worker.repair(partition, answer); },
-                   to_asker(asker));
-}
-
-FiguresAnswer Node::to_asker(Asker asker) {
-  return [&asking = *workers_[asker.worker], token = asker.token](RingFigures&& sum) {
-    const auto taken = std::make_shared<RingFigures>(std::move(sum));
-    asking.post_errand(
-        [&asking, token, taken] { asking.hub().ring_figures_done(token, std::move(*taken)); });
+MetricsAnswer Node::to_requester(Requester requester) {
+  return [&asking = *workers_[requester.worker], token = requester.token](RingMetrics&& sum) {
+    const auto taken = std::make_shared<RingMetrics>(std::move(sum));
+    asking.post_job(
+        [&asking, token, taken] { asking.hub().ring_metrics_done(token, std::move(*taken)); });
   };
 }
 
 // Runs `ask` on each worker's thread and passes the sum of the answers to `done` on this thread.
 // Workers may answer asynchronously.
-void Node::sum_ring_figures(const std::function<void(Worker&, const FiguresAnswer&)>& ask,
-                            const FiguresAnswer& done) {
+void Node::sum_ring_metrics(const std::function<void(Worker&, const MetricsAnswer&)>& ask,
+                            const MetricsAnswer& done) {
   struct Sum {
     size_t missing;
-    RingFigures figures;
+    RingMetrics metrics_snapshot;
   };
   const auto sum = std::make_shared<Sum>(Sum{workers_.size(), {}});
   post_to_all([this, done, sum, ask](Worker& worker) {
-    ask(worker, [this, done, sum](RingFigures&& figures) {
-      const auto taken = std::make_shared<RingFigures>(std::move(figures));
-      workers_.front()->post_errand([done, sum, taken] {
-        sum->figures.add(*taken);
+    ask(worker, [this, done, sum](RingMetrics&& metrics_snapshot) {
+      const auto taken = std::make_shared<RingMetrics>(std::move(metrics_snapshot));
+      workers_.front()->post_job([done, sum, taken] {
+        sum->metrics_snapshot.add(*taken);
         if (--sum->missing == 0) {
-          done(std::move(sum->figures));
+          done(std::move(sum->metrics_snapshot));
         }
       });
     });
   });
 }
 
-void Node::ask_ring_change(Asker asker, const RingRequest& request) {
-  Worker& worker = *workers_[asker.worker];
-  const auto done = [&worker, token = asker.token](std::string_view error, uint64_t epoch) {
-    worker.post_errand([&worker, token, text = std::string(error), epoch] {
+void Node::ask_ring_change(Requester requester, const RingRequest& request) {
+  Worker& worker = *workers_[requester.worker];
+  const auto done = [&worker, token = requester.token](std::string_view error, uint64_t epoch) {
+    worker.post_job([&worker, token, text = std::string(error), epoch] {
       if (text.empty()) {
         worker.hub().number_done(token, epoch);
       } else {
@@ -92,41 +92,41 @@ void Node::ask_ring_change(Asker asker, const RingRequest& request) {
 
 // Notify the peers immediately, so that cluster clients are directed elsewhere before this node
 // stops.
-void Node::drain_node(Asker asker) {
+void Node::drain_node(Requester requester) {
   is_drained_ = true;
   post_to_all([](Worker& worker) {
     if (worker.driver() != nullptr) {
       worker.driver()->shard().yield();
     }
   });
-  tell_yielding();
+  announce_drain();
   refresh_view();
   log_.notice("Drained: other nodes will coordinate requests from now on");
-  answer_status(asker, "");
+  answer_status(requester, "");
 }
 
-void Node::clear_gossip(Asker asker) {
+void Node::clear_gossip(Requester requester) {
   membership_->clear_gossip();
   after_membership_step();
   log_.notice("Cleared the gossip state of all members");
-  answer_status(asker, "");
+  answer_status(requester, "");
 }
 
-void Node::hear_yielding(NodeId member) {
-  yielding_until_us_[member] = Loop::mono_us() + kYieldingUs;
+void Node::receive_drain_notice(NodeId member) {
+  drained_until_us_[member] = Loop::mono_us() + kDrainNoticeUs;
   refresh_view();
 }
 
 // Announces that this node is drained. The announcement expires unless it is repeated, so a restart
 // clears it.
-void Node::tell_yielding() {
+void Node::announce_drain() {
   const uint64_t now_us = Loop::mono_us();
-  if (!is_drained_ || now_us < yielding_told_us_ + kYieldingUs / 4) {
+  if (!is_drained_ || now_us < drain_announced_us_ + kDrainNoticeUs / 4) {
     return;
   }
-  yielding_told_us_ = now_us;
+  drain_announced_us_ = now_us;
   std::string frame;
-  encode_frame(FrameKind::kControl, origin(), encode_control(Yielding{}), &frame);
+  encode_frame(FrameKind::kControl, origin(), encode_control(DrainNotice{}), &frame);
   for (const NodeId peer : live_members().live) {
     if (peer != self_) {
       send_frame(peer, frame);
@@ -134,10 +134,10 @@ void Node::tell_yielding() {
   }
 }
 
-bool Node::is_yielding(NodeId member) const {
-  const auto found = yielding_until_us_.find(member);
+bool Node::is_member_drained(NodeId member) const {
+  const auto found = drained_until_us_.find(member);
   return member == self_ ? is_drained_
-                         : found != yielding_until_us_.end() && found->second > Loop::mono_us();
+                         : found != drained_until_us_.end() && found->second > Loop::mono_us();
 }
 
 }  // namespace kindred

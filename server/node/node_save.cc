@@ -25,25 +25,25 @@ std::string name_of_moment(uint64_t now_ms) {
 
 }  // namespace
 
-void Node::save(Asker asker, bool in_background) {
+void Node::save(Requester requester, bool in_background) {
   std::string error = why_no_checkpoint();
   if (saves_.begun_us != 0) {
     error = "Background save already in progress";
   }
   if (!error.empty()) {
-    return answer_status(asker, "ERR " + error);
+    return answer_status(requester, "ERR " + error);
   }
   saves_.begun_us = Loop::mono_us();
   if (in_background) {
-    answer_status(asker, "");
+    answer_status(requester, "");
   }
   const std::string target =
       std::filesystem::absolute(directory_->path_of(kSavesDirectory)).string() + "/" +
       name_of_moment(Loop::unix_ms());
-  make_checkpoint(target, [this, asker, in_background, target](const std::string& failure) {
+  make_checkpoint(target, [this, requester, in_background, target](const std::string& failure) {
     save_done(target, failure);
     if (!in_background) {
-      answer_status(asker, failure.empty() ? "" : "ERR " + failure);
+      answer_status(requester, failure.empty() ? "" : "ERR " + failure);
     }
   });
 }
@@ -66,14 +66,15 @@ void Node::save_done(const std::string& target, const std::string& error) {
   backup_thread_->post([this, target] {
     const std::string wrong = remove_other_backups(target);
     if (!wrong.empty()) {
-      workers_.front()->post_errand([this, wrong] { log_.warning("Could not remove old checkpoints: " + wrong); });
+      workers_.front()->post_job(
+          [this, wrong] { log_.warning("Could not remove old checkpoints: " + wrong); });
     }
   });
 }
 
-void Node::answer_status(Asker asker, const std::string& error) {
-  Worker& worker = *workers_[asker.worker];
-  worker.post_errand([&worker, token = asker.token, error] {
+void Node::answer_status(Requester requester, const std::string& error) {
+  Worker& worker = *workers_[requester.worker];
+  worker.post_job([&worker, token = requester.token, error] {
     worker.hub().status_done(token, std::string(error));
   });
 }

@@ -28,8 +28,8 @@ void Node::load_scripts() {
   if (!error.empty()) {
     log_.warning("Could not load the saved scripts: " + error);
   }
-  const auto tell = [this](const std::string& flaw) {
-    log_.warning("'" + directory_->path_of(kScriptsFile) + "' " + flaw +
+  const auto tell = [this](const std::string& defect) {
+    log_.warning("'" + directory_->path_of(kScriptsFile) + "' " + defect +
                  ": scripts will be fetched from other nodes; if there are none, load the scripts "
                  "again or restore the file from a backup");
   };
@@ -43,7 +43,7 @@ void Node::load_scripts() {
   if (const size_t sound = decode_scripts_file(*file, &kept); sound != file->size()) {
     tell("is damaged from byte " + std::to_string(sound) + " on");
   }
-  scripts_->hear_flush(kept.flushed_ms);
+  scripts_->merge_flush(kept.flushed_ms);
   for (ScriptStore::Stamped& one : kept.scripts) {
     scripts_->hear(std::move(one));
   }
@@ -76,12 +76,12 @@ void Node::keep_script(const Script& script) {
   for (const MemberStatus& status : shared_.member_statuses()) {
     const auto address = peer_addresses_.find(status.id);
     if (status.up && address != peer_addresses_.end()) {
-      tell_script(status.id, address->second, script, stamp_ms);
+      send_script(status.id, address->second, script, stamp_ms);
     }
   }
 }
 
-void Node::tell_script_flush() {
+void Node::replicate_script_flush() {
   save_scripts();
   for (const MemberStatus& status : shared_.member_statuses()) {
     if (status.up) {
@@ -90,7 +90,7 @@ void Node::tell_script_flush() {
   }
 }
 
-void Node::tell_script(NodeId peer, const Address& to, const Script& script, uint64_t stamp_ms) {
+void Node::send_script(NodeId peer, const Address& to, const Script& script, uint64_t stamp_ms) {
   if (peer == self_) {
     return;
   }
@@ -98,11 +98,11 @@ void Node::tell_script(NodeId peer, const Address& to, const Script& script, uin
     uint64_t& until_us = scripts_travel_until_us_[peer];
     until_us = std::max(until_us, Loop::mono_us()) + script.body.size() / kScriptBytesPerUs;
   }
-  links_->send(to, control_frame(origin(), ScriptTold{stamp_ms, script.body}));
+  links_->send(to, control_frame(origin(), ScriptUpdate{stamp_ms, script.body}));
 }
 
 /// Sends the scripts that the peer lacks and has space for.
-void Node::tell_scripts(NodeId peer, const Address& to, const ScriptsKnown& known) {
+void Node::send_missing_scripts(NodeId peer, const Address& to, const ScriptsKnown& known) {
   const std::unordered_set<std::string_view> shas(known.shas.begin(), known.shas.end());
   const auto travel = scripts_travel_until_us_.find(peer);
   const bool large_ones_travel =
@@ -112,7 +112,7 @@ void Node::tell_scripts(NodeId peer, const Address& to, const ScriptsKnown& know
     const size_t size = script->body.size();
     if (!shas.contains(script->sha) && size < known.room_bytes &&
         (size <= kPartBytes || !large_ones_travel)) {
-      tell_script(peer, to, *script, stamp_ms);
+      send_script(peer, to, *script, stamp_ms);
     }
   }
 }
@@ -125,12 +125,12 @@ void Node::compare_scripts(NodeId peer) {
 }
 
 /// Resynchronizes scripts with a member that has come back up.
-void Node::tell_missed_scripts(NodeId peer) {
+void Node::resync_scripts(NodeId peer) {
   scripts_travel_until_us_.erase(peer);
   compare_scripts(peer);
 }
 
-void Node::ask_scripts(const LinkHello& peer) {
+void Node::request_scripts(const LinkHello& peer) {
   const ScriptStore::Kept kept = scripts_->kept();
   ScriptsKnown known{kept.flushed_ms, scripts_->room_bytes(), {}};
   for (const ScriptStore::Stamped& one : kept.scripts) {
@@ -139,17 +139,17 @@ void Node::ask_scripts(const LinkHello& peer) {
   links_->send(peer.peer_address, control_frame(origin(), std::move(known)));
 }
 
-void Node::hear_script(std::string_view body, uint64_t stamp_ms) {
-  std::string flaw;
-  const ScriptStore::Known script = make_script(body, &flaw);
+void Node::receive_script(std::string_view body, uint64_t stamp_ms) {
+  std::string defect;
+  const ScriptStore::Known script = make_script(body, &defect);
   if (script != nullptr && stamp_ms > scripts_->stamp_of(script->sha) &&
       scripts_->hear({script, stamp_ms})) {
     save_scripts();
   }
 }
 
-void Node::hear_script_flush(uint64_t flushed_ms) {
-  if (scripts_->hear_flush(flushed_ms)) {
+void Node::receive_script_flush(uint64_t flushed_ms) {
+  if (scripts_->merge_flush(flushed_ms)) {
     save_scripts();
     post_to_all([](Worker& worker) { worker.hub().scripts().engine().forget_compiled(); });
   }
@@ -157,19 +157,19 @@ void Node::hear_script_flush(uint64_t flushed_ms) {
 
 bool Node::answer_scripts(const LinkHello& from, const ControlMessage& message) {
   if (const auto* theirs = std::get_if<ScriptsDigest>(&message)) {
-    hear_script_flush(theirs->flushed_ms);
+    receive_script_flush(theirs->flushed_ms);
     if (theirs->digest != scripts_->digest()) {
-      ask_scripts(from);
+      request_scripts(from);
     }
   } else if (const auto* known = std::get_if<ScriptsKnown>(&message)) {
-    hear_script_flush(known->flushed_ms);
+    receive_script_flush(known->flushed_ms);
     if (known->flushed_ms < scripts_->flushed_ms()) {
       compare_scripts(from.node);  // The peer will apply the missed flush and ask again.
     } else {
-      tell_scripts(from.node, from.peer_address, *known);
+      send_missing_scripts(from.node, from.peer_address, *known);
     }
-  } else if (const auto* told = std::get_if<ScriptTold>(&message)) {
-    hear_script(told->body, told->stamp_ms);
+  } else if (const auto* told = std::get_if<ScriptUpdate>(&message)) {
+    receive_script(told->body, told->stamp_ms);
   } else {
     return false;
   }

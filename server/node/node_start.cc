@@ -28,7 +28,7 @@ namespace {
 constexpr uint32_t kHostLayout = 1;
 
 /// Returns advice for the operator about the damaged files that a salvage has quarantined.
-std::string advice_on_damaged_files(const ClusterDocument* document) {
+std::string advice_on_damaged_files(const ClusterConfig* document) {
   const bool all_have_copies = document != nullptr && document->ring.copies() > 1 &&
                                std::ranges::count(document->keyspaces, 1, &Keyspace::copies) == 0;
   return all_have_copies
@@ -50,15 +50,16 @@ std::shared_ptr<const void> keep_large_value(std::string_view bytes) {
 // Runs on a storage thread between the chunks of a large value. It reports progress and yields the
 // CPU to the workers.
 void Node::between_pieces(const plugins::Progress& progress) {
-  key_moves(hash_in_stored_key(progress.key));
-  if (progress.value_bytes >= LargePace::kValueBytesMin) {
-    key_moves(kVeryLargeProgressId);
+  note_key_progress(hash_in_stored_key(progress.key));
+  if (progress.value_bytes >= LargeValueThrottle::kValueBytesMin) {
+    note_key_progress(kVeryLargeProgressId);
   }
   uint64_t pause_ms = 0;
-  if (!progress.is_awaited && progress.value_bytes >= LargePace::kValueBytesMin) {
-    pause_ms = progress.written_bytes == 0
-                   ? shared_.large_pace.read_pause_ms(Loop::mono_us())
-                   : shared_.large_pace.disk_pause_ms(progress.written_bytes, Loop::mono_us());
+  if (!progress.is_awaited && progress.value_bytes >= LargeValueThrottle::kValueBytesMin) {
+    pause_ms =
+        progress.written_bytes == 0
+            ? shared_.large_value_throttle.read_pause_ms(Loop::mono_us())
+            : shared_.large_value_throttle.disk_pause_ms(progress.written_bytes, Loop::mono_us());
   }
   pause_ms != 0 ? std::this_thread::sleep_for(std::chrono::milliseconds(pause_ms))
                 : std::this_thread::yield();
@@ -111,21 +112,22 @@ std::string Node::open_engines() {
   situation.engine_persistent = engine_capabilities_.persistent;
   least_durability_ = boot_durability_ =
       effective_durability(config_->durability, engine_capabilities_);
-  error = drop_void_data();
+  error = erase_former_cluster_data();
   if (!error.empty()) {
     return error;
   }
-  error = note_run(situation);
-  return error.empty() ? "" : go_on_without_notes(error);
+  error = record_startup(situation);
+  return error.empty() ? "" : start_read_only(error);
 }
 
 // Records the start of this run. The boot file must be written last, because overwriting it erases
 // how the previous run ended, which decides whether replicas need bootstrapping and whether the
 // saved Merkle trees are valid.
-std::string Node::note_run(const BootSituation& situation) {
-  std::string error = note_filling(inherited_.copies_filling || copies_need_filling(situation));
+std::string Node::record_startup(const BootSituation& situation) {
+  std::string error = record_bootstrap_needed(inherited_.replicas_bootstrapping ||
+                                              replicas_need_bootstrap(situation));
   if (error.empty()) {
-    error = take_saved_copies(situation);
+    error = adopt_saved_trees(situation);
   }
   return error.empty()
              ? directory_->write(kBootFile, encode_boot_record(boot_record(boot_durability_)))
@@ -134,7 +136,7 @@ std::string Node::note_run(const BootSituation& situation) {
 
 // Continues startup although the disk is not writable. Reads can be served, but writes are blocked
 // until the start of this run has been recorded on disk.
-std::string Node::go_on_without_notes(const std::string& error) {
+std::string Node::start_read_only(const std::string& error) {
   if (loaded_record_.document == nullptr || engine_capabilities_.thread_bound) {
     return error;  // There is no data to serve, or the data lives on an external server.
   }
@@ -145,7 +147,7 @@ std::string Node::go_on_without_notes(const std::string& error) {
     std::string unread;
     return directory_->remove(kBootFile) || !directory_->read(kBootFile, &unread) ? "" : error;
   }
-  if (loaded_record_.copies_filling) {
+  if (loaded_record_.replicas_bootstrapping) {
     // Make the next startup bootstrap the replicas too.
     boot_durability_ = DurabilityDirective::kNone;
   }
@@ -157,8 +159,8 @@ std::string Node::go_on_without_notes(const std::string& error) {
     plugins::Status status =
         engine.apply(plugins::WriteBatch(),
                      can_sync ? plugins::Durability::kGroup : plugins::Durability::kAsync);
-    if (status.ok() && can_save_copies(engine_capabilities_)) {
-      status = take_save(engine).status;
+    if (status.ok() && can_save_replicas(engine_capabilities_)) {
+      status = take_shutdown_marker(engine).status;
     }
     if (!status.ok()) {
       return status;
@@ -190,7 +192,7 @@ std::string Node::open_engine(unsigned index, const plugins::OpenOptions& option
                  "; salvaging the readable records");
     // Record the need to bootstrap before the damaged files are moved, because even a truncated log
     // can mean lost writes.
-    error = note_filling(true);
+    error = record_bootstrap_needed(true);
     const Salvage salvage =
         error.empty() ? salvage_engine(registry_, name, options) : Salvage{error, "", 0, 0};
     error = salvage.error;
@@ -221,14 +223,14 @@ std::string Node::open_engine(unsigned index, const plugins::OpenOptions& option
 
 // Records in the node file that the replicas need bootstrapping. This must precede rewriting the
 // boot file, or a restart during the bootstrap would treat the replicas as complete.
-std::string Node::note_filling(bool is_needed) {
+std::string Node::record_bootstrap_needed(bool is_needed) {
   // With only one replica, there is no other node to bootstrap from.
   const bool has_other_copies =
       loaded_record_.document != nullptr && loaded_record_.document->ring.copies() > 1;
-  if (!has_other_copies || loaded_record_.copies_filling || !is_needed) {
+  if (!has_other_copies || loaded_record_.replicas_bootstrapping || !is_needed) {
     return "";
   }
-  loaded_record_.copies_filling = true;
+  loaded_record_.replicas_bootstrapping = true;
   std::string bytes;
   encode_node_record(loaded_record_, &bytes);
   return directory_->write(kNodeRecordFile, bytes);
@@ -236,8 +238,8 @@ std::string Node::note_filling(bool is_needed) {
 
 // Erases the data of a cluster that this node has left, so that it cannot leak into another
 // cluster.
-std::string Node::drop_void_data() {
-  if (!loaded_record_.data_is_void) {
+std::string Node::erase_former_cluster_data() {
+  if (!loaded_record_.must_erase_data) {
     return "";
   }
   for (const auto& engine : engines_) {
@@ -253,7 +255,7 @@ std::string Node::drop_void_data() {
   if (!error.empty()) {
     return error;
   }
-  loaded_record_.data_is_void = false;
+  loaded_record_.must_erase_data = false;
   std::string bytes;
   encode_node_record(loaded_record_, &bytes);
   return directory_->write(kNodeRecordFile, bytes);

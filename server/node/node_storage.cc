@@ -13,30 +13,30 @@ constexpr char kProbeFile[] = "probe";
 
 }  // namespace
 
-void Node::storage_changed(uint8_t worker, StorageTrouble trouble, const std::string& text) {
+void Node::storage_changed(uint8_t worker, StorageFault storage_fault, const std::string& text) {
   const bool was_sound = takes_writes();
-  troubles_[worker] = trouble;
-  if (trouble != StorageTrouble::kNone) {
-    if (was_sound || trouble_text_ != text) {
+  troubles_[worker] = storage_fault;
+  if (storage_fault != StorageFault::kNone) {
+    if (was_sound || fault_text_ != text) {
       log_.warning("The storage engine is rejecting writes: " + text);
     }
-    trouble_text_ = text;
-    reopen_where_it_may_forget();
+    fault_text_ = text;
+    schedule_reopen_if_unsynced();
     return;
   }
   if (takes_writes()) {
     log_.notice("The storage engine accepts writes again");
-    trouble_text_.clear();
+    fault_text_.clear();
     has_written_ = true;
   }
 }
 
 bool Node::takes_writes() const {
   return std::all_of(troubles_.begin(), troubles_.end(),
-                     [](StorageTrouble each) { return each == StorageTrouble::kNone; });
+                     [](StorageFault each) { return each == StorageFault::kNone; });
 }
 
-void Node::reopen_where_it_may_forget() {
+void Node::schedule_reopen_if_unsynced() {
   if (least_durability_ != DurabilityDirective::kGroup && !takes_writes() && has_written_) {
     reopen_check_->start(kReopenCheckMs, kReopenCheckMs);
   }
@@ -51,18 +51,18 @@ void Node::reopen_when_writable() {
   reopen_check_->stop();
   static_cast<void>(directory_->remove(kProbeFile));
   NextRun next;
-  next.copies_filling = true;
-  run_again(next, "The disk accepts writes again, but unsynced writes may have been lost");
+  next.replicas_bootstrapping = true;
+  restart_node(next, "The disk accepts writes again, but unsynced writes may have been lost");
 }
 
 void Node::engine_damaged(const std::string& text) {
   NextRun next;
-  next.copies_filling = true;
+  next.replicas_bootstrapping = true;
   next.salvages = true;
-  run_again(next, "The storage engine's files are damaged: " + text);
+  restart_node(next, "The storage engine's files are damaged: " + text);
 }
 
-void Node::run_again(const NextRun& next, const std::string& why) {
+void Node::restart_node(const NextRun& next, const std::string& why) {
   if (next_run_ || stopping_ || exit_code_ != 0) {
     return;
   }
@@ -73,49 +73,50 @@ void Node::run_again(const NextRun& next, const std::string& why) {
 
 // Decides whether the Merkle trees saved at shutdown can be used. Their validity marker is always
 // removed, because new writes will make them stale.
-std::string Node::take_saved_copies(const BootSituation& situation) {
-  if (!can_save_copies(engine_capabilities_)) {
+std::string Node::adopt_saved_trees(const BootSituation& situation) {
+  if (!can_save_replicas(engine_capabilities_)) {
     return "";
   }
-  const TakenSave taken = take_save(*engines_.front());
+  const TakenShutdownMarker taken = take_shutdown_marker(*engines_.front());
   if (!taken.status.ok()) {
     return "storage engine '" + config_->storage_engine + "': " + taken.status.text();
   }
-  const bool is_believed = !inherited_.copies_filling && !inherited_.salvages &&
-                           situation.before.clean_stop && !copies_need_filling(situation);
+  const bool is_believed = !inherited_.replicas_bootstrapping && !inherited_.salvages &&
+                           situation.before.clean_stop && !replicas_need_bootstrap(situation);
   save_ = is_believed ? taken.mark : std::nullopt;
   return "";
 }
 
 // Saves the Merkle trees and key counts. All workers must have stopped writing.
-void Node::save_copies() {
+void Node::save_replicas() {
   const bool is_last_word = exit_code_ == 0 && !next_run_ && installs_missing_ == 0;
   if (document_ == nullptr || !is_last_word || are_writes_held() ||
-      !can_save_copies(engine_capabilities_)) {
+      !can_save_replicas(engine_capabilities_)) {
     return;
   }
-  const SaveMark mark{random(), document_->ring.partition_count(), document_->flush_stamp};
-  const plugins::Status status = kindred::save_copies(
+  const ShutdownMarker mark{random(), document_->ring.partition_count(), document_->flush_stamp};
+  const plugins::Status status = kindred::save_replicas(
       *engines_.front(), mark,
       [this](uint16_t partition) { return workers_[worker_of(partition)]->saved_copy(partition); });
   if (!status.ok()) {
-    log_.warning("Could not save the Merkle trees, so the next startup will scan all records: " + status.text());
+    log_.warning("Could not save the Merkle trees, so the next startup will scan all records: " +
+                 status.text());
   }
 }
 
-void Node::drop_taken_copies() {
+void Node::delete_saved_trees() {
   if (!save_) {
     return;
   }
   save_.reset();
   log_.notice("Restored the Merkle trees and key counts of " + std::to_string(known_copies_) +
               " partitions; verifying them in the background");
-  if (const plugins::Status status = drop_saved_copies(*engines_.front()); !status.ok()) {
+  if (const plugins::Status status = drop_saved_replicas(*engines_.front()); !status.ok()) {
     log_.warning("Could not delete the saved Merkle trees: " + status.text());
   }
 }
 
-void Node::copies_mended(uint64_t copies) {
+void Node::report_rebuilt_trees(uint64_t copies) {
   log_.warning("Rebuilt stale Merkle trees and key counts for " + std::to_string(copies) +
                " partitions");
 }

@@ -5,16 +5,16 @@ namespace kindred {
 
 namespace {
 
-TlsFiles::OtherSide other_side(TlsClients clients) {
+TlsFiles::PeerVerification peer_verification(TlsClients clients) {
   switch (clients) {
     case TlsClients::kNo:
-      return TlsFiles::OtherSide::kNeedsNoCertificate;
+      return TlsFiles::PeerVerification::kNeedsNoCertificate;
     case TlsClients::kOptional:
-      return TlsFiles::OtherSide::kMayHaveCertificate;
+      return TlsFiles::PeerVerification::kMayHaveCertificate;
     case TlsClients::kYes:
       break;
   }
-  return TlsFiles::OtherSide::kNeedsCertificate;
+  return TlsFiles::PeerVerification::kNeedsCertificate;
 }
 
 }  // namespace
@@ -43,7 +43,7 @@ std::string Node::load_tls(const Config& config) {
   }
   std::shared_ptr<const TlsContext> for_clients;
   if (error.empty() && config.tls_port != 0) {
-    files.other_side = other_side(config.tls_auth_clients);
+    files.peer_verification = peer_verification(config.tls_auth_clients);
     for_clients = TlsContext::load(files, &error);
   }
   if (error.empty()) {

@@ -38,7 +38,7 @@ std::string Node::make_users() {
   return "";
 }
 
-std::shared_ptr<const Users> Node::effective_users(const ClusterDocument* document) const {
+std::shared_ptr<const Users> Node::effective_users(const ClusterConfig* document) const {
   if (document == nullptr || document->users.empty()) {
     return own_users_;
   }
@@ -51,7 +51,7 @@ std::shared_ptr<const Users> Node::effective_users(const ClusterDocument* docume
 
 // Applies the current users. Authenticated clients continue under the new rules, except that ACL
 // LOAD disconnects the clients of changed users.
-void Node::take_users() {
+void Node::apply_users() {
   set_users(effective_users(document_.get()), acl_loads_ > 0, [] {});
 }
 
@@ -80,23 +80,23 @@ void Node::set_users(std::shared_ptr<const Users> users, bool end_changed,
   after_all_workers(done);
 }
 
-void Node::change_users(Asker asker, const UserChange& change) {
+void Node::change_users(Requester requester, const UserChange& change) {
   const bool is_about_file =
       change.kind == UserChange::Kind::kLoad || change.kind == UserChange::Kind::kSave;
   if (is_about_file && config_->aclfile.empty()) {
-    return answer_count(asker, std::string(kNoAclFile), 0);
+    return answer_count(requester, std::string(kNoAclFile), 0);
   }
   if (change.kind == UserChange::Kind::kSave) {
-    return save_acl_file([this, asker](const std::string& error, uint64_t count) {
-      answer_count(asker, error, count);
+    return save_acl_file([this, requester](const std::string& error, uint64_t count) {
+      answer_count(requester, error, count);
     });
   }
   if (change.kind == UserChange::Kind::kLoad) {
-    return load_users_for_all(asker);
+    return load_users_for_all(requester);
   }
   const auto count = std::make_shared<uint64_t>(0);
-  edit_document(
-      [own = own_users_, change, count](ClusterDocument* next) -> std::string {
+  edit_cluster_config(
+      [own = own_users_, change, count](ClusterConfig* next) -> std::string {
         Users users = with_committed(*own, next->users);
         std::string error = apply_change(change, users, count.get());
         if (!error.empty()) {
@@ -106,23 +106,24 @@ void Node::change_users(Asker asker, const UserChange& change) {
             change.kind == UserChange::Kind::kSet ? std::vector{change.name} : change.words;
         return commit_users(users, names, &next->users) ? "" : std::string(kTooManyUsers);
       },
-      [this, asker, count](std::string_view error, uint64_t /*epoch*/) {
-        after_all_workers(
-            [this, asker, count, text = std::string(error)] { answer_count(asker, text, *count); });
+      [this, requester, count](std::string_view error, uint64_t /*epoch*/) {
+        after_all_workers([this, requester, count, text = std::string(error)] {
+          answer_count(requester, text, *count);
+        });
       });
 }
 
 // Implements ACL LOAD, which replaces the users of the whole cluster with those in the file.
-void Node::load_users_for_all(Asker asker) {
+void Node::load_users_for_all(Requester requester) {
   auto loaded = std::make_shared<Users>();
   const std::string error = load_acl_file(loaded.get());
   if (!error.empty()) {
-    return answer_count(asker, "ERR " + error, 0);
+    return answer_count(requester, "ERR " + error, 0);
   }
   own_users_ = loaded;
   ++acl_loads_;
-  edit_document(
-      [loaded](ClusterDocument* next) -> std::string {
+  edit_cluster_config(
+      [loaded](ClusterConfig* next) -> std::string {
         std::vector<std::string> names = loaded->names();
         for (const CommittedUser& user : next->users) {
           if (loaded->find(user.name) == nullptr) {
@@ -131,9 +132,10 @@ void Node::load_users_for_all(Asker asker) {
         }
         return commit_users(*loaded, names, &next->users) ? "" : std::string(kTooManyUsers);
       },
-      [this, asker](std::string_view failure, uint64_t /*epoch*/) {
-        set_users(effective_users(document_.get()), true,
-                  [this, asker, text = std::string(failure)] { answer_count(asker, text, 0); });
+      [this, requester](std::string_view failure, uint64_t /*epoch*/) {
+        set_users(
+            effective_users(document_.get()), true,
+            [this, requester, text = std::string(failure)] { answer_count(requester, text, 0); });
         --acl_loads_;
       });
 }
@@ -141,7 +143,7 @@ void Node::load_users_for_all(Asker asker) {
 void Node::save_acl_file(const std::function<void(const std::string& error, uint64_t)>& answer) {
   background_->post([this, answer, path = config_->aclfile, text = file_text(*users_)] {
     const std::string error = replace_file(path, text);
-    workers_.front()->post_errand([this, answer, error] {
+    workers_.front()->post_job([this, answer, error] {
       if (error.empty()) {
         answer("", 0);
         return;

@@ -11,7 +11,7 @@
 #include "protocol/peer/frame_reader.h"
 #include "replication/atomic/progress_ids.h"
 #include "replication/core/op_table.h"
-#include "server/node/large_pace.h"
+#include "server/node/large_value_throttle.h"
 #include "server/node/part_queue.h"
 #include "server/node/peer_links.h"
 #include "server/tls/tls_connection.h"
@@ -25,8 +25,8 @@ class PeerLinks::Outgoing final : public TcpHandler {
       : owner_(owner),
         address_(std::move(address)),
         redial_(owner.loop_, [this] { dial(); }),
-        go_on_(owner.loop_, [this] { drained(); }),
-        patience_(owner.loop_, [this] { lose_patience(); }) {
+        resume_timer_(owner.loop_, [this] { drained(); }),
+        connect_timer_(owner.loop_, [this] { on_connect_timeout(); }) {
     dial();
   }
 
@@ -58,7 +58,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
     }
   }
 
-  void skip_to(const PartsMark& mark) { large_.skip_to(mark); }
+  void skip_to(const ResumeOffset& mark) { large_.skip_to(mark); }
 
   /// Reconnects without waiting for the backoff, because the peer is known to be up.
   void hurry() {
@@ -79,29 +79,29 @@ class PeerLinks::Outgoing final : public TcpHandler {
     }
     handshake_.emplace(owner_.secret_);
     reader_.emplace(LinkHandshake::kPayloadBytesMax);
-    patience_.start(kHandshakeMsMax);
+    connect_timer_.start(kHandshakeMsMax);
   }
 
-  std::span<char> read_room() override {
-    return reader_ ? reader_->writable(kStrangerReadBytes) : std::span<char>(unexpected_);
+  std::span<char> read_buffer() override {
+    return reader_ ? reader_->writable(kHandshakeReadBytes) : std::span<char>(unexpected_);
   }
 
   void received(size_t bytes) override {
     if (!reader_) {
-      fail_unproven("the peer requires a cluster-secret, but this node has none");
+      fail_authentication("the peer requires a cluster-secret, but this node has none");
       return;
     }
     reader_->commit(bytes);
     Frame frame;
     FrameStatus status = FrameStatus::kFrame;
     while ((status = reader_->next(&frame)) == FrameStatus::kFrame) {
-      if (!take_epoch(frame)) {
-        fail_unproven("the peer has a different cluster-secret, or none");
+      if (!handle_handshake_frame(frame)) {
+        fail_authentication("the peer has a different cluster-secret, or none");
         return;
       }
     }
     if (status == FrameStatus::kError) {
-      fail_unproven(reader_->error_text());
+      fail_authentication(reader_->error_text());
     }
   }
 
@@ -119,11 +119,11 @@ class PeerLinks::Outgoing final : public TcpHandler {
         moved_us_ = Loop::mono_us();
       }
       clear_queue();
-      if (large_.empty() || go_on_.active()) {
+      if (large_.empty() || resume_timer_.active()) {
         return;
       }
-      if (parts == kPartsATurn) {
-        return go_on_.start(0);
+      if (parts == kPartsPerIteration) {
+        return resume_timer_.start(0);
       }
       append_part();
     }
@@ -131,9 +131,10 @@ class PeerLinks::Outgoing final : public TcpHandler {
 
   void closed(std::string_view reason) override {
     if (reason.starts_with("TLS")) {
-      fail_unproven(reason);
+      fail_authentication(reason);
     } else if (reader_ && !up_) {
-      fail_unproven("the peer disconnected during authentication; check that the cluster-secret matches");
+      fail_authentication(
+          "the peer disconnected during authentication; check that the cluster-secret matches");
     } else {
       fail();
     }
@@ -147,7 +148,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
   static constexpr uint64_t kRenewMsMax = 250;
   static constexpr uint64_t kRenewAgainUs = 1'000'000;
   /// The number of parts sent before yielding to other work on the event loop.
-  static constexpr int kPartsATurn = 4;
+  static constexpr int kPartsPerIteration = 4;
 
   /// Returns true for small membership and control frames. They are rare and essential, so they are
   /// sent even if the queue is full.
@@ -196,7 +197,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
   }
 
   /// Processes one handshake frame. Returns false if the peer fails authentication.
-  bool take_epoch(const Frame& frame) {
+  bool handle_handshake_frame(const Frame& frame) {
     if (up_) {
       return false;
     }
@@ -223,7 +224,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
   void begin() {
     up_ = true;
     pause_ms_ = kFirstPauseMs;
-    patience_.stop();
+    connect_timer_.stop();
     std::string gathered = owner_.hello_frame_ + queue_;
     queue_.clear();
     for (std::string_view rest = gathered; !rest.empty();) {
@@ -245,25 +246,26 @@ class PeerLinks::Outgoing final : public TcpHandler {
   void append_part() {
     bool may_pause = true;
     for (const LargeFrame& frame : large_.frames()) {
-      owner_.events_.frame_moves(frame.id);
-      owner_.events_.key_moves(frame.key_hash);
-      if (frame.size() >= LargePace::kValueBytesMin) {
-        owner_.events_.key_moves(kVeryLargeProgressId);
+      owner_.events_.note_frame_progress(frame.id);
+      owner_.events_.note_key_progress(frame.key_hash);
+      if (frame.size() >= LargeValueThrottle::kValueBytesMin) {
+        owner_.events_.note_key_progress(kVeryLargeProgressId);
       }
-      may_pause = may_pause && frame.size() >= LargePace::kValueBytesMin &&
+      may_pause = may_pause && frame.size() >= LargeValueThrottle::kValueBytesMin &&
                   TableId::kind_of(frame.id) != IdKind::kLog;
     }
-    size_t bytes = kPartBytes / LargePace::kSummedPerMoved;
+    size_t bytes = kPartBytes / LargeValueThrottle::kSummedPerMoved;
     if (large_.is_ready()) {
       std::string part;
-      large_.next_part(&part, may_pause && is_paced_ ? LargePace::kPieceBytes : kPartBytes);
+      large_.next_part(&part,
+                       may_pause && is_paced_ ? LargeValueThrottle::kPieceBytes : kPartBytes);
       append(part);
       bytes = part.size();
     }
     const uint64_t pause_ms = may_pause ? owner_.events_.large_pause_ms(bytes) : 0;
     is_paced_ = pause_ms != 0;
     if (is_paced_) {
-      go_on_.start(pause_ms);
+      resume_timer_.start(pause_ms);
     }
   }
 
@@ -276,17 +278,17 @@ class PeerLinks::Outgoing final : public TcpHandler {
     }
   }
 
-  void lose_patience() {
+  void on_connect_timeout() {
     if (handshake_) {
-      fail_unproven("the peer did not complete the cluster-secret handshake in time");
+      fail_authentication("the peer did not complete the cluster-secret handshake in time");
     } else {
       fail();
     }
   }
 
-  void fail_unproven(std::string_view why) {
+  void fail_authentication(std::string_view why) {
     ++owner_.metrics_.unproven_links;
-    owner_.tell_rejection({address_.host, address_.port}, why);
+    owner_.log_rejection({address_.host, address_.port}, why);
     fail();
   }
 
@@ -297,7 +299,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
     const uint64_t now_us = Loop::mono_us();
     const bool is_renewed = up_ && now_us > renewed_us_ + kRenewAgainUs;
     connection_.reset();
-    patience_.stop();
+    connect_timer_.stop();
     handshake_.reset();
     mac_.reset();
     reader_.reset();
@@ -305,9 +307,9 @@ class PeerLinks::Outgoing final : public TcpHandler {
     clear_queue();
     is_renewed_ = is_renewed;
     if (is_renewed) {
-      large_.begin_anew();
+      large_.restart_front();
       renewed_us_ = now_us;
-      patience_.start(kRenewMsMax);
+      connect_timer_.start(kRenewMsMax);
       dial();
     } else {
       large_.clear();
@@ -333,7 +335,7 @@ class PeerLinks::Outgoing final : public TcpHandler {
   PeerLinks& owner_;
   const Address address_;
   Timer redial_;
-  Timer go_on_;  // Resumes sending a large frame after a pause.
+  Timer resume_timer_;  // Resumes sending a large frame after a pause.
   std::unique_ptr<Connection> connection_;
   bool up_ = false;
   bool is_renewed_ = false;  // True while reconnecting without having reported the link as down.
@@ -342,12 +344,12 @@ class PeerLinks::Outgoing final : public TcpHandler {
   uint64_t used_us_ = Loop::mono_us();
   std::string queue_;
   size_t queue_sent_ = 0;
-  PartQueue large_;  // Large frames, which are sent only while `queue_` is empty.
+  PartQueue large_;        // Large frames, which are sent only while `queue_` is empty.
   bool is_paced_ = false;  // True if a pause followed the last part.
   uint64_t moved_us_ = 0;  // The last time at which bytes were sent or the queues were empty.
   char unexpected_[16];
   // The members below hold the state of the cluster-secret handshake.
-  Timer patience_;  // Limits the duration of the handshake or of an immediate reconnect.
+  Timer connect_timer_;  // Limits the duration of the handshake or of an immediate reconnect.
   std::optional<LinkHandshake> handshake_;
   std::optional<FrameReader> reader_;
   std::optional<FrameMac> mac_;  // Present once the peer has authenticated.

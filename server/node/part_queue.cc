@@ -33,8 +33,8 @@ void PartQueue::next_part(std::string* part, size_t bytes_max) {
   FrameHeader header;
   static_cast<void>(read_frame_header(frame.begin, kFramePayloadBytesMax, &header));
   if (front_kept_bytes_ > front_sent_bytes_) {
-    encode_parts_mark(FrameKind::kPartsSkipped, header.origin,
-                      {frame_checksum(frame.begin), front_kept_bytes_}, part);
+    encode_resume_offset(FrameKind::kPartsSkipped, header.origin,
+                         {frame_checksum(frame.begin), front_kept_bytes_}, part);
     waiting_bytes_ -= front_kept_bytes_ - front_sent_bytes_;
     front_sent_bytes_ = front_kept_bytes_;
     return;
@@ -50,14 +50,14 @@ void PartQueue::next_part(std::string* part, size_t bytes_max) {
   }
 }
 
-void PartQueue::skip_to(const PartsMark& mark) {
+void PartQueue::skip_to(const ResumeOffset& mark) {
   if (front_sent_bytes_ != 0 && mark.checksum == frame_checksum(frames_.front().begin) &&
       mark.bytes < frames_.front().size()) {
     front_kept_bytes_ = mark.bytes;
   }
 }
 
-void PartQueue::begin_anew() {
+void PartQueue::restart_front() {
   front_kept_bytes_ = 0;
   if (front_sent_bytes_ == 0) {
     return;

@@ -29,11 +29,11 @@ class PartQueue {
 
   /// Resumes the first frame at `mark`, because the peer already has the preceding bytes. The next
   /// part announces the skip. Does nothing if the mark belongs to another frame or has been passed.
-  void skip_to(const PartsMark& mark);
+  void skip_to(const ResumeOffset& mark);
 
   /// Restarts the first frame after a connection loss. A frame that is interrupted twice is
   /// dropped.
-  void begin_anew();
+  void restart_front();
   void clear();
 
   const std::deque<LargeFrame>& frames() const { return frames_; }

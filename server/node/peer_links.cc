@@ -9,8 +9,8 @@ namespace kindred {
 
 namespace {
 
-constexpr uint64_t kTellAgainUs = 600'000'000;
-constexpr size_t kToldMax = 1024;
+constexpr uint64_t kLogAgainUs = 600'000'000;
+constexpr size_t kLoggedMax = 1024;
 
 }  // namespace
 
@@ -20,7 +20,7 @@ PeerLinks::PeerLinks(Loop& loop, std::string local_host, PeerLinkEvents& events,
       local_host_(std::move(local_host)),
       stuck_us_max_(stuck_us_max),
       events_(events),
-      silence_check_(loop, [this] { drop_silent(); }) {}
+      stall_check_(loop, [this] { drop_stalled(); }) {}
 
 PeerLinks::~PeerLinks() = default;
 
@@ -66,7 +66,7 @@ void PeerLinks::drop_large(const Address& to) {
 }
 
 void PeerLinks::serve(int socket) {
-  drop_strangers(Loop::mono_us());
+  drop_unidentified(Loop::mono_us());
   auto link = std::make_unique<Incoming>(*this);
   if (link->adopt(socket)) {
     incoming_.push_back(std::move(link));
@@ -78,19 +78,19 @@ void PeerLinks::forget_unused() {
   std::erase_if(outgoing_, [now_us](const auto& link) { return link.second->is_unused(now_us); });
   std::erase_if(kept_,
                 [now_us](const auto& one) { return now_us > one.second.since_us + kKeptUsMax; });
-  drop_strangers(now_us);
+  drop_unidentified(now_us);
 }
 
 /// Closes unidentified incoming links that have timed out, and the oldest ones if there are too
 /// many.
-void PeerLinks::drop_strangers(uint64_t now_us) {
+void PeerLinks::drop_unidentified(uint64_t now_us) {
   size_t strangers = 0;
   for (const auto& link : incoming_) {
-    strangers += link->is_stranger() ? 1 : 0;
+    strangers += link->is_untrusted() ? 1 : 0;
   }
   incoming_.remove_if([&](const auto& link) {
-    const bool is_late = now_us > link->came_us() + kGreetingUsMax;
-    if (!link->is_stranger() || (!is_late && strangers < kStrangersMax)) {
+    const bool is_late = now_us > link->accepted_us() + kGreetingUsMax;
+    if (!link->is_untrusted() || (!is_late && strangers < kUnidentifiedMax)) {
       return false;
     }
     --strangers;
@@ -98,35 +98,35 @@ void PeerLinks::drop_strangers(uint64_t now_us) {
   });
 }
 
-void PeerLinks::watch_silence() {
-  if (!silence_check_.active()) {
-    silence_check_.start(kSilenceCheckMs, kSilenceCheckMs);
+void PeerLinks::watch_for_stalls() {
+  if (!stall_check_.active()) {
+    stall_check_.start(kStallCheckMs, kStallCheckMs);
   }
 }
 
-void PeerLinks::drop_silent() {
+void PeerLinks::drop_stalled() {
   bool is_needed = false;
   for (auto next = incoming_.begin(); next != incoming_.end();) {
     Incoming& link = **next++;  // Advance first, because the link may be removed below.
-    is_needed = is_needed || link.has_half_a_frame();
-    if (link.has_fallen_silent()) {
-      link.close_silent();
+    is_needed = is_needed || link.has_partial_frame();
+    if (link.has_stalled()) {
+      link.close_stalled();
     }
   }
   if (!is_needed) {
-    silence_check_.stop();
+    stall_check_.stop();
   }
 }
 
 /// Logs a rejected link. Messages are rate-limited per host and reason, so that retries cannot
 /// flood the log.
-void PeerLinks::tell_rejection(const SocketAddress& from, std::string_view why) {
+void PeerLinks::log_rejection(const SocketAddress& from, std::string_view why) {
   const uint64_t now_us = Loop::mono_us();
-  if (told_us_.size() >= kToldMax) {
-    told_us_.clear();
+  if (logged_us_.size() >= kLoggedMax) {
+    logged_us_.clear();
   }
-  uint64_t& told_us = told_us_[{from.host, std::string(why)}];
-  if (told_us == 0 || now_us > told_us + kTellAgainUs) {
+  uint64_t& told_us = logged_us_[{from.host, std::string(why)}];
+  if (told_us == 0 || now_us > told_us + kLogAgainUs) {
     told_us = now_us;
     events_.frame_rejected(to_text(from), why);
   }

@@ -11,9 +11,9 @@
 #include "protocol/peer/frame.h"
 #include "protocol/peer/large_frame.h"
 #include "protocol/peer/part_reader.h"
-#include "server/figures/peer_link_metrics.h"
 #include "server/io/loop.h"
 #include "server/io/tcp.h"
+#include "server/metrics/peer_link_metrics.h"
 #include "server/node/peer_messages.h"
 #include "server/tls/tls_context.h"
 
@@ -29,10 +29,10 @@ class PeerLinkEvents {
   virtual void link_down(const Address& address) = 0;
   /// Reports progress in sending or receiving the large frame of message `id`, or a frame queued
   /// ahead of it. See LargeFrame.
-  virtual void frame_moves(MessageId /*id*/) {}
+  virtual void note_frame_progress(MessageId /*id*/) {}
   /// Reports progress on an outgoing large frame, identified by LargeFrame::key_hash.
-  virtual void key_moves(uint64_t /*key_hash*/) {}
-  /// See LargePace::pause_ms().
+  virtual void note_key_progress(uint64_t /*key_hash*/) {}
+  /// See LargeValueThrottle::pause_ms().
   virtual uint64_t large_pause_ms(size_t /*bytes*/) { return 0; }
   /// Delivers a verified frame other than kHello. The payload is valid only during the call. Return
   /// false if it is malformed, which closes the link.
@@ -62,7 +62,7 @@ class PeerLinks {
   static constexpr uint64_t kStuckUsMax = 5'000'000;
   /// An incoming link is closed if it stalls for this long in the middle of a frame. The peer then
   /// reconnects well before it would be considered down.
-  static constexpr uint64_t kSilentMsMax = 800;
+  static constexpr uint64_t kStallMsMax = 800;
 
   /// Outgoing connections originate from `local_host`. `events` must outlive this object.
   PeerLinks(Loop& loop, std::string local_host, PeerLinkEvents& events,
@@ -99,18 +99,18 @@ class PeerLinks {
  private:
   class Outgoing;
   class Incoming;
-  static constexpr uint64_t kSilenceCheckMs = 100;
-  static constexpr size_t kStrangerReadBytes = 1024;
+  static constexpr uint64_t kStallCheckMs = 100;
+  static constexpr size_t kHandshakeReadBytes = 1024;
   static constexpr size_t kRetainedBytes = 1 << 20;  // Idle buffers above this size are shrunk.
   static constexpr uint64_t kGreetingUsMax = 5'000'000;
   /// The maximum number of incoming links that have not identified themselves yet.
-  static constexpr size_t kStrangersMax = 256;
+  static constexpr size_t kUnidentifiedMax = 256;
 
   Outgoing& link_to(const Address& to);
-  void tell_rejection(const SocketAddress& from, std::string_view why);
-  void drop_strangers(uint64_t now_us);
-  void watch_silence();
-  void drop_silent();
+  void log_rejection(const SocketAddress& from, std::string_view why);
+  void drop_unidentified(uint64_t now_us);
+  void watch_for_stalls();
+  void drop_stalled();
 
   Loop& loop_;
   const std::string local_host_;
@@ -125,15 +125,15 @@ class PeerLinks {
   /// The received parts of a peer's last interrupted large frame, kept so that the transfer can
   /// resume.
   struct Kept {
-    KeptParts parts;
+    PartialFrame parts;
     uint64_t since_us = 0;
   };
   static constexpr uint64_t kKeptUsMax = 60'000'000;
   std::map<Address, Kept> kept_;
-  Timer silence_check_;  // Active while any link has a partially received frame.
+  Timer stall_check_;  // Active while any link has a partially received frame.
   PeerLinkMetrics metrics_;
   /// The time at which each pair of host and rejection reason was last logged.
-  std::map<std::pair<std::string, std::string>, uint64_t> told_us_;
+  std::map<std::pair<std::string, std::string>, uint64_t> logged_us_;
   /// The state of a simple random generator for reconnect jitter.
   uint64_t jitter_ = 0x9e3779b97f4a7c15;
 };

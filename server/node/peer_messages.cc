@@ -14,18 +14,18 @@ constexpr size_t kActorsMax = 1024;  // More actors than any causal context cont
 enum class ControlKind : uint8_t {
   kCountKeys = 1,
   kCountKeysReply = 2,
-  kAskActors = 3,
+  kActorsRequest = 3,
   kActorsReply = 4,
-  kYielding = 5,
+  kDrainNotice = 5,
   kMakeBackup = 6,
   kBackupReply = 7,
-  kStillAtIt = 8,
+  kProgressNotice = 8,
   kLibrariesDigest = 11,
   kLibrariesKnown = 12,
-  kLibrariesTold = 13,
+  kLibrariesUpdate = 13,
   kScriptsDigest = 14,
   kScriptsKnown = 15,
-  kScriptTold = 16,
+  kScriptUpdate = 16,
 };
 
 void write_actors(ByteWriter& writer, ControlKind kind, uint64_t id,
@@ -59,8 +59,8 @@ void write_of_scripts(ByteWriter& writer, const ControlMessage& message) {
     for (const std::string& sha : known->shas) {
       writer.sized(sha);
     }
-  } else if (const auto* told = std::get_if<ScriptTold>(&message)) {
-    writer.u8(static_cast<uint8_t>(ControlKind::kScriptTold));
+  } else if (const auto* told = std::get_if<ScriptUpdate>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kScriptUpdate));
     writer.u64(told->stamp_ms);
     writer.sized(told->body);
   }
@@ -110,8 +110,8 @@ std::string encode_control(const ControlMessage& message) {
     writer.u8(static_cast<uint8_t>(ControlKind::kCountKeysReply));
     writer.u64(reply->id);
     writer.u64(reply->keys);
-  } else if (const auto* asked = std::get_if<AskActors>(&message)) {
-    write_actors(writer, ControlKind::kAskActors, asked->id, asked->actors);
+  } else if (const auto* asked = std::get_if<ActorsRequest>(&message)) {
+    write_actors(writer, ControlKind::kActorsRequest, asked->id, asked->actors);
   } else if (const auto* known = std::get_if<ActorsReply>(&message)) {
     write_actors(writer, ControlKind::kActorsReply, known->id, known->own);
   } else if (const auto* backup = std::get_if<MakeBackup>(&message)) {
@@ -123,8 +123,8 @@ std::string encode_control(const ControlMessage& message) {
     writer.u64(made->id);
     writer.sized(made->error);
     writer.sized(made->directory);
-  } else if (const auto* work = std::get_if<StillAtIt>(&message)) {
-    writer.u8(static_cast<uint8_t>(ControlKind::kStillAtIt));
+  } else if (const auto* work = std::get_if<ProgressNotice>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kProgressNotice));
     writer.u64(work->id);
   } else if (const auto* own = std::get_if<LibrariesDigest>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kLibrariesDigest));
@@ -133,11 +133,11 @@ std::string encode_control(const ControlMessage& message) {
     writer.u8(static_cast<uint8_t>(ControlKind::kLibrariesKnown));
     writer.boolean(heard->is_reply);
     writer.sized(heard->stamps);
-  } else if (const auto* told = std::get_if<LibrariesTold>(&message)) {
-    writer.u8(static_cast<uint8_t>(ControlKind::kLibrariesTold));
-    writer.sized(told->news);
-  } else if (std::holds_alternative<Yielding>(message)) {
-    writer.u8(static_cast<uint8_t>(ControlKind::kYielding));
+  } else if (const auto* told = std::get_if<LibrariesUpdate>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kLibrariesUpdate));
+    writer.sized(told->notifications);
+  } else if (std::holds_alternative<DrainNotice>(message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kDrainNotice));
   } else {
     write_of_scripts(writer, message);
   }
@@ -172,9 +172,9 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
       *message = reply;
       return reader.complete();
     }
-    case ControlKind::kAskActors: {
+    case ControlKind::kActorsRequest: {
       const uint64_t id = reader.u64();
-      *message = AskActors{id, read_actors(reader)};
+      *message = ActorsRequest{id, read_actors(reader)};
       return reader.complete();
     }
     case ControlKind::kMakeBackup: {
@@ -192,8 +192,8 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
       *message = std::move(made);
       return reader.complete();
     }
-    case ControlKind::kStillAtIt:
-      *message = StillAtIt{reader.u64()};
+    case ControlKind::kProgressNotice:
+      *message = ProgressNotice{reader.u64()};
       return reader.complete();
     case ControlKind::kScriptsDigest:
       *message = ScriptsDigest{reader.u64(), reader.u64()};
@@ -201,8 +201,8 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
     case ControlKind::kScriptsKnown:
       *message = read_scripts_known(reader);
       return reader.complete();
-    case ControlKind::kScriptTold:
-      *message = ScriptTold{reader.u64(), std::string(reader.sized())};
+    case ControlKind::kScriptUpdate:
+      *message = ScriptUpdate{reader.u64(), std::string(reader.sized())};
       return reader.complete();
     case ControlKind::kLibrariesDigest:
       *message = LibrariesDigest{reader.u64()};
@@ -214,11 +214,11 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
       *message = std::move(known);
       return reader.complete();
     }
-    case ControlKind::kLibrariesTold:
-      *message = LibrariesTold{std::string(reader.sized())};
+    case ControlKind::kLibrariesUpdate:
+      *message = LibrariesUpdate{std::string(reader.sized())};
       return reader.complete();
-    case ControlKind::kYielding:
-      *message = Yielding{};
+    case ControlKind::kDrainNotice:
+      *message = DrainNotice{};
       return reader.complete();
     case ControlKind::kActorsReply: {
       const uint64_t id = reader.u64();

@@ -34,10 +34,10 @@ struct CountKeysReply {
 };
 
 /// Asks a peer which of `actors` belong to its replicas, for DCONTEXT.
-struct AskActors {
+struct ActorsRequest {
   uint64_t id = 0;
   std::vector<ActorId> actors;
-  friend bool operator==(const AskActors&, const AskActors&) = default;
+  friend bool operator==(const ActorsRequest&, const ActorsRequest&) = default;
 };
 struct ActorsReply {
   uint64_t id = 0;
@@ -47,15 +47,15 @@ struct ActorsReply {
 
 /// Reports that the large request or key identified by `id` is still being processed. See
 /// LargeWork.
-struct StillAtIt {
+struct ProgressNotice {
   MessageId id = 0;
-  friend bool operator==(const StillAtIt&, const StillAtIt&) = default;
+  friend bool operator==(const ProgressNotice&, const ProgressNotice&) = default;
 };
 
 /// Announces that the sender is drained (RING DRAIN) and should not coordinate requests. The
 /// announcement expires quickly, so the sender repeats it until it stops.
-struct Yielding {
-  friend bool operator==(const Yielding&, const Yielding&) = default;
+struct DrainNotice {
+  friend bool operator==(const DrainNotice&, const DrainNotice&) = default;
 };
 
 /// Asks a peer to back up its data under `name`, for RING BACKUP.
@@ -66,7 +66,7 @@ struct MakeBackup {
 };
 struct BackupReply {
   uint64_t id = 0;
-  std::string error;  // Empty on success.
+  std::string error;      // Empty on success.
   std::string directory;  // The backup's path on the sender's machine.
   friend bool operator==(const BackupReply&, const BackupReply&) = default;
 };
@@ -78,18 +78,18 @@ struct ScriptsDigest {
   uint64_t digest = 0;
   friend bool operator==(const ScriptsDigest&, const ScriptsDigest&) = default;
 };
-/// Lists the sender's scripts. The receiver sends a ScriptTold for each script that is missing from
-/// the list.
+/// Lists the sender's scripts. The receiver sends a ScriptUpdate for each script that is missing
+/// from the list.
 struct ScriptsKnown {
   uint64_t flushed_ms = 0;
   uint64_t room_bytes = UINT64_MAX;
   std::vector<std::string> shas;
   friend bool operator==(const ScriptsKnown&, const ScriptsKnown&) = default;
 };
-struct ScriptTold {
+struct ScriptUpdate {
   uint64_t stamp_ms = 0;
   std::string body;
-  friend bool operator==(const ScriptTold&, const ScriptTold&) = default;
+  friend bool operator==(const ScriptUpdate&, const ScriptUpdate&) = default;
 };
 
 /// Carries a digest of the sender's function libraries. A receiver whose digest differs replies
@@ -102,19 +102,19 @@ struct LibrariesDigest {
 /// itself, it sends its own list with `is_reply` set.
 struct LibrariesKnown {
   bool is_reply = false;
-  std::string stamps;  // library_bytes.h defines the encoding of this field and of LibrariesTold.
+  std::string stamps;  // library_bytes.h defines the encoding of this field and of LibrariesUpdate.
   friend bool operator==(const LibrariesKnown&, const LibrariesKnown&) = default;
 };
-struct LibrariesTold {
-  std::string news;
-  friend bool operator==(const LibrariesTold&, const LibrariesTold&) = default;
+struct LibrariesUpdate {
+  std::string notifications;
+  friend bool operator==(const LibrariesUpdate&, const LibrariesUpdate&) = default;
 };
 
 /// A message between nodes that is neither data replication nor membership traffic.
 using ControlMessage =
-    std::variant<CountKeys, CountKeysReply, AskActors, ActorsReply, Yielding, MakeBackup,
-                 BackupReply, StillAtIt, LibrariesDigest, LibrariesKnown, LibrariesTold,
-                 ScriptsDigest, ScriptsKnown, ScriptTold>;
+    std::variant<CountKeys, CountKeysReply, ActorsRequest, ActorsReply, DrainNotice, MakeBackup,
+                 BackupReply, ProgressNotice, LibrariesDigest, LibrariesKnown, LibrariesUpdate,
+                 ScriptsDigest, ScriptsKnown, ScriptUpdate>;
 
 /// These functions encode and decode the payloads of kHello and kControl frames. The decoders
 /// return false for malformed input.

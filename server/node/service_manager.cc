@@ -10,7 +10,7 @@
 
 namespace kindred {
 
-bool tell_service_manager(std::string_view state) {
+bool notify_service_manager(std::string_view state) {
   const char* name = std::getenv("NOTIFY_SOCKET");  // NOLINT(concurrency-mt-unsafe)
   if (name == nullptr) {
     return true;

@@ -45,12 +45,12 @@ ShardDriver::ShardDriver(const ShardConfig& config, NodeId self, StateStore& sto
 
 ShardDriver::~ShardDriver() = default;
 
-void ShardDriver::set_cluster(const std::shared_ptr<const ClusterDocument>& cluster,
-                              CopyState fresh_copies) {
+void ShardDriver::set_cluster(const std::shared_ptr<const ClusterConfig>& cluster,
+                              ReplicaState initial_replica_state) {
   origin_ = {cluster->cluster_id, cluster->generation};
   messages_.set_partitions(cluster->partitions());
   store_.set_partitions(cluster->partitions());
-  shard_.set_cluster(cluster, fresh_copies, outlet_.now());
+  shard_.set_cluster(cluster, initial_replica_state, outlet_.now());
 }
 
 // Handling messages one by one would incur a cache miss per key, so single-key messages are batched
@@ -65,20 +65,20 @@ bool ShardDriver::receive_frame(NodeId from, const Frame& frame) {
     }
     if (ahead_.take(*message)) {
       if (ahead_.is_full()) {
-        receive_ahead(from, now);
+        receive_prefetched(from, now);
       }
       continue;
     }
     if (!ahead_.messages().empty()) {
-      receive_ahead(from, now);
+      receive_prefetched(from, now);
     }
     shard_.receive(from, *message, now);
   }
-  receive_ahead(from, now);
+  receive_prefetched(from, now);
   return !messages_.failed();
 }
 
-void ShardDriver::receive_ahead(NodeId from, Now now) {
+void ShardDriver::receive_prefetched(NodeId from, Now now) {
   if (ahead_.keys().size() > 1) {
     shard_.prefetch(ahead_.keys());
     store_.prefetch(ahead_.keys());
@@ -245,12 +245,12 @@ void ShardDriver::reply_repair(RepairToken token, const RepairReport& report) {
   }
 }
 
-void ShardDriver::document_wanted(NodeId holder) {
-  outlet_.want_document(holder);
+void ShardDriver::request_cluster_config(NodeId holder) {
+  outlet_.fetch_config_from(holder);
 }
 
-void ShardDriver::copies_changed() {
-  outlet_.copies_changed();
+void ShardDriver::replicas_changed() {
+  outlet_.replicas_changed();
 }
 
 bool ShardDriver::resolve(std::string_view resolver, const KeyRef& key,
@@ -289,9 +289,9 @@ void ShardDriver::range_read(StoreToken token, bool ok, std::span<const RangeEnt
   }
 }
 
-void ShardDriver::storage_changed(StorageTrouble trouble, std::string_view text) {
-  shard_.set_storage(trouble);
-  outlet_.storage_changed(trouble, text);
+void ShardDriver::storage_changed(StorageFault storage_fault, std::string_view text) {
+  shard_.set_storage(storage_fault);
+  outlet_.storage_changed(storage_fault, text);
 }
 
 void ShardDriver::list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit,
@@ -314,7 +314,7 @@ void ShardDriver::list_slot_keys(uint16_t partition, uint16_t slot, uint32_t lim
 }
 
 bool ShardDriver::is_held(uint32_t partition) {
-  return shard_.copies().at(static_cast<uint16_t>(partition)).state != CopyState::kNone;
+  return shard_.copies().at(static_cast<uint16_t>(partition)).state != ReplicaState::kNone;
 }
 
 /// Moves the listing to the start of its slot in the next ring layer for which this node has a
@@ -389,10 +389,10 @@ void ShardDriver::list_page(StoreToken token, bool ok, std::span<const RangeEntr
 
 std::vector<ActorId> ShardDriver::own_actors(const std::vector<ActorId>& actors) {
   std::vector<ActorId> own;
-  const Copies& copies = shard_.copies();
+  const LocalReplicas& copies = shard_.copies();
   for (uint32_t partition = 0; partition < copies.size(); ++partition) {
-    const Copy& copy = copies.at(static_cast<uint16_t>(partition));
-    if (copy.state != CopyState::kNone &&
+    const LocalReplica& copy = copies.at(static_cast<uint16_t>(partition));
+    if (copy.state != ReplicaState::kNone &&
         std::find(actors.begin(), actors.end(), copy.actor) != actors.end()) {
       own.push_back(copy.actor);
     }

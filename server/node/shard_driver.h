@@ -12,9 +12,9 @@
 #include "protocol/peer/frame_builder.h"
 #include "protocol/peer/message_reader.h"
 #include "replication/shard/shard.h"
-#include "server/node/large_pace.h"
+#include "server/node/large_value_throttle.h"
 #include "server/node/large_work.h"
-#include "server/node/messages_ahead.h"
+#include "server/node/prefetch_batch.h"
 #include "server/storage/state_store.h"
 
 namespace kindred {
@@ -37,21 +37,21 @@ class ShardOutlet {
   /// Sends a large frame, which holds a single message, to a peer.
   virtual void deliver_large(NodeId to, LargeFrame frame) = 0;
   /// See LargeRecordPorts.
-  virtual uint64_t moved_us(MessageId id) const = 0;
+  virtual uint64_t progress_us(MessageId id) const = 0;
   /// Records that the large transfer `id` has just made progress.
-  virtual void note_moved(MessageId id) = 0;
+  virtual void note_progress(MessageId id) = 0;
   /// See NodeControl.
-  virtual void key_moves(uint64_t key_hash) = 0;
+  virtual void note_key_progress(uint64_t key_hash) = 0;
   /// Returns the disk space available for large records.
   virtual uint64_t spare_disk_bytes() = 0;
   /// Runs `job` on a background thread, and then runs `then` on this thread between shard steps.
-  virtual void run_aside(std::function<void()> job, std::function<void()> then) = 0;
+  virtual void run_in_background(std::function<void()> job, std::function<void()> then) = 0;
   /// Reports that the member `holder` has a newer cluster configuration than this shard.
-  virtual void want_document(NodeId holder) = 0;
+  virtual void fetch_config_from(NodeId holder) = 0;
   /// Reports that a replica has started or finished bootstrapping, or has been removed.
-  virtual void copies_changed() = 0;
+  virtual void replicas_changed() = 0;
   /// See StoreClient. The shard has already been notified.
-  virtual void storage_changed(StorageTrouble trouble, std::string_view text) = 0;
+  virtual void storage_changed(StorageFault storage_fault, std::string_view text) = 0;
   virtual void engine_damaged(std::string_view text) = 0;
   virtual Now now() = 0;
 };
@@ -67,7 +67,8 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
 
   Shard& shard() { return shard_; }
 
-  void set_cluster(const std::shared_ptr<const ClusterDocument>& cluster, CopyState fresh_copies);
+  void set_cluster(const std::shared_ptr<const ClusterConfig>& cluster,
+                   ReplicaState initial_replica_state);
   /// Processes a peer's data frame. Returns false if it is malformed.
   [[nodiscard]] bool receive_frame(NodeId from, const Frame& frame);
   void receive(NodeId from, const Message& message);
@@ -80,11 +81,12 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   /// Sends the peer frames and the storage batch collected during this event loop iteration.
   void flush();
 
-  /// Returns the large requests that need a progress report every LargeWork::kTellUs.
+  /// Returns the large requests that need a progress report every LargeWork::kReportIntervalUs.
   LargeWork& large_work() { return large_work_; }
   /// Whether a client waits behind the very large records that are being written.
   bool is_disk_awaited() const {
-    return !waiting_scans_.empty() || large_work_.any_urgent(self_, LargePace::kValueBytesMin);
+    return !waiting_scans_.empty() ||
+           large_work_.any_urgent(self_, LargeValueThrottle::kValueBytesMin);
   }
 
   /// list_slot_keys() passes up to `limit` live keys of a slot in the local replica to this
@@ -122,19 +124,19 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void quarantine(const KeyRef& key) override;
   void send(NodeId to, const Message& message) override;
   void post(StepMail mail) override { outlet_.deliver_step(std::move(mail)); }
-  uint64_t moved_us(MessageId id) const override { return outlet_.moved_us(id); }
+  uint64_t progress_us(MessageId id) const override { return outlet_.progress_us(id); }
   StoreStatus store_collection(const KeyRef& key, const LargeKeys::Shared& all,
                                Durability durability, StoreToken token) override {
     return note_large_store(key, store_.store_collection(key, all, durability, token), token,
                             all->memory_bytes());
   }
   bool keeps_collections() const override { return store_.keeps_collections(); }
-  void note_moved(uint64_t key_hash) override { outlet_.key_moves(key_hash); }
+  void note_progress(uint64_t key_hash) override { outlet_.note_key_progress(key_hash); }
   [[nodiscard]] bool has_room_for(size_t bytes) override;
   [[nodiscard]] bool is_slow_to_encode(const KeyRef& key, const State& state) override;
-  [[nodiscard]] bool runs_aside() const override { return true; }
-  void run_aside(Aside&& work) override;
-  void take_up_made(uint64_t key_hash, const Value& record) override {
+  [[nodiscard]] bool has_background_threads() const override { return true; }
+  void run_in_background(BackgroundComputation&& work) override;
+  void adopt_encoded(uint64_t key_hash, const Value& record) override {
     large_records_.add(CheckedRecord{key_hash, record});
   }
   void reply(ClientToken token, Outcome&& outcome) override;
@@ -144,8 +146,8 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
     return outlet_.make_procedure(operation);
   }
   void reply_repair(RepairToken token, const RepairReport& report) override;
-  void document_wanted(NodeId holder) override;
-  void copies_changed() override;
+  void request_cluster_config(NodeId holder) override;
+  void replicas_changed() override;
   [[nodiscard]] bool resolve(std::string_view resolver, const KeyRef& key,
                              std::span<const std::string_view> values,
                              std::string* resolved) override;
@@ -165,7 +167,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
     KeysAnswer answer;
   };
 
-  void receive_ahead(NodeId from, Now now);
+  void receive_prefetched(NodeId from, Now now);
   bool is_held(uint32_t partition);
   [[nodiscard]] bool go_to_next_layer(SlotListing& listing);
   void list_page(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done);
@@ -193,7 +195,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   }
   void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
                   bool done) override;
-  void storage_changed(StorageTrouble trouble, std::string_view text) override;
+  void storage_changed(StorageFault storage_fault, std::string_view text) override;
   void engine_damaged(std::string_view text) override { outlet_.engine_damaged(text); }
 
   const NodeId self_;
@@ -202,7 +204,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   ShardOutlet& outlet_;
   FrameOrigin origin_;
   MessageReader messages_{1};
-  MessagesAhead ahead_;  // The messages of the current frame that await prefetching.
+  PrefetchBatch ahead_;              // The messages of the current frame that await prefetching.
   std::vector<PeerOutput> outputs_;  // There are few peers, so a linear search beats hashing.
   std::string record_;
   std::string change_;

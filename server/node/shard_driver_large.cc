@@ -13,7 +13,7 @@ namespace kindred {
 namespace {
 
 /// Frames below this size are sent quickly enough that their keys need no progress reports.
-constexpr size_t kToldFrameBytes = size_t{4} << 20;
+constexpr size_t kReportedFrameBytes = size_t{4} << 20;
 
 }  // namespace
 
@@ -27,20 +27,20 @@ bool ShardDriver::receive_large(NodeId from, const Frame& frame,
   if (message == nullptr) {
     return !messages_.failed();
   }
-  if (const auto* passed = std::get_if<PassOn>(message); passed != nullptr) {
+  if (const auto* passed = std::get_if<Forward>(message); passed != nullptr) {
     // The record header will overwrite the bytes before the value, including the key, so copy the
     // key first.
     Operation operation = *passed->operation;
     const std::string key(operation.key.key);
     operation.key.key = key;
     operation.value = Value::with_room(assembled, operation.value.bytes());
-    PassOn request = *passed;
+    Forward request = *passed;
     request.operation = &operation;
     receive(from, request);
-  } else if (const auto* told = std::get_if<PassOnReply>(message); told && told->outcome) {
+  } else if (const auto* told = std::get_if<ForwardReply>(message); told && told->outcome) {
     Outcome outcome = *told->outcome;
     share_strings(&outcome.state);
-    PassOnReply reply = *told;
+    ForwardReply reply = *told;
     reply.outcome = &outcome;
     receive(from, reply);
   } else {
@@ -62,7 +62,7 @@ bool ShardDriver::receive_large(NodeId from, const Frame& frame,
 StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status, StoreToken token,
                                           size_t bytes) {
   if (status == StoreStatus::kPending) {
-    outlet_.note_moved(token);
+    outlet_.note_progress(token);
     large_work_.begin(self_, token, bytes, outlet_.now().mono_us,
                       key.hint_for == kLogRecords ? log_progress_id(key.partition) : key.hash);
   }
@@ -78,7 +78,7 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
   };
   if (const auto* write = std::get_if<Replicate>(&message)) {
     begin(write->id, write->record.size());
-  } else if (const auto* request = std::get_if<PassOn>(&message); request && request->operation) {
+  } else if (const auto* request = std::get_if<Forward>(&message); request && request->operation) {
     begin(request->id, request->operation->value.size());
   }
 }
@@ -86,7 +86,7 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
 [[gnu::noinline]] void ShardDriver::end_large_work(NodeId to, const Message& answer) {
   if (const auto* ack = std::get_if<ReplicateAck>(&answer); ack != nullptr) {
     large_work_.end(to, ack->id);
-  } else if (const auto* reply = std::get_if<PassOnReply>(&answer); reply != nullptr) {
+  } else if (const auto* reply = std::get_if<ForwardReply>(&answer); reply != nullptr) {
     large_work_.end(to, reply->id);
   }
 }
@@ -100,20 +100,20 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
     return;
   }
   if (write != nullptr) {
-    outlet_.note_moved(write->id);
+    outlet_.note_progress(write->id);
   } else {
     send_gathered(to);
   }
   LargeFrame frame = large_frame_of(message, origin_);
-  frame.key_hash = frame.size() >= kToldFrameBytes ? large_key_hash_ : 0;
+  frame.key_hash = frame.size() >= kReportedFrameBytes ? large_key_hash_ : 0;
   if (const auto* leader = std::get_if<LeaderMessage>(&message);
       leader != nullptr && frame.size() > kPartBytes) {
-    outlet_.note_moved(leader->id);
-    if (frame.size() >= kToldFrameBytes) {
+    outlet_.note_progress(leader->id);
+    if (frame.size() >= kReportedFrameBytes) {
       frame.key_hash = log_progress_id(partitions().first_layer(leader->partition));
     }
   }
-  outlet_.key_moves(frame.key_hash);
+  outlet_.note_key_progress(frame.key_hash);
   if (frame.size() <= kPartBytes) {
     // The frame turned out to be small, so send it in order with the other small frames.
     FrameHeader header;
@@ -125,7 +125,7 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
 }
 
 bool ShardDriver::is_slow_to_encode(const KeyRef& key, const State& state) {
-  return state_bytes_max(state) >= kAsideBytesMin && !can_be_made_in_place(state) &&
+  return state_bytes_max(state) >= kBackgroundBytesMin && !can_encode_in_place(state) &&
          large_records_.find(key, state).empty();
 }
 
@@ -137,15 +137,15 @@ void ShardDriver::loads_huge(uint64_t key_hash, uint64_t elements) {
   constexpr size_t kBytesLikeAnElement = 64;
   large_work_.begin(LargeWork::kAnybody, key_hash, elements * kBytesLikeAnElement,
                     outlet_.now().mono_us, key_hash);
-  outlet_.key_moves(key_hash);
+  outlet_.note_key_progress(key_hash);
   shard_.set_long_load(key_hash, elements != 0, outlet_.now());
 }
 
-void ShardDriver::run_aside(Aside&& work) {
+void ShardDriver::run_in_background(BackgroundComputation&& work) {
   const uint64_t key_hash = work.key_hash;
   large_work_.begin(LargeWork::kAnybody, key_hash, work.bytes, outlet_.now().mono_us, key_hash);
-  outlet_.key_moves(key_hash);
-  outlet_.run_aside(
+  outlet_.note_key_progress(key_hash);
+  outlet_.run_in_background(
       [compute = std::move(work.compute)] {
         compute([](uint64_t hash, const State& state) {
           KeyRef key;
@@ -155,7 +155,7 @@ void ShardDriver::run_aside(Aside&& work) {
       },
       [this, key_hash, then = std::move(work.then)] {
         large_work_.end(LargeWork::kAnybody, key_hash);
-        outlet_.key_moves(key_hash);
+        outlet_.note_key_progress(key_hash);
         large_key_hash_ = key_hash;
         then(outlet_.now());
       });

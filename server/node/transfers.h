@@ -14,7 +14,7 @@ namespace kindred {
 class Transfers {
  public:
   /// The minimum interval between progress reports to other nodes for one key.
-  static constexpr uint64_t kTellUs = 50'000;
+  static constexpr uint64_t kReportIntervalUs = 50'000;
 
   void moved(MessageId id, uint64_t now_us) {
     if (id != 0) {
@@ -27,21 +27,21 @@ class Transfers {
     const std::lock_guard lock(mutex_);
     note(LargeRecordPorts::kAnyKey, now_us);
     Transfer& transfer = note(key_hash, now_us);
-    const bool is_due = now_us >= transfer.told_us + kTellUs;
+    const bool is_due = now_us >= transfer.told_us + kReportIntervalUs;
     transfer.told_us = is_due ? now_us : transfer.told_us;
     return is_due;
   }
 
   /// Returns the time of the last progress, or 0 if there was none recently.
-  uint64_t moved_us(MessageId id) const {
+  uint64_t progress_us(MessageId id) const {
     const std::lock_guard lock(mutex_);
     const auto found = transfers_.find(id);
-    return found != transfers_.end() ? found->second.moved_us : 0;
+    return found != transfers_.end() ? found->second.progress_us : 0;
   }
 
  private:
   struct Transfer {
-    uint64_t moved_us = 0;
+    uint64_t progress_us = 0;
     uint64_t told_us = 0;
   };
   static constexpr uint64_t kRememberedUs = 60'000'000;
@@ -50,11 +50,11 @@ class Transfers {
     if (now_us > swept_us_ + kRememberedUs) {
       swept_us_ = now_us;
       std::erase_if(transfers_, [now_us](const auto& one) {
-        return one.second.moved_us + kRememberedUs < now_us;
+        return one.second.progress_us + kRememberedUs < now_us;
       });
     }
     Transfer& transfer = transfers_[id];
-    transfer.moved_us = now_us;
+    transfer.progress_us = now_us;
     return transfer;
   }
 

@@ -30,10 +30,11 @@ bool syncs_all(const Config& config, const plugins::Capabilities& engine) {
 /// error. Otherwise writes may have been lost, so the node must restart and bootstrap its replicas.
 std::unique_ptr<StateStore> make_store(plugins::Engine& engine, const Config& config,
                                        HeldWrites* held, std::function<void()> wake,
-                                       DirectStore::RunAside run_aside) {
+                                       DirectStore::RunInBackground run_in_background) {
   const plugins::Capabilities capabilities = engine.capabilities();
   if (capabilities.nonblocking) {
-    auto store = std::make_unique<DirectStore>(engine, std::move(wake), std::move(run_aside));
+    auto store =
+        std::make_unique<DirectStore>(engine, std::move(wake), std::move(run_in_background));
     // The memory engine's only setting is a size limit. If it is set, collections must be stored in
     // the engine so that they count towards it.
     if (config.storage_engine == "memory" && config.engine_settings.empty()) {
@@ -91,12 +92,12 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
       outboxes_(setup.worker_count),
       store_(make_store(
           engine, *setup.config, setup.held_writes, [this] { wakeup_.wake(); },
-          std::bind_front(&Worker::run_aside, this))),
+          std::bind_front(&Worker::run_in_background, this))),
       settings_(session_settings()),
       hub_(settings_, shared.sessions, random_number()),
       service_(*this),
       clients_(
-          loop_, hub_, shared.large_pace, [this] { before_commands(); },
+          loop_, hub_, shared.large_value_throttle, [this] { before_commands(); },
           [this](std::string_view reason) {
             shared_.client_count.fetch_sub(1, std::memory_order_relaxed);
             setup_.log_client_closed(reason);
@@ -104,8 +105,8 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
       tick_(loop_,
             [this] {
               driver_->shard().tick(refresh_now());
-              note_filling_copies();
-              note_mended_copies();
+              update_bootstrap_count();
+              check_rebuilt_trees();
               if (!driver_->shard().needs_tick()) {
                 tick_.stop();
               }
@@ -123,23 +124,23 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
                     driver_->shard().start_reaping(refresh_now());
                   }),
       pause_end_(loop_, [this] { hub_.end_pause(); }),
-      news_time_(loop_, [this] { on_news_time(); }),
+      notifications_time_(loop_, [this] { on_notifications_time(); }),
       deferred_writes_time_(loop_, [this] { store_->release_deferred_writes(); }),
-      large_work_time_(loop_, [this] { tell_large_work(); }),
-      turn_end_(loop_, [this] { end_turn(); }) {
+      large_work_time_(loop_, [this] { report_large_work(); }),
+      iteration_hook_(loop_, [this] { end_turn(); }) {
   refresh_now();
   hub_.attach(service_);
   hub_.share_access_log(setup.access_log);
   hub_.share_scripts(setup.scripts, setup.libraries, setup.log_script);
   hub_.set_users(setup.users);
-  set_large_pace();
+  update_throttle();
   watch_idle_clients();
 }
 
 /// Throttle disk writes only if they are synced. Otherwise clients do not wait for the disk, and
 /// throttled writes would pile up in memory.
-void Worker::set_large_pace() {
-  shared_.large_pace.set_rate(config_->large_value_bytes_per_s, syncs_writes());
+void Worker::update_throttle() {
+  shared_.large_value_throttle.set_rate(config_->large_value_bytes_per_s, syncs_writes());
 }
 
 bool Worker::syncs_writes() const {
@@ -155,7 +156,7 @@ void Worker::watch_idle_clients() {
 }
 
 /// Schedules the anti-entropy and reaping cycles, which start once the shard exists.
-void Worker::await_cycles() {
+void Worker::schedule_cycles() {
   const uint64_t interval_ms = driver_ ? cycle_interval_ms(*config_) : 0;
   if (interval_ms == cycle_interval_ms_) {
     return;
@@ -218,7 +219,7 @@ SessionSettings Worker::session_settings() const {
 void Worker::set_config(std::shared_ptr<const Config> config) {
   config_ = std::move(config);
   settings_ = session_settings();
-  set_large_pace();
+  update_throttle();
   watch_idle_clients();
   if (!syncs_writes()) {
     store_->expect_unsynced();
@@ -226,7 +227,7 @@ void Worker::set_config(std::shared_ptr<const Config> config) {
   if (driver_) {
     driver_->shard().set_config(shard_config());
   }
-  await_cycles();
+  schedule_cycles();
 }
 
 ShardConfig Worker::shard_config() const {
@@ -254,7 +255,8 @@ ShardConfig Worker::shard_config() const {
   return config;
 }
 
-void Worker::set_cluster(std::shared_ptr<const ClusterView> view, CopyState fresh_copies) {
+void Worker::set_cluster(std::shared_ptr<const ClusterView> view,
+                         ReplicaState initial_replica_state) {
   view_ = std::move(view);
   refresh_now();
   if (!driver_) {
@@ -262,31 +264,31 @@ void Worker::set_cluster(std::shared_ptr<const ClusterView> view, CopyState fres
     config.id_seed = random_number();
     driver_.emplace(config, view_->self, *store_, *setup_.resolvers, *this);
   }
-  driver_->set_cluster(view_->document, fresh_copies);
+  driver_->set_cluster(view_->document, initial_replica_state);
   driver_->shard().set_knows_time(view_->ready);
   hub_.refresh();
   hub_.renew_waits();
-  refresh_news();
-  note_filling_copies();
-  tell_progress();
-  await_cycles();
+  refresh_notifications();
+  update_bootstrap_count();
+  report_transfer_progress();
+  schedule_cycles();
 }
 
-Inventory Worker::take_inventory(const std::optional<SaveMark>& save,
+Inventory Worker::take_inventory(const std::optional<ShutdownMarker>& save,
                                  const std::function<void(uint64_t)>& progress) {
   Shard& shard = driver_->shard();
   const Now at_start = refresh_now();
   const bool has_save = save && fits(*save, *view_->document);
   std::vector<std::pair<std::string, KeyRef>> damaged;
-  InventoryTaker taker;
+  InventoryVisitor taker;
   taker.wanted = [this](uint32_t partition) {
     return worker_of(static_cast<uint16_t>(partition)) == setup_.index;
   };
   taker.knows = [&](uint32_t wanted) {
     const auto partition = static_cast<uint16_t>(wanted);
-    SavedCopy saved;
-    return has_save && load_saved_copy(engine_, *save, partition, &saved) &&
-           shard.restore_copy(partition, std::move(saved));
+    SavedReplica saved;
+    return has_save && load_saved_replica(engine_, *save, partition, &saved) &&
+           shard.restore_replica(partition, std::move(saved));
   };
   taker.found = [&](const KeyRef& key, const State& state) {
     shard.count_existing(key, state, at_start);
@@ -304,42 +306,42 @@ Inventory Worker::take_inventory(const std::optional<SaveMark>& save,
     shard.found_corrupt(key);
   }
   store_->flush();
-  note_filling_copies();
+  update_bootstrap_count();
   is_inventory_taken_ = true;
   for (StepMail& mail : std::exchange(early_steps_, {})) {
     handle(mail);
   }
-  refresh_news();
-  tell_progress();
+  refresh_notifications();
+  report_transfer_progress();
   return inventory;
 }
 
 // Reports transfer progress to the node. This waits for the startup scan, which discovers the
 // replicas that still need an ownership handoff.
-void Worker::tell_progress() {
+void Worker::report_transfer_progress() {
   is_progress_due_ = false;
   if (!is_inventory_taken_) {
     return;
   }
   MemberProgress progress;
   progress.epoch = view_->document->epoch;
-  progress.is_departing = !driver_->shard().may_go();
+  progress.is_departing = !driver_->shard().is_ready_to_leave();
   for (const Transfer& transfer : driver_->shard().transfers()) {
-    if (transfer.state != CopyState::kDeparting) {
-      progress.not_whole.push_back(transfer.partition);
+    if (transfer.state != ReplicaState::kHandingOff) {
+      progress.not_bootstrapped.push_back(transfer.partition);
     }
   }
-  workers_.front()->post_errand(
+  workers_.front()->post_job(
       [&control = control_, index = setup_.index, told = std::move(progress)]() mutable {
-        control.copies_came(index, std::move(told));
+        control.report_replica_progress(index, std::move(told));
       });
 }
 
-void Worker::note_filling_copies() {
-  const uint32_t filling = driver_->shard().copies().count(CopyState::kFilling);
+void Worker::update_bootstrap_count() {
+  const uint32_t filling = driver_->shard().copies().count(ReplicaState::kBootstrapping);
   const uint32_t before = filling_copies_.exchange(filling, std::memory_order_relaxed);
   if ((before == 0) != (filling == 0)) {
-    workers_.front()->post_errand([&control = control_] { control.copies_changed(); });
+    workers_.front()->post_job([&control = control_] { control.replicas_changed(); });
   }
 }
 
@@ -350,27 +352,29 @@ void Worker::close_storage() {
   store_->stop();
 }
 
-std::optional<SavedCopy> Worker::saved_copy(uint16_t partition) {
+std::optional<SavedReplica> Worker::saved_copy(uint16_t partition) {
   const bool is_known = is_inventory_taken_ && store_->failed_writes() == 0;
   return is_known ? driver_->shard().saved_copy(partition) : std::nullopt;
 }
 
-void Worker::note_mended_copies() {
+void Worker::check_rebuilt_trees() {
   const uint64_t mended = driver_->shard().metrics().mended_copies;
-  if (const uint64_t news = mended - std::exchange(mended_copies_told_, mended); news != 0) {
-    workers_.front()->post_errand([&control = control_, news] { control.copies_mended(news); });
+  if (const uint64_t notifications = mended - std::exchange(rebuilt_trees_reported_, mended);
+      notifications != 0) {
+    workers_.front()->post_job(
+        [&control = control_, notifications] { control.report_rebuilt_trees(notifications); });
   }
 }
 
-void Worker::storage_changed(StorageTrouble trouble, std::string_view text) {
-  workers_.front()->post_errand(
-      [&control = control_, index = setup_.index, trouble, words = std::string(text)] {
-        control.storage_changed(index, trouble, words);
+void Worker::storage_changed(StorageFault storage_fault, std::string_view text) {
+  workers_.front()->post_job(
+      [&control = control_, index = setup_.index, storage_fault, words = std::string(text)] {
+        control.storage_changed(index, storage_fault, words);
       });
 }
 
 void Worker::engine_damaged(std::string_view text) {
-  workers_.front()->post_errand(
+  workers_.front()->post_job(
       [&control = control_, words = std::string(text)] { control.engine_damaged(words); });
 }
 
@@ -383,7 +387,7 @@ void Worker::set_alive(NodeId peer, bool alive) {
 
 void Worker::receive_frame(NodeId from, const Frame& frame) {
   if (driver_) {
-    shared_.large_pace.note_small_request(refresh_now().mono_us);
+    shared_.large_value_throttle.note_small_request(refresh_now().mono_us);
     static_cast<void>(driver_->receive_frame(from, frame));
   }
 }
@@ -432,9 +436,9 @@ void Worker::list_slot_keys(ClientToken token, uint16_t slot, uint32_t limit) {
   Worker& owner = other(worker_of(partition));
   const auto answer = [this, token](std::vector<std::string>&& keys) {
     const auto kept = std::make_shared<std::vector<std::string>>(std::move(keys));
-    post_errand([this, token, kept] { hub_.keys_done(token, std::move(*kept)); });
+    post_job([this, token, kept] { hub_.keys_done(token, std::move(*kept)); });
   };
-  owner.post_errand([&owner, partition, slot, limit, answer] {
+  owner.post_job([&owner, partition, slot, limit, answer] {
     if (owner.driver_) {
       owner.driver_->list_slot_keys(partition, slot, limit, answer);
     } else {
@@ -450,8 +454,8 @@ void Worker::visit_hubs(ClientToken token, const NodeService::HubVisit& visit) {
   };
   const auto said = std::make_shared<Said>(Said{workers_.size(), {}});
   for (const auto& worker : workers_) {
-    worker->post_errand([this, token, visit, said, &visited = *worker] {
-      post_errand([this, token, said, text = visit(visited.hub_)] {
+    worker->post_job([this, token, visit, said, &visited = *worker] {
+      post_job([this, token, said, text = visit(visited.hub_)] {
         said->texts.push_back(text);
         if (--said->missing == 0) {
           hub_.keys_done(token, std::move(said->texts));
@@ -463,7 +467,7 @@ void Worker::visit_hubs(ClientToken token, const NodeService::HubVisit& visit) {
 
 void Worker::run_at_hubs(const std::function<void(SessionHub&)>& run) {
   for (const auto& worker : workers_) {
-    worker->post_errand([run, &visited = *worker] { run(visited.hub_); });
+    worker->post_job([run, &visited = *worker] { run(visited.hub_); });
   }
 }
 
@@ -530,8 +534,8 @@ void Worker::handle(NewClient& client) {
   serve(client);
 }
 
-void Worker::handle(Errand& errand) {
-  errand.run();
+void Worker::handle(Job& posted_job) {
+  posted_job.run();
 }
 
 void Worker::deliver_outcome(ClientToken token, Outcome&& outcome) {
@@ -560,8 +564,8 @@ void Worker::deliver_step(StepMail mail) {
   send_to(owner, std::move(mail));
 }
 
-void Worker::want_document(NodeId holder) {
-  workers_.front()->post_errand([&control = control_, holder] { control.want_document(holder); });
+void Worker::fetch_config_from(NodeId holder) {
+  workers_.front()->post_job([&control = control_, holder] { control.fetch_config_from(holder); });
 }
 
 }  // namespace kindred

@@ -12,8 +12,8 @@
 
 #include "plugins/api/engine.h"
 #include "server/config/config.h"
-#include "server/figures/figures.h"
 #include "server/io/loop.h"
+#include "server/metrics/metrics.h"
 #include "server/node/background_thread.h"
 #include "server/node/client_connections.h"
 #include "server/node/mailbox.h"
@@ -24,7 +24,7 @@
 #include "server/session/hub.h"
 #include "server/storage/held_writes.h"
 #include "server/storage/range_scan.h"
-#include "server/storage/saved_copies.h"
+#include "server/storage/saved_replicas.h"
 #include "server/storage/state_store.h"
 
 namespace kindred {
@@ -44,7 +44,7 @@ class Worker final : public ShardOutlet {
     std::function<void(std::string_view)> log_client_closed;  // Must be thread-safe.
     std::shared_ptr<ScriptStore> scripts;
     std::shared_ptr<LibraryStore> libraries;
-    ScriptEngine::Log log_script;  // Must be thread-safe.
+    ScriptEngine::Log log_script;       // Must be thread-safe.
     HeldWrites* held_writes = nullptr;  // Must outlive the worker. See StorageThreads.
   };
 
@@ -64,7 +64,7 @@ class Worker final : public ShardOutlet {
 
   /// Queues a message for this worker. May be called from any thread.
   void post(WorkerMessage message) { mailbox_.post(std::move(message)); }
-  void post_errand(std::function<void()> run) { post(Errand{std::move(run)}); }
+  void post_job(std::function<void()> run) { post(Job{std::move(run)}); }
 
   /// Queues a message for a worker. It is sent at the end of the current event loop iteration.
   void send_to(uint8_t worker, WorkerMessage message);
@@ -81,7 +81,7 @@ class Worker final : public ShardOutlet {
 
   /// Installs a cluster configuration. The first call creates the shard. Changes in readiness and
   /// liveness arrive later through set_view().
-  void set_cluster(std::shared_ptr<const ClusterView> view, CopyState fresh_copies);
+  void set_cluster(std::shared_ptr<const ClusterView> view, ReplicaState initial_replica_state);
   void set_view(std::shared_ptr<const ClusterView> view) {
     view_ = std::move(view);
     driver_->shard().set_knows_time(view_->ready);
@@ -100,34 +100,34 @@ class Worker final : public ShardOutlet {
 
   /// Counts and validates the stored records. Call this after the first set_cluster() and before
   /// serving requests. Replicas whose Merkle trees were saved under `save` are not scanned.
-  Inventory take_inventory(const std::optional<SaveMark>& save,
+  Inventory take_inventory(const std::optional<ShutdownMarker>& save,
                            const std::function<void(uint64_t)>& progress);
 
   /// Runs the first shutdown phase, which stops accepting input and new key commands. Calls `done`
   /// once all transactions and multi-stage writes have finished, or none has progressed for
-  /// `patience_ms`. The shards of all workers must keep running until then.
-  void finish_begun(uint64_t patience_ms, std::function<void()> done);
+  /// `max_wait_ms`. The shards of all workers must keep running until then.
+  void finish_in_flight(uint64_t max_wait_ms, std::function<void()> done);
   /// Runs the second shutdown phase. Calls `done` once no requests are in flight or the timeout
   /// expires. Call close_storage() afterwards.
   void drain(uint64_t timeout_ms, std::function<void()> done);
   void close_storage();
   /// Returns a replica's Merkle tree and key counts to save for the next startup
   /// (Shard::saved_copy()). Any thread may call this after close_storage().
-  std::optional<SavedCopy> saved_copy(uint16_t partition);
+  std::optional<SavedReplica> saved_copy(uint16_t partition);
 
   /// Returns this worker's contribution to a poll.
-  Tally answer(const Question& question);
+  Tally answer(const PollQuery& question);
   /// Applies a change of SharedCounters::wanted_changes.
-  void refresh_news();
+  void refresh_notifications();
   /// Sends cache invalidations to the other workers. Call this before replying to the writes that
   /// caused them.
   void post_changed_keys(const Changes& changes);
 
-  WorkerFigures figures();
+  WorkerMetrics metrics_snapshot();
   /// This worker's part of RING HINTS and RING TRANSFERS.
-  RingFigures ring_figures();
+  RingMetrics ring_metrics();
   /// Implements NodeService::repair(). Calls `answer` once, possibly before returning.
-  void repair(std::optional<PartitionIndex> wanted, const FiguresAnswer& answer);
+  void repair(std::optional<PartitionIndex> wanted, const MetricsAnswer& answer);
   /// Returns the number of bootstrapping replicas, which may be slightly stale. May be called from
   /// any thread.
   uint32_t filling_copies() const { return filling_copies_.load(std::memory_order_relaxed); }
@@ -159,7 +159,7 @@ class Worker final : public ShardOutlet {
     const uint32_t first = partition < slots ? partition : partition % slots;
     return static_cast<uint8_t>(first % worker_count);
   }
-  void run_aside(std::function<void()> job, std::function<void()> then) override;
+  void run_in_background(std::function<void()> job, std::function<void()> then) override;
 
  private:
   void take_mail();
@@ -169,25 +169,25 @@ class Worker final : public ShardOutlet {
   void handle(ForwardedPage& answer);
   void handle(ForwardedWait& said);
   void handle(WokenClient& woken);
-  void handle(ArrivedFrame& arrived);
-  void handle(ArrivedLargeFrame& arrived);
-  void handle(DepartingFrame& departing);
-  void handle(DepartingLargeFrame& departing);
+  void handle(InboundFrame& arrived);
+  void handle(InboundLargeFrame& arrived);
+  void handle(OutboundFrame& departing);
+  void handle(OutboundLargeFrame& departing);
   void handle(StepMail& mail);
   void handle(NewClient& client);
-  void handle(Errand& errand);
+  void handle(Job& posted_job);
   void end_turn();
   bool is_idle();
-  void note_filling_copies();
-  void note_mended_copies();
-  void tell_progress();
-  void tell_large_work();
-  void set_large_pace();
+  void update_bootstrap_count();
+  void check_rebuilt_trees();
+  void report_transfer_progress();
+  void report_large_work();
+  void update_throttle();
   bool syncs_writes() const;
   void watch_idle_clients();
-  void await_cycles();
-  void take_copy_news();
-  void on_news_time();
+  void schedule_cycles();
+  void take_copy_notifications();
+  void on_notifications_time();
   void take_changed_keys();
   void before_commands();
   SessionSettings session_settings() const;
@@ -200,16 +200,16 @@ class Worker final : public ShardOutlet {
   std::unique_ptr<Procedure> make_procedure(const Operation& operation) override;
   void deliver_frame(NodeId to, std::string_view frame) override;
   void deliver_large(NodeId to, LargeFrame frame) override;
-  uint64_t moved_us(MessageId id) const override { return shared_.transfers.moved_us(id); }
-  void note_moved(MessageId id) override { shared_.transfers.moved(id, Loop::mono_us()); }
-  void key_moves(uint64_t key_hash) override { control_.key_moves(key_hash); }
+  uint64_t progress_us(MessageId id) const override { return shared_.transfers.progress_us(id); }
+  void note_progress(MessageId id) override { shared_.transfers.moved(id, Loop::mono_us()); }
+  void note_key_progress(uint64_t key_hash) override { control_.note_key_progress(key_hash); }
   uint64_t spare_disk_bytes() override;
-  void want_document(NodeId holder) override;
-  void copies_changed() override {
-    note_filling_copies();
+  void fetch_config_from(NodeId holder) override;
+  void replicas_changed() override {
+    update_bootstrap_count();
     is_progress_due_ = true;
   }
-  void storage_changed(StorageTrouble trouble, std::string_view text) override;
+  void storage_changed(StorageFault storage_fault, std::string_view text) override;
   void engine_damaged(std::string_view text) override;
 
   const Setup setup_;
@@ -222,7 +222,7 @@ class Worker final : public ShardOutlet {
   const plugins::Capabilities engine_capabilities_;
   std::atomic<uint32_t> filling_copies_{0};
   bool is_inventory_taken_ = false;
-  uint64_t mended_copies_told_ = 0;
+  uint64_t rebuilt_trees_reported_ = 0;
   /// Set if transfer progress must be reported at the end of this event loop iteration.
   bool is_progress_due_ = false;
   Now now_;
@@ -247,15 +247,17 @@ class Worker final : public ShardOutlet {
   Timer idle_check_;
   Timer cycle_time_;
   Timer pause_end_;
-  Timer news_time_;  // Active while key expiry is being watched or keys are being migrated.
-  bool wants_copy_news_ = false;
+  Timer
+      notifications_time_;  // Active while key expiry is being watched or keys are being migrated.
+  bool wants_copy_notifications_ = false;
   Timer deferred_writes_time_;
-  Timer large_work_time_;  // Active while large requests need progress reports.
+  Timer large_work_time_;           // Active while large requests need progress reports.
   uint64_t cycle_interval_ms_ = 0;  // The current interval of `cycle_time_`.
   std::optional<Timer> finish_check_;
   std::optional<Timer> drain_check_;
-  TurnEnd turn_end_;
-  std::optional<BackgroundThread> aside_;  // Started when the first background job is posted.
+  IterationHook iteration_hook_;
+  std::optional<BackgroundThread>
+      background_thread_;  // Started when the first background job is posted.
   std::thread thread_;
 };
 

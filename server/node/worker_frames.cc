@@ -10,7 +10,7 @@
 
 namespace kindred {
 
-void Worker::handle(ArrivedFrame& arrived) {
+void Worker::handle(InboundFrame& arrived) {
   Frame frame;
   if (read_frame_header(arrived.bytes, kFramePayloadBytesMax, &frame.header) == FrameError::kNone) {
     frame.payload = std::string_view(arrived.bytes).substr(kFrameHeaderBytes);
@@ -18,7 +18,7 @@ void Worker::handle(ArrivedFrame& arrived) {
   }
 }
 
-void Worker::handle(ArrivedLargeFrame& arrived) {
+void Worker::handle(InboundLargeFrame& arrived) {
   receive_large(arrived.from, frame_in(*arrived.assembled), arrived.assembled);
 }
 
@@ -30,34 +30,34 @@ void Worker::receive_large(NodeId from, const Frame& frame,
   }
 }
 
-void Worker::handle(DepartingFrame& departing) {
+void Worker::handle(OutboundFrame& departing) {
   control_.send_frame(departing.to, departing.bytes);
 }
 
-void Worker::handle(DepartingLargeFrame& departing) {
+void Worker::handle(OutboundLargeFrame& departing) {
   control_.send_large(departing.to, std::move(departing.frame));
 }
 
-void Worker::tell_large_work() {
+void Worker::report_large_work() {
   const uint64_t now_us = refresh_now().mono_us;
-  if (!shared_.large_pace.is_disk_moving(now_us)) {
+  if (!shared_.large_value_throttle.is_disk_moving(now_us)) {
     driver_->large_work().expire(now_us);
   }
   if (driver_->is_disk_awaited()) {
-    shared_.large_pace.hurry_disk(now_us);
+    shared_.large_value_throttle.suspend_disk_throttle(now_us);
   }
   const LargeWork& work = driver_->large_work();
   if (work.bytes_for(view_->self) + work.bytes_for(LargeWork::kAnybody) >=
-      LargePace::kValueBytesMin) {
-    control_.key_moves(kVeryLargeProgressId);
+      LargeValueThrottle::kValueBytesMin) {
+    control_.note_key_progress(kVeryLargeProgressId);
   }
   driver_->large_work().tell([this, now_us](NodeId waits, MessageId id, uint64_t key_hash) {
-    control_.key_moves(key_hash);
+    control_.note_key_progress(key_hash);
     if (waits == view_->self) {
       shared_.transfers.moved(id, now_us);
     } else if (waits != LargeWork::kAnybody) {
-      workers_.front()->post_errand(
-          [&control = control_, waits, id] { control.tell_still_at_it(waits, id); });
+      workers_.front()->post_job(
+          [&control = control_, waits, id] { control.send_progress_notice(waits, id); });
     }
   });
   if (driver_->large_work().empty()) {
@@ -77,13 +77,13 @@ uint64_t Worker::spare_disk_bytes() {
   return unknown ? UINT64_MAX : std::max<uint64_t>(disk.available, kept) - kept;
 }
 
-void Worker::run_aside(std::function<void()> job, std::function<void()> then) {
-  if (!aside_) {
-    aside_.emplace();
+void Worker::run_in_background(std::function<void()> job, std::function<void()> then) {
+  if (!background_thread_) {
+    background_thread_.emplace();
   }
-  aside_->post([this, job = std::move(job), then = std::move(then)] {
+  background_thread_->post([this, job = std::move(job), then = std::move(then)] {
     job();
-    post_errand([this, then] {
+    post_job([this, then] {
       refresh_now();
       then();
     });
@@ -94,7 +94,7 @@ void Worker::deliver_frame(NodeId to, std::string_view frame) {
   if (setup_.index == 0) {
     control_.send_frame(to, frame);
   } else {
-    send_to(0, DepartingFrame{to, std::string(frame)});
+    send_to(0, OutboundFrame{to, std::string(frame)});
   }
 }
 
@@ -102,7 +102,7 @@ void Worker::deliver_large(NodeId to, LargeFrame frame) {
   if (setup_.index == 0) {
     control_.send_large(to, std::move(frame));
   } else {
-    send_to(0, DepartingLargeFrame{to, std::move(frame)});
+    send_to(0, OutboundLargeFrame{to, std::move(frame)});
   }
 }
 

@@ -70,20 +70,20 @@ struct WokenClient {
   ClientToken token = 0;
 };
 /// A peer's messages for one worker, as a data frame.
-struct ArrivedFrame {
+struct InboundFrame {
   NodeId from = 0;
   std::string bytes;
 };
-struct ArrivedLargeFrame {
+struct InboundLargeFrame {
   NodeId from = 0;
   boost::intrusive_ptr<ByteBlock> assembled;
 };
 /// A data frame for a peer. It is sent to worker 0, which owns the peer links.
-struct DepartingFrame {
+struct OutboundFrame {
   NodeId to = 0;
   std::string bytes;
 };
-struct DepartingLargeFrame {
+struct OutboundLargeFrame {
   NodeId to = 0;
   LargeFrame frame;
 };
@@ -93,13 +93,13 @@ struct NewClient {
   std::shared_ptr<const TlsContext> tls;  // Null for a connection without TLS.
 };
 /// An arbitrary task to run on the worker's thread, used for infrequent operations.
-struct Errand {
+struct Job {
   std::function<void()> run;
 };
 
 using WorkerMessage =
     std::variant<ForwardedOperation, ForwardedScan, ForwardedOutcome, ForwardedPage, ForwardedWait,
-                 WokenClient, ArrivedFrame, ArrivedLargeFrame, DepartingFrame, DepartingLargeFrame,
-                 StepMail, NewClient, Errand>;
+                 WokenClient, InboundFrame, InboundLargeFrame, OutboundFrame, OutboundLargeFrame,
+                 StepMail, NewClient, Job>;
 
 }  // namespace kindred

@@ -10,13 +10,13 @@ namespace kindred {
 
 namespace {
 
-std::string_view copy_name(CopyState state) {
+std::string_view copy_name(ReplicaState state) {
   switch (state) {
-    case CopyState::kFilling:
+    case ReplicaState::kBootstrapping:
       return "filling";
-    case CopyState::kArriving:
+    case ReplicaState::kArriving:
       return "arriving";
-    case CopyState::kDeparting:
+    case ReplicaState::kHandingOff:
       return "departing";
     default:
       return "whole";
@@ -25,40 +25,40 @@ std::string_view copy_name(CopyState state) {
 
 }  // namespace
 
-RingFigures Worker::ring_figures() {
-  RingFigures figures;
+RingMetrics Worker::ring_metrics() {
+  RingMetrics metrics_snapshot;
   if (engine_capabilities_.thread_bound || setup_.index == 0) {
     // An engine may not count unflushed writes as data, so fall back to its memory usage.
     plugins::EngineStats stats = engine_.stats();
-    store_->add_own_figures(&stats);
-    figures.data_bytes = stats.data_bytes != 0 ? stats.data_bytes : stats.memory_bytes;
+    store_->add_own_metrics(&stats);
+    metrics_snapshot.data_bytes = stats.data_bytes != 0 ? stats.data_bytes : stats.memory_bytes;
   }
   if (!driver_) {
-    return figures;
+    return metrics_snapshot;
   }
   Shard& shard = driver_->shard();
-  figures.copies = shard.copies().count(CopyState::kWhole);
+  metrics_snapshot.copies = shard.copies().count(ReplicaState::kBootstrapped);
   for (const Transfer& transfer : shard.transfers()) {
-    figures.copies += 1;
-    figures.transfers.push_back({transfer.partition, copy_name(transfer.state), transfer.source,
-                                 transfer.keys, transfer.bytes});
+    metrics_snapshot.copies += 1;
+    metrics_snapshot.transfers.push_back({transfer.partition, copy_name(transfer.state),
+                                          transfer.source, transfer.keys, transfer.bytes});
   }
   for (const HintsOfTarget& one : shard.hints().pending()) {
     const uint64_t age_ms = now_.cluster_ms - std::min(now_.cluster_ms, one.oldest_ms);
-    figures.hints.push_back({one.target, one.count, one.bytes, age_ms});
+    metrics_snapshot.hints.push_back({one.target, one.count, one.bytes, age_ms});
   }
-  return figures;
+  return metrics_snapshot;
 }
 
 // The answer is empty if this worker stores none of the requested partitions.
-void Worker::repair(std::optional<PartitionIndex> wanted, const FiguresAnswer& answer) {
+void Worker::repair(std::optional<PartitionIndex> wanted, const MetricsAnswer& answer) {
   std::vector<uint16_t> partitions;
   if (driver_) {
-    const Copies& copies = driver_->shard().copies();
+    const LocalReplicas& copies = driver_->shard().copies();
     for (uint32_t p = 0; p < copies.size(); ++p) {
       const auto partition = static_cast<uint16_t>(p);
-      const CopyState state = copies.at(partition).state;
-      const bool is_held = state != CopyState::kNone && state != CopyState::kDeparting;
+      const ReplicaState state = copies.at(partition).state;
+      const bool is_held = state != ReplicaState::kNone && state != ReplicaState::kHandingOff;
       if (is_held && (!wanted || *wanted == partition)) {
         partitions.push_back(partition);
       }
@@ -70,15 +70,16 @@ void Worker::repair(std::optional<PartitionIndex> wanted, const FiguresAnswer& a
   refresh_now();
   struct Sum {
     size_t missing;
-    RingFigures figures;
+    RingMetrics metrics_snapshot;
   };
   const auto sum = std::make_shared<Sum>(Sum{partitions.size(), {}});
   for (const uint16_t partition : partitions) {
     driver_->repair(partition, [sum, partition, answer](const RepairReport& report) {
-      sum->figures.repairs.push_back({partition, report.ok, report.exchanges, report.keys_compared,
-                                      report.keys_repaired, report.bytes});
+      sum->metrics_snapshot.repairs.push_back({partition, report.ok, report.exchanges,
+                                               report.keys_compared, report.keys_repaired,
+                                               report.bytes});
       if (--sum->missing == 0) {
-        answer(std::move(sum->figures));
+        answer(std::move(sum->metrics_snapshot));
       }
     });
   }

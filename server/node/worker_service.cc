@@ -8,7 +8,7 @@
 namespace kindred {
 
 void WorkerService::at_node(std::function<void()> run) {
-  worker_.other(0).post_errand(std::move(run));
+  worker_.other(0).post_job(std::move(run));
 }
 
 void WorkerService::submit(ClientToken token, const Operation& operation) {
@@ -24,8 +24,8 @@ void WorkerService::await(ClientToken token, const Await& wait) {
 }
 
 void WorkerService::count_keys(ClientToken token, DatabaseId database) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}, database] {
-    node.count_keys(asker, database);
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}, database] {
+    node.count_keys(requester, database);
   });
 }
 
@@ -34,65 +34,64 @@ void WorkerService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limi
 }
 
 void WorkerService::name_actors(ClientToken token, std::vector<ActorId> actors) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
-           wanted = std::move(actors)] { node.name_actors(asker, wanted); });
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
+           wanted = std::move(actors)] { node.name_actors(requester, wanted); });
 }
 
 void WorkerService::flush(ClientToken token, DatabaseSet databases) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}, databases] {
-    node.flush(asker, databases);
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}, databases] {
+    node.flush(requester, databases);
   });
 }
 
 void WorkerService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}, one, other] {
-    node.swap_databases(asker, one, other);
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}, one, other] {
+    node.swap_databases(requester, one, other);
   });
 }
 
 void WorkerService::info(ClientToken token, std::vector<std::string> sections) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
-           wanted = std::move(sections)] { node.tell_info(asker, wanted); });
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
+           wanted = std::move(sections)] { node.report_info(requester, wanted); });
 }
 
 void WorkerService::drain(ClientToken token) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}] {
-    node.drain_node(asker);
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}] {
+    node.drain_node(requester);
   });
 }
 
 void WorkerService::clear_gossip(ClientToken token) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}] {
-    node.clear_gossip(asker);
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}] {
+    node.clear_gossip(requester);
   });
 }
 
 void WorkerService::change_ring(ClientToken token, RingRequest request) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
-           wanted = std::move(request)] { node.ask_ring_change(asker, wanted); });
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
+           wanted = std::move(request)] { node.ask_ring_change(requester, wanted); });
 }
 
-void WorkerService::ring_figures(ClientToken token) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}] {
-    node.tell_ring_figures(asker);
+void WorkerService::ring_metrics(ClientToken token) {
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}] {
+    node.report_ring_metrics(requester);
   });
 }
 
 void WorkerService::repair(ClientToken token, std::optional<PartitionIndex> partition) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}, partition] {
-    node.repair(asker, partition);
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}, partition] {
+    node.repair(requester, partition);
   });
 }
 
 void WorkerService::backup(ClientToken token, BackupRequest request) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
-           wanted = std::move(request)] { node.backup(asker, wanted); });
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
+           wanted = std::move(request)] { node.backup(requester, wanted); });
 }
 
 void WorkerService::save(ClientToken token, bool in_background) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}, in_background] {
-    node.save(asker, in_background);
-  });
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
+           in_background] { node.save(requester, in_background); });
 }
 
 uint64_t WorkerService::last_save_s() {
@@ -100,24 +99,24 @@ uint64_t WorkerService::last_save_s() {
 }
 
 void WorkerService::change_users(ClientToken token, UserChange change) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
-           wanted = std::move(change)] { node.change_users(asker, wanted); });
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
+           wanted = std::move(change)] { node.change_users(requester, wanted); });
 }
 
 void WorkerService::change_keyspaces(ClientToken token, KeyspaceRequest request) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
-           wanted = std::move(request)] { node.change_keyspaces(asker, wanted); });
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
+           wanted = std::move(request)] { node.change_keyspaces(requester, wanted); });
 }
 
 void WorkerService::config_set(ClientToken token,
                                std::vector<std::pair<std::string, std::string>> settings) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
-           wanted = std::move(settings)] { node.set_config(asker, wanted); });
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
+           wanted = std::move(settings)] { node.set_config(requester, wanted); });
 }
 
 void WorkerService::rewrite_config(ClientToken token) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token}] {
-    node.rewrite_config(asker);
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}] {
+    node.rewrite_config(requester);
   });
 }
 
@@ -138,24 +137,25 @@ void WorkerService::keep_script(std::shared_ptr<const Script> script) {
   at_node([&node = worker_.control(), kept = std::move(script)] { node.keep_script(*kept); });
 }
 
-void WorkerService::tell_script_flush() {
-  at_node([&node = worker_.control()] { node.tell_script_flush(); });
+void WorkerService::replicate_script_flush() {
+  at_node([&node = worker_.control()] { node.replicate_script_flush(); });
 }
 
-void WorkerService::tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews> news) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
-           told = std::move(news)] { node.tell_libraries(asker, *told); });
+void WorkerService::replicate_libraries(ClientToken token,
+                                        std::shared_ptr<const LibraryUpdate> notifications) {
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
+           told = std::move(notifications)] { node.replicate_libraries(requester, *told); });
 }
 
-void WorkerService::poll(ClientToken token, Question question) {
-  at_node([&node = worker_.control(), asker = Asker{worker_.index(), token},
-           asked = std::move(question)]() mutable { node.poll(asker, std::move(asked)); });
+void WorkerService::poll(ClientToken token, PollQuery question) {
+  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
+           asked = std::move(question)]() mutable { node.poll(requester, std::move(asked)); });
 }
 
-void WorkerService::tell_changes(Changes changes) {
+void WorkerService::publish_changes(Changes changes) {
   worker_.post_changed_keys(changes);
   at_node([&node = worker_.control(), told = std::move(changes)]() mutable {
-    node.tell_changes(std::move(told));
+    node.publish_changes(std::move(told));
   });
 }
 
@@ -163,7 +163,7 @@ void WorkerService::shut_down() {
   at_node([&node = worker_.control()] { node.stop(); });
 }
 
-std::shared_ptr<const ClusterDocument> WorkerService::cluster() {
+std::shared_ptr<const ClusterConfig> WorkerService::cluster() {
   return worker_.view().document;
 }
 
@@ -195,8 +195,8 @@ bool WorkerService::ready() {
   return worker_.view().ready;
 }
 
-void WorkerService::run_aside(ClientToken token, std::function<void()> job) {
-  worker_.run_aside(std::move(job), [this, token] { worker_.hub().number_done(token, 0); });
+void WorkerService::run_in_background(ClientToken token, std::function<void()> job) {
+  worker_.run_in_background(std::move(job), [this, token] { worker_.hub().number_done(token, 0); });
 }
 
 void WorkerService::prefetch(std::span<const KeyRef> keys) {

@@ -24,7 +24,7 @@ class WorkerService final : public NodeService {
   void drain(ClientToken token) override;
   void clear_gossip(ClientToken token) override;
   void change_ring(ClientToken token, RingRequest request) override;
-  void ring_figures(ClientToken token) override;
+  void ring_metrics(ClientToken token) override;
   void repair(ClientToken token, std::optional<PartitionIndex> partition) override;
   void change_keyspaces(ClientToken token, KeyspaceRequest request) override;
   void backup(ClientToken token, BackupRequest request) override;
@@ -38,15 +38,16 @@ class WorkerService final : public NodeService {
       const std::vector<std::string>& patterns) override;
   void visit_hubs(ClientToken token, HubVisit visit) override;
   void run_at_hubs(std::function<void(SessionHub&)> run) override;
-  void poll(ClientToken token, Question question) override;
-  void announce(Question question) override { poll(0, std::move(question)); }
-  void tell_changes(Changes changes) override;
+  void poll(ClientToken token, PollQuery question) override;
+  void announce(PollQuery question) override { poll(0, std::move(question)); }
+  void publish_changes(Changes changes) override;
   void keep_script(std::shared_ptr<const Script> script) override;
-  void tell_script_flush() override;
-  void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews> news) override;
+  void replicate_script_flush() override;
+  void replicate_libraries(ClientToken token,
+                           std::shared_ptr<const LibraryUpdate> notifications) override;
   void shut_down() override;
 
-  std::shared_ptr<const ClusterDocument> cluster() override;
+  std::shared_ptr<const ClusterConfig> cluster() override;
   NodeId self() override;
   std::vector<MemberStatus> member_statuses() override;
   std::vector<NodeId> first_live_holders() override;
@@ -55,7 +56,7 @@ class WorkerService final : public NodeService {
   void end_pause_after(uint64_t ms) override;
   bool ready() override;
   void prefetch(std::span<const KeyRef> keys) override;
-  void run_aside(ClientToken token, std::function<void()> job) override;
+  void run_in_background(ClientToken token, std::function<void()> job) override;
 
  private:
   /// Posts `run` to worker 0's thread.

@@ -9,7 +9,7 @@ namespace {
 constexpr uint64_t kCheckMs = 5;
 }  // namespace
 
-void Worker::finish_begun(uint64_t patience_ms, std::function<void()> done) {
+void Worker::finish_in_flight(uint64_t max_wait_ms, std::function<void()> done) {
   clients_.stop_reading();
   hub_.start_stop();
   struct Seen {
@@ -17,12 +17,12 @@ void Worker::finish_begun(uint64_t patience_ms, std::function<void()> done) {
     uint64_t at_us = Loop::mono_us();
   };
   finish_check_.emplace(loop_,
-                        [this, patience_ms, told = std::move(done), last = Seen{}]() mutable {
+                        [this, max_wait_ms, told = std::move(done), last = Seen{}]() mutable {
                           const uint64_t now_us = Loop::mono_us();
                           if (last.answers != hub_.answers()) {
                             last = {hub_.answers(), now_us};
                           }
-                          if (!hub_.any_unfinished() || now_us >= last.at_us + patience_ms * 1000) {
+                          if (!hub_.any_unfinished() || now_us >= last.at_us + max_wait_ms * 1000) {
                             finish_check_->stop();
                             told();
                           }

@@ -4,18 +4,18 @@
 
 namespace kindred {
 
-KeyLayout::KeyLayout(const ClusterDocument& cluster, KeyPartitions partitions)
+KeyLayout::KeyLayout(const ClusterConfig& cluster, KeyPartitions partitions)
     : partitions_(std::move(partitions)),
       groups_(cluster.keyspaces),
-      other_groups_(cluster.regrouping.other) {
+      other_groups_(cluster.key_migration.other) {
   for (uint8_t number = 0; number < kDatabases; ++number) {
     ids_[number] = cluster.database_numbered(number);
   }
-  const Regrouping& regrouping = cluster.regrouping;
-  moving_ = regrouping.is_under_way() ? groups_.differences(other_groups_) : 0;
-  carried_ = regrouping.phase == Regrouping::Phase::kCarrying ? moving_ : 0;
+  const KeyMigration& key_migration = cluster.key_migration;
+  moving_ = key_migration.is_under_way() ? groups_.differences(other_groups_) : 0;
+  migrated_ = key_migration.phase == KeyMigration::Phase::kMigrating ? moving_ : 0;
   is_plain_ =
-      ids_[0] == 0 && !regrouping.is_under_way() && !has_database(groups_.differences({}), 0);
+      ids_[0] == 0 && !key_migration.is_under_way() && !has_database(groups_.differences({}), 0);
 }
 
 void KeyLayout::place(uint8_t database, KeyRef* key) const {

@@ -15,9 +15,9 @@ namespace kindred {
 /// argument is the number used with SELECT, and must be below kDatabases.
 class KeyLayout {
  public:
-  KeyLayout() : KeyLayout(ClusterDocument{}, KeyPartitions()) {}
-  explicit KeyLayout(const ClusterDocument& cluster) : KeyLayout(cluster, cluster.partitions()) {}
-  KeyLayout(const ClusterDocument& cluster, KeyPartitions partitions);
+  KeyLayout() : KeyLayout(ClusterConfig{}, KeyPartitions()) {}
+  explicit KeyLayout(const ClusterConfig& cluster) : KeyLayout(cluster, cluster.partitions()) {}
+  KeyLayout(const ClusterConfig& cluster, KeyPartitions partitions);
 
   const KeyPartitions& partitions() const { return partitions_; }
   DatabaseId id_of(uint8_t database) const { return ids_[database]; }
@@ -29,13 +29,14 @@ class KeyLayout {
       order = order * kDatabases + id;
     }
     /// The IDs form a permutation, so flipping one bit cannot produce another valid order.
-    return order ^
-           (moving_ != 0 ? 1 : 0);
+    return order ^ (moving_ != 0 ? 1 : 0);
   }
   /// Returns true if key names in database 0 need no translation and no migration is in progress.
   bool is_plain() const { return is_plain_; }
   /// Returns whether the database is being migrated, so that some keys exist in two locations.
-  bool is_being_carried(uint8_t database) const { return has_database(carried_, id_of(database)); }
+  bool is_being_migrated(uint8_t database) const {
+    return has_database(migrated_, id_of(database));
+  }
 
   /// Returns the key in the form that sessions use: its name with its slot and partition. The
   /// result points into `name`.
@@ -47,7 +48,7 @@ class KeyLayout {
     return key;
   }
   [[nodiscard]] std::string full_key(DatabaseId id, std::string_view name) const;
-  /// Returns the full key under the migration's other set of keyspaces (Regrouping::other).
+  /// Returns the full key under the migration's other set of keyspaces (KeyMigration::other).
   [[nodiscard]] std::string other_key(DatabaseId id, std::string_view name) const;
   /// Returns whether the current migration changes the key's location.
   [[nodiscard]] bool moves(DatabaseId id, std::string_view name) const;
@@ -60,7 +61,7 @@ class KeyLayout {
   KeyGroups other_groups_;
   std::array<DatabaseId, kDatabases> ids_{};
   DatabaseSet moving_ = 0;
-  DatabaseSet carried_ = 0;
+  DatabaseSet migrated_ = 0;
   bool is_plain_ = true;
 };
 

@@ -6,15 +6,15 @@
 
 namespace kindred {
 
-void KeyRouter::set_cluster(const std::shared_ptr<const ClusterDocument>& cluster) {
+void KeyRouter::set_cluster(const std::shared_ptr<const ClusterConfig>& cluster) {
   layout_ = KeyLayout(*cluster);
-  const Regrouping& regrouping = cluster->regrouping;
-  if (regrouping.phase != phase_ || regrouping.since_epoch != since_epoch_) {
+  const KeyMigration& key_migration = cluster->key_migration;
+  if (key_migration.phase != phase_ || key_migration.since_epoch != since_epoch_) {
     sent_since_closing_.clear();
   }
-  phase_ = regrouping.phase;
-  since_epoch_ = regrouping.since_epoch;
-  carrier_.set_cluster(cluster);
+  phase_ = key_migration.phase;
+  since_epoch_ = key_migration.since_epoch;
+  migrator_.set_cluster(cluster);
   for (const Held& held : std::exchange(held_, {})) {
     submit(held.token, held.operation, held.deadline_ms);
   }
@@ -22,24 +22,25 @@ void KeyRouter::set_cluster(const std::shared_ptr<const ClusterDocument>& cluste
 
 std::optional<std::string> KeyRouter::awaited_by(const Operation& operation) const {
   const DatabaseId id = layout_.id_of(operation.key.database);
-  if (!is_regrouping() || !layout_.moves(id, operation.key.key)) {
+  if (!is_migrating() || !layout_.moves(id, operation.key.key)) {
     return std::nullopt;
   }
   std::string full = layout_.full_key(id, operation.key.key);
-  return carrier_.has_carried(full) ? std::nullopt : std::optional(std::move(full));
+  return migrator_.is_key_migrated(full) ? std::nullopt : std::optional(std::move(full));
 }
 
 void KeyRouter::submit(ClientToken token, const Operation& operation, uint64_t deadline_ms) {
   std::optional<std::string> awaited = awaited_by(operation);
-  if (!awaited || (KINDRED_BUG(key_not_carried_first) && phase_ == Regrouping::Phase::kCarrying)) {
+  if (!awaited ||
+      (KINDRED_BUG(key_not_carried_first) && phase_ == KeyMigration::Phase::kMigrating)) {
     return send(token, operation);
   }
   Held& held = held_.emplace_back(
       Held{token, deadline_ms, std::string(operation.key.key), operation, std::move(*awaited)});
   held.operation.key.key = held.name;
   held.operation.value.own();
-  if (phase_ == Regrouping::Phase::kCarrying) {
-    carrier_.carry(held.awaited);
+  if (phase_ == KeyMigration::Phase::kMigrating) {
+    migrator_.carry(held.awaited);
   }
 }
 
@@ -49,7 +50,7 @@ void KeyRouter::send(ClientToken token, const Operation& operation) {
   Operation routed = operation;
   routed.key = make_key(key, layout_.partitions());
   ++in_flight_;
-  if (phase_ == Regrouping::Phase::kClosing) {
+  if (phase_ == KeyMigration::Phase::kClosing) {
     sent_since_closing_.insert(token);
   }
   ports_.send(token, routed);
@@ -61,10 +62,10 @@ void KeyRouter::go_on(uint64_t now_ms) {
     held_.pop_front();
     ports_.refuse(token, failure(OutcomeCode::kKeyMoves));
   }
-  carrier_.go_on([this](const std::string& key, bool ok) { carry_ended(key, ok); });
+  migrator_.go_on([this](const std::string& key, bool ok) { migration_ended(key, ok); });
 }
 
-void KeyRouter::carry_ended(const std::string& key, bool ok) {
+void KeyRouter::migration_ended(const std::string& key, bool ok) {
   // Detach the operations first, because answering one may add new ones to `held_`.
   std::list<Held> over;
   for (auto next = held_.begin(); next != held_.end();) {

@@ -7,8 +7,8 @@
 #include <string>
 #include <unordered_set>
 
-#include "server/routing/key_carrier.h"
 #include "server/routing/key_layout.h"
+#include "server/routing/key_migrator.h"
 #include "server/routing/route_ports.h"
 
 namespace kindred {
@@ -19,14 +19,14 @@ namespace kindred {
 class KeyRouter {
  public:
   /// `ports` must outlive the router.
-  explicit KeyRouter(RoutePorts& ports) : ports_(ports), carrier_(ports, layout_) {}
+  explicit KeyRouter(RoutePorts& ports) : ports_(ports), migrator_(ports, layout_) {}
 
-  void set_cluster(const std::shared_ptr<const ClusterDocument>& cluster);
+  void set_cluster(const std::shared_ptr<const ClusterConfig>& cluster);
   const KeyLayout& layout() const { return layout_; }
-  KeyCarrier& carrier() { return carrier_; }
+  KeyMigrator& migrator() { return migrator_; }
 
   /// Returns true if the operation needs no translation. The caller must then send it directly.
-  bool lets_pass(const Operation& operation) {
+  bool try_bypass(const Operation& operation) {
     if (!layout_.is_plain() || operation.key.is_routed) {
       return false;
     }
@@ -39,16 +39,16 @@ class KeyRouter {
   /// Records that the store has answered a client's operation.
   void note_answer(ClientToken token) {
     --in_flight_;
-    if (phase_ == Regrouping::Phase::kClosing) [[unlikely]] {
+    if (phase_ == KeyMigration::Phase::kClosing) [[unlikely]] {
       sent_since_closing_.erase(token);
     }
   }
   /// Returns false if operations sent before the current kClosing phase are still in flight.
   bool is_drained() const {
-    return phase_ != Regrouping::Phase::kClosing || in_flight_ == sent_since_closing_.size();
+    return phase_ != KeyMigration::Phase::kClosing || in_flight_ == sent_since_closing_.size();
   }
 
-  bool is_regrouping() const { return phase_ != Regrouping::Phase::kNone; }
+  bool is_migrating() const { return phase_ != KeyMigration::Phase::kNone; }
   /// Advances a key migration. While one is in progress, call this once per event loop iteration
   /// and at least about 20 times per second, but never during a shard step.
   void go_on(uint64_t now_ms);
@@ -64,12 +64,12 @@ class KeyRouter {
 
   std::optional<std::string> awaited_by(const Operation& operation) const;
   void send(ClientToken token, const Operation& operation);
-  void carry_ended(const std::string& key, bool ok);
+  void migration_ended(const std::string& key, bool ok);
 
   RoutePorts& ports_;
   KeyLayout layout_;
-  KeyCarrier carrier_;
-  Regrouping::Phase phase_ = Regrouping::Phase::kNone;
+  KeyMigrator migrator_;
+  KeyMigration::Phase phase_ = KeyMigration::Phase::kNone;
   uint64_t since_epoch_ = 0;
   size_t in_flight_ = 0;
   std::unordered_set<ClientToken> sent_since_closing_;

@@ -18,7 +18,7 @@ class RoutePorts {
   /// Fails a client's operation without sending it.
   virtual void refuse(ClientToken token, Outcome&& outcome) = 0;
   /// Runs `job` on a background thread and then answers `token` with an empty outcome.
-  virtual void run_aside(ClientToken token, std::function<void()> job) = 0;
+  virtual void run_in_background(ClientToken token, std::function<void()> job) = 0;
   /// Returns the configured write quorum W.
   virtual uint8_t write_quorum() = 0;
 };

@@ -30,7 +30,7 @@ ReplyWriter& Call::reply() {
 
 [[gnu::noinline]] void Call::error(std::string_view text) {
   // Errors of an internal session are counted by whichever session receives the reply.
-  if (!session_.is_of_script()) {
+  if (!session_.is_internal()) {
     SessionStats& stats = hub().stats();
     stats.count_error(text);
     ++stats.of(spec().id).failed;
@@ -77,7 +77,7 @@ void Call::note_lookup(const Outcome& outcome) {
 
 /// A large value shares the buffer that it was received into, so it is not copied.
 void Call::send(const Operation& operation, uint32_t part) {
-  session_.note_asked();
+  session_.count_request();
   if (operation.value.size() < kLargeValueBytes || operation.value.is_owned()) [[likely]] {
     return hub().submit(token(part), spec(), operation);
   }
@@ -92,7 +92,7 @@ void Call::start(std::unique_ptr<Task> task) {
   started.start(*this);
 }
 
-bool Call::must_be_alone() {
+bool Call::stall_until_first() {
   stalled_ = !session_.is_first(sequence_);
   return stalled_;
 }

@@ -19,8 +19,8 @@ namespace kindred {
 /// lives on the stack for the duration of one such callback.
 ///
 /// A handler replies at once, submits one operation with a renderer, or starts a task. If
-/// must_be_alone() returns true, the handler must return without side effects, because it is called
-/// again later.
+/// stall_until_first() returns true, the handler must return without side effects, because it is
+/// called again later.
 class Call {
  public:
   Call(Session& session, uint32_t sequence, std::span<const std::string_view> args,
@@ -78,7 +78,7 @@ class Call {
   void start(std::unique_ptr<Task> task);
   /// Returns true, and stalls the command, while earlier commands are in flight. Commands that take
   /// much more memory than their text use it, so that a pipeline of them takes no more than one.
-  [[nodiscard]] bool must_be_alone();
+  [[nodiscard]] bool stall_until_first();
   bool stalled() const { return stalled_; }
 
   /// Submits an operation whose outcome is reported with the number `part`. If it is a write and
@@ -87,24 +87,24 @@ class Call {
   /// Returns the token for one of this command's requests. `part` occupies the lowest bits.
   ClientToken token(uint32_t part) const { return parts(part).pack(); }
   /// Yields to other clients. The task's number_done() is called in the next event loop iteration.
-  void wait_turn() { session_.wake_task(sequence_); }
+  void yield_task() { session_.wake_task(sequence_); }
   uint32_t sequence() const { return sequence_; }
   /// Returns whether the command may wait for a background job. That is true for a client's own
   /// commands, but false for commands that Lua calls or that run non-atomically in an internal
   /// session.
   bool may_wait() {
-    return !session_.is_of_script() || (session_.is_in_procedure() && !session_.is_of_lua());
+    return !session_.is_internal() || (session_.is_in_procedure() && !session_.is_lua_call());
   }
   /// Runs `job` on a background thread and then calls the task's number_done(). Requires
   /// may_wait().
-  void run_aside(std::function<void()> job) {
-    session_.note_asked();
-    service().run_aside(token(0), std::move(job));
+  void run_in_background(std::function<void()> job) {
+    session_.count_request();
+    service().run_in_background(token(0), std::move(job));
   }
   /// Calls `ask(service, token)`, which must make one asynchronous NodeService request.
   template <typename Ask>
-  void ask_service(Ask ask) {
-    session_.note_asked();
+  void call_service(Ask ask) {
+    session_.count_request();
     ask(service(), token(0));
   }
 

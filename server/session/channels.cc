@@ -13,13 +13,13 @@ size_t memory_of(std::string_view name) {
 }
 }  // namespace
 
-bool ListenedNames::add(ListenKind kind, std::string_view name) {
+bool Subscriptions::add(SubscriptionKind kind, std::string_view name) {
   const bool is_new = names_[static_cast<size_t>(kind)].emplace(name).second;
   memory_bytes_ += is_new ? memory_of(name) : 0;
   return is_new;
 }
 
-bool ListenedNames::remove(ListenKind kind, std::string_view name) {
+bool Subscriptions::remove(SubscriptionKind kind, std::string_view name) {
   Names& names = names_[static_cast<size_t>(kind)];
   const auto found = names.find(name);
   if (found == names.end()) {
@@ -30,12 +30,12 @@ bool ListenedNames::remove(ListenKind kind, std::string_view name) {
   return true;
 }
 
-bool ListenedNames::empty() const {
+bool Subscriptions::empty() const {
   return std::all_of(names_.begin(), names_.end(),
                      [](const Names& names) { return names.empty(); });
 }
 
-void Channels::add(ListenKind kind, std::string_view name, SessionId listener) {
+void Channels::add(SubscriptionKind kind, std::string_view name, SessionId listener) {
   Listeners& listeners = by_name_[static_cast<size_t>(kind)];
   auto found = listeners.find(name);
   if (found == listeners.end()) {
@@ -44,7 +44,7 @@ void Channels::add(ListenKind kind, std::string_view name, SessionId listener) {
   found->second.push_back(listener);
 }
 
-void Channels::remove(ListenKind kind, std::string_view name, SessionId listener) {
+void Channels::remove(SubscriptionKind kind, std::string_view name, SessionId listener) {
   Listeners& listeners = by_name_[static_cast<size_t>(kind)];
   const auto found = listeners.find(name);
   if (found == listeners.end()) {
@@ -56,7 +56,7 @@ void Channels::remove(ListenKind kind, std::string_view name, SessionId listener
   }
 }
 
-std::vector<uint64_t> Channels::name_hashes(ListenKind kind) const {
+std::vector<uint64_t> Channels::name_hashes(SubscriptionKind kind) const {
   std::vector<uint64_t> hashes;
   hashes.reserve(count(kind));
   for_each(kind, [&](const std::string& name, const auto&) {
@@ -66,7 +66,8 @@ std::vector<uint64_t> Channels::name_hashes(ListenKind kind) const {
   return hashes;
 }
 
-const std::vector<SessionId>* Channels::listeners(ListenKind kind, std::string_view name) const {
+const std::vector<SessionId>* Channels::listeners(SubscriptionKind kind,
+                                                  std::string_view name) const {
   const auto found = of(kind).find(name);
   return found != of(kind).end() ? &found->second : nullptr;
 }

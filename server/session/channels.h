@@ -14,7 +14,7 @@
 namespace kindred {
 
 /// The kinds of pub/sub subscription. Patterns match ordinary channels only, not shard channels.
-enum class ListenKind : uint8_t { kChannel, kPattern, kShardChannel, kCount };
+enum class SubscriptionKind : uint8_t { kChannel, kPattern, kShardChannel, kCount };
 
 /// A pub/sub message that is being delivered to subscribers across the cluster.
 struct Publication {
@@ -24,20 +24,20 @@ struct Publication {
 };
 
 /// The channels and patterns that one connection subscribes to.
-class ListenedNames {
+class Subscriptions {
  public:
   using Names = std::set<std::string, std::less<>>;
 
-  const Names& of(ListenKind kind) const { return names_[static_cast<size_t>(kind)]; }
+  const Names& of(SubscriptionKind kind) const { return names_[static_cast<size_t>(kind)]; }
   /// add() and remove() return false if they changed nothing.
-  bool add(ListenKind kind, std::string_view name);
-  bool remove(ListenKind kind, std::string_view name);
+  bool add(SubscriptionKind kind, std::string_view name);
+  bool remove(SubscriptionKind kind, std::string_view name);
   bool empty() const;
   /// Estimates the memory that the subscriptions use here and in Channels.
   size_t memory_bytes() const { return memory_bytes_; }
 
  private:
-  std::array<Names, static_cast<size_t>(ListenKind::kCount)> names_;
+  std::array<Names, static_cast<size_t>(SubscriptionKind::kCount)> names_;
   size_t memory_bytes_ = 0;
 };
 
@@ -45,28 +45,28 @@ class ListenedNames {
 /// thread may use it.
 class Channels {
  public:
-  void add(ListenKind kind, std::string_view name, SessionId listener);
-  void remove(ListenKind kind, std::string_view name, SessionId listener);
+  void add(SubscriptionKind kind, std::string_view name, SessionId listener);
+  void remove(SubscriptionKind kind, std::string_view name, SessionId listener);
 
   /// Returns the subscribers of exactly this name, or null if there are none.
-  const std::vector<SessionId>* listeners(ListenKind kind, std::string_view name) const;
+  const std::vector<SessionId>* listeners(SubscriptionKind kind, std::string_view name) const;
   /// Calls `visit(name, listeners)` for each name that has subscribers.
   template <typename Visit>
-  void for_each(ListenKind kind, Visit visit) const {
+  void for_each(SubscriptionKind kind, Visit visit) const {
     for (const auto& [name, listeners] : of(kind)) {
       visit(name, listeners);
     }
   }
-  size_t count(ListenKind kind) const { return of(kind).size(); }
+  size_t count(SubscriptionKind kind) const { return of(kind).size(); }
   /// Returns the sorted hashes of all names that have subscribers.
-  std::vector<uint64_t> name_hashes(ListenKind kind) const;
+  std::vector<uint64_t> name_hashes(SubscriptionKind kind) const;
 
  private:
   using Listeners = std::map<std::string, std::vector<SessionId>, std::less<>>;
 
-  const Listeners& of(ListenKind kind) const { return by_name_[static_cast<size_t>(kind)]; }
+  const Listeners& of(SubscriptionKind kind) const { return by_name_[static_cast<size_t>(kind)]; }
 
-  std::array<Listeners, static_cast<size_t>(ListenKind::kCount)> by_name_;
+  std::array<Listeners, static_cast<size_t>(SubscriptionKind::kCount)> by_name_;
 };
 
 }  // namespace kindred

@@ -24,12 +24,12 @@ void field(std::string& line, std::string_view name, uint64_t value) {
 std::string flags_of(const Session& session) {
   std::string flags;
   flags += session.monitors() ? "O" : "";
-  flags += session.listened().empty() ? "" : "P";
+  flags += session.subscriptions().empty() ? "" : "P";
   flags += session.transaction().queueing() ? "x" : "";
   flags += session.is_waiting() ? "b" : "";
   if (const Tracker* tracker = session.tracker(); tracker != nullptr) {
     flags += "t";
-    flags += tracker->was_told_so ? "R" : "";
+    flags += tracker->is_redirect_broken ? "R" : "";
     flags += tracker->options.broadcasts ? "B" : "";
   }
   flags += session.evictable() ? "" : "e";
@@ -55,10 +55,10 @@ std::string client_line(const Session& session, uint64_t now_ms) {
   field(line, "idle", seconds_since(info.last_active_ms, now_ms));
   field(line, "flags", flags_of(session));
   field(line, "db", session.database());
-  const ListenedNames& listened = session.listened();
-  field(line, "sub", listened.of(ListenKind::kChannel).size());
-  field(line, "psub", listened.of(ListenKind::kPattern).size());
-  field(line, "ssub", listened.of(ListenKind::kShardChannel).size());
+  const Subscriptions& subscriptions = session.subscriptions();
+  field(line, "sub", subscriptions.of(SubscriptionKind::kChannel).size());
+  field(line, "psub", subscriptions.of(SubscriptionKind::kPattern).size());
+  field(line, "ssub", subscriptions.of(SubscriptionKind::kShardChannel).size());
   field(line, "multi", transaction.queueing() ? std::to_string(transaction.size()) : "-1");
   field(line, "qbuf", session.buffered_input_bytes());
   field(line, "qbuf-free", session.free_input_bytes());

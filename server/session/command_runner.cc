@@ -57,8 +57,8 @@ class CountReceivers final : public Task {
   static void run(Call& call) { call.start(std::make_unique<CountReceivers>()); }
 
   void start(Call& call) override {
-    call.ask_service([&](NodeService& service, ClientToken token) {
-      service.poll(token, {Question::Kind::kReceivers,
+    call.call_service([&](NodeService& service, ClientToken token) {
+      service.poll(token, {PollQuery::Kind::kReceivers,
                            call.spec().id == CommandId::kSpublish,
                            {std::string(call.arg(1))}});
     });
@@ -127,11 +127,11 @@ CommandRunner::Progress CommandRunner::resume() {
   return Progress::kEnded;
 }
 
-void CommandRunner::run_next_turn(std::function<void()> job) {
+void CommandRunner::run_next_iteration(std::function<void()> job) {
   if (alive_ == nullptr) {
     alive_ = std::make_shared<bool>();
   }
-  hub_.run_next_turn([alive = std::weak_ptr(alive_), run = std::move(job)] {
+  hub_.run_next_iteration([alive = std::weak_ptr(alive_), run = std::move(job)] {
     if (!alive.expired()) {
       run();
     }
@@ -140,7 +140,7 @@ void CommandRunner::run_next_turn(std::function<void()> job) {
 
 CommandRunner::Progress CommandRunner::yield() {
   is_yielding_ = true;
-  run_next_turn([this] {
+  run_next_iteration([this] {
     is_yielding_ = false;
     wake_();
   });
@@ -249,7 +249,7 @@ void CommandRunner::start_lua() {
 
 /// Returns false if the script's time slice is over.
 bool CommandRunner::resume_lua() {
-  switch (lua_->is_turn_over() ? ScriptRunner::Pause::kTurn : lua_->resume()) {
+  switch (lua_->is_time_slice_over() ? ScriptRunner::Pause::kTimeSliceOver : lua_->resume()) {
     case ScriptRunner::Pause::kCommand:
       if (const CommandSpec* const spec = check_call()) {
         trace(*spec, /*is_denied=*/false);
@@ -262,7 +262,7 @@ bool CommandRunner::resume_lua() {
     case ScriptRunner::Pause::kEnd:
       end_lua();
       break;
-    case ScriptRunner::Pause::kTurn:
+    case ScriptRunner::Pause::kTimeSliceOver:
       return false;
   }
   return true;
@@ -363,7 +363,7 @@ bool CommandRunner::schedule_cluster_call() {
     return false;
   }
   is_cluster_call_due_ = false;
-  run_next_turn([this] {
+  run_next_iteration([this] {
     run_pending(pending_->run);
     wake_();
   });
@@ -437,7 +437,7 @@ void CommandRunner::request_verdict() {
     return lua_->abort(kScriptClientGone);
   }
   asked_ms_ = now_ms;
-  hub_.service().announce({.kind = Question::Kind::kScriptRuns,
+  hub_.service().announce({.kind = PollQuery::Kind::kScriptRuns,
                            .words = {std::to_string(running_ms())},
                            .number = request_.id});
 }

@@ -20,10 +20,10 @@ inline constexpr std::string_view kScriptClientGone = "the script's client has d
 class CommandRunner {
  public:
   enum class Progress : uint8_t {
-    kEnded,  // The run has ended, and result() is valid.
+    kEnded,         // The run has ended, and result() is valid.
     kWaitsForKeys,  // ProcedureKeys is loading a key.
-    kSuspended,  // The runner will call `wake` once when it can continue.
-    kLacksRunner,  // All Lua runners or internal sessions of the worker are in use.
+    kSuspended,     // The runner will call `wake` once when it can continue.
+    kLacksRunner,   // All Lua runners or internal sessions of the worker are in use.
   };
 
   /// Without a `client`, the commands work on keys(). With one, they are ordinary requests in that
@@ -59,7 +59,7 @@ class CommandRunner {
  private:
   const ProcedureCommand& command() const { return request_.commands[result_.commands.size()]; }
   bool is_atomic() const { return client_ == nullptr; }
-  void run_next_turn(std::function<void()> job);
+  void run_next_iteration(std::function<void()> job);
   Progress yield();
   [[nodiscard]] bool start_command();
   void run_pending(CommandHandler handler);

@@ -22,7 +22,7 @@ bool is_pure_read(const CommandSpec& spec, std::span<const std::string_view> arg
 /// Whether the command may wait for other clients' writes.
 bool may_block(const CommandSpec& spec, std::span<const std::string_view> args);
 /// Whether the command is a write that proceeds without a majority. It must agree with
-/// CutWrites::goes_on_in_cuts().
+/// LeaderlessWrites::may_run_leaderless().
 bool is_mergeable_write(const CommandSpec& spec, std::span<const std::string_view> args);
 
 }  // namespace kindred

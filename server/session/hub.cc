@@ -17,8 +17,8 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
 
 /// Destruction order matters: client sessions use `scripts_`, which uses the internal sessions.
 SessionHub::~SessionHub() {
-  for (Place& place : places_) {
-    if (place.session != nullptr && !place.session->is_of_script()) {
+  for (SessionCell& place : sessions_) {
+    if (place.session != nullptr && !place.session->is_internal()) {
       place.session.reset();
     }
   }
@@ -32,16 +32,16 @@ void SessionHub::share_scripts(std::shared_ptr<ScriptStore> store,
 }
 
 Session* SessionHub::add_session(ClientInfo info) {
-  if (free_places_.empty()) {
-    if (places_.size() == kSessionsMax) {
+  if (free_indexes_.empty()) {
+    if (sessions_.size() == kSessionsMax) {
       return nullptr;
     }
-    free_places_.push_back(static_cast<uint32_t>(places_.size()));
-    places_.emplace_back();
+    free_indexes_.push_back(static_cast<uint32_t>(sessions_.size()));
+    sessions_.emplace_back();
   }
-  const uint32_t index = free_places_.front();
-  free_places_.pop_front();
-  Place& place = places_[index];
+  const uint32_t index = free_indexes_.front();
+  free_indexes_.pop_front();
+  SessionCell& place = sessions_[index];
   place.session =
       std::make_unique<Session>(*this, SessionId{index, place.generation}, std::move(info));
   return place.session.get();
@@ -49,7 +49,7 @@ Session* SessionHub::add_session(ClientInfo info) {
 
 void SessionHub::close_internal(Session& session) {
   session.closed_ = true;
-  release_if_over(session);
+  release_if_finished(session);
 }
 
 Session* SessionHub::open(std::string peer_address, std::string local_address,
@@ -71,10 +71,10 @@ Session* SessionHub::open(std::string peer_address, std::string local_address,
 }
 
 Session* SessionHub::find(SessionId id) {
-  if (id.index >= places_.size()) {
+  if (id.index >= sessions_.size()) {
     return nullptr;
   }
-  Place& place = places_[id.index];
+  SessionCell& place = sessions_[id.index];
   const bool open =
       place.session != nullptr && place.generation == id.generation && !place.session->closed_;
   return open ? place.session.get() : nullptr;
@@ -87,36 +87,36 @@ void SessionHub::close(SessionId id) {
   }
   require(session->depth_ == 0, "a session must not be closed from within its own handler");
   --open_count_;
-  session->stop_listening();
+  session->unsubscribe_all();
   tracking_.note_closed(*session);
   session->closed_ = true;
   count_memory(*session);
   session->closing_ = true;
-  session->is_held_ = false;
+  session->is_login_delayed_ = false;
   session->drop_output();
-  session->tell_waiter([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kGone); });
-  await_time(*session, 0);
+  session->notify_waiter([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kGone); });
+  set_wait_timer(*session, 0);
   if (session->transaction_.running()) {
     note_stall_ended(*session);
   }
-  release_if_over(*session);
+  release_if_finished(*session);
 }
 
 /// Unlike find(), this also returns a closed session that still has work to finish.
 Session* SessionHub::find_running(SessionId id) {
-  Place& place = places_[id.index];
+  SessionCell& place = sessions_[id.index];
   const bool runs = place.session != nullptr && place.generation == id.generation &&
                     (!place.session->closed_ || place.session->must_finish());
   return runs ? place.session.get() : nullptr;
 }
 
 bool SessionHub::any_unfinished() {
-  return std::ranges::any_of(places_, [](const Place& place) {
+  return std::ranges::any_of(sessions_, [](const SessionCell& place) {
     return place.session != nullptr && place.session->must_finish();
   });
 }
 
-void SessionHub::release_if_over(Session& session) {
+void SessionHub::release_if_finished(Session& session) {
   if (session.closed_ && session.depth_ == 0 && session.asked_ == 0 && !session.must_finish()) {
     release(session.id());
   }
@@ -125,15 +125,15 @@ void SessionHub::release_if_over(Session& session) {
 /// Destroys a session. It must have no outstanding requests, or a late response could reach the
 /// session that reuses its index.
 [[gnu::noinline]] void SessionHub::release(SessionId id) {
-  Place& place = places_[id.index];
+  SessionCell& place = sessions_[id.index];
   place.session.reset();
   ++place.generation;
-  free_places_.push_back(id.index);
+  free_indexes_.push_back(id.index);
 }
 
 Session* SessionHub::awaiting(const TokenParts& token) {
-  require(token.session.index < places_.size(), "a response must carry a token that was issued");
-  Place& place = places_[token.session.index];
+  require(token.session.index < sessions_.size(), "a response must carry a token that was issued");
+  SessionCell& place = sessions_[token.session.index];
   require(place.session != nullptr && place.generation == token.session.generation,
           "a session must outlive its outstanding requests");
   Session& session = *place.session;
@@ -143,16 +143,16 @@ Session* SessionHub::awaiting(const TokenParts& token) {
   if (!session.closed_ || session.must_finish()) {
     return &session;
   }
-  release_if_over(session);
+  release_if_finished(session);
   return nullptr;
 }
 
 template <typename Tell>
-void SessionHub::tell_session(ClientToken token, Tell tell) {
+void SessionHub::dispatch_to_session(ClientToken token, Tell tell) {
   const TokenParts parts = TokenParts::unpack(token);
   if (Session* session = awaiting(parts)) {
     tell(*session, parts);
-    release_if_over(*session);
+    release_if_finished(*session);
   }
 }
 
@@ -212,18 +212,18 @@ static_assert(TokenParts{{kSessionsMax, 0}, 0, 0}.pack() == kFirstRouterToken);
 [[gnu::noinline, gnu::flatten]] void SessionHub::operation_done(ClientToken token,
                                                                 Outcome&& outcome) {
   if (token >= kFirstRouterToken) [[unlikely]] {
-    return router_.carrier().answered(token, std::move(outcome));
+    return router_.migrator().answered(token, std::move(outcome));
   }
   router_.note_answer(token);
   finish(token, outcome);
 }
 
 void SessionHub::finish(ClientToken token, Outcome& outcome) {
-  if (const uint32_t wanted = wanted_changes(); wanted != 0 || notifications_.any_under_way())
+  if (const uint32_t wanted = wanted_changes(); wanted != 0 || notifications_.any_in_flight())
       [[unlikely]] {
     notifications_.answered(wanted, token, outcome);
   }
-  tell_session(token, [&](Session& session, const TokenParts& parts) {
+  dispatch_to_session(token, [&](Session& session, const TokenParts& parts) {
     session.operation_done(parts, outcome);
   });
 }
@@ -238,45 +238,45 @@ void SessionHub::prefetch_keys_of(const Session& session) {
 
 void SessionHub::scan_done(ClientToken token, ScanPage&& page) {
   if (token >= kFirstRouterToken) {
-    return router_.carrier().scanned(token, std::move(page));
+    return router_.migrator().scanned(token, std::move(page));
   }
-  tell_session(token,
-               [&](Session& session, const TokenParts& parts) { session.scan_done(parts, page); });
+  dispatch_to_session(
+      token, [&](Session& session, const TokenParts& parts) { session.scan_done(parts, page); });
 }
 
 void SessionHub::number_done(ClientToken token, uint64_t number) {
   if (token >= kFirstRouterToken) [[unlikely]] {
-    return router_.carrier().answered(token, Outcome());
+    return router_.migrator().answered(token, Outcome());
   }
-  tell_session(token, [&](Session& session, const TokenParts& parts) {
+  dispatch_to_session(token, [&](Session& session, const TokenParts& parts) {
     session.number_done(parts, number);
   });
 }
 
 void SessionHub::keys_done(ClientToken token, std::vector<std::string>&& keys) {
-  tell_session(token,
-               [&](Session& session, const TokenParts& parts) { session.keys_done(parts, keys); });
+  dispatch_to_session(
+      token, [&](Session& session, const TokenParts& parts) { session.keys_done(parts, keys); });
 }
 
 void SessionHub::text_done(ClientToken token, std::string&& text) {
-  tell_session(token,
-               [&](Session& session, const TokenParts& parts) { session.text_done(parts, text); });
+  dispatch_to_session(
+      token, [&](Session& session, const TokenParts& parts) { session.text_done(parts, text); });
 }
 
 void SessionHub::status_done(ClientToken token, std::string&& error) {
-  tell_session(
+  dispatch_to_session(
       token, [&](Session& session, const TokenParts& parts) { session.status_done(parts, error); });
 }
 
-void SessionHub::ring_figures_done(ClientToken token, RingFigures&& figures) {
-  tell_session(token, [&](Session& session, const TokenParts& parts) {
-    session.ring_figures_done(parts, figures);
+void SessionHub::ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) {
+  dispatch_to_session(token, [&](Session& session, const TokenParts& parts) {
+    session.ring_metrics_done(parts, metrics_snapshot);
   });
 }
 
-void SessionHub::wait_for_room(Session& session) {
-  if (!session.waits_for_room_) {
-    session.waits_for_room_ = true;
+void SessionHub::wait_for_capacity(Session& session) {
+  if (!session.waits_for_capacity_) {
+    session.waits_for_capacity_ = true;
     waiting_.push_back(session.id());
   }
 }
@@ -287,11 +287,11 @@ void SessionHub::admit_waiting() {
     Session* session = find_running(waiting_.front());
     waiting_.pop_front();
     if (session != nullptr) {
-      session->waits_for_room_ = false;
+      session->waits_for_capacity_ = false;
       admitted_ = session;
       session->process();
       admitted_ = nullptr;
-      release_if_over(*session);
+      release_if_finished(*session);
     }
   }
 }
@@ -301,11 +301,11 @@ void SessionHub::set_users(std::shared_ptr<const Users> users, bool end_changed)
   for_each([&](Session& session) { session.update_user(*users_, end_changed); });
 }
 
-void SessionHub::note_held(Session& session, uint64_t delay_ms) {
+void SessionHub::schedule_login_delay(Session& session, uint64_t delay_ms) {
   held_.emplace(service_->mono_ms() + delay_ms, session.id());
 }
 
-uint64_t SessionHub::held_for_ms() {
+uint64_t SessionHub::next_login_delay_ms() {
   if (held_.empty()) {
     return 0;
   }
@@ -313,20 +313,20 @@ uint64_t SessionHub::held_for_ms() {
   return held_.begin()->first > now_ms ? held_.begin()->first - now_ms : 1;
 }
 
-void SessionHub::end_holds() {
+void SessionHub::end_login_delays() {
   const uint64_t now_ms = service_->mono_ms();
   while (!held_.empty() && held_.begin()->first <= now_ms) {
     if (Session* session = find(held_.begin()->second)) {
-      session->release_hold();
+      session->end_login_delay();
     }
     held_.erase(held_.begin());
   }
 }
 
-void SessionHub::look_after_sessions() {
+void SessionHub::maintain_sessions() {
   std::erase_if(watched_, [&](SessionId id) {
     Session* const session = find(id);
-    return session == nullptr || !session->look_after();
+    return session == nullptr || !session->run_maintenance();
   });
 }
 
@@ -353,16 +353,16 @@ void SessionHub::resume() {
     if (Session* session = find_running(id)) {
       session->resume_noted_ = false;
       session->process();
-      release_if_over(*session);
+      release_if_finished(*session);
     }
   }
   resuming_.clear();
   admit_waiting();
-  if (router_.is_regrouping()) {
+  if (router_.is_migrating()) {
     router_.go_on(service_->mono_ms());
   }
   if (!notifications_.gathered().empty()) {
-    tell_changes();
+    publish_changes();
   }
   tracking_.end_turn();
 }
@@ -396,12 +396,12 @@ void SessionHub::refresh() {
     sample_rates();
     rates_due_ms_ = now_ms_ + 1000;
   }
-  std::shared_ptr<const ClusterDocument> cluster = service_->cluster();
+  std::shared_ptr<const ClusterConfig> cluster = service_->cluster();
   if (cluster == cluster_) {
     return;
   }
   const auto before = std::exchange(cluster_, std::move(cluster));
-  ++document_changes_;
+  ++config_changes_;
   contexts_.reset();
   if (cluster_ != nullptr) {
     contexts_.emplace(cluster_->cluster_id, cluster_->tag_keys);
@@ -436,7 +436,7 @@ void SessionHub::count_call(CommandId id) {
   untimed_calls_.push_back(id);
 }
 
-void SessionHub::share_out_time(uint64_t nanoseconds) {
+void SessionHub::distribute_time(uint64_t nanoseconds) {
   if (untimed_calls_.empty()) {
     return;
   }

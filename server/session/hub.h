@@ -74,23 +74,23 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   uint64_t answers() const { return answers_; }
 
   /// Returns the milliseconds until the next failed-login delay expires, or 0 if no session is
-  /// delayed. Call end_holds() at that time to resume the sessions that are due.
-  uint64_t held_for_ms();
-  void end_holds();
+  /// delayed. Call end_login_delays() at that time to resume the sessions that are due.
+  uint64_t next_login_delay_ms();
+  void end_login_delays();
   /// Returns the earliest timer of any blocked client, in monotonic milliseconds. Call
-  /// look_at_waits() at that time.
+  /// fire_wait_timers() at that time.
   std::optional<uint64_t> next_wait_ms() const;
-  void look_at_waits();
+  void fire_wait_timers();
   /// Makes blocked clients register again with the nodes that now serve their keys. Call this after
   /// membership or partition ownership changes.
   void renew_waits();
   size_t waiting_clients() const { return wait_times_.size(); }
   /// Unblocks a client. Returns false if it belongs to another hub or is not blocked.
-  bool end_wait_of(uint64_t client_id, WaitEnd end);
+  bool unblock_client(uint64_t client_id, WaitEnd end);
   /// Returns whether any session has a time limit to check or memory to release. If so, call
-  /// look_after_sessions() once a second.
-  bool any_watched() const { return !watched_.empty(); }
-  void look_after_sessions();
+  /// maintain_sessions() once a second.
+  bool needs_maintenance() const { return !watched_.empty(); }
+  void maintain_sessions();
   /// Returns whether any session or job has yielded. If so, call begin_turn() after polling the
   /// sockets again.
   bool any_yields() const { return !yielding_.empty() || !turns_.empty() || !jobs_.empty(); }
@@ -112,8 +112,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   /// Calls visit(Session&) for every open session.
   template <typename Visit>
   void for_each(Visit visit) {
-    for (auto& place : places_) {
-      if (place.session != nullptr && !place.session->closed_ && !place.session->is_of_script()) {
+    for (auto& place : sessions_) {
+      if (place.session != nullptr && !place.session->closed_ && !place.session->is_internal()) {
         visit(*place.session);
       }
     }
@@ -131,7 +131,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   size_t publish(const Publication& publication);
   /// Returns this worker's contribution to a cluster-wide query. For kState, it covers only the
   /// state of the sessions.
-  Tally answer(const Question& question);
+  Tally answer(const PollQuery& question);
   /// Publishes keyspace events for changes made on any node. If `with_keys` is set, it also
   /// invalidates the keys in client-side caches.
   void hear(const Changes& changes, bool with_keys);
@@ -146,7 +146,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void keys_done(ClientToken token, std::vector<std::string>&& keys) override;
   void text_done(ClientToken token, std::string&& text) override;
   void status_done(ClientToken token, std::string&& error) override;
-  void ring_figures_done(ClientToken token, RingFigures&& figures) override;
+  void ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) override;
   void wake(ClientToken token) override;
 
   // --- Interface for sessions ---
@@ -154,9 +154,9 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   NodeService& service() { return *service_; }
   /// Returns the cluster configuration as of the last refresh(), or null if the node has not joined
   /// a cluster.
-  const ClusterDocument* cluster() const { return cluster_.get(); }
+  const ClusterConfig* cluster() const { return cluster_.get(); }
   /// Returns how many times refresh() has seen the cluster configuration change.
-  uint64_t document_changes() const { return document_changes_; }
+  uint64_t config_changes() const { return config_changes_; }
   /// Returns the mapping from keys to partitions under this hub's cluster configuration.
   const KeyPartitions& partitions() const { return layout().partitions(); }
   const KeyLayout& layout() const { return router_.layout(); }
@@ -172,16 +172,16 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   std::shared_ptr<const Users> shared_users() const { return users_; }
   TogetherAdvisor& advisor() { return counters_.advisor; }
   AccessLog& access_log() { return *access_log_; }
-  void note_held(Session& session, uint64_t delay_ms);
-  void note_watched(Session& session) { watched_.push_back(session.id()); }
+  void schedule_login_delay(Session& session, uint64_t delay_ms);
+  void schedule_maintenance(Session& session) { watched_.push_back(session.id()); }
   void note_yields(Session& session) { yielding_.push_back(session.id()); }
   uint64_t random() { return random_(); }
   /// Sets a blocked session's timer to the monotonic time `at_ms`. A value of 0 marks the session
   /// as no longer blocked.
-  void await_time(Session& session, uint64_t at_ms);
+  void set_wait_timer(Session& session, uint64_t at_ms);
   /// Returns a ticket that orders blocked clients by arrival. Tickets follow the cluster clock and
   /// strictly increase on this worker.
-  uint64_t take_turn();
+  uint64_t next_wait_ticket();
   /// Reloads the cluster configuration, readiness and time from the service. Sessions call this
   /// before each batch of commands.
   void refresh();
@@ -191,27 +191,27 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   uint64_t now_ms() const { return now_ms_; }
   void note_changed(Session& session);
   void note_stall_ended(Session& session);
-  /// Returns whether the session must queue with wait_for_room(), because the limit on operations
-  /// in flight is reached or other sessions are queued already. Time in this queue does not count
-  /// towards the request timeout.
+  /// Returns whether the session must queue with wait_for_capacity(), because the limit on
+  /// operations in flight is reached or other sessions are queued already. Time in this queue does
+  /// not count towards the request timeout.
   bool is_full_for(const Session& session) const {
     return asked_ >= settings_.operations_max || (!waiting_.empty() && admitted_ != &session);
   }
-  void wait_for_room(Session& session);
+  void wait_for_capacity(Session& session);
   /// Prefetches the keys of the session's parsed requests into the CPU cache.
   void prefetch_keys_of(const Session& session);
-  void note_asked() { ++asked_; }
+  void count_request() { ++asked_; }
   /// Calls number_done() for `token` in the next event loop iteration. This does not count towards
   /// the limit on operations in flight.
-  void answer_next_turn(ClientToken token) { turns_.push_back(token); }
-  void run_next_turn(std::function<void()> job) { jobs_.push_back(std::move(job)); }
+  void wake_next_iteration(ClientToken token) { turns_.push_back(token); }
+  void run_next_iteration(std::function<void()> job) { jobs_.push_back(std::move(job)); }
   /// Opens a session without a connection, for a ScriptSession. Returns null if no more fit.
   [[nodiscard]] Session* open_internal() { return add_session({}); }
   void close_internal(Session& session);
   WorkerScripts& scripts() { return *scripts_; }
   /// Submits a command's operation to the node. Its key must come from KeyLayout::client_key().
   void submit(ClientToken token, const CommandSpec& spec, const Operation& operation) {
-    if (wanted_changes() == 0 && router_.lets_pass(operation)) [[likely]] {
+    if (wanted_changes() == 0 && router_.try_bypass(operation)) [[likely]] {
       service_->submit(token, operation);
     } else {
       submit_noted(token, spec, operation);
@@ -223,7 +223,7 @@ class SessionHub final : public ServiceClient, private RoutePorts {
     return settings_.notify_events | counters_.wanted_changes.load(std::memory_order_relaxed);
   }
   /// Whether every read quorum overlaps the write's quorum.
-  bool is_met_by_reads(const Operation& write) const;
+  bool overlaps_read_quorum(const Operation& write) const;
   void count_call(CommandId id);
   SlowLog& slow_log() { return slow_log_; }
   /// Assigns an id to the command and adds it to the slow log.
@@ -235,23 +235,23 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void remove_monitor(SessionId id);
   void show_to_monitors(std::string line);
   /// Divides `nanoseconds` evenly among the commands counted since the previous call.
-  void share_out_time(uint64_t nanoseconds);
+  void distribute_time(uint64_t nanoseconds);
 
  private:
-  struct Place {
+  struct SessionCell {
     std::unique_ptr<Session> session;
     uint16_t generation = 0;
   };
 
   template <typename Tell>
-  void tell_session(ClientToken token, Tell tell);
+  void dispatch_to_session(ClientToken token, Tell tell);
   Session* add_session(ClientInfo info);
   Session* awaiting(const TokenParts& token);
   Session* find_running(SessionId id);
-  void release_if_over(Session& session);
+  void release_if_finished(Session& session);
   void submit_noted(ClientToken token, const CommandSpec& spec, const Operation& operation);
   void finish(ClientToken token, Outcome& outcome);
-  void tell_changes();
+  void publish_changes();
   void send(ClientToken token, const Operation& operation) override {
     service_->submit(token, operation);
   }
@@ -259,13 +259,13 @@ class SessionHub final : public ServiceClient, private RoutePorts {
     service_->submit_scan(token, request);
   }
   void refuse(ClientToken token, Outcome&& outcome) override { finish(token, outcome); }
-  void run_aside(ClientToken token, std::function<void()> job) override {
-    service().run_aside(token, std::move(job));
+  void run_in_background(ClientToken token, std::function<void()> job) override {
+    service().run_in_background(token, std::move(job));
   }
   uint8_t write_quorum() override { return settings_.write_quorum; }
   void admit_waiting();
   void evict_own_clients();
-  void tell_waiters(const std::function<void(Waiter&, Call&)>& tell);
+  void notify_waiters(const std::function<void(Waiter&, Call&)>& tell);
   void release(SessionId id);
 
   SessionSettings& settings_;
@@ -278,15 +278,15 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   /// Sessions delayed after a failed login, ordered by the end of the delay.
   std::multimap<uint64_t, SessionId> held_;
   WaitTimes wait_times_;
-  uint64_t last_turn_ = 0;
+  uint64_t last_wait_ticket_ = 0;
   std::vector<SessionId> watched_;
   std::vector<SessionId> yielding_;
 
-  std::unique_ptr<WorkerScripts> scripts_;  // Sessions use this until they are destroyed.
-  std::vector<ClientToken> turns_;  // Tasks to wake in the next event loop iteration.
+  std::unique_ptr<WorkerScripts> scripts_;   // Sessions use this until they are destroyed.
+  std::vector<ClientToken> turns_;           // Tasks to wake in the next event loop iteration.
   std::vector<std::function<void()>> jobs_;  // Jobs to run in the next event loop iteration.
-  std::vector<Place> places_;
-  std::deque<uint32_t> free_places_;  // Unused session indexes, reused oldest first.
+  std::vector<SessionCell> sessions_;
+  std::deque<uint32_t> free_indexes_;  // Unused session indexes, reused oldest first.
   size_t open_count_ = 0;
   size_t asked_ = 0;  // The number of outstanding service requests of all sessions.
   uint64_t answers_ = 0;
@@ -308,8 +308,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   std::vector<SessionId> to_resume_;
   std::vector<SessionId> resuming_;
 
-  std::shared_ptr<const ClusterDocument> cluster_;
-  uint64_t document_changes_ = 0;
+  std::shared_ptr<const ClusterConfig> cluster_;
+  uint64_t config_changes_ = 0;
   KeyRouter router_{*this};
   uint64_t now_ms_ = 0;
   bool ready_ = false;

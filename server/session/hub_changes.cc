@@ -27,13 +27,13 @@ size_t SessionHub::publish(const Publication& publication) {
     }
     told += listeners.size();
   };
-  const ListenKind kind =
-      publication.to_shard_channel ? ListenKind::kShardChannel : ListenKind::kChannel;
+  const SubscriptionKind kind =
+      publication.to_shard_channel ? SubscriptionKind::kShardChannel : SubscriptionKind::kChannel;
   if (const auto* listeners = channels_.listeners(kind, publication.channel)) {
     tell(*listeners, publication.to_shard_channel ? "smessage" : "message", nullptr);
   }
   if (!publication.to_shard_channel) {
-    channels_.for_each(ListenKind::kPattern,
+    channels_.for_each(SubscriptionKind::kPattern,
                        [&](const std::string& pattern, const std::vector<SessionId>& listeners) {
                          if (glob_match(pattern, publication.channel)) {
                            tell(listeners, "pmessage", &pattern);
@@ -43,9 +43,9 @@ size_t SessionHub::publish(const Publication& publication) {
   return told;
 }
 
-Tally SessionHub::answer(const Question& question) {
-  const ListenKind kind =
-      question.of_shard_channels ? ListenKind::kShardChannel : ListenKind::kChannel;
+Tally SessionHub::answer(const PollQuery& question) {
+  const SubscriptionKind kind =
+      question.of_shard_channels ? SubscriptionKind::kShardChannel : SubscriptionKind::kChannel;
   const std::vector<std::string>& words = question.words;
   const auto listeners_of = [&](const std::string& channel) {
     const auto* listeners = channels_.listeners(kind, channel);
@@ -53,45 +53,45 @@ Tally SessionHub::answer(const Question& question) {
   };
   Tally tally;
   switch (question.kind) {
-    case Question::Kind::kNothing:
+    case PollQuery::Kind::kNothing:
       if (!words.empty() && !scripts().store().keeps(words[0])) {
         tally[""] = 1;
       }
       break;
-    case Question::Kind::kKillScripts:
-    case Question::Kind::kBusyFunctions:
-    case Question::Kind::kScriptRuns:
-    case Question::Kind::kScriptVerdict:
+    case PollQuery::Kind::kKillScripts:
+    case PollQuery::Kind::kBusyFunctions:
+    case PollQuery::Kind::kScriptRuns:
+    case PollQuery::Kind::kScriptVerdict:
       return scripts().answer(question);
-    case Question::Kind::kPublish:
+    case PollQuery::Kind::kPublish:
       tally[""] = publish({question.of_shard_channels, words[0], question.message()});
       break;
-    case Question::Kind::kReceivers:
+    case PollQuery::Kind::kReceivers:
       tally[""] = listeners_of(words[0]);
       channels_.for_each(
-          ListenKind::kPattern, [&](const std::string& pattern, const auto& listeners) {
+          SubscriptionKind::kPattern, [&](const std::string& pattern, const auto& listeners) {
             tally[""] +=
                 !question.of_shard_channels && glob_match(pattern, words[0]) ? listeners.size() : 0;
           });
       break;
-    case Question::Kind::kChannels:
+    case PollQuery::Kind::kChannels:
       channels_.for_each(kind, [&](const std::string& name, const auto& listeners) {
         if (glob_match(words[0], name)) {
           tally[name] = listeners.size();
         }
       });
       break;
-    case Question::Kind::kListeners:
+    case PollQuery::Kind::kListeners:
       for (const std::string& name : words) {
         tally[name] = listeners_of(name);
       }
       break;
-    case Question::Kind::kPatterns:
-      channels_.for_each(ListenKind::kPattern, [&](const std::string& name, const auto& listeners) {
-        tally[name] = listeners.size();
-      });
+    case PollQuery::Kind::kPatterns:
+      channels_.for_each(
+          SubscriptionKind::kPattern,
+          [&](const std::string& name, const auto& listeners) { tally[name] = listeners.size(); });
       break;
-    case Question::Kind::kState:
+    case PollQuery::Kind::kState:
       tally[worker_state::kBehind] =
           cluster_ == nullptr || cluster_->epoch < question.number ? 1 : 0;
       tally[worker_state::kWrites] = router_.is_drained() ? 0 : 1;
@@ -104,20 +104,21 @@ void SessionHub::submit_noted(ClientToken token, const CommandSpec& spec,
                               const Operation& operation) {
   Operation noted = operation;
   if (const uint32_t wanted = wanted_changes(); wanted != 0) {
-    const uint64_t client_id = places_[TokenParts::unpack(token).session.index].session->info().id;
-    notifications_.asked(wanted, token, spec, operation, {client_id, is_met_by_reads(operation)},
-                         now_ms_);
+    const uint64_t client_id =
+        sessions_[TokenParts::unpack(token).session.index].session->info().id;
+    notifications_.asked(wanted, token, spec, operation,
+                         {client_id, overlaps_read_quorum(operation)}, now_ms_);
     noted.flags |=
         is_write(operation.kind) && (wanted & ~kWantChangedKeys) != 0 ? op_flag::kWantEffects : 0;
   }
-  if (router_.lets_pass(noted)) {
+  if (router_.try_bypass(noted)) {
     service_->submit(token, noted);
   } else {
     router_.submit(token, noted, service_->mono_ms() + settings_.request_timeout_ms);
   }
 }
 
-bool SessionHub::is_met_by_reads(const Operation& write) const {
+bool SessionHub::overlaps_read_quorum(const Operation& write) const {
   if (cluster_ == nullptr || !is_write(write.kind)) {
     return true;
   }
@@ -127,22 +128,23 @@ bool SessionHub::is_met_by_reads(const Operation& write) const {
   const size_t written = write.quorum.w != QuorumSpec::kAsConfigured   ? write.quorum.w
                          : keyspace != nullptr && keyspace->write != 0 ? keyspace->write
                                                                        : settings_.write_quorum;
-  return read + written > cluster_->serving_owners(write.key.partition).size();
+  return read + written > cluster_->serving_replicas(write.key.partition).size();
 }
 
 /// Local caches are invalidated first, so that a client receives the invalidation together with the
 /// reply to its own write, as in Redis.
-void SessionHub::tell_changes() {
+void SessionHub::publish_changes() {
   Changes changes = std::exchange(notifications_.gathered(), {});
   tracking_.invalidate(changes);
-  service_->tell_changes(std::move(changes));
+  service_->publish_changes(std::move(changes));
 }
 
 void SessionHub::hear(const Changes& changes, bool with_keys) {
   if (with_keys) {
     tracking_.invalidate(changes);
   }
-  if (channels_.count(ListenKind::kChannel) + channels_.count(ListenKind::kPattern) == 0) {
+  if (channels_.count(SubscriptionKind::kChannel) + channels_.count(SubscriptionKind::kPattern) ==
+      0) {
     return;
   }
   const uint32_t classes = settings_.notify_events;

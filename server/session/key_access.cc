@@ -49,7 +49,7 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
   if (const KeyLayout& layout = hub_.layout(); key.is_routed || !layout.is_plain()) {
     const DatabaseId id = layout.id_of(key.database);
     if (layout.moves(id, key.key) &&
-        !(layout.is_being_carried(key.database) &&
+        !(layout.is_being_migrated(key.database) &&
           std::binary_search(request_.migrated.begin(), request_.migrated.end(),
                              KeyName{key.database, std::string(key.key)}))) {
       return stop(kKeysMigrate);
@@ -68,7 +68,7 @@ bool KeyAccess::declare(const KeyRef& key) {
 
 bool KeyAccess::is_unchanged(const WatchedKey& watched) {
   const auto full = open_full_key(hub_.layout().client_key(watched.database, watched.name));
-  return full && keys_->fingerprint(*full) == watched.witness;
+  return full && keys_->fingerprint(*full) == watched.version_fingerprint;
 }
 
 void KeyAccess::count_key(const KeyRef& key) {

@@ -134,7 +134,7 @@ Event of_modification(const Operation& operation, uint64_t now_ms) {
     case Modification::kElements:
       return of_elements(operation);
     case Modification::kProcedure:
-    case Modification::kCarry:
+    case Modification::kMigrate:
     case Modification::kNone:
       break;
   }
@@ -233,7 +233,7 @@ KeyEvents::KeyEvents(const CommandSpec& spec, const Operation& operation, uint64
   class_ = event.event_class;
   sets_expiry_ = name_ == "set" && operation.expire_at_ms != 0;
   is_of_elements_ = operation.modification == Modification::kElements;
-  is_told_after_next_ = name_ == "rename_to" || name_ == "move_to";
+  is_deferred_event_ = name_ == "rename_to" || name_ == "move_to";
 }
 
 bool KeyEvents::has_changed(const Outcome& outcome) const {
@@ -242,9 +242,9 @@ bool KeyEvents::has_changed(const Outcome& outcome) const {
   }
   // SADD and PFADD rewrite existing elements so that those survive a concurrent removal. Only new
   // elements count as a change.
-  const bool counts_news = name_ == "sadd" || name_ == "pfadd";
+  const bool counts_new_elements = name_ == "sadd" || name_ == "pfadd";
   return !reads_ && outcome.applied && (outcome.effects & effect::kUnchanged) == 0 &&
-         (!counts_news || outcome.integer > 0);
+         (!counts_new_elements || outcome.integer > 0);
 }
 
 void KeyEvents::add_to(std::vector<KeyEvent>* events, const Outcome& outcome) const {
@@ -260,7 +260,7 @@ void KeyEvents::add_to(std::vector<KeyEvent>* events, const Outcome& outcome) co
   if (!has_changed(outcome)) {
     return;
   }
-  const bool did_more = (outcome.effects & effect::kOnTheSide) != 0;
+  const bool did_more = (outcome.effects & effect::kSecondaryChange) != 0;
   add_if((outcome.effects & effect::kCreated) != 0, "new", event_class::kNewKey);
   add_if(!name_.empty(), name_, class_);
   add_if(sets_expiry_, "expire", event_class::kGeneric);

@@ -7,7 +7,7 @@
 
 #include "protocol/command/command_spec.h"
 #include "replication/ports/operation.h"
-#include "server/news/changes.h"
+#include "server/notifications/changes.h"
 
 namespace kindred {
 
@@ -21,7 +21,7 @@ class KeyEvents {
   void add_to(std::vector<KeyEvent>* events, const Outcome& outcome) const;
   /// Returns true if the operation writes the destination of RENAME or MOVE. Its event is deferred,
   /// because the source is deleted afterwards but Redis reports the source first.
-  bool is_told_after_next() const { return is_told_after_next_; }
+  bool is_deferred_event() const { return is_deferred_event_; }
 
  private:
   bool has_changed(const Outcome& outcome) const;
@@ -35,7 +35,7 @@ class KeyEvents {
   bool may_miss_ = false;
   bool sets_expiry_ = false;
   bool is_of_elements_ = false;
-  bool is_told_after_next_ = false;
+  bool is_deferred_event_ = false;
 };
 
 /// Returns whether the command counts towards keyspace_hits and keyspace_misses.

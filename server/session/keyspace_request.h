@@ -13,7 +13,7 @@ struct KeyspaceRequest {
   enum Kind : uint8_t { kSet, kDelete };
 
   Kind kind = kSet;
-  Keyspace keyspace;  // The new settings, for kSet.
+  Keyspace keyspace;                  // The new settings, for kSet.
   std::vector<std::string> patterns;  // The patterns to remove, for kDelete.
 };
 

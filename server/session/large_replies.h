@@ -37,7 +37,7 @@ class LargeReplies {
     }
   }
   /// Returns the total size of the values whose offset is greater than `at`.
-  size_t bytes_behind(size_t at) const {
+  size_t bytes_after(size_t at) const {
     size_t bytes = 0;
     for (auto next = values_.rbegin(); next != values_.rend() && next->at > at; ++next) {
       bytes += next->value.size();

@@ -82,8 +82,8 @@ bool may_hold_secrets(const CommandSpec& spec) {
          spec.id == CommandId::kConfigSet || spec.name == "acl|setuser";
 }
 
-std::vector<std::string_view> shown_args(const CommandSpec& spec,
-                                         std::span<const std::string_view> args) {
+std::vector<std::string_view> redacted_args(const CommandSpec& spec,
+                                            std::span<const std::string_view> args) {
   std::vector<std::string_view> shown(args.begin(), args.end());
   for (size_t i = open_args(spec, args); i < shown.size(); ++i) {
     shown[i] = kRedacted;

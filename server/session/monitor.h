@@ -13,8 +13,8 @@ namespace kindred {
 [[nodiscard]] bool may_hold_secrets(const CommandSpec& spec);
 
 /// Returns views of `args` with each password replaced by "(redacted)".
-[[nodiscard]] std::vector<std::string_view> shown_args(const CommandSpec& spec,
-                                                       std::span<const std::string_view> args);
+[[nodiscard]] std::vector<std::string_view> redacted_args(const CommandSpec& spec,
+                                                          std::span<const std::string_view> args);
 
 /// Formats a MONITOR line as Redis does, with the time, the address and the quoted arguments.
 [[nodiscard]] std::string monitor_line(uint64_t now_ms, uint8_t database,

@@ -15,16 +15,16 @@
 #include "replication/ports/ports.h"
 #include "replication/ports/scan.h"
 #include "server/access/users.h"
-#include "server/news/changes.h"
-#include "server/news/question.h"
+#include "server/notifications/changes.h"
+#include "server/notifications/poll_query.h"
 #include "server/session/keyspace_request.h"
-#include "server/session/ring_figures.h"
+#include "server/session/ring_metrics.h"
 #include "server/session/ring_request.h"
 
 namespace kindred {
 
 class SessionHub;
-struct LibraryNews;
+struct LibraryUpdate;
 struct Script;
 
 /// This node's current view of a cluster member's health.
@@ -37,7 +37,7 @@ struct MemberStatus {
   uint64_t answered_ms = 0;  // The monotonic time of the last response, or 0 if there was none.
   SwimState word = SwimState::kUnknown;  // The member's state according to gossip.
   uint64_t incarnation = 0;  // The SWIM incarnation number that the gossip state refers to.
-  double phi = 0;  // The suspicion level from the phi accrual failure detector.
+  double phi = 0;            // The suspicion level from the phi accrual failure detector.
 };
 
 struct BackupRequest {
@@ -86,15 +86,15 @@ class NodeService {
   /// Implements RING CLEAR GOSSIP, which discards the gossiped member states. Completes with
   /// status_done().
   virtual void clear_gossip(ClientToken token) = 0;
-  /// Collects this node's hint and transfer metrics. Completes with ring_figures_done().
-  virtual void ring_figures(ClientToken token) = 0;
+  /// Collects this node's hint and transfer metrics. Completes with ring_metrics_done().
+  virtual void ring_metrics(ClientToken token) = 0;
   /// Runs RING REPAIR on one partition or, if none is given, on all partitions of this node.
-  /// Partitions without a local replica are skipped. Completes with ring_figures_done().
+  /// Partitions without a local replica are skipped. Completes with ring_metrics_done().
   virtual void repair(ClientToken token, std::optional<PartitionIndex> partition) = 0;
   /// Sets or deletes keyspaces. Completes in the same way as change_users().
   virtual void change_keyspaces(ClientToken token, KeyspaceRequest request) = 0;
   /// Backs up all acknowledged writes, on every member or only on this node. There is no timeout.
-  /// Completes with ring_figures_done().
+  /// Completes with ring_metrics_done().
   virtual void backup(ClientToken token, BackupRequest request) = 0;
   /// Replaces this node's checkpoint with a new one. status_done() is called when the checkpoint is
   /// complete or, with `in_background`, as soon as it has started.
@@ -121,24 +121,25 @@ class NodeService {
   virtual void run_at_hubs(std::function<void(SessionHub&)> run) = 0;
   /// Calls SessionHub::answer() on every worker of every node. keys_done() receives the summed
   /// results, which unpack_tally() decodes.
-  virtual void poll(ClientToken token, Question question) = 0;
+  virtual void poll(ClientToken token, PollQuery question) = 0;
   /// Like poll(), for a query that needs no response. See is_announcement().
-  virtual void announce(Question question) = 0;
+  virtual void announce(PollQuery question) = 0;
   /// Sends this worker's key changes to SessionHub::hear() on every interested worker in the
   /// cluster. This worker receives only the events, because it has already invalidated the keys.
-  virtual void tell_changes(Changes changes) = 0;
+  virtual void publish_changes(Changes changes) = 0;
   /// Persists a script from SCRIPT LOAD and replicates it to the other nodes.
   virtual void keep_script(std::shared_ptr<const Script> script) = 0;
   /// Persists a SCRIPT FLUSH and replicates it to the other nodes.
-  virtual void tell_script_flush() = 0;
+  virtual void replicate_script_flush() = 0;
   /// Replicates a local change of the function libraries to the other nodes. status_done() is
   /// called once this node has persisted the change.
-  virtual void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews> news) = 0;
+  virtual void replicate_libraries(ClientToken token,
+                                   std::shared_ptr<const LibraryUpdate> notifications) = 0;
   /// SHUTDOWN: starts an orderly stop of the process.
   virtual void shut_down() = 0;
 
   /// Returns the committed cluster configuration, or null if the node has not joined a cluster.
-  virtual std::shared_ptr<const ClusterDocument> cluster() = 0;
+  virtual std::shared_ptr<const ClusterConfig> cluster() = 0;
   virtual NodeId self() = 0;
   virtual std::vector<MemberStatus> member_statuses() = 0;
   /// Returns each partition's first live, fully bootstrapped replica, or 0 if it has none.
@@ -157,7 +158,7 @@ class NodeService {
   virtual void prefetch(std::span<const KeyRef> keys) = 0;
   /// Runs `job` on a background thread. The job must own all its data. Completes with
   /// number_done().
-  virtual void run_aside(ClientToken token, std::function<void()> job) = 0;
+  virtual void run_in_background(ClientToken token, std::function<void()> job) = 0;
 };
 
 /// Receives the completions of NodeService calls. Each worker's SessionHub implements it.
@@ -170,7 +171,7 @@ class ServiceClient {
   virtual void keys_done(ClientToken token, std::vector<std::string>&& keys) = 0;
   virtual void text_done(ClientToken token, std::string&& text) = 0;
   virtual void status_done(ClientToken token, std::string&& error) = 0;
-  virtual void ring_figures_done(ClientToken token, RingFigures&& figures) = 0;
+  virtual void ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) = 0;
   /// Wakes a blocked client (see NodeService::await()). The client may have disconnected already.
   virtual void wake(ClientToken token) = 0;
 };

@@ -34,7 +34,7 @@ void Notifications::answered(uint32_t wanted, ClientToken token, const Outcome& 
   if (found.empty()) {
     // The written key was not recorded, so all keys have to be invalidated.
     gathered_.all_keys = gathered_.all_keys || tells_keys;
-    put_off_.erase(token);
+    deferred_events_.erase(token);
     return;
   }
   Asked& asked = found.mapped();
@@ -44,7 +44,7 @@ void Notifications::answered(uint32_t wanted, ClientToken token, const Outcome& 
   }
   add_events(wanted, token, asked.events, outcome);
   if (tells_keys && asked.written) {
-    const bool is_settled = !is_unknown && outcome.strict && asked.writer.is_met_by_reads;
+    const bool is_settled = !is_unknown && outcome.strict && asked.writer.overlaps_read_quorum;
     gathered_.keys.push_back({std::move(*asked.written), asked.writer.client_id, is_settled});
   }
 }
@@ -58,10 +58,10 @@ void Notifications::add_events(uint32_t wanted, ClientToken token, const KeyEven
                                const Outcome& outcome) {
   std::vector<KeyEvent> events;
   of.add_to(&events, outcome);
-  if (auto earlier = put_off_.extract(token); !earlier.empty()) {
+  if (auto earlier = deferred_events_.extract(token); !earlier.empty()) {
     events.push_back(std::move(earlier.mapped()));
-  } else if (of.is_told_after_next() && !events.empty()) {
-    put_off_[token] = std::move(events.back());
+  } else if (of.is_deferred_event() && !events.empty()) {
+    deferred_events_[token] = std::move(events.back());
     events.pop_back();
   }
   for (KeyEvent& event : events) {

@@ -7,7 +7,7 @@
 
 #include <optional>
 #include "replication/ports/ports.h"
-#include "server/news/changes.h"
+#include "server/notifications/changes.h"
 #include "server/session/key_events.h"
 
 namespace kindred {
@@ -19,7 +19,7 @@ class Notifications {
  public:
   struct Writer {
     uint64_t client_id = 0;
-    bool is_met_by_reads = true;  // Whether every read quorum sees the write (R + W > N).
+    bool overlaps_read_quorum = true;  // Whether every read quorum sees the write (R + W > N).
   };
 
   /// Records that an operation was submitted with `token`.
@@ -31,7 +31,7 @@ class Notifications {
   /// Collects the events of one operation within a procedure.
   void note_action(uint32_t wanted, const CommandSpec& spec, const Operation& action,
                    const Outcome& outcome, uint64_t now_ms);
-  bool any_under_way() const { return !under_way_.empty() || !put_off_.empty(); }
+  bool any_in_flight() const { return !under_way_.empty() || !deferred_events_.empty(); }
   /// Returns the changes collected since the caller last cleared them.
   Changes& gathered() { return gathered_; }
 
@@ -47,8 +47,8 @@ class Notifications {
 
   std::unordered_map<ClientToken, Asked> under_way_;
   /// Events that are deferred until the command's next operation. See
-  /// KeyEvents::is_told_after_next().
-  std::unordered_map<ClientToken, KeyEvent> put_off_;
+  /// KeyEvents::is_deferred_event().
+  std::unordered_map<ClientToken, KeyEvent> deferred_events_;
   Changes gathered_;
 };
 

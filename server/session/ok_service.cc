@@ -17,8 +17,8 @@ constexpr NodeId kSelf = 0x6b696e6472656401;
 constexpr ActorId kActor = 0xac70;
 constexpr uint32_t kPartitions = 16;
 
-std::shared_ptr<ClusterDocument> make_cluster() {
-  auto cluster = std::make_shared<ClusterDocument>();
+std::shared_ptr<ClusterConfig> make_cluster() {
+  auto cluster = std::make_shared<ClusterConfig>();
   cluster->cluster_id = 1;
   cluster->epoch = 1;
   cluster->replicas = 1;
@@ -86,7 +86,7 @@ OkService::OkService(SessionHub& hub) : hub_(hub), client_(hub), cluster_(make_c
 OkService::~OkService() = default;
 
 void OkService::set_address(std::string host, uint16_t port) {
-  auto cluster = std::make_shared<ClusterDocument>(*cluster_);
+  auto cluster = std::make_shared<ClusterConfig>(*cluster_);
   cluster->members[0].client_address = {std::move(host), port};
   cluster_ = std::move(cluster);
 }
@@ -112,7 +112,7 @@ void OkService::run_queue() {
     if (next.operation.modification == Modification::kProcedure && !next.keys) {
       next.keys.emplace(*this);
       next.procedure = make_leader_procedure(
-          hub_, next.operation, [this] { hub_.run_next_turn([this] { run_queue(); }); });
+          hub_, next.operation, [this] { hub_.run_next_iteration([this] { run_queue(); }); });
     }
     Outcome outcome = next.keys ? failure(OutcomeCode::kStorageFailed) : carry_out(next.operation);
     if (next.procedure != nullptr) {
@@ -123,7 +123,7 @@ void OkService::run_queue() {
       if (status == Procedure::Status::kRetry) {
         next.procedure.reset();
         next.keys.reset();
-        return hub_.run_next_turn([this] { run_queue(); });
+        return hub_.run_next_iteration([this] { run_queue(); });
       }
       if (status == Procedure::Status::kCommit) {
         next.keys->commit();
@@ -163,7 +163,7 @@ Outcome OkService::carry_out(const Operation& operation) {
   return outcome;
 }
 
-void OkService::announce(Question question) {
+void OkService::announce(PollQuery question) {
   hub_.answer(question);
 }
 
@@ -225,18 +225,18 @@ void OkService::flush(ClientToken token, DatabaseSet databases) {
 }
 
 void OkService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
-  auto next = std::make_shared<ClusterDocument>(*cluster_);
+  auto next = std::make_shared<ClusterConfig>(*cluster_);
   std::string error = kindred::swap_databases(one, other, *cluster_, next.get());
   cluster_ = std::move(next);
   hub_.refresh();
   client_.status_done(token, std::move(error));
 }
 
-void OkService::poll(ClientToken token, Question question) {
+void OkService::poll(ClientToken token, PollQuery question) {
   client_.keys_done(token, pack_tally(hub_.answer(question)));
 }
 
-void OkService::tell_changes(Changes changes) {
+void OkService::publish_changes(Changes changes) {
   hub_.hear(changes, /*with_keys=*/false);
 }
 

@@ -38,7 +38,7 @@ class OkService final : public NodeService {
   void name_actors(ClientToken token, std::vector<ActorId> actors) override {
     client_.keys_done(token, std::vector<std::string>(actors.size(), "ok"));
   }
-  void run_aside(ClientToken token, std::function<void()> job) override {
+  void run_in_background(ClientToken token, std::function<void()> job) override {
     job();
     client_.number_done(token, 0);
   }
@@ -50,11 +50,11 @@ class OkService final : public NodeService {
   void change_ring(ClientToken token, RingRequest) override {
     client_.status_done(token, "ERR this standalone test server does not support ring changes");
   }
-  void ring_figures(ClientToken token) override { client_.ring_figures_done(token, {}); }
+  void ring_metrics(ClientToken token) override { client_.ring_metrics_done(token, {}); }
   void repair(ClientToken token, std::optional<PartitionIndex>) override {
-    client_.ring_figures_done(token, {});
+    client_.ring_metrics_done(token, {});
   }
-  void backup(ClientToken token, BackupRequest) override { client_.ring_figures_done(token, {}); }
+  void backup(ClientToken token, BackupRequest) override { client_.ring_metrics_done(token, {}); }
   void save(ClientToken token, bool) override {
     last_save_s_ = now_ms_ / 1000;
     client_.status_done(token, "");
@@ -73,17 +73,17 @@ class OkService final : public NodeService {
       const std::vector<std::string>& patterns) override;
   void visit_hubs(ClientToken token, HubVisit visit) override;
   void run_at_hubs(std::function<void(SessionHub&)> run) override { run(hub_); }
-  void poll(ClientToken token, Question question) override;
-  void announce(Question question) override;
-  void tell_changes(Changes changes) override;
+  void poll(ClientToken token, PollQuery question) override;
+  void announce(PollQuery question) override;
+  void publish_changes(Changes changes) override;
   void keep_script(std::shared_ptr<const Script>) override {}
-  void tell_script_flush() override {}
-  void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews>) override {
+  void replicate_script_flush() override {}
+  void replicate_libraries(ClientToken token, std::shared_ptr<const LibraryUpdate>) override {
     client_.status_done(token, "");
   }
   void shut_down() override { stopped_ = true; }
 
-  std::shared_ptr<const ClusterDocument> cluster() override { return cluster_; }
+  std::shared_ptr<const ClusterConfig> cluster() override { return cluster_; }
   NodeId self() override;
   std::vector<MemberStatus> member_statuses() override;
   std::vector<NodeId> first_live_holders() override;
@@ -119,7 +119,7 @@ class OkService final : public NodeService {
   uint64_t last_save_s_ = now_ms_ / 1000;
   bool ready_ = true;
   bool stopped_ = false;
-  std::shared_ptr<const ClusterDocument> cluster_;
+  std::shared_ptr<const ClusterConfig> cluster_;
   std::vector<std::pair<std::string, std::string>> directives_;
 };
 

@@ -63,7 +63,7 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
       return "TRYAGAIN overloaded, nothing was applied";
     case OutcomeCode::kNotAReplica:
       return "ERR this node holds no replica of the key";
-    case OutcomeCode::kNotWhole:
+    case OutcomeCode::kNotBootstrapped:
       return "TRYAGAIN the key's replicas are still bootstrapping, nothing was applied";
     case OutcomeCode::kQuorumTooLarge:
       return with_count("ERR a quorum of ", outcome.needed,
@@ -78,7 +78,8 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
     case OutcomeCode::kStorageFull:
       return "MISCONF the storage engine is rejecting writes: no space left, nothing was applied";
     case OutcomeCode::kStorageReadOnly:
-      return "MISCONF the storage engine is rejecting writes: its device is read-only, nothing was applied";
+      return "MISCONF the storage engine is rejecting writes: its device is read-only, nothing was "
+             "applied";
     case OutcomeCode::kWrongType:
       return "WRONGTYPE Operation against a key holding the wrong kind of value";
     case OutcomeCode::kNotAnInteger:
@@ -93,7 +94,8 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
       return "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
     case OutcomeCode::kRecordTooLarge:
       return "ERR a write may not exceed " + std::to_string(kRecordBytesMax) +
-             " bytes, including all siblings of its keys (a fixed limit; see max-siblings and proto-max-bulk-len), nothing was applied";
+             " bytes, including all siblings of its keys (a fixed limit; see max-siblings and "
+             "proto-max-bulk-len), nothing was applied";
     case OutcomeCode::kNoRoomForRecord:
       return "MISCONF no space left for a value this large: it must leave 5 % or 256 MB of the "
              "disk under 'dir' free, whichever is less; nothing was applied";
@@ -103,7 +105,8 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
       return "ERR the key would have more than " + std::to_string(kElementsMax) +
              " elements, nothing was applied";
     case OutcomeCode::kKeyMoves:
-      return "TRYAGAIN the key is being moved after a KEYSPACE TOGETHER change, nothing was applied";
+      return "TRYAGAIN the key is being moved after a KEYSPACE TOGETHER change, nothing was "
+             "applied";
     case OutcomeCode::kKeyInDoubt:
       return "TRYAGAIN a key is locked by a transaction whose coordinator is unreachable, nothing "
              "was applied";
@@ -114,7 +117,8 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
       return busy_error(outcome.code == OutcomeCode::kBusyFunction);
     case OutcomeCode::kConflict:
       return "CONFLICT the key has " + std::to_string(outcome.seen) +
-             " versions that the application must resolve, nothing was applied; read them with DGET, then replace them with DPUT and the returned context";
+             " versions that the application must resolve, nothing was applied; read them with "
+             "DGET, then replace them with DPUT and the returned context";
   }
   return "ERR internal error";
 }

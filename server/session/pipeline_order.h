@@ -23,7 +23,7 @@ class PipelineOrder {
     /// Whether later procedures must not name this one as their predecessor.
     bool ends_chain = false;
     bool is_confined = false;  // Whether the procedure is expected to use only its declared keys.
-    bool is_barrier = false;  // Whether all later commands must wait for this procedure to end.
+    bool is_barrier = false;   // Whether all later commands must wait for this procedure to end.
     /// Whether to wake the task once all earlier commands have been answered.
     bool awaits_head = false;
   };

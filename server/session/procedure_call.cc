@@ -137,12 +137,12 @@ void ProcedureCall::send(Call& call) {
                        with_texts = resend_deadline_ms_ != 0 || bytes >= kLargeValueBytes] {
     *encoded = Value::taken(encode_procedure(input->request, with_texts));
   };
-  if (bytes < kAsideBytesMin) {
+  if (bytes < kBackgroundBytesMin) {
     encode();
     return submit(call);
   }
   next_ = &ProcedureCall::submit;
-  call.run_aside(encode);
+  call.run_in_background(encode);
 }
 
 void ProcedureCall::submit(Call& call) {
@@ -325,7 +325,7 @@ void ProcedureCall::continue_as_first(Call& call, Continuation next) {
   next_ = next;
   session_.order().make_barrier(call.slot().procedure);
   if (session_.is_first(call.sequence())) {
-    call.wait_turn();
+    call.yield_task();
   } else {
     call.slot().procedure.awaits_head = true;
   }
@@ -357,7 +357,7 @@ void ProcedureCall::resume_locally(Call& call) {
   local_->take_verdict(abort_reason(local_->running_ms()));
   const CommandRunner::Progress progress = local_->resume();
   if (progress == CommandRunner::Progress::kLacksRunner) {
-    return call.wait_turn();  // Waiting is safe because a local run holds no locks.
+    return call.yield_task();  // Waiting is safe because a local run holds no locks.
   }
   if (progress != CommandRunner::Progress::kEnded) {
     return;

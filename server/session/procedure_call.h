@@ -75,7 +75,7 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   SessionHub& hub_;
   std::shared_ptr<Input> input_;
   std::optional<KeyName> key_;  // The key that determines the home partition.
-  Footprint footprint_;  // Its key name is valid only during construction.
+  Footprint footprint_;         // Its key name is valid only during construction.
   bool is_exclusive_;
   uint64_t write_order_;
   Continuation next_ = nullptr;  // The method that number_done() calls.

@@ -54,7 +54,7 @@ bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_o
   if ((hub.wanted_changes() & kWantChangedKeys) != 0) {
     changes.all_keys |= (request.wanted_changes & kWantChangedKeys) == 0;
     for (KeyName& key : result->keys) {
-      const bool is_settled = hub.is_met_by_reads(
+      const bool is_settled = hub.overlaps_read_quorum(
           procedure_operation(hub.layout().client_key(key.database, key.name), {}));
       changes.keys.push_back({std::move(key.name), call.session().info().id, is_settled});
     }
@@ -118,12 +118,12 @@ void ReplayTask::replay(Call& call, std::vector<CommandResult> results, bool as_
       const std::vector<std::string_view> args(traced.args.begin(), traced.args.end());
       call.session().note_script_call(*traced.spec, args, traced.database, traced.is_denied);
       if (publishes(*traced.spec) && !traced.is_denied) {
-        Question message{
-            Question::Kind::kPublish, traced.spec->id == CommandId::kSpublish, {traced.args[1]}};
+        PollQuery message{
+            PollQuery::Kind::kPublish, traced.spec->id == CommandId::kSpublish, {traced.args[1]}};
         message.add_message(args[2]);
         ++unpublished_;
         publishers_.push_back(static_cast<size_t>(&result - results_.data()));
-        call.ask_service([&](NodeService& service, ClientToken token) {
+        call.call_service([&](NodeService& service, ClientToken token) {
           service.poll(token, std::move(message));
         });
       }

@@ -187,7 +187,7 @@ std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
   for (const WatchedKey& key : request.watched) {
     writer.u8(key.database);
     writer.sized(key.name);
-    writer.u64(key.witness);
+    writer.u64(key.version_fingerprint);
   }
   write_key_names(writer, request.migrated);
   writer.varint(arg_count);

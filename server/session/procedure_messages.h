@@ -9,7 +9,7 @@
 
 #include "protocol/resp/writer.h"
 #include "replication/ports/operation.h"
-#include "server/news/changes.h"
+#include "server/notifications/changes.h"
 #include "server/session/script_request.h"
 #include "server/session/watches.h"
 
@@ -37,9 +37,9 @@ struct ProcedureRequest {
   uint64_t id = 0;
   /// The request runs only if the leader has completed the one with this id. 0 means no condition.
   uint64_t predecessor = 0;
-  uint64_t layout_digest = 0;  // The KeyLayout::digest() of the client's node.
+  uint64_t layout_digest = 0;   // The KeyLayout::digest() of the client's node.
   uint32_t wanted_changes = 0;  // A bit mask of the changes to report; see kWantChangedKeys.
-  uint32_t seed = 0;  // The seed for math.random.
+  uint32_t seed = 0;            // The seed for math.random.
   bool is_first = false;  // Whether all earlier commands of the connection have been answered.
   /// Whether all unanswered commands of the connection are predecessors of this request. If so, it
   /// may use partitions that it did not declare.
@@ -94,8 +94,8 @@ struct ProcedureResult {
     /// answered.
     kResend,
     kKeysMigrate,  // The request must be sent again after `keys` have been migrated.
-    kRefused,  // The request cannot run atomically; see `error`.
-    kFlushes,  // A script calls FLUSHDB or a similar command, which cannot be rolled back.
+    kRefused,      // The request cannot run atomically; see `error`.
+    kFlushes,      // A script calls FLUSHDB or a similar command, which cannot be rolled back.
     /// A run at the client's node has accessed `keys` and must move to their leader. This status is
     /// never sent over the network.
     kNeedsLeader,

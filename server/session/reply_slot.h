@@ -37,15 +37,15 @@ struct ReplySlot {
   /// The task of a procedure that fell back to non-atomic execution. It still owns the arguments.
   std::unique_ptr<Task> replaced_task;
   std::unique_ptr<Task> task;  // Set for a command that runs as a task.
-  int64_t number = 0;  // A value that the handler passes to its renderer.
-  uint32_t timeout_ms = 0;  // The timeout to report in errors, or 0 for the configured one.
-  uint16_t flags = 0;  // Flags that the handler passes to its renderer.
-  bool ready = false;  // Whether the reply has been written.
-  bool suppressed = false;  // Whether CLIENT REPLY OFF or SKIP discards the reply.
+  int64_t number = 0;          // A value that the handler passes to its renderer.
+  uint32_t timeout_ms = 0;     // The timeout to report in errors, or 0 for the configured one.
+  uint16_t flags = 0;          // Flags that the handler passes to its renderer.
+  bool ready = false;          // Whether the reply has been written.
+  bool suppressed = false;     // Whether CLIENT REPLY OFF or SKIP discards the reply.
   PipelineOrder::Entry procedure;
   uint64_t started_us = 0;
   std::string shown;  // The arguments, saved for SLOWLOG while the command is in flight.
-  std::string key;  // The key, if the renderer needs it to encode a causal context.
+  std::string key;    // The key, if the renderer needs it to encode a causal context.
   ReplyBuffer early;  // Holds the reply while earlier replies are still pending.
   std::unique_ptr<LargeReplies> early_large;  // The large values of `early`, or null.
 };

@@ -10,10 +10,10 @@ struct RingRequest {
   enum Kind : uint8_t { kJoin, kLeave, kRemove, kReplace, kCommit, kClear };
 
   Kind kind = kCommit;
-  std::string node;  // A node's name, host:peerport or id. Empty means this node.
+  std::string node;         // A node's name, host:peerport or id. Empty means this node.
   std::string replacement;  // The new node's host:peerport, for kReplace.
-  bool now = false;  // Whether to commit the change immediately instead of staging it.
-  bool force = false;  // Whether kRemove may proceed without a majority.
+  bool now = false;         // Whether to commit the change immediately instead of staging it.
+  bool force = false;       // Whether kRemove may proceed without a majority.
 };
 
 }  // namespace kindred

@@ -26,13 +26,13 @@ bool is_among(std::span<const NodeId> nodes, NodeId node) {
 
 }  // namespace
 
-void RingFigures::add(const RingFigures& other) {
+void RingMetrics::add(const RingMetrics& other) {
   transfers.insert(transfers.end(), other.transfers.begin(), other.transfers.end());
   repairs.insert(repairs.end(), other.repairs.begin(), other.repairs.end());
   copies += other.copies;
   data_bytes += other.data_bytes;
-  for (const HintFigure& theirs : other.hints) {
-    const auto ours = std::find_if(hints.begin(), hints.end(), [&](const HintFigure& figure) {
+  for (const HintSummary& theirs : other.hints) {
+    const auto ours = std::find_if(hints.begin(), hints.end(), [&](const HintSummary& figure) {
       return figure.target == theirs.target;
     });
     if (ours == hints.end()) {
@@ -89,20 +89,20 @@ void write_preference_list(ReplyWriter& reply, const RingView& view, PartitionIn
     reply.array(0);
     return;
   }
-  const ClusterDocument& cluster = *view.cluster;
+  const ClusterConfig& cluster = *view.cluster;
   struct Listed {
     NodeId node;
     std::string_view role;
   };
   std::vector<Listed> listed;
-  const std::span<const NodeId> primaries = cluster.serving_owners(partition);
+  const std::span<const NodeId> primaries = cluster.serving_replicas(partition);
   for (const NodeId node : primaries) {
     listed.push_back({node, "primary"});
   }
   if (const Move* move = cluster.find_move(partition); move != nullptr) {
     const bool reads_old = move->phase == MovePhase::kReadOld;
     const std::span<const NodeId> others =
-        reads_old ? std::span<const NodeId>(move->new_owners) : cluster.ring.owners(partition);
+        reads_old ? std::span<const NodeId>(move->new_replicas) : cluster.ring.owners(partition);
     for (const NodeId node : others) {
       if (!is_among(primaries, node)) {
         listed.push_back({node, reads_old ? "arriving" : "departing"});

@@ -15,7 +15,7 @@ class Call;
 
 /// A snapshot of the ring, from which commands build their replies.
 struct RingView {
-  const ClusterDocument* cluster = nullptr;  // Null if the node has not joined a cluster.
+  const ClusterConfig* cluster = nullptr;  // Null if the node has not joined a cluster.
   NodeId self = 0;
   std::vector<MemberStatus> statuses;
   uint64_t mono_ms = 0;  // The monotonic time of the snapshot.
@@ -46,7 +46,7 @@ struct RingStatusFacts {
 /// Writes the reply to RING STATUS, an array that contains one map.
 void write_ring_status(ReplyWriter& reply, const RingView& view, const RingStatusFacts& facts);
 /// Returns the total number of hints for all target nodes.
-uint64_t hint_count(const RingFigures& figures);
+uint64_t hint_count(const RingMetrics& metrics_snapshot);
 
 void write_text_field(ReplyWriter& reply, std::string_view name, std::string_view value);
 void write_number_field(ReplyWriter& reply, std::string_view name, uint64_t value);

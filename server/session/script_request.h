@@ -19,8 +19,8 @@ inline constexpr size_t kFirstScriptKey = 3;
 /// The code that an EVAL or FCALL runs. It may travel without its text, so the leader looks up
 /// `script` or `library` by the digest. The views point into these two or into the encoded request.
 struct ScriptRequest {
-  std::string_view sha;  // The SHA-1 digest of the script or library.
-  std::string_view body;  // The source code, or empty if it was not sent.
+  std::string_view sha;       // The SHA-1 digest of the script or library.
+  std::string_view body;      // The source code, or empty if it was not sent.
   std::string_view function;  // The function name, or empty for a script.
   size_t key_count = 0;
   bool reads_only = false;

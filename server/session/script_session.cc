@@ -49,9 +49,9 @@ void ScriptSession::pop_slot() {
   session_.slots_.pop();
 }
 
-void ScriptSession::select(uint8_t database, bool is_of_lua) {
+void ScriptSession::select(uint8_t database, bool is_lua_call) {
   session_.database_ = database;
-  session_.is_of_lua_ = is_of_lua;
+  session_.is_lua_call_ = is_lua_call;
 }
 
 void ScriptSession::run(const CommandSpec& spec, std::span<const std::string_view> args,
@@ -106,7 +106,7 @@ bool ScriptSession::poll() {
 }
 
 bool ScriptSession::detach_bulk(std::string_view bytes) {
-  if (!session_.is_in_procedure_ || session_.is_of_lua_) {
+  if (!session_.is_in_procedure_ || session_.is_lua_call_) {
     return false;
   }
   bulks_.push_back({session_.writer_.size(), Value::kept(bytes)});

@@ -37,7 +37,7 @@ class ScriptSession {
   [[nodiscard]] bool end();
 
   /// Sets the database, and whether Lua calls the following commands.
-  void select(uint8_t database, bool is_of_lua);
+  void select(uint8_t database, bool is_lua_call);
   Session& session() { return session_; }
 
   /// Starts a command with `handler`. The arguments must stay valid until poll() returns true.

@@ -30,14 +30,14 @@ const CommandSpec* find_spec(std::span<const std::string_view> args) {
 }
 
 /// Returns whether the command runs immediately inside MULTI instead of being queued.
-bool breaks_queue(CommandId id) {
+bool bypasses_queue(CommandId id) {
   return id == CommandId::kExec || id == CommandId::kDiscard || id == CommandId::kMulti ||
          id == CommandId::kQuit || id == CommandId::kReset || id == CommandId::kWatch;
 }
 
 /// Returns whether a subscribed RESP2 connection may run the command. Other replies could not be
 /// distinguished from pub/sub messages.
-bool fits_listening(CommandId id) {
+bool is_allowed_while_subscribed(CommandId id) {
   switch (id) {
     case CommandId::kSubscribe:
     case CommandId::kPsubscribe:
@@ -55,7 +55,7 @@ bool fits_listening(CommandId id) {
 }
 
 /// Returns whether the reply may contain stored data, whose size is not known in advance.
-bool may_answer_at_length(const CommandSpec& spec, std::span<const std::string_view> args) {
+bool may_have_large_reply(const CommandSpec& spec, std::span<const std::string_view> args) {
   switch (spec.id) {
     case CommandId::kExec:
     case CommandId::kGetdel:
@@ -115,7 +115,7 @@ Session::~Session() = default;
 void Session::reset() {
   transaction_.clear();
   watches_.clear();
-  stop_listening();
+  unsubscribe_all();
   hub_.tracking().stop(*this);
   select(0);
   set_resp_version(RespVersion::kResp2);
@@ -147,8 +147,8 @@ void Session::process() {
     return;
   }
   hub_.refresh();
-  if (document_changes_ != hub_.document_changes()) [[unlikely]] {
-    forget_places();
+  if (config_changes_ != hub_.config_changes()) [[unlikely]] {
+    refresh_routes();
   }
   info_.last_active_ms = hub_.now_ms();
   const auto begin = std::chrono::steady_clock::now();
@@ -158,7 +158,7 @@ void Session::process() {
   }
   keep_last_written_key();
   const auto spent = std::chrono::steady_clock::now() - begin;
-  hub_.share_out_time(
+  hub_.distribute_time(
       static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::nanoseconds>(spent).count()));
   changed();
 }
@@ -166,24 +166,24 @@ void Session::process() {
 /// Executes commands. Returns false if the session stalled with commands left to execute.
 bool Session::run() {
   while (!closing_ || transaction_.running()) {
-    if (is_held_ || yields_) {
+    if (is_login_delayed_ || yields_) {
       return false;
     }
     if (arguments_are_held()) {
       return false;
     }
     if (transaction_.running()) {
-      if (is_held_up() || !run_transaction()) {
+      if (is_behind_barrier() || !run_transaction()) {
         return false;
       }
     } else if (batch_next_ == batch_.size()) {
-      if (has_had_its_turn()) {
+      if (yield_if_over_budget()) {
         return false;
       }
       if (!parse_batch() && !take_waiting_input()) {
         return true;
       }
-    } else if (is_held_up() || !execute_next()) {
+    } else if (is_behind_barrier() || !execute_next()) {
       return false;
     }
   }
@@ -202,7 +202,7 @@ bool Session::arguments_are_held() {
 
 /// Returns whether a barrier command such as FLUSHALL or CONFIG SET is in flight. Later commands
 /// must wait for it.
-bool Session::is_held_up() {
+bool Session::is_behind_barrier() {
   if (slots_.empty()) {
     return false;
   }
@@ -236,7 +236,7 @@ bool Session::parse_batch() {
   while (batch_.size() < batch_max && (status = parser_.next(request)) == ParseStatus::kRequest) {
     add_to_batch(request.args);
   }
-  turn_requests_ += batch_.size();
+  requests_since_yield_ += batch_.size();
   return status;
 }
 
@@ -265,9 +265,9 @@ bool Session::has_room() const {
 
 /// A reply's size is unknown until it arrives, so the sizes of recent replies determine how many
 /// commands with potentially large replies may be in flight.
-bool Session::has_room_for_answer(const CommandSpec& spec,
-                                  std::span<const std::string_view> args) const {
-  return slots_.size() < long_replies_ || !may_answer_at_length(spec, args);
+bool Session::has_reply_capacity(const CommandSpec& spec,
+                                 std::span<const std::string_view> args) const {
+  return slots_.size() < long_replies_ || !may_have_large_reply(spec, args);
 }
 
 /// Executes the next parsed request. Returns false if it has to be retried later.
@@ -284,7 +284,7 @@ bool Session::has_room_for_answer(const CommandSpec& spec,
     return false;
   }
   if (!refuse(spec, args)) {
-    if (transaction_.queueing() && !breaks_queue(spec->id)) {
+    if (transaction_.queueing() && !bypasses_queue(spec->id)) {
       queue(*spec, args);
     } else if (!execute(*spec, args, parsed.has_key ? &parsed.key : nullptr, spec->run)) {
       return false;
@@ -309,7 +309,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
   } else if ((!may_do_everything_ && refuse_access(*spec, args)) ||
              (is_limited_ && refuse_over_limit(*spec, args))) {
     return true;
-  } else if (only_listens() && !fits_listening(spec->id)) {
+  } else if (is_in_subscriber_mode() && !is_allowed_while_subscribed(spec->id)) {
     reject(spec, "ERR Can't execute '" + std::string(spec->name) +
                      "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
                      "in this context");
@@ -368,7 +368,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
 /// Starts a command. Returns false, without side effects, if it must wait for commands in flight.
 bool Session::execute(const CommandSpec& spec, std::span<const std::string_view> args,
                       const KeyRef* key, CommandHandler handler) {
-  if (!has_room_for_answer(spec, args) ||
+  if (!has_reply_capacity(spec, args) ||
       (hub_.settings().strict_pipeline_order && !slots_.empty())) {
     return false;
   }
@@ -380,7 +380,7 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
     }
   }
   if ((spec.needs_cluster || spec.id == CommandId::kExec) && hub_.is_full_for(*this)) {
-    hub_.wait_for_room(*this);
+    hub_.wait_for_capacity(*this);
     return false;
   }
   const bool skipped = skip_reply_;
@@ -442,9 +442,9 @@ void Session::skip_next_reply() {
 
 // --- responses from the service ---
 
-void Session::note_asked() {
+void Session::count_request() {
   ++asked_;
-  hub_.note_asked();
+  hub_.count_request();
 }
 
 template <typename Tell>
@@ -477,7 +477,8 @@ void Session::operation_done(const TokenParts& token, Outcome& outcome) {
   if (!outcome.strict && !watches_.empty()) [[unlikely]] {
     // The client may have read an older value than WATCH saw. A wrong fingerprint makes EXEC fail.
     const WatchedKey first = watches_.take().front();
-    watches_.add(hub_.layout().client_key(first.database, first.name), first.witness + 1);
+    watches_.add(hub_.layout().client_key(first.database, first.name),
+                 first.version_fingerprint + 1);
   }
   if (last_write_ == token && !outcome.dot.is_zero()) {
     last_written_dot_ = outcome.dot;
@@ -514,12 +515,13 @@ void Session::status_done(const TokenParts& token, std::string& error) {
   answered(token, [&](Call& call, ReplySlot& slot) { slot.task->status_done(call, error); });
 }
 
-void Session::ring_figures_done(const TokenParts& token, RingFigures& figures) {
-  answered(token,
-           [&](Call& call, ReplySlot& slot) { slot.task->ring_figures_done(call, figures); });
+void Session::ring_metrics_done(const TokenParts& token, RingMetrics& metrics_snapshot) {
+  answered(token, [&](Call& call, ReplySlot& slot) {
+    slot.task->ring_metrics_done(call, metrics_snapshot);
+  });
 }
 
-void Session::tell_waiter(const std::function<void(Waiter&, Call&)>& tell) {
+void Session::notify_waiter(const std::function<void(Waiter&, Call&)>& tell) {
   if (waiter_ != nullptr) {
     const TokenParts own{id_, slots_.head() & (kSlotsMax - 1), 0};
     answered(own, [&](Call& call, ReplySlot&) { tell(*waiter_, call); });
@@ -577,7 +579,7 @@ size_t Session::memory_bytes() const {
          pushed_.capacity_bytes() + pushed_large_.memory_bytes() + undelivered_bytes_ +
          slots_.capacity_bytes() + order_.bytes() + batch_.capacity() * sizeof(ParsedRequest) +
          batch_args_.capacity() * sizeof(std::string_view) + transaction_.queued_bytes() +
-         listened().memory_bytes() +
+         subscriptions().memory_bytes() +
          (tracker_ != nullptr ? tracker_->prefix_bytes + tracker_->waiting_bytes : 0);
 }
 

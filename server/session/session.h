@@ -33,7 +33,7 @@ class SessionHub;
 class StoreOverlay;
 class Users;
 struct Footprint;
-struct RingFigures;
+struct RingMetrics;
 struct SessionSettings;
 struct Tracker;
 
@@ -85,8 +85,8 @@ class Session final : private LargeBulkSender {
   /// Returns the next chunk of bytes to send. The view is valid until process(), consumed() or any
   /// response from the service.
   std::string_view output() const {
-    return killed_ || is_held_ ? std::string_view()
-                               : large_replies_.next(writer_.view(), sent_bytes_);
+    return killed_ || is_login_delayed_ ? std::string_view()
+                                        : large_replies_.next(writer_.view(), sent_bytes_);
   }
   void consumed(size_t size);
   /// These return the size of the large value that is being sent or received, or 0 if there is
@@ -113,11 +113,11 @@ class Session final : private LargeBulkSender {
   void shrink_idle();
   /// Returns whether the session accepts no more input and is only finishing its replies.
   bool is_ending() const { return closing_ || input_ended_; }
-  /// Makes the hub call look_after() once a second until it returns false.
+  /// Makes the hub call run_maintenance() once a second until it returns false.
   void watch();
   /// Frees unused memory, and closes the connection if it has exceeded the soft output limit for
   /// too long or does not read its final replies. Returns whether the session needs further checks.
-  bool look_after();
+  bool run_maintenance();
   /// Closes the connection once the pending output has been sent.
   void start_close(std::string_view reason);
   /// Closes the connection and discards the pending output.
@@ -157,9 +157,9 @@ class Session final : private LargeBulkSender {
                           std::span<const std::string_view> args);
   /// Returns whether this is an internal session of a script or procedure. Its commands never block
   /// on keys.
-  bool is_of_script() const { return script_ != nullptr; }
+  bool is_internal() const { return script_ != nullptr; }
   /// Returns whether the current command was called by Lua rather than sent or queued by a client.
-  bool is_of_lua() const { return is_of_lua_; }
+  bool is_lua_call() const { return is_lua_call_; }
   /// Returns whether the session's commands are part of an atomic procedure.
   bool is_in_procedure() const { return is_in_procedure_; }
   /// The uncommitted changes that SCAN and DBSIZE have to show. It is null outside a procedure.
@@ -223,18 +223,18 @@ class Session final : private LargeBulkSender {
   /// The command's task owns the waiter.
   void set_waiter(Waiter* waiter) { waiter_ = waiter; }
   /// Returns whether the client is blocked on keys.
-  bool is_waiting() const { return awaits_ms_ != 0; }
+  bool is_waiting() const { return wait_timer_ms_ != 0; }
   /// Returns whether the client closed its input while blocked. It then counts as disconnected, and
   /// its remaining blocking commands must not pop any elements.
-  bool has_left_a_wait() const { return has_left_a_wait_; }
-  void note_left_a_wait() { has_left_a_wait_ = true; }
+  bool has_abandoned_wait() const { return has_abandoned_wait_; }
+  void mark_wait_abandoned() { has_abandoned_wait_ = true; }
   /// Calls the function with the current waiter. Does nothing if no command is blocked.
-  void tell_waiter(const std::function<void(Waiter&, Call&)>& tell);
+  void notify_waiter(const std::function<void(Waiter&, Call&)>& tell);
   // These methods manage pub/sub and MONITOR. Push messages are sent between replies, never inside
   // one.
-  const ListenedNames& listened() const;
-  void listen(ListenKind kind, std::string_view name);
-  void listen_no_more(ListenKind kind, std::string_view name);
+  const Subscriptions& subscriptions() const;
+  void listen(SubscriptionKind kind, std::string_view name);
+  void unsubscribe(SubscriptionKind kind, std::string_view name);
   bool monitors() const { return monitors_; }
   void start_monitoring();
   /// Returns the CLIENT TRACKING state, which the hub owns, or null if tracking is off.
@@ -297,15 +297,15 @@ class Session final : private LargeBulkSender {
   TokenParts token_of(uint32_t sequence, uint32_t part) const {
     return {id_, sequence & (kSlotsMax - 1), part};
   }
-  void note_asked();
+  void count_request();
   bool run();
   bool arguments_are_held();
-  bool is_held_up();
+  bool is_behind_barrier();
   CommandHandler route(const CommandSpec& spec, std::span<const std::string_view> args);
   bool may_pipeline(const Footprint& footprint) const;
   bool may_pipeline_script_or_exec(const CommandSpec& spec,
                                    std::span<const std::string_view> args) const;
-  void forget_places();
+  void refresh_routes();
   bool run_transaction();
   void end_transaction();
   void start_segment();
@@ -317,13 +317,13 @@ class Session final : private LargeBulkSender {
   void add_to_batch(std::span<const std::string_view> args);
   void refuse_protocol(ParseStatus status);
   bool take_waiting_input();
-  bool has_had_its_turn();
+  bool yield_if_over_budget();
   bool reads_ahead() const { return stalled_ || !waiting_input_.empty(); }
   bool output_is_full() const;
   bool has_room() const;
-  bool listens() const { return monitors_ || !listened().empty(); }
+  bool listens() const { return monitors_ || !subscriptions().empty(); }
   std::string described() const;
-  bool has_room_for_answer(const CommandSpec& spec, std::span<const std::string_view> args) const;
+  bool has_reply_capacity(const CommandSpec& spec, std::span<const std::string_view> args) const;
   bool execute_next();
   bool refuse(const CommandSpec* spec, std::span<const std::string_view> args);
   bool refuse_in_transaction(const CommandSpec& spec, std::span<const std::string_view> args);
@@ -335,7 +335,7 @@ class Session final : private LargeBulkSender {
                    std::string_view context);
   void set_user(std::shared_ptr<const User> user, bool authenticated);
   void end_for_user(std::string_view reason);
-  void release_hold();
+  void end_login_delay();
   void reject(const CommandSpec* spec, std::string_view text);
   void queue(const CommandSpec& spec, std::span<const std::string_view> args);
   bool execute(const CommandSpec& spec, std::span<const std::string_view> args, const KeyRef* key,
@@ -351,9 +351,10 @@ class Session final : private LargeBulkSender {
   void note_latency(const ReplySlot& slot, std::span<const std::string_view> args);
   void note_slow(const ReplySlot& slot, std::span<const std::string_view> args, uint64_t took_us);
   void show_to_monitors(const CommandSpec& spec, std::span<const std::string_view> args);
-  void stop_listening();
-  bool only_listens() const {
-    return listened_ != nullptr && !listened_->empty() && resp_version() == RespVersion::kResp2;
+  void unsubscribe_all();
+  bool is_in_subscriber_mode() const {
+    return subscriptions_ != nullptr && !subscriptions_->empty() &&
+           resp_version() == RespVersion::kResp2;
   }
   void changed();
   void keep_last_written_key() {
@@ -371,7 +372,7 @@ class Session final : private LargeBulkSender {
   void keys_done(const TokenParts& token, std::vector<std::string>& keys);
   void text_done(const TokenParts& token, std::string& text);
   void status_done(const TokenParts& token, std::string& error);
-  void ring_figures_done(const TokenParts& token, RingFigures& figures);
+  void ring_metrics_done(const TokenParts& token, RingMetrics& metrics_snapshot);
   void woken(const TokenParts& token);
 
   SessionHub& hub_;
@@ -384,16 +385,17 @@ class Session final : private LargeBulkSender {
   std::vector<ParsedRequest> batch_;
   std::vector<std::string_view> batch_args_;
   size_t batch_next_ = 0;
-  size_t turn_requests_ = 0;  // The number of requests handled since the session last yielded.
+  size_t requests_since_yield_ =
+      0;                      // The number of requests handled since the session last yielded.
   InputQueue waiting_input_;  // Input that has not been passed to the parser yet.
   Transaction transaction_;
   Watches watches_;
 
-  ReplyWriter writer_;  // Holds the output buffer.
-  size_t sent_bytes_ = 0;  // How much of the output buffer has been sent.
+  ReplyWriter writer_;          // Holds the output buffer.
+  size_t sent_bytes_ = 0;       // How much of the output buffer has been sent.
   LargeReplies large_replies_;  // The large values to interleave with the output buffer.
-  size_t reply_mark_ = 0;  // The buffer offset of the reply that is being written.
-  size_t early_bytes_ = 0;  // The size of finished replies that wait for earlier ones.
+  size_t reply_mark_ = 0;       // The buffer offset of the reply that is being written.
+  size_t early_bytes_ = 0;      // The size of finished replies that wait for earlier ones.
   /// The current limit on commands in flight that may have large replies. See
   /// SessionSettings::long_replies_first.
   uint32_t long_replies_ = 0;
@@ -404,21 +406,21 @@ class Session final : private LargeBulkSender {
   ReplySlots slots_;
   PipelineOrder order_;
   /// The hub's count of configuration changes when keys were last mapped to partitions.
-  uint64_t document_changes_ = 0;
+  uint64_t config_changes_ = 0;
   /// Whether commands that were routed under an older configuration may be in flight.
   bool has_stale_routes_ = false;
   uint32_t asked_ = 0;  // The number of outstanding service requests.
   Waiter* waiter_ = nullptr;
-  uint64_t awaits_ms_ = 0;  // The timer set by SessionHub::await_time(), or 0 if not blocked.
+  uint64_t wait_timer_ms_ = 0;  // The timer set by SessionHub::await_time(), or 0 if not blocked.
 
   // These are set in an internal session, which runs the commands of scripts and procedures.
   ScriptSession* script_ = nullptr;  // Invalid once the session is closed.
   bool is_in_procedure_ = false;
-  bool is_of_lua_ = false;
+  bool is_lua_call_ = false;
   uint64_t script_began_ms_ = 0;
 
-  std::unique_ptr<ListenedNames> listened_;  // Null until the first subscription.
-  ReplyBuffer pushed_;  // Push messages that wait for the current reply to be finished.
+  std::unique_ptr<Subscriptions> subscriptions_;  // Null until the first subscription.
+  ReplyBuffer pushed_;         // Push messages that wait for the current reply to be finished.
   LargeReplies pushed_large_;  // The large values of `pushed_`.
   /// Receives large values while a push message is being written. It is null otherwise.
   LargeReplies* pushes_large_to_ = nullptr;
@@ -441,25 +443,25 @@ class Session final : private LargeBulkSender {
   bool skip_reply_ = false;
   bool authenticated_ = true;
   bool may_do_everything_ = true;  // Lets unrestricted users skip the ACL check.
-  bool is_limited_ = false;  // Whether the user has rate limits.
-  bool is_held_ = false;  // Whether the session is delayed after a wrong password.
-  uint8_t wrong_passwords_ = 0;  // The number of consecutive failed logins.
+  bool is_limited_ = false;        // Whether the user has rate limits.
+  bool is_login_delayed_ = false;  // Whether the session is delayed after a wrong password.
+  uint8_t wrong_passwords_ = 0;    // The number of consecutive failed logins.
   bool reply_open_ = false;
   uint32_t open_sequence_ = 0;
   bool reads_on_ = false;  // Set by read_on() until the command replies.
-  bool stalled_ = false;  // Whether execution waits for a response or for output to drain.
-  bool yields_ = false;  // Whether the session has yielded to other clients.
+  bool stalled_ = false;   // Whether execution waits for a response or for output to drain.
+  bool yields_ = false;    // Whether the session has yielded to other clients.
   bool evictable_ = true;
-  bool watched_ = false;  // Whether the hub checks this session once a second.
+  bool watched_ = false;      // Whether the hub checks this session once a second.
   bool input_ended_ = false;  // Whether the client has closed its sending side.
-  bool closing_ = false;  // Whether the session has stopped executing commands.
+  bool closing_ = false;      // Whether the session has stopped executing commands.
   bool killed_ = false;
-  bool closed_ = false;  // Whether the client has disconnected. Responses may still be due.
-  bool changed_ = false;  // Whether the session is in the hub's `changed_` list.
+  bool closed_ = false;        // Whether the client has disconnected. Responses may still be due.
+  bool changed_ = false;       // Whether the session is in the hub's `changed_` list.
   bool resume_noted_ = false;  // Whether the session is in the hub's `to_resume_` list.
-  bool waits_for_room_ = false;
+  bool waits_for_capacity_ = false;
   bool waits_for_pause_end_ = false;
-  bool has_left_a_wait_ = false;
+  bool has_abandoned_wait_ = false;
 };
 
 }  // namespace kindred

@@ -74,10 +74,10 @@ void Session::update_user(const Users& users, bool end_changed) {
     end_for_user("its ACL user was deleted or reloaded with different rules");
     return;
   }
-  for (const ListenKind kind :
-       {ListenKind::kChannel, ListenKind::kPattern, ListenKind::kShardChannel}) {
-    for (const std::string& name : listened().of(kind)) {
-      if (!now->may_listen(name, kind == ListenKind::kPattern)) {
+  for (const SubscriptionKind kind :
+       {SubscriptionKind::kChannel, SubscriptionKind::kPattern, SubscriptionKind::kShardChannel}) {
+    for (const std::string& name : subscriptions().of(kind)) {
+      if (!now->may_subscribe(name, kind == SubscriptionKind::kPattern)) {
         end_for_user("its ACL user lost access to a subscribed channel");
         return;
       }
@@ -184,8 +184,8 @@ void Session::note_wrong_password() {
   }
   wrong_passwords_ =
       static_cast<uint8_t>(std::min<uint32_t>(wrong_passwords_ + 1U, kWrongPasswordsMax));
-  is_held_ = true;
-  hub_.note_held(*this, uint64_t{hub_.settings().login_delay_ms} * wrong_passwords_);
+  is_login_delayed_ = true;
+  hub_.schedule_login_delay(*this, uint64_t{hub_.settings().login_delay_ms} * wrong_passwords_);
   // The socket is not used during the delay, so a disconnect would go unnoticed while the client's
   // buffered attempts keep failing.
   if (wrong_passwords_ == kWrongPasswordsMax && login_needed()) {
@@ -194,8 +194,8 @@ void Session::note_wrong_password() {
   }
 }
 
-void Session::release_hold() {
-  is_held_ = false;
+void Session::end_login_delay() {
+  is_login_delayed_ = false;
   hub_.note_stall_ended(*this);
   changed();
 }

@@ -9,7 +9,7 @@ namespace kindred {
 
 namespace {
 /// A session yields to other clients after this many requests.
-constexpr size_t kRequestsPerTurn = 1024;
+constexpr size_t kRequestsPerYield = 1024;
 }  // namespace
 
 void Session::commit(size_t size) {
@@ -31,8 +31,8 @@ void Session::commit(size_t size) {
 void Session::parse_ahead(std::vector<KeyRef>* keys) {
   const bool is_idle =
       !stalled_ && slots_.empty() && batch_next_ == batch_.size() && !transaction_.running();
-  if (is_idle && !closing_ && !killed_ && !is_held_ && turn_requests_ < kRequestsPerTurn &&
-      document_changes_ == hub_.document_changes()) {
+  if (is_idle && !closing_ && !killed_ && !is_login_delayed_ &&
+      requests_since_yield_ < kRequestsPerYield && config_changes_ == hub_.config_changes()) {
     static_cast<void>(parse_requests());  // A parse error recurs in process(), which reports it.
     list_keys(keys);
   }
@@ -48,7 +48,7 @@ void Session::list_keys(std::vector<KeyRef>* keys) const {
 
 void Session::end_input() {
   input_ended_ = true;
-  tell_waiter([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kGone); });
+  notify_waiter([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kGone); });
   process();
 }
 
@@ -67,12 +67,12 @@ void Session::end_input() {
 }
 
 /// Yields to other clients and returns true if the session has used up its request budget.
-bool Session::has_had_its_turn() {
+bool Session::yield_if_over_budget() {
   const bool has_more = buffered_input_bytes() > 0 || transaction_.running();
-  if (turn_requests_ < kRequestsPerTurn || !has_more) {
+  if (requests_since_yield_ < kRequestsPerYield || !has_more) {
     return false;
   }
-  turn_requests_ = 0;
+  requests_since_yield_ = 0;
   yields_ = true;
   hub_.note_yields(*this);
   return true;
@@ -89,7 +89,7 @@ bool Session::take_waiting_input() {
   std::copy_n(next.data(), size, room.data());
   parser_.commit(size);
   waiting_input_.consume(size);
-  ++turn_requests_;  // Each block counts as a request, so that one long request also yields.
+  ++requests_since_yield_;  // Each block counts as a request, so that one long request also yields.
   return true;
 }
 

@@ -10,7 +10,7 @@ namespace kindred {
 namespace {
 
 /// How long a closing connection may leave its final replies unread.
-constexpr uint64_t kFarewellMs = 60'000;
+constexpr uint64_t kFinalOutputTimeoutMs = 60'000;
 /// Idle buffers are freed only if the session exceeds this size. Smaller ones are kept for reuse.
 constexpr size_t kLargeBytes = 64 * 1024;
 /// A hard limit of at least this size, such as the default, is treated as a last resort. Commands
@@ -52,7 +52,7 @@ void Session::check_output_limit() {
   const size_t held = writer_.size() + large_replies_.held_bytes() + early_bytes_;
   const bool is_within =
       held <= limit.hard_bytes - 1 && (limit.soft_bytes | over_soft_since_ms_) == 0;
-  if (is_within && authenticated_ && !monitors_ && listened_ == nullptr) {
+  if (is_within && authenticated_ && !monitors_ && subscriptions_ == nullptr) {
     return;  // This is the fast path, which nearly every reply takes.
   }
   enforce_output_limit();
@@ -64,10 +64,10 @@ void Session::enforce_output_limit() {
       pending_output_bytes() + early_bytes_ + pushed_.size() + pushed_large_.held_bytes();
   if (!authenticated_ && login_needed()) {
     const size_t all = unread + undelivered_bytes_;
-    if (all > settings.stranger_output_bytes_max && !killed_) {
+    if (all > settings.unauthenticated_output_bytes_max && !killed_) {
       kill(described() + ": " + std::to_string(all) +
            " bytes of replies unread; a client that has not logged in may leave " +
-           std::to_string(settings.stranger_output_bytes_max));
+           std::to_string(settings.unauthenticated_output_bytes_max));
     }
     return;
   }
@@ -98,11 +98,11 @@ void Session::note_undelivered(size_t bytes) {
 void Session::watch() {
   if (!watched_) {
     watched_ = true;
-    hub_.note_watched(*this);
+    hub_.schedule_maintenance(*this);
   }
 }
 
-bool Session::look_after() {
+bool Session::run_maintenance() {
   check_output_limit();
   if (memory_bytes() > kLargeBytes) {
     shrink_idle();
@@ -110,10 +110,10 @@ bool Session::look_after() {
   }
   const uint64_t now_ms = hub_.service().cluster_now_ms();
   const bool takes_nothing = pending_output_bytes() + undelivered_bytes_ > 0 &&
-                             info_.last_active_ms + kFarewellMs < now_ms;
+                             info_.last_active_ms + kFinalOutputTimeoutMs < now_ms;
   if (is_ending() && takes_nothing && !killed_) {
-    kill(described() + ": did not read its final replies for " + std::to_string(kFarewellMs / 1000) +
-         " s");
+    kill(described() + ": did not read its final replies for " +
+         std::to_string(kFinalOutputTimeoutMs / 1000) + " s");
   }
   watched_ = !killed_ && (over_soft_since_ms_ != 0 || is_ending() || memory_bytes() > kLargeBytes);
   return watched_;

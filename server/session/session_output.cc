@@ -30,7 +30,7 @@ ReplyWriter& Session::open_reply(uint32_t sequence) {
 /// would keep a much larger block alive is copied, unless that would stall other clients.
 bool Session::take_bulk(std::string_view bytes) {
   const bool is_reply = reply_open_ && pushes_large_to_ == nullptr;
-  if (is_of_script()) {
+  if (is_internal()) {
     return script_->detach_bulk(bytes);
   }
   if (!is_reply && pushes_large_to_ == nullptr) {
@@ -40,7 +40,7 @@ bool Session::take_bulk(std::string_view bytes) {
     return true;  // The reply is discarded anyway.
   }
   Value value = Value::traced(bytes);
-  if (!value.is_owned() || (!value.fills_its_block() && bytes.size() < kAsideBytesMin)) {
+  if (!value.is_owned() || (!value.fills_its_block() && bytes.size() < kBackgroundBytesMin)) {
     return false;
   }
   LargeReplies* replies = is_reply ? &large_replies_ : pushes_large_to_;
@@ -64,7 +64,7 @@ void Session::close_reply(uint32_t sequence) {
   }
   size_t bytes = writer_.size() - reply_mark_;
   if (!large_replies_.empty() && sequence == slots_.head()) [[unlikely]] {
-    bytes += large_replies_.bytes_behind(reply_mark_);
+    bytes += large_replies_.bytes_after(reply_mark_);
   } else if (slot.early_large != nullptr) [[unlikely]] {
     bytes += slot.early_large->held_bytes();
     early_bytes_ += slot.early_large->memory_bytes();
@@ -115,7 +115,7 @@ void Session::flush_ready() {
 [[gnu::noinline]] void Session::end_waiter() {
   if (waiter_ != nullptr) {
     std::exchange(waiter_, nullptr)->replied();
-    hub_.await_time(*this, 0);
+    hub_.set_wait_timer(*this, 0);
   }
 }
 

@@ -40,7 +40,7 @@ bool Session::may_pipeline(const Footprint& footprint) const {
   const bool follows_barrier =
       head.procedure.bytes == 0 && head.spec != nullptr && head.spec->waits_for_all;
   return footprint.keys != 0 && order_.admits(footprint) && !follows_barrier &&
-         !has_stale_routes_ && !hub_.router().is_regrouping() &&
+         !has_stale_routes_ && !hub_.router().is_migrating() &&
          (footprint.is_one_partition() || has_only_procedures(std::nullopt));
 }
 
@@ -99,12 +99,12 @@ const StoreOverlay* Session::store_overlay() const {
 
 void Session::wake_task(uint32_t sequence) {
   ++asked_;
-  hub_.answer_next_turn(token_of(sequence, 0).pack());
+  hub_.wake_next_iteration(token_of(sequence, 0).pack());
 }
 
 /// The cluster configuration has changed, and with it perhaps the partitions of keys.
-void Session::forget_places() {
-  document_changes_ = hub_.document_changes();
+void Session::refresh_routes() {
+  config_changes_ = hub_.config_changes();
   select(database_);
   has_stale_routes_ = !slots_.empty();
 }
@@ -131,7 +131,7 @@ void Session::note_script_call(const CommandSpec& spec, std::span<const std::str
     hub_.tracking().note_script_command(*tracker_, spec, args);
   }
   if (hub_.is_monitored()) {
-    hub_.show_to_monitors(monitor_line(hub_.now_ms(), database, "lua", shown_args(spec, args)));
+    hub_.show_to_monitors(monitor_line(hub_.now_ms(), database, "lua", redacted_args(spec, args)));
   }
 }
 

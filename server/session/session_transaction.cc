@@ -23,7 +23,7 @@ bool Session::run_transaction() {
     end_transaction();
     return true;
   }
-  if (has_had_its_turn()) {
+  if (yield_if_over_budget()) {
     return false;
   }
   if (transaction_.is_at_segment()) {
@@ -59,7 +59,7 @@ bool Session::run_transaction() {
   if (!execute(spec, args, nullptr, has_run ? ReplayTask::run_queued : spec.run)) {
     return false;
   }
-  ++turn_requests_;
+  ++requests_since_yield_;
   keep_last_written_key();
   transaction_.advance();
   return true;
@@ -93,7 +93,7 @@ bool Session::must_finish() {
   if (transaction_.running()) {
     return true;
   }
-  for (uint32_t i = 0; i < slots_.size() && !is_of_script(); ++i) {
+  for (uint32_t i = 0; i < slots_.size() && !is_internal(); ++i) {
     const ReplySlot& slot = slots_.at(slots_.head() + i);
     if (slot.task != nullptr && !slot.ready &&
         (slot.spec->has(CommandFlag::kWrite) || slot.spec->id == CommandId::kExec ||

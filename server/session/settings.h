@@ -26,7 +26,7 @@ struct SessionSettings {
   /// The output limit for subscribers and MONITOR clients.
   OutputLimit pubsub_output_limit{size_t{32} << 20, size_t{8} << 20, 60};
   /// The output limit for unauthenticated clients, including replies in transit.
-  size_t stranger_output_bytes_max = size_t{64} << 10;
+  size_t unauthenticated_output_bytes_max = size_t{64} << 10;
   /// Commands wait while the unsent output exceeds this size. Session::output_is_full() has the
   /// exceptions.
   size_t output_backlog_bytes = size_t{1} << 20;
@@ -36,9 +36,9 @@ struct SessionSettings {
   /// then adapts to how many recent replies would fill the backlog, up to `long_replies_max`.
   uint32_t long_replies_first = 8;
   uint32_t long_replies_max = 128;
-  uint32_t notify_events = 0;  // The event_class bits of the keyspace events to publish.
+  uint32_t notify_events = 0;             // The event_class bits of the keyspace events to publish.
   uint64_t tracked_keys_max = 1'000'000;  // The node-wide limit, or 0 for no limit.
-  uint8_t workers = 1;  // The number of workers that share `tracked_keys_max`.
+  uint8_t workers = 1;                    // The number of workers that share `tracked_keys_max`.
   uint8_t read_quorum = 2;
   uint8_t write_quorum = 2;
   uint8_t durable_quorum = 0;

@@ -36,7 +36,7 @@ void pack_slow_args(const CommandSpec& spec, std::span<const std::string_view> a
   packed->clear();
   const size_t kept = args.size() > kArgsMax ? kArgsMax - 1 : args.size();
   if (may_hold_secrets(spec)) {
-    const std::vector<std::string_view> shown = shown_args(spec, args);
+    const std::vector<std::string_view> shown = redacted_args(spec, args);
     for (size_t i = 0; i < kept; ++i) {
       pack_arg(shown[i], packed);
     }

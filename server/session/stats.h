@@ -85,7 +85,7 @@ struct SessionStats {
     /// Execution time. A batch's time is divided evenly among its commands.
     uint64_t nanoseconds = 0;
     uint64_t rejected = 0;  // Calls that were rejected before execution.
-    uint64_t failed = 0;  // Calls that returned an error during execution.
+    uint64_t failed = 0;    // Calls that returned an error during execution.
     /// The time from start to reply, measured with the event loop's cached clock. A command that
     /// completes within one iteration counts as zero.
     LatencyHistogram latency;

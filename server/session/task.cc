@@ -28,7 +28,7 @@ void Task::text_done(Call&, std::string&) {
 void Task::status_done(Call&, std::string&) {
   unasked();
 }
-void Task::ring_figures_done(Call&, RingFigures&) {
+void Task::ring_metrics_done(Call&, RingMetrics&) {
   unasked();
 }
 

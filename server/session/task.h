@@ -10,7 +10,7 @@
 namespace kindred {
 
 class Call;
-struct RingFigures;
+struct RingMetrics;
 
 /// The state of a command that needs several operations or another kind of service request. A task
 /// lives in its reply slot until the reply is written. Responses may arrive synchronously, so a
@@ -34,7 +34,7 @@ class Task {
   virtual void keys_done(Call& call, std::vector<std::string>& keys);
   virtual void text_done(Call& call, std::string& text);
   virtual void status_done(Call& call, std::string& error);
-  virtual void ring_figures_done(Call& call, RingFigures& figures);
+  virtual void ring_metrics_done(Call& call, RingMetrics& metrics_snapshot);
 };
 
 /// Prevents a request loop from re-entering itself when responses arrive synchronously.

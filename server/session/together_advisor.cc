@@ -4,7 +4,7 @@
 #include <cctype>
 #include <iterator>
 
-#include "replication/keyspace/keyspace_words.h"
+#include "replication/keyspace/keyspace_parser.h"
 
 namespace kindred {
 

@@ -36,7 +36,7 @@ size_t tracked_bytes_of(const std::vector<std::string>& keys) {
 /// RESP2 has no push type, so it gets a pub/sub message, and only on a subscribed REDIRECT target.
 void push_invalidation(Session& session, const std::vector<std::string>& keys, bool is_target) {
   const bool has_pushes = session.resp_version() == RespVersion::kResp3;
-  if (!has_pushes && (!is_target || session.listened().empty())) {
+  if (!has_pushes && (!is_target || session.subscriptions().empty())) {
     return;
   }
   session.push([&](ReplyWriter& writer) {
@@ -63,7 +63,7 @@ void Tracking::start(Session& session, TrackingOptions options) {
   session.set_tracker(&tracker);
   drop_prefixes(tracker);
   tracker.options = std::move(options);
-  tracker.is_target_gone = tracker.was_told_so = false;
+  tracker.is_target_gone = tracker.is_redirect_broken = false;
   tracker.reads_since = changes_;
   for (const std::string& prefix : tracker.options.prefixes) {
     by_prefix_[prefix].push_back(at->first);
@@ -317,13 +317,13 @@ void Tracking::queue(Tracker& tracker, std::vector<std::string> keys) {
   waiting_.insert(tracker.session->info().id);
 }
 
-void Tracking::tell_waiting() {
+void Tracking::send_pending() {
   std::erase_if(waiting_, [this](uint64_t id) {
     Tracker& tracker = trackers_.at(id);
     for (; !tracker.waiting.empty(); tracker.waiting.pop_front()) {
       Tracker::Invalidation& next = tracker.waiting.front();
       if (next.after_reply && tracker.session->owes_reply(*next.after_reply)) {
-        tell_ahead_if_late(tracker);
+        invalidate_all_if_late(tracker);
         return false;
       }
       tracker.waits_since_ms = next.since_ms;
@@ -335,7 +335,7 @@ void Tracking::tell_waiting() {
 }
 
 /// Invalidates the whole cache if a slow reply has delayed the pending invalidations for too long.
-void Tracking::tell_ahead_if_late(Tracker& tracker) {
+void Tracking::invalidate_all_if_late(Tracker& tracker) {
   const uint64_t now_ms = hub_.service().mono_ms();
   if (now_ms > tracker.waits_since_ms + kWaitingMsMax) {
     tracker.waits_since_ms = now_ms;
@@ -348,7 +348,7 @@ void Tracking::tell(Tracker& tracker, std::vector<std::string> keys) {
   if (target == 0) {
     push_invalidation(*tracker.session, keys, /*is_target=*/false);
   } else if (tracker.is_target_gone) {
-    tracker.was_told_so = true;
+    tracker.is_redirect_broken = true;
     if (tracker.session->resp_version() == RespVersion::kResp3) {
       tracker.session->push([target](ReplyWriter& writer) {
         writer.push(2);
@@ -356,14 +356,14 @@ void Tracking::tell(Tracker& tracker, std::vector<std::string> keys) {
         writer.integer(static_cast<int64_t>(target));
       });
     }
-  } else if (!tell_target(target, keys)) {
+  } else if (!send_to_target(target, keys)) {
     hub_.service().run_at_hubs([target, told = std::move(keys)](SessionHub& hub) {
-      hub.tracking().tell_target(target, told);
+      hub.tracking().send_to_target(target, told);
     });
   }
 }
 
-bool Tracking::tell_target(uint64_t client_id, const std::vector<std::string>& keys) {
+bool Tracking::send_to_target(uint64_t client_id, const std::vector<std::string>& keys) {
   const auto at = targets_.find(client_id);
   if (at != targets_.end()) {
     push_invalidation(*hub_.find(at->second), keys, /*is_target=*/true);

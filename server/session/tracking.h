@@ -13,7 +13,7 @@
 #include <vector>
 
 #include "protocol/command/command_spec.h"
-#include "server/news/changes.h"
+#include "server/notifications/changes.h"
 #include "server/session/shared_counters.h"
 #include "server/session/token.h"
 
@@ -46,7 +46,7 @@ struct Tracker {
   TrackingOptions options;
   bool caching = false;  // Whether CLIENT CACHING applies to the next command.
   bool is_target_gone = false;
-  bool was_told_so = false;
+  bool is_redirect_broken = false;
   uint64_t reads_since = 0;  // Tracking's change count when the client's EXEC or script began.
   /// The keys passed to the client's script, kept until the script first reads a key.
   std::vector<std::string> script_keys;
@@ -89,17 +89,19 @@ class Tracking {
   void end_turn() {
     if (!trackers_.empty()) {
       keep_within_bound(/*asks_others=*/true);
-      tell_waiting();
+      send_pending();
     }
   }
 
-  struct Figures {
+  struct Metrics {
     uint64_t clients = 0;
     uint64_t keys = 0;
     uint64_t items = 0;  // The number of (key, client) pairs.
     uint64_t prefixes = 0;
   };
-  Figures figures() const { return {trackers_.size(), readers_.size(), items_, by_prefix_.size()}; }
+  Metrics metrics_snapshot() const {
+    return {trackers_.size(), readers_.size(), items_, by_prefix_.size()};
+  }
 
  private:
   using ClientIds = boost::container::small_vector<uint64_t, 1>;
@@ -117,14 +119,14 @@ class Tracking {
   uint64_t& last_change_of(std::string_view key);
   void keep_within_bound(bool asks_others);
   void queue(Tracker& tracker, std::vector<std::string> keys);
-  void tell_waiting();
-  void tell_ahead_if_late(Tracker& tracker);
+  void send_pending();
+  void invalidate_all_if_late(Tracker& tracker);
   void tell(Tracker& tracker, std::vector<std::string> keys);
-  bool tell_target(uint64_t client_id, const std::vector<std::string>& keys);
+  bool send_to_target(uint64_t client_id, const std::vector<std::string>& keys);
 
   SessionHub& hub_;
   SharedCounters& counters_;
-  std::unordered_map<uint64_t, Tracker> trackers_;  // Keyed by client id.
+  std::unordered_map<uint64_t, Tracker> trackers_;   // Keyed by client id.
   std::unordered_map<uint64_t, SessionId> targets_;  // The REDIRECT targets, by client id.
   std::set<uint64_t> waiting_;  // The ids of clients with pending invalidations.
   Readers readers_;

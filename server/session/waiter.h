@@ -14,10 +14,10 @@ class Call;
 /// The reason why a blocked client is released.
 enum class WaitEnd : uint8_t {
   kNone = 0,
-  kGone,  // The client disconnected or closed its sending side.
-  kTimeout,  // CLIENT UNBLOCK released the client as if it had timed out.
+  kGone,       // The client disconnected or closed its sending side.
+  kTimeout,    // CLIENT UNBLOCK released the client as if it had timed out.
   kUnblocked,  // CLIENT UNBLOCK ERROR released the client.
-  kStopping,  // The node is shutting down.
+  kStopping,   // The node is shutting down.
 };
 
 /// Receives events for a command that is blocked on keys (see server/commands/key_wait.h). The
@@ -28,7 +28,7 @@ class Waiter {
   /// Called when the key registered as `part` may have data. Wake-ups can be spurious or repeated.
   virtual void woken(Call& call, uint32_t part) = 0;
   /// Called when the timer set by SessionHub::await_time() expires.
-  virtual void time_came(Call& call) = 0;
+  virtual void on_timer(Call& call) = 0;
   /// Called when the keys may have moved to other nodes. The waiter must register again.
   virtual void owners_changed(Call& call) = 0;
   virtual void end_wait(Call& call, WaitEnd why) = 0;

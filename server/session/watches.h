@@ -14,7 +14,7 @@ namespace kindred {
 struct WatchedKey {
   uint8_t database = 0;
   std::string name;
-  uint64_t witness = 0;
+  uint64_t version_fingerprint = 0;
 };
 
 /// The keys that a connection watches.
@@ -22,9 +22,9 @@ class Watches {
  public:
   bool empty() const { return watched_.empty(); }
   /// Watches a key. A key that is already watched keeps its first fingerprint.
-  void add(const KeyRef& key, uint64_t witness) {
+  void add(const KeyRef& key, uint64_t version_fingerprint) {
     if (names_.emplace(key.database, key.key).second) {
-      watched_.push_back({key.database, std::string(key.key), witness});
+      watched_.push_back({key.database, std::string(key.key), version_fingerprint});
     }
   }
   const std::vector<WatchedKey>& all() const { return watched_; }

@@ -128,30 +128,30 @@ bool WorkerScripts::has_completed(uint64_t id) const {
   return !completed_.empty() && completed_[id / 2 % kCompletedRequestsMax] == id;
 }
 
-void WorkerScripts::answer_leader(const Question& question) {
+void WorkerScripts::answer_leader(const PollQuery& question) {
   const auto running_ms = static_cast<uint64_t>(parse_int64(question.words[0]).value_or(0));
   for (ScriptCaller& caller : callers_) {
     if (caller.request_id() == question.number) {
-      return hub_.service().announce({.kind = Question::Kind::kScriptVerdict,
+      return hub_.service().announce({.kind = PollQuery::Kind::kScriptVerdict,
                                       .words = {std::string(caller.abort_reason(running_ms))},
                                       .number = question.number});
     }
   }
 }
 
-Tally WorkerScripts::answer(const Question& question) {
+Tally WorkerScripts::answer(const PollQuery& question) {
   Tally tally;
-  if (question.kind == Question::Kind::kScriptRuns) {
+  if (question.kind == PollQuery::Kind::kScriptRuns) {
     answer_leader(question);
   }
   for (CommandRunner* const runner : running_) {
-    if (question.kind == Question::Kind::kScriptVerdict &&
+    if (question.kind == PollQuery::Kind::kScriptVerdict &&
         runner->request_id() == question.number) {
       runner->take_verdict(question.words[0]);
-    } else if (question.kind == Question::Kind::kBusyFunctions && runner->is_busy() &&
+    } else if (question.kind == PollQuery::Kind::kBusyFunctions && runner->is_busy() &&
                runner->is_function()) {
       tally[runner->describe()] = runner->running_ms();
-    } else if (question.kind == Question::Kind::kKillScripts && runner->is_busy()) {
+    } else if (question.kind == PollQuery::Kind::kKillScripts && runner->is_busy()) {
       const bool is_meant = runner->is_function() == (question.number != 0);
       ++tally[!is_meant        ? kill_result::kOtherKind
               : runner->kill() ? kill_result::kKilled

@@ -9,7 +9,7 @@
 
 #include "server/lua/engine.h"
 #include "server/lua/script_store.h"
-#include "server/news/question.h"
+#include "server/notifications/poll_query.h"
 
 namespace kindred {
 
@@ -75,10 +75,10 @@ class WorkerScripts {
   void note_running(CommandRunner* runner) { running_.push_back(runner); }
   void note_ended(CommandRunner* runner) { std::erase(running_, runner); }
   /// Answers the cluster-wide queries about running scripts.
-  Tally answer(const Question& question);
+  Tally answer(const PollQuery& question);
 
  private:
-  void answer_leader(const Question& question);
+  void answer_leader(const PollQuery& question);
 
   SessionHub& hub_;
   std::shared_ptr<ScriptStore> store_;
@@ -89,7 +89,7 @@ class WorkerScripts {
   std::map<std::shared_ptr<const User>, std::string> rules_;
   std::map<std::string, std::shared_ptr<const User>> users_;
   std::map<uint64_t, bool> confined_;
-  uint64_t last_request_id_;  // Always odd, so that it is never 0.
+  uint64_t last_request_id_;         // Always odd, so that it is never 0.
   std::vector<uint64_t> completed_;  // A direct-mapped cache of completed request ids.
   boost::intrusive::list<ScriptCaller, boost::intrusive::constant_time_size<false>> callers_;
   std::vector<CommandRunner*> running_;

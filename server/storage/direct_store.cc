@@ -23,27 +23,27 @@ LoadStatus DirectStore::read(const KeyRef& key, std::string_view record, State* 
   return large_records_.decode(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
 }
 
-bool DirectStore::is_being_made(std::string_view stored_key) const {
-  return std::ranges::any_of(making_, [stored_key](const auto& one) {
+bool DirectStore::is_being_encoded(std::string_view stored_key) const {
+  return std::ranges::any_of(pending_encodes_, [stored_key](const auto& one) {
     return one.first == stored_key && !one.second->is_replaced;
   });
 }
 
 bool DirectStore::is_storing(const KeyRef& key) {
   encode_stored_key(key, &stored_key_);
-  return is_being_made(stored_key_);
+  return is_being_encoded(stored_key_);
 }
 
 /// Marks the background writes of `stored_key_` as superseded by a newer write.
-void DirectStore::replace_making() {
-  for (auto& [stored_key, making] : making_) {
-    making->is_replaced = making->is_replaced || stored_key == stored_key_;
+void DirectStore::supersede_pending_encodes() {
+  for (auto& [stored_key, pending] : pending_encodes_) {
+    pending->is_replaced = pending->is_replaced || stored_key == stored_key_;
   }
 }
 
 LoadStatus DirectStore::try_load(const KeyRef& key, State* state) {
   encode_stored_key(key, &stored_key_);
-  if (!making_.empty() && is_being_made(stored_key_)) [[unlikely]] {
+  if (!pending_encodes_.empty() && is_being_encoded(stored_key_)) [[unlikely]] {
     return LoadStatus::kPending;
   }
   switch (engine_.try_get(stored_key_, &pinned_)) {
@@ -75,8 +75,8 @@ StoreStatus DirectStore::store(const KeyRef& key, std::string_view record, Durab
     ++failed_writes_;
     return StoreStatus::kFailed;
   }
-  if (!making_.empty()) [[unlikely]] {
-    replace_making();
+  if (!pending_encodes_.empty()) [[unlikely]] {
+    supersede_pending_encodes();
   }
   if (!collections_.empty()) [[unlikely]] {
     collections_.erase(stored_key_);
@@ -93,17 +93,17 @@ StoreStatus DirectStore::store_collection(const KeyRef& key,
   encode_stored_key(key, &stored_key_);
   if (const auto kept = collections_.find(stored_key_); kept != collections_.end()) {
     kept->second = all;
-    replace_making();
+    supersede_pending_encodes();
     return StoreStatus::kDone;
   }
-  const StoreStatus status = store(key, kRecordLeftOut, durability, token);
+  const StoreStatus status = store(key, kRecordOmitted, durability, token);
   if (status == StoreStatus::kDone) {
     collections_.emplace(stored_key_, all);
   }
   return status;
 }
 
-void DirectStore::add_own_figures(plugins::EngineStats* stats) const {
+void DirectStore::add_own_metrics(plugins::EngineStats* stats) const {
   for (const auto& [stored_key, all] : collections_) {
     stats->data_bytes += all->value_bytes();
     stats->memory_bytes += all->memory_bytes();
@@ -115,7 +115,7 @@ void DirectStore::add_own_figures(plugins::EngineStats* stats) const {
 StoreStatus DirectStore::store_owned(const KeyRef& key, Value record, Durability durability,
                                      StoreToken token) {
   State state;
-  if (run_aside_ && record.size() >= kAsideBytesMin && !record.fills_its_block() &&
+  if (run_in_background_ && record.size() >= kBackgroundBytesMin && !record.fills_its_block() &&
       large_records_.decode(key, record.bytes(), &state) && !has_elements(state)) {
     return store_unencoded(key, state, durability, token);
   }
@@ -124,22 +124,23 @@ StoreStatus DirectStore::store_owned(const KeyRef& key, Value record, Durability
 
 StoreStatus DirectStore::store_unencoded(const KeyRef& key, const State& state,
                                          Durability durability, StoreToken token) {
-  if (!run_aside_) {
+  if (!run_in_background_) {
     return StateStore::store_unencoded(key, state, durability, token);
   }
   encode_stored_key(key, &stored_key_);
-  replace_making();
-  const auto making = std::make_shared<Making>(Making{state, token, ++last_making_, {}});
-  making->state.own();
-  making_.emplace_back(stored_key_, making);
-  run_aside_(
-      [making, hash = key.hash] {
+  supersede_pending_encodes();
+  const auto pending =
+      std::make_shared<PendingEncode>(PendingEncode{state, token, ++last_encode_, {}});
+  pending->state.own();
+  pending_encodes_.emplace_back(stored_key_, pending);
+  run_in_background_(
+      [pending, hash = key.hash] {
         KeyRef of;
         of.hash = hash;
-        making->record = encode_large_record(of, making->state);
+        pending->record = encode_large_record(of, pending->state);
       },
-      [this, making] {
-        making->is_made = true;
+      [this, pending] {
+        pending->is_encoded = true;
         wake_();
       });
   return StoreStatus::kPending;
@@ -155,7 +156,7 @@ StoreStatus DirectStore::amend(const KeyRef& key, std::string_view change, Durab
 }
 
 void DirectStore::read_range(const FetchRange& range, StoreToken token) {
-  ranges_.push_back({token, RangeRead(range), last_making_});
+  ranges_.push_back({token, RangeRead(range), last_encode_});
 }
 
 void DirectStore::quarantine(const KeyRef& key) {
@@ -174,29 +175,30 @@ void DirectStore::quarantine(const KeyRef& key) {
 
 /// Each event loop iteration also removes a few elements of deleted collections, until none remain.
 void DirectStore::flush() {
-  constexpr size_t kSweptInTurn = 256;
+  constexpr size_t kSweptPerIteration = 256;
   large_records_.clear();
-  if (split_ != nullptr && split_->has_garbage() && split_->sweep(kSweptInTurn) > 0) [[unlikely]] {
+  if (split_ != nullptr && split_->has_garbage() && split_->sweep(kSweptPerIteration) > 0)
+      [[unlikely]] {
     wake_();
   }
 }
 
 bool DirectStore::deliver(StoreClient& client) {
-  const bool has_stored = !making_.empty() && deliver_made(client);
+  const bool has_stored = !pending_encodes_.empty() && deliver_encoded(client);
   const bool has_loaded = !loads_.empty() && deliver_loads(client);
   const bool has_read = (!ranges_.empty() || !checking_.empty()) && deliver_ranges(client);
   return has_stored || has_loaded || has_read;
 }
 
-bool DirectStore::deliver_made(StoreClient& client) {
+bool DirectStore::deliver_encoded(StoreClient& client) {
   bool has_delivered = false;
-  while (!making_.empty() && making_.front().second->is_made) {
-    const auto [stored_key, making] = std::move(making_.front());
-    making_.pop_front();
+  while (!pending_encodes_.empty() && pending_encodes_.front().second->is_encoded) {
+    const auto [stored_key, pending] = std::move(pending_encodes_.front());
+    pending_encodes_.pop_front();
     const bool ok =
-        making->is_replaced ||
-        engine_.put(stored_key, making->record.bytes(), plugins::Durability::kNone).ok();
-    if (ok && !making->is_replaced) {
+        pending->is_replaced ||
+        engine_.put(stored_key, pending->record.bytes(), plugins::Durability::kNone).ok();
+    if (ok && !pending->is_replaced) {
       collections_.erase(stored_key);
     }
     if (KeyRef key; !ok && decode_stored_key(stored_key, partitions_, &key)) {
@@ -204,9 +206,9 @@ bool DirectStore::deliver_made(StoreClient& client) {
       State shown;
       const bool is_shown = try_load(key, &shown) == LoadStatus::kLoaded;
       shown.own();
-      client.lost(key, /*was_promised=*/false, making->state, is_shown ? &shown : nullptr);
+      client.lost(key, /*was_promised=*/false, pending->state, is_shown ? &shown : nullptr);
     }
-    client.stored(making->token, ok);
+    client.stored(pending->token, ok);
     has_delivered = true;
   }
   return has_delivered;
@@ -231,7 +233,7 @@ bool DirectStore::deliver_loads(StoreClient& client) {
   for (Load& load : std::exchange(loads_, {})) {
     load.key.key = load.key_bytes;
     encode_stored_key(load.key, &stored_key_);
-    if (is_being_made(stored_key_)) {
+    if (is_being_encoded(stored_key_)) {
       loads_.push_back(std::move(load));
       continue;
     }
@@ -254,7 +256,8 @@ bool DirectStore::deliver_loads(StoreClient& client) {
   return has_delivered;
 }
 
-void DirectStore::tell_range(StoreToken token, const RangeContent& content, StoreClient& client) {
+void DirectStore::deliver_range(StoreToken token, const RangeContent& content,
+                                StoreClient& client) {
   content.entries(partitions_, &large_records_, &entries_);
   client.range_read(token, content.status.ok(), entries_, content.done);
 }
@@ -262,9 +265,9 @@ void DirectStore::tell_range(StoreToken token, const RangeContent& content, Stor
 bool DirectStore::deliver_ranges(StoreClient& client) {
   bool has_delivered = false;
   while (!checking_.empty() && checking_.front()->is_checked) {
-    const std::shared_ptr<Checking> checked = std::move(checking_.front());
+    const std::shared_ptr<PendingVerification> checked = std::move(checking_.front());
     checking_.pop_front();
-    tell_range(checked->token, checked->content, client);
+    deliver_range(checked->token, checked->content, client);
     has_delivered = true;
   }
   bool pauses = false;
@@ -275,26 +278,28 @@ bool DirectStore::deliver_ranges(StoreClient& client) {
   };
   for (auto& [token, range, after] : std::exchange(ranges_, {})) {
     // A range read must see all earlier writes.
-    const bool waits = !making_.empty() && making_.front().second->number <= after;
-    if (waits || !range.go_on(engine_, partitions_, record_of)) {
+    const bool waits =
+        !pending_encodes_.empty() && pending_encodes_.front().second->number <= after;
+    if (waits || !range.advance(engine_, partitions_, record_of)) {
       ranges_.push_back({token, std::move(range), after});
       pauses = pauses || !waits;
       continue;
     }
     RangeContent content = range.take_content();
-    if (content.unchecked.empty() || !run_aside_) {
+    if (content.unchecked.empty() || !run_in_background_) {
       content.check_large();
-      tell_range(token, content, client);
+      deliver_range(token, content, client);
       has_delivered = true;
       continue;
     }
-    const auto checking = std::make_shared<Checking>(Checking{token, std::move(content)});
+    const auto checking =
+        std::make_shared<PendingVerification>(PendingVerification{token, std::move(content)});
     checking_.push_back(checking);
-    run_aside_([checking] { checking->content.check_large(); },
-               [this, checking] {
-                 checking->is_checked = true;
-                 wake_();
-               });
+    run_in_background_([checking] { checking->content.check_large(); },
+                       [this, checking] {
+                         checking->is_checked = true;
+                         wake_();
+                       });
   }
   if (pauses) {
     wake_();

@@ -22,13 +22,15 @@ namespace kindred {
 class DirectStore final : public StateStore {
  public:
   /// Runs `job` on a background thread, and then `then` on the worker thread between shard steps.
-  using RunAside = std::function<void(std::function<void()> job, std::function<void()> then)>;
+  using RunInBackground =
+      std::function<void(std::function<void()> job, std::function<void()> then)>;
 
   /// `engine` must outlive the store. `wake` requests another deliver() call in a later event loop
-  /// iteration. `run_aside` encodes and verifies large records in the background; if it is empty,
-  /// that work runs inline.
-  DirectStore(plugins::Engine& engine, std::function<void()> wake, RunAside run_aside = {})
-      : engine_(engine), wake_(std::move(wake)), run_aside_(std::move(run_aside)) {}
+  /// iteration. `run_in_background` encodes and verifies large records in the background; if it is
+  /// empty, that work runs inline.
+  DirectStore(plugins::Engine& engine, std::function<void()> wake,
+              RunInBackground run_in_background = {})
+      : engine_(engine), wake_(std::move(wake)), run_in_background_(std::move(run_in_background)) {}
 
   [[nodiscard]] LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
@@ -48,11 +50,11 @@ class DirectStore final : public StateStore {
   void quarantine(const KeyRef& key) override;
   void prefetch(std::span<const KeyRef> keys) override { prefetcher_.prefetch(engine_, keys); }
   /// Makes the store keep large collections as objects shared with the shard, without serializing
-  /// them. The engine holds only the placeholder `kRecordLeftOut`, so this is valid only for
+  /// them. The engine holds only the placeholder `kRecordOmitted`, so this is valid only for
   /// in-memory engines.
   void keep_collections() { keeps_collections_ = true; }
   bool keeps_collections() const override { return keeps_collections_; }
-  void add_own_figures(plugins::EngineStats* stats) const override;
+  void add_own_metrics(plugins::EngineStats* stats) const override;
   void flush() override;
   bool deliver(StoreClient& client) override;
   void stop() override { pinned_.reset(); }
@@ -66,48 +68,48 @@ class DirectStore final : public StateStore {
 
   /// A write whose record is being encoded in the background. Loads of its key and range reads wait
   /// for it.
-  struct Making {
+  struct PendingEncode {
     State state;
     StoreToken token = 0;
     uint64_t number = 0;
-    Value record;  // Only the background thread may access this until `is_made` is set.
-    bool is_made = false;
+    Value record;  // Only the background thread may access this until `is_encoded` is set.
+    bool is_encoded = false;
     bool is_replaced = false;  // True if a later write has superseded this one.
   };
   struct Range {
     StoreToken token;
     RangeRead read;
-    uint64_t last_making;  // The number of the last background write that this read must see.
+    uint64_t last_encode;  // The number of the last background write that this read must see.
   };
-  struct Checking {
+  struct PendingVerification {
     StoreToken token = 0;
     RangeContent content;
     bool is_checked = false;
   };
 
   [[nodiscard]] LoadStatus read(const KeyRef& key, std::string_view record, State* state);
-  bool is_being_made(std::string_view stored_key) const;
-  void replace_making();
-  bool deliver_made(StoreClient& client);
+  bool is_being_encoded(std::string_view stored_key) const;
+  void supersede_pending_encodes();
+  bool deliver_encoded(StoreClient& client);
   bool deliver_loads(StoreClient& client);
   [[nodiscard]] bool deliver_collection(const Load& load, StoreClient& client);
   bool deliver_ranges(StoreClient& client);
-  void tell_range(StoreToken token, const RangeContent& content, StoreClient& client);
+  void deliver_range(StoreToken token, const RangeContent& content, StoreClient& client);
 
   plugins::Engine& engine_;
   SplitRecords* const split_ = dynamic_cast<SplitRecords*>(&engine_);
   const std::function<void()> wake_;
-  const RunAside run_aside_;
+  const RunInBackground run_in_background_;
   /// Background writes and their engine keys, oldest first.
-  std::list<std::pair<std::string, std::shared_ptr<Making>>> making_;
-  std::list<std::shared_ptr<Checking>> checking_;
+  std::list<std::pair<std::string, std::shared_ptr<PendingEncode>>> pending_encodes_;
+  std::list<std::shared_ptr<PendingVerification>> checking_;
   bool keeps_collections_ = false;
   /// The large collections held in memory, by engine key.
   std::unordered_map<std::string, std::shared_ptr<const Collection>> collections_;
   plugins::PinnedValue pinned_;
   plugins::WriteBatch batch_;
   std::string stored_key_;
-  uint64_t last_making_ = 0;
+  uint64_t last_encode_ = 0;
   std::vector<Range> ranges_;  // Range reads that deliver() has yet to complete.
   std::vector<Load> loads_;
   std::vector<RangeEntry> entries_;

@@ -18,7 +18,7 @@ class HeldWrites {
   explicit HeldWrites(std::function<plugins::Status()> prepare) : prepare_(std::move(prepare)) {}
 
   /// Returns kOk if writes may proceed, or the error from `prepare`. May block.
-  [[nodiscard]] plugins::Status let_go() {
+  [[nodiscard]] plugins::Status try_release() {
     if (!is_held()) {
       return plugins::Status();
     }

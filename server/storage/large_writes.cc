@@ -10,7 +10,8 @@ namespace kindred {
 namespace {
 
 bool is_large(const GroupedWrite& write) {
-  return (write.record.size() > kLargeRecordBytes || write.unencoded != nullptr) && !write.is_void;
+  return (write.record.size() > kLargeRecordBytes || write.unencoded != nullptr) &&
+         !write.is_cancelled;
 }
 
 }  // namespace
@@ -32,7 +33,7 @@ void LargeWrites::add(const GroupedWrite& write) {
   }
 }
 
-void LargeWrites::add(RangeAsked range) {
+void LargeWrites::add(PendingRangeRead range) {
   entries_.emplace_back().range = std::move(range);
 }
 
@@ -43,7 +44,7 @@ const GroupedWrite* LargeWrites::find(std::string_view stored_key) const {
   return found == entries_.rend() ? nullptr : &found->write;
 }
 
-void LargeWrites::give_up_changes(std::string_view stored_key) {
+void LargeWrites::cancel_changes(std::string_view stored_key) {
   for (Entry& entry : entries_) {
     if (entry.range || entry.stored_key != stored_key || entry.is_under_way) {
       continue;
@@ -51,11 +52,11 @@ void LargeWrites::give_up_changes(std::string_view stored_key) {
     if (!entry.write.is_change) {
       return;
     }
-    entry.write.is_void = true;
+    entry.write.is_cancelled = true;
   }
 }
 
-std::vector<const GroupedWrite*> LargeWrites::go_on(
+std::vector<const GroupedWrite*> LargeWrites::advance(
     const std::function<bool(std::string_view)>& is_grouped, WriteGroup* group) {
   std::vector<const GroupedWrite*> large;
   std::set<std::string_view> waited_for;

@@ -21,19 +21,19 @@ class LargeWrites {
   [[nodiscard]] bool takes(const GroupedWrite& write) const;
   /// Queues a write, copying its key and any bytes that it does not own.
   void add(const GroupedWrite& write);
-  void add(RangeAsked range);
+  void add(PendingRangeRead range);
   bool empty() const { return entries_.empty(); }
 
-  /// Like WriteGroup::give_up_changes(), for writes that have not been submitted yet.
-  void give_up_changes(std::string_view stored_key);
+  /// Like WriteGroup::cancel_changes(), for writes that have not been submitted yet.
+  void cancel_changes(std::string_view stored_key);
   /// Returns the key's latest queued write, or null. The pointer is valid until that write leaves
   /// the queue.
   const GroupedWrite* find(std::string_view stored_key) const;
 
   /// Moves unblocked small writes and range reads to `group`, and returns the large writes that can
   /// now be submitted. `is_grouped` reports whether a key has an unfinished write in a group.
-  std::vector<const GroupedWrite*> go_on(const std::function<bool(std::string_view)>& is_grouped,
-                                         WriteGroup* group);
+  std::vector<const GroupedWrite*> advance(const std::function<bool(std::string_view)>& is_grouped,
+                                           WriteGroup* group);
   /// Moves all unsubmitted entries to `group`, in order.
   void leave(WriteGroup* group);
 
@@ -41,7 +41,7 @@ class LargeWrites {
     std::string stored_key;
     UnencodedRecord unencoded;
     GroupedWrite write;
-    std::optional<RangeAsked> range;  // Set if this entry is a range read instead of a write.
+    std::optional<PendingRangeRead> range;  // Set if this entry is a range read instead of a write.
     bool is_under_way = false;
   };
   /// Removes and returns the entry of a completed write.

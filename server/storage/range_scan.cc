@@ -63,7 +63,7 @@ bool RangeContent::entries(const KeyPartitions& partitions, LargeRecords* in_han
 
 void RangeRead::add(std::string_view stored_key, std::string_view record,
                     const KeyPartitions& partitions) {
-  content_bytes_ += stored_key.size() + (record == kRecordLeftOut ? kLeftOutBytes : record.size());
+  content_bytes_ += stored_key.size() + (record == kRecordOmitted ? kLeftOutBytes : record.size());
   content_.bytes.append(stored_key);
   content_.pieces.push_back({stored_key.size(), record.size()});
   KeyRef key;
@@ -80,7 +80,7 @@ void RangeContent::check_large() {
     KeyRef key;
     key.hash = one.key_hash;
     const std::string_view record = one.record.bytes();
-    if (!is_sound_large_record(key, record)) {
+    if (!verify_large_record(key, record)) {
       continue;  // The corruption is reported when the record is decoded.
     }
     large.push_back(one);
@@ -90,8 +90,8 @@ void RangeContent::check_large() {
   }
 }
 
-bool RangeRead::go_on(plugins::Engine& engine, const KeyPartitions& partitions,
-                      const RecordOf& record_of) {
+bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions,
+                        const RecordOf& record_of) {
   FetchRange range = range_;
   range.after_key = after_key_;
   content_.partition = range.partition;
@@ -118,7 +118,7 @@ bool RangeRead::go_on(plugins::Engine& engine, const KeyPartitions& partitions,
       }
       return !pauses;
     }
-    if (record == kRecordLeftOut && !range.takes_outlines && record_of) {
+    if (record == kRecordOmitted && !range.takes_outlines && record_of) {
       record_of(stored_key, &bare);
       record = bare;
     }
@@ -143,7 +143,7 @@ bool RangeRead::go_on(plugins::Engine& engine, const KeyPartitions& partitions,
 }
 
 Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partitions,
-                         const InventoryTaker& taker) {
+                         const InventoryVisitor& visitor) {
   Inventory inventory;
   State state;
   // For each ring layer, whether the current slot range can be skipped.
@@ -152,27 +152,27 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
     KeyRef key;
     if (!decode_stored_key(stored_key, partitions, &key)) {
       ++inventory.damaged;
-    } else if (!taker.wanted(key.partition) ||
+    } else if (!visitor.wanted(key.partition) ||
                known[partitions.layer_of_partition(key.partition)]) {
       return true;
     } else if (!decode_record(key, record, &state)) {
       ++inventory.damaged;
-      taker.damaged(key);
+      visitor.damaged(key);
     } else {
-      taker.found(key, state);
+      visitor.found(key, state);
     }
     if (++inventory.records % kRecordsBetweenProgress == 0) {
-      taker.progress(inventory.records);
+      visitor.progress(inventory.records);
     }
     return true;
   };
   for (uint32_t slots = 0; slots < partitions.slot_partitions() && inventory.status.ok(); ++slots) {
-    if (!taker.wanted(slots)) {
+    if (!visitor.wanted(slots)) {
       continue;
     }
     for (uint32_t layer = 0; layer < partitions.layers(); ++layer) {
-      known[layer] = taker.knows(partitions.in_layer(slots, layer));
-      inventory.known_copies += known[layer] ? 1 : 0;
+      known[layer] = visitor.knows(partitions.in_layer(slots, layer));
+      inventory.known_replicas += known[layer] ? 1 : 0;
     }
     if (std::find(known.begin(), known.end(), false) != known.end()) {
       const StoredKeyRange bounds = partition_range(slots, partitions);

@@ -18,7 +18,7 @@ struct RangeContent {
   bool done = false;
   uint16_t partition = 0;
   bool is_of_all_layers = false;  // True for hint scans, which cover all ring layers.
-  std::string bytes;  // The concatenated engine keys and small records.
+  std::string bytes;              // The concatenated engine keys and small records.
   struct Piece {
     size_t key_size;
     size_t record_size;
@@ -50,21 +50,21 @@ class RangeRead {
 
   explicit RangeRead(const FetchRange& asked) : range_(asked), after_key_(asked.after_key) {}
 
-  /// Builds the actual record for a key that holds the placeholder `kRecordLeftOut`.
+  /// Builds the actual record for a key that holds the placeholder `kRecordOmitted`.
   using RecordOf = std::function<void(std::string_view stored_key, std::string* record)>;
   /// Continues the read on any thread that may use the engine. Returns false if it paused and must
   /// be called again.
-  [[nodiscard]] bool go_on(plugins::Engine& engine, const KeyPartitions& partitions,
-                           const RecordOf& record_of = nullptr);
+  [[nodiscard]] bool advance(plugins::Engine& engine, const KeyPartitions& partitions,
+                             const RecordOf& record_of = nullptr);
   /// Returns the result once the read has finished.
   RangeContent take_content() { return std::move(content_); }
 
  private:
   void add(std::string_view stored_key, std::string_view record, const KeyPartitions& partitions);
 
-  FetchRange range_;  // Its after_key view may dangle; use after_key_.
+  FetchRange range_;       // Its after_key view may dangle; use after_key_.
   std::string after_key_;  // An owned copy of the request's after_key.
-  std::string next_;  // The engine key at which to resume after a pause.
+  std::string next_;       // The engine key at which to resume after a pause.
   RangeContent content_;
   size_t content_bytes_ = 0;
 };
@@ -74,11 +74,11 @@ struct Inventory {
   plugins::Status status;
   uint64_t records = 0;
   uint64_t damaged = 0;
-  uint64_t known_copies = 0;  // The number of replicas skipped because they had a saved summary.
+  uint64_t known_replicas = 0;  // The number of replicas skipped because they had a saved summary.
 };
 
 /// Callbacks for the startup scan. `found` and `damaged` must not use the engine.
-struct InventoryTaker {
+struct InventoryVisitor {
   /// Returns true if the partition's records, metadata and hints should be reported.
   std::function<bool(uint32_t partition)> wanted;
   /// Returns true if the partition's records can be skipped. Called once per partition.
@@ -90,7 +90,7 @@ struct InventoryTaker {
 
 /// Reads and verifies all records, reap round markers, log records and hints.
 Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partitions,
-                         const InventoryTaker& taker);
+                         const InventoryVisitor& visitor);
 
 /// Returns the engine key under which a corrupt record is quarantined.
 std::string quarantine_key(std::string_view stored_key);

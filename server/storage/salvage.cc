@@ -28,7 +28,7 @@ std::string rename_dir(const std::string& from, const std::string& to) {
 }
 
 /// Returns an unused directory name for the corrupt files.
-std::string free_place(const std::string& dir) {
+std::string unused_quarantine_dir(const std::string& dir) {
   const std::string wanted = dir + ".damaged-" + std::to_string(std::time(nullptr));
   std::string place = wanted;
   std::error_code failure;
@@ -39,9 +39,9 @@ std::string free_place(const std::string& dir) {
 }
 
 /// Copies records from one engine to another, range by range.
-class Copying {
+class EngineCopier {
  public:
-  Copying(plugins::Engine& from, plugins::Engine& to, Salvage* salvage)
+  EngineCopier(plugins::Engine& from, plugins::Engine& to, Salvage* salvage)
       : from_(from), to_(to), salvage_(*salvage) {}
 
   void copy(const StoredKeyRange& range) {
@@ -80,7 +80,7 @@ class Copying {
 };
 
 void copy_everything(plugins::Engine& from, plugins::Engine& to, Salvage* salvage) {
-  Copying copying(from, to, salvage);
+  EngineCopier copying(from, to, salvage);
   for (uint32_t slot = 0; slot < kSlotCount && salvage->error.empty(); ++slot) {
     copying.copy(partition_range(slot, kSlotCount));
   }
@@ -124,7 +124,7 @@ Salvage salvage_engine(const plugins::Registry& registry, const std::string& eng
     salvage.error = closed.text();
   }
   if (salvage.error.empty()) {
-    salvage.aside = free_place(options.dir);
+    salvage.aside = unused_quarantine_dir(options.dir);
     salvage.error = rename_dir(options.dir, salvage.aside);
   }
   if (salvage.error.empty()) {

@@ -10,8 +10,8 @@ namespace kindred {
 /// The result of salvaging a corrupt engine directory. `error` is empty on success.
 struct Salvage {
   std::string error;
-  std::string aside;  // The directory to which the corrupt files were moved.
-  uint64_t records = 0;  // The number of records recovered.
+  std::string aside;         // The directory to which the corrupt files were moved.
+  uint64_t records = 0;      // The number of records recovered.
   uint64_t ranges_lost = 0;  // The number of key ranges that could not be read completely.
 };
 

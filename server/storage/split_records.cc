@@ -7,7 +7,7 @@
 #include "protocol/record/record.h"
 #include "replication/causal/value.h"
 #include "replication/ports/messages.h"
-#include "server/storage/split_rewriting.h"
+#include "server/storage/batch_rewriter.h"
 
 namespace kindred {
 
@@ -82,23 +82,24 @@ Status SplitRecords::find_splits() {
       return status;
     }
     std::string key;
-    uint32_t life = 0;
+    uint32_t generation = 0;
     Dot dot;
-    if (!decode_element_key(first, &key, &life, &dot)) {
+    if (!decode_element_key(first, &key, &generation, &dot)) {
       left.begin = first + '\0';  // Skip the corrupt key, which belongs to no collection.
       continue;
     }
-    last_life_ = std::max(last_life_, life);
+    last_generation_ = std::max(last_generation_, generation);
     std::string record;
     CollectionHead head;
     status = engine_->get(key, &record);
     if (!status.ok() && !status.not_found()) {
       return status;
     }
-    StoredKeyRange elements = elements_range(key, life);
+    StoredKeyRange elements = elements_range(key, generation);
     left.begin = elements.end;
-    if (status.ok() && decode_collection_head(hash_in(key), record, &head) && head.life == life) {
-      splits_[key] = {head.life, head.change, head.count, head.sum};
+    if (status.ok() && decode_collection_head(hash_in(key), record, &head) &&
+        head.generation == generation) {
+      splits_[key] = {head.generation, head.change, head.count, head.sum};
     } else {
       garbage_.push_back({key, std::move(elements)});
     }
@@ -106,7 +107,7 @@ Status SplitRecords::find_splits() {
 }
 
 void SplitRecords::count() {
-  split_count_.store(splits_.size() + unsure_.size(), std::memory_order_relaxed);
+  split_count_.store(splits_.size() + uncertain_.size(), std::memory_order_relaxed);
   has_garbage_.store(!garbage_.empty(), std::memory_order_relaxed);
 }
 
@@ -120,12 +121,12 @@ Status SplitRecords::settle(const std::string& record_key) {
   }
   const bool is_split = status.ok() && decode_collection_head(hash_in(record_key), record, &head);
   if (is_split) {
-    splits_[record_key] = {head.life, head.change, head.count, head.sum};
+    splits_[record_key] = {head.generation, head.change, head.count, head.sum};
   }
-  const auto unsure = unsure_.extract(record_key);
-  for (const uint32_t life : unsure.mapped()) {
-    if (!is_split || life != head.life) {
-      garbage_.push_back({record_key, elements_range(record_key, life)});
+  const auto unsure = uncertain_.extract(record_key);
+  for (const uint32_t generation : unsure.mapped()) {
+    if (!is_split || generation != head.generation) {
+      garbage_.push_back({record_key, elements_range(record_key, generation)});
     }
   }
   count();
@@ -150,7 +151,7 @@ Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durabili
 [[gnu::noinline, gnu::flatten]] Status SplitRecords::put(std::string_view key,
                                                          std::string_view value,
                                                          plugins::Durability durability) {
-  if (split_count() == 0 && !has_garbage() && !is_in_parts(key, value)) [[likely]] {
+  if (split_count() == 0 && !has_garbage() && !needs_splitting(key, value)) [[likely]] {
     return engine_->put(key, value, durability);
   }
   return put_among_split(key, value, durability);
@@ -158,7 +159,7 @@ Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durabili
 
 [[gnu::noinline]] Status SplitRecords::put_among_split(std::string_view key, std::string_view value,
                                                        plugins::Durability durability) {
-  if (value.size() >= kLargeValueBytes && !is_in_parts(key, value)) {
+  if (value.size() >= kLargeValueBytes && !needs_splitting(key, value)) {
     std::unique_lock lock(mutex_);
     if (!is_known(key)) {
       lock.unlock();
@@ -178,7 +179,7 @@ Status SplitRecords::write(const WriteBatch& batch, plugins::Durability durabili
       lock.lock();
     }
     for (const WriteBatch::Operation operation : batch) {
-      is_plain = is_plain && !is_in_parts(operation.key, operation.value) &&
+      is_plain = is_plain && !needs_splitting(operation.key, operation.value) &&
                  !(lock.owns_lock() && is_known(operation.key));
     }
   }
@@ -190,7 +191,7 @@ Status SplitRecords::write(const WriteBatch& batch, plugins::Durability durabili
 /// separate a head from its elements.
 Status SplitRecords::rewrite(const WriteBatch& batch, plugins::Durability durability,
                              size_t* written) {
-  Rewriting rewriting(*this, batch);
+  BatchRewriter rewriting(*this, batch);
   std::vector<std::string> keys;
   {
     const std::lock_guard lock(mutex_);
@@ -345,17 +346,17 @@ Status SplitRecords::assemble_with(Reader& reader, std::string_view key, std::st
   ValueBlocks blocks;
   std::string record_key;
   const auto take = [&](std::string_view its, std::string_view bytes) {
-    uint32_t life = 0;
+    uint32_t generation = 0;
     Dot dot;
     Sibling sibling;
-    if (decode_element_key(its, &record_key, &life, &dot) && life == head.life &&
+    if (decode_element_key(its, &record_key, &generation, &dot) && generation == head.generation &&
         head.state.context.covers(dot) && decode_element(dot, bytes, &sibling)) {
       sibling.value = blocks.keep(sibling.value.bytes());
       siblings.push_back(std::move(sibling));
     }
     return true;
   };
-  const StoredKeyRange range = elements_range(key, head.life);
+  const StoredKeyRange range = elements_range(key, head.generation);
   status = engine_->scan(range.begin, range.end, take);
   if (!status.ok()) {
     return status;
@@ -398,7 +399,7 @@ Status SplitRecords::scan(std::string_view begin, std::string_view end, bool wan
     std::string head_key;
     Status status = engine_->scan(from, end, [&](std::string_view key, std::string_view value) {
       if (!wants_huge && huge_elements_of(key, value) != 0) {
-        return visitor(key, kRecordLeftOut);
+        return visitor(key, kRecordOmitted);
       }
       if (is_head_of(key, value)) {
         head_key.assign(key);
@@ -426,15 +427,15 @@ Status SplitRecords::erase(std::string_view begin, std::string_view end) {
   const std::lock_guard lock(mutex_);
   for (auto split = splits_.lower_bound(begin);
        split != splits_.end() && (end.empty() || split->first < end);) {
-    unsure_[split->first].push_back(split->second.life);
+    uncertain_[split->first].push_back(split->second.generation);
     split = splits_.erase(split);
   }
-  for (auto unsure = unsure_.lower_bound(begin);
-       status.ok() && unsure != unsure_.end() && (end.empty() || unsure->first < end);) {
-    for (const uint32_t life : unsure->second) {
-      garbage_.push_back({unsure->first, elements_range(unsure->first, life)});
+  for (auto unsure = uncertain_.lower_bound(begin);
+       status.ok() && unsure != uncertain_.end() && (end.empty() || unsure->first < end);) {
+    for (const uint32_t generation : unsure->second) {
+      garbage_.push_back({unsure->first, elements_range(unsure->first, generation)});
     }
-    unsure = unsure_.erase(unsure);
+    unsure = uncertain_.erase(unsure);
   }
   count();
   return status;

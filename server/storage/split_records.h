@@ -56,7 +56,7 @@ class SplitRecords final : public plugins::Engine {
   /// Like get(), but decodes a split collection into `*state`, which owns its values. `*state` is
   /// left unchanged if the record is not split or is corrupt.
   plugins::Status get_state(std::string_view key, std::string* value, State* state);
-  /// Like scan(), but returns the placeholder `kRecordLeftOut` for collections with kHugeElements
+  /// Like scan(), but returns the placeholder `kRecordOmitted` for collections with kHugeElements
   /// or more.
   plugins::Status scan_without_huge(std::string_view begin, std::string_view end,
                                     plugins::ScanVisitor visitor) {
@@ -75,7 +75,7 @@ class SplitRecords final : public plugins::Engine {
  private:
   /// The cached counters of a CollectionHead.
   struct Split {
-    uint32_t life = 0;
+    uint32_t generation = 0;
     uint64_t change = 0;
     uint64_t count = 0;
     uint64_t sum = 0;
@@ -95,7 +95,7 @@ class SplitRecords final : public plugins::Engine {
     std::string record_key;
     StoredKeyRange range;  // The part of the key range that has not been swept yet.
   };
-  class Rewriting;
+  class BatchRewriter;
 
   explicit SplitRecords(std::unique_ptr<plugins::Engine> engine) : engine_(std::move(engine)) {}
 
@@ -115,7 +115,7 @@ class SplitRecords final : public plugins::Engine {
 
   // The following methods require mutex_ to be held.
   bool is_known(std::string_view record_key) const {
-    return splits_.contains(record_key) || unsure_.contains(record_key);
+    return splits_.contains(record_key) || uncertain_.contains(record_key);
   }
   bool is_being_read(const std::string& record_key) const { return readers_.contains(record_key); }
   plugins::Status settle(const std::string& record_key);
@@ -130,8 +130,8 @@ class SplitRecords final : public plugins::Engine {
   std::map<std::string, Split, std::less<>> splits_;  // The split collections, by engine key.
   /// Collections whose last write has an unknown outcome, with the generations that may exist on
   /// disk.
-  std::map<std::string, std::vector<uint32_t>, std::less<>> unsure_;
-  uint32_t last_life_ = 0;
+  std::map<std::string, std::vector<uint32_t>, std::less<>> uncertain_;
+  uint32_t last_generation_ = 0;
   std::unordered_multimap<std::string, Reader*> readers_;  // The reads in progress, by engine key.
   /// The sequence number of the write in progress for each engine key.
   std::unordered_map<std::string, uint64_t> being_written_;

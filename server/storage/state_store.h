@@ -40,7 +40,7 @@ class StoreClient {
                           bool done) = 0;
   /// Reports a new reason why the engine rejects writes, or kNone when it has recovered. `text` is
   /// the engine's error message.
-  virtual void storage_changed(StorageTrouble trouble, std::string_view text) = 0;
+  virtual void storage_changed(StorageFault storage_fault, std::string_view text) = 0;
   /// Reports corruption that the engine detected and that affects more than one record.
   virtual void engine_damaged(std::string_view text) = 0;
 };
@@ -81,7 +81,7 @@ class StateStore {
                                                      Durability durability, StoreToken token) = 0;
   virtual bool keeps_collections() const { return false; }
   /// Adds data that the store holds outside the engine to `stats`.
-  virtual void add_own_figures(plugins::EngineStats* /*stats*/) const {}
+  virtual void add_own_metrics(plugins::EngineStats* /*stats*/) const {}
   /// Applies a change from encode_collection_change() to an existing collection. The engine must be
   /// wrapped in SplitRecords.
   [[nodiscard]] virtual StoreStatus amend(const KeyRef& key, std::string_view change,

@@ -26,10 +26,10 @@ constexpr size_t kSweptWhenIdle = 1024;
 constexpr std::chrono::milliseconds kSweepPause{10};
 constexpr size_t kReadersMax = 8;
 // The probe backoff resets after the engine has been healthy for this long.
-constexpr std::chrono::seconds kSoundFor{30};
+constexpr std::chrono::seconds kBackoffResetAfter{30};
 
 /// Returns true if the error indicates a storage failure, as opposed to an invalid batch.
-bool is_trouble(plugins::StatusCode code) {
+bool is_fault(plugins::StatusCode code) {
   return code == plugins::StatusCode::kIoError || code == plugins::StatusCode::kNoSpace ||
          code == plugins::StatusCode::kReadOnly || code == plugins::StatusCode::kCorruption;
 }
@@ -149,7 +149,7 @@ void StorageThreads::write_loop() {
       split_->sweep(kSweptWhenIdle);
     }
     for (const LargeDone& done : large) {
-      tell_large(*done.write, done.status);
+      publish_large_result(*done.write, done.status);
     }
     large.clear();
     for (WriteGroup* group : groups) {
@@ -168,7 +168,7 @@ void StorageThreads::write_loop() {
 }
 
 bool StorageThreads::has_to_sweep() const {
-  return split_ != nullptr && split_->has_garbage() && trouble_ == plugins::StatusCode::kOk &&
+  return split_ != nullptr && split_->has_garbage() && fault_ == plugins::StatusCode::kOk &&
          !is_waited_for_;
 }
 
@@ -179,7 +179,7 @@ void StorageThreads::finish_groups() {
 
 // Applies batch_ to the engine, unless writes are still held since startup.
 plugins::Status StorageThreads::write(plugins::Durability durability) {
-  plugins::Status status = held_ != nullptr ? held_->let_go() : plugins::Status();
+  plugins::Status status = held_ != nullptr ? held_->try_release() : plugins::Status();
   return status.ok() ? engine_.apply(batch_, durability) : status;
 }
 
@@ -188,20 +188,20 @@ bool StorageThreads::may_probe() const {
 }
 
 void StorageThreads::note_refusal(const plugins::Status& status) {
-  if (!is_trouble(status.code)) {
+  if (!is_fault(status.code)) {
     return;
   }
   if (!probe_at_ && may_probe()) {
-    const bool is_new = Clock::now() > recovered_at_ + kSoundFor;
+    const bool is_new = Clock::now() > recovered_at_ + kBackoffResetAfter;
     backoff_ = is_new ? kBackoffFirst : std::max(backoff_, kBackoffFirst);
     probe_at_ = Clock::now() + backoff_;
   }
-  if (status.code != trouble_) {
-    trouble_ = status.code;
-    std::vector<StorageResult> news(1);
-    news.front().kind = StorageResult::Kind::kProbe;
-    news.front().status = status;
-    publish(&news);
+  if (status.code != fault_) {
+    fault_ = status.code;
+    std::vector<StorageResult> notifications(1);
+    notifications.front().kind = StorageResult::Kind::kProbe;
+    notifications.front().status = status;
+    publish(&notifications);
   }
 }
 
@@ -229,11 +229,11 @@ void StorageThreads::probe() {
   recovered_at_ = Clock::now();
   is_waited_for_ = false;
   probe_at_.reset();
-  trouble_ = plugins::StatusCode::kOk;
-  std::vector<StorageResult> news(1);
-  news.front().kind = StorageResult::Kind::kProbe;
-  news.front().ok = true;
-  publish(&news);
+  fault_ = plugins::StatusCode::kOk;
+  std::vector<StorageResult> notifications(1);
+  notifications.front().kind = StorageResult::Kind::kProbe;
+  notifications.front().ok = true;
+  publish(&notifications);
 }
 
 // Writes the group as one batch, with the highest durability that any of its writes requests.
@@ -255,20 +255,20 @@ void StorageThreads::apply(WriteGroup* group) {
     note_refusal(status);  // Report the storage error before the failed writes.
     for (size_t i = 0; i < group->size(); ++i) {
       const GroupedWrite& refused = (*group)[i];
-      result.shown.push_back(refused.is_change ? ShownRecord() : look_up(refused.stored_key));
+      result.shown.push_back(refused.is_change ? CurrentRecord() : look_up(refused.stored_key));
     }
   }
   // Take the ranges first, because the worker may reuse the group as soon as the result is
   // published.
-  std::vector<RangeAsked> ranges = std::move(group->ranges);
+  std::vector<PendingRangeRead> ranges = std::move(group->ranges);
   publish(&results);
-  ask_for_ranges(&ranges);
+  queue_range_reads(&ranges);
 }
 
 // Runs on the large-record thread. The result goes through the main writer thread, which owns the
 // error state.
 void StorageThreads::write_large(const GroupedWrite& write) {
-  plugins::Status status = held_ != nullptr ? held_->let_go() : plugins::Status();
+  plugins::Status status = held_ != nullptr ? held_->try_release() : plugins::Status();
   if (status.ok()) {
     const std::string changed = write.is_change ? change_key(write.stored_key) : std::string();
     status = engine_.put(write.is_change ? changed : write.stored_key, write.encoded().bytes(),
@@ -281,7 +281,8 @@ void StorageThreads::write_large(const GroupedWrite& write) {
   write_ready_.notify_one();
 }
 
-void StorageThreads::tell_large(const GroupedWrite& write, const plugins::Status& status) {
+void StorageThreads::publish_large_result(const GroupedWrite& write,
+                                          const plugins::Status& status) {
   std::vector<StorageResult> results(1);
   StorageResult& result = results.front();
   result.kind = StorageResult::Kind::kLarge;
@@ -299,7 +300,7 @@ void StorageThreads::gather(const WriteGroup& group) {
   batch_.clear();
   for (size_t i = 0; i < group.size(); ++i) {
     const GroupedWrite& write = group[i];
-    if (write.is_void) {
+    if (write.is_cancelled) {
       continue;
     }
     if (write.is_change) {
@@ -318,13 +319,13 @@ void StorageThreads::gather(const WriteGroup& group) {
   }
 }
 
-void StorageThreads::ask_for_ranges(std::vector<RangeAsked>* ranges) {
+void StorageThreads::queue_range_reads(std::vector<PendingRangeRead>* ranges) {
   if (ranges->empty()) {
     return;
   }
   {
     const std::lock_guard lock(read_mutex_);
-    for (RangeAsked& asked : *ranges) {
+    for (PendingRangeRead& asked : *ranges) {
       StorageRead& read = reads_.emplace_back();
       read.token = asked.token;
       read.range.push_back(std::move(asked.read));
@@ -333,8 +334,8 @@ void StorageThreads::ask_for_ranges(std::vector<RangeAsked>* ranges) {
   read_ready_.notify_all();
 }
 
-ShownRecord StorageThreads::look_up(std::string_view stored_key) {
-  ShownRecord shown;
+CurrentRecord StorageThreads::look_up(std::string_view stored_key) {
+  CurrentRecord shown;
   const plugins::Status status = engine_.get(stored_key, &shown.record);
   shown.found = status.ok();
   shown.known = status.ok() || status.not_found();
@@ -394,7 +395,7 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
       const std::lock_guard lock(read_mutex_);
       partitions = partitions_;
     }
-    if (!asked.range.front().go_on(engine_, partitions)) {
+    if (!asked.range.front().advance(engine_, partitions)) {
       return std::nullopt;
     }
     result.kind = StorageResult::Kind::kRange;
@@ -418,7 +419,7 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
   KeyRef key;
   key.hash = asked.key_hash;
   if (result.found && result.record.size() >= kLargeValueBytes &&
-      is_sound_large_record(key, result.record)) {
+      verify_large_record(key, result.record)) {
     result.checked = {key.hash, Value::adopted(std::exchange(result.record, {}))};
   }
   return result;
@@ -427,11 +428,11 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
 // Loads a huge collection and builds its indexes here, because that would block the worker for
 // seconds.
 void StorageThreads::read_huge(uint64_t elements, StorageResult* result) {
-  std::vector<StorageResult> news(1);
-  news.front().kind = StorageResult::Kind::kLongLoad;
-  news.front().stored_key = result->stored_key;
-  news.front().elements = result->elements = elements;
-  publish(&news);
+  std::vector<StorageResult> notifications(1);
+  notifications.front().kind = StorageResult::Kind::kLongLoad;
+  notifications.front().stored_key = result->stored_key;
+  notifications.front().elements = result->elements = elements;
+  publish(&notifications);
   State state;
   result->status = split_->get_state(result->stored_key, &result->record, &state);
   if (Collection::suits(state, kManyElements)) {

@@ -25,13 +25,13 @@ namespace kindred {
 /// A point read or range read that a worker submits to its storage threads.
 struct StorageRead {
   StoreToken token = 0;
-  std::string stored_key;  // The engine key of a point read.
-  uint64_t key_hash = 0;  // The key's hash, used to verify the checksum.
+  std::string stored_key;        // The engine key of a point read.
+  uint64_t key_hash = 0;         // The key's hash, used to verify the checksum.
   std::vector<RangeRead> range;  // Holds one element for a range read, otherwise empty.
 };
 
 /// The record that the engine holds for a key after rejecting a write to it.
-struct ShownRecord {
+struct CurrentRecord {
   bool known = false;  // False if the engine could not be read.
   bool found = false;
   std::string record;
@@ -43,13 +43,13 @@ struct StorageResult {
   Kind kind = Kind::kWrites;
   bool ok = false;
   plugins::Status status;  // The status of a read, or for kProbe the engine's current write status.
-  std::vector<ShownRecord> shown;  // After a failure, the current record for each rejected write.
+  std::vector<CurrentRecord> shown;  // After a failure, the current record for each rejected write.
   const GroupedWrite* large = nullptr;  // The completed write, for kLarge.
-  bool found = false;  // True if a kLoad found its key.
+  bool found = false;                   // True if a kLoad found its key.
   StoreToken token = 0;
   std::string stored_key;  // The engine key, for kLoad and kLongLoad.
-  std::string record;  // The record that was read.
-  CheckedRecord checked;  // Replaces `record` if it is large and its checksum is valid.
+  std::string record;      // The record that was read.
+  CheckedRecord checked;   // Replaces `record` if it is large and its checksum is valid.
   std::shared_ptr<const Collection> huge;  // Replaces `record` if it is a huge collection.
   /// The element count of a huge collection. kLongLoad announces the start of its load.
   uint64_t elements = 0;
@@ -99,15 +99,15 @@ class StorageThreads {
   void read_loop();
   void apply(WriteGroup* group);
   void write_large(const GroupedWrite& write);
-  void tell_large(const GroupedWrite& write, const plugins::Status& status);
+  void publish_large_result(const GroupedWrite& write, const plugins::Status& status);
   void gather(const WriteGroup& group);
   void note_refusal(const plugins::Status& status);
   void probe();
   plugins::Status write(plugins::Durability durability);
   bool may_probe() const;
-  ShownRecord look_up(std::string_view stored_key);
+  CurrentRecord look_up(std::string_view stored_key);
   void publish(std::vector<StorageResult>* results);
-  void ask_for_ranges(std::vector<RangeAsked>* ranges);
+  void queue_range_reads(std::vector<PendingRangeRead>* ranges);
   /// Performs a read. Returns nullopt if a range read paused and must be requeued.
   std::optional<StorageResult> read(StorageRead& asked);
   void read_huge(uint64_t elements, StorageResult* result);
@@ -147,7 +147,7 @@ class StorageThreads {
   /// probing is safe.
   bool is_waited_for_;
   plugins::WriteBatch batch_;  // Only the writer thread uses this batch and the probe state below.
-  plugins::StatusCode trouble_ = plugins::StatusCode::kOk;
+  plugins::StatusCode fault_ = plugins::StatusCode::kOk;
   std::optional<Clock::time_point> probe_at_;
   Clock::time_point recovered_at_;
   std::chrono::milliseconds backoff_{0};

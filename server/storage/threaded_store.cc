@@ -16,16 +16,16 @@ LoadStatus read_record(const KeyRef& key, std::string_view record, State* state)
   return decode_record(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
 }
 
-StorageTrouble trouble_of(plugins::StatusCode code) {
+StorageFault fault_of(plugins::StatusCode code) {
   switch (code) {
     case plugins::StatusCode::kOk:
-      return StorageTrouble::kNone;
+      return StorageFault::kNone;
     case plugins::StatusCode::kNoSpace:
-      return StorageTrouble::kFull;
+      return StorageFault::kFull;
     case plugins::StatusCode::kReadOnly:
-      return StorageTrouble::kReadOnly;
+      return StorageFault::kReadOnly;
     default:
-      return StorageTrouble::kFailing;
+      return StorageFault::kFailing;
   }
 }
 
@@ -44,8 +44,8 @@ ThreadedStore::ThreadedStore(plugins::Engine& engine, unsigned readers, std::fun
 
 LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
   encode_stored_key(key, &stored_key_);
-  if (const GroupedWrite* write = find_unstored(stored_key_); write != nullptr) {
-    return write->holds_loads ? LoadStatus::kPending : read_unstored(key, *write, state);
+  if (const GroupedWrite* write = find_pending_write(stored_key_); write != nullptr) {
+    return write->holds_loads ? LoadStatus::kPending : read_pending_write(key, *write, state);
   }
   if (!loading_.empty() && loading_.contains(stored_key_)) [[unlikely]] {
     return LoadStatus::kPending;  // Queue behind earlier loads of this key to preserve their order.
@@ -56,7 +56,7 @@ LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
   }
   switch (engine_.try_get(stored_key_, &pinned_)) {
     case plugins::TryGet::kFound:
-      if (pinned_.view().size() >= kAsideBytesMin) [[unlikely]] {
+      if (pinned_.view().size() >= kBackgroundBytesMin) [[unlikely]] {
         pinned_.reset();
         break;  // Verify and copy the large record on a reader thread.
       }
@@ -82,8 +82,8 @@ LoadStatus ThreadedStore::read_own(const KeyRef& key, const Value& record, State
                                                            : LoadStatus::kCorrupt;
 }
 
-LoadStatus ThreadedStore::read_unstored(const KeyRef& key, const GroupedWrite& write,
-                                        State* state) {
+LoadStatus ThreadedStore::read_pending_write(const KeyRef& key, const GroupedWrite& write,
+                                             State* state) {
   if (write.unencoded == nullptr) [[likely]] {
     return read_own(key, write.record, state);
   }
@@ -92,9 +92,9 @@ LoadStatus ThreadedStore::read_unstored(const KeyRef& key, const GroupedWrite& w
   return LoadStatus::kLoaded;
 }
 
-void ThreadedStore::ask_engine(std::string stored_key) {
+void ThreadedStore::queue_engine_read(std::string stored_key) {
   Loading& loading = loading_.at(stored_key);
-  if (const GroupedWrite* write = find_unstored(stored_key); write != nullptr) {
+  if (const GroupedWrite* write = find_pending_write(stored_key); write != nullptr) {
     // Remember the pending write, because the read may run before it but be delivered after it.
     loading.overtaken = true;
     loading.record = write->encoded();
@@ -105,19 +105,19 @@ void ThreadedStore::ask_engine(std::string stored_key) {
   read.stored_key = std::move(stored_key);
 }
 
-const GroupedWrite* ThreadedStore::find_unstored(std::string_view stored_key) const {
+const GroupedWrite* ThreadedStore::find_pending_write(std::string_view stored_key) const {
   if (!large_.empty()) [[unlikely]] {
     if (const GroupedWrite* newest = large_.find(stored_key); newest != nullptr) {
       return newest;
     }
   }
-  const GroupedWrite* newer = gathered_->find(stored_key);
-  return newer != nullptr || !is_leaving_ ? newer : leaving_->find(stored_key);
+  const GroupedWrite* newer = open_group_->find(stored_key);
+  return newer != nullptr || !is_group_writing_ ? newer : writing_group_->find(stored_key);
 }
 
 bool ThreadedStore::is_storing(const KeyRef& key) {
   encode_stored_key(key, &stored_key_);
-  return find_unstored(stored_key_) != nullptr;
+  return find_pending_write(stored_key_) != nullptr;
 }
 
 void ThreadedStore::load(const KeyRef& key, StoreToken token) {
@@ -132,7 +132,7 @@ void ThreadedStore::load(const KeyRef& key, StoreToken token) {
   if (has_to_wait(stored_key_)) {
     behind_changes_.push_back(stored_key_);
   } else {
-    ask_engine(stored_key_);
+    queue_engine_read(stored_key_);
   }
 }
 
@@ -145,7 +145,7 @@ StoreStatus ThreadedStore::store_owned(const KeyRef& key, Value record, Durabili
                                        StoreToken token) {
   GroupedWrite write;
   write.record = std::move(record);
-  return add_asked(key, &write, durability, token);
+  return enqueue_write(key, &write, durability, token);
 }
 
 StoreStatus ThreadedStore::store_unencoded(const KeyRef& key, const State& state,
@@ -167,7 +167,7 @@ StoreStatus ThreadedStore::add_unencoded(const KeyRef& key, UnencodedRecord unen
   write.unencoded = &unencoded;
   // Delay loads until the record is encoded, because a reader may need to send it to a peer.
   write.holds_loads = key.hint_for == 0;
-  return add_asked(key, &write, durability, token);
+  return enqueue_write(key, &write, durability, token);
 }
 
 StoreStatus ThreadedStore::amend(const KeyRef& key, std::string_view change, Durability durability,
@@ -175,11 +175,11 @@ StoreStatus ThreadedStore::amend(const KeyRef& key, std::string_view change, Dur
   GroupedWrite write;
   write.record = Value::borrowed(change);
   write.is_change = write.holds_loads = true;
-  return add_asked(key, &write, durability, token);
+  return enqueue_write(key, &write, durability, token);
 }
 
-StoreStatus ThreadedStore::add_asked(const KeyRef& key, GroupedWrite* write, Durability durability,
-                                     StoreToken token) {
+StoreStatus ThreadedStore::enqueue_write(const KeyRef& key, GroupedWrite* write,
+                                         Durability durability, StoreToken token) {
   encode_stored_key(key, &stored_key_);
   absent_.forget(key.hash);
   write->stored_key = stored_key_;
@@ -205,7 +205,7 @@ void ThreadedStore::add(const GroupedWrite& write) {
   if (large_.takes(write)) [[unlikely]] {
     large_.add(write);
   } else {
-    gathered_->add(write);
+    open_group_->add(write);
   }
   if (loading_.empty()) {
     return;
@@ -223,7 +223,7 @@ void ThreadedStore::add(const GroupedWrite& write) {
 
 void ThreadedStore::read_range(const FetchRange& range, StoreToken token) {
   if (large_.empty()) {
-    gathered_->ranges.push_back({token, RangeRead(range)});
+    open_group_->ranges.push_back({token, RangeRead(range)});
   } else {
     large_.add({token, RangeRead(range)});
   }
@@ -233,18 +233,18 @@ void ThreadedStore::flush() {
   large_records_.clear();
   // Range reads, held loads and large writes may all be waiting for a deferred write.
   is_awaited_ =
-      is_awaited_ || !gathered_->ranges.empty() || !behind_changes_.empty() || !large_.empty();
+      is_awaited_ || !open_group_->ranges.empty() || !behind_changes_.empty() || !large_.empty();
   if (!large_.empty()) [[unlikely]] {
     const auto is_grouped = [this](std::string_view stored_key) {
-      return gathered_->find(stored_key) != nullptr ||
-             (is_leaving_ && leaving_->find(stored_key) != nullptr);
+      return open_group_->find(stored_key) != nullptr ||
+             (is_group_writing_ && writing_group_->find(stored_key) != nullptr);
     };
-    if (const auto ready = large_.go_on(is_grouped, gathered_.get()); !ready.empty()) {
+    if (const auto ready = large_.advance(is_grouped, open_group_.get()); !ready.empty()) {
       threads_.submit(ready);
     }
   }
-  is_awaited_ = is_awaited_ && !gathered_->empty();
-  const bool has_writes = !is_leaving_ && is_awaited_;
+  is_awaited_ = is_awaited_ && !open_group_->empty();
+  const bool has_writes = !is_group_writing_ && is_awaited_;
   if (!has_writes && loads_.empty()) {
     return;
   }
@@ -256,10 +256,10 @@ void ThreadedStore::flush() {
     threads_.submit(&loads_);
   }
   if (has_writes) {
-    gathered_.swap(leaving_);
-    is_leaving_ = true;
+    open_group_.swap(writing_group_);
+    is_group_writing_ = true;
     is_awaited_ = false;
-    threads_.submit(leaving_.get());
+    threads_.submit(writing_group_.get());
   }
 }
 
@@ -287,7 +287,7 @@ bool ThreadedStore::deliver(StoreClient& client) {
         client.range_read(result.token, result.ok, entries_, result.content.done);
         break;
       case StorageResult::Kind::kProbe:
-        tell_storage(result.status, client);
+        report_storage_status(result.status, client);
         break;
     }
   }
@@ -299,46 +299,46 @@ bool ThreadedStore::deliver(StoreClient& client) {
   return has_delivered;
 }
 
-void ThreadedStore::tell_storage(const plugins::Status& status, StoreClient& client) {
+void ThreadedStore::report_storage_status(const plugins::Status& status, StoreClient& client) {
   absent_ = {};  // A write that reported failure may have been applied after all.
-  client.storage_changed(trouble_of(status.code), status.text());
+  client.storage_changed(fault_of(status.code), status.text());
   if (status.code == plugins::StatusCode::kCorruption) {
     client.engine_damaged(status.text());
   }
 }
 
 void ThreadedStore::finish_writes(const StorageResult& result, StoreClient& client) {
-  for (size_t i = 0; i < leaving_->size(); ++i) {
-    const GroupedWrite& write = (*leaving_)[i];
-    const bool is_last = !result.ok && find_unstored(write.stored_key) == &write;
-    const ShownRecord unknown;
-    leaving_->settle(i + 1);
+  for (size_t i = 0; i < writing_group_->size(); ++i) {
+    const GroupedWrite& write = (*writing_group_)[i];
+    const bool is_last = !result.ok && find_pending_write(write.stored_key) == &write;
+    const CurrentRecord unknown;
+    writing_group_->settle(i + 1);
     finish_write(write, is_last,
-                 !result.ok      ? &result.shown[i]
-                 : write.is_void ? &unknown
-                                 : nullptr,
+                 !result.ok           ? &result.shown[i]
+                 : write.is_cancelled ? &unknown
+                                      : nullptr,
                  client);
   }
-  leaving_->clear();
-  is_leaving_ = false;
+  writing_group_->clear();
+  is_group_writing_ = false;
 }
 
 void ThreadedStore::finish_large(const StorageResult& result, StoreClient& client) {
-  const bool is_last = !result.ok && find_unstored(result.large->stored_key) == result.large;
+  const bool is_last = !result.ok && find_pending_write(result.large->stored_key) == result.large;
   const std::list<LargeWrites::Entry> done = large_.take(result.large);
   finish_write(done.front().write, is_last, result.ok ? nullptr : &result.shown.front(), client);
 }
 
 // Completes a write. `refused` is null on success, and otherwise holds the engine's current record.
 void ThreadedStore::finish_write(const GroupedWrite& write, bool is_last,
-                                 const ShownRecord* refused, StoreClient& client) {
+                                 const CurrentRecord* refused, StoreClient& client) {
   if (refused != nullptr) {
     ++failed_writes_;
-    if (!write.is_void) {
-      give_up_changes(write.stored_key);
+    if (!write.is_cancelled) {
+      cancel_changes(write.stored_key);
     }
     if (!write.is_quarantine) {
-      tell_lost(write, is_last, *refused, client);
+      report_lost_write(write, is_last, *refused, client);
     }
   }
   if (write.wants_answer) {
@@ -347,8 +347,8 @@ void ThreadedStore::finish_write(const GroupedWrite& write, bool is_last,
 }
 
 // Reports a rejected write. If `is_last` is false, a later pending write determines what loads see.
-void ThreadedStore::tell_lost(const GroupedWrite& write, bool is_last, const ShownRecord& shown,
-                              StoreClient& client) {
+void ThreadedStore::report_lost_write(const GroupedWrite& write, bool is_last,
+                                      const CurrentRecord& shown, StoreClient& client) {
   const std::string_view shown_record = shown.found ? std::string_view(shown.record) : "";
   if (is_last) {
     const auto loading = loading_.find(std::string(write.stored_key));
@@ -367,7 +367,7 @@ void ThreadedStore::tell_lost(const GroupedWrite& write, bool is_last, const Sho
   State lost;
   State instead;
   if (is_last) {
-    static_cast<void>(read_unstored(key, write, &lost));
+    static_cast<void>(read_pending_write(key, write, &lost));
   }
   const bool is_shown = is_last && shown.known && decode_record(key, shown_record, &instead);
   if (is_shown || !write.wants_answer) {
@@ -392,7 +392,7 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
   KeyRef placed;
   const bool is_placed = decode_stored_key(result.stored_key, partitions_, &placed);
   const bool is_dead = result.huge != nullptr && is_placed && !loading.overtaken &&
-                       find_unstored(result.stored_key) == nullptr &&
+                       find_pending_write(result.stored_key) == nullptr &&
                        !client.loaded_collection(placed, result.huge);
   for (const StoreToken token : loading.tokens) {
     if (is_placed && client.loaded_in_memory(token, placed)) {
@@ -400,7 +400,7 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
     }
     State state;
     LoadStatus status = failed_load(result.status);
-    const GroupedWrite* unstored = find_unstored(result.stored_key);
+    const GroupedWrite* unstored = find_pending_write(result.stored_key);
     if (unstored != nullptr && unstored->holds_loads) {
       if (is_placed) {
         load(placed, token);  // The previous callback changed the key, so load it again.
@@ -408,7 +408,7 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
       continue;
     }
     if (unstored != nullptr) {
-      status = read_unstored(key, *unstored, &state);
+      status = read_pending_write(key, *unstored, &state);
     } else if (loading.overtaken) {
       status = read_own(key, loading.record, &state);
     } else if (result.huge != nullptr) {
@@ -442,16 +442,16 @@ void ThreadedStore::load_behind_changes(StoreClient& client) {
     if (has_to_wait(stored_key)) {
       load_again(stored_key, client);
     } else {
-      ask_engine(std::move(stored_key));
+      queue_engine_read(std::move(stored_key));
     }
   }
 }
 
-/// Cancels the incremental changes that depend on a rejected write. `gathered_` is searched first,
-/// because its writes to a key precede those in `large_`.
-void ThreadedStore::give_up_changes(std::string_view stored_key) {
-  if (!gathered_->give_up_changes(stored_key)) {
-    large_.give_up_changes(stored_key);
+/// Cancels the incremental changes that depend on a rejected write. `open_group_` is searched
+/// first, because its writes to a key precede those in `large_`.
+void ThreadedStore::cancel_changes(std::string_view stored_key) {
+  if (!open_group_->cancel_changes(stored_key)) {
+    large_.cancel_changes(stored_key);
   }
 }
 
@@ -464,15 +464,15 @@ void ThreadedStore::stop() {
     failed_writes_ += result.shown.size();
     const bool is_group = result.kind == StorageResult::Kind::kWrites;
     for (size_t i = 0; is_group && i < result.shown.size(); ++i) {
-      give_up_changes((*leaving_)[i].stored_key);
+      cancel_changes((*writing_group_)[i].stored_key);
     }
     if (result.kind == StorageResult::Kind::kLarge && !result.ok) {
-      give_up_changes(result.large->stored_key);
+      cancel_changes(result.large->stored_key);
     }
   }
-  large_.leave(gathered_.get());
-  if (!gathered_->empty()) {
-    threads_.submit(gathered_.get());
+  large_.leave(open_group_.get());
+  if (!open_group_->empty()) {
+    threads_.submit(open_group_.get());
   }
   threads_.stop();
   threads_.take_results(&results_);

@@ -48,8 +48,8 @@ class ThreadedStore final : public StateStore {
     }
   }
   void flush() override;
-  bool has_deferred_writes() const override { return !is_awaited_ && !gathered_->empty(); }
-  void release_deferred_writes() override { is_awaited_ = !gathered_->empty(); }
+  bool has_deferred_writes() const override { return !is_awaited_ && !open_group_->empty(); }
+  void release_deferred_writes() override { is_awaited_ = !open_group_->empty(); }
   bool deliver(StoreClient& client) override;
   void expect_unsynced() override { threads_.stop_probing(); }
   void stop() override;
@@ -69,28 +69,28 @@ class ThreadedStore final : public StateStore {
   };
 
   /// Returns the key's latest pending write, or null if there is none.
-  const GroupedWrite* find_unstored(std::string_view stored_key) const;
+  const GroupedWrite* find_pending_write(std::string_view stored_key) const;
   LoadStatus read_own(const KeyRef& key, const Value& record, State* state);
-  LoadStatus read_unstored(const KeyRef& key, const GroupedWrite& write, State* state);
-  void ask_engine(std::string stored_key);
-  StoreStatus add_asked(const KeyRef& key, GroupedWrite* write, Durability durability,
-                        StoreToken token);
+  LoadStatus read_pending_write(const KeyRef& key, const GroupedWrite& write, State* state);
+  void queue_engine_read(std::string stored_key);
+  StoreStatus enqueue_write(const KeyRef& key, GroupedWrite* write, Durability durability,
+                            StoreToken token);
   StoreStatus add_unencoded(const KeyRef& key, UnencodedRecord unencoded, Durability durability,
                             StoreToken token);
   void add(const GroupedWrite& write);
   void finish_writes(const StorageResult& result, StoreClient& client);
   void finish_large(const StorageResult& result, StoreClient& client);
-  void finish_write(const GroupedWrite& write, bool is_last, const ShownRecord* refused,
+  void finish_write(const GroupedWrite& write, bool is_last, const CurrentRecord* refused,
                     StoreClient& client);
-  void tell_lost(const GroupedWrite& write, bool is_last, const ShownRecord& shown,
-                 StoreClient& client);
-  void tell_storage(const plugins::Status& status, StoreClient& client);
+  void report_lost_write(const GroupedWrite& write, bool is_last, const CurrentRecord& shown,
+                         StoreClient& client);
+  void report_storage_status(const plugins::Status& status, StoreClient& client);
   void finish_load(const StorageResult& result, StoreClient& client);
-  void give_up_changes(std::string_view stored_key);
+  void cancel_changes(std::string_view stored_key);
   void load_again(const std::string& stored_key, StoreClient& client);
   void load_behind_changes(StoreClient& client);
   bool has_to_wait(std::string_view stored_key) const {
-    const GroupedWrite* newest = find_unstored(stored_key);
+    const GroupedWrite* newest = find_pending_write(stored_key);
     return newest != nullptr && newest->holds_loads;
   }
 
@@ -101,13 +101,13 @@ class ThreadedStore final : public StateStore {
   plugins::PinnedValue pinned_;
   std::string stored_key_;
   KeyPartitions threads_partitions_;
-  std::unique_ptr<WriteGroup> gathered_ = std::make_unique<WriteGroup>();
-  std::unique_ptr<WriteGroup> leaving_ = std::make_unique<WriteGroup>();
-  bool is_leaving_ = false;  // True while the writer thread is writing `leaving_`.
-  bool is_awaited_ = false;  // True if `gathered_` must not be deferred.
+  std::unique_ptr<WriteGroup> open_group_ = std::make_unique<WriteGroup>();
+  std::unique_ptr<WriteGroup> writing_group_ = std::make_unique<WriteGroup>();
+  bool is_group_writing_ = false;  // True while the writer thread is writing `writing_group_`.
+  bool is_awaited_ = false;        // True if `open_group_` must not be deferred.
   LargeWrites large_;
   std::unordered_map<std::string, Loading> loading_;  // The loads in progress, by engine key.
-  std::vector<StorageRead> loads_;  // The reads to submit on the next flush().
+  std::vector<StorageRead> loads_;                    // The reads to submit on the next flush().
   /// Engine keys whose loads are waiting for a pending write to complete.
   std::vector<std::string> behind_changes_;
   std::vector<StorageResult> results_;

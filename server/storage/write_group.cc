@@ -82,7 +82,7 @@ const GroupedWrite* WriteGroup::find(std::string_view stored_key) const {
   return nullptr;
 }
 
-bool WriteGroup::give_up_changes(std::string_view stored_key) {
+bool WriteGroup::cancel_changes(std::string_view stored_key) {
   if (!has_changes_) {
     return find(stored_key) != nullptr;
   }
@@ -91,7 +91,7 @@ bool WriteGroup::give_up_changes(std::string_view stored_key) {
     if (write.stored_key == stored_key && !write.is_change) {
       return true;
     }
-    write.is_void = write.is_void || write.stored_key == stored_key;
+    write.is_cancelled = write.is_cancelled || write.stored_key == stored_key;
   }
   return false;
 }

@@ -30,7 +30,7 @@ struct GroupedWrite {
   bool is_change = false;  // True if `record` is an incremental change; see StateStore::amend().
   /// True if loads of the key must wait for this write, because its full record is not available.
   bool holds_loads = false;
-  bool is_void = false;  // True if this change was cancelled because an earlier write failed.
+  bool is_cancelled = false;  // True if this change was cancelled because an earlier write failed.
   bool wants_answer = false;
   StoreToken token = 0;
   /// If set, this replaces `record`. It is always null inside a WriteGroup.
@@ -41,7 +41,7 @@ struct GroupedWrite {
 };
 
 /// A range read that runs after a group's writes.
-struct RangeAsked {
+struct PendingRangeRead {
   StoreToken token = 0;
   RangeRead read;
 };
@@ -66,13 +66,13 @@ class WriteGroup {
   bool empty() const { return writes_.empty() && ranges.empty(); }
   /// Cancels the key's incremental changes up to its next full record. Returns true if there is
   /// such a record.
-  bool give_up_changes(std::string_view stored_key);
+  bool cancel_changes(std::string_view stored_key);
   /// Marks the first `count` writes as finished, so that find() ignores them.
   void settle(size_t count) { settled_ = count; }
   void clear();
 
   /// Range reads that the writer thread takes and starts after the writes.
-  std::vector<RangeAsked> ranges;
+  std::vector<PendingRangeRead> ranges;
 
  private:
   struct Entry {

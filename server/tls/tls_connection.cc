@@ -18,7 +18,7 @@ constexpr size_t kTakenBytesMax = TcpConnection::kHeldBytesMax / 2;
 
 /// Returns the receive buffer for ciphertext. It is emptied after each read, so all connections of
 /// a thread share it.
-std::span<char> cipher_room() {
+std::span<char> cipher_buffer() {
   static thread_local std::array<char, 16 * 1024> room;
   return room;
 }
@@ -122,19 +122,19 @@ size_t TlsConnection::undelivered_bytes() const {
 // --- TcpHandler interface ---
 
 void TlsConnection::connected() {
-  shake_hands();
+  continue_handshake();
 }
 
-std::span<char> TlsConnection::read_room() {
-  return cipher_room();
+std::span<char> TlsConnection::read_buffer() {
+  return cipher_buffer();
 }
 
 void TlsConnection::received(size_t bytes) {
-  BIO_write(SSL_get_rbio(state_.get()), cipher_room().data(), static_cast<int>(bytes));
+  BIO_write(SSL_get_rbio(state_.get()), cipher_buffer().data(), static_cast<int>(bytes));
   if (established_) {
     deliver();
   } else {
-    shake_hands();
+    continue_handshake();
   }
 }
 
@@ -160,7 +160,7 @@ void TlsConnection::closed(std::string_view reason) {
   end(reason);
 }
 
-void TlsConnection::shake_hands() {
+void TlsConnection::continue_handshake() {
   ERR_clear_error();
   const int done = SSL_do_handshake(state_.get());
   flush();
@@ -188,7 +188,7 @@ void TlsConnection::deliver() {
   bool destroyed = false;
   destroyed_ = &destroyed;
   while (reading_ && handler_ != nullptr) {
-    const std::span<char> room = handler_->read_room();
+    const std::span<char> room = handler_->read_buffer();
     ERR_clear_error();
     const int size = SSL_read(state_.get(), room.data(),
                               static_cast<int>(std::min<size_t>(room.size(), 1U << 30)));

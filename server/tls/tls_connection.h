@@ -40,13 +40,13 @@ class TlsConnection final : public Connection, private TcpHandler {
   TlsConnection(Loop& loop, TcpHandler& handler, const TlsContext& context, bool dials);
 
   void connected() override;
-  std::span<char> read_room() override;
+  std::span<char> read_buffer() override;
   void received(size_t bytes) override;
   void drained() override;
   bool input_ended() override;
   void closed(std::string_view reason) override;
 
-  void shake_hands();
+  void continue_handshake();
   void deliver();
   void flush();
   void finish_input();
@@ -62,7 +62,7 @@ class TlsConnection final : public Connection, private TcpHandler {
   bool established_ = false;
   bool reading_ = true;
   bool tcp_input_ended_ = false;  // TCP input has ended, but buffered data may remain.
-  bool input_ended_ = false;  // The handler has been notified of the end of input.
+  bool input_ended_ = false;      // The handler has been notified of the end of input.
   /// Points to a flag that the destructor sets, to detect destruction inside a handler callback.
   bool* destroyed_ = nullptr;
 };

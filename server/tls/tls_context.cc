@@ -22,13 +22,13 @@ int give_password(char* buffer, int size, int /*for_writing*/, void* password) {
   return static_cast<int>(given);
 }
 
-int verify_mode(TlsFiles::OtherSide other_side) {
-  switch (other_side) {
-    case TlsFiles::OtherSide::kNeedsNoCertificate:
+int verify_mode(TlsFiles::PeerVerification peer_verification) {
+  switch (peer_verification) {
+    case TlsFiles::PeerVerification::kNeedsNoCertificate:
       return SSL_VERIFY_NONE;
-    case TlsFiles::OtherSide::kMayHaveCertificate:
+    case TlsFiles::PeerVerification::kMayHaveCertificate:
       return SSL_VERIFY_PEER;
-    case TlsFiles::OtherSide::kNeedsCertificate:
+    case TlsFiles::PeerVerification::kNeedsCertificate:
       break;
   }
   return SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
@@ -73,7 +73,7 @@ std::shared_ptr<const TlsContext> TlsContext::load(const TlsFiles& files, std::s
   SSL_CTX_set_session_cache_mode(raw, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_options(raw, SSL_OP_NO_TICKET);
   SSL_CTX_set_num_tickets(raw, 0);
-  SSL_CTX_set_verify(raw, verify_mode(files.other_side), nullptr);
+  SSL_CTX_set_verify(raw, verify_mode(files.peer_verification), nullptr);
   *error = load_all(raw, files);
   return error->empty() ? context : nullptr;
 }

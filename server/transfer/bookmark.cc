@@ -5,10 +5,10 @@
 
 namespace kindred::transfer {
 
-std::optional<Bookmark::Place> Bookmark::read() const {
+std::optional<Bookmark::ResumePoint> Bookmark::read() const {
   std::ifstream file(path_);
   std::string identity;
-  Place place;
+  ResumePoint place;
   if (!(file >> identity >> place.position) || identity != identity_) {
     return std::nullopt;
   }
@@ -18,7 +18,7 @@ std::optional<Bookmark::Place> Bookmark::read() const {
   return place;
 }
 
-bool Bookmark::write(const Place& place) const {
+bool Bookmark::write(const ResumePoint& place) const {
   // Replace the file atomically, because a truncated offset would still parse as a number.
   const std::string written = path_ + ".new";
   std::ofstream file(written);

@@ -11,8 +11,8 @@ namespace kindred::transfer {
 /// Records the progress of an import in FILE.imported, so that it can be resumed.
 class Bookmark {
  public:
-  struct Place {
-    uint64_t position = 0;  // Keys before this file offset are done, except those below.
+  struct ResumePoint {
+    uint64_t position = 0;         // Keys before this file offset are done, except those below.
     std::set<uint64_t> left_over;  // The offsets of keys that failed or are unacknowledged.
   };
 
@@ -21,8 +21,8 @@ class Bookmark {
       : path_(file + ".imported"), identity_(std::move(identity)) {}
 
   /// Returns the saved progress, or nullopt if there is none for this import.
-  [[nodiscard]] std::optional<Place> read() const;
-  [[nodiscard]] bool write(const Place& place) const;
+  [[nodiscard]] std::optional<ResumePoint> read() const;
+  [[nodiscard]] bool write(const ResumePoint& place) const;
   void remove() const;
 
  private:

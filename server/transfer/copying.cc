@@ -4,8 +4,8 @@
 #include <utility>
 #include <vector>
 
+#include "server/transfer/command_sender.h"
 #include "server/transfer/key_stream.h"
-#include "server/transfer/sending.h"
 
 namespace kindred::transfer {
 
@@ -19,7 +19,7 @@ struct FreeReader {
 
 /// Sends each complete command in the reader's buffer. Returns false on invalid input or a
 /// connection failure.
-bool send_commands(redisReader& reader, Sending& sending, Progress& progress) {
+bool send_commands(redisReader& reader, CommandSender& sender, Progress& progress) {
   // Stop at the end of the buffer. Another call would make hiredis appear to be in the middle of a
   // command.
   while (reader.pos < reader.len) {
@@ -41,7 +41,7 @@ bool send_commands(redisReader& reader, Sending& sending, Progress& progress) {
       progress.failed("the input is not a RESP command stream");
       return false;
     }
-    if (!sending.send(std::move(words))) {
+    if (!sender.send(std::move(words))) {
       return false;
     }
   }
@@ -51,7 +51,7 @@ bool send_commands(redisReader& reader, Sending& sending, Progress& progress) {
 }  // namespace
 
 bool export_keys(Connection& source, const Selection& selection, std::FILE* out) {
-  const Holdings holdings = holdings_of(source, selection);
+  const SourceDatabases holdings = list_source_databases(source, selection);
   Progress progress(holdings.keys);
   std::string bytes;
   const bool is_read = read_keys(
@@ -81,22 +81,22 @@ bool export_keys(Connection& source, const Selection& selection, std::FILE* out)
 
 bool import_keys(std::FILE* in, Connection& target) {
   Progress progress(0);
-  Sending sending(target, progress, Sending::Repeats::kNo);
+  CommandSender sender(target, progress, CommandSender::Retries::kNo);
   const std::unique_ptr<redisReader, FreeReader> reader(redisReaderCreate());
   std::vector<char> bytes(kReadBytes);
-  bool goes_on = reader != nullptr;
-  while (goes_on) {
+  bool keep_going = reader != nullptr;
+  while (keep_going) {
     const size_t size = std::fread(bytes.data(), 1, bytes.size(), in);
     if (size == 0) {
       break;
     }
-    goes_on = redisReaderFeed(reader.get(), bytes.data(), size) == REDIS_OK &&
-              send_commands(*reader, sending, progress);
+    keep_going = redisReaderFeed(reader.get(), bytes.data(), size) == REDIS_OK &&
+                 send_commands(*reader, sender, progress);
   }
-  if (goes_on && (reader->pos < reader->len || reader->ridx >= 0)) {
+  if (keep_going && (reader->pos < reader->len || reader->ridx >= 0)) {
     progress.failed("the input ends in the middle of a command");
   }
-  if (!sending.finish() || !goes_on) {
+  if (!sender.finish() || !keep_going) {
     progress.failed("could not send to the target: " + target.error());
   }
   progress.finish();
@@ -104,15 +104,15 @@ bool import_keys(std::FILE* in, Connection& target) {
 }
 
 bool copy_keys(Connection& source, const Selection& selection, Connection& target) {
-  const Holdings holdings = holdings_of(source, selection);
+  const SourceDatabases holdings = list_source_databases(source, selection);
   Progress progress(holdings.keys);
-  Sending sending(target, progress, Sending::Repeats::kYes);
+  CommandSender sender(target, progress, CommandSender::Retries::kYes);
   bool target_lives = true;
   const bool is_read = read_keys(
       source, selection, holdings, progress,
-      [&](Command command) { target_lives = target_lives && sending.send(std::move(command)); },
+      [&](Command command) { target_lives = target_lives && sender.send(std::move(command)); },
       [&] { return target_lives; });
-  target_lives = target_lives && sending.finish();
+  target_lives = target_lives && sender.finish();
   if (!target_lives) {
     progress.failed("could not send to the target: " + target.error());
   } else if (!is_read) {

@@ -13,17 +13,17 @@ constexpr std::string_view kKeysAPage = "1000";
 constexpr size_t kKeysAtOnce = 32;
 
 /// The commands that query a key's expiry. Redis before 7.0 has only PTTL.
-constexpr std::string_view kTellsEnd = "PEXPIRETIME";
-constexpr std::string_view kTellsRest = "PTTL";
+constexpr std::string_view kExpireTimeCommand = "PEXPIRETIME";
+constexpr std::string_view kTtlCommand = "PTTL";
 
 /// Dumps keys [first, end) of a SCAN page in one pipeline. Returns false if the connection fails.
 bool read_some(Connection& source, const redisReply& keys, size_t first, size_t end,
-               std::string_view tells_time, Progress& progress,
+               std::string_view expiry_command, Progress& progress,
                const std::function<void(Command)>& take) {
   for (size_t i = first; i < end; ++i) {
     const std::string_view key = text_of(*keys.element[i]);
     source.append({"DUMP", key});
-    source.append({tells_time, key});
+    source.append({expiry_command, key});
   }
   for (size_t i = first; i < end; ++i) {
     const Reply payload = source.read();
@@ -42,7 +42,7 @@ bool read_some(Connection& source, const redisReply& keys, size_t first, size_t 
       progress.failed(key, text_of(payload->type != REDIS_REPLY_STRING ? *payload : *lifetime));
       continue;
     }
-    const uint64_t now_ms = tells_time == kTellsEnd ? 0 : unix_ms();
+    const uint64_t now_ms = expiry_command == kExpireTimeCommand ? 0 : unix_ms();
     const uint64_t expire_at_ms =
         lifetime->integer < 0 ? 0 : now_ms + static_cast<uint64_t>(lifetime->integer);
     take(restore_command(std::string(key), std::string(text_of(*payload)), expire_at_ms));
@@ -53,11 +53,12 @@ bool read_some(Connection& source, const redisReply& keys, size_t first, size_t 
 bool read_database(Connection& source, const std::string& pattern, Progress& progress,
                    const std::function<void(Command)>& take,
                    const std::function<bool()>& some_done) {
-  const Reply time = source.ask({kTellsEnd, ""});
+  const Reply time = source.ask({kExpireTimeCommand, ""});
   if (time == nullptr) {
     return false;
   }
-  const std::string_view tells_time = time->type == REDIS_REPLY_INTEGER ? kTellsEnd : kTellsRest;
+  const std::string_view expiry_command =
+      time->type == REDIS_REPLY_INTEGER ? kExpireTimeCommand : kTtlCommand;
   std::string cursor = "0";
   do {
     const Reply page = source.ask({"SCAN", cursor, "MATCH", pattern, "COUNT", kKeysAPage});
@@ -73,7 +74,7 @@ bool read_database(Connection& source, const std::string& pattern, Progress& pro
     const redisReply& keys = *page->element[1];
     for (size_t first = 0; first < keys.elements; first += kKeysAtOnce) {
       const size_t end = std::min(keys.elements, first + kKeysAtOnce);
-      if (!read_some(source, keys, first, end, tells_time, progress, take) || !some_done()) {
+      if (!read_some(source, keys, first, end, expiry_command, progress, take) || !some_done()) {
         return false;
       }
     }
@@ -82,7 +83,7 @@ bool read_database(Connection& source, const std::string& pattern, Progress& pro
 }
 
 /// Selects `database` on the source. Returns an error message, or an empty string on success.
-std::string go_to(Connection& source, uint64_t database, uint64_t* chosen) {
+std::string select_database(Connection& source, uint64_t database, uint64_t* chosen) {
   if (database != *chosen) {
     const Reply reply = source.ask({"SELECT", std::to_string(database)});
     if (reply == nullptr || reply->type == REDIS_REPLY_ERROR) {
@@ -110,13 +111,13 @@ Command restore_command(std::string key, std::string payload, uint64_t expire_at
   return command;
 }
 
-Holdings holdings_of(Connection& source, const Selection& selection) {
+SourceDatabases list_source_databases(Connection& source, const Selection& selection) {
   constexpr uint64_t kLastDatabase = 65'535;
-  Holdings holdings;
+  SourceDatabases holdings;
   uint64_t chosen = 0;
   for (uint64_t database = selection.database.value_or(0);
        database <= selection.database.value_or(kLastDatabase); ++database) {
-    if (const std::string error = go_to(source, database, &chosen); !error.empty()) {
+    if (const std::string error = select_database(source, database, &chosen); !error.empty()) {
       // ERR means that there are no more databases or SELECT is unsupported. Other errors are
       // reported later, when the database is read.
       if (!error.starts_with("ERR")) {
@@ -131,7 +132,7 @@ Holdings holdings_of(Connection& source, const Selection& selection) {
     holdings.databases.push_back(database);
     holdings.keys += is_told ? static_cast<uint64_t>(size->integer) : 0;
   }
-  go_to(source, 0, &chosen);
+  select_database(source, 0, &chosen);
   if (selection.database) {
     // If it does not exist, read_keys() reports the error.
     holdings.databases = {*selection.database};
@@ -139,12 +140,12 @@ Holdings holdings_of(Connection& source, const Selection& selection) {
   return holdings;
 }
 
-bool read_keys(Connection& source, const Selection& selection, const Holdings& holdings,
+bool read_keys(Connection& source, const Selection& selection, const SourceDatabases& holdings,
                Progress& progress, const std::function<void(Command)>& take,
                const std::function<bool()>& some_done) {
   uint64_t chosen = 0;
   for (const uint64_t database : holdings.databases) {
-    if (const std::string error = go_to(source, database, &chosen); !error.empty()) {
+    if (const std::string error = select_database(source, database, &chosen); !error.empty()) {
       progress.failed("database " + std::to_string(database), error);
       return false;
     }

@@ -29,11 +29,11 @@ struct Selection {
 };
 
 /// The selected databases that exist on the source server.
-struct Holdings {
+struct SourceDatabases {
   std::vector<uint64_t> databases;
   uint64_t keys = 0;  // The total DBSIZE, used to estimate progress.
 };
-[[nodiscard]] Holdings holdings_of(Connection& source, const Selection& selection);
+[[nodiscard]] SourceDatabases list_source_databases(Connection& source, const Selection& selection);
 
 /// Builds a RESTORE ... REPLACE command from a DUMP payload. `expire_at_ms` is in Unix
 /// milliseconds, or 0 for no expiry.
@@ -43,7 +43,7 @@ struct Holdings {
 /// key may appear more than once, and concurrent writes may be missed. `some_done` is called after
 /// each batch and returns false to stop. Returns false if the read failed or was stopped.
 [[nodiscard]] bool read_keys(Connection& source, const Selection& selection,
-                             const Holdings& holdings, Progress& progress,
+                             const SourceDatabases& holdings, Progress& progress,
                              const std::function<void(Command)>& take,
                              const std::function<bool()>& some_done);
 

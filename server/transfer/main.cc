@@ -89,7 +89,7 @@ std::string read_arguments(const std::vector<std::string>& words, Arguments* arg
       {"--prefix", &arguments->import.prefix},
   };
   const std::map<std::string_view, bool*> switches = {
-      {"--resume", &arguments->import.goes_on},
+      {"--resume", &arguments->import.resume},
       {"--unchecked", &arguments->import.is_unchecked},
   };
   for (size_t i = 0; i < words.size(); ++i) {
@@ -158,8 +158,8 @@ bool import(const Arguments& arguments, Connection& target) {
       !arguments.import.prefix.empty()) {
     std::fputs(
         "kindred-transfer: a command stream cannot be filtered on import; pass --match,"
-         " --database and --to-database to export instead. --prefix requires an RDB "
-         "file\n",
+        " --database and --to-database to export instead. --prefix requires an RDB "
+        "file\n",
         stderr);
     return false;
   }

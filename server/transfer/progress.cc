@@ -32,7 +32,7 @@ void Progress::moved(uint64_t bytes) {
 void Progress::failed(std::string_view key, std::string_view why) {
   ++failures_;
   if (reasons_.size() < kReasonsMax) {
-    reasons_.push_back((key.empty() ? "" : shown_name(key) + ": ") + std::string(why));
+    reasons_.push_back((key.empty() ? "" : printable_key(key) + ": ") + std::string(why));
   }
 }
 
@@ -61,12 +61,12 @@ void Progress::show(bool is_last) {
                static_cast<unsigned long long>(failures_));
   if (!is_last && expected_ > keys_) {
     const double left = static_cast<double>(expected_ - keys_) / keys_a_second;
-    std::fprintf(stderr, ", %s left", shown_time(static_cast<uint64_t>(left)).c_str());
+    std::fprintf(stderr, ", %s left", format_duration(static_cast<uint64_t>(left)).c_str());
   }
   std::fputc('\n', stderr);
 }
 
-std::string shown_name(std::string_view name) {
+std::string printable_key(std::string_view name) {
   std::string shown;
   for (const char byte : name.substr(0, kNameBytesMax)) {
     const bool is_plain = byte >= ' ' && byte <= '~' && byte != '\\';
@@ -76,7 +76,7 @@ std::string shown_name(std::string_view name) {
   return name.size() > kNameBytesMax ? shown + "..." : shown;
 }
 
-std::string shown_time(uint64_t seconds) {
+std::string format_duration(uint64_t seconds) {
   constexpr uint64_t kMinute = 60;
   constexpr uint64_t kHour = 60 * kMinute;
   if (seconds >= kHour) {

@@ -38,8 +38,8 @@ class Progress {
 
 /// Formats a key for display. Long names are truncated, and unprintable bytes and backslashes are
 /// hex-escaped.
-[[nodiscard]] std::string shown_name(std::string_view name);
+[[nodiscard]] std::string printable_key(std::string_view name);
 /// Formats a duration as, for example, "2h05m", "3m20s" or "12s".
-[[nodiscard]] std::string shown_time(uint64_t seconds);
+[[nodiscard]] std::string format_duration(uint64_t seconds);
 
 }  // namespace kindred::transfer

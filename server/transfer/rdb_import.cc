@@ -9,9 +9,9 @@
 #include "protocol/rdb/file_reader.h"
 #include "protocol/resp/glob.h"
 #include "server/transfer/bookmark.h"
+#include "server/transfer/command_sender.h"
 #include "server/transfer/key_stream.h"
 #include "server/transfer/progress.h"
-#include "server/transfer/sending.h"
 
 namespace kindred::transfer {
 
@@ -38,16 +38,16 @@ bool is_over_a_second(Clock::time_point* since) {
   return true;
 }
 
-std::string flaw_of(const rdb::FileReader& reader, std::FILE* file) {
+std::string defect_of(const rdb::FileReader& reader, std::FILE* file) {
   return std::ferror(file) != 0
              ? "the file can't be read at byte " + std::to_string(reader.position())
-             : reader.flaw();
+             : reader.defect();
 }
 
 /// The result of the validation pass that precedes an import.
 struct Survey {
   uint64_t keys = 0;
-  std::string flaw;
+  std::string defect;
 };
 
 class Import {
@@ -55,7 +55,7 @@ class Import {
   Import(std::FILE* file, const ImportOptions& options) : file_(file), options_(options) {}
 
   /// Validates the entire file and counts the keys to import.
-  Survey survey(const Bookmark::Place& from) {
+  Survey survey(const Bookmark::ResumePoint& from) {
     rdb::FileReader reader = reader_of(file_, 0);
     Survey survey;
     rdb::FileKey key;
@@ -68,16 +68,16 @@ class Import {
                      static_cast<unsigned long long>(reader.position() >> 20));
       }
     }
-    survey.flaw = next == Next::kDamaged ? flaw_of(reader, file_) : "";
+    survey.defect = next == Next::kDamaged ? defect_of(reader, file_) : "";
     std::rewind(file_);
     return survey;
   }
 
   /// Imports the keys that remain after `from`, saving progress to `bookmark` unless it is null.
-  void run(const Bookmark::Place& from, const Bookmark* bookmark, Connection& target,
+  void run(const Bookmark::ResumePoint& from, const Bookmark* bookmark, Connection& target,
            Progress& progress) {
     rdb::FileReader reader = reader_of(file_, kPayloadBytesMax);
-    Sending sending(target, progress, Sending::Repeats::kYes, from);
+    CommandSender sender(target, progress, CommandSender::Retries::kYes, from);
     rdb::FileKey key;
     Next next = Next::kKey;
     bool is_connected = true;
@@ -86,18 +86,18 @@ class Import {
       if (!is_left(key, from) || !is_wanted(key)) {
         continue;
       }
-      is_connected = take(&key, sending, progress);
+      is_connected = take(&key, sender, progress);
       if (bookmark != nullptr && is_over_a_second(&kept)) {
-        can_keep_ = bookmark->write(sending.place()) && can_keep_;
+        can_keep_ = bookmark->write(sender.place()) && can_keep_;
       }
     }
-    is_connected = is_connected && sending.finish();
+    is_connected = is_connected && sender.finish();
     is_interrupted_ = !is_connected;
     if (!is_connected) {
-      can_keep_ = bookmark != nullptr && bookmark->write(sending.place()) && can_keep_;
+      can_keep_ = bookmark != nullptr && bookmark->write(sender.place()) && can_keep_;
       progress.failed("could not send to the target: " + target.error());
     } else if (next == Next::kDamaged) {
-      progress.failed(flaw_of(reader, file_));
+      progress.failed(defect_of(reader, file_));
     }
     functions_ = reader.functions();
   }
@@ -105,7 +105,7 @@ class Import {
   bool is_interrupted() const { return is_interrupted_; }
   bool can_keep() const { return can_keep_; }
 
-  void tell_what_was_left_out() const {
+  void print_skipped() const {
     const auto tell = [](uint64_t count, const std::string& what) {
       if (count > 0) {
         std::fprintf(stderr, "skipped: %llu %s\n", static_cast<unsigned long long>(count),
@@ -117,7 +117,7 @@ class Import {
   }
 
  private:
-  static bool is_left(const rdb::FileKey& key, const Bookmark::Place& from) {
+  static bool is_left(const rdb::FileKey& key, const Bookmark::ResumePoint& from) {
     return key.position >= from.position || from.left_over.contains(key.position);
   }
   bool is_wanted(const rdb::FileKey& key) const {
@@ -126,7 +126,7 @@ class Import {
   }
 
   /// Sends one key unless it is expired or too large. Returns false if the connection fails.
-  bool take(rdb::FileKey* key, Sending& sending, Progress& progress) {
+  bool take(rdb::FileKey* key, CommandSender& sender, Progress& progress) {
     if (key->expire_at_ms != 0 && key->expire_at_ms <= unix_ms()) {
       ++expired_;
       return true;
@@ -136,10 +136,10 @@ class Import {
                                      " bytes, which exceeds the 512 MiB limit");
       return true;
     }
-    return sending.send(options_.keys.select_for(key->database)) &&
-           sending.send(restore_command(options_.prefix + key->name, std::move(key->payload),
-                                        key->expire_at_ms),
-                        key->position);
+    return sender.send(options_.keys.select_for(key->database)) &&
+           sender.send(restore_command(options_.prefix + key->name, std::move(key->payload),
+                                       key->expire_at_ms),
+                       key->position);
   }
 
   std::FILE* file_;
@@ -187,32 +187,35 @@ bool import_rdb(std::FILE* file, const std::string& path, const ImportOptions& o
                 Connection& target) {
   Import import(file, options);
   std::optional<Bookmark> bookmark;
-  Bookmark::Place from;
+  Bookmark::ResumePoint from;
   Survey survey;
   if (!path.empty()) {
     bookmark.emplace(path, identity_of(file, options, target));
-    const auto kept = options.goes_on ? bookmark->read() : std::nullopt;
+    const auto kept = options.resume ? bookmark->read() : std::nullopt;
     from = kept.value_or(from);
-    if (options.goes_on && !kept) {
+    if (options.resume && !kept) {
       std::fprintf(stderr, "no saved progress was found; importing from the beginning\n");
     }
     survey = import.survey(from);
-    if (!survey.flaw.empty() && !options.is_unchecked) {
-      std::fprintf(stderr, "%s: %s\nnothing was imported; use --unchecked to import the readable keys\n",
-                   path.c_str(), survey.flaw.c_str());
+    if (!survey.defect.empty() && !options.is_unchecked) {
+      std::fprintf(stderr,
+                   "%s: %s\nnothing was imported; use --unchecked to import the readable keys\n",
+                   path.c_str(), survey.defect.c_str());
       return false;
     }
   }
   Progress progress(survey.keys);
   import.run(from, bookmark ? &*bookmark : nullptr, target, progress);
   progress.finish();
-  import.tell_what_was_left_out();
+  import.print_skipped();
   if (bookmark && !import.is_interrupted()) {
     bookmark->remove();
   } else if (bookmark) {
-    std::fprintf(stderr, import.can_keep() ? "run again with --resume to continue\n"
-                                           : "could not save progress next to the input file; the next import will start "
-         "from the beginning\n");
+    std::fprintf(stderr,
+                 import.can_keep()
+                     ? "run again with --resume to continue\n"
+                     : "could not save progress next to the input file; the next import will start "
+                       "from the beginning\n");
   }
   return progress.failures() == 0;
 }

@@ -11,8 +11,8 @@ namespace kindred::transfer {
 
 struct ImportOptions {
   Selection keys;
-  std::string prefix;  // Prepended to every key name.
-  bool goes_on = false;  // Resume an interrupted import.
+  std::string prefix;         // Prepended to every key name.
+  bool resume = false;        // Resume an interrupted import.
   bool is_unchecked = false;  // Import the readable part of a corrupt file.
 };
 

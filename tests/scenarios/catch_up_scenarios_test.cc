@@ -324,7 +324,8 @@ TEST_F(CatchUp, WatchTransfersOnlyAFingerprint) {
   Operation watch;
   watch.key = key_;
   watch.flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
-  EXPECT_EQ(witness(outcome(4, submit(4, watch)), 0), witness(stored(2), 0));
+  EXPECT_EQ(version_fingerprint(outcome(4, submit(4, watch)), 0),
+            version_fingerprint(stored(2), 0));
   EXPECT_LT(world_.bytes, kFewBytes);
 }
 

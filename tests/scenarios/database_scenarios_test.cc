@@ -6,9 +6,9 @@
 #include <vector>
 
 #include "protocol/record/node_file.h"
-#include "protocol/record/saved_copy.h"
+#include "protocol/record/saved_replica.h"
 #include "replication/membership/key_edits.h"
-#include "server/news/expiry_votes.h"
+#include "server/notifications/expiry_votes.h"
 #include "server/routing/key_layout.h"
 #include "tests/unit/node/exchange_world.h"
 
@@ -82,21 +82,21 @@ TEST_F(Databases, KeyCountsAreSavedAtShutdown) {
   write(name);
   write(key_in(7, name), 60'000);
   world_.pass_ms(1000);
-  const SavedCopy saved = world_.peer(1).shard().saved_copy(exchange_test::kPartition).value();
+  const SavedReplica saved = world_.peer(1).shard().saved_copy(exchange_test::kPartition).value();
   EXPECT_EQ(saved.other_counts.at(7).expiring, 1U);
   std::string bytes;
-  encode_saved_copy(1, 1, saved, &bytes);
-  SavedCopy read;
-  ASSERT_TRUE(decode_saved_copy(bytes, 1, 1, &read));
+  encode_saved_replica(1, 1, saved, &bytes);
+  SavedReplica read;
+  ASSERT_TRUE(decode_saved_replica(bytes, 1, 1, &read));
   EXPECT_EQ(read, saved);
 }
 
 TEST_F(Databases, ConfigurationUsesTheOlderFormatIfPossible) {
-  ClusterDocument& document = world_.document;
+  ClusterConfig& document = world_.document;
   const auto version = [&document] {
     std::string bytes;
     encode_cluster(document, &bytes);
-    ClusterDocument read;
+    ClusterConfig read;
     EXPECT_EQ(decode_cluster(bytes, &read), ClusterBytes::kValid);
     EXPECT_TRUE(read == document);
     return bytes[8];
@@ -105,13 +105,13 @@ TEST_F(Databases, ConfigurationUsesTheOlderFormatIfPossible) {
   EXPECT_EQ(version(), 5);
   flush(kAllDatabases);
   EXPECT_EQ(version(), 4);
-  const ClusterDocument seen = document;
+  const ClusterConfig seen = document;
   for (int tries = 0; tries < 2; ++tries) {
     EXPECT_EQ(swap_databases(0, 3, seen, &document), "");
     EXPECT_EQ(document.database_numbered(0), 3);
   }
   EXPECT_NE(swap_databases(0, 4, seen, &document), "");
-  ASSERT_EQ(begin_regrouping({{.pattern = "k*", .together = 2}}, 1, &document), "");
+  ASSERT_EQ(begin_key_migration({{.pattern = "k*", .together = 2}}, 1, &document), "");
   EXPECT_EQ(version(), 5);
 }
 
@@ -148,10 +148,10 @@ class MigratedVersions : public Databases {
     return run_at(2, key, read).state;
   }
   void begin() {
-    ClusterDocument& document = world_.document;
+    ClusterConfig& document = world_.document;
     ++document.epoch;
-    ASSERT_EQ(begin_regrouping({{.pattern = "k*", .together = 0}}, 1, &document), "");
-    ASSERT_EQ(begin_carrying(document.epoch++, &document), "");
+    ASSERT_EQ(begin_key_migration({{.pattern = "k*", .together = 0}}, 1, &document), "");
+    ASSERT_EQ(begin_migrating_keys(document.epoch++, &document), "");
     world_.install(document.flush_stamp);
   }
 };
@@ -168,7 +168,7 @@ TEST_F(MigratedVersions, WriteDoesNotCoverAnUnseenMigratedVersion) {
   std::string record;
   encode_record(ref(moved), state_of(name), &record);
   world_.is_cut = [](NodeId from, NodeId to) { return from == 1 && to == 3; };
-  run_at(1, moved, put(record, Modification::kCarry));
+  run_at(1, moved, put(record, Modification::kMigrate));
   run_at(3, moved, put("new"));
   EXPECT_EQ(state_of(moved).siblings.size(), 2U);
 }
@@ -200,7 +200,7 @@ class Expiry : public Databases {
  protected:
   void watch() {
     for (auto& peer : world_.peers) {
-      peer->shard().want_news(true, true, world_.now);
+      peer->shard().want_notifications(true, true, world_.now);
     }
   }
   /// Returns the expired keys that a subscriber is notified of within `ms`.
@@ -212,7 +212,7 @@ class Expiry : public Databases {
       for (NodeId id = 1; id <= 3; ++id) {
         Shard& shard = world_.peer(id).shard();
         shard.look_for_expired(world_.now);
-        for (const auto& one : std::exchange(shard.news().expired, {})) {
+        for (const auto& one : std::exchange(shard.notifications().expired, {})) {
           if (votes_.add(id, {0, one.key, one.at_ms, one.copies_needed}, world_.now.cluster_ms)) {
             told.push_back(one.key);
           }
@@ -242,12 +242,12 @@ TEST_F(Expiry, LaggingScanReportsMissedKeys) {
   watch();
   Shard& shard = world_.peer(1).shard();
   shard.look_for_expired(world_.now);
-  EXPECT_FALSE(shard.news().misses_expired);
+  EXPECT_FALSE(shard.notifications().misses_expired);
   world_.now.cluster_ms += 1500;  // The engine has still not answered.
   shard.look_for_expired(world_.now);
-  EXPECT_TRUE(std::exchange(shard.news().misses_expired, false));
+  EXPECT_TRUE(std::exchange(shard.notifications().misses_expired, false));
   EXPECT_EQ(told_within(3000), Names{"k"});
-  EXPECT_FALSE(shard.news().misses_expired);
+  EXPECT_FALSE(shard.notifications().misses_expired);
 }
 
 TEST_F(Expiry, NotifiesIfAFailedStoreRestoresTheTtl) {
@@ -272,7 +272,8 @@ TEST_F(Expiry, ReplicaThatMissedPersistCausesNoNotification) {
   world_.pass_ms(5000);
   world_.peer(1).shard().start_anti_entropy(world_.now);
   world_.pass_ms(1000);
-  EXPECT_EQ(world_.peer(3).shard().news().late, Names{"k"}) << "the repair invalidates client caches";
+  EXPECT_EQ(world_.peer(3).shard().notifications().late, Names{"k"})
+      << "the repair invalidates client caches";
 }
 
 TEST_F(Expiry, DoesNotNotifyForAKeyDeletedJustBeforeExpiry) {
@@ -299,12 +300,12 @@ TEST(FullExpiryIndex, KeepsTheEarliestKeysAndReportsItsHorizon) {
   ExpiryIndex index(1200);
   index.turn(true);
   for (uint64_t end = 100; end > 0; --end) {
-    index.note_change({.key = "k", .hash = end}, {}, {.live = true, .dies_at_ms = end}, 0);
+    index.note_change({.key = "k", .hash = end}, {}, {.live = true, .expiry_time_ms = end}, 0);
   }
   EXPECT_FALSE(index.has_room());
   const auto dead = index.take_dead(1000, 1000);
   ASSERT_EQ(dead.size(), 10U);
-  EXPECT_EQ(dead.back().dies_at_ms, 10U);
+  EXPECT_EQ(dead.back().expiry_time_ms, 10U);
   EXPECT_EQ(index.horizon(), ExpiryIndex::Moment(11, 11));
 }
 

@@ -72,8 +72,8 @@ Progress progress_of(World& world) {
   for (NodeId id = 1; id <= world.peers.size(); ++id) {
     progress[id].epoch = world.document.epoch;
     for (const Transfer& transfer : world.peer(id).shard().transfers()) {
-      if (transfer.state != CopyState::kDeparting) {
-        progress[id].not_whole.push_back(transfer.partition);
+      if (transfer.state != ReplicaState::kHandingOff) {
+        progress[id].not_bootstrapped.push_back(transfer.partition);
       }
     }
   }
@@ -177,7 +177,7 @@ TEST_P(LayerScenarios, NoWriteIsLostWhileTheReplicaCountChanges) {
       EXPECT_EQ(owners(world, kLayer).size(), wanted);
     }
     for (const NodeId id : owners(world, kLayer)) {
-      Copy& copy = world.peer(id).shard().copies().at(kLayer);
+      LocalReplica& copy = world.peer(id).shard().copies().at(kLayer);
       EXPECT_EQ(copy.count.live(world.now.cluster_ms), expected.size() + 1) << "at " << id;
       EXPECT_TRUE(copy.tree.is_exact());
       EXPECT_EQ(
@@ -193,7 +193,7 @@ TEST_P(LayerScenarios, NoWriteIsLostWhileTheReplicaCountChanges) {
   EXPECT_EQ(get(world, 2, other), "stays");
 }
 
-INSTANTIATE_TEST_SUITE_P(Copies, LayerScenarios,
+INSTANTIATE_TEST_SUITE_P(LocalReplicas, LayerScenarios,
                          testing::Values(Change{3, {1}}, Change{3, {2, 0, 1}}, Change{5, {5}},
                                          Change{5, {2, 5, 0, 4}}, Change{4, {5, 1}}));
 
@@ -219,13 +219,13 @@ TEST(LayerScenarios, QuorumMustAgreeOnTheKeysPartition) {
 TEST(LayerScenarios, SplitReplicaInheritsTheBootstrapState) {
   World world(33, 3);
   set(world, 1, world.key(1), "v");
-  world.peer(3).shard().copies().at(kPartition).state = CopyState::kFilling;
+  world.peer(3).shard().copies().at(kPartition).state = ReplicaState::kBootstrapping;
   want_copies(world, 2);
   world.install_document(world.peer(3));
-  EXPECT_EQ(world.peer(3).shard().copies().at(kLayer).state, CopyState::kFilling);
-  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, CopyState::kFilling);
+  EXPECT_EQ(world.peer(3).shard().copies().at(kLayer).state, ReplicaState::kBootstrapping);
+  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, ReplicaState::kBootstrapping);
   world.install_document(world.peer(1));
-  EXPECT_EQ(world.peer(1).shard().copies().at(kLayer).state, CopyState::kWhole);
+  EXPECT_EQ(world.peer(1).shard().copies().at(kLayer).state, ReplicaState::kBootstrapped);
 }
 
 // A node that knows the new layer omits its keys from the original partition's pages. A replica
@@ -243,11 +243,11 @@ TEST(LayerScenarios, BootstrapRejectsPagesWithoutTheLayersKeys) {
   world.install_document(world.peer(1));
   world.install_document(world.peer(2));
   world.pass_ms(200);
-  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, CopyState::kFilling);
+  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, ReplicaState::kBootstrapping);
   world.install_document(world.peer(3));
   world.pass_ms(200);
-  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, CopyState::kWhole);
-  EXPECT_EQ(world.peer(3).shard().copies().at(kLayer).state, CopyState::kWhole);
+  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, ReplicaState::kBootstrapped);
+  EXPECT_EQ(world.peer(3).shard().copies().at(kLayer).state, ReplicaState::kBootstrapped);
   EXPECT_FALSE(held(world.peer(3), key).never_written());
 }
 
@@ -260,7 +260,7 @@ TEST(LayerScenarios, KeyIsCountedInItsNewPartitionAfterASplit) {
   world.pass_ms(200);
   set(world, 1, key, "w");
   for (auto& peer : world.peers) {
-    Copies& copies = peer->shard().copies();
+    LocalReplicas& copies = peer->shard().copies();
     EXPECT_EQ(copies.at(kPartition).tree.tree().keys(), 0U);
     EXPECT_EQ(copies.at(kLayer).tree.tree().keys(), 1U);
     EXPECT_EQ(copies.at(kLayer).count.live(world.now.cluster_ms), 1U);
@@ -474,15 +474,15 @@ TEST(LayerScenarios, NewReplicaInALayerIsNotErasedFirst) {
   want_copies(world, 4);
   const Move* move = world.document.find_move(kLayer);
   ASSERT_NE(move, nullptr);
-  Shard& arriving = world.peer(move->new_owners.back()).shard();
-  ASSERT_EQ(arriving.copies().at(kPartition).state, CopyState::kNone);
+  Shard& arriving = world.peer(move->new_replicas.back()).shard();
+  ASSERT_EQ(arriving.copies().at(kPartition).state, ReplicaState::kNone);
   install_everywhere(world);
   world.deliver_all();
   EXPECT_TRUE(arriving.copies().at(kLayer).knows_round);
   EXPECT_EQ(arriving.copies().at(kLayer).mark.round, agreed);
-  EXPECT_EQ(arriving.copies().at(kLayer).state, CopyState::kArriving);
+  EXPECT_EQ(arriving.copies().at(kLayer).state, ReplicaState::kArriving);
   world.pass_ms(200);
-  EXPECT_EQ(arriving.copies().at(kLayer).state, CopyState::kWhole);
+  EXPECT_EQ(arriving.copies().at(kLayer).state, ReplicaState::kBootstrapped);
   EXPECT_EQ(arriving.metrics().emptied_copies, 0U);
 }
 
@@ -512,7 +512,8 @@ TEST(LayerScenarios, HintPendingDuringASplitObeysTheNewLayersRounds) {
   world.peer(4).shard().receive(1, bar, world.now);
   ASSERT_EQ(world.peer(4).shard().copies().at(kLayer).mark.bar, bar.round);
   world.deliver_all();
-  EXPECT_EQ(world.peer(4).shard().hints().pending_count(), 0U) << "the node has reported having no hints";
+  EXPECT_EQ(world.peer(4).shard().hints().pending_count(), 0U)
+      << "the node has reported having no hints";
 }
 
 }  // namespace

@@ -214,7 +214,7 @@ class LeaderCluster : public testing::Test {
   }
   void restart_with_empty_disk(NodeId node) {
     world_.peer(node).engine().clear();
-    world_.fresh_copies = CopyState::kFilling;
+    world_.initial_replica_state = ReplicaState::kBootstrapping;
     world_.restart(node);
   }
   void configure(const ShardConfig& config) {

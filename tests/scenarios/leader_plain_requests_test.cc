@@ -189,7 +189,7 @@ TEST_F(PlainRequests, SetThatAFlushHasOvertakenIsWrittenAgain) {
 }
 
 TEST_F(PlainRequests, ForwardedSetSurvivesACoordinatorThatWakesLate) {
-  delay([](const Message& message) { return std::holds_alternative<PassOn>(message); });
+  delay([](const Message& message) { return std::holds_alternative<Forward>(message); });
   isolate(1);
   const uint64_t began_us = world_.now.mono_us;
   run(4, set("10"));
@@ -201,7 +201,7 @@ TEST_F(PlainRequests, ForwardedSetSurvivesACoordinatorThatWakesLate) {
 }
 
 TEST_F(PlainRequests, ForwardedSetThatWasReadIsNotRepeated) {
-  delay([](const Message& message) { return std::holds_alternative<PassOnReply>(message); });
+  delay([](const Message& message) { return std::holds_alternative<ForwardReply>(message); });
   const ClientToken write = submit(4, set("10"));
   pass_ms(5);
   EXPECT_EQ(run(2, increment()).integer, 11);

@@ -29,7 +29,7 @@ TEST_F(LeaderRules, RetryDoesNotCountAReplicaThatSkippedTheEntry) {
 TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
   run(1, increment());
   ASSERT_TRUE(stored(3).never_written());
-  shard(3).set_storage(StorageTrouble::kFull);
+  shard(3).set_storage(StorageFault::kFull);
   pass_ms(1000);
   EXPECT_EQ(read(3), "1");
 }

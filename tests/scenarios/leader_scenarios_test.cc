@@ -156,7 +156,7 @@ TEST_F(Leader, MinorityRefusesWritesWithoutSloppyQuorums) {
 }
 
 TEST_F(Leader, ReplicaWithAReadOnlyDiskStopsLeading) {
-  shard(1).set_storage(StorageTrouble::kReadOnly);
+  shard(1).set_storage(StorageFault::kReadOnly);
   EXPECT_EQ(run(1, increment()).integer, 1);
   EXPECT_EQ(shard(1).metrics().led_partitions, 0U);
 }

@@ -20,12 +20,12 @@ namespace {
 /// delays. The preference list changes, and each node learns of that at a random time.
 class PipelinedCluster {
  public:
-  struct Harm {
-    bool nodes_hang = false;  // Nodes freeze long enough to be bypassed.
+  struct FaultOptions {
+    bool nodes_hang = false;    // Nodes freeze long enough to be bypassed.
     bool frames_split = false;  // Messages that were sent together may arrive separately.
   };
 
-  PipelinedCluster(uint64_t seed, Harm harm) : world_(seed, kNodes, 3), harm_(harm) {
+  PipelinedCluster(uint64_t seed, FaultOptions harm) : world_(seed, kNodes, 3), harm_(harm) {
     world_.carry = [this](NodeId from, NodeId to, std::function<void()> arrival) {
       links_[{from, to}].push_back(std::move(arrival));
     };
@@ -36,7 +36,7 @@ class PipelinedCluster {
 
   void run() {
     for (int turn = 0; turn < 2000; ++turn) {
-      do_harm();
+      inject_faults();
       take_turn();
       send_some();
     }
@@ -45,7 +45,7 @@ class PipelinedCluster {
     }
     ASSERT_EQ(answered(), world_.tokens);
     for (const Client& client : clients_) {
-      client.counts ? judge_increments(client) : judge_reads(client);
+      client.counts ? check_increments(client) : check_reads(client);
     }
   }
 
@@ -93,7 +93,7 @@ class PipelinedCluster {
     }
   }
 
-  void do_harm() {
+  void inject_faults() {
     if (one_in(150)) {
       std::swap(owners_.front(), owners_[world_.random() % owners_.size()]);
       world_.set_owners(owners_);
@@ -131,7 +131,7 @@ class PipelinedCluster {
     }
   }
 
-  void judge_increments(const Client& client) {
+  void check_increments(const Client& client) {
     int64_t last = 0;
     for (const auto& [token, kind] : client.sent) {
       const Outcome& outcome = world_.peer(client.node).outcomes.at(token);
@@ -146,7 +146,7 @@ class PipelinedCluster {
 
   /// A read must return the last acknowledged write, or an earlier request's write of unknown
   /// outcome.
-  void judge_reads(const Client& client) {
+  void check_reads(const Client& client) {
     std::string last;
     std::set<std::string> unknown;
     for (const auto& [token, kind] : client.sent) {
@@ -167,7 +167,7 @@ class PipelinedCluster {
   }
 
   exchange_test::World world_;
-  const Harm harm_;
+  const FaultOptions harm_;
   std::vector<Client> clients_;
   std::vector<NodeId> owners_ = {1, 2, 3};
   std::map<std::pair<NodeId, NodeId>, std::deque<std::function<void()>>> links_;
@@ -176,7 +176,7 @@ class PipelinedCluster {
 };
 
 /// Runs all seeds and returns the number of failed requests.
-uint64_t run_pipelines(PipelinedCluster::Harm harm) {
+uint64_t run_pipelines(PipelinedCluster::FaultOptions harm) {
   uint64_t errors = 0;
   for (uint64_t seed = 1; seed <= 60 && !testing::Test::HasFailure(); ++seed) {
     SCOPED_TRACE("seed " + std::to_string(seed));

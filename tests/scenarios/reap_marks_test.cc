@@ -32,15 +32,15 @@ State tombstone(World& world) {
 KeyRef mark_key() {
   return KeyRef::round_mark(kPartition, kPartitions);
 }
-const Copy& copy(World& world, NodeId id) {
+const LocalReplica& copy(World& world, NodeId id) {
   return world.peer(id).shard().copies().at(kPartition);
 }
 
 /// Restarts a node with an empty engine and its replicas in the state `copies`.
-Peer& begin_anew(World& world, NodeId id, CopyState copies) {
+Peer& begin_anew(World& world, NodeId id, ReplicaState copies) {
   world.peers[id - 1] = std::make_unique<Peer>(world, id);
   Peer& peer = world.peer(id);
-  peer.shard().set_cluster(std::make_shared<ClusterDocument>(world.document), copies, world.now);
+  peer.shard().set_cluster(std::make_shared<ClusterConfig>(world.document), copies, world.now);
   return peer;
 }
 void see_all(World& world, Peer& peer) {
@@ -65,14 +65,14 @@ TEST(ReapMarks, BootstrappingReplicaDiscardsItsEarlierVote) {
   ASSERT_EQ(copy(world, 3).mark.round, 0U);
   const State kept = held(world.peer(3), mark_key());
 
-  Peer& back = begin_anew(world, 3, CopyState::kFilling);
+  Peer& back = begin_anew(world, 3, ReplicaState::kBootstrapping);
   back.hold(mark_key(), kept, world.now);
   back.hold(key, old_value(world), world.now);
   EXPECT_EQ(copy(world, 3).mark.clean, 0U);
   see_all(world, back);
   world.pass_ms(5000);
   exchange(world);
-  ASSERT_EQ(copy(world, 3).state, CopyState::kWhole);
+  ASSERT_EQ(copy(world, 3).state, ReplicaState::kBootstrapped);
   EXPECT_EQ(copy(world, 3).mark.round, voted);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;
@@ -92,7 +92,7 @@ TEST(ReapMarks, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
   ASSERT_NE(copy(world, 3).mark.round, 0U);
   const State kept = held(world.peer(3), mark_key());
 
-  Peer& back = begin_anew(world, 3, CopyState::kFilling);
+  Peer& back = begin_anew(world, 3, ReplicaState::kBootstrapping);
   back.hold(mark_key(), kept, world.now);
   back.hold(key, old_value(world), world.now);
   EXPECT_EQ(copy(world, 3).mark.round, 0U);
@@ -100,7 +100,7 @@ TEST(ReapMarks, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
   see_all(world, back);
   world.pass_ms(5000);
   exchange(world);
-  ASSERT_EQ(copy(world, 3).state, CopyState::kWhole);
+  ASSERT_EQ(copy(world, 3).state, ReplicaState::kBootstrapped);
   EXPECT_EQ(copy(world, 3).mark.round, copy(world, 1).mark.round);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;

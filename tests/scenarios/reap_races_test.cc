@@ -104,7 +104,7 @@ TEST(ReapRaces, AnAckedSetIsNotHiddenByATombstoneThatWasReaped) {
 }
 
 void install_members(World& world, Peer& one, uint64_t epoch, NodeId members) {
-  auto document = std::make_shared<ClusterDocument>();
+  auto document = std::make_shared<ClusterConfig>();
   document->epoch = epoch;
   document->flush_stamp = 1;
   std::vector<NodeId> flat;
@@ -119,7 +119,7 @@ void install_members(World& world, Peer& one, uint64_t epoch, NodeId members) {
   }
   document->replicas = 3;
   document->ring = Ring::make(kPartitions, 3, 3, flat).value();
-  one.shard().set_cluster(document, CopyState::kWhole, world.now);
+  one.shard().set_cluster(document, ReplicaState::kBootstrapped, world.now);
 }
 
 // A fallback node that knows only an old round creates hints that the replicas reject. It must not
@@ -237,7 +237,8 @@ TEST(ReapRaces, VoteFromBeforeARestartIsIgnored) {
   EXPECT_TRUE(is_played);
   exchange(world);
   for (NodeId id = 1; id <= 3; ++id) {
-    EXPECT_TRUE(held(world.peer(id), second).siblings.empty()) << "the key reappeared at node " << id;
+    EXPECT_TRUE(held(world.peer(id), second).siblings.empty())
+        << "the key reappeared at node " << id;
   }
 }
 
@@ -305,7 +306,8 @@ TEST(ReapRaces, WriteAcknowledgedByRestoredReplicasIsKept) {
   exchange(world);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_FALSE(held(world.peer(id), fresh).siblings.empty()) << "lost at node " << id;
-    EXPECT_TRUE(held(world.peer(id), world.key(1)).siblings.empty()) << "the key reappeared at node " << id;
+    EXPECT_TRUE(held(world.peer(id), world.key(1)).siblings.empty())
+        << "the key reappeared at node " << id;
   }
 }
 
@@ -345,7 +347,7 @@ TEST(ReapRaces, QuarantiningATombstoneInvalidatesTheVote) {
   world.peer(3).shard().receive(2, late, world.now);
   world.settle();
   exchange(world);
-  ASSERT_EQ(world.peer(3).shard().copies().at(kPartition).state, CopyState::kWhole);
+  ASSERT_EQ(world.peer(3).shard().copies().at(kPartition).state, ReplicaState::kBootstrapped);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;
   }
@@ -371,7 +373,7 @@ TEST(ReapRaces, CommitFromANonReplicaIsIgnored) {
   world.settle();
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_EQ(mark(world, id).round, 0U);
-    EXPECT_EQ(world.peer(id).shard().copies().at(kPartition).state, CopyState::kWhole);
+    EXPECT_EQ(world.peer(id).shard().copies().at(kPartition).state, ReplicaState::kBootstrapped);
     EXPECT_FALSE(held(world.peer(id), key).never_written()) << "gone at node " << id;
   }
 }

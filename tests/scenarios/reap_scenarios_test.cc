@@ -180,7 +180,7 @@ TEST(ReapScenarios, ReplicaFromBeforeARoundIsErasedBeforeItMerges) {
     EXPECT_TRUE(has(world.peer(id), other)) << "at node " << id;
   }
   EXPECT_EQ(metrics(world, 3).emptied_copies, 1U);
-  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, CopyState::kWhole);
+  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, ReplicaState::kBootstrapped);
 }
 
 // With `durability none`, the engine may fail to store an acknowledged tombstone. The deleted value
@@ -201,7 +201,7 @@ TEST(ReapScenarios, FailedTombstoneStoreInvalidatesTheVote) {
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_FALSE(has(world.peer(id), key)) << "at node " << id;
   }
-  EXPECT_EQ(unlucky.shard().copies().at(kPartition).state, CopyState::kWhole);
+  EXPECT_EQ(unlucky.shard().copies().at(kPartition).state, ReplicaState::kBootstrapped);
   EXPECT_EQ(metrics(world, 3).emptied_copies, 1U);
 }
 

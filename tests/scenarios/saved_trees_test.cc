@@ -8,7 +8,7 @@
 #include <string>
 #include <utility>
 
-#include "protocol/record/saved_copy.h"
+#include "protocol/record/saved_replica.h"
 #include "replication/causal/write.h"
 #include "replication/ring/slot.h"
 #include "tests/unit/node/exchange_world.h"
@@ -31,7 +31,7 @@ Saves save(Peer& peer) {
   Saves saves;
   for (uint16_t p = 0; p < kPartitions; ++p) {
     if (const auto copy = peer.shard().saved_copy(p); copy) {
-      encode_saved_copy(kSaveId, p, *copy, &saves[p]);
+      encode_saved_replica(kSaveId, p, *copy, &saves[p]);
     }
   }
   return saves;
@@ -39,9 +39,9 @@ Saves save(Peer& peer) {
 
 bool restore(Peer& peer, uint16_t partition, const Saves& saves) {
   const auto saved = saves.find(partition);
-  SavedCopy copy;
-  return saved != saves.end() && decode_saved_copy(saved->second, kSaveId, partition, &copy) &&
-         peer.shard().restore_copy(partition, std::move(copy));
+  SavedReplica copy;
+  return saved != saves.end() && decode_saved_replica(saved->second, kSaveId, partition, &copy) &&
+         peer.shard().restore_replica(partition, std::move(copy));
 }
 
 /// Restarts the node on the same engine. Partitions that are not in `saves` are scanned.
@@ -85,8 +85,8 @@ std::unique_ptr<Peer> counted(World& world) {
 
 void expect_as_counted(World& world) {
   const auto reference = counted(world);
-  Copy& expected = reference->shard().copies().at(kPartition);
-  Copy& found = world.peer(kStopped).shard().copies().at(kPartition);
+  LocalReplica& expected = reference->shard().copies().at(kPartition);
+  LocalReplica& found = world.peer(kStopped).shard().copies().at(kPartition);
   EXPECT_GE(expected.tree.tree().keys(), kKeys);
   EXPECT_TRUE(found.tree.is_exact());
   EXPECT_EQ(found.tree.tree().keys(), expected.tree.tree().keys());
@@ -133,7 +133,7 @@ TEST(SavedTrees, RestoredTreeMatchesAFullScan) {
   Peer& back = start(world, saves);
   EXPECT_EQ(back.shard().metrics().restored_copies, kPartitions);
   expect_as_counted(world);
-  CopyCount count = back.shard().copies().at(kPartition).count;
+  ReplicaKeyCounts count = back.shard().copies().at(kPartition).count;
   EXPECT_NE(count.of(0).by_siblings()[0], 0U) << "tombstones";
   EXPECT_NE(count.of(0).by_siblings()[2], 0U) << "keys of two siblings";
   EXPECT_EQ(world.repair(1).keys_compared, 0U);
@@ -196,9 +196,10 @@ TEST(SavedTrees, VerificationYieldsToRebuilds) {
   world.peer(kStopped).shard().seal();
   Peer& back = start(world, save(world.peer(kStopped)));
   world.pass_ms(10);
-  ASSERT_TRUE(back.shard().copies().at(kPartition).tree.is_unchecked()) << "verification is still running";
-  back.shard().set_storage(StorageTrouble::kFailing);
-  back.shard().set_storage(StorageTrouble::kNone);
+  ASSERT_TRUE(back.shard().copies().at(kPartition).tree.is_unchecked())
+      << "verification is still running";
+  back.shard().set_storage(StorageFault::kFailing);
+  back.shard().set_storage(StorageFault::kNone);
   world.settle();
   EXPECT_LE(back.shard().metrics().checked_copies, 1U) << "only an empty partition was verified";
   expect_as_counted(world);

@@ -10,8 +10,8 @@ class TransactionCluster : public LeaderCluster {
  protected:
   using StepKind = TransactionStep::Kind;
   static constexpr uint16_t kRemotePartition = 2;  // led by node 4
-  static constexpr size_t kRemote = 3;  // a key of kRemotePartition
-  static constexpr size_t kNeighbour = 4;  // another key of kRemotePartition
+  static constexpr size_t kRemote = 3;             // a key of kRemotePartition
+  static constexpr size_t kNeighbour = 4;          // another key of kRemotePartition
   static constexpr size_t kThird = 5;              // a key of the partition that node 5 leads
 
   TransactionCluster() : LeaderCluster({1, 2, 3, 1, 2, 3, 4, 5, 3, 5, 4, 3}) {

@@ -24,12 +24,12 @@ class TransactionRecovery : public TransactionCluster {
     Move& move = world_.document.moves.emplace_back();
     move.partition = partition;
     move.phase = MovePhase::kReadOld;
-    move.new_owners = replicas;
+    move.new_replicas = replicas;
     advance_epoch();
     pass_ms(100);
     ASSERT_TRUE(run_until([&] {
       return std::ranges::all_of(replicas, [&](NodeId node) {
-        return shard(node).copies().at(partition).state == CopyState::kWhole;
+        return shard(node).copies().at(partition).state == ReplicaState::kBootstrapped;
       });
     }));
     std::vector<NodeId> owners;

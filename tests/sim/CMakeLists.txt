@@ -2,13 +2,13 @@
 execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} rev-parse --short HEAD
   OUTPUT_VARIABLE kindred_commit OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
 
-kindred_library(kindred_order SOURCES append_history.cc dependency_graph.cc order.cc serial_history.cc)
+kindred_library(kindred_order SOURCES append_history.cc dependency_graph.cc linearizability.cc serial_history.cc)
 kindred_library(kindred_sim
-  SOURCES cart_judge.cc client.cc client_reads.cc cluster.cc contest_boards.cc contest_carts.cc contest_client.cc contest_counters.cc contest_judge.cc
-          contest_locks.cc contest_plan.cc contest_queues.cc contest_transfers.cc contest_visitors.cc ending.cc faults.cc membership_judge.cc
+  SOURCES cart_checker.cc client.cc client_reads.cc cluster.cc workload_boards.cc workload_carts.cc workload_client.cc workload_counters.cc workload_checker.cc
+          workload_locks.cc workload_plan.cc workload_queues.cc workload_transfers.cc workload_visitors.cc final_checks.cc faults.cc membership_checker.cc
           network.cc node.cc node_membership.cc node_requests.cc operator.cc oracle.cc oracle_final.cc
-          bank_checker.cc contest_bank.cc contest_serial.cc message_text.cc program.cc serial_checker.cc
-          oracle_reads.cc plan.cc queue_judge.cc routing.cc shard_host.cc shard_knowledge.cc
+          bank_checker.cc workload_bank.cc workload_serial.cc message_text.cc program.cc serial_checker.cc
+          oracle_reads.cc plan.cc queue_checker.cc routing.cc shard_host.cc shard_seen_writes.cc
   DEPENDS kindred_boot kindred_context kindred_membership kindred_membership_codec kindred_shard kindred_order kindred_peer
     kindred_record kindred_resolvers kindred_routing)
 add_executable(kindred-sim main.cc progress.cc)

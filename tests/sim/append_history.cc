@@ -45,7 +45,7 @@ class AppendChecker {
   /// The versions of a key from one SET, or from the start, up to the next SET.
   struct Lineage {
     std::vector<uint32_t> writers = {};
-    uint32_t reader = kNoCall;  // A request that read all of `writers`.
+    uint32_t reader = kNoCall;       // A request that read all of `writers`.
     uint32_t end = 0;                // a vertex that follows all its reads and writes
     uint32_t replaced_by = kNoCall;  // the later SET that was acknowledged first
   };

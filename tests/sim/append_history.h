@@ -13,7 +13,7 @@ struct KeyUse {
   enum class Kind : uint8_t {
     kRead,
     kAppend,  // Appends the request's id, at most once for each key.
-    kSet,  // Replaces the value with the request's id. Such a request has no other use.
+    kSet,     // Replaces the value with the request's id. Such a request has no other use.
   };
   Kind kind = Kind::kRead;
   uint32_t key = 0;

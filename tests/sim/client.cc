@@ -94,13 +94,13 @@ void Client::act() {
              : choice < 90 ? write(key, OpKind::kSet, Modification::kNone)
                            : write(key, OpKind::kModify, Modification::kSet);
     case KeyClass::kContested:
-    case KeyClass::kRegrouped:
+    case KeyClass::kMigrated:
     case KeyClass::kElements:
       return;  // These keys belong to the contention workloads.
   }
 }
 
-void Client::keep(uint32_t key, KeptContext context) {
+void Client::keep(uint32_t key, SavedContext context) {
   contexts_[key].push_back(std::move(context));
   if (contexts_[key].size() > kContextsKept) {
     contexts_[key].pop_front();
@@ -108,10 +108,10 @@ void Client::keep(uint32_t key, KeptContext context) {
 }
 
 /// Usually returns the newest context, and sometimes an older or empty one.
-Client::KeptContext Client::choose_context(uint32_t key) {
+Client::SavedContext Client::choose_context(uint32_t key) {
   const auto& kept = contexts_[key];
   if (kept.empty() || prng_.below(100) < 20) {
-    return KeptContext{};
+    return SavedContext{};
   }
   return prng_.below(100) < 75 ? kept.back() : kept[prng_.below(kept.size())];
 }
@@ -147,9 +147,9 @@ void Client::write(uint32_t key, OpKind kind, Modification modification) {
     operation.expire_at_ms = 4'000'000'000'000 + prng_.below(1000);
   }
   if (cluster_.plan().keys[key] == KeyClass::kShortLived && !prng_.one_in(5)) {
-    request.lives_ms = static_cast<uint32_t>(prng_.between(200, 4'000));
+    request.ttl_ms = static_cast<uint32_t>(prng_.between(200, 4'000));
   }
-  KeptContext given;
+  SavedContext given;
   if (event.is_put()) {
     given = choose_context(key);
     request.context = given.text;
@@ -157,7 +157,7 @@ void Client::write(uint32_t key, OpKind kind, Modification modification) {
       request.is_forged = true;
       request.context = forge(key, given.text);
     }
-    event.past = given.met;
+    event.past = given.seen_writes;
     event.direct = given.shown;
   }
   if (prng_.one_in(20)) {
@@ -202,8 +202,8 @@ QuorumSpec Client::choose_quorum(const Operation& operation) {
   return quorum;
 }
 
-void Client::ask(Request request, Write event, const KeptContext& given) {
-  Asked asked;
+void Client::ask(Request request, Write event, const SavedContext& given) {
+  SentWrite asked;
   asked.given = given;
   asked.is_forged = request.is_forged;
   asked.at_us = cluster_.queue().now_us();
@@ -228,7 +228,7 @@ void Client::ask(Request request, Write event, const KeptContext& given) {
                [this, asked = std::move(asked)](Reply&& reply) { took(asked, std::move(reply)); });
 }
 
-void Client::took(const Asked& asked, Reply&& reply) {
+void Client::took(const SentWrite& asked, Reply&& reply) {
   cluster_.check_answer_time(reply, asked.at_us, asked.timeout_ms);
   const OpKind kind = cluster_.oracle().write(asked.write).kind;
   const bool may_stop =
@@ -239,7 +239,7 @@ void Client::took(const Asked& asked, Reply&& reply) {
                  asked.timeout_ms);
   }
   const Write& write = cluster_.oracle().write(asked.write);
-  const Fate fate = fate_of(reply);
+  const WriteResult write_result = write_result_of(reply);
   if (cluster_.trace().on()) {
     cluster_.trace().add(
         cluster_.queue().now_us(),
@@ -248,23 +248,23 @@ void Client::took(const Asked& asked, Reply&& reply) {
                            : "code " + std::to_string(static_cast<int>(reply.outcome.code))) +
             " " + text(reply.outcome.dot));
   }
-  acked_ += fate == Fate::kAcked ? 1 : 0;
-  refused_ += fate == Fate::kRefused ? 1 : 0;
-  unknown_ += fate == Fate::kUnknown ? 1 : 0;
-  cluster_.oracle().end_write(write.number, fate, reply.is_lost ? nullptr : &reply.outcome,
+  acked_ += write_result == WriteResult::kAcked ? 1 : 0;
+  refused_ += write_result == WriteResult::kRefused ? 1 : 0;
+  unknown_ += write_result == WriteResult::kUnknown ? 1 : 0;
+  cluster_.oracle().end_write(write.number, write_result, reply.is_lost ? nullptr : &reply.outcome,
                               cluster_.queue().now_us());
-  if (fate == Fate::kAcked && !reply.outcome.dot.is_zero()) {
-    check_copies(asked, reply);
+  if (write_result == WriteResult::kAcked && !reply.outcome.dot.is_zero()) {
+    check_replica_counts(asked, reply);
   }
-  if (fate == Fate::kAcked && write.is_put() && !reply.outcome.dot.is_zero()) {
+  if (write_result == WriteResult::kAcked && write.is_put() && !reply.outcome.dot.is_zero()) {
     const uint32_t dot = cluster_.oracle().number_of(write.key, reply.outcome.dot);
     if (dot != kNone) {
-      KeptContext kept;
+      SavedContext kept;
       kept.text = std::move(reply.context);
       kept.covered = std::move(reply.covered);
-      kept.met = with(asked.given.met, dot);
+      kept.seen_writes = with(asked.given.seen_writes, dot);
       kept.shown = with(asked.given.shown, dot);
-      cluster_.oracle().check_claims(write.key, kept.covered.covered, kept.met,
+      cluster_.oracle().check_claims(write.key, kept.covered.covered, kept.seen_writes,
                                      "a writer's context");
       keep(write.key, std::move(kept));
     }
@@ -273,21 +273,21 @@ void Client::took(const Asked& asked, Reply&& reply) {
 }
 
 /// Checks that an acknowledged write is stored on as many nodes as its quorum requires.
-void Client::check_copies(const Asked& asked, const Reply& reply) {
+void Client::check_replica_counts(const SentWrite& asked, const Reply& reply) {
   const Plan& plan = cluster_.plan();
   const uint32_t key = cluster_.oracle().write(asked.write).key;
   const uint32_t dot = cluster_.oracle().number_of(key, reply.outcome.dot);
   if (dot == kNone) {
     return;
   }
-  CopiesSeen copies;
+  ReplicaCounts copies;
   // The configured W is capped at the length of the preference list. The list is shorter while a
   // removed member has no successor, while the cluster has fewer than N nodes, and if a keyspace's
   // N is lowered to 2.
   const bool grows = plan.nodes < plan.replicas;
   const auto length = static_cast<uint8_t>(
       grows ? plan.nodes : plan.replicas - (plan.ring_change_every_ms == 0 ? 0 : 1));
-  const auto cap = std::max<uint8_t>(1, length - (plan.copies_change_every_ms == 0 ? 0 : 1));
+  const auto cap = std::max<uint8_t>(1, length - (plan.n_change_every_ms == 0 ? 0 : 1));
   const auto configured = [cap](uint8_t number, uint8_t otherwise) {
     return number == QuorumSpec::kAsConfigured ? std::min(otherwise, cap) : number;
   };
@@ -304,8 +304,8 @@ void Client::check_copies(const Asked& asked, const Reply& reply) {
   if (plan.quorum.is_sloppy && (are_born_old || plan.ring_change_every_ms != 0)) {
     copies.durable_needed = std::min<uint32_t>(copies.durable_needed, plan.quorum.write);
   }
-  cluster_.count_copies(key, dot, asked.at_us, &copies);
-  cluster_.oracle().check_copies(asked.write, copies);
+  cluster_.count_replicas(key, dot, asked.at_us, &copies);
+  cluster_.oracle().check_replica_counts(asked.write, copies);
 }
 
 /// Checks that requests with the configured quorums succeed in a run without faults, even while
@@ -325,7 +325,7 @@ void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& qu
   const bool is_hasty = took_us < std::min(kSlowUs, timeout_us);
   const Plan& plan = cluster_.plan();
   const uint64_t late_us = plan.slow_us_max + plan.delay_spread_us + plan.sync_us_max;
-  const MembershipJudge& judge = cluster_.membership_judge();
+  const MembershipChecker& judge = cluster_.membership_checker();
   const uint64_t messages = 2 + 4 * judge.epochs_since(asked_us);
   // A new member that contacts others before they know it retries only after a delay, and requests
   // wait for it meanwhile.
@@ -333,14 +333,14 @@ void Client::check_served(uint32_t key, const Reply& reply, const QuorumSpec& qu
   const bool may_meet = judge.epochs_since(asked_us - std::min(asked_us, kMeetsAllUs)) != 0;
   const bool is_hung = took_us >= timeout_us &&
                        timeout_us >= messages * late_us + kSlowUs + (may_meet ? kMeetsAllUs : 0);
-  const bool may_come_back = plan.copies_change_every_ms != 0 ||
-                             (plan.ring_change_every_ms != 0 && plan.reap_every_ms != 0);
+  const bool may_come_back =
+      plan.n_change_every_ms != 0 || (plan.ring_change_every_ms != 0 && plan.reap_every_ms != 0);
   if (is_failure && quorum.as_configured() && (is_hasty || is_hung) && !reply.is_lost &&
       !reply.is_refused && !reply.is_early && plan.must_serve() &&
-      (!may_come_back || cluster_.ring_operator().spares_an_owner(key))) {
+      (!may_come_back || cluster_.ring_operator().has_spare_replica(key))) {
     cluster_.oracle().fail(
-        "a request failed without any fault: code " + std::to_string(static_cast<int>(code)) + ", " +
-        std::to_string(reply.outcome.seen) + " of " + std::to_string(reply.outcome.needed) +
+        "a request failed without any fault: code " + std::to_string(static_cast<int>(code)) +
+        ", " + std::to_string(reply.outcome.seen) + " of " + std::to_string(reply.outcome.needed) +
         ", key " + std::to_string(key) + ", after " + std::to_string(took_us / 1000) + " ms");
   }
 }

@@ -19,11 +19,11 @@ class Client {
  private:
   /// A context, with the writes that are really in its causal past and the versions that the client
   /// was shown.
-  struct KeptContext {
+  struct SavedContext {
     std::string text;
     ClientContext covered;  // The decoded form of `text`.
-    Knowledge met;
-    Knowledge shown;
+    SeenWrites seen_writes;
+    SeenWrites shown;
   };
 
   void think();
@@ -33,26 +33,26 @@ class Client {
   void write_versions(uint32_t key);
   void write(uint32_t key, OpKind kind, Modification modification);
   /// A write that is waiting for its reply.
-  struct Asked {
+  struct SentWrite {
     uint32_t write = 0;
-    KeptContext given;
+    SavedContext given;
     QuorumSpec quorum;
     bool is_forged = false;
     uint64_t at_us = 0;
     uint32_t timeout_ms = 0;
   };
-  void ask(Request request, Write write, const KeptContext& given);
-  void took(const Asked& asked, Reply&& reply);
+  void ask(Request request, Write write, const SavedContext& given);
+  void took(const SentWrite& asked, Reply&& reply);
   void take_read(const ReadCheck& check, Number node, const Reply& reply);
-  void check_copies(const Asked& asked, const Reply& reply);
+  void check_replica_counts(const SentWrite& asked, const Reply& reply);
   void check_served(uint32_t key, const Reply& reply, const QuorumSpec& quorum, uint64_t asked_us,
                     uint32_t timeout_ms);
   QuorumSpec choose_quorum(const Operation& operation);
   std::string forge(uint32_t key, const std::string& text);
   void scan();
   void next_page(uint64_t cursor);
-  KeptContext choose_context(uint32_t key);
-  void keep(uint32_t key, KeptContext context);
+  SavedContext choose_context(uint32_t key);
+  void keep(uint32_t key, SavedContext context);
   Number any_node();
 
   SimCluster& cluster_;
@@ -69,7 +69,7 @@ class Client {
   uint64_t scans_ = 0;
   uint64_t scans_whole_ = 0;
   ScanCheck scan_;
-  std::vector<std::deque<KeptContext>> contexts_;
+  std::vector<std::deque<SavedContext>> contexts_;
 };
 
 }  // namespace kindred::sim

@@ -63,12 +63,13 @@ void Client::take_read(const ReadCheck& check, Number node, const Reply& reply) 
   cluster_.oracle().check_read(judged, living, cluster_.queue().now_us());
   const Outcome& outcome = reply.outcome;
   cluster_.oracle().check_resolved(check.key, living, outcome.has_value, outcome.value.bytes());
-  KeptContext kept;
+  SavedContext kept;
   kept.text = reply.context;
   kept.covered = reply.covered;
-  kept.met = reply.met;
+  kept.seen_writes = reply.seen_writes;
   kept.shown = cluster_.oracle().shown(check.key, state);
-  cluster_.oracle().check_claims(check.key, kept.covered.covered, kept.met, "a reader's context");
+  cluster_.oracle().check_claims(check.key, kept.covered.covered, kept.seen_writes,
+                                 "a reader's context");
   keep(check.key, std::move(kept));
 }
 

@@ -5,7 +5,7 @@
 
 #include "protocol/record/key.h"
 #include "tests/sim/client.h"
-#include "tests/sim/contest_client.h"
+#include "tests/sim/workload_client.h"
 
 namespace kindred::sim {
 
@@ -17,20 +17,21 @@ SimCluster::SimCluster(const Plan& plan, Trace& trace, Probes& probes)
       actors_(plan.seed * 0x2545f4914f6cdd1dULL + 5),
       oracle_(plan_),
       network_(*this),
-      membership_judge_(*this),
+      membership_checker_(*this),
       faults_(*this),
       operator_(*this),
-      contest_judge_(*this) {
-  Prng& names = prng(Chance::kWorld);
+      workload_checker_(*this) {
+  Prng& names = prng(RandomPurpose::kWorld);
   for (uint32_t i = 0; i < plan_.keys.size(); ++i) {
     key_names_.push_back("key:" + std::to_string(i) + ":" + std::to_string(names.below(10'000)));
   }
-  for (const Contest& contest : plan_.contests) {
-    for (uint32_t key = contest.first_key; key < contest.first_key + contest.keys; ++key) {
+  for (const Workload& workload : plan_.workloads) {
+    for (uint32_t key = workload.first_key; key < workload.first_key + workload.keys; ++key) {
       key_names_[key] +=
-          contest.keys > 1 && contest.kind != Contest::Kind::kBank ? "{together}" : "";
+          workload.keys > 1 && workload.kind != Workload::Kind::kBank ? "{together}" : "";
       for (uint32_t place = 1; place < plan_.places; ++place) {
-        key_names_[plan_.key_at_place(key, place)] = key_at_place(key_names_[key], place);
+        key_names_[plan_.key_after_migrations(key, place)] =
+            key_after_migrations(key_names_[key], place);
       }
     }
   }
@@ -73,7 +74,7 @@ void SimCluster::start_nodes() {
     SimNode& node = *nodes_.back();
     node.set_seeds(seeds);
     const int64_t bound = plan_.clock_skew_ms_max;
-    const uint64_t skew = prng(Chance::kWorld).below(static_cast<uint64_t>(2 * bound + 1));
+    const uint64_t skew = prng(RandomPurpose::kWorld).below(static_cast<uint64_t>(2 * bound + 1));
     node.skew_ms = static_cast<int64_t>(skew) - bound;
     probes_.add("clock_wrong", node.skew_ms != 0 ? 1 : 0);
   }
@@ -94,12 +95,12 @@ std::vector<SimNode*> SimCluster::members() {
 void SimCluster::run() {
   start_nodes();
   faults_.schedule();
-  membership_judge_.watch_copies();
+  membership_checker_.watch_replicas();
   std::vector<std::unique_ptr<Client>> clients;
   for (uint32_t i = 0; i < plan_.clients; ++i) {
     clients.push_back(std::make_unique<Client>(*this, i));
   }
-  const auto contest_clients = make_contest_clients(*this, contest_judge_);
+  const auto workload_clients = make_workload_clients(*this, workload_checker_);
   run_until_us(end_us());
   if (!oracle_.failed()) {
     heal();
@@ -108,11 +109,11 @@ void SimCluster::run() {
     converge();
   }
   if (!oracle_.failed()) {
-    for (const auto& client : contest_clients) {
-      client->look_last();
+    for (const auto& client : workload_clients) {
+      client->read_final_state();
     }
     run_until_us(queue_.now_us() +
-                 (contest_clients.empty() ? 0 : ContestClient::kLastLookMs * 1000));
+                 (workload_clients.empty() ? 0 : WorkloadClient::kFinalReadMs * 1000));
   }
   if (!oracle_.failed()) {
     reap_everywhere();
@@ -138,14 +139,14 @@ void SimCluster::run_until_us(uint64_t time_us) {
 /// Wraps `done` in a client timeout. If the node hangs, `done` receives `nothing()` and the late
 /// reply is ignored.
 template <typename Answer, typename Nothing>
-std::function<void(Answer)> SimCluster::patiently(std::function<void(Answer)> done,
-                                                  Nothing nothing) {
+std::function<void(Answer)> SimCluster::with_client_timeout(std::function<void(Answer)> done,
+                                                            Nothing nothing) {
   if (!plan_.hangs || is_healing_) {
     return done;
   }
-  constexpr uint64_t kPatienceUs = 3'000'000;
+  constexpr uint64_t kTimeoutUs = 3'000'000;
   auto once = std::make_shared<std::function<void(Answer)>>(std::move(done));
-  queue_.after(kPatienceUs, [this, once, nothing] {
+  queue_.after(kTimeoutUs, [this, once, nothing] {
     if (const auto waiting = std::exchange(*once, nullptr)) {
       probes_.add("client_gave_up");
       waiting(nothing());
@@ -166,7 +167,7 @@ void SimCluster::ask(Number number, Request request, std::function<void(Reply&&)
     reply.outcome.code = OutcomeCode::kNoReplicas;
     return done(std::move(reply));
   }
-  target.ask(++last_token_, std::move(request), patiently<Reply&&>(std::move(done), [] {
+  target.ask(++last_token_, std::move(request), with_client_timeout<Reply&&>(std::move(done), [] {
     Reply lost;
     lost.is_lost = true;
     return lost;
@@ -180,10 +181,11 @@ void SimCluster::ask_scan(Number number, const ScanRequest& request,
     return done(ScanPage{});
   }
   target.ask_scan(++last_token_, request,
-                  patiently<const ScanPage&>(std::move(done), [] { return ScanPage{}; }));
+                  with_client_timeout<const ScanPage&>(std::move(done), [] { return ScanPage{}; }));
 }
 
-void SimCluster::count_copies(uint32_t key, uint32_t dot, uint64_t since_us, CopiesSeen* copies) {
+void SimCluster::count_replicas(uint32_t key, uint32_t dot, uint64_t since_us,
+                                ReplicaCounts* copies) {
   const bool was_lost =
       lost_us_ >= since_us ||
       std::any_of(nodes_.begin(), nodes_.end(), [](const auto& node) { return node->is_lossy; });
@@ -197,8 +199,8 @@ void SimCluster::count_copies(uint32_t key, uint32_t dot, uint64_t since_us, Cop
     Disk& disk = node->disk();
     for (uint32_t place = 0; place < disk.size(); ++place) {
       const bool counts = place == key || (disk.key_of(place) == key && plan_.quorum.is_sloppy);
-      is_held = is_held || (counts && knows(disk.at(place).visible.met, dot));
-      is_durable = is_durable || (counts && knows(disk.synced(place).met, dot));
+      is_held = is_held || (counts && knows(disk.at(place).visible.seen_writes, dot));
+      is_durable = is_durable || (counts && knows(disk.synced(place).seen_writes, dot));
       is_held = is_held || disk.at(place).visible.logs(key, dot);
       is_durable = is_durable || disk.synced(place).logs(key, dot);
     }
@@ -221,14 +223,14 @@ void SimCluster::check_answer_time(const Reply& reply, uint64_t asked_us, uint32
   const uint64_t took_us = queue_.now_us() - asked_us;
   // Under faults, a transaction of each other client may hold a lock through three attempts that
   // time out.
-  const uint64_t queued = has_cross_partition_ && !plan_.is_calmed ? plan_.contest_clients : 0;
+  const uint64_t queued = has_cross_partition_ && !plan_.is_fault_free ? plan_.workload_clients : 0;
   const uint64_t extensions = kExtensionsMax * (1 + queued);
   const uint64_t bound_us =
       timeout_ms * 1000ULL + kAnswerSlackUs +
       (reply.may_be_extended ? extensions * plan_.request_timeout_ms * 1000 : 0);
   if (!reply.is_lost && took_us > bound_us + paused_since(asked_us)) {
-    oracle_.fail("a request was answered after " + std::to_string(took_us / 1000) + " ms, but its timeout is " +
-                 std::to_string(timeout_ms) + " ms");
+    oracle_.fail("a request was answered after " + std::to_string(took_us / 1000) +
+                 " ms, but its timeout is " + std::to_string(timeout_ms) + " ms");
   }
 }
 
@@ -242,12 +244,12 @@ void SimCluster::collect_probes(Shard& shard) {
   probes_.add("cross_partition_commits", metrics.cross_partition_commits);
   probes_.add("transaction_restarts", metrics.transaction_restarts);
   probes_.add("leaderless_requests", metrics.leaderless_requests);
-  if (plan_.is_calmed && metrics.leaderless_requests != 0) {
+  if (plan_.is_fault_free && metrics.leaderless_requests != 0) {
     oracle_.fail("a request took the leaderless fallback without any fault");
   }
   probes_.add("read_repair", metrics.read_repairs);
   probes_.add("hedged", metrics.hedged_reads);
-  probes_.add("passed_on", metrics.passed_on_requests);
+  probes_.add("passed_on", metrics.forwarded_requests);
   probes_.add("catch_up", metrics.catch_ups);
   probes_.add("filled", metrics.filled_copies);
   probes_.add("exchanged", metrics.exchanges);
@@ -275,16 +277,16 @@ void SimCluster::collect_probes(Shard& shard) {
 }
 
 bool SimCluster::has_gone(const Dot& dot) {
-  const auto is_owners = [&dot](const Copy& copy) {
-    return copy.actor == dot.actor && copy.state != CopyState::kNone &&
-           copy.state != CopyState::kDeparting;
+  const auto is_owners = [&dot](const LocalReplica& copy) {
+    return copy.actor == dot.actor && copy.state != ReplicaState::kNone &&
+           copy.state != ReplicaState::kHandingOff;
   };
   if (dot.is_zero()) {
     return false;
   }
   for (auto& node : nodes_) {
     for (ShardHost* host : node->shards()) {
-      const Copies& copies = host->shard().copies();
+      const LocalReplicas& copies = host->shard().copies();
       for (uint32_t p = 0; p < copies.size(); ++p) {
         if (is_owners(copies.at(static_cast<uint16_t>(p)))) {
           return false;

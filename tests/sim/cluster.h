@@ -9,10 +9,9 @@
 #include <utility>
 #include <vector>
 
-#include "tests/sim/contest_judge.h"
 #include "tests/sim/event_queue.h"
 #include "tests/sim/faults.h"
-#include "tests/sim/membership_judge.h"
+#include "tests/sim/membership_checker.h"
 #include "tests/sim/network.h"
 #include "tests/sim/node.h"
 #include "tests/sim/operator.h"
@@ -21,6 +20,7 @@
 #include "tests/sim/prng.h"
 #include "tests/sim/program.h"
 #include "tests/sim/trace.h"
+#include "tests/sim/workload_checker.h"
 
 namespace kindred::sim {
 
@@ -39,14 +39,14 @@ class SimCluster {
   /// Runs the simulation to its end. Oracle::failed() reports the result.
   void run();
   Oracle& oracle() { return oracle_; }
-  MembershipJudge& membership_judge() { return membership_judge_; }
+  MembershipChecker& membership_checker() { return membership_checker_; }
   Faults& faults() { return faults_; }
   Operator& ring_operator() { return operator_; }
   /// Returns the nodes that the operator wants to be members.
   std::vector<SimNode*> members();
   const Plan& plan() const { return plan_; }
   EventQueue& queue() { return queue_; }
-  Prng& prng(Chance purpose) { return streams_.of(purpose); }
+  Prng& prng(RandomPurpose purpose) { return streams_.of(purpose); }
   Prng& actors() { return actors_; }
   Trace& trace() { return trace_; }
   Probes& probes() { return probes_; }
@@ -69,7 +69,7 @@ class SimCluster {
                 std::function<void(const ScanPage&)> done);
   /// Counts the nodes that hold a dot. If a replica may have lost data since `since_us`, the counts
   /// are set to their maximum so that the check passes.
-  void count_copies(uint32_t key, uint32_t dot, uint64_t since_us, CopiesSeen* copies);
+  void count_replicas(uint32_t key, uint32_t dot, uint64_t since_us, ReplicaCounts* copies);
   /// Records that the node may have lost acknowledged writes.
   void note_loss(SimNode& node);
   /// Records that the node may have lost acknowledged writes of one partition.
@@ -90,29 +90,30 @@ class SimCluster {
 
  private:
   template <typename Answer, typename Nothing>
-  std::function<void(Answer)> patiently(std::function<void(Answer)> done, Nothing nothing);
+  std::function<void(Answer)> with_client_timeout(std::function<void(Answer)> done,
+                                                  Nothing nothing);
   void start_nodes();
   void run_until_us(uint64_t time_us);
 
-  // These methods are defined in ending.cc.
+  // These methods are defined in final_checks.cc.
   void heal();
   void converge();
-  PartitionIndex partition_of(uint32_t key, const ClusterDocument& document) const;
+  PartitionIndex partition_of(uint32_t key, const ClusterConfig& document) const;
   void read_everywhere(uint32_t key);
   void check_end();
-  void check_unowned(const ClusterDocument& document);
-  void check_key(uint32_t key, const ClusterDocument& document);
-  void scan_everywhere(const ClusterDocument& document);
-  void check_counts(const ClusterDocument& document);
+  void check_unowned(const ClusterConfig& document);
+  void check_key(uint32_t key, const ClusterConfig& document);
+  void scan_everywhere(const ClusterConfig& document);
+  void check_counts(const ClusterConfig& document);
   void exchange_everywhere();
-  size_t different_key(const ClusterDocument& document);
-  void check_trees(const ClusterDocument& document);
+  size_t different_key(const ClusterConfig& document);
+  void check_trees(const ClusterConfig& document);
   void check_hints();
   void check_logs();
   void reap_everywhere();
 
   bool has_settled();
-  std::string what_is_unsettled();
+  std::string describe_unsettled();
 
   const Plan plan_;
   Trace& trace_;
@@ -122,10 +123,10 @@ class SimCluster {
   EventQueue queue_;
   Oracle oracle_;
   Network network_;
-  MembershipJudge membership_judge_;
+  MembershipChecker membership_checker_;
   Faults faults_;
   Operator operator_;
-  ContestJudge contest_judge_;
+  WorkloadChecker workload_checker_;
   std::vector<std::string> key_names_;
   std::vector<KeyRef> key_refs_;
   std::deque<Program> programs_;
@@ -133,7 +134,7 @@ class SimCluster {
   bool is_healing_ = false;
   bool has_cross_partition_ = false;
   std::vector<std::pair<uint64_t, uint64_t>> pauses_;  // The start time and length of each pause.
-  uint64_t lost_us_ = 0;  // When a replica last lost data.
+  uint64_t lost_us_ = 0;                               // When a replica last lost data.
   ClientToken last_token_ = 0;
 };
 

@@ -13,18 +13,18 @@
 #include "replication/ports/messages.h"
 #include "replication/ports/ports.h"
 #include "server/node/boot.h"
-#include "tests/sim/knowledge.h"
+#include "tests/sim/seen_writes.h"
 
 namespace kindred::sim {
 
 /// A stored record. For the oracle, it also lists the writes that the replica has seen and the
 /// versions that it holds.
-struct KeptRecord {
+struct DiskRecord {
   std::string bytes;
-  Knowledge met;
-  Knowledge shown;
-  SharedEntry entry = nullptr;  // Set only for log records.
-  std::vector<std::pair<uint32_t, Knowledge>> effects = {};  // the events in `entry`, by key
+  SeenWrites seen_writes;
+  SeenWrites shown;
+  SharedEntry entry = nullptr;                                // Set only for log records.
+  std::vector<std::pair<uint32_t, SeenWrites>> effects = {};  // the events in `entry`, by key
 
   bool logs(uint32_t key, uint32_t dot) const {
     return std::any_of(effects.begin(), effects.end(), [=](const auto& effect) {
@@ -38,27 +38,27 @@ struct PendingStore {
   uint64_t number = 0;
   uint8_t shard = 0;
   StoreToken token = 0;
-  KeptRecord record;
+  DiskRecord record;
 };
 
 /// One record in a node's engine, such as a replica of a key or a hint.
 struct DiskKey {
-  KeptRecord visible;  // The record that loads return.
-  KeptRecord logged;  // The record that survives a process crash.
+  DiskRecord visible;  // The record that loads return.
+  DiskRecord logged;   // The record that survives a process crash.
   std::deque<PendingStore> pending;
   bool is_damaged = false;
 };
 
 /// The small files in a node's data directory. Each is replaced atomically and synced.
 struct NodeFiles {
-  std::string record;  // The node record, or empty if there is none.
+  std::string record;               // The node record, or empty if there is none.
   std::deque<std::string> pending;  // Node records that are not synced yet.
   std::optional<BootRecord> boot;
 };
 
 /// A backup of a data directory.
 struct Backup {
-  std::vector<KeptRecord> keys;
+  std::vector<DiskRecord> keys;
   std::string record;
 };
 
@@ -73,9 +73,9 @@ class Disk {
 
   DiskKey& at(uint32_t place) { return keys_[place]; }
   /// Returns the record that is sure to survive a machine crash.
-  const KeptRecord& synced(uint32_t place) const { return synced_[place]; }
+  const DiskRecord& synced(uint32_t place) const { return synced_[place]; }
   size_t size() const { return keys_.size(); }
-  uint32_t place_of(uint32_t key, NodeId hint_for) {
+  uint32_t disk_index_of(uint32_t key, NodeId hint_for) {
     if (hint_for == 0) {
       return key;
     }
@@ -93,11 +93,11 @@ class Disk {
   }
   /// Reap round marks and log records are indexed like hints, under key numbers that no client key
   /// has.
-  uint32_t place_of_internal(const KeyRef& key) {
+  uint32_t disk_index_of_internal(const KeyRef& key) {
     const auto [known, is_new] = internal_places_.try_emplace({key.hint_for, key.slot, key.hash});
     if (is_new) {
       known->second =
-          place_of(kInternalKeys + static_cast<uint32_t>(internal_keys_.size()), key.hint_for);
+          disk_index_of(kInternalKeys + static_cast<uint32_t>(internal_keys_.size()), key.hint_for);
       internal_keys_.push_back(key);
     }
     return known->second;
@@ -110,7 +110,7 @@ class Disk {
     return place < copies_ ? 0 : hints_[place - copies_].second;
   }
 
-  void log(uint32_t key, const KeptRecord& record) {
+  void log(uint32_t key, const DiskRecord& record) {
     keys_[key].logged = record;
     unsynced_.push_back({key, record});
   }
@@ -133,7 +133,7 @@ class Disk {
   }
   bool is_synced() const { return unsynced_.empty(); }
 
-  void erase_all() { restore_keys(std::vector<KeptRecord>(keys_.size())); }
+  void erase_all() { restore_keys(std::vector<DiskRecord>(keys_.size())); }
   /// Simulates a clean shutdown by logging and syncing all visible records.
   void log_all() {
     for (uint32_t key = 0; key < keys_.size(); ++key) {
@@ -157,7 +157,7 @@ class Disk {
     sync();
     restore_keys(synced_);
   }
-  void wipe() { restore(Backup{std::vector<KeptRecord>(keys_.size()), {}}); }
+  void wipe() { restore(Backup{std::vector<DiskRecord>(keys_.size()), {}}); }
   Backup backup() const {
     Backup copy;
     for (const DiskKey& key : keys_) {
@@ -175,7 +175,7 @@ class Disk {
  private:
   static constexpr uint32_t kInternalKeys = 1U << 20;
 
-  void restore_keys(std::vector<KeptRecord> records) {
+  void restore_keys(std::vector<DiskRecord> records) {
     records.resize(keys_.size());
     unsynced_.clear();
     synced_ = records;
@@ -188,14 +188,14 @@ class Disk {
 
   struct Entry {
     uint32_t key = 0;
-    KeptRecord record;
+    DiskRecord record;
   };
   size_t copies_;
   std::vector<std::pair<uint32_t, NodeId>> hints_;  // The key and target node of each hint.
   std::map<std::tuple<NodeId, uint16_t, uint64_t>, uint32_t> internal_places_;
   std::vector<KeyRef> internal_keys_;
   std::deque<DiskKey> keys_;
-  std::vector<KeptRecord> synced_;
+  std::vector<DiskRecord> synced_;
   std::deque<Entry> unsynced_;
 };
 

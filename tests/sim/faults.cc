@@ -15,32 +15,33 @@ constexpr Number kNobody = kNodesMax;
 }  // namespace
 
 SimNode& Faults::any_node() {
-  const uint64_t choice = cluster_.prng(Chance::kFaults).below(cluster_.node_count());
+  const uint64_t choice = cluster_.prng(RandomPurpose::kFaults).below(cluster_.node_count());
   return cluster_.node(static_cast<Number>(1 + choice));
 }
 
 void Faults::start_nodes() {
-  Prng& prng = cluster_.prng(Chance::kFaults);
+  Prng& prng = cluster_.prng(RandomPurpose::kFaults);
   const Plan& plan = cluster_.plan();
   const auto late = static_cast<Number>(prng.between(1, plan.nodes));
   for (Number number = 1; number <= plan.nodes; ++number) {
     SimNode& node = cluster_.node(number);
-    const bool is_late = plan.founding == Founding::kOneLate && number == late;
+    const bool is_late = plan.formation == Formation::kOneLate && number == late;
     if (is_late) {
       cluster_.probes().add("founder_late");
     }
     start_later(node, is_late ? prng.between(2 * kSecondUs, 9 * kSecondUs)
-                              : prng.below(plan.founding_spread_us + 1));
+                              : prng.below(plan.formation_spread_us + 1));
   }
-  if (plan.founding == Founding::kSeedNeverThere) {
+  if (plan.formation == Formation::kUnreachableSeed) {
     SimNode& node = cluster_.node(late);
     std::vector<Address> seeds = node.seeds();
     seeds.push_back(SimNode::address_of(kNobody));
     node.set_seeds(std::move(seeds));
-    cluster_.queue().after(prng.between(3 * kSecondUs, 8 * kSecondUs), [this] { mend_seeds(); });
-  } else if (plan.founding == Founding::kDisturbed) {
+    cluster_.queue().after(prng.between(3 * kSecondUs, 8 * kSecondUs),
+                           [this] { remove_unreachable_seed(); });
+  } else if (plan.formation == Formation::kDisturbed) {
     for (uint64_t times = prng.between(1, 4); times != 0; --times) {
-      cluster_.queue().after(prng.below(kSecondUs), [this] { disturb_founding(); });
+      cluster_.queue().after(prng.below(kSecondUs), [this] { disturb_formation(); });
     }
   }
 }
@@ -56,7 +57,7 @@ void Faults::start_later(SimNode& node, uint64_t delay_us) {
 
 /// An unreachable seed must have prevented cluster formation. Removes that seed and restarts the
 /// node, as an operator would.
-void Faults::mend_seeds() {
+void Faults::remove_unreachable_seed() {
   cluster_.probes().add("seed_mended");
   for (Number number = 1; number <= cluster_.node_count(); ++number) {
     SimNode& node = cluster_.node(number);
@@ -72,20 +73,20 @@ void Faults::mend_seeds() {
     node.set_seeds(std::move(seeds));
     if (node.is_up()) {
       node.stop(false);
-      start_later(node, cluster_.prng(Chance::kFaults).below(kSecondUs));
+      start_later(node, cluster_.prng(RandomPurpose::kFaults).below(kSecondUs));
     }
   }
 }
 
 /// Crashes a node that is not yet a member, and sometimes wipes its data directory.
-void Faults::disturb_founding() {
+void Faults::disturb_formation() {
   SimNode& node = any_node();
   if (!node.is_up() || node.document() != nullptr || cluster_.is_healing()) {
     return;
   }
   // Later ring changes need a majority of the initial members to keep their data directories.
   const bool may_lose = cluster_.plan().ring_change_every_ms == 0 || !has_lost_founder_;
-  const bool loses = cluster_.prng(Chance::kFaults).one_in(2) && may_lose;
+  const bool loses = cluster_.prng(RandomPurpose::kFaults).one_in(2) && may_lose;
   has_lost_founder_ = has_lost_founder_ || loses;
   cluster_.probes().add(loses ? "founder_lost_disk" : "founder_crashed");
   node.stop(false);
@@ -93,7 +94,7 @@ void Faults::disturb_founding() {
     node.disk().wipe();
     node.is_lossy = true;  // The other nodes may already count it as a member.
   }
-  start_later(node, cluster_.prng(Chance::kFaults).below(2 * kSecondUs));
+  start_later(node, cluster_.prng(RandomPurpose::kFaults).below(2 * kSecondUs));
 }
 
 void Faults::every(uint32_t mean_ms, void (Faults::*fault)()) {
@@ -101,7 +102,7 @@ void Faults::every(uint32_t mean_ms, void (Faults::*fault)()) {
     return;
   }
   cluster_.queue().after(
-      cluster_.prng(Chance::kFaults).between(mean_ms * 200ULL, mean_ms * 1800ULL),
+      cluster_.prng(RandomPurpose::kFaults).between(mean_ms * 200ULL, mean_ms * 1800ULL),
       [this, mean_ms, fault] {
         if (!cluster_.is_healing()) {
           (this->*fault)();
@@ -112,19 +113,19 @@ void Faults::every(uint32_t mean_ms, void (Faults::*fault)()) {
 
 void Faults::schedule() {
   const Plan& plan = cluster_.plan();
-  every(plan.cut_every_ms, &Faults::cut);
+  every(plan.net_partition_every_ms, &Faults::cut);
   every(plan.crash_every_ms, &Faults::crash);
   every(plan.stop_every_ms, &Faults::stop);
   every(plan.machine_crash_every_ms, &Faults::crash_machine);
   every(plan.lossy_every_ms, &Faults::lose);
-  every(plan.disk_trouble_every_ms, &Faults::break_disk);
+  every(plan.disk_fault_every_ms, &Faults::break_disk);
   every(plan.pause_every_ms, &Faults::pause);
-  every(plan.doubt_every_ms, &Faults::doubt);
+  every(plan.link_reset_every_ms, &Faults::doubt);
   every(plan.flush_every_ms, &Faults::flush);
   every(plan.clocks_jump ? 4'000 : 0, &Faults::jump_clock);
   if (plan.hangs) {
     const uint64_t latest_us = cluster_.end_us() - Plan::kHangUs - 5 * kSecondUs;
-    cluster_.queue().after(cluster_.prng(Chance::kFaults).between(2 * kSecondUs, latest_us),
+    cluster_.queue().after(cluster_.prng(RandomPurpose::kFaults).between(2 * kSecondUs, latest_us),
                            [this] { hang(); });
   }
   if (plan.durability == Durability::kLogged) {
@@ -140,7 +141,7 @@ void Faults::sync_disks() {
 
 void Faults::cut() {
   cluster_.probes().add("cut");
-  Prng& prng = cluster_.prng(Chance::kFaults);
+  Prng& prng = cluster_.prng(RandomPurpose::kFaults);
   const Number one = any_node().number();
   const bool both_ways = !prng.one_in(3);
   const bool from_all = prng.one_in(2);
@@ -153,7 +154,7 @@ void Faults::cut() {
       Network& network = cluster_.network();
       network.set_cut(one, to, true);
       network.set_cut(to, one, both_ways || network.is_cut(to, one));
-      cluster_.membership_judge().fault(one, to);
+      cluster_.membership_checker().fault(one, to);
     }
   }
   if (cluster_.trace().on()) {
@@ -169,13 +170,14 @@ void Faults::cut() {
       cluster_.network().set_cut(to, one, false);
     }
     if (cluster_.trace().on()) {
-      cluster_.trace().add(cluster_.queue().now_us(), "network partition ends: node " + std::to_string(one));
+      cluster_.trace().add(cluster_.queue().now_us(),
+                           "network partition ends: node " + std::to_string(one));
     }
   });
 }
 
 void Faults::restart_later(SimNode& node) {
-  start_later(node, cluster_.prng(Chance::kFaults).between(20'000, 3'000'000));
+  start_later(node, cluster_.prng(RandomPurpose::kFaults).between(20'000, 3'000'000));
 }
 
 /// `forgets` means that the node may lose acknowledged writes.
@@ -184,14 +186,15 @@ void Faults::end_process(SimNode& node, bool with_machine, bool forgets) {
     cluster_.note_loss(node);  // A node without a configuration has no data to lose.
   }
   // A replica that crashes while bootstrapping is still incomplete afterwards.
-  node.is_lossy = node.is_lossy || (node.document() != nullptr && (forgets || !node.all_whole()));
+  node.is_lossy =
+      node.is_lossy || (node.document() != nullptr && (forgets || !node.all_bootstrapped()));
   node.stop(with_machine);
 }
 
 void Faults::refresh_loss() {
   for (Number number = 1; number <= cluster_.node_count(); ++number) {
     SimNode& node = cluster_.node(number);
-    if (node.is_lossy && !node.is_stopping() && node.all_whole() && node.has_vote()) {
+    if (node.is_lossy && !node.is_stopping() && node.all_bootstrapped() && node.has_vote()) {
       node.is_lossy = false;
       node.losses.clear();
       for (uint32_t i = 0; i < cluster_.plan().keys.size(); ++i) {
@@ -216,12 +219,12 @@ bool Faults::loss_allowed() {
       return false;
     }
   }
-  return !cluster_.plan().changes_document() || vote_spared();
+  return !cluster_.plan().changes_config() || can_lose_voter();
 }
 
 /// Returns true if every member can vote and a majority would remain after losing one. Ring changes
 /// need that majority.
-bool Faults::vote_spared() {
+bool Faults::can_lose_voter() {
   if (cluster_.ring_operator().expects_late_join()) {
     return false;
   }
@@ -240,8 +243,8 @@ bool Faults::vote_spared() {
 /// A joining node can be admitted before it has stored its directory id, so crashing it may cost a
 /// vote.
 bool Faults::may_crash(const SimNode& node) {
-  return node.is_up() && (!cluster_.plan().changes_document() ||
-                          cluster_.ring_operator().is_member(node.number()) || vote_spared());
+  return node.is_up() && (!cluster_.plan().changes_config() ||
+                          cluster_.ring_operator().is_member(node.number()) || can_lose_voter());
 }
 
 void Faults::crash() {
@@ -265,7 +268,7 @@ void Faults::stop() {
   }
   cluster_.probes().add("stop");
   node.is_lossy = node.is_lossy || forgets;
-  node.stop_orderly([this, &node, forgets] {
+  node.stop_cleanly([this, &node, forgets] {
     if (forgets) {
       cluster_.note_loss(node);
     }
@@ -283,7 +286,7 @@ void Faults::crash_machine() {
   cluster_.probes().add("machine_crash");
   end_process(node, true, may_forget);
   if (durability == Durability::kLogged) {
-    const uint64_t percent = cluster_.prng(Chance::kFaults).below(101);
+    const uint64_t percent = cluster_.prng(RandomPurpose::kFaults).below(101);
     const uint64_t all_or_none = percent < 50 ? 0 : 100;
     node.disk().lose_unsynced(cluster_.plan().stores_in_groups ? all_or_none : percent);
   }
@@ -296,7 +299,7 @@ void Faults::lose() {
   if (!node.is_up() || !loss_allowed()) {
     return;
   }
-  const uint64_t how = cluster_.prng(Chance::kFaults).below(3);
+  const uint64_t how = cluster_.prng(RandomPurpose::kFaults).below(3);
   if (cluster_.plan().durability == Durability::kMemory || how == 2) {
     wipe(node);
   } else if (how == 1) {
@@ -307,8 +310,8 @@ void Faults::lose() {
 }
 
 void Faults::damage_record(SimNode& node) {
-  const auto key =
-      static_cast<uint32_t>(cluster_.prng(Chance::kFaults).below(cluster_.plan().keys.size()));
+  const auto key = static_cast<uint32_t>(
+      cluster_.prng(RandomPurpose::kFaults).below(cluster_.plan().keys.size()));
   DiskKey& kept = node.disk().at(key);
   if (!kept.pending.empty() || kept.visible.bytes.empty() || !node.is_ready()) {
     return;
@@ -333,12 +336,12 @@ void Faults::damage_record(SimNode& node) {
 /// Makes a disk reject writes for a while, without losing data.
 void Faults::break_disk() {
   SimNode& node = any_node();
-  Prng& prng = cluster_.prng(Chance::kFaults);
-  const auto trouble = prng.one_in(2) ? StorageTrouble::kFull : StorageTrouble::kReadOnly;
+  Prng& prng = cluster_.prng(RandomPurpose::kFaults);
+  const auto storage_fault = prng.one_in(2) ? StorageFault::kFull : StorageFault::kReadOnly;
   const uint64_t length_us = prng.between(100'000, prng.one_in(3) ? 6'000'000 : 1'500'000);
-  if (node.is_ready() && node.disk_trouble() == StorageTrouble::kNone) {
+  if (node.is_ready() && node.disk_fault() == StorageFault::kNone) {
     cluster_.probes().add("disk_trouble");
-    node.begin_disk_trouble(trouble, length_us);
+    node.begin_disk_fault(storage_fault, length_us);
   }
 }
 
@@ -348,7 +351,7 @@ void Faults::restore_later(SimNode& node) {
   }
   const Backup old = node.disk().backup();
   cluster_.queue().after(
-      cluster_.prng(Chance::kFaults).between(500'000, 4'000'000), [this, &node, old] {
+      cluster_.prng(RandomPurpose::kFaults).between(500'000, 4'000'000), [this, &node, old] {
         const bool is_same = node.document() != nullptr && node.disk().files.record == old.record;
         if (cluster_.is_healing() || !loss_allowed() || !is_same) {
           return;
@@ -380,17 +383,17 @@ void Faults::pause() {
   const uint64_t now_us = cluster_.queue().now_us();
   if (node.is_up() && node.paused_until_us < now_us) {
     cluster_.probes().add("pause");
-    const bool is_long = cluster_.prng(Chance::kFaults).one_in(4);
+    const bool is_long = cluster_.prng(RandomPurpose::kFaults).one_in(4);
     const uint64_t length_us =
-        cluster_.prng(Chance::kFaults).between(50'000, is_long ? 6'000'000 : 1'500'000);
-    stand_still(node, length_us);
+        cluster_.prng(RandomPurpose::kFaults).between(50'000, is_long ? 6'000'000 : 1'500'000);
+    freeze(node, length_us);
   }
 }
 
-void Faults::stand_still(SimNode& node, uint64_t length_us) {
+void Faults::freeze(SimNode& node, uint64_t length_us) {
   node.paused_until_us = cluster_.queue().now_us() + length_us;
   cluster_.note_pause(length_us);
-  cluster_.membership_judge().fault_of(node.number());
+  cluster_.membership_checker().fault_of(node.number());
 }
 
 /// Freezes a running node for a long time and then resumes it, like SIGSTOP and SIGCONT.
@@ -404,7 +407,7 @@ void Faults::hang() {
     return;
   }
   cluster_.probes().add("hang");
-  stand_still(node, Plan::kHangUs);
+  freeze(node, Plan::kHangUs);
 }
 
 /// Resets a connection, so that one node wrongly considers the other down.
@@ -413,7 +416,7 @@ void Faults::doubt() {
   SimNode& other = any_node();
   if (&node != &other && node.is_up()) {
     cluster_.probes().add("doubt");
-    cluster_.membership_judge().fault(node.number(), other.number());
+    cluster_.membership_checker().fault(node.number(), other.number());
     cluster_.network().reset_link(node.number(), other.number());
   }
 }
@@ -423,7 +426,7 @@ void Faults::jump_clock() {
   const int64_t bound = cluster_.plan().clock_skew_ms_max;
   any_node().skew_ms =
       static_cast<int64_t>(
-          cluster_.prng(Chance::kFaults).below(static_cast<uint64_t>(2 * bound + 1))) -
+          cluster_.prng(RandomPurpose::kFaults).below(static_cast<uint64_t>(2 * bound + 1))) -
       bound;
 }
 
@@ -437,12 +440,12 @@ void Faults::flush() {
   const Stamp before = node.document()->flush_stamp;
   const uint64_t began_us = cluster_.queue().now_us();
   const size_t flush = cluster_.oracle().flush_began(began_us);
-  node.ask_flush([this, &node, flush, before, saw_all = node.sees_all_up()](FlushEnd end) {
+  node.ask_flush([this, &node, flush, before, saw_all = node.sees_all_up()](FlushOutcome end) {
     is_flushing_ = false;
-    if (end == FlushEnd::kRefused) {
+    if (end == FlushOutcome::kRefused) {
       return cluster_.oracle().flush_refused(flush);
     }
-    if (end == FlushEnd::kUnknown) {
+    if (end == FlushOutcome::kUnknown) {
       cluster_.probes().add("flush_unknown");
       return cluster_.oracle().flush_unknown(flush);
     }

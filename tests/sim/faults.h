@@ -18,7 +18,7 @@ class Faults {
   /// Returns true if a fault may now destroy acknowledged data. The design tolerates that on one
   /// replica at a time.
   bool loss_allowed();
-  bool vote_spared();
+  bool can_lose_voter();
   /// Clears the data loss flag of nodes whose replicas are all fully bootstrapped again.
   void refresh_loss();
 
@@ -29,8 +29,8 @@ class Faults {
   void start_later(SimNode& node, uint64_t delay_us);
   void restart_later(SimNode& node);
   void end_process(SimNode& node, bool with_machine, bool forgets);
-  void mend_seeds();
-  void disturb_founding();
+  void remove_unreachable_seed();
+  void disturb_formation();
 
   void sync_disks();
   void cut();
@@ -44,7 +44,7 @@ class Faults {
   void break_disk();
   void pause();
   void hang();
-  void stand_still(SimNode& node, uint64_t length_us);
+  void freeze(SimNode& node, uint64_t length_us);
   void doubt();
   void flush();
   void jump_clock();

@@ -92,38 +92,38 @@ bool with_ring_changes = false;
 bool is_peaceful_only = false;
 
 /// The workloads chosen by --clients. In most seeds they replace the default clients.
-std::vector<Contest::Kind> contest_kinds;
-std::string contest_list;
+std::vector<Workload::Kind> workload_kinds;
+std::string workload_list;
 
-constexpr std::pair<const char*, Contest::Kind> kContests[] = {
-    {"counters", Contest::Kind::kCounter},
-    {"fields", Contest::Kind::kFieldCounter},
-    {"resets", Contest::Kind::kResetCounter},
-    {"locks", Contest::Kind::kLock},
-    {"transactions", Contest::Kind::kAccounts},
-    {"scripts", Contest::Kind::kScripts},
-    {"carts", Contest::Kind::kCart},
-    {"queues", Contest::Kind::kQueue},
-    {"moves", Contest::Kind::kMoves},
-    {"boards", Contest::Kind::kBoard},
-    {"visitors", Contest::Kind::kVisitors},
-    {"serial", Contest::Kind::kSerial},
-    {"bank", Contest::Kind::kBank},
+constexpr std::pair<const char*, Workload::Kind> kWorkloads[] = {
+    {"counters", Workload::Kind::kCounter},
+    {"fields", Workload::Kind::kFieldCounter},
+    {"resets", Workload::Kind::kResetCounter},
+    {"locks", Workload::Kind::kLock},
+    {"transactions", Workload::Kind::kAccounts},
+    {"scripts", Workload::Kind::kScripts},
+    {"carts", Workload::Kind::kCart},
+    {"queues", Workload::Kind::kQueue},
+    {"moves", Workload::Kind::kMoves},
+    {"boards", Workload::Kind::kBoard},
+    {"visitors", Workload::Kind::kVisitors},
+    {"serial", Workload::Kind::kSerial},
+    {"bank", Workload::Kind::kBank},
 };
 
 /// Selects the workloads in a comma-separated list. Returns false if a name is unknown.
-bool choose_contests(const std::string& list) {
-  contest_kinds.clear();
-  contest_list = list;
+bool select_workloads(const std::string& list) {
+  workload_kinds.clear();
+  workload_list = list;
   std::istringstream words(list);
   for (std::string word; std::getline(words, word, ',');) {
-    const size_t before = contest_kinds.size();
-    for (const auto& [name, kind] : kContests) {
+    const size_t before = workload_kinds.size();
+    for (const auto& [name, kind] : kWorkloads) {
       if (word == name || word == "all") {
-        contest_kinds.push_back(kind);
+        workload_kinds.push_back(kind);
       }
     }
-    if (contest_kinds.size() == before) {
+    if (workload_kinds.size() == before) {
       return false;
     }
   }
@@ -133,10 +133,10 @@ bool choose_contests(const std::string& list) {
 Plan plan_of(uint64_t seed, uint32_t seconds) {
   constexpr uint64_t kRingChangesEvery = 4;
   Plan plan = make_plan(seed, seconds);
-  if (!contest_kinds.empty()) {
-    add_contests(plan, contest_kinds);
+  if (!workload_kinds.empty()) {
+    add_workloads(plan, workload_kinds);
   }
-  if ((with_ring_changes || seed % kRingChangesEvery == 0) && !plan.is_calmed) {
+  if ((with_ring_changes || seed % kRingChangesEvery == 0) && !plan.is_fault_free) {
     add_ring_changes(plan);
   }
   return plan;
@@ -182,8 +182,9 @@ void show_failure(const Options& options, uint64_t seed, const std::string& verd
   }
   std::printf("replay: kindred-sim --seeds 1 --first-seed %llu --seconds %u%s%s%s%s%s\n",
               static_cast<unsigned long long>(seed), options.seconds,
-              with_ring_changes ? " --ring-changes" : "", contest_list.empty() ? "" : " --clients ",
-              contest_list.c_str(), options.bug.empty() ? "" : " --bug ", options.bug.c_str());
+              with_ring_changes ? " --ring-changes" : "",
+              workload_list.empty() ? "" : " --clients ", workload_list.c_str(),
+              options.bug.empty() ? "" : " --bug ", options.bug.c_str());
 }
 
 /// Each bug's known seed must fail with the bug and pass without it.
@@ -212,7 +213,7 @@ int replay_bug_bank(const Options& options) {
     }
     std::string clients;
     fields >> clients;
-    if (!choose_contests(clients)) {
+    if (!select_workloads(clients)) {
       std::printf("%-28s names an unknown workload: %s\n", name.c_str(), clients.c_str());
       ++failures;
       continue;
@@ -382,7 +383,7 @@ int run(const Options& options) {
   progress.seeds = options.seeds;
   progress.seconds = options.seconds;
   if (!options.resume.empty()) {
-    const std::string error = take_up(options.resume, &progress);
+    const std::string error = load_progress(options.resume, &progress);
     if (!error.empty()) {
       std::fprintf(stderr, "%s\n", error.c_str());
       return 2;
@@ -406,7 +407,7 @@ int run(const Options& options) {
     ++progress.done;
     if (line.show(progress.done) && !options.resume.empty()) {
       progress.probes = probes.counts;
-      if (!write_down(options.resume, progress)) {
+      if (!save_progress(options.resume, progress)) {
         std::fprintf(stderr, "can't write %s\n", options.resume.c_str());
         return 2;
       }
@@ -414,7 +415,7 @@ int run(const Options& options) {
   }
   show_probes(probes);
   constexpr uint64_t kSeedsOfGate = 1000;
-  if (options.seeds >= kSeedsOfGate && contest_kinds.empty() &&
+  if (options.seeds >= kSeedsOfGate && workload_kinds.empty() &&
       !check_probes(probes, options.seconds)) {
     return 1;
   }
@@ -467,12 +468,13 @@ int main(int argc, char** argv) {
     } else if (name == "--peaceful") {
       sim::is_peaceful_only = true;
     } else if (name == "--clients") {
-      if (!sim::choose_contests(value())) {
+      if (!sim::select_workloads(value())) {
         std::string names;
-        for (const auto& contest : sim::kContests) {
-          names.append(contest.first).append(",");
+        for (const auto& workload : sim::kWorkloads) {
+          names.append(workload.first).append(",");
         }
-        std::fprintf(stderr, "--clients needs a comma-separated list from %s or all\n", names.c_str());
+        std::fprintf(stderr, "--clients needs a comma-separated list from %s or all\n",
+                     names.c_str());
         return 2;
       }
     } else if (name == "--twice") {

@@ -120,7 +120,7 @@ struct MessageText {
     return "FetchReply" + field("id", message.id % kShort) + field("status", message.status) +
            field("undecided", message.is_undecided) + field("digest", message.digest % kShort);
   }
-  std::string operator()(const PassOn& message) const {
+  std::string operator()(const Forward& message) const {
     return "PassOn " + std::string(message.operation->key.key) + field("id", message.id % kShort);
   }
   template <typename Other>

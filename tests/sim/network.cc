@@ -19,14 +19,14 @@ constexpr uint64_t kLateUs = 100'000;
 
 uint64_t Network::delay_us() {
   const Plan& plan = cluster_.plan();
-  return plan.delay_us + cluster_.prng(Chance::kNetwork).below(plan.delay_spread_us + 1);
+  return plan.delay_us + cluster_.prng(RandomPurpose::kNetwork).below(plan.delay_spread_us + 1);
 }
 
-void Network::send(Number from, Number to, std::shared_ptr<const Parcel> parcel) {
+void Network::send(Number from, Number to, std::shared_ptr<const SimPacket> packet) {
   Link& link = links_[from][to];
   switch (link.state) {
     case State::kUp:
-      return transmit(from, to, parcel);
+      return transmit(from, to, packet);
     case State::kPausing:
       return;  // Like the server, drop frames while waiting to reconnect.
     case State::kUndialled:
@@ -35,7 +35,7 @@ void Network::send(Number from, Number to, std::shared_ptr<const Parcel> parcel)
       [[fallthrough]];
     case State::kDialling:
       if (link.waiting.size() < kWaitingMax) {
-        link.waiting.push_back(std::move(parcel));
+        link.waiting.push_back(std::move(packet));
       }
   }
 }
@@ -56,7 +56,7 @@ void Network::try_to_connect(Number from, Number to, uint64_t version) {
   SimNode& target = cluster_.node(to);
   if (cut_[from][to] || cut_[to][from] || !target.machine_is_up) {
     // The peer is unreachable, so TCP retries.
-    cluster_.queue().after(cluster_.prng(Chance::kNetwork).between(300'000, 1'200'000),
+    cluster_.queue().after(cluster_.prng(RandomPurpose::kNetwork).between(300'000, 1'200'000),
                            [this, from, to, version] { try_to_connect(from, to, version); });
     return;
   }
@@ -77,10 +77,10 @@ void Network::connected(Number from, Number to) {
   link.pause_us = kFirstPauseUs;
   SimNode& owner = cluster_.node(from);
   owner.later(0, [&owner, to] { owner.link_changed(to, true); });
-  const std::vector<std::shared_ptr<const Parcel>> waiting = std::move(link.waiting);
+  const std::vector<std::shared_ptr<const SimPacket>> waiting = std::move(link.waiting);
   link.waiting.clear();
-  for (const auto& parcel : waiting) {
-    transmit(from, to, parcel);
+  for (const auto& packet : waiting) {
+    transmit(from, to, packet);
   }
   if (links_[to][from].state == State::kPausing) {
     dial(to, from);  // The peer is evidently up, so skip the backoff.
@@ -92,7 +92,7 @@ void Network::redial_later(Number from, Number to) {
   link.state = State::kPausing;
   const uint64_t version = ++link.version;
   const uint64_t pause_us =
-      cluster_.prng(Chance::kNetwork).between(link.pause_us / 2, link.pause_us);
+      cluster_.prng(RandomPurpose::kNetwork).between(link.pause_us / 2, link.pause_us);
   link.pause_us = std::min(2 * link.pause_us, kPauseUsMax);
   cluster_.queue().after(pause_us, [this, from, to, version] {
     if (links_[from][to].version == version) {
@@ -136,61 +136,63 @@ void Network::process_ended(Number number, bool with_machine) {
   }
 }
 
-void Network::transmit(Number from, Number to, const std::shared_ptr<const Parcel>& parcel) {
+void Network::transmit(Number from, Number to, const std::shared_ptr<const SimPacket>& packet) {
   const Plan& plan = cluster_.plan();
-  Prng& prng = cluster_.prng(Chance::kNetwork);
-  const bool calm = cluster_.is_healing();
+  Prng& prng = cluster_.prng(RandomPurpose::kNetwork);
+  const bool without_faults = cluster_.is_healing();
   cluster_.trace().mix(cluster_.queue().now_us() << 8 | from << 4 | to);
-  cluster_.trace().mix(hash64(parcel->frame));
+  cluster_.trace().mix(hash64(packet->frame));
   SimNode& target = cluster_.node(to);
   const bool is_dead = !target.is_up() || links_[from][to].process != target.incarnation;
-  if (is_dead || cut_[from][to] || prng.chance(calm ? 0 : plan.drop_chance)) {
-    if (parcel->is_membership) {
-      cluster_.membership_judge().lost(from, to);
+  if (is_dead || cut_[from][to] || prng.chance(without_faults ? 0 : plan.drop_chance)) {
+    if (packet->is_membership) {
+      cluster_.membership_checker().lost(from, to);
     }
     if (is_dead && target.machine_is_up && !cut_[from][to] && !cut_[to][from]) {
       break_later(from, to);  // The peer's kernel resets the unknown connection.
     }
     return;
   }
-  const bool is_garbled = !calm && prng.chance(plan.garble_chance);
+  const bool is_garbled = !without_faults && prng.chance(plan.garble_chance);
   const int copies =
-      parcel->may_repeat && !calm && !is_garbled && prng.chance(plan.duplicate_chance) ? 2 : 1;
+      packet->may_repeat && !without_faults && !is_garbled && prng.chance(plan.duplicate_chance)
+          ? 2
+          : 1;
   for (int i = 0; i < copies; ++i) {
     uint64_t delay = delay_us();
-    if (!calm && prng.chance(plan.slow_chance)) {
+    if (!without_faults && prng.chance(plan.slow_chance)) {
       delay += prng.below(plan.slow_us_max);
     }
-    if (parcel->is_membership && (delay > kLateUs || is_garbled)) {
-      cluster_.membership_judge().lost(from, to);
+    if (packet->is_membership && (delay > kLateUs || is_garbled)) {
+      cluster_.membership_checker().lost(from, to);
     }
     // The frame is lost if the target process ends before it arrives.
-    target.later(delay, [this, from, to, parcel, is_garbled] {
+    target.later(delay, [this, from, to, packet, is_garbled] {
       if (!cut_[from][to]) {
-        arrive(from, to, *parcel, is_garbled);
-      } else if (parcel->is_membership) {
-        cluster_.membership_judge().lost(from, to);
+        arrive(from, to, *packet, is_garbled);
+      } else if (packet->is_membership) {
+        cluster_.membership_checker().lost(from, to);
       }
     });
   }
 }
 
-void Network::arrive(Number from, Number to, const Parcel& parcel, bool is_garbled) {
+void Network::arrive(Number from, Number to, const SimPacket& packet, bool is_garbled) {
   SimNode& target = cluster_.node(to);
   if (!is_garbled) {
-    if (!target.deliver(from, parcel)) {
+    if (!target.deliver(from, packet)) {
       cluster_.oracle().fail("a frame can't be read");
     }
     return;
   }
-  Parcel garbled = parcel;
-  const uint64_t bit = cluster_.prng(Chance::kNetwork).below(garbled.frame.size() * 8);
+  SimPacket garbled = packet;
+  const uint64_t bit = cluster_.prng(RandomPurpose::kNetwork).below(garbled.frame.size() * 8);
   garbled.frame[bit / 8] = static_cast<char>(garbled.frame[bit / 8] ^ (1 << (bit % 8)));
   cluster_.probes().add("garbled");
   if (target.deliver(from, garbled)) {
     cluster_.oracle().fail("a corrupted frame was accepted");
   }
-  cluster_.membership_judge().fault(from, to);
+  cluster_.membership_checker().fault(from, to);
   reset_link(from, to);
 }
 

@@ -9,7 +9,7 @@
 #include <vector>
 
 #include "replication/ring/ring.h"
-#include "tests/sim/knowledge.h"
+#include "tests/sim/seen_writes.h"
 
 namespace kindred::sim {
 
@@ -20,18 +20,18 @@ using Number = uint32_t;
 inline constexpr Number kNodesMax = 15;
 
 /// Metadata for the oracle that accompanies a frame. The product never sees it.
-struct Ghost {
-  Knowledge met;
+struct OracleMetadata {
+  SeenWrites seen_writes;
   /// The writes seen for each key of a range reply.
-  std::vector<std::pair<uint32_t, Knowledge>> entries;
+  std::vector<std::pair<uint32_t, SeenWrites>> entries;
   uint32_t write = UINT32_MAX;  // The oracle's number for a forwarded write.
 };
 
 /// A frame in flight.
-struct Parcel {
+struct SimPacket {
   NodeId sender = 0;  // The id that the sender gave in the handshake.
   std::string frame;
-  Ghost ghost;
+  OracleMetadata metadata;
   bool may_repeat = true;
   bool is_membership = false;
 };
@@ -44,7 +44,7 @@ class Network {
  public:
   explicit Network(SimCluster& cluster) : cluster_(cluster) {}
 
-  void send(Number from, Number to, std::shared_ptr<const Parcel> parcel);
+  void send(Number from, Number to, std::shared_ptr<const SimPacket> packet);
   /// Closes the connections from and to a process that has ended.
   void process_ended(Number number, bool with_machine);
   void set_cut(Number from, Number to, bool is_cut) { cut_[from][to] = is_cut; }
@@ -65,7 +65,7 @@ class Network {
     uint64_t version = 0;  // Incremented on each state change, so that stale timers are ignored.
     uint64_t process = 0;  // The incarnation of the peer's process.
     uint64_t pause_us = 0;
-    std::vector<std::shared_ptr<const Parcel>> waiting;
+    std::vector<std::shared_ptr<const SimPacket>> waiting;
   };
 
   uint64_t delay_us();
@@ -75,8 +75,8 @@ class Network {
   void break_later(Number from, Number to);
   void break_link(Number from, Number to, uint64_t version);
   void redial_later(Number from, Number to);
-  void transmit(Number from, Number to, const std::shared_ptr<const Parcel>& parcel);
-  void arrive(Number from, Number to, const Parcel& parcel, bool is_garbled);
+  void transmit(Number from, Number to, const std::shared_ptr<const SimPacket>& packet);
+  void arrive(Number from, Number to, const SimPacket& packet, bool is_garbled);
 
   SimCluster& cluster_;
   std::array<std::array<bool, kNodesMax + 1>, kNodesMax + 1> cut_{};    // [from][to]

@@ -21,7 +21,7 @@ size_t shard_for(const Message& message, size_t slot_partitions, size_t shards) 
         if constexpr (std::is_same_v<Type, Replicate> || std::is_same_v<Type, Fetch> ||
                       std::is_same_v<Type, Await> || std::is_same_v<Type, DifferenceFetch>) {
           return one.key.partition % slot_partitions % shards;
-        } else if constexpr (std::is_same_v<Type, PassOn>) {
+        } else if constexpr (std::is_same_v<Type, Forward>) {
           return one.operation->key.partition % slot_partitions % shards;
         } else if constexpr (std::is_same_v<Type, FetchRange> || std::is_same_v<Type, TreeFetch> ||
                              std::is_same_v<Type, KeyDigestsFetch> ||
@@ -70,7 +70,7 @@ void SimNode::stop(bool with_machine) {
   }
   ++incarnation;
   is_stopping_ = false;
-  has_met_all_ = false;
+  has_seen_all_up_ = false;
   early_.clear();
   membership_.reset();
   routing_.reset();
@@ -81,32 +81,32 @@ void SimNode::stop(bool with_machine) {
   }
   // A random prefix of the pending node records has reached the disk.
   std::deque<std::string>& pending = disk_.files.pending;
-  if (const uint64_t arrived = cluster_.prng(Chance::kEngine).below(pending.size() + 1);
+  if (const uint64_t arrived = cluster_.prng(RandomPurpose::kEngine).below(pending.size() + 1);
       arrived != 0) {
     disk_.files.record = pending[arrived - 1];
   }
   pending.clear();
   disk_.lose_memory();
-  disk_trouble_ = StorageTrouble::kNone;
-  is_trouble_told_ = false;
+  disk_fault_ = StorageFault::kNone;
+  is_fault_reported_ = false;
   paused_until_us = 0;
   machine_is_up = !with_machine;
   machine_run_ += with_machine ? 1 : 0;
   cluster_.network().process_ended(number_, with_machine);
-  cluster_.membership_judge().fault_of(number_);
+  cluster_.membership_checker().fault_of(number_);
 
   drop_requests();
 }
 
-void SimNode::stop_orderly(const std::function<void()>& stopped) {
+void SimNode::stop_cleanly(const std::function<void()>& stopped) {
   note("is asked to stop");
   is_stopping_ = true;
   for (ShardHost* host : shards()) {
     host->shard().drain();
     later(0, [host] { host->keep_ticking(); });
   }
-  const uint64_t patience_us = (cluster_.plan().request_timeout_ms + 500) * 1000ULL;
-  wait_for_end(cluster_.queue().now_us() + patience_us, stopped);
+  const uint64_t timeout_us = (cluster_.plan().request_timeout_ms + 500) * 1000ULL;
+  wait_for_end(cluster_.queue().now_us() + timeout_us, stopped);
 }
 
 void SimNode::wait_for_end(uint64_t until_us, const std::function<void()>& stopped) {
@@ -138,7 +138,8 @@ void SimNode::later(uint64_t delay_us, std::function<void()> action) {
 
 void SimNode::post(uint8_t shard, std::function<void()> action) {
   const uint64_t now_us = cluster_.queue().now_us();
-  const uint64_t delay_us = shard_count_ == 1 ? 0 : cluster_.prng(Chance::kThreads).below(300);
+  const uint64_t delay_us =
+      shard_count_ == 1 ? 0 : cluster_.prng(RandomPurpose::kThreads).below(300);
   mail_us_[shard] = std::max(mail_us_[shard], now_us + delay_us);
   later(mail_us_[shard] - now_us, std::move(action));
 }
@@ -157,28 +158,29 @@ FrameOrigin SimNode::origin() const {
   return {document_->cluster_id, document_->generation};
 }
 
-void SimNode::send_data(NodeId to, std::string_view frame, Ghost ghost, bool may_repeat) {
+void SimNode::send_data(NodeId to, std::string_view frame, OracleMetadata metadata,
+                        bool may_repeat) {
   const auto peer = peers_.find(to);
   if (peer == peers_.end()) {
     // The peer joined in a configuration that this node does not have yet.
     return cluster_.probes().add("answer_to_unknown");
   }
-  auto parcel = std::make_shared<Parcel>();
-  parcel->sender = id();
-  parcel->frame = frame;
-  parcel->ghost = std::move(ghost);
-  parcel->may_repeat = may_repeat;
-  cluster_.network().send(number_, peer->second, std::move(parcel));
+  auto packet = std::make_shared<SimPacket>();
+  packet->sender = id();
+  packet->frame = frame;
+  packet->metadata = std::move(metadata);
+  packet->may_repeat = may_repeat;
+  cluster_.network().send(number_, peer->second, std::move(packet));
 }
 
-bool SimNode::deliver(Number from, const Parcel& parcel) {
+bool SimNode::deliver(Number from, const SimPacket& packet) {
   Frame frame;
-  if (read_frame_header(parcel.frame, kFramePayloadBytesMax, &frame.header) != FrameError::kNone ||
-      frame.header.payload_bytes != parcel.frame.size() - kFrameHeaderBytes ||
-      !frame_checksum_holds(parcel.frame)) {
+  if (read_frame_header(packet.frame, kFramePayloadBytesMax, &frame.header) != FrameError::kNone ||
+      frame.header.payload_bytes != packet.frame.size() - kFrameHeaderBytes ||
+      !is_frame_checksum_valid(packet.frame)) {
     return false;
   }
-  frame.payload = std::string_view(parcel.frame).substr(kFrameHeaderBytes);
+  frame.payload = std::string_view(packet.frame).substr(kFrameHeaderBytes);
   if (frame.header.kind == FrameKind::kMembership) {
     const std::optional<MembershipMessage> message = decode_membership(frame.payload);
     if (!message) {
@@ -190,20 +192,20 @@ bool SimNode::deliver(Number from, const Parcel& parcel) {
     return true;
   }
   if (document_ == nullptr || installs_missing_ != 0) {
-    early_.emplace_back(from, parcel);
+    early_.emplace_back(from, packet);
     return true;
   }
   if (frame.header.origin.cluster_id != document_->cluster_id) {
     return true;  // Data from another cluster is ignored.
   }
-  peers_.try_emplace(parcel.sender, from);  // The sender may have only just joined.
+  peers_.try_emplace(packet.sender, from);  // The sender may have only just joined.
   if (document_->layers.empty()) {
     reader_.set_partitions(cluster_.plan().partitions);
     reader_.start(frame);
     while (const Message* message = reader_.next()) {
       const size_t index = shard_for(*message, cluster_.plan().partitions, shard_count_);
       if (shards_[index] != nullptr) {
-        shards_[index]->receive(parcel.sender, *message, parcel.ghost);
+        shards_[index]->receive(packet.sender, *message, packet.metadata);
       }
     }
     return !reader_.failed();
@@ -218,7 +220,7 @@ bool SimNode::deliver(Number from, const Parcel& parcel) {
     reader_.start(frame);
     while (const Message* message = reader_.next()) {
       if (shard_for(*message, cluster_.plan().partitions, shard_count_) == index) {
-        shards_[index]->receive(parcel.sender, *message, parcel.ghost);
+        shards_[index]->receive(packet.sender, *message, packet.metadata);
       }
       if (mine != incarnation) {
         return true;
@@ -236,9 +238,9 @@ size_t SimNode::index_of_partition(uint16_t partition) const {
 }
 
 /// Delivers the frames that arrived before the configuration was installed, as the server does.
-void SimNode::take_early() {
-  for (const auto& [from, parcel] : std::exchange(early_, {})) {
-    (void)deliver(from, parcel);  // A malformed frame is treated as lost.
+void SimNode::replay_early_frames() {
+  for (const auto& [from, packet] : std::exchange(early_, {})) {
+    (void)deliver(from, packet);  // A malformed frame is treated as lost.
   }
 }
 
@@ -249,42 +251,44 @@ StoreStatus SimNode::store_later(uint32_t key, uint8_t shard, StoreToken token, 
   store.token = token;
   store.record = disk_.at(key).visible;
   disk_.at(key).pending.push_back(std::move(store));
-  const bool ok = disk_trouble_ == StorageTrouble::kNone &&
-                  (cluster_.is_healing() ||
-                   !cluster_.prng(Chance::kEngine).chance(cluster_.plan().store_failure_chance));
+  const bool ok =
+      disk_fault_ == StorageFault::kNone &&
+      (cluster_.is_healing() ||
+       !cluster_.prng(RandomPurpose::kEngine).chance(cluster_.plan().store_failure_chance));
   later(delay_us, [this, key, number = last_store_, ok] {
-    store_done(key, number, ok && disk_trouble_ == StorageTrouble::kNone);
+    store_done(key, number, ok && disk_fault_ == StorageFault::kNone);
   });
   return StoreStatus::kPending;
 }
 
-void SimNode::begin_disk_trouble(StorageTrouble trouble, uint64_t length_us) {
+void SimNode::begin_disk_fault(StorageFault storage_fault, uint64_t length_us) {
   note("can't write to its disk");
-  disk_trouble_ = trouble;
+  disk_fault_ = storage_fault;
   later(length_us, [this] {
     note("can write to its disk again");
-    disk_trouble_ = StorageTrouble::kNone;
-    if (is_trouble_told_) {
-      later(cluster_.prng(Chance::kEngine).below(300'000), [this] {
-        is_trouble_told_ = disk_trouble_ != StorageTrouble::kNone;
-        tell_storage(disk_trouble_);
+    disk_fault_ = StorageFault::kNone;
+    if (is_fault_reported_) {
+      later(cluster_.prng(RandomPurpose::kEngine).below(300'000), [this] {
+        is_fault_reported_ = disk_fault_ != StorageFault::kNone;
+        report_storage_state(disk_fault_);
       });
     }
   });
 }
 
 void SimNode::note_refused_write() {
-  if (!is_trouble_told_) {
-    is_trouble_told_ = true;
-    tell_storage(disk_trouble_);
+  if (!is_fault_reported_) {
+    is_fault_reported_ = true;
+    report_storage_state(disk_fault_);
   }
 }
 
-void SimNode::tell_storage(StorageTrouble trouble) {
+void SimNode::report_storage_state(StorageFault storage_fault) {
   for (uint8_t shard = 0; shard < shard_count_; ++shard) {
-    later(cluster_.prng(Chance::kThreads).below(50'000), [this, shard, trouble] {
-      if (shards_[shard] != nullptr && is_trouble_told_ == (trouble != StorageTrouble::kNone)) {
-        shards_[shard]->set_storage(trouble);
+    later(cluster_.prng(RandomPurpose::kThreads).below(50'000), [this, shard, storage_fault] {
+      if (shards_[shard] != nullptr &&
+          is_fault_reported_ == (storage_fault != StorageFault::kNone)) {
+        shards_[shard]->set_storage(storage_fault);
       }
     });
   }
@@ -297,7 +301,7 @@ void SimNode::revert(uint32_t place) {
   const std::string lost_bytes = kept.visible.bytes;
   const std::string shown_bytes = kept.logged.bytes;
   if (disk_.target_of(place) == 0 && !disk_.is_internal(place)) {
-    shard_of_partition(key.partition).note_reverted(disk_.key_of(place), kept.visible.met);
+    shard_of_partition(key.partition).note_reverted(disk_.key_of(place), kept.visible.seen_writes);
   }
   kept.visible = kept.logged;
   State lost;
@@ -329,7 +333,7 @@ void SimNode::end_stores(uint32_t key, uint64_t number, bool ok, std::vector<Pen
       ended.push_back(std::move(kept.pending.front()));
       kept.pending.pop_front();
     }
-    if (is_there && disk_trouble_ != StorageTrouble::kNone) {
+    if (is_there && disk_fault_ != StorageFault::kNone) {
       note_refused_write();
     }
     if (is_there) {
@@ -368,7 +372,7 @@ KeyRef SimNode::key_at(uint32_t place) const {
 }
 
 /// A replica that is being erased counts as having lost data until it is bootstrapped again.
-void SimNode::note_emptying(const Copies& copies) {
+void SimNode::note_emptying(const LocalReplicas& copies) {
   for (uint32_t p = 0; p < copies.size(); ++p) {
     if (copies.at(static_cast<uint16_t>(p)).empties_to != 0) {
       is_lossy = true;
@@ -382,7 +386,7 @@ std::string SimNode::name_of(NodeId node) const {
   return place == peers_.end() ? "?" : std::to_string(place->second);
 }
 
-bool SimNode::all_whole() {
+bool SimNode::all_bootstrapped() {
   return is_ready() && std::all_of(shards_.begin(), shards_.end(),
                                    [](const auto& host) { return host->filling_copies() == 0; });
 }

@@ -24,12 +24,12 @@ class SimCluster;
 
 /// A client's request as it comes to a node.
 struct Request {
-  Operation operation;  // The operation owns its value.
-  uint32_t write = kNone;  // The oracle's number for a write.
-  std::string context;  // The encoded context of a DPUT or DDEL.
-  bool is_forged = false;  // True if the context is deliberately invalid.
+  Operation operation;      // The operation owns its value.
+  uint32_t write = kNone;   // The oracle's number for a write.
+  std::string context;      // The encoded context of a DPUT or DDEL.
+  bool is_forged = false;   // True if the context is deliberately invalid.
   bool is_by_name = false;  // True if the key may migrate, so that the router must locate it.
-  uint32_t lives_ms = 0;  // The TTL, or 0 to leave the operation's expiry time unchanged.
+  uint32_t ttl_ms = 0;      // The TTL, or 0 to leave the operation's expiry time unchanged.
   ConnectionId connection = kNoConnection;
   /// True if the connection's next request arrives in the same event loop iteration.
   bool shares_turn = false;
@@ -45,16 +45,16 @@ struct Reply {
   bool may_be_extended = false;
   Outcome outcome;
   uint64_t cluster_ms = 0;  // the node's clock
-  std::string context;  // The encoded context.
-  ClientContext covered;  // The decoded form of `context`.
-  Knowledge met;  // The writes that a read has seen.
+  std::string context;      // The encoded context.
+  ClientContext covered;    // The decoded form of `context`.
+  SeenWrites seen_writes;   // The writes that a read has seen.
 };
 
 /// Classifies a write as acknowledged, refused or unknown, given its reply.
-[[nodiscard]] Fate fate_of(const Reply& reply);
+[[nodiscard]] WriteResult write_result_of(const Reply& reply);
 
 /// The outcome of a FLUSHALL.
-enum class FlushEnd : uint8_t { kDone, kRefused, kUnknown };
+enum class FlushOutcome : uint8_t { kDone, kRefused, kUnknown };
 
 /// A simulated node. Its shards and membership exist while its process runs, and its disk persists.
 /// As in the server, shard 0 shares a thread with membership, and the other shards receive changes
@@ -80,8 +80,8 @@ class SimNode final : public MembershipPorts {
   /// A member's number as text, for the trace.
   std::string name_of(NodeId node) const;
   KeyRef key_at(uint32_t place) const;
-  void note_emptying(const Copies& copies);
-  bool all_whole();
+  void note_emptying(const LocalReplicas& copies);
+  bool all_bootstrapped();
   /// Returns true if the configuration lists the node's current data directory.
   bool has_vote() const;
   bool idle();
@@ -92,7 +92,7 @@ class SimNode final : public MembershipPorts {
   /// Returns null if the plan has no key migrations or no configuration is installed yet.
   SimRouting* routing() { return routing_.get(); }
   /// Returns the configuration that this process installed last, or null if there is none.
-  std::shared_ptr<const ClusterDocument> document() const { return document_; }
+  std::shared_ptr<const ClusterConfig> document() const { return document_; }
   /// Returns the shard of a partition. Partitions of the same slots share a shard in all keyspace
   /// layers.
   size_t index_of_partition(uint16_t partition) const;
@@ -108,17 +108,17 @@ class SimNode final : public MembershipPorts {
   void start();
   void stop(bool with_machine);
   /// Finishes running requests, syncs all writes and ends the process.
-  void stop_orderly(const std::function<void()>& stopped);
+  void stop_cleanly(const std::function<void()>& stopped);
   bool is_stopping() const { return is_stopping_; }
   /// Receives a frame. Returns false if it is malformed.
-  [[nodiscard]] bool deliver(Number from, const Parcel& parcel);
+  [[nodiscard]] bool deliver(Number from, const SimPacket& packet);
   void link_changed(Number to, bool is_up);
   /// Runs `action` after the delay and any pause, unless the process ends first.
   void later(uint64_t delay_us, std::function<void()> action);
   /// Runs `action` on a shard's thread, after what was posted there before.
   void post(uint8_t shard, std::function<void()> action);
   /// Called when the bootstrap state of a replica may have changed.
-  void copies_changed();
+  void replicas_changed();
 
   uint64_t incarnation = 0;
   bool machine_is_up = true;
@@ -126,14 +126,14 @@ class SimNode final : public MembershipPorts {
   int64_t skew_ms = 0;
   bool joins_by_itself = true;
   bool is_lossy = false;  // True if the node lost acknowledged data and has not recovered yet.
-  Losses losses;  // The partitions that really lost data.
+  Losses losses;          // The partitions that really lost data.
   uint64_t directory_lost_us = 0;  // When the data directory was last wiped or restored.
   /// False if a fault or flush since the start may have skewed the key counts.
   bool count_is_exact = true;
 
   /// Makes the disk reject writes for a while. The shards are notified after the first rejection.
-  void begin_disk_trouble(StorageTrouble trouble, uint64_t length_us);
-  StorageTrouble disk_trouble() const { return disk_trouble_; }
+  void begin_disk_fault(StorageFault storage_fault, uint64_t length_us);
+  StorageFault disk_fault() const { return disk_fault_; }
   void note_refused_write();
 
   /// Receives a client's request.
@@ -144,33 +144,34 @@ class SimNode final : public MembershipPorts {
   /// Begins or ends the wait of a blocked client. `woken` is called at most once.
   void await(const Await& wait, std::function<void()> woken);
   void wake(MessageId wait);
-  void answer(ClientToken token, Outcome&& outcome, const std::function<Knowledge(uint32_t)>& met);
-  void ask_flush(std::function<void(FlushEnd)> done);
+  void answer(ClientToken token, Outcome&& outcome,
+              const std::function<SeenWrites(uint32_t)>& seen_writes);
+  void ask_flush(std::function<void(FlushOutcome)> done);
   /// Receives the result of a configuration change, or the error "lost" if the process ends first.
   using ChangeDone = std::function<void(const std::string& error, uint64_t epoch)>;
   void ask_change(RingChange change, ChangeDone done);
-  void ask_edit(Membership::DocumentEdit edit, ChangeDone done);
+  void ask_edit(Membership::ConfigEdit edit, ChangeDone done);
   void ask_commit(ChangeDone done);
   void ask_clear(ChangeDone done);
   /// Reports to membership that a shard's replicas or configuration have changed.
-  void tell_progress(uint8_t shard);
-  void send_data(NodeId to, std::string_view frame, Ghost ghost, bool may_repeat);
+  void report_transfer_progress(uint8_t shard);
+  void send_data(NodeId to, std::string_view frame, OracleMetadata metadata, bool may_repeat);
   FrameOrigin origin() const;
   /// Called when a shard learns that `holder` has a newer configuration.
-  void want_document(NodeId holder);
+  void fetch_config_from(NodeId holder);
   StoreStatus store_later(uint32_t key, uint8_t shard, StoreToken token, uint64_t delay_us);
-  void tell_storage(StorageTrouble trouble);
+  void report_storage_state(StorageFault storage_fault);
 
   // MembershipPorts
   void send(const Address& to, const MembershipMessage& message) override;
   void persist(const NodeRecord& record, PersistToken token) override;
-  void installed(std::shared_ptr<const ClusterDocument> document, NodeId self,
-                 bool copies_filling) override;
+  void installed(std::shared_ptr<const ClusterConfig> document, NodeId self,
+                 bool replicas_bootstrapping) override;
   void alive_changed(NodeId member, bool is_up) override;
   void collect_stamp(StampToken token) override;
   void flush_done(FlushToken token, std::string_view error) override;
   void change_done(ChangeToken token, std::string_view error, uint64_t epoch) override;
-  void left(std::string_view why, bool starts_anew) override;
+  void left(std::string_view why, bool restarts_empty) override;
   void log(LogLevel level, std::string_view text) override;
   void fatal(std::string_view text) override;
   uint64_t random() override;
@@ -189,8 +190,8 @@ class SimNode final : public MembershipPorts {
   void note_clock();
   void after_membership_step();
   void arm_timer();
-  void install_in_shard(uint8_t shard, const std::shared_ptr<const ClusterDocument>& document,
-                        CopyState fresh);
+  void install_in_shard(uint8_t shard, const std::shared_ptr<const ClusterConfig>& document,
+                        ReplicaState fresh);
   void take_inventory(uint8_t shard);
   struct Waiting {
     uint32_t key = 0;
@@ -201,7 +202,7 @@ class SimNode final : public MembershipPorts {
   };
   void take(ClientToken token, Request request);
   void drop_requests();
-  void take_early();
+  void replay_early_frames();
   void wait_for_end(uint64_t until_us, const std::function<void()>& stopped);
   void refuse(ClientToken token, bool is_refused);
   bool read_context(Request& request);
@@ -222,20 +223,20 @@ class SimNode final : public MembershipPorts {
   std::unique_ptr<SimRouting> routing_;
   bool in_membership_step_ = false;
   uint64_t timer_us_ = 0;
-  std::shared_ptr<const ClusterDocument> document_;
+  std::shared_ptr<const ClusterConfig> document_;
   std::map<NodeId, Number> peers_;
   /// Each is null until a configuration is installed.
   std::vector<std::unique_ptr<ShardHost>> shards_;
   std::vector<uint64_t> mail_us_;  // When the last message posted to each shard arrives.
   uint32_t installs_missing_ = 0;
   /// Data frames that arrived before the first configuration was installed.
-  std::vector<std::pair<Number, Parcel>> early_;
+  std::vector<std::pair<Number, SimPacket>> early_;
   uint64_t record_synced_us_ = 0;
   std::map<ClientToken, Waiting> waiting_;
   std::map<MessageId, std::function<void()>> blocked_;
   std::map<ClientToken, std::function<void(const ScanPage&)>> scans_;
   std::optional<ContextCodec> codec_;
-  std::map<FlushToken, std::function<void(FlushEnd)>> flushes_;
+  std::map<FlushToken, std::function<void(FlushOutcome)>> flushes_;
   FlushToken last_flush_ = 0;
   std::map<ChangeToken, ChangeDone> changes_;
   ChangeToken last_change_ = 0;
@@ -245,10 +246,10 @@ class SimNode final : public MembershipPorts {
   MessageReader reader_;
   uint64_t machine_run_ = 1;
   uint64_t last_store_ = 0;
-  StorageTrouble disk_trouble_ = StorageTrouble::kNone;
-  bool is_trouble_told_ = false;
+  StorageFault disk_fault_ = StorageFault::kNone;
+  bool is_fault_reported_ = false;
   bool is_stopping_ = false;
-  bool has_met_all_ = false;  // True once this process has seen all members up.
+  bool has_seen_all_up_ = false;  // True once this process has seen all members up.
 };
 
 }  // namespace kindred::sim

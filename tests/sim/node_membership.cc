@@ -70,9 +70,9 @@ NodeRecord SimNode::boot() {
       decode_node_record(files.record, &record) != NodeRecordBytes::kValid) {
     cluster_.oracle().fail("a node record can't be read");
   }
-  if (record.data_is_void) {
+  if (record.must_erase_data) {
     disk_.erase_all();
-    record.data_is_void = false;
+    record.must_erase_data = false;
     encode_node_record(record, &files.record);
   }
   const Durability durability = cluster_.plan().durability;
@@ -84,8 +84,8 @@ NodeRecord SimNode::boot() {
   situation.engine_persistent = durability != Durability::kMemory;
   situation.engine_had_data = files.boot.has_value();
   const bool has_other_copies = record.document != nullptr && record.document->ring.copies() > 1;
-  if (has_other_copies && !record.copies_filling && copies_need_filling(situation)) {
-    record.copies_filling = true;
+  if (has_other_copies && !record.replicas_bootstrapping && replicas_need_bootstrap(situation)) {
+    record.replicas_bootstrapping = true;
     encode_node_record(record, &files.record);
   }
   files.boot = BootRecord{false, situation.machine_boot_id, directive_of(durability), kEngine};
@@ -104,8 +104,8 @@ void SimNode::start() {
   is_leaving_ = false;
   NodeRecord record = boot();
   note(std::string("starts") + (record.document == nullptr ? ", not a member yet" : "") +
-       (record.copies_filling ? ", its replicas bootstrapping" : ""));
-  cluster_.membership_judge().started(number_);
+       (record.replicas_bootstrapping ? ", its replicas bootstrapping" : ""));
+  cluster_.membership_checker().started(number_);
   membership_ = std::make_unique<Membership>(membership_config(), *this);
   // Until each shard has reported its progress, no bootstrap or handoff counts as complete.
   membership_->set_progress(MemberProgress{0, {}, true}, local_time());
@@ -129,13 +129,13 @@ void SimNode::after_membership_step() {
   }
   if (is_ready()) {
     in_membership_step_ = true;
-    membership_->set_whole(all_whole(), local_time());
+    membership_->set_bootstrapped(all_bootstrapped(), local_time());
     in_membership_step_ = false;
   }
   arm_timer();
 }
 
-void SimNode::copies_changed() {
+void SimNode::replicas_changed() {
   if (is_up() && !in_membership_step_) {
     after_membership_step();
   }
@@ -172,18 +172,18 @@ void SimNode::send(const Address& to, const MembershipMessage& message) {
   }
   std::string payload;
   encode_membership(message, &payload);
-  auto parcel = std::make_shared<Parcel>();
-  parcel->sender = id();
-  parcel->is_membership = true;
-  encode_frame(FrameKind::kMembership, {}, payload, &parcel->frame);
-  cluster_.network().send(number_, number, std::move(parcel));
+  auto packet = std::make_shared<SimPacket>();
+  packet->sender = id();
+  packet->is_membership = true;
+  encode_frame(FrameKind::kMembership, {}, payload, &packet->frame);
+  cluster_.network().send(number_, number, std::move(packet));
 }
 
 void SimNode::persist(const NodeRecord& record, PersistToken token) {
   std::string bytes;
   encode_node_record(record, &bytes);
   disk_.files.pending.push_back(std::move(bytes));
-  Prng& prng = cluster_.prng(Chance::kEngine);
+  Prng& prng = cluster_.prng(RandomPurpose::kEngine);
   const uint64_t stall_us = cluster_.plan().stall_us_max * 3 / 5;
   const uint64_t slow_us = prng.one_in(20) && !cluster_.is_healing() ? stall_us : 0;
   const uint64_t now_us = cluster_.queue().now_us();
@@ -197,8 +197,8 @@ void SimNode::persist(const NodeRecord& record, PersistToken token) {
   });
 }
 
-void SimNode::installed(std::shared_ptr<const ClusterDocument> document, NodeId self,
-                        bool copies_filling) {
+void SimNode::installed(std::shared_ptr<const ClusterConfig> document, NodeId self,
+                        bool replicas_bootstrapping) {
   if (document_ != nullptr && document->flush_stamp > document_->flush_stamp) {
     count_is_exact = false;  // Writes during a flush are counted correctly only after a restart.
   }
@@ -210,9 +210,10 @@ void SimNode::installed(std::shared_ptr<const ClusterDocument> document, NodeId 
   note("installs " + std::to_string(document_->generation) + "/" +
        std::to_string(document_->epoch) + ", flush " + text(Dot{document_->flush_stamp, 0}));
   losses.split(document_->partitions());
-  cluster_.membership_judge().installed(number_, before.get(), *document_);
+  cluster_.membership_checker().installed(number_, before.get(), *document_);
   cluster_.oracle().flush_installed(document_->flush_stamp);
-  const CopyState fresh = copies_filling ? CopyState::kFilling : CopyState::kWhole;
+  const ReplicaState fresh =
+      replicas_bootstrapping ? ReplicaState::kBootstrapping : ReplicaState::kBootstrapped;
   for (uint8_t i = 0; i < shard_count_; ++i) {
     if (i == 0) {
       install_in_shard(i, document_, fresh);
@@ -227,9 +228,8 @@ void SimNode::installed(std::shared_ptr<const ClusterDocument> document, NodeId 
   }
 }
 
-void SimNode::install_in_shard(uint8_t shard,
-                               const std::shared_ptr<const ClusterDocument>& document,
-                               CopyState fresh) {
+void SimNode::install_in_shard(uint8_t shard, const std::shared_ptr<const ClusterConfig>& document,
+                               ReplicaState fresh) {
   const bool is_first = shards_[shard] == nullptr;
   if (is_first) {
     const Plan& plan = cluster_.plan();
@@ -261,25 +261,25 @@ void SimNode::install_in_shard(uint8_t shard,
       --installs_missing_;
       after_membership_step();
       if (installs_missing_ == 0) {
-        take_early();
+        replay_early_frames();
       }
     });
   }
   shards_[shard]->keep_ticking();
-  tell_progress(shard);
+  report_transfer_progress(shard);
 }
 
 /// Reports the combined progress of all shards, with the lowest epoch. It must follow the
 /// inventory, which discovers the replicas that need a handoff.
-void SimNode::tell_progress(uint8_t index) {
+void SimNode::report_transfer_progress(uint8_t index) {
   post(index, [this, index] {
     const Shard& shard = shards_[index]->shard();
     MemberProgress progress;
     progress.epoch = shards_[index]->document_epoch();
-    progress.is_departing = !shard.may_go();
+    progress.is_departing = !shard.is_ready_to_leave();
     for (const Transfer& transfer : shard.transfers()) {
-      if (transfer.state != CopyState::kDeparting) {
-        progress.not_whole.push_back(transfer.partition);
+      if (transfer.state != ReplicaState::kHandingOff) {
+        progress.not_bootstrapped.push_back(transfer.partition);
       }
     }
     post(0, [this, index, progress] {
@@ -289,11 +289,12 @@ void SimNode::tell_progress(uint8_t index) {
         sum.epoch = std::min(sum.epoch, each.epoch);
         sum.is_departing |= each.is_departing;
       }
-      sum.not_whole.clear();
+      sum.not_bootstrapped.clear();
       for (const MemberProgress& each : progress_) {
-        sum.not_whole.insert(sum.not_whole.end(), each.not_whole.begin(), each.not_whole.end());
+        sum.not_bootstrapped.insert(sum.not_bootstrapped.end(), each.not_bootstrapped.begin(),
+                                    each.not_bootstrapped.end());
       }
-      std::sort(sum.not_whole.begin(), sum.not_whole.end());
+      std::sort(sum.not_bootstrapped.begin(), sum.not_bootstrapped.end());
       step_membership([&](Membership& membership, LocalTime now) {
         membership.set_progress(std::move(sum), now);
       });
@@ -331,7 +332,7 @@ void SimNode::alive_changed(NodeId member, bool is_up) {
   }
   note("marks node " + std::to_string(peers_[member]) + " as " + (is_up ? "up" : "down"));
   cluster_.probes().add(is_up ? "seen_up" : "seen_down");
-  cluster_.membership_judge().alive_changed(number_, peers_[member], member, is_up);
+  cluster_.membership_checker().alive_changed(number_, peers_[member], member, is_up);
   for (uint8_t i = 0; i < shard_count_; ++i) {
     if (i == 0) {
       shards_[i]->set_alive(member, is_up);
@@ -362,14 +363,15 @@ void SimNode::collect_stamp(StampToken token) {
   }
 }
 
-void SimNode::want_document(NodeId holder) {
+void SimNode::fetch_config_from(NodeId holder) {
   post(0, [this, holder] {
-    step_membership(
-        [holder](Membership& membership, LocalTime now) { membership.want_document(holder, now); });
+    step_membership([holder](Membership& membership, LocalTime now) {
+      membership.fetch_config_from(holder, now);
+    });
   });
 }
 
-void SimNode::ask_flush(std::function<void(FlushEnd)> done) {
+void SimNode::ask_flush(std::function<void(FlushOutcome)> done) {
   const FlushToken token = ++last_flush_;
   flushes_.emplace(token, std::move(done));
   later(0, [this, token] {
@@ -386,9 +388,9 @@ void SimNode::flush_done(FlushToken token, std::string_view error) {
   note("ends a flush: " + std::string(error));
   const auto done = std::move(at->second);
   flushes_.erase(at);
-  done(error.empty()                   ? FlushEnd::kDone
-       : error.starts_with("NOQUORUM") ? FlushEnd::kUnknown
-                                       : FlushEnd::kRefused);
+  done(error.empty()                   ? FlushOutcome::kDone
+       : error.starts_with("NOQUORUM") ? FlushOutcome::kUnknown
+                                       : FlushOutcome::kRefused);
 }
 
 void SimNode::ask_change(RingChange change, ChangeDone done) {
@@ -403,7 +405,7 @@ void SimNode::ask_change(RingChange change, ChangeDone done) {
   });
 }
 
-void SimNode::ask_edit(Membership::DocumentEdit edit, ChangeDone done) {
+void SimNode::ask_edit(Membership::ConfigEdit edit, ChangeDone done) {
   const ChangeToken token = ++last_change_;
   changes_.emplace(token, std::move(done));
   later(0, [this, token, edit = std::move(edit)] {
@@ -443,11 +445,12 @@ void SimNode::change_done(ChangeToken token, std::string_view error, uint64_t ep
   changes_.erase(at);
 }
 
-void SimNode::left(std::string_view why, bool starts_anew) {
+void SimNode::left(std::string_view why, bool restarts_empty) {
   note("leaves: " + std::string(why));
   is_leaving_ = true;
-  later(0, [this, starts_anew] {
-    stop_orderly([this, starts_anew] { cluster_.ring_operator().has_left(*this, starts_anew); });
+  later(0, [this, restarts_empty] {
+    stop_cleanly(
+        [this, restarts_empty] { cluster_.ring_operator().has_left(*this, restarts_empty); });
   });
 }
 
@@ -456,7 +459,8 @@ void SimNode::log(LogLevel /*level*/, std::string_view text) {
 }
 
 void SimNode::fatal(std::string_view text) {
-  cluster_.oracle().fail("node " + std::to_string(number_) + " reported a fatal error: " + std::string(text));
+  cluster_.oracle().fail("node " + std::to_string(number_) +
+                         " reported a fatal error: " + std::string(text));
 }
 
 uint64_t SimNode::random() {

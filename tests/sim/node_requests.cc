@@ -3,20 +3,20 @@
 
 namespace kindred::sim {
 
-Fate fate_of(const Reply& reply) {
+WriteResult write_result_of(const Reply& reply) {
   if (reply.is_lost) {
-    return Fate::kUnknown;
+    return WriteResult::kUnknown;
   }
   if (reply.is_refused) {
-    return Fate::kRefused;
+    return WriteResult::kRefused;
   }
   switch (reply.outcome.code) {
     case OutcomeCode::kOk:
-      return Fate::kAcked;
+      return WriteResult::kAcked;
     case OutcomeCode::kNoQuorumWrite:
-      return Fate::kUnknown;
+      return WriteResult::kUnknown;
     default:
-      return Fate::kRefused;
+      return WriteResult::kRefused;
   }
 }
 
@@ -26,12 +26,12 @@ void SimNode::ask(ClientToken token, Request request, std::function<void(Reply&&
   waiting.kind = request.operation.kind;
   waiting.is_of_connection = request.connection != kNoConnection;
   waiting.done = std::move(done);
-  has_met_all_ = has_met_all_ || sees_all_up();
-  waiting.is_early = !has_met_all_;
+  has_seen_all_up_ = has_seen_all_up_ || sees_all_up();
+  waiting.is_early = !has_seen_all_up_;
   waiting_.emplace(token, std::move(waiting));
   // The requests of a connection arrive in order.
   const uint64_t delay_us =
-      request.connection == kNoConnection ? cluster_.prng(Chance::kThreads).below(200) : 50;
+      request.connection == kNoConnection ? cluster_.prng(RandomPurpose::kThreads).below(200) : 50;
   later(delay_us, [this, token, request = std::move(request)] { take(token, request); });
 }
 
@@ -44,8 +44,8 @@ void SimNode::take(ClientToken token, Request request) {
     cluster_.probes().add("refused_context");
     return refuse(token, true);
   }
-  if (request.lives_ms != 0) {
-    request.operation.expire_at_ms = now().cluster_ms + request.lives_ms;
+  if (request.ttl_ms != 0) {
+    request.operation.expire_at_ms = now().cluster_ms + request.ttl_ms;
     cluster_.oracle().set_expiry(request.write, request.operation.expire_at_ms,
                                  cluster_.queue().now_us());
   }
@@ -98,7 +98,7 @@ void SimNode::refuse(ClientToken token, bool is_refused) {
 }
 
 void SimNode::answer(ClientToken token, Outcome&& outcome,
-                     const std::function<Knowledge(uint32_t)>& met) {
+                     const std::function<SeenWrites(uint32_t)>& seen_writes) {
   if (routing_ != nullptr && routing_->takes_answer(token, outcome)) {
     return;
   }
@@ -109,7 +109,8 @@ void SimNode::answer(ClientToken token, Outcome&& outcome,
   const Waiting waiting = std::move(place->second);
   waiting_.erase(place);
   Reply reply;
-  reply.met = waiting.key < cluster_.plan().common_keys() ? met(waiting.key) : nullptr;
+  reply.seen_writes =
+      waiting.key < cluster_.plan().common_keys() ? seen_writes(waiting.key) : nullptr;
   reply.outcome = std::move(outcome);
   reply.cluster_ms = now().cluster_ms;
   reply.is_early = waiting.is_early;
@@ -140,7 +141,7 @@ void SimNode::write_context(Reply& reply, const Waiting& waiting) {
 void SimNode::ask_scan(ClientToken token, const ScanRequest& request,
                        std::function<void(const ScanPage&)> done) {
   scans_.emplace(token, std::move(done));
-  later(cluster_.prng(Chance::kThreads).below(200), [this, token, request] {
+  later(cluster_.prng(RandomPurpose::kThreads).below(200), [this, token, request] {
     if (!is_serving()) {
       return scan_done(token, ScanPage{});
     }
@@ -179,10 +180,10 @@ void SimNode::drop_requests() {
   for (auto& [token, done] : changes) {
     done("lost", 0);
   }
-  std::map<FlushToken, std::function<void(FlushEnd)>> flushes;
+  std::map<FlushToken, std::function<void(FlushOutcome)>> flushes;
   flushes.swap(flushes_);
   for (auto& [token, done] : flushes) {
-    done(FlushEnd::kUnknown);
+    done(FlushOutcome::kUnknown);
   }
 }
 

@@ -3,7 +3,7 @@
 #include <algorithm>
 
 #include "protocol/record/record.h"
-#include "replication/keyspace/keyspace_words.h"
+#include "replication/keyspace/keyspace_parser.h"
 #include "tests/sim/cluster.h"
 
 namespace kindred::sim {
@@ -30,7 +30,7 @@ void Operator::schedule() {
   if (cluster_.plan().ring_change_every_ms != 0) {
     cluster_.queue().after(kLookUs, [this] { look(); });
   }
-  if (cluster_.plan().copies_change_every_ms != 0) {
+  if (cluster_.plan().n_change_every_ms != 0) {
     cluster_.queue().after(kLookUs, [this] { look_at_keyspaces(); });
   }
 }
@@ -39,15 +39,15 @@ void Operator::look_at_keyspaces() {
   cluster_.queue().after(kLookUs, [this] { look_at_keyspaces(); });
   const uint64_t now_us = cluster_.queue().now_us();
   if (now_us >= next_copies_us_ && !cluster_.is_healing() && !is_changing_copies_) {
-    next_copies_us_ = now_us + cluster_.prng(Chance::kKeyspaces).between(200, 1'800) *
-                                   cluster_.plan().copies_change_every_ms;
-    change_copies();
+    next_copies_us_ = now_us + cluster_.prng(RandomPurpose::kKeyspaces).between(200, 1'800) *
+                                   cluster_.plan().n_change_every_ms;
+    change_replica_count();
   }
 }
 
 /// Sets, changes or clears the N of a keyspace that covers one key or all keys.
-void Operator::change_copies() {
-  Prng& prng = cluster_.prng(Chance::kKeyspaces);
+void Operator::change_replica_count() {
+  Prng& prng = cluster_.prng(RandomPurpose::kKeyspaces);
   std::vector<Number> ready;
   for (const Number number : of_role(Role::kIn)) {
     if (cluster_.node(number).is_ready()) {
@@ -80,7 +80,7 @@ void Operator::change_copies() {
   }
   cluster_.node(ready[which % ready.size()])
       .ask_edit(
-          [row](ClusterDocument* next) -> std::string {
+          [row](ClusterConfig* next) -> std::string {
             return put_keyspace(next->keyspaces, row) ? "" : "ERR too many keyspaces";
           },
           [this](const std::string& error, uint64_t) {
@@ -90,8 +90,8 @@ void Operator::change_copies() {
 }
 
 /// Returns the newest configuration that any node has held.
-std::shared_ptr<const ClusterDocument> Operator::newest() {
-  std::shared_ptr<const ClusterDocument>& latest = newest_;
+std::shared_ptr<const ClusterConfig> Operator::newest() {
+  std::shared_ptr<const ClusterConfig>& latest = newest_;
   for (Number number = 1; number <= cluster_.node_count(); ++number) {
     const auto held = cluster_.node(number).document();
     if (held != nullptr && (latest == nullptr || std::pair(latest->generation, latest->epoch) <
@@ -111,7 +111,7 @@ bool Operator::expects_late_join() const {
   return cluster_.queue().now_us() < late_join_until_us_;
 }
 
-bool Operator::spares_an_owner(uint32_t key) {
+bool Operator::has_spare_replica(uint32_t key) {
   const auto document = newest();
   if (document == nullptr) {
     return true;
@@ -120,7 +120,7 @@ bool Operator::spares_an_owner(uint32_t key) {
   const PartitionIndex partition = document->partitions().of(ref.key, ref.slot);
   const Move* move = document->find_move(partition);
   const size_t least = std::min(document->ring.owners(partition).size(),
-                                move == nullptr ? SIZE_MAX : move->new_owners.size());
+                                move == nullptr ? SIZE_MAX : move->new_replicas.size());
   return least > cluster_.plan().write_quorum(key);
 }
 
@@ -141,7 +141,8 @@ SimNode* Operator::any_member() {
       ready.push_back(&cluster_.node(number));
     }
   }
-  return ready.empty() ? nullptr : ready[cluster_.prng(Chance::kOperator).below(ready.size())];
+  return ready.empty() ? nullptr
+                       : ready[cluster_.prng(RandomPurpose::kOperator).below(ready.size())];
 }
 
 /// Returns true if exactly the wanted nodes are members and no partition is moving.
@@ -165,13 +166,13 @@ bool Operator::has_settled() {
   return is_steady();
 }
 
-std::string Operator::what_is_open() const {
+std::string Operator::describe_pending() const {
   std::string open;
   for (const Number number : of_role(Role::kGoing)) {
     open += roles_[number].is_asked ? ", asked" : "";
     open += ", node " + std::to_string(number) + " is leaving";
     for (ShardHost* host : cluster_.node(number).shards()) {
-      open += host->shard().may_go() ? " and ready to stop" : "";
+      open += host->shard().is_ready_to_leave() ? " and ready to stop" : "";
       open += ", " + std::to_string(host->shard().transfers().size()) + " transfers, " +
               std::to_string(host->shard().hints().pending_count()) + " hints";
     }
@@ -214,14 +215,14 @@ void Operator::look() {
   }
   const uint64_t now_us = cluster_.queue().now_us();
   if (now_us >= next_change_us_ && !cluster_.is_healing()) {
-    next_change_us_ = now_us + cluster_.prng(Chance::kOperator).between(200, 1'800) *
+    next_change_us_ = now_us + cluster_.prng(RandomPurpose::kOperator).between(200, 1'800) *
                                    cluster_.plan().ring_change_every_ms;
     begin_change();
   }
 }
 
 void Operator::begin_change() {
-  Prng& prng = cluster_.prng(Chance::kOperator);
+  Prng& prng = cluster_.prng(RandomPurpose::kOperator);
   const std::vector<Number> in = of_role(Role::kIn);
   const std::vector<Number> out = of_role(Role::kOut);
   const uint64_t what = prng.below(10);
@@ -254,9 +255,9 @@ void Operator::begin_change() {
       cluster_.probes().add("leave_asked_in_cut");
     }
     roles_[chosen].role = Role::kGoing;
-    cluster_.membership_judge().fault_of(chosen);
+    cluster_.membership_checker().fault_of(chosen);
   } else if (cluster_.faults().loss_allowed() && cluster_.node(chosen).is_ready()) {
-    let_die(chosen);
+    kill_permanently(chosen);
     if (!out.empty() && prng.one_in(2)) {
       cluster_.probes().add("replace_asked");
       roles_[chosen].replacement = out[prng.below(out.size())];
@@ -278,13 +279,13 @@ void Operator::add(Number number, bool joins_by_itself) {
   node.start();
 }
 
-void Operator::let_die(Number number) {
+void Operator::kill_permanently(Number number) {
   SimNode& node = cluster_.node(number);
   roles_[number].role = Role::kDead;
   roles_[number].replacement = 0;
   cluster_.note_loss(node);
   node.is_lossy = true;
-  node.stop(cluster_.prng(Chance::kOperator).one_in(2));
+  node.stop(cluster_.prng(RandomPurpose::kOperator).one_in(2));
 }
 
 /// Requests the next change that the node needs, unless a request is already outstanding.
@@ -297,12 +298,12 @@ void Operator::go_on(Number number) {
     return;
   }
   RingChange change;
-  change.now = !cluster_.prng(Chance::kOperator).one_in(4);
+  change.now = !cluster_.prng(RandomPurpose::kOperator).one_in(4);
   change.node = name_of(number);
   if (role.role == Role::kIn && member == nullptr && !role.joins_by_itself) {
     change.kind = ChangeKind::kJoin;
     SimNode& waiting = cluster_.node(number);
-    if (waiting.is_up() && cluster_.prng(Chance::kOperator).one_in(2)) {
+    if (waiting.is_up() && cluster_.prng(RandomPurpose::kOperator).one_in(2)) {
       change.node = name_of(at->number());
       return ask(waiting, change, number);
     }
@@ -380,31 +381,33 @@ void Operator::check_handed_over(SimNode& node) {
   const auto document = newest();
   for (uint32_t place = 0; place < node.disk().size(); ++place) {
     const uint32_t key = node.disk().key_of(place);
-    const KeptRecord& left = node.disk().at(place).visible;
+    const DiskRecord& left = node.disk().at(place).visible;
     if (node.disk().is_internal(place)) {
       continue;
     }
     State state;
     (void)decode_record(cluster_.keys()[key], left.bytes, &state);
     apply_flush(state, document->flush_stamp);
-    if (!state.never_written() && !has_been_met(node, key, left.met)) {
+    if (!state.never_written() && !is_held_elsewhere(node, key, left.seen_writes)) {
       const bool is_hint = node.disk().target_of(place) != 0;
-      return cluster_.oracle().fail("node " + std::to_string(node.number()) + " left without handing off " +
-                                    (is_hint ? "a hint" : "its replica") + " of key " +
-                                    std::to_string(key));
+      return cluster_.oracle().fail(
+          "node " + std::to_string(node.number()) + " left without handing off " +
+          (is_hint ? "a hint" : "its replica") + " of key " + std::to_string(key));
     }
   }
 }
 
-bool Operator::has_been_met(const SimNode& leaver, uint32_t key, const Knowledge& met) {
-  Knowledge others;
+bool Operator::is_held_elsewhere(const SimNode& leaver, uint32_t key,
+                                 const SeenWrites& seen_writes) {
+  SeenWrites others;
   for (Number number = 1; number <= cluster_.node_count(); ++number) {
     Disk& disk = cluster_.node(number).disk();
     for (uint32_t place = 0; place < disk.size() && number != leaver.number(); ++place) {
-      others = disk.key_of(place) == key ? join(others, disk.at(place).visible.met) : others;
+      others =
+          disk.key_of(place) == key ? join(others, disk.at(place).visible.seen_writes) : others;
     }
   }
-  return met == nullptr || (others != nullptr && others->includes(*met));
+  return seen_writes == nullptr || (others != nullptr && others->includes(*seen_writes));
 }
 
 /// Stops a leaving node that crashed just before it finished and restarted without a configuration.
@@ -415,7 +418,7 @@ void Operator::has_gone(SimNode& node) {
   // The node may have asked to join again. It would become a member that cannot vote, which counts
   // as a loss.
   if (node.joins_by_itself) {
-    if (!cluster_.faults().vote_spared()) {
+    if (!cluster_.faults().can_lose_voter()) {
       return;
     }
     late_join_until_us_ = cluster_.queue().now_us() + kLateJoinUs;
@@ -424,10 +427,10 @@ void Operator::has_gone(SimNode& node) {
   has_left(node, false);
 }
 
-void Operator::has_left(SimNode& node, bool starts_anew) {
+void Operator::has_left(SimNode& node, bool restarts_empty) {
   NodeRole& role = roles_[node.number()];
   cluster_.probes().add("left");
-  if (role.role == Role::kIn && !starts_anew && !role.came_back) {
+  if (role.role == Role::kIn && !restarts_empty && !role.came_back) {
     return cluster_.oracle().fail("node " + std::to_string(node.number()) +
                                   " left without being asked to");
   }

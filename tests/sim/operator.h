@@ -6,8 +6,8 @@
 #include <vector>
 
 #include "replication/membership/membership.h"
-#include "tests/sim/knowledge.h"
 #include "tests/sim/network.h"
+#include "tests/sim/seen_writes.h"
 
 namespace kindred::sim {
 
@@ -26,7 +26,7 @@ class Operator {
   /// Returns true if all requested changes are complete.
   bool has_settled();
   /// Describes the incomplete changes for a failure message.
-  std::string what_is_open() const;
+  std::string describe_pending() const;
   /// Returns true if the operator wants the node to be a member.
   bool is_wanted(Number number) const { return roles_[number].role == Role::kIn; }
   /// Returns true if the node must not be restarted.
@@ -39,9 +39,9 @@ class Operator {
   bool expects_late_join() const;
   /// Returns true if the key has more than W replicas, both now and after any move in progress, so
   /// that writes succeed while one replica is being erased.
-  bool spares_an_owner(uint32_t key);
+  bool has_spare_replica(uint32_t key);
   /// Called when a node has left the cluster and its process has ended.
-  void has_left(SimNode& node, bool starts_anew);
+  void has_left(SimNode& node, bool restarts_empty);
 
  private:
   enum class Role : uint8_t { kOut, kIn, kGoing, kDead };
@@ -55,26 +55,26 @@ class Operator {
 
   void look();
   void look_at_keyspaces();
-  void change_copies();
+  void change_replica_count();
   void begin();
   void begin_change();
   void add(Number number, bool joins_by_itself);
-  void let_die(Number number);
+  void kill_permanently(Number number);
   void go_on(Number number);
   void ask(SimNode& at, const RingChange& change, Number about);
   void commit_staged(Number about);
   void clear_staged();
   void has_gone(SimNode& node);
   void check_handed_over(SimNode& node);
-  bool has_been_met(const SimNode& leaver, uint32_t key, const Knowledge& met);
-  std::shared_ptr<const ClusterDocument> newest();
+  bool is_held_elsewhere(const SimNode& leaver, uint32_t key, const SeenWrites& seen_writes);
+  std::shared_ptr<const ClusterConfig> newest();
   SimNode* any_member();
   std::vector<Number> of_role(Role role) const;
   bool is_steady();
 
   SimCluster& cluster_;
   std::vector<NodeRole> roles_;  // Indexed by node number.
-  std::shared_ptr<const ClusterDocument> newest_;
+  std::shared_ptr<const ClusterConfig> newest_;
   bool has_begun_ = false;
   bool is_clearing_ = false;
   uint64_t next_change_us_ = 0;

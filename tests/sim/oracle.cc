@@ -86,13 +86,14 @@ uint32_t Oracle::begin_write(Write write) {
   return writes_.back().number;
 }
 
-void Oracle::end_write(uint32_t number, Fate fate, const Outcome* outcome, uint64_t now_us) {
+void Oracle::end_write(uint32_t number, WriteResult write_result, const Outcome* outcome,
+                       uint64_t now_us) {
   Write& write = writes_[number];
-  write.fate = fate;
+  write.write_result = write_result;
   if (outcome != nullptr && !outcome->dot.is_zero()) {
     bind_reply(write, outcome->dot);
   }
-  if (fate != Fate::kAcked) {
+  if (write_result != WriteResult::kAcked) {
     return;
   }
   ++acked_;
@@ -126,7 +127,7 @@ void Oracle::bind_reply(Write& write, const Dot& dot) {
   uint32_t number = number_of(write.key, dot);
   if (number != kNone) {
     bind(write.key, number, write.number);
-  } else if (write.fate == Fate::kUnknown) {
+  } else if (write.write_result == WriteResult::kUnknown) {
     return;  // The write's last attempt could not be stored.
   } else {
     const auto later = std::find_if(dots.begin(), dots.end(), [&dot](const DotRecord& other) {
@@ -195,7 +196,7 @@ uint32_t Oracle::add_dot(uint32_t key, const Dot& dot, const StoreCause& cause) 
     record.past = with(first.past, cause.restamped_dot);
     record.direct = with(first.direct, cause.restamped_dot);
   } else {
-    record.past = cause.met;
+    record.past = cause.seen_writes;
     // Without registers, a write replaces only the versions that it read, which may be fewer.
     record.direct = plan_.has_registers(key) ? cause.shown_before : nullptr;
   }
@@ -206,15 +207,16 @@ uint32_t Oracle::add_dot(uint32_t key, const Dot& dot, const StoreCause& cause) 
   return number;
 }
 
-Knowledge Oracle::stored(uint32_t key, const State& state, ActorId actor, const StoreCause& cause) {
-  if (plan_.keys[key] == KeyClass::kRegrouped) {
+SeenWrites Oracle::stored(uint32_t key, const State& state, ActorId actor,
+                          const StoreCause& cause) {
+  if (plan_.keys[key] == KeyClass::kMigrated) {
     return nullptr;
   }
-  Knowledge met = cause.met;
+  SeenWrites seen_writes = cause.seen_writes;
   bool added = false;
   auto add_own = [&](const Dot& dot) {
     if (dot.actor == actor && dot.stamp != 0 && number_of(key, dot) == kNone) {
-      met = with(met, add_dot(key, dot, cause));
+      seen_writes = with(seen_writes, add_dot(key, dot, cause));
       added = true;
     }
   };
@@ -226,33 +228,33 @@ Knowledge Oracle::stored(uint32_t key, const State& state, ActorId actor, const 
     add_own(Dot{entry.stamp, entry.actor});
   }
   if (added && cause.put != kNone) {
-    met = join(met, writes_[cause.put].past);
+    seen_writes = join(seen_writes, writes_[cause.put].past);
   }
   siblings_max_ = std::max<uint64_t>(siblings_max_, state.siblings.size());
   check_values(key, state, "a replica");
-  check_claims(key, state.context, met, "a replica");
-  return met;
+  check_claims(key, state.context, seen_writes, "a replica");
+  return seen_writes;
 }
 
-Knowledge Oracle::logged(uint32_t key, const State& effect, ActorId actor, StoreCause cause) {
+SeenWrites Oracle::logged(uint32_t key, const State& effect, ActorId actor, StoreCause cause) {
   // The store may have taken writes between the execution and the entry. They are not in its past.
   cause.is_logged = true;
-  cause.met = join(cause.met, keys_[key].prepared[actor]);
+  cause.seen_writes = join(cause.seen_writes, keys_[key].prepared[actor]);
   if (key < plan_.common_keys()) {
-    cause.met = with_covered(key, nullptr, cause.met, effect.context);
+    cause.seen_writes = with_covered(key, nullptr, cause.seen_writes, effect.context);
   }
   cause.shown_before = with_covered(key, nullptr, cause.shown_before, effect.context);
   return stored(key, effect, actor, cause);
 }
 
-Knowledge& Oracle::events_of(uint32_t key, const KeyEffect& effect) {
+SeenWrites& Oracle::events_of(uint32_t key, const KeyEffect& effect) {
   return keys_[key].effects[std::to_string(effect.through.stamp).append(effect.record.bytes())];
 }
 
-Knowledge Oracle::with_covered(uint32_t key, const Knowledge& met, const Knowledge& candidates,
-                               const CausalContext& context) const {
+SeenWrites Oracle::with_covered(uint32_t key, const SeenWrites& seen_writes,
+                                const SeenWrites& candidates, const CausalContext& context) const {
   const std::vector<DotRecord>& dots = keys_[key].dots;
-  auto all = std::make_shared<DotSet>(met == nullptr ? DotSet() : *met);
+  auto all = std::make_shared<DotSet>(seen_writes == nullptr ? DotSet() : *seen_writes);
   for (uint32_t word = 0; candidates != nullptr && word <= dots.size() / 64; ++word) {
     for (uint64_t left = candidates->word(word) & ~all->word(word); left != 0; left &= left - 1) {
       const uint32_t number = word * 64 + static_cast<uint32_t>(__builtin_ctzll(left));
@@ -332,11 +334,11 @@ void Oracle::check_tokens(const std::string& value) {
   }
 }
 
-void Oracle::check_claims(uint32_t key, const CausalContext& context, const Knowledge& met,
+void Oracle::check_claims(uint32_t key, const CausalContext& context, const SeenWrites& seen_writes,
                           const std::string& whose) {
   const KeyHistory& history = keys_[key];
   for (uint32_t base = 0; base < history.dots.size(); base += 64) {
-    uint64_t unmet = met == nullptr ? ~uint64_t{0} : ~met->word(base / 64);
+    uint64_t unmet = seen_writes == nullptr ? ~uint64_t{0} : ~seen_writes->word(base / 64);
     for (; unmet != 0; unmet &= unmet - 1) {
       const uint32_t number = base + static_cast<uint32_t>(__builtin_ctzll(unmet));
       if (number >= history.dots.size()) {
@@ -351,7 +353,7 @@ void Oracle::check_claims(uint32_t key, const CausalContext& context, const Know
   }
 }
 
-void Oracle::check_copies(uint32_t number, const CopiesSeen& copies) {
+void Oracle::check_replica_counts(uint32_t number, const ReplicaCounts& copies) {
   const Write& write = writes_[number];
   if (copies.held < copies.needed || copies.durable < copies.durable_needed) {
     fail("acknowledged with " + std::to_string(copies.held) + " replicas of " +
@@ -360,22 +362,23 @@ void Oracle::check_copies(uint32_t number, const CopiesSeen& copies) {
   }
 }
 
-void Oracle::reaped(uint32_t key, const State& state, const Knowledge& met, uint64_t now_us) {
+void Oracle::reaped(uint32_t key, const State& state, const SeenWrites& seen_writes,
+                    uint64_t now_us) {
   KeyHistory& history = keys_[key];
-  history.reaped_met = join(history.reaped_met, met);
+  history.reaped_writes = join(history.reaped_writes, seen_writes);
   history.reaped_floor = std::max(history.reaped_floor, state.floor);
   for (const Sibling& sibling : state.siblings) {
     const uint32_t number = number_of(key, sibling.dot);
-    const bool may_go =
+    const bool is_ready_to_leave =
         sibling.expire_at_ms != 0 && sibling.expire_at_ms <= true_ms(now_us) + clock_error_ms_max();
-    if (number != kNone && may_go) {
+    if (number != kNone && is_ready_to_leave) {
       history.reaped_dots = with(history.reaped_dots, number);
     }
   }
 }
 
-Knowledge Oracle::shown(uint32_t key, const State& state) {
-  Knowledge result;
+SeenWrites Oracle::shown(uint32_t key, const State& state) {
+  SeenWrites result;
   if (plan_.keys[key] == KeyClass::kElements) {
     return result;  // The versions of a collection coexist by design, so they are not tracked.
   }

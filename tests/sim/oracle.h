@@ -12,8 +12,8 @@
 #include "replication/causal/state.h"
 #include "replication/ports/log_entry.h"
 #include "replication/ports/operation.h"
-#include "tests/sim/knowledge.h"
 #include "tests/sim/plan.h"
+#include "tests/sim/seen_writes.h"
 
 namespace kindred::sim {
 
@@ -27,7 +27,7 @@ inline uint64_t true_ms(uint64_t now_us) {
 }
 
 /// The outcome of a write, as far as its client knows.
-enum class Fate : uint8_t { kOpen, kAcked, kRefused, kUnknown };
+enum class WriteResult : uint8_t { kOpen, kAcked, kRefused, kUnknown };
 
 /// One write as a client asked for it.
 struct Write {
@@ -38,14 +38,14 @@ struct Write {
   std::string value;  // The value, if any, which is unique among the key's writes.
   uint64_t invoked_us = 0;
   uint64_t acked_us = kNever;
-  Fate fate = Fate::kOpen;
+  WriteResult write_result = WriteResult::kOpen;
   bool applied = true;         // acknowledged and changed something
-  bool is_strict = true;  // True if the quorum consisted of primaries only.
+  bool is_strict = true;       // True if the quorum consisted of primaries only.
   int64_t integer = 0;         // what an INCR returned
-  uint64_t expire_at_ms = 0;  // The expiry time that the receiving node computed, or 0 for none.
-  uint64_t taken_us = 0;  // When the node computed the expiry time.
-  Knowledge past;  // For DPUT and DDEL, the causal past of the client's context.
-  Knowledge direct;  // For DPUT and DDEL, the versions that the client had read.
+  uint64_t expire_at_ms = 0;   // The expiry time that the receiving node computed, or 0 for none.
+  uint64_t taken_us = 0;       // When the node computed the expiry time.
+  SeenWrites past;             // For DPUT and DDEL, the causal past of the client's context.
+  SeenWrites direct;           // For DPUT and DDEL, the versions that the client had read.
   std::vector<uint32_t> dots;  // The dots that were issued for this write.
   /// A later write of the same log entry replaced it, and the last of `dots` is that write's.
   bool is_coalesced = false;
@@ -66,20 +66,20 @@ struct DotRecord {
   bool is_put = false;
   bool is_logged = false;  // a leader issued it; its entry may never have been committed
   std::string value;
-  Knowledge past;
-  Knowledge direct;
+  SeenWrites past;
+  SeenWrites direct;
 };
 
 /// Describes the request that causes a state to be stored.
 struct StoreCause {
-  uint32_t put = kNone;            // the DPUT or DDEL being coordinated
-  uint32_t modify = kNone;         // the read-modify-write being coordinated
+  uint32_t put = kNone;     // the DPUT or DDEL being coordinated
+  uint32_t modify = kNone;  // the read-modify-write being coordinated
   /// The first dot of a register write that is being repeated with a higher timestamp.
   uint32_t restamped_dot = kNone;
-  Knowledge met;  // The writes that the replica had seen before or receives in this step.
-  Knowledge shown_before;  // The siblings that the replica held before.
-  bool is_logged = false;          // the state is an effect in a new log entry
-  bool is_prepared = false;        // the effect is in a prepare record
+  SeenWrites seen_writes;   // The writes that the replica had seen before or receives in this step.
+  SeenWrites shown_before;  // The siblings that the replica held before.
+  bool is_logged = false;   // the state is an effect in a new log entry
+  bool is_prepared = false;  // the effect is in a prepare record
 };
 
 /// A read that is being checked.
@@ -93,7 +93,7 @@ struct ReadCheck {
 };
 
 /// The actual and required numbers of replicas of a write when it was acknowledged.
-struct CopiesSeen {
+struct ReplicaCounts {
   uint32_t held = 0;
   uint32_t needed = 0;
   uint32_t durable = 0;
@@ -121,30 +121,31 @@ class Oracle {
   uint64_t failed_at_us() const { return failed_at_us_; }
 
   uint32_t begin_write(Write write);
-  void end_write(uint32_t number, Fate fate, const Outcome* outcome, uint64_t now_us);
+  void end_write(uint32_t number, WriteResult write_result, const Outcome* outcome,
+                 uint64_t now_us);
   const Write& write(uint32_t number) const { return writes_[number]; }
 
   /// Records that the replica with this actor stored `state`. Returns the writes that the replica
   /// has now seen.
-  Knowledge stored(uint32_t key, const State& state, ActorId actor, const StoreCause& cause);
+  SeenWrites stored(uint32_t key, const State& state, ActorId actor, const StoreCause& cause);
   /// Records that a leader put an effect into a new log entry. Returns the writes that the effect
   /// carries.
-  Knowledge logged(uint32_t key, const State& effect, ActorId actor, StoreCause cause);
+  SeenWrites logged(uint32_t key, const State& effect, ActorId actor, StoreCause cause);
   /// Holds the result of logged(), so that it follows the entry through messages and disks.
-  Knowledge& events_of(uint32_t key, const KeyEffect& effect);
-  /// Returns `met` plus those of `candidates` that the context covers.
-  Knowledge with_covered(uint32_t key, const Knowledge& met, const Knowledge& candidates,
-                         const CausalContext& context) const;
+  SeenWrites& events_of(uint32_t key, const KeyEffect& effect);
+  /// Returns `seen_writes` plus those of `candidates` that the context covers.
+  SeenWrites with_covered(uint32_t key, const SeenWrites& seen_writes, const SeenWrites& candidates,
+                          const CausalContext& context) const;
   /// How many versions with this value or list element were written outside the log.
   size_t unlogged_versions(uint32_t key, std::string_view value) const;
-  /// Records that a replica reaped a state. `met` holds the key's writes that it had seen.
-  void reaped(uint32_t key, const State& state, const Knowledge& met, uint64_t now_us);
+  /// Records that a replica reaped a state. `seen_writes` holds the key's writes that it had seen.
+  void reaped(uint32_t key, const State& state, const SeenWrites& seen_writes, uint64_t now_us);
   /// Dots of the siblings in `state`.
-  Knowledge shown(uint32_t key, const State& state);
+  SeenWrites shown(uint32_t key, const State& state);
   /// Returns the number of a dot, or kNone if it was never stored.
   uint32_t number_of(uint32_t key, const Dot& dot) const;
   /// Checks that a context covers only writes that its holder has seen.
-  void check_claims(uint32_t key, const CausalContext& context, const Knowledge& met,
+  void check_claims(uint32_t key, const CausalContext& context, const SeenWrites& seen_writes,
                     const std::string& whose);
 
   void begin_read(ReadCheck& check, uint32_t key, uint64_t now_us) const;
@@ -163,20 +164,20 @@ class Oracle {
     writes_[number].taken_us = now_us;
     writes_[number].expire_at_ms = expire_at_ms;
   }
-  void check_copies(uint32_t number, const CopiesSeen& copies);
+  void check_replica_counts(uint32_t number, const ReplicaCounts& copies);
 
   /// Records the start of a FLUSHALL and returns its number.
   size_t flush_began(uint64_t now_us);
-  void flush_refused(size_t flush) { flushes_[flush].fate = Fate::kRefused; }
-  void flush_unknown(size_t flush) { flushes_[flush].fate = Fate::kUnknown; }
+  void flush_refused(size_t flush) { flushes_[flush].write_result = WriteResult::kRefused; }
+  void flush_unknown(size_t flush) { flushes_[flush].write_result = WriteResult::kUnknown; }
   /// Records that a FLUSHALL was acknowledged with the flush timestamp `everywhere`.
   void flush_done(size_t flush, Stamp everywhere, bool asked_all, uint64_t now_us);
   /// Records that a node has installed this flush timestamp.
   void flush_installed(Stamp stamp) { flush_stamps_.try_emplace(stamp, kNever); }
 
-  /// Checks the state that all replicas of a key hold after healing. `met` holds the writes that
-  /// they have seen.
-  void check_final(uint32_t key, const State& state, const Knowledge& met);
+  /// Checks the state that all replicas of a key hold after healing. `seen_writes` holds the writes
+  /// that they have seen.
+  void check_final(uint32_t key, const State& state, const SeenWrites& seen_writes);
 
   /// Returns the largest possible error of a node's cluster clock.
   uint64_t clock_error_ms_max() const;
@@ -206,13 +207,13 @@ class Oracle {
     std::unordered_map<std::string, uint32_t> by_value;  // value -> write
     std::vector<uint32_t> writes;
     /// The writes in each log effect, keyed by its encoding.
-    std::unordered_map<std::string, Knowledge> effects;
+    std::unordered_map<std::string, SeenWrites> effects;
     /// The dots in prepare records. Later writes of their actor cover them, even if they aborted.
-    std::map<ActorId, Knowledge> prepared;
-    Dot reaped_floor;  // The highest floor of any reaped state.
-    Knowledge reaped_dots;  // The versions that were reaped because they had expired.
+    std::map<ActorId, SeenWrites> prepared;
+    Dot reaped_floor;        // The highest floor of any reaped state.
+    SeenWrites reaped_dots;  // The versions that were reaped because they had expired.
     /// The writes seen by replicas that reaped the key. Their nodes may have left since.
-    Knowledge reaped_met;
+    SeenWrites reaped_writes;
     uint64_t newest_register_us = 0;  // The latest start time of an acknowledged register write.
     uint32_t newest_register = kNone;
   };
@@ -221,7 +222,7 @@ class Oracle {
     uint64_t done_us = kNever;
     Stamp stamp = 0;
     bool asked_all = false;  // True if no member was considered down.
-    Fate fate = Fate::kOpen;
+    WriteResult write_result = WriteResult::kOpen;
   };
 
   uint32_t add_dot(uint32_t key, const Dot& dot, const StoreCause& cause);
@@ -234,10 +235,11 @@ class Oracle {
   bool may_be_gone_beside(const Write& newest, uint32_t top) const;
   void check_not_expired(const State& state, uint64_t now_us);
   bool may_have_expired(const Write& write, uint64_t now_us) const;
-  bool is_covered(const KeyHistory& history, uint32_t dot, const Knowledge& met) const;
+  bool is_covered(const KeyHistory& history, uint32_t dot, const SeenWrites& seen_writes) const;
   bool is_flushed(const Write& write, const DotRecord& dot) const;
   bool may_be_flushed(const Write& write, uint64_t now_us) const;
-  void check_kept(uint32_t key, const Write& write, const State& state, const Knowledge& met);
+  void check_kept(uint32_t key, const Write& write, const State& state,
+                  const SeenWrites& seen_writes);
   void check_siblings(uint32_t key, const State& state);
   void check_replaced(uint32_t key, const Sibling& sibling, const State& state);
   void check_counter(uint32_t key, const State& state);

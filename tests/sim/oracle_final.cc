@@ -6,9 +6,10 @@
 
 namespace kindred::sim {
 
-bool Oracle::is_covered(const KeyHistory& history, uint32_t dot, const Knowledge& met) const {
+bool Oracle::is_covered(const KeyHistory& history, uint32_t dot,
+                        const SeenWrites& seen_writes) const {
   for (uint32_t i = 0; i < history.dots.size(); ++i) {
-    if (knows(history.dots[i].past, dot) && knows(met, i)) {
+    if (knows(history.dots[i].past, dot) && knows(seen_writes, i)) {
       return true;
     }
   }
@@ -16,11 +17,12 @@ bool Oracle::is_covered(const KeyHistory& history, uint32_t dot, const Knowledge
 }
 
 void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
-                        const Knowledge& met) {
+                        const SeenWrites& seen_writes) {
   const KeyHistory& history = keys_[key];
   const bool is_rewritten =
       write.modification == Modification::kExpire || write.modification == Modification::kPersist;
-  if (write.fate != Fate::kAcked || !write.applied || write.dots.empty() || is_rewritten) {
+  if (write.write_result != WriteResult::kAcked || !write.applied || write.dots.empty() ||
+      is_rewritten) {
     return;
   }
   const DotRecord& last = history.dots[write.dots.back()];
@@ -40,10 +42,10 @@ void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
   if (write.may_delete()) {
     return;  // check_siblings() verifies that the deleted versions are gone.
   }
-  if (is_covered(history, write.dots.back(), join(met, history.reaped_met))) {
+  if (is_covered(history, write.dots.back(), join(seen_writes, history.reaped_writes))) {
     return;
   }
-  if (write.is_coalesced && knows(join(met, history.reaped_met), write.dots.back())) {
+  if (write.is_coalesced && knows(join(seen_writes, history.reaped_writes), write.dots.back())) {
     return;
   }
   if (write.is_put() || !plan_.has_registers(key)) {
@@ -52,7 +54,8 @@ void Oracle::check_kept(uint32_t key, const Write& write, const State& state,
   }
   const Dot highest = std::max(state.floor, history.reaped_floor);
   if (highest <= last.dot) {
-    return fail("lost write: acknowledged, but neither stored nor replaced by a newer write: " + name(write));
+    return fail("lost write: acknowledged, but neither stored nor replaced by a newer write: " +
+                name(write));
   }
   const uint32_t floor = number_of(key, highest);
   if (floor == kNone) {
@@ -85,7 +88,7 @@ void Oracle::check_siblings(uint32_t key, const State& state) {
     }
     for (const DotRecord& later : history.dots) {
       const bool acked =
-          later.write != kNone && writes_[later.write].fate == Fate::kAcked &&
+          later.write != kNone && writes_[later.write].write_result == WriteResult::kAcked &&
           (!later.is_logged || &later == &history.dots[writes_[later.write].dots.back()]);
       // During a network partition, a DEL may be repeated with a higher timestamp, like a SET. It
       // does not remove a DPUT that arrived between the attempts.
@@ -103,13 +106,14 @@ void Oracle::check_siblings(uint32_t key, const State& state) {
     }
     check_replaced(key, sibling, state);
     const Write& write = writes_[dot.write];
-    if (write.fate == Fate::kRefused) {
+    if (write.write_result == WriteResult::kRefused) {
       return fail("a refused write was applied: " + name(write));
     }
     for (const Flush& flush : flushes_) {
       // A node that the flush could not reach may have issued timestamps above the flush timestamp.
       const bool is_covered = flush.asked_all || dot.dot.stamp <= flush.stamp;
-      if (flush.fate == Fate::kAcked && write.acked_us < flush.began_us && is_covered) {
+      if (flush.write_result == WriteResult::kAcked && write.acked_us < flush.began_us &&
+          is_covered) {
         return fail("a write survived a flush: " + name(write));
       }
     }
@@ -126,12 +130,12 @@ void Oracle::check_replaced(uint32_t key, const Sibling& sibling, const State& s
   };
   const Write* earlier = write_of(sibling);
   if (plan_.has_registers(key) || !plan_.is_strict(key) || earlier == nullptr ||
-      earlier->fate != Fate::kAcked || !earlier->is_strict) {
+      earlier->write_result != WriteResult::kAcked || !earlier->is_strict) {
     return;
   }
   for (const Sibling& other : state.siblings) {
     const Write* later = write_of(other);
-    if (later != nullptr && !later->is_put() && later->fate == Fate::kAcked &&
+    if (later != nullptr && !later->is_put() && later->write_result == WriteResult::kAcked &&
         earlier->acked_us < later->invoked_us) {
       return fail("false concurrency: " + name(*earlier) + " beside " + name(*later) +
                   ", which began after it was acknowledged");
@@ -148,9 +152,11 @@ void Oracle::check_counter(uint32_t key, const State& state) {
   std::vector<int64_t> results;
   for (uint32_t number : keys_[key].writes) {
     const Write& write = writes_[number];
-    acked += write.fate == Fate::kAcked ? 1 : 0;
-    unknown += write.fate == Fate::kUnknown || write.fate == Fate::kOpen ? 1 : 0;
-    if (write.fate == Fate::kAcked) {
+    acked += write.write_result == WriteResult::kAcked ? 1 : 0;
+    unknown +=
+        write.write_result == WriteResult::kUnknown || write.write_result == WriteResult::kOpen ? 1
+                                                                                                : 0;
+    if (write.write_result == WriteResult::kAcked) {
       results.push_back(write.integer);
     }
   }
@@ -171,22 +177,24 @@ void Oracle::check_counter(uint32_t key, const State& state) {
 
 /// Every acknowledged APPEND is in the final value.
 void Oracle::check_log(uint32_t key, const State& state) {
-  if (std::ranges::any_of(flushes_,
-                          [](const Flush& flush) { return flush.fate != Fate::kRefused; })) {
+  if (std::ranges::any_of(flushes_, [](const Flush& flush) {
+        return flush.write_result != WriteResult::kRefused;
+      })) {
     return;
   }
   const std::string_view value =
       state.siblings.empty() ? std::string_view() : state.siblings.back().value.bytes();
   for (uint32_t number : keys_[key].writes) {
     const Write& write = writes_[number];
-    if (write.fate == Fate::kAcked && value.find(write.value) == std::string_view::npos) {
+    if (write.write_result == WriteResult::kAcked &&
+        value.find(write.value) == std::string_view::npos) {
       return fail("lost write: acknowledged, but not in the final value: " + name(write));
     }
   }
 }
 
-void Oracle::check_final(uint32_t key, const State& state, const Knowledge& met) {
-  if (plan_.keys[key] == KeyClass::kRegrouped) {
+void Oracle::check_final(uint32_t key, const State& state, const SeenWrites& seen_writes) {
+  if (plan_.keys[key] == KeyClass::kMigrated) {
     return;
   }
   check_values(key, state, "a replica");
@@ -195,7 +203,7 @@ void Oracle::check_final(uint32_t key, const State& state, const Knowledge& met)
   }
   check_siblings(key, state);
   for (uint32_t number : keys_[key].writes) {
-    check_kept(key, writes_[number], state, met);
+    check_kept(key, writes_[number], state, seen_writes);
   }
   if (plan_.keys[key] == KeyClass::kCounter) {
     check_counter(key, state);

@@ -38,7 +38,7 @@ void Oracle::check_read(const ReadCheck& check, const State& state, uint64_t now
         shows_nothing(newest) ||
         std::any_of(history.writes.begin(), history.writes.end(), [&](uint32_t number) {
           const Write& other = writes_[number];
-          return shows_nothing(other) && other.fate != Fate::kRefused &&
+          return shows_nothing(other) && other.write_result != WriteResult::kRefused &&
                  (other.acked_us >= newest.invoked_us || !other.is_strict);
         });
     if (!is_right) {
@@ -91,7 +91,8 @@ void Oracle::check_resolved(uint32_t key, const State& state, bool is_told, std:
   const std::string_view resolver = plan_.resolver(key);
   if (resolver == kResolverLww || resolver == kResolverSiblings) {
     if (is_told) {
-      fail("siblings were resolved although key " + std::to_string(key) + " has no merging resolver");
+      fail("siblings were resolved although key " + std::to_string(key) +
+           " has no merging resolver");
     }
     return;
   }
@@ -121,7 +122,7 @@ void Oracle::flush_done(size_t flush, Stamp everywhere, bool asked_all, uint64_t
   flushes_[flush].stamp = everywhere;
   flushes_[flush].asked_all = asked_all;
   flushes_[flush].done_us = now_us;
-  flushes_[flush].fate = Fate::kAcked;
+  flushes_[flush].write_result = WriteResult::kAcked;
   for (auto& [stamp, done_us] : flush_stamps_) {
     if (stamp <= everywhere) {
       done_us = std::min(done_us, now_us);
@@ -141,7 +142,8 @@ bool Oracle::may_be_flushed(const Write& write, uint64_t now_us) const {
   return std::any_of(write.dots.begin(), write.dots.end(),
                      [&](uint32_t dot) { return is_flushed(write, dots[dot]); }) ||
          std::any_of(flushes_.begin(), flushes_.end(), [&](const Flush& flush) {
-           const bool has_ended = flush.fate == Fate::kRefused || flush.fate == Fate::kUnknown;
+           const bool has_ended = flush.write_result == WriteResult::kRefused ||
+                                  flush.write_result == WriteResult::kUnknown;
            return !has_ended && flush.began_us <= now_us && flush.done_us >= write.invoked_us;
          });
 }
@@ -178,11 +180,12 @@ bool Oracle::must_be_live(uint32_t key) const {
   }
   uint64_t deletes_over_us = 0;
   for (const Flush& flush : flushes_) {
-    deletes_over_us = std::max(deletes_over_us, flush.fate == Fate::kRefused ? 0 : flush.done_us);
+    deletes_over_us =
+        std::max(deletes_over_us, flush.write_result == WriteResult::kRefused ? 0 : flush.done_us);
   }
   for (const uint32_t number : keys_[key].writes) {
     const Write& write = writes_[number];
-    if (write.may_delete() && write.fate != Fate::kRefused) {
+    if (write.may_delete() && write.write_result != WriteResult::kRefused) {
       deletes_over_us = std::max(deletes_over_us, write.acked_us);
     }
   }
@@ -192,7 +195,7 @@ bool Oracle::must_be_live(uint32_t key) const {
                                write.modification == Modification::kSet ||
                                write.modification == Modification::kIncrement ||
                                write.modification == Modification::kAppend;
-    return makes_version && write.fate == Fate::kAcked && write.applied &&
+    return makes_version && write.write_result == WriteResult::kAcked && write.applied &&
            write.invoked_us > deletes_over_us;
   });
 }

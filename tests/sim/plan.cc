@@ -35,13 +35,13 @@ void choose_cluster(Plan& plan, Prng& prng) {
   plan.request_timeout_ms = static_cast<uint32_t>(prng.between(150, 800));
 }
 
-void choose_founding(Plan& plan, Prng& prng) {
+void choose_formation(Plan& plan, Prng& prng) {
   const uint64_t how = prng.below(12);
-  plan.founding = how == 0   ? Founding::kOneLate
-                  : how == 1 ? Founding::kSeedNeverThere
-                  : how < 4  ? Founding::kDisturbed
-                             : Founding::kTogether;
-  plan.founding_spread_us = prng.one_in(4) ? 3'000'000 : 50'000;
+  plan.formation = how == 0   ? Formation::kOneLate
+                   : how == 1 ? Formation::kUnreachableSeed
+                   : how < 4  ? Formation::kDisturbed
+                              : Formation::kTogether;
+  plan.formation_spread_us = prng.one_in(4) ? 3'000'000 : 50'000;
 }
 
 void choose_workload(Plan& plan, Prng& prng) {
@@ -72,13 +72,13 @@ void choose_faults(Plan& plan, Prng& prng) {
   auto every = [&prng](uint64_t one_in, uint32_t low_ms, uint32_t high_ms) {
     return prng.one_in(one_in) ? static_cast<uint32_t>(prng.between(low_ms, high_ms)) : 0;
   };
-  plan.cut_every_ms = every(2, 1'500, 8'000);
+  plan.net_partition_every_ms = every(2, 1'500, 8'000);
   plan.crash_every_ms = every(2, 2'000, 8'000);
   plan.stop_every_ms = every(4, 3'000, 10'000);
   plan.machine_crash_every_ms = every(3, 3'000, 12'000);
   plan.lossy_every_ms = every(3, 3'000, 10'000);
   plan.pause_every_ms = every(4, 2'000, 8'000);
-  plan.doubt_every_ms = every(3, 1'000, 6'000);
+  plan.link_reset_every_ms = every(3, 1'000, 6'000);
   plan.flush_every_ms = every(8, 8'000, 20'000);
   if (prng.one_in(6)) {
     // Keep replicas bootstrapping most of the time, while their sources crash and restart.
@@ -102,7 +102,7 @@ void choose_sloppy(Plan& plan, Prng& prng) {
   plan.hint_ttl_ms = prng.one_in(2) ? prng.between(500, 3'000) : plan.hint_ttl_ms;
   if (prng.one_in(2)) {
     plan.crash_every_ms = static_cast<uint32_t>(prng.between(300, 1'200));
-    plan.cut_every_ms = static_cast<uint32_t>(prng.between(1'000, 4'000));
+    plan.net_partition_every_ms = static_cast<uint32_t>(prng.between(1'000, 4'000));
   }
   if (prng.one_in(4)) {
     plan.store_failure_chance = 3'000;
@@ -138,12 +138,12 @@ void choose_rules(Plan& plan, Prng& prng) {
 
 /// Sometimes changes the N of keys during the run. R = W = 3 is strict for any N up to 5. N stays
 /// at least 2, so that one replica can be lost.
-void choose_copies(Plan& plan, Prng& prng) {
+void choose_replica_changes(Plan& plan, Prng& prng) {
   const bool is_usual = plan.quorum.read == 2 && plan.quorum.write == 2;
   if (!is_usual || !prng.one_in(3)) {
     return;
   }
-  plan.copies_change_every_ms = static_cast<uint32_t>(prng.between(500, 6'000));
+  plan.n_change_every_ms = static_cast<uint32_t>(prng.between(500, 6'000));
   plan.rules.resize(plan.keys.size());
   for (Keyspace& rule : plan.rules) {
     rule.read = 3;
@@ -159,7 +159,7 @@ Plan make_plan(uint64_t seed, uint32_t seconds) {
   plan.seed = seed;
   plan.seconds = seconds;
   choose_cluster(plan, prng);
-  choose_founding(plan, prng);
+  choose_formation(plan, prng);
   choose_workload(plan, prng);
   choose_network(plan, prng);
   if (!prng.one_in(5)) {
@@ -182,7 +182,7 @@ Plan make_plan(uint64_t seed, uint32_t seconds) {
   choose_sloppy(plan, sloppy);
   Prng disks(seed * 2 + 0xd15c);
   if (plan.durability != Durability::kMemory && disks.one_in(3)) {
-    plan.disk_trouble_every_ms = static_cast<uint32_t>(disks.between(1'500, 8'000));
+    plan.disk_fault_every_ms = static_cast<uint32_t>(disks.between(1'500, 8'000));
     plan.load_failure_chance = disks.one_in(2) ? 20'000 : 0;
   }
   Prng exchanging(seed * 2 + 0x3c4a6);
@@ -195,7 +195,7 @@ Plan make_plan(uint64_t seed, uint32_t seconds) {
   Prng ruling(seed * 2 + 0x4e757);
   choose_rules(plan, ruling);
   Prng copying(seed * 2 + 0xc0917);
-  choose_copies(plan, copying);
+  choose_replica_changes(plan, copying);
   Prng reaping(seed * 2 + 0x7ea9);
   if (reaping.one_in(2)) {
     plan.reap_every_ms = static_cast<uint32_t>(reaping.between(100, 1'500));
@@ -213,7 +213,7 @@ void add_ring_changes(Plan& plan) {
   plan.spare_nodes = static_cast<uint32_t>(prng.between(1, 3));
   if (plan.is_peaceful() && prng.one_in(2)) {
     // Grow the cluster from one or two nodes, which is fewer than N.
-    plan.founding = Founding::kTogether;
+    plan.formation = Formation::kTogether;
     plan.nodes = static_cast<uint32_t>(prng.between(1, 2));
     plan.shards.resize(plan.nodes, 1);
     plan.spare_nodes += 2;
@@ -232,7 +232,7 @@ std::string describe(const Plan& plan) {
   auto number = [](const char* name, uint64_t value) {
     return " " + std::string(name) + "=" + std::to_string(value);
   };
-  return number("nodes", plan.nodes) + number("founding", static_cast<uint64_t>(plan.founding)) +
+  return number("nodes", plan.nodes) + number("founding", static_cast<uint64_t>(plan.formation)) +
          number("Q", plan.partitions) + number("R", plan.quorum.read) +
          number("W", plan.quorum.write) + number("sloppy", plan.quorum.is_sloppy ? 1 : 0) +
          number("durability", static_cast<uint64_t>(plan.durability)) +
@@ -240,24 +240,24 @@ std::string describe(const Plan& plan) {
          number("timeout_ms", plan.request_timeout_ms) + number("drop", plan.drop_chance) +
          number("duplicate", plan.duplicate_chance) + number("garble", plan.garble_chance) +
          number("skew_ms", static_cast<uint64_t>(plan.clock_skew_ms_max)) +
-         number("cut", plan.cut_every_ms) + number("crash", plan.crash_every_ms) +
+         number("cut", plan.net_partition_every_ms) + number("crash", plan.crash_every_ms) +
          number("stop", plan.stop_every_ms) + number("machine_crash", plan.machine_crash_every_ms) +
          number("lossy", plan.lossy_every_ms) + number("pause", plan.pause_every_ms) +
-         number("hangs", plan.hangs ? 1 : 0) + number("doubt", plan.doubt_every_ms) +
+         number("hangs", plan.hangs ? 1 : 0) + number("doubt", plan.link_reset_every_ms) +
          number("flush", plan.flush_every_ms) + number("ring_change", plan.ring_change_every_ms) +
-         number("copies_change", plan.copies_change_every_ms) + number("spare", plan.spare_nodes) +
-         number("disk_trouble", plan.disk_trouble_every_ms) +
+         number("copies_change", plan.n_change_every_ms) + number("spare", plan.spare_nodes) +
+         number("disk_trouble", plan.disk_fault_every_ms) +
          number("load_failure", plan.load_failure_chance) +
          number("store_failure", plan.store_failure_chance) +
          number("store_refusal", plan.store_refusal_chance) + number("rules", plan.rules.size()) +
          number("exchange", plan.exchange_every_ms) +
          number("heals_by_exchange", plan.heals_by_exchange ? 1 : 0) +
-         number("contests", plan.contests.size()) +
-         number("contest_clients", plan.contest_clients) +
-         number("contest_think_us", plan.contest_think_us_max) +
-         number("contest_keeps_node", plan.contest_keeps_node ? 1 : 0) +
-         number("rush_percent", plan.contest_rush_percent) + number("places", plan.places) +
-         number("lock_ms", plan.lock_ms_max) + number("calmed", plan.is_calmed ? 1 : 0) +
+         number("contests", plan.workloads.size()) +
+         number("contest_clients", plan.workload_clients) +
+         number("contest_think_us", plan.workload_think_us_max) +
+         number("contest_keeps_node", plan.workload_keeps_node ? 1 : 0) +
+         number("rush_percent", plan.burst_percent) + number("places", plan.places) +
+         number("lock_ms", plan.lock_ms_max) + number("calmed", plan.is_fault_free ? 1 : 0) +
          number("reap", plan.reap_every_ms) + number("grace_ms", plan.tombstone_grace_ms);
 }
 

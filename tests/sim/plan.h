@@ -12,28 +12,28 @@ namespace kindred::sim {
 
 /// The commands that clients use on a key, which determine the invariants that can be checked.
 enum class KeyClass : uint8_t {
-  kMixed,  // The commands of both kVersions and kRegister, and SET NX
+  kMixed,       // The commands of both kVersions and kRegister, and SET NX
   kVersions,    // DPUT, DDEL, DGET
   kRegister,    // SET, DEL, GET
   kCounter,     // INCR, GET
   kLog,         // APPEND, GET
-  kExpiry,  // SET, DPUT, EXPIRE, PERSIST, GET, with distant expiry times
+  kExpiry,      // SET, DPUT, EXPIRE, PERSIST, GET, with distant expiry times
   kShortLived,  // SET and SET NX with a time to live of seconds, GET
-  kContested,  // A string of a contention workload, checked by its replies
-  kElements,  // A collection of a contention workload, whose versions coexist by design
-  kRegrouped,  // A workload key that migrates, which the oracle does not track
+  kContested,   // A string of a contention workload, checked by its replies
+  kElements,    // A collection of a contention workload, whose versions coexist by design
+  kMigrated,    // A workload key that migrates, which the oracle does not track
 };
 
 /// A contention workload: a few keys on which clients run competing atomic commands.
-struct Contest {
+struct Workload {
   enum class Kind : uint8_t {
     kCounter,
     kFieldCounter,  // a counter in a hash field
     kResetCounter,  // a counter that is also set, deleted and given a TTL
     kLock,
     kAccounts,  // transfers between accounts in one partition
-    kScripts,  // like kAccounts, with scripts as well as transactions
-    kCart,  // a hash or set whose fields are added and removed
+    kScripts,   // like kAccounts, with scripts as well as transactions
+    kCart,      // a hash or set whose fields are added and removed
     kQueue,     // a list, set, sorted set or stream of jobs, each of which is taken once
     kMoves,     // lists of one partition: jobs move from the first to the others
     kBoard,     // a sorted set whose scores change
@@ -48,11 +48,11 @@ struct Contest {
 };
 
 /// The conditions under which the cluster forms.
-enum class Founding : uint8_t {
+enum class Formation : uint8_t {
   kTogether,
   kOneLate,
-  kSeedNeverThere,  // One node lists a nonexistent seed until it is restarted without it.
-  kDisturbed,  // Nodes crash during formation, and some lose their data directory.
+  kUnreachableSeed,  // One node lists a nonexistent seed until it is restarted without it.
+  kDisturbed,        // Nodes crash during formation, and some lose their data directory.
 };
 
 /// The parameters of one run, derived from its seed. Probabilities are in parts per million.
@@ -74,21 +74,21 @@ struct Plan {
   uint64_t think_us_max = 40'000;
 
   // The contention workloads, which run beside the default clients or alone.
-  std::vector<Contest> contests;
-  uint32_t contest_clients = 0;
-  uint64_t contest_think_us_max = 40'000;
-  bool contest_keeps_node = false;  // If true, a client uses one node until a request fails.
+  std::vector<Workload> workloads;
+  uint32_t workload_clients = 0;
+  uint64_t workload_think_us_max = 40'000;
+  bool workload_keeps_node = false;  // If true, a client uses one node until a request fails.
   /// The share of time in which clients send bursts of requests.
-  uint32_t contest_rush_percent = 100;
+  uint32_t burst_percent = 100;
   uint32_t jobs_max = 20;  // The approximate maximum length of a queue.
   /// The number of locations that each workload key passes through as its keyspace's colocation
   /// rule changes.
   uint32_t places = 1;
   uint32_t lock_ms_max = 1'000;
-  bool is_calmed = false;  // If true, there are no faults, so every request must succeed.
+  bool is_fault_free = false;  // If true, there are no faults, so every request must succeed.
 
-  Founding founding = Founding::kTogether;
-  uint64_t founding_spread_us = 50'000;  // The initial nodes start within this time.
+  Formation formation = Formation::kTogether;
+  uint64_t formation_spread_us = 50'000;  // The initial nodes start within this time.
 
   // Network.
   uint64_t delay_us = 300;
@@ -108,8 +108,7 @@ struct Plan {
   uint64_t sync_us_max = 3'000;
   /// The longest disk stall. One store in 200 stalls, as does one in 20 loads and node record
   /// writes.
-  uint64_t stall_us_max =
-      500'000;
+  uint64_t stall_us_max = 500'000;
 
   // Clocks, in ms.
   int64_t clock_skew_ms_max = 0;
@@ -125,20 +124,20 @@ struct Plan {
   uint64_t tombstone_grace_ms = 86'400'000;
 
   // The mean interval between faults of each kind. 0 disables the fault.
-  uint32_t cut_every_ms = 0;
+  uint32_t net_partition_every_ms = 0;
   uint32_t crash_every_ms = 0;
   uint32_t stop_every_ms = 0;  // clean shutdown
   uint32_t machine_crash_every_ms = 0;
-  uint32_t lossy_every_ms = 0;         // wiped or restored directory, damaged record
-  uint32_t disk_trouble_every_ms = 0;  // a device that is full or read-only for a while
+  uint32_t lossy_every_ms = 0;       // wiped or restored directory, damaged record
+  uint32_t disk_fault_every_ms = 0;  // a device that is full or read-only for a while
   uint32_t pause_every_ms = 0;
-  bool hangs = false;  // If true, one node freezes for 40 s. Only long runs do this.
-  uint32_t doubt_every_ms = 0;  // a connection reset between healthy nodes
+  bool hangs = false;                // If true, one node freezes for 40 s. Only long runs do this.
+  uint32_t link_reset_every_ms = 0;  // a connection reset between healthy nodes
   uint32_t flush_every_ms = 0;
-  size_t tree_bytes_max = 0;  // The memory limit for a node's Merkle trees.
-  uint32_t ring_change_every_ms = 0;    // nodes join, leave, are removed or replaced
-  uint32_t copies_change_every_ms = 0;  // a keyspace's N is set or cleared
-  uint32_t spare_nodes = 0;  // The number of extra nodes that may join.
+  size_t tree_bytes_max = 0;          // The memory limit for a node's Merkle trees.
+  uint32_t ring_change_every_ms = 0;  // nodes join, leave, are removed or replaced
+  uint32_t n_change_every_ms = 0;     // a keyspace's N is set or cleared
+  uint32_t spare_nodes = 0;           // The number of extra nodes that may join.
 
   static constexpr uint64_t kHangUs = 40'000'000;
   static constexpr uint32_t kSecondsToHang = 60;
@@ -146,9 +145,11 @@ struct Plan {
   uint64_t hint_ttl_ms = 10'800'000;
 
   /// Returns the number of keys that the default clients use. They precede the workload keys.
-  size_t common_keys() const { return contests.empty() ? keys.size() : contests.front().first_key; }
+  size_t common_keys() const {
+    return workloads.empty() ? keys.size() : workloads.front().first_key;
+  }
   /// Returns the number of a workload key after `place` key migrations.
-  uint32_t key_at_place(uint32_t key, uint32_t place) const {
+  uint32_t key_after_migrations(uint32_t key, uint32_t place) const {
     return key + place * static_cast<uint32_t>(keys.size() - common_keys()) / places;
   }
   uint8_t read_quorum(uint32_t key) const {
@@ -167,19 +168,19 @@ struct Plan {
     return read_quorum(key) + write_quorum(key) > replicas && 2 * write_quorum(key) > replicas;
   }
   /// Returns true if the run includes configuration changes, which need a majority of the members.
-  bool changes_document() const {
-    return ring_change_every_ms != 0 || copies_change_every_ms != 0 || places > 1;
+  bool changes_config() const {
+    return ring_change_every_ms != 0 || n_change_every_ms != 0 || places > 1;
   }
   /// Returns true if no node, connection or disk fails. The membership may still change.
   bool is_peaceful() const {
-    return cut_every_ms == 0 && crash_every_ms == 0 && stop_every_ms == 0 &&
+    return net_partition_every_ms == 0 && crash_every_ms == 0 && stop_every_ms == 0 &&
            machine_crash_every_ms == 0 && lossy_every_ms == 0 && pause_every_ms == 0 && !hangs &&
-           doubt_every_ms == 0 && store_failure_chance == 0 && store_refusal_chance == 0 &&
-           load_failure_chance == 0 && disk_trouble_every_ms == 0;
+           link_reset_every_ms == 0 && store_failure_chance == 0 && store_refusal_chance == 0 &&
+           load_failure_chance == 0 && disk_fault_every_ms == 0;
   }
   /// Returns the longest time that an atomic command may take without faults: two round trips, two
   /// stalled loads and two stalled stores.
-  uint64_t contest_answer_us_max() const {
+  uint64_t atomic_latency_us_max() const {
     return 4 * (delay_us + delay_spread_us + stall_us_max) + 2 * sync_us_max;
   }
   /// Returns true if requests have no reason to fail: there are no faults, and no frame is lost or
@@ -193,7 +194,7 @@ struct Plan {
 [[nodiscard]] Plan make_plan(uint64_t seed, uint32_t seconds);
 /// Adds contention workloads, which usually replace the default clients. Uses a separate random
 /// stream.
-void add_contests(Plan& plan, const std::vector<Contest::Kind>& kinds);
+void add_workloads(Plan& plan, const std::vector<Workload::Kind>& kinds);
 /// Makes nodes join, leave, be removed and be replaced during the run.
 void add_ring_changes(Plan& plan);
 [[nodiscard]] std::string describe(const Plan& plan);

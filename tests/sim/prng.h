@@ -31,7 +31,15 @@ class Prng {
 
 /// The purpose of a random number. Each purpose has its own stream, so adding a kind of fault does
 /// not change the other streams.
-enum class Chance : uint8_t { kWorld, kNetwork, kEngine, kThreads, kFaults, kOperator, kKeyspaces };
+enum class RandomPurpose : uint8_t {
+  kWorld,
+  kNetwork,
+  kEngine,
+  kThreads,
+  kFaults,
+  kOperator,
+  kKeyspaces
+};
 
 /// The random streams of one seed. Clients have separate generators.
 class Streams {
@@ -42,10 +50,10 @@ class Streams {
       stream = Prng(first.next());
     }
   }
-  Prng& of(Chance purpose) { return streams_[static_cast<size_t>(purpose)]; }
+  Prng& of(RandomPurpose purpose) { return streams_[static_cast<size_t>(purpose)]; }
 
  private:
-  std::array<Prng, static_cast<size_t>(Chance::kKeyspaces) + 1> streams_;
+  std::array<Prng, static_cast<size_t>(RandomPurpose::kKeyspaces) + 1> streams_;
 };
 
 }  // namespace kindred::sim

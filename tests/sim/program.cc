@@ -3,7 +3,7 @@
 #include <string>
 
 #include "replication/types/outcome_bytes.h"
-#include "tests/sim/contest_client.h"
+#include "tests/sim/workload_client.h"
 
 namespace kindred::sim {
 
@@ -42,8 +42,8 @@ ProgramRun::ProgramRun(SimNode& node, const Operation& request)
 KeyRef ProgramRun::full_key(const KeyRef& name) const {
   ShardHost& host = node_.shard_of_partition(partition_);
   const SimCluster& cluster = node_.cluster();
-  return host.key_at(
-      cluster.plan().key_at_place(cluster.key_index(name), place_by(host.shard().cluster())));
+  return host.key_at(cluster.plan().key_after_migrations(cluster.key_index(name),
+                                                         migrations_begun(host.shard().cluster())));
 }
 
 /// Like the server's procedures, a program rolls back unless its keys are known to have migrated.
@@ -51,7 +51,7 @@ bool ProgramRun::is_migrating(const KeyRef& name) const {
   const KeyRef key = full_key(name);
   const KeyLayout layout(node_.shard_of_partition(partition_).shard().cluster());
   return layout.moves(0, name.key) &&
-         !(layout.is_being_carried(0) &&
+         !(layout.is_being_migrated(0) &&
            (key.hash == routed_hash_ || node_.routing()->has_migrated(key)));
 }
 
@@ -90,7 +90,7 @@ Procedure::Status ProgramRun::resume(ProcedureKeys& keys, Outcome* outcome) {
     if (outcomes_.back().code != OutcomeCode::kOk) {
       node_.cluster().oracle().fail("a step of a procedure failed");
     }
-    if (step.may_retry && node_.cluster().prng(Chance::kThreads).one_in(2)) {
+    if (step.may_retry && node_.cluster().prng(RandomPurpose::kThreads).one_in(2)) {
       probes.add("procedure_retried");
       return Status::kRetry;
     }

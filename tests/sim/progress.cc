@@ -39,7 +39,7 @@ bool read_line(std::istream& stream, Progress* progress) {
 
 }  // namespace
 
-std::string take_up(const std::string& file, Progress* progress) {
+std::string load_progress(const std::string& file, Progress* progress) {
   std::ifstream stream(file);
   if (!stream) {
     return "";
@@ -57,14 +57,14 @@ std::string take_up(const std::string& file, Progress* progress) {
            std::to_string(found.seconds);
   }
   if (found.commit != progress->commit) {
-    return file + " was written by commit " + found.commit + ", but this build is " + progress->commit +
-           "; seeds are not comparable across commits";
+    return file + " was written by commit " + found.commit + ", but this build is " +
+           progress->commit + "; seeds are not comparable across commits";
   }
   *progress = std::move(found);
   return "";
 }
 
-bool write_down(const std::string& file, const Progress& progress) {
+bool save_progress(const std::string& file, const Progress& progress) {
   const std::string draft = file + ".new";
   {
     std::ofstream stream(draft);

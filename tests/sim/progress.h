@@ -21,9 +21,9 @@ struct Progress {
 /// Loads saved progress from `file`. A missing file means that the run has not begun. Returns an
 /// error message if the file is malformed or belongs to another run or commit, and otherwise an
 /// empty string.
-[[nodiscard]] std::string take_up(const std::string& file, Progress* progress);
+[[nodiscard]] std::string load_progress(const std::string& file, Progress* progress);
 
 /// Saves the progress by replacing `file` atomically.
-[[nodiscard]] bool write_down(const std::string& file, const Progress& progress);
+[[nodiscard]] bool save_progress(const std::string& file, const Progress& progress);
 
 }  // namespace kindred::sim

@@ -18,58 +18,58 @@ Keyspaces keyspaces_at(uint32_t place) {
 
 }  // namespace
 
-std::string key_at_place(std::string_view name, uint32_t place) {
-  ClusterDocument document;
+std::string key_after_migrations(std::string_view name, uint32_t place) {
+  ClusterConfig document;
   document.keyspaces = keyspaces_at(place);
   return KeyLayout(document, KeyPartitions()).full_key(0, name);
 }
 
-uint32_t place_by(const ClusterDocument& document) {
+uint32_t migrations_begun(const ClusterConfig& document) {
   return document.keyspaces == keyspaces_at(2) ? 2 : document.keyspaces == keyspaces_at(1) ? 1 : 0;
 }
 
 SimRouting::SimRouting(SimNode& node, NodeId self)
-    : node_(node), router_(*this), regrouper_(self, *this), up_{self} {
-  ask_now_and_then();
+    : node_(node), router_(*this), migration_driver_(self, *this), up_{self} {
+  schedule_migration();
 }
 
 uint64_t SimRouting::now_ms() const {
   return node_.local_time().mono_us / 1000;
 }
 
-void SimRouting::ask_now_and_then() {
+void SimRouting::schedule_migration() {
   SimCluster& cluster = node_.cluster();
-  node_.later(cluster.prng(Chance::kFaults).below(cluster.end_us() / 2), [this, &cluster] {
-    const uint32_t next = place_by(*document()) + 1;
+  node_.later(cluster.prng(RandomPurpose::kFaults).below(cluster.end_us() / 2), [this, &cluster] {
+    const uint32_t next = migrations_begun(*document()) + 1;
     if (cluster.is_healing() || next == cluster.plan().places) {
       return;
     }
-    regrouper_.begin(
+    migration_driver_.begin(
         keyspaces_at(next),
         [&cluster](std::string_view error) {
           cluster.probes().add(error.empty() ? "regrouped" : "regrouping_refused");
         },
         now_ms());
     keep_ticking();
-    ask_now_and_then();
+    schedule_migration();
   });
 }
 
 void SimRouting::keep_ticking() {
-  if (regrouper_.is_idle() || std::exchange(is_tick_due_, true)) {
+  if (migration_driver_.is_idle() || std::exchange(is_tick_due_, true)) {
     return;
   }
-  node_.later(Regrouper::kTickMs * 1000, [this] {
+  node_.later(MigrationDriver::kTickMs * 1000, [this] {
     is_tick_due_ = false;
     if (node_.is_serving()) {
       router_.go_on(now_ms());
-      regrouper_.tick(now_ms());
+      migration_driver_.tick(now_ms());
     }
     keep_ticking();
   });
 }
 
-void SimRouting::set_cluster(const std::shared_ptr<const ClusterDocument>& document) {
+void SimRouting::set_cluster(const std::shared_ptr<const ClusterConfig>& document) {
   router_.set_cluster(document);
   keep_ticking();
 }
@@ -83,13 +83,13 @@ void SimRouting::set_alive(NodeId member, bool is_up) {
 }
 
 void SimRouting::submit(ClientToken token, const Operation& operation) {
-  node_.cluster().probes().add("asked_while_regrouping", router_.is_regrouping() ? 1 : 0);
+  node_.cluster().probes().add("asked_while_regrouping", router_.is_migrating() ? 1 : 0);
   router_.submit(token, operation, now_ms() + node_.cluster().plan().request_timeout_ms);
 }
 
 bool SimRouting::takes_answer(ClientToken token, Outcome& outcome) {
   if (token >= kFirstRouterToken) {
-    router_.carrier().answered(token, std::move(outcome));
+    router_.migrator().answered(token, std::move(outcome));
     return true;
   }
   if (sent_.erase(token) != 0) {
@@ -115,7 +115,7 @@ void SimRouting::send(ClientToken token, const Operation& operation) {
 void SimRouting::send_scan(ClientToken token, const ScanRequest& request) {
   node_.ask_scan(token, request, [&node = node_, token](const ScanPage& page) {
     if (node.routing() != nullptr) {
-      node.routing()->router_.carrier().scanned(token, ScanPage(page));
+      node.routing()->router_.migrator().scanned(token, ScanPage(page));
     }
   });
 }
@@ -128,19 +128,19 @@ uint8_t SimRouting::write_quorum() {
   return node_.cluster().plan().quorum.write;
 }
 
-std::shared_ptr<const ClusterDocument> SimRouting::document() {
+std::shared_ptr<const ClusterConfig> SimRouting::document() {
   return node_.document();
 }
 
 NodeId SimRouting::driver_for(NodeId named) {
-  const auto is_in_reach = [this](NodeId node) {
+  const auto is_node_reachable = [this](NodeId node) {
     return up_.contains(node) && document()->find_member(node) != nullptr;
   };
-  const auto lowest = std::find_if(up_.begin(), up_.end(), is_in_reach);
-  return is_in_reach(named) || lowest == up_.end() ? named : *lowest;
+  const auto lowest = std::find_if(up_.begin(), up_.end(), is_node_reachable);
+  return is_node_reachable(named) || lowest == up_.end() ? named : *lowest;
 }
 
-void SimRouting::tell_state(uint64_t epoch, MembersState* state) const {
+void SimRouting::add_member_state(uint64_t epoch, MembersState* state) const {
   state->any_writes |= !router_.is_drained();
   for (ShardHost* host : node_.shards()) {
     state->any_behind |= host->document_epoch() < epoch;
@@ -156,18 +156,20 @@ void SimRouting::ask_members(uint64_t epoch, std::function<void(const MembersSta
   const auto state = std::make_shared<MembersState>(MembersState{node_.sees_all_up()});
   for (const Member& member : document()->members) {
     SimNode& asked = cluster.node(node_.number_at(member.peer_address));
-    cluster.queue().after(cluster.prng(Chance::kThreads).below(trip_us), [&asked, epoch, state] {
-      if (asked.is_ready() && asked.paused_until_us <= asked.local_time().mono_us) {
-        asked.routing()->tell_state(epoch, state.get());
-      } else {
-        state->all_answered = false;
-      }
-    });
+    cluster.queue().after(
+        cluster.prng(RandomPurpose::kThreads).below(trip_us), [&asked, epoch, state] {
+          if (asked.is_ready() && asked.paused_until_us <= asked.local_time().mono_us) {
+            asked.routing()->add_member_state(epoch, state.get());
+          } else {
+            state->all_answered = false;
+          }
+        });
   }
   node_.later(2 * trip_us, [state, then = std::move(done)] { then(*state); });
 }
 
-void SimRouting::edit_document(Edit edit, std::function<void(std::string_view, uint64_t)> done) {
+void SimRouting::edit_cluster_config(Edit edit,
+                                     std::function<void(std::string_view, uint64_t)> done) {
   node_.ask_edit(std::move(edit),
                  [&node = node_, then = std::move(done)](const std::string& error, uint64_t epoch) {
                    if (node.routing() != nullptr) {
@@ -176,11 +178,11 @@ void SimRouting::edit_document(Edit edit, std::function<void(std::string_view, u
                  });
 }
 
-void SimRouting::carry_all(std::function<void(bool ok, uint64_t keys)> done) {
-  router_.carrier().carry_all(std::move(done));
+void SimRouting::migrate_all(std::function<void(bool ok, uint64_t keys)> done) {
+  router_.migrator().migrate_all(std::move(done));
 }
 
-void SimRouting::tell_operator(std::string_view text) {
+void SimRouting::log_notice(std::string_view text) {
   node_.log(LogLevel::kNotice, text);
 }
 

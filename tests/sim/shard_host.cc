@@ -40,7 +40,7 @@ void ShardHost::repeat(uint32_t every_ms, void (ShardHost::*start)()) {
   if (every_us == 0) {
     return;
   }
-  node_.later(cluster_.prng(Chance::kEngine).between(every_us / 2, every_us * 2),
+  node_.later(cluster_.prng(RandomPurpose::kEngine).between(every_us / 2, every_us * 2),
               [this, every_ms, start] {
                 if (!cluster_.is_healing()) {
                   (this->*start)();
@@ -70,20 +70,20 @@ void ShardHost::end() {
     node_.later(Shard::kTickMs * 1000, [this] { tick(); });
   }
   const uint32_t before = filling_copies_;
-  filling_copies_ = shard_.copies().count(CopyState::kFilling);
+  filling_copies_ = shard_.copies().count(ReplicaState::kBootstrapping);
   if (before != filling_copies_) {
     node_.note_emptying(shard_.copies());
   }
   if ((before == 0) != (filling_copies_ == 0)) {
-    node_.copies_changed();
+    node_.replicas_changed();
   }
 }
 
-uint32_t ShardHost::place_of(const KeyRef& key) const {
+uint32_t ShardHost::disk_index_of(const KeyRef& key) const {
   if (key.is_internal()) {
-    return node_.disk().place_of_internal(key);
+    return node_.disk().disk_index_of_internal(key);
   }
-  return node_.disk().place_of(cluster_.key_index(key), key.hint_for);
+  return node_.disk().disk_index_of(cluster_.key_index(key), key.hint_for);
 }
 
 KeyRef ShardHost::key_at(uint32_t place) const {
@@ -101,8 +101,8 @@ void ShardHost::lost(uint32_t place, const State& lost, const State& shown) {
   end();
 }
 
-void ShardHost::set_cluster(const std::shared_ptr<const ClusterDocument>& document,
-                            CopyState fresh) {
+void ShardHost::set_cluster(const std::shared_ptr<const ClusterConfig>& document,
+                            ReplicaState fresh) {
   begin(Step{});
   shard_.set_cluster(document, fresh, node_.now());
   document_epoch_ = document->epoch;
@@ -163,13 +163,13 @@ void ShardHost::loaded(StoreToken token, uint32_t place) {
     step.id = token;
   }
   begin(step);
-  range_ghosts_ = step.entries;
+  range_metadata_ = step.entries;
   const KeyRef key = key_at(place);
   DiskKey& kept = node_.disk().at(place);
   State state;
   LoadStatus status = read_record(key, kept, &state);
   if (status == LoadStatus::kLoaded && !cluster_.is_healing() &&
-      cluster_.prng(Chance::kEngine).chance(cluster_.plan().load_failure_chance)) {
+      cluster_.prng(RandomPurpose::kEngine).chance(cluster_.plan().load_failure_chance)) {
     cluster_.probes().add("load_failed");
     status = LoadStatus::kFailed;
     state = State();
@@ -181,7 +181,7 @@ void ShardHost::loaded(StoreToken token, uint32_t place) {
   }
   cluster_.probes().add("load_pending");
   shard_.loaded(token, status, state, node_.now());
-  range_ghosts_.clear();
+  range_metadata_.clear();
   end();
 }
 
@@ -199,10 +199,10 @@ void ShardHost::set_alive(NodeId peer, bool is_up) {
   end();
 }
 
-void ShardHost::set_storage(StorageTrouble trouble) {
+void ShardHost::set_storage(StorageFault storage_fault) {
   begin(Step{});
-  shard_.set_storage(trouble);
-  is_storage_failing_ = trouble != StorageTrouble::kNone;
+  shard_.set_storage(storage_fault);
+  is_storage_failing_ = storage_fault != StorageFault::kNone;
   end();
 }
 
@@ -236,9 +236,9 @@ bool ShardHost::decode(const KeyRef& key, std::string_view record, State* state)
 }
 
 LoadStatus ShardHost::try_load(const KeyRef& key, State* state) {
-  DiskKey& kept = node_.disk().at(place_of(key));
+  DiskKey& kept = node_.disk().at(disk_index_of(key));
   if (!cluster_.is_healing() &&
-      cluster_.prng(Chance::kEngine).chance(cluster_.plan().load_pending_chance)) {
+      cluster_.prng(RandomPurpose::kEngine).chance(cluster_.plan().load_pending_chance)) {
     return LoadStatus::kPending;
   }
   return read_record(key, kept, state);
@@ -251,7 +251,7 @@ LoadStatus ShardHost::read_record(const KeyRef& key, const DiskKey& kept, State*
     if (bytes.empty()) {
       return LoadStatus::kCorrupt;
     }
-    const uint64_t bit = cluster_.prng(Chance::kEngine).below(bytes.size() * 8);
+    const uint64_t bit = cluster_.prng(RandomPurpose::kEngine).below(bytes.size() * 8);
     bytes[bit / 8] = static_cast<char>(bytes[bit / 8] ^ (1 << bit % 8));
     if (decode_record(key, bytes, state)) {
       cluster_.oracle().fail("a flipped bit in a record was not detected");
@@ -268,28 +268,28 @@ void ShardHost::load(const KeyRef& key, StoreToken token) {
   const uint32_t index = cluster_.key_index(key);
   Step& waiting = loading_[token];
   waiting = step_;
-  waiting.entries = range_ghosts_;
+  waiting.entries = range_metadata_;
   if (key.hint_for != 0) {
     waiting.gathered = held(index);
     waiting.gathered_key = index;
   }
   waiting.brought = join(waiting.brought, read_by_step(index));
-  for (const auto& [entry_key, met] : range_ghosts_) {
+  for (const auto& [entry_key, seen_writes] : range_metadata_) {
     if (entry_key == index) {
-      waiting.brought = join(waiting.brought, met);
+      waiting.brought = join(waiting.brought, seen_writes);
     }
   }
   // The node may be delivering a hint to itself, and that hint may be gone before the load ends.
   for (uint32_t place = 0; place < node_.disk().size(); ++place) {
     if (node_.disk().key_of(place) == index && node_.disk().target_of(place) != 0) {
-      waiting.brought = join(waiting.brought, node_.disk().at(place).visible.met);
+      waiting.brought = join(waiting.brought, node_.disk().at(place).visible.seen_writes);
     }
   }
   const uint64_t stall_us = cluster_.plan().stall_us_max * 4 / 5;
-  const uint64_t delay_us = cluster_.prng(Chance::kEngine).one_in(20)
-                                ? cluster_.prng(Chance::kEngine).between(10'000, stall_us)
-                                : cluster_.prng(Chance::kEngine).between(50, 5'000);
-  node_.later(delay_us, [this, token, place = place_of(key)] { loaded(token, place); });
+  const uint64_t delay_us = cluster_.prng(RandomPurpose::kEngine).one_in(20)
+                                ? cluster_.prng(RandomPurpose::kEngine).between(10'000, stall_us)
+                                : cluster_.prng(RandomPurpose::kEngine).between(50, 5'000);
+  node_.later(delay_us, [this, token, place = disk_index_of(key)] { loaded(token, place); });
 }
 
 StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durability durability,
@@ -298,23 +298,24 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
     return store_internal(key, record, durability, token);
   }
   const uint32_t index = cluster_.key_index(key);
-  const uint32_t disk_place = place_of(key);
+  const uint32_t disk_place = disk_index_of(key);
   const bool is_hint = key.hint_for != 0;
   DiskKey& kept = node_.disk().at(disk_place);
   if (!cluster_.is_healing() &&
-      cluster_.prng(Chance::kEngine).chance(cluster_.plan().store_refusal_chance)) {
+      cluster_.prng(RandomPurpose::kEngine).chance(cluster_.plan().store_refusal_chance)) {
     cluster_.probes().add("store_refused");
     return StoreStatus::kFailed;
   }
-  if (node_.disk_trouble() != StorageTrouble::kNone) {
+  if (node_.disk_fault() != StorageFault::kNone) {
     cluster_.probes().add("store_in_trouble");
     const bool waits = durability != Durability::kMemory || !kept.pending.empty();
-    if (!waits || cluster_.plan().stores_in_groups || cluster_.prng(Chance::kEngine).one_in(2)) {
+    if (!waits || cluster_.plan().stores_in_groups ||
+        cluster_.prng(RandomPurpose::kEngine).one_in(2)) {
       node_.note_refused_write();
       return StoreStatus::kFailed;
     }
   }
-  KeptRecord next;
+  DiskRecord next;
   next.bytes.assign(record);
   State state;
   if (!decode_record(key, next.bytes, &state)) {
@@ -329,34 +330,35 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
     cause.modify = asked.kind == OpKind::kModify ? write : kNone;
   }
   cause.restamped_dot = restamped_dot(write);
-  cause.met = join(join(held(index), step_.brought), read_by_step(index));
+  cause.seen_writes = join(join(held(index), step_.brought), read_by_step(index));
   if (const auto reverted = reverted_.find(index);
       write != kNone && reverted != reverted_.end() &&
       cluster_.oracle().write(write).invoked_us <= reverted->second.began_us) {
-    cause.met = join(cause.met, reverted->second.met);
+    cause.seen_writes = join(cause.seen_writes, reverted->second.seen_writes);
   }
   if (is_hint && TableId::kind_of(token) == IdKind::kReplica) {
     // The hint may hold a record that this node sent earlier.
-    cause.met = join(cause.met, sent_of_key_[index]);
+    cause.seen_writes = join(cause.seen_writes, sent_of_key_[index]);
   }
-  for (const auto& [entry_key, met] : range_ghosts_) {
+  for (const auto& [entry_key, seen_writes] : range_metadata_) {
     if (entry_key == index) {
-      cause.met = join(cause.met, met);
+      cause.seen_writes = join(cause.seen_writes, seen_writes);
     }
   }
   if (TableId::kind_of(token) == IdKind::kCatchUp) {
-    cause.met = join(cause.met, snapshots_met_[token]);
+    cause.seen_writes = join(cause.seen_writes, catch_up_received_[token]);
   } else if (TableId::kind_of(token) == IdKind::kLogApply) {
-    cause.met = cluster_.oracle().with_covered(index, cause.met, logged_met_[index], state.context);
+    cause.seen_writes = cluster_.oracle().with_covered(index, cause.seen_writes,
+                                                       logged_writes_[index], state.context);
   }
   cause.shown_before = shown(index, is_hint);
   const ActorId actor =
       is_hint ? shard_.hints().actor(key) : shard_.copies().at(key.partition).actor;
-  next.met = cluster_.oracle().stored(index, state, actor, cause);
-  loadable_met_[index] = join(loadable_met_[index], next.met);
+  next.seen_writes = cluster_.oracle().stored(index, state, actor, cause);
+  loadable_writes_[index] = join(loadable_writes_[index], next.seen_writes);
   next.shown = cluster_.oracle().shown(index, state);
   if (is_hint) {
-    gather(index, next.met);
+    gather(index, next.seen_writes);
   }
   note_dot(write, index, state, actor);
   if (cluster_.trace().on()) {
@@ -372,15 +374,15 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
     line += " (for " + std::to_string(static_cast<int>(TableId::kind_of(token))) + ")";
     cluster_.trace().add(cluster_.queue().now_us(), line);
   }
-  const Copy& copy = shard_.copies().at(key.partition);
-  if (state.never_written() && !is_hint && copy.state == CopyState::kWhole) {
+  const LocalReplica& copy = shard_.copies().at(key.partition);
+  if (state.never_written() && !is_hint && copy.state == ReplicaState::kBootstrapped) {
     State gone;
     (void)decode_record(key, kept.visible.bytes, &gone);
-    cluster_.oracle().reaped(index, gone, kept.visible.met, cluster_.queue().now_us());
+    cluster_.oracle().reaped(index, gone, kept.visible.seen_writes, cluster_.queue().now_us());
   }
   // An erased replica or hint forgets the writes that it had seen.
   const bool forgets = state.never_written() && (is_hint || copy.empties_to != 0);
-  kept.visible = forgets ? KeptRecord{} : std::move(next);
+  kept.visible = forgets ? DiskRecord{} : std::move(next);
   return keep(disk_place, durability, token);
 }
 
@@ -388,7 +390,7 @@ StoreStatus ShardHost::store(const KeyRef& key, std::string_view record, Durabil
 StoreStatus ShardHost::amend(const KeyRef& key, const CollectionChange& change,
                              Durability durability, StoreToken token) {
   cluster_.probes().add("collection_amended");
-  const std::string bytes = node_.disk().at(place_of(key)).visible.bytes;
+  const std::string bytes = node_.disk().at(disk_index_of(key)).visible.bytes;
   State state;
   if (!decode_record(key, bytes, &state)) {
     cluster_.oracle().fail("a record that can't be read is amended");
@@ -401,22 +403,22 @@ StoreStatus ShardHost::amend(const KeyRef& key, const CollectionChange& change,
 /// Stores an internal record, such as a log record or a reap round mark.
 StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record,
                                       Durability durability, StoreToken token) {
-  const uint32_t place = place_of(key);
+  const uint32_t place = disk_index_of(key);
   if (!cluster_.is_healing() &&
-      cluster_.prng(Chance::kEngine).chance(cluster_.plan().store_refusal_chance)) {
+      cluster_.prng(RandomPurpose::kEngine).chance(cluster_.plan().store_refusal_chance)) {
     return StoreStatus::kFailed;
   }
-  if (node_.disk_trouble() != StorageTrouble::kNone) {
+  if (node_.disk_fault() != StorageFault::kNone) {
     node_.note_refused_write();
     return StoreStatus::kFailed;
   }
-  KeptRecord& kept = node_.disk().at(place).visible;
-  kept = KeptRecord{std::string(record), nullptr, nullptr};
+  DiskRecord& kept = node_.disk().at(place).visible;
+  kept = DiskRecord{std::string(record), nullptr, nullptr};
   State state;
   if (key.hint_for == kLogRecords && !record.empty() && decode(key, record, &state)) {
     const LogRecord logged = decode_log_record(state).value();
     kept.entry = logged.entry;
-    kept.effects = logged.entry ? note_entry(*logged.entry) : KeysMet();
+    kept.effects = logged.entry ? note_entry(*logged.entry) : SeenWritesByKey();
     if (cluster_.trace().on()) {
       trace("logs p" + std::to_string(key.partition) +
             " term=" + std::to_string(logged.promise.term) +
@@ -438,14 +440,14 @@ void ShardHost::count_existing(uint32_t place, const State& state) {
 /// Writes the visible record at this index to the engine's log.
 StoreStatus ShardHost::keep(uint32_t disk_place, Durability durability, StoreToken token) {
   const Plan& plan = cluster_.plan();
-  Prng& prng = cluster_.prng(Chance::kEngine);
+  Prng& prng = cluster_.prng(RandomPurpose::kEngine);
   DiskKey& kept = node_.disk().at(disk_place);
   if (plan.durability == Durability::kMemory) {
     return StoreStatus::kDone;
   }
   const bool waits = durability != Durability::kMemory || !kept.pending.empty();
-  const bool is_in_trouble = node_.disk_trouble() != StorageTrouble::kNone;
-  if (!waits || (durability == Durability::kLogged && kept.pending.empty() && !is_in_trouble &&
+  const bool is_in_fault = node_.disk_fault() != StorageFault::kNone;
+  if (!waits || (durability == Durability::kLogged && kept.pending.empty() && !is_in_fault &&
                  !plan.stores_in_groups && prng.one_in(2))) {
     node_.disk().log(disk_place, kept.visible);
     return StoreStatus::kDone;
@@ -458,13 +460,13 @@ StoreStatus ShardHost::keep(uint32_t disk_place, Durability durability, StoreTok
 }
 
 bool ShardHost::is_storing(const KeyRef& key) {
-  return !node_.disk().at(place_of(key)).pending.empty();
+  return !node_.disk().at(disk_index_of(key)).pending.empty();
 }
 
 void ShardHost::read_range(const FetchRange& range, StoreToken token) {
   FetchRange kept = range;
   kept.after_key = {};
-  node_.later(cluster_.prng(Chance::kEngine).between(50, 3'000),
+  node_.later(cluster_.prng(RandomPurpose::kEngine).between(50, 3'000),
               [this, kept, after = std::string(range.after_key), token] {
                 FetchRange asked = kept;
                 asked.after_key = after;
@@ -495,7 +497,7 @@ void ShardHost::range_read(const FetchRange& range, StoreToken token) {
   }
   std::sort(found.begin(), found.end());
   const size_t limit =
-      std::min<size_t>(range.entries_max, cluster_.prng(Chance::kEngine).between(1, 3));
+      std::min<size_t>(range.entries_max, cluster_.prng(RandomPurpose::kEngine).between(1, 3));
   const bool done = found.size() <= limit;
   found.resize(std::min(found.size(), limit));
   std::vector<std::string> records;
@@ -504,7 +506,7 @@ void ShardHost::range_read(const FetchRange& range, StoreToken token) {
     records.push_back(node_.disk().at(index).visible.bytes);
     if (node_.disk().at(index).is_damaged) {
       std::string& bytes = records.back();
-      const uint64_t bit = cluster_.prng(Chance::kEngine).below(bytes.size() * 8);
+      const uint64_t bit = cluster_.prng(RandomPurpose::kEngine).below(bytes.size() * 8);
       bytes[bit / 8] = static_cast<char>(bytes[bit / 8] ^ (1 << bit % 8));
     }
   }
@@ -514,27 +516,27 @@ void ShardHost::range_read(const FetchRange& range, StoreToken token) {
   const uint64_t seed = cluster_.plan().seed;
   for (RangeEntry& entry : entries) {
     if (range.takes_outlines && sibling_count(entry.record) > 2 + seed % 7) {
-      entry.record = kRecordLeftOut;
+      entry.record = kRecordOmitted;
     }
   }
   begin(Step{});
-  const bool ok = cluster_.is_healing() || !cluster_.prng(Chance::kEngine).chance(20'000);
+  const bool ok = cluster_.is_healing() || !cluster_.prng(RandomPurpose::kEngine).chance(20'000);
   shard_.range_read(token, ok, ok ? entries : std::vector<RangeEntry>{}, done, node_.now());
   end();
 }
 
 void ShardHost::quarantine(const KeyRef& key) {
-  const uint32_t index = place_of(key);
+  const uint32_t index = disk_index_of(key);
   cluster_.probes().add("quarantine");
   DiskKey& kept = node_.disk().at(index);
   kept.is_damaged = false;
-  kept.visible = KeptRecord{};
+  kept.visible = DiskRecord{};
   node_.count_is_exact = false;
   if (cluster_.plan().durability != Durability::kMemory) {
     // The round mark and the removal are written in one batch.
-    node_.disk().log_now(place_of(KeyRef::round_mark(key.partition, partitions_)));
+    node_.disk().log_now(disk_index_of(KeyRef::round_mark(key.partition, partitions_)));
   }
-  node_.disk().log(index, KeptRecord{});
+  node_.disk().log(index, DiskRecord{});
   if (cluster_.trace().on()) {
     cluster_.trace().add(
         cluster_.queue().now_us(),
@@ -542,12 +544,12 @@ void ShardHost::quarantine(const KeyRef& key) {
   }
 }
 
-void ShardHost::document_wanted(NodeId holder) {
-  node_.want_document(holder);
+void ShardHost::request_cluster_config(NodeId holder) {
+  node_.fetch_config_from(holder);
 }
 
-void ShardHost::copies_changed() {
-  node_.tell_progress(index_);
+void ShardHost::replicas_changed() {
+  node_.report_transfer_progress(index_);
 }
 
 bool ShardHost::resolve(std::string_view resolver, const KeyRef& key,
@@ -567,7 +569,7 @@ uint64_t ShardHost::random() {
 
 void ShardHost::reply(ClientToken token, Outcome&& outcome) {
   const CausalContext shown = outcome.state.context;
-  node_.answer(token, std::move(outcome), [&](uint32_t key) { return answer_met(key, shown); });
+  node_.answer(token, std::move(outcome), [&](uint32_t key) { return seen_by_answer(key, shown); });
 }
 
 /// The simulator never requests a repair, because anti-entropy cycles do the same work.

@@ -27,7 +27,7 @@ class ShardHost final : public ShardPorts {
   uint8_t index() const { return index_; }
 
   Shard& shard() { return shard_; }
-  void set_cluster(const std::shared_ptr<const ClusterDocument>& document, CopyState fresh);
+  void set_cluster(const std::shared_ptr<const ClusterConfig>& document, ReplicaState fresh);
   /// Returns the epoch of the shard's current configuration.
   uint64_t document_epoch() const { return document_epoch_; }
   /// Returns the number of replicas that were bootstrapping after the last step.
@@ -39,10 +39,10 @@ class ShardHost final : public ShardPorts {
   void await(const Await& wait);
   void wake_procedure(uint16_t partition);
   void submit_scan(ClientToken token, const ScanRequest& request);
-  void receive(NodeId from, const Message& message, const Ghost& ghost);
+  void receive(NodeId from, const Message& message, const OracleMetadata& metadata);
   void loaded(StoreToken token, uint32_t place);
   void lost(uint32_t place, const State& lost, const State& shown);
-  void note_reverted(uint32_t key, const Knowledge& met);
+  void note_reverted(uint32_t key, const SeenWrites& seen_writes);
   void stored(StoreToken token, bool ok);
   void range_read(const FetchRange& range, StoreToken token);
   void set_alive(NodeId peer, bool is_up);
@@ -50,7 +50,7 @@ class ShardHost final : public ShardPorts {
   const KeyPartitions& partitions() const { return partitions_; }
   /// Returns the key of the record at a disk index.
   KeyRef key_at(uint32_t place) const;
-  void set_storage(StorageTrouble trouble);
+  void set_storage(StorageFault storage_fault);
   void tick();
   /// Reports a record that was found on the disk at startup.
   void count_existing(uint32_t place, const State& state);
@@ -79,8 +79,8 @@ class ShardHost final : public ShardPorts {
   void reply_repair(RepairToken token, const RepairReport& report) override;
   void wake(MessageId wait) override;
   std::unique_ptr<Procedure> make_procedure(const Operation& operation) override;
-  void document_wanted(NodeId holder) override;
-  void copies_changed() override;
+  void request_cluster_config(NodeId holder) override;
+  void replicas_changed() override;
   bool resolve(std::string_view resolver, const KeyRef& key,
                std::span<const std::string_view> values, std::string* resolved) override;
   uint64_t random() override;
@@ -91,40 +91,40 @@ class ShardHost final : public ShardPorts {
   StoreStatus store_internal(const KeyRef& key, std::string_view record, Durability durability,
                              StoreToken token);
   StoreStatus keep(uint32_t disk_place, Durability durability, StoreToken token);
-  using KeysMet = std::vector<std::pair<uint32_t, Knowledge>>;
+  using SeenWritesByKey = std::vector<std::pair<uint32_t, SeenWrites>>;
   /// The cause of the current step.
   struct Step {
     uint64_t id = 0;  // The id of the coordinator's operation, if known.
     uint32_t write = kNone;
-    Knowledge brought;
-    Knowledge answer;  // The writes seen by the answer to a forwarded request.
-    Knowledge gathered;  // The writes of `gathered_key` seen in hints, which may be gone by now.
+    SeenWrites brought;
+    SeenWrites answer;    // The writes seen by the answer to a forwarded request.
+    SeenWrites gathered;  // The writes of `gathered_key` seen in hints, which may be gone by now.
     uint32_t gathered_key = kNone;
     bool is_answer = false;
     uint32_t key = kNone;
-    KeysMet entries;  // The writes that arrived with each key of a multi-key message.
+    SeenWritesByKey entries;  // The writes that arrived with each key of a multi-key message.
   };
-  struct PassedIn {
+  struct IncomingForward {
     uint32_t key = 0;
     uint32_t write = kNone;
   };
   struct Reading {
     uint32_t key = 0;
-    Knowledge met;
+    SeenWrites seen_writes;
     uint64_t began_us = 0;  // When the read began or the store was reverted.
   };
   void begin(Step step);
   void end();
-  static Knowledge met_of(const Reading& reading, uint32_t key);
-  Knowledge held(uint32_t key) const;
-  Knowledge shown(uint32_t key, bool by_hints) const;
-  void gather(uint32_t key, const Knowledge& met);
-  uint32_t place_of(const KeyRef& key) const;
-  Knowledge read_by_step(uint32_t key) const;
-  Knowledge answer_met(uint32_t key, const CausalContext& shown);
-  Ghost ghost_of(NodeId to, const Message& message);
-  Knowledge note_effect(uint32_t key, const KeyEffect& effect, bool is_prepared);
-  KeysMet note_entry(const LogEntry& entry);
+  static SeenWrites seen_by_read(const Reading& reading, uint32_t key);
+  SeenWrites held(uint32_t key) const;
+  SeenWrites shown(uint32_t key, bool by_hints) const;
+  void gather(uint32_t key, const SeenWrites& seen_writes);
+  uint32_t disk_index_of(const KeyRef& key) const;
+  SeenWrites read_by_step(uint32_t key) const;
+  SeenWrites seen_by_answer(uint32_t key, const CausalContext& shown);
+  OracleMetadata metadata_of(NodeId to, const Message& message);
+  SeenWrites note_effect(uint32_t key, const KeyEffect& effect, bool is_prepared);
+  SeenWritesByKey note_entry(const LogEntry& entry);
   void note_entries(const Message& message);
   void trace(const std::string& text);
   uint32_t write_of(uint64_t id);
@@ -147,23 +147,25 @@ class ShardHost final : public ShardPorts {
   std::deque<uint64_t> reading_order_;
   std::unordered_map<uint64_t, Step> loading_;  // The steps that wait for a load, by token.
   /// The writes sent with each operation's record.
-  std::unordered_map<uint64_t, Knowledge> sent_met_;
+  std::unordered_map<uint64_t, SeenWrites> sent_writes_;
   /// The writes that were visible before a failed store, by key.
   std::unordered_map<uint32_t, Reading> reverted_;
-  std::unordered_map<uint32_t, Knowledge> sent_of_key_;  // The union of `sent_met_` for each key.
+  std::unordered_map<uint32_t, SeenWrites>
+      sent_of_key_;                                  // The union of `sent_writes_` for each key.
   std::unordered_map<ClientToken, uint32_t> asked_;  // The write number of each client request.
   /// Requests forwarded to this shard, by sender and operation id.
-  std::map<std::pair<NodeId, uint64_t>, PassedIn> passed_in_;
+  std::map<std::pair<NodeId, uint64_t>, IncomingForward> incoming_forwards_;
   std::unordered_map<uint32_t, uint32_t> first_dot_;  // The first dot of each SET.
-  std::unordered_map<uint64_t, Knowledge> snapshots_met_;  // The writes received in each catch-up.
+  std::unordered_map<uint64_t, SeenWrites>
+      catch_up_received_;  // The writes received in each catch-up.
   /// The writes sent for each catch-up of another node.
-  std::map<std::pair<NodeId, uint64_t>, Knowledge> snapshots_told_;
-  std::unordered_map<uint32_t, Knowledge> logged_met_;  // The writes in log entries, by key.
+  std::map<std::pair<NodeId, uint64_t>, SeenWrites> catch_up_sent_;
+  std::unordered_map<uint32_t, SeenWrites> logged_writes_;  // The writes in log entries, by key.
   /// All writes that were stored or fetched, by key.
-  std::unordered_map<uint32_t, Knowledge> loadable_met_;
+  std::unordered_map<uint32_t, SeenWrites> loadable_writes_;
   /// The writes seen by reads at leaders, by key.
-  std::unordered_map<uint32_t, Knowledge> leaders_met_;
-  KeysMet range_ghosts_;  // The writes that accompany the reply being received.
+  std::unordered_map<uint32_t, SeenWrites> leader_read_writes_;
+  SeenWritesByKey range_metadata_;  // The writes that accompany the reply being received.
   /// The key of each incoming fetch, by requester and id.
   std::map<std::pair<NodeId, uint64_t>, uint32_t> fetched_;
 };

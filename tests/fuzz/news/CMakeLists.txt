@@ -1,1 +1,1 @@
-kindred_fuzzer(news_fuzzer SOURCES news_fuzzer.cc DEPENDS kindred_news)
+kindred_fuzzer(news_fuzzer SOURCES notifications_fuzzer.cc DEPENDS kindred_notifications)

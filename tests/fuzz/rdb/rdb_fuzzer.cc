@@ -35,7 +35,7 @@ void check_payload(std::string_view value) {
   end_payload(10, &payload);
   require(is_payload(payload));
   Contents read;
-  if (decode_payload(payload, kLimits, &read) != Flaw::kNone) {
+  if (decode_payload(payload, kLimits, &read) != DecodeError::kNone) {
     return;
   }
   const std::string_view contents = contents_of(read);
@@ -45,7 +45,7 @@ void check_payload(std::string_view value) {
   }
   const std::string written = encode_payload(read.type, contents);
   Contents again;
-  require(decode_payload(written, kLimits, &again) == Flaw::kNone);
+  require(decode_payload(written, kLimits, &again) == DecodeError::kNone);
   require(again.type == read.type && contents_of(again) == contents);
 }
 

@@ -11,7 +11,7 @@
 #include "protocol/record/key.h"
 #include "protocol/record/node_file.h"
 #include "protocol/record/record.h"
-#include "protocol/record/saved_copy.h"
+#include "protocol/record/saved_replica.h"
 #include "protocol/record/state_bytes.h"
 #include "replication/atomic/log_record.h"
 
@@ -70,7 +70,7 @@ void check_stored_key(std::string_view stored) {
 void check_cluster(std::string_view fields) {
   constexpr uint16_t kPresent = 5;
   constexpr uint16_t kOldestWritten = 4;
-  ClusterDocument cluster;
+  ClusterConfig cluster;
   for (uint16_t version = 1; version <= kPresent; ++version) {
     std::string bytes("KINDREDC");
     ByteWriter writer(&bytes);
@@ -99,15 +99,15 @@ void check_saved_copy(std::string_view fields) {
   writer.u16(9);
   writer.raw(fields);
   writer.u64(hash64(bytes));
-  SavedCopy copy;
-  if (decode_saved_copy(bytes, 7, 9, &copy)) {
+  SavedReplica copy;
+  if (decode_saved_replica(bytes, 7, 9, &copy)) {
     std::string again;
-    encode_saved_copy(7, 9, copy, &again);
+    encode_saved_replica(7, 9, copy, &again);
     require(again == bytes);
   }
-  require(!decode_saved_copy(bytes, 8, 9, &copy) && !decode_saved_copy(bytes, 7, 8, &copy));
-  SaveMark mark;
-  require(!decode_save_mark(fields, &mark) || fields.size() == 29);
+  require(!decode_saved_replica(bytes, 8, 9, &copy) && !decode_saved_replica(bytes, 7, 8, &copy));
+  ShutdownMarker mark;
+  require(!decode_shutdown_marker(fields, &mark) || fields.size() == 29);
 }
 
 }  // namespace

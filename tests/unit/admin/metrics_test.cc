@@ -100,7 +100,7 @@ TEST(Metrics, CoverEveryNumericInfoField) {
     told.insert(metric.info);
   }
   std::set<std::string> fields;
-  for (const std::string& line : lines_of(info_text(NodeFigures(), {}))) {
+  for (const std::string& line : lines_of(info_text(NodeMetrics(), {}))) {
     const size_t colon = line.find(':');
     const std::string value = colon == std::string::npos ? "" : line.substr(colon + 1);
     const bool is_number = !value.empty() && value.size() < 16 &&
@@ -118,19 +118,19 @@ TEST(Metrics, CoverEveryNumericInfoField) {
 }
 
 TEST(Metrics, AreOneFamilyEach) {
-  NodeFigures figures;
-  figures.version = "1.2.3";
-  figures.node_name = "a\"b\\c\nd";
-  figures.clock_offset_ms = -250;
-  auto& get = figures.sum.sessions.of(CommandId::kGet);
+  NodeMetrics metrics_snapshot;
+  metrics_snapshot.version = "1.2.3";
+  metrics_snapshot.node_name = "a\"b\\c\nd";
+  metrics_snapshot.clock_offset_ms = -250;
+  auto& get = metrics_snapshot.sum.sessions.of(CommandId::kGet);
   get.calls = 3;
   get.failed = 1;
   for (const uint64_t us : {1, 5, 20'000'000}) {
     get.latency.note(us);
   }
-  figures.sum.sessions.count_error("NOQUORUM read");
-  figures.sum.by_siblings = {7, 0, 0, 2, 0, 0, 0};
-  const std::string text = metrics_text(figures);
+  metrics_snapshot.sum.sessions.count_error("NOQUORUM read");
+  metrics_snapshot.sum.by_siblings = {7, 0, 0, 2, 0, 0, 0};
+  const std::string text = metrics_text(metrics_snapshot);
   for (const std::string_view line :
        {"kindred_node_info{version=\"1.2.3\",node=\"a\\\"b\\\\c\\nd\",engine=\"\",durability=\"\"} "
         "1",

@@ -103,8 +103,8 @@ TEST_F(AdminRoutes, WantAUserWhoMayRunTheCommand) {
 }
 
 TEST(AdminPages, MapParseErrorsToStatusCodes) {
-  EXPECT_EQ(refuse_bytes(HttpRequestParser::Progress::kTooLarge).status, 431);
-  EXPECT_EQ(refuse_bytes(HttpRequestParser::Progress::kMalformed).status, 400);
+  EXPECT_EQ(bad_request_response(HttpRequestParser::Progress::kTooLarge).status, 431);
+  EXPECT_EQ(bad_request_response(HttpRequestParser::Progress::kMalformed).status, 400);
 }
 
 TEST(AdminPages, ReadinessSaysWhyNot) {

@@ -131,7 +131,7 @@ TEST(ContextOfPut, LeavesOutDotsThatTheCoordinatorKnows) {
   State state = state_of_actors(2);
   ClientContext given;
   given.covered.add_dot({101, 1});  // known at the coordinator
-  given.covered.add_dot({77, 9});  // not yet seen by the coordinator
+  given.covered.add_dot({77, 9});   // not yet seen by the coordinator
   apply_put(state, given, {300, 2}, nullptr);
   const ClientContext context = context_of_put(given, state, {300, 2});
   EXPECT_FALSE(context.covered.covers({101, 1}));

@@ -26,9 +26,9 @@ struct Event {
 
 /// The events that a replica knows about.
 struct Learnt {
-  Events met = 0;  // events received in full
+  Events met = 0;      // events received in full
   Events vouched = 0;  // events received, or covered by a client's read context
-  Events named = 0;  // events listed as single dots in a client's write context
+  Events named = 0;    // events listed as single dots in a client's write context
   Events floors = 0;   // register events whose dots count as floor
 
   Events all() const { return met | vouched | named; }

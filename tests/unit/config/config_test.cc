@@ -69,9 +69,10 @@ TEST(ConfigText, KeyspacesAreReadAndShownInTheSameWords) {
   using Pairs = std::vector<std::pair<std::string, std::string>>;
   EXPECT_EQ(matching_directives(config, {"keyspace"}),
             (Pairs{{"keyspace", "cart:* registers off resolver union, session:* r 1 ttl 60000"}}));
-  EXPECT_EQ(error_of_text("keyspace a*b"),
-            "k.conf, line 1: directive 'keyspace' is invalid: the pattern has a '*' that is not its "
-            "last character");
+  EXPECT_EQ(
+      error_of_text("keyspace a*b"),
+      "k.conf, line 1: directive 'keyspace' is invalid: the pattern has a '*' that is not its "
+      "last character");
   EXPECT_EQ(error_of_text("keyspace a\nkeyspace a r 1"),
             "k.conf, line 2: directive 'keyspace' names 'a' twice");
 }

@@ -38,7 +38,7 @@ class LoadedShard {
     }
   }
   uint64_t spent(BackgroundWork work) const {
-    return budget.figures().spent_bytes[static_cast<size_t>(work)];
+    return budget.metrics_snapshot().spent_bytes[static_cast<size_t>(work)];
   }
   uint64_t spent_in(uint64_t seconds, BackgroundWork work) {
     const uint64_t before = spent(work);
@@ -69,11 +69,12 @@ TEST(Latencies, PercentilesAreWithinAnEighth) {
 TEST(Budget, GrowsToItsLimitWhileLatencyIsLow) {
   LoadedShard run;
   run.wanted = {BackgroundWork::kHints};
-  EXPECT_LT(run.budget.figures().bytes_per_s, kMax);
+  EXPECT_LT(run.budget.metrics_snapshot().bytes_per_s, kMax);
   run.go(2);
-  EXPECT_LT(run.budget.figures().bytes_per_s, kMax / 8) << "careful until it knows what is usual";
+  EXPECT_LT(run.budget.metrics_snapshot().bytes_per_s, kMax / 8)
+      << "careful until it knows what is usual";
   run.go(10);
-  EXPECT_EQ(run.budget.figures().bytes_per_s, kMax);
+  EXPECT_EQ(run.budget.metrics_snapshot().bytes_per_s, kMax);
   const uint64_t spent = run.spent_in(10, BackgroundWork::kHints);
   EXPECT_LE(spent, 11 * kMax);
   EXPECT_GE(spent, 9 * kMax);
@@ -84,7 +85,7 @@ TEST(Budget, GrowsFastWhenIdle) {
   run.requests_per_tick = 0;
   run.wanted = {BackgroundWork::kTransfers};
   run.go(2);
-  EXPECT_EQ(run.budget.figures().bytes_per_s, kMax);
+  EXPECT_EQ(run.budget.metrics_snapshot().bytes_per_s, kMax);
 }
 
 TEST(Budget, IsSharedEquallyByActiveTasks) {
@@ -111,12 +112,12 @@ TEST(Budget, HalvesWhileRequestsAreSlowDownToAFloorThatIsAlwaysLeft) {
   run.go(1);
   run.request_us = [] { return uint64_t{3000}; };
   run.go(2);
-  EXPECT_GE(run.budget.figures().slowdowns, 3U);
-  EXPECT_LE(run.budget.figures().bytes_per_s, kMax / 8);
-  EXPECT_LT(run.budget.figures().target_us, 600U);
+  EXPECT_GE(run.budget.metrics_snapshot().slowdowns, 3U);
+  EXPECT_LE(run.budget.metrics_snapshot().bytes_per_s, kMax / 8);
+  EXPECT_LT(run.budget.metrics_snapshot().target_us, 600U);
   run.go(1);
-  EXPECT_EQ(run.budget.figures().bytes_per_s, BackgroundBudget::kFloorBytesPerS);
-  EXPECT_EQ(run.budget.figures().p99_us / 1000, 3U);
+  EXPECT_EQ(run.budget.metrics_snapshot().bytes_per_s, BackgroundBudget::kFloorBytesPerS);
+  EXPECT_EQ(run.budget.metrics_snapshot().p99_us / 1000, 3U);
   EXPECT_GE(run.spent_in(1, BackgroundWork::kExchanges), BackgroundBudget::kFloorBytesPerS / 2);
 }
 
@@ -126,8 +127,8 @@ TEST(Budget, RaisesItsTargetIfThrottlingDoesNotHelp) {
   run.wanted = {BackgroundWork::kExchanges};
   run.request_us = [] { return uint64_t{3000}; };  // regardless of background work
   run.go(60);
-  EXPECT_EQ(run.budget.figures().bytes_per_s, kMax);
-  EXPECT_GE(run.budget.figures().target_us, 3000U);
+  EXPECT_EQ(run.budget.metrics_snapshot().bytes_per_s, kMax);
+  EXPECT_GE(run.budget.metrics_snapshot().target_us, 3000U);
 }
 
 // Background work on peers can keep latency high for a while, even at the minimum local rate.
@@ -138,29 +139,29 @@ TEST(Budget, RaisesItsTargetSlowly) {
   run.go(1);
   run.request_us = [] { return uint64_t{3000}; };
   run.go(8);
-  EXPECT_EQ(run.budget.figures().bytes_per_s, BackgroundBudget::kFloorBytesPerS);
-  EXPECT_LT(run.budget.figures().target_us, 900U);
+  EXPECT_EQ(run.budget.metrics_snapshot().bytes_per_s, BackgroundBudget::kFloorBytesPerS);
+  EXPECT_LT(run.budget.metrics_snapshot().target_us, 900U);
 }
 
 TEST(Budget, StallHasLimitedEffectOnTheTarget) {
   LoadedShard run;
   run.go(4);
-  const uint64_t before = run.budget.figures().target_us;
+  const uint64_t before = run.budget.metrics_snapshot().target_us;
   run.request_us = [] { return uint64_t{50'000}; };
   run.budget.tick(run.now_us);
   run.go(1);
-  EXPECT_GT(run.budget.figures().target_us, before);
-  EXPECT_LT(run.budget.figures().target_us, 2 * before);
+  EXPECT_GT(run.budget.metrics_snapshot().target_us, before);
+  EXPECT_LT(run.budget.metrics_snapshot().target_us, 2 * before);
 }
 
 TEST(Budget, DoesNotThrottleWithoutBackgroundWork) {
   LoadedShard run;
   run.go(2);
-  const uint64_t rate = run.budget.figures().bytes_per_s;
+  const uint64_t rate = run.budget.metrics_snapshot().bytes_per_s;
   run.request_us = [] { return uint64_t{9000}; };
   run.go(10);
-  EXPECT_GE(run.budget.figures().bytes_per_s, rate);
-  EXPECT_EQ(run.budget.figures().slowdowns, 0U);
+  EXPECT_GE(run.budget.metrics_snapshot().bytes_per_s, rate);
+  EXPECT_EQ(run.budget.metrics_snapshot().slowdowns, 0U);
 }
 
 TEST(Budget, ConvergesOnASustainableRate) {
@@ -169,7 +170,7 @@ TEST(Budget, ConvergesOnASustainableRate) {
   // 32 MB a second make requests twice as slow.
   run.request_us = [&run] {
     const bool works = !run.wanted.empty();
-    const auto rate = works ? static_cast<double>(run.budget.figures().bytes_per_s) : 0;
+    const auto rate = works ? static_cast<double>(run.budget.metrics_snapshot().bytes_per_s) : 0;
     return static_cast<uint64_t>(kBaseUs * (1 + rate / (32 << 20)));
   };
   run.go(5);
@@ -191,11 +192,11 @@ TEST(Budget, UsesTheConfiguredTarget) {
   run.wanted = {BackgroundWork::kHints};
   run.request_us = [] { return uint64_t{8000}; };
   run.go(10);
-  EXPECT_EQ(run.budget.figures().bytes_per_s, kMax);
-  EXPECT_EQ(run.budget.figures().target_us, 10'000U);
+  EXPECT_EQ(run.budget.metrics_snapshot().bytes_per_s, kMax);
+  EXPECT_EQ(run.budget.metrics_snapshot().target_us, 10'000U);
   run.request_us = [] { return uint64_t{12'000}; };
   run.go(10);
-  EXPECT_EQ(run.budget.figures().bytes_per_s, BackgroundBudget::kFloorBytesPerS);
+  EXPECT_EQ(run.budget.metrics_snapshot().bytes_per_s, BackgroundBudget::kFloorBytesPerS);
 }
 
 TEST(Budget, TakesNewLimitsAtOnce) {
@@ -205,7 +206,7 @@ TEST(Budget, TakesNewLimitsAtOnce) {
   BudgetLimits limits;
   limits.bytes_per_s_max = 4096;  // less than the floor
   run.budget.set_limits(limits);
-  EXPECT_EQ(run.budget.figures().bytes_per_s, 4096U);
+  EXPECT_EQ(run.budget.metrics_snapshot().bytes_per_s, 4096U);
   run.go(1);
   EXPECT_LE(run.spent_in(100, BackgroundWork::kSweeps), 101 * 4096U + kPage);
 }
@@ -232,9 +233,9 @@ TEST(Budget, IgnoresSparseLatencySamples) {
     run.budget.note_request(90'000);  // one a second, slow
     run.go(1);
   }
-  EXPECT_EQ(run.budget.figures().slowdowns, 0U);
-  EXPECT_EQ(run.budget.figures().target_us, 0U);
-  EXPECT_EQ(run.budget.figures().bytes_per_s, kMax);
+  EXPECT_EQ(run.budget.metrics_snapshot().slowdowns, 0U);
+  EXPECT_EQ(run.budget.metrics_snapshot().target_us, 0U);
+  EXPECT_EQ(run.budget.metrics_snapshot().bytes_per_s, kMax);
 }
 
 }  // namespace

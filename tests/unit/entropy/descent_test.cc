@@ -19,7 +19,7 @@ struct Result {
   uint64_t nodes_asked = 0;
   uint64_t keys_listed = 0;  // of both sides
   size_t rounds = 0;
-  bool went_straight = false;
+  bool assumed_all_differ = false;
 };
 
 uint64_t keys_in(const Copy& copy, const KeySpan& span) {
@@ -29,9 +29,9 @@ uint64_t keys_in(const Copy& copy, const KeySpan& span) {
 
 Result descend(const Copy& mine, const Copy& theirs) {
   Result result;
-  Descent descent;
-  while (const NodesQuestion* question = descent.next(mine.tree())) {
-    EXPECT_LE(question->nodes.size(), Descent::kNodesMax);
+  MerkleDescent descent;
+  while (const TreeNodesQuery* question = descent.next(mine.tree())) {
+    EXPECT_LE(question->nodes.size(), MerkleDescent::kNodesMax);
     EXPECT_TRUE(std::is_sorted(question->nodes.begin(), question->nodes.end()));
     ++result.rounds;
     std::vector<uint64_t> hashes;
@@ -46,7 +46,7 @@ Result descend(const Copy& mine, const Copy& theirs) {
     result.keys_listed += keys_in(mine, *span) + keys_in(theirs, *span);
   }
   result.nodes_asked = descent.nodes_asked();
-  result.went_straight = descent.went_straight();
+  result.assumed_all_differ = descent.assumed_all_differ();
   return result;
 }
 
@@ -86,7 +86,7 @@ void differ(Copy& a, Copy& b, uint64_t keys, uint64_t differing, std::mt19937_64
   }
 }
 
-TEST(Descent, EqualReplicasCostOneNode) {
+TEST(MerkleDescent, EqualReplicasCostOneNode) {
   std::mt19937_64 random(1);
   Copy a;
   Copy b;
@@ -98,7 +98,7 @@ TEST(Descent, EqualReplicasCostOneNode) {
   EXPECT_EQ(result.nodes_asked, 1U);
 }
 
-TEST(Descent, FindsAllDifferencesOfTreesOfAnyDepth) {
+TEST(MerkleDescent, FindsAllDifferencesOfTreesOfAnyDepth) {
   for (uint64_t prng_seed = 1; prng_seed <= 300; ++prng_seed) {
     std::mt19937_64 random(prng_seed);
     Copy a;
@@ -110,7 +110,7 @@ TEST(Descent, FindsAllDifferencesOfTreesOfAnyDepth) {
   }
 }
 
-TEST(Descent, CostsInProportionToWhatDiffers) {
+TEST(MerkleDescent, CostsInProportionToWhatDiffers) {
   std::mt19937_64 random(7);
   for (uint64_t differing : {1U, 10U, 100U}) {
     Copy a;
@@ -124,11 +124,11 @@ TEST(Descent, CostsInProportionToWhatDiffers) {
     // A leaf holds about 8 keys per replica.
     EXPECT_LE(result.nodes_asked, 1 + 64 + differing * 40) << differing;
     EXPECT_LE(result.keys_listed, differing * 60) << differing;
-    EXPECT_FALSE(result.went_straight);
+    EXPECT_FALSE(result.assumed_all_differ);
   }
 }
 
-TEST(Descent, ListsKeysDirectlyIfMostDiffer) {
+TEST(MerkleDescent, ListsKeysDirectlyIfMostDiffer) {
   std::mt19937_64 random(8);
   Copy a;
   Copy b;
@@ -137,11 +137,11 @@ TEST(Descent, ListsKeysDirectlyIfMostDiffer) {
   b.fit();
   const Result result = descend(a, b);
   expect_all_found(a, b, result);
-  EXPECT_TRUE(result.went_straight);
+  EXPECT_TRUE(result.assumed_all_differ);
   EXPECT_LE(result.nodes_asked, 2000U);  // of 16384 leaves
 }
 
-TEST(Descent, StopsAtTheRootForAnEmptyReplica) {
+TEST(MerkleDescent, StopsAtTheRootForAnEmptyReplica) {
   std::mt19937_64 random(9);
   Copy a;
   Copy b;
@@ -156,7 +156,7 @@ TEST(Descent, StopsAtTheRootForAnEmptyReplica) {
   }
 }
 
-TEST(Descent, ListsSmallReplicasImmediately) {
+TEST(MerkleDescent, ListsSmallReplicasImmediately) {
   std::mt19937_64 random(10);
   Copy a;
   Copy b;
@@ -166,11 +166,11 @@ TEST(Descent, ListsSmallReplicasImmediately) {
   EXPECT_EQ(result.rounds, 1U);
 }
 
-TEST(Descent, RejectsInvalidReplies) {
+TEST(MerkleDescent, RejectsInvalidReplies) {
   Copy a;
   a.write({kSlots.first, 1}, 1);
   const uint64_t hash = 5;
-  Descent descent;
+  MerkleDescent descent;
   const std::vector<uint64_t> one{hash};
   const std::vector<uint64_t> two{hash, hash};
   EXPECT_FALSE(descent.answer(a.tree(), {6, 1, one})) << "nothing was asked";

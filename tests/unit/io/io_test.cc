@@ -22,7 +22,7 @@ class End final : public TcpHandler {
     is_connected = true;
     on_change_(*this);
   }
-  std::span<char> read_room() override { return room_; }
+  std::span<char> read_buffer() override { return room_; }
   void received(size_t bytes) override {
     read.append(room_, bytes);
     on_change_(*this);
@@ -32,11 +32,11 @@ class End final : public TcpHandler {
     on_change_(*this);
   }
   bool input_ended() override {
-    has_input_ended = goes_on_without_input;
+    has_input_ended = handle_input_end;
     if (has_input_ended) {
       on_change_(*this);
     }
-    return goes_on_without_input;
+    return handle_input_end;
   }
   void closed(std::string_view reason) override {
     close_reason = reason;
@@ -64,7 +64,7 @@ class End final : public TcpHandler {
   std::string close_reason;
   bool is_connected = false;
   bool is_closed = false;
-  bool goes_on_without_input = false;
+  bool handle_input_end = false;
   bool has_input_ended = false;
 
  private:
@@ -198,7 +198,7 @@ TEST_F(TcpTest, AStoppedReaderHearsNothingUntilItStartsAgain) {
 
 TEST_F(TcpTest, HalfClosedConnectionStillReceives) {
   listen([&](End& end) {
-    end.goes_on_without_input = true;
+    end.handle_input_end = true;
     if (end.has_input_ended && !std::exchange(said_, true)) {
       EXPECT_EQ(end.read, "question");
       end.connection->start_reading();  // This has no effect after end of input.
@@ -227,10 +227,10 @@ TEST_F(TcpTest, HalfClosedConnectionStillReceives) {
 
 TEST_F(TcpTest, AnInputThatHasEndedWakesTheLoopNoMore) {
   int turns = 0;
-  const TurnEnd counter(loop_, [&] { ++turns; });
+  const IterationHook counter(loop_, [&] { ++turns; });
   later_.emplace(loop_, [&] { loop_.stop(); });
   listen([&](End& end) {
-    end.goes_on_without_input = true;
+    end.handle_input_end = true;
     if (end.has_input_ended) {
       turns = 0;
       later_->start(50);
@@ -248,7 +248,7 @@ TEST_F(TcpTest, AnInputThatHasEndedWakesTheLoopNoMore) {
 
 TEST_F(TcpTest, SendDetectsThatAHalfClosedPeerIsGone) {
   listen([&](End& end) {
-    end.goes_on_without_input = true;
+    end.handle_input_end = true;
     if (end.has_input_ended && !said_) {
       said_ = true;
       client_->connection.reset();
@@ -297,7 +297,7 @@ TEST_F(TcpTest, AnAddressInUseIsAnError) {
 TEST(Loop, EndOfIterationHookRunsAfterTimers) {
   Loop loop;
   std::string order;
-  TurnEnd end(loop, [&] { order += 'e'; });
+  IterationHook end(loop, [&] { order += 'e'; });
   Timer timer(loop, [&] {
     order += 't';
     loop.stop();

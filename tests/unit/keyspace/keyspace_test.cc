@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "replication/keyspace/key_partitions.h"
-#include "replication/keyspace/keyspace_words.h"
+#include "replication/keyspace/keyspace_parser.h"
 
 namespace kindred {
 namespace {
@@ -147,8 +147,9 @@ TEST(KeyspaceWordsTest, ReportsParseErrors) {
   EXPECT_EQ(refusal({"a", "ttl", "0"}),
             "ttl must be a number of milliseconds, at least 1, not '0'");
   EXPECT_EQ(refusal({"a", "ttl"}), "'ttl' needs a value");
-  EXPECT_EQ(refusal({"a", "color", "red"}),
-            "'color' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together");
+  EXPECT_EQ(
+      refusal({"a", "color", "red"}),
+      "'color' is not a keyspace option; use one of n, r, w, registers, resolver, ttl, together");
 }
 
 TEST(KeyspaceWordsTest, ANumberOfReplicasBoundsTheQuorums) {
@@ -168,11 +169,11 @@ Keyspace with_copies(std::string pattern, uint8_t copies) {
 
 TEST(KeyspaceTable, NarrowerPatternsInheritN) {
   const Keyspaces table = {with_copies("a*", 2), with_copies("ab", 5), with_copies("ab*", 0)};
-  EXPECT_EQ(copies_wanted(table, "ab", 3), 5U);
-  EXPECT_EQ(copies_wanted(table, "ab*", 3), 2U);
-  EXPECT_EQ(copies_wanted(table, "abc", 3), 2U);
-  EXPECT_EQ(copies_wanted(table, "b*", 3), 3U);
-  EXPECT_EQ(copies_wanted(table, "*", 3), 3U) << "not all of its keys begin with a";
+  EXPECT_EQ(replication_factor_for(table, "ab", 3), 5U);
+  EXPECT_EQ(replication_factor_for(table, "ab*", 3), 2U);
+  EXPECT_EQ(replication_factor_for(table, "abc", 3), 2U);
+  EXPECT_EQ(replication_factor_for(table, "b*", 3), 3U);
+  EXPECT_EQ(replication_factor_for(table, "*", 3), 3U) << "not all of its keys begin with a";
 }
 
 TEST(KeyPartitions, KeyBelongsToTheMostSpecificLayer) {
@@ -191,10 +192,10 @@ TEST(KeyPartitions, KeyBelongsToTheMostSpecificLayer) {
 
 TEST(KeyPartitions, FindsTheEnclosingLayer) {
   const std::vector<std::string> layers = {"a*", "abc*", "ab"};
-  EXPECT_EQ(layer_around(layers, "b*"), 0U);
-  EXPECT_EQ(layer_around(layers, "ab*"), 1U) << "neither the narrower one nor one key's";
-  EXPECT_EQ(layer_around(layers, "abcd"), 2U);
-  EXPECT_EQ(layer_around(layers, "*"), 0U);
+  EXPECT_EQ(enclosing_layer(layers, "b*"), 0U);
+  EXPECT_EQ(enclosing_layer(layers, "ab*"), 1U) << "neither the narrower one nor one key's";
+  EXPECT_EQ(enclosing_layer(layers, "abcd"), 2U);
+  EXPECT_EQ(enclosing_layer(layers, "*"), 0U);
 }
 
 }  // namespace

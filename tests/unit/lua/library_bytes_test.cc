@@ -9,9 +9,9 @@
 namespace kindred {
 namespace {
 
-LibraryNews some_news() {
-  std::string flaw;
-  const std::shared_ptr<Library> library = make_library("#!lua name=lib\ncode", &flaw);
+LibraryUpdate some_notifications() {
+  std::string defect;
+  const std::shared_ptr<Library> library = make_library("#!lua name=lib\ncode", &defect);
   LibraryFunction function;
   function.name = "f";
   function.flags.are_given = true;
@@ -20,21 +20,21 @@ LibraryNews some_news() {
   function.name = "g";
   function.description = "";
   library->functions.push_back(function);
-  LibraryNews news;
-  news.flushed = {7, 8};
-  news.entries["lib"] = {{9, 10}, false, library};
-  news.entries["gone"] = {{11, 12}, true, nullptr};
-  news.entries["told"] = {{13, 14}, false, nullptr};
-  return news;
+  LibraryUpdate notifications;
+  notifications.flushed = {7, 8};
+  notifications.entries["lib"] = {{9, 10}, false, library};
+  notifications.entries["gone"] = {{11, 12}, true, nullptr};
+  notifications.entries["told"] = {{13, 14}, false, nullptr};
+  return notifications;
 }
 
 TEST(LibraryBytes, RoundTrip) {
-  const LibraryNews news = some_news();
-  LibraryNews read;
-  ASSERT_TRUE(decode_libraries(encode_libraries(news), &read));
-  EXPECT_EQ(read.flushed, news.flushed);
+  const LibraryUpdate notifications = some_notifications();
+  LibraryUpdate read;
+  ASSERT_TRUE(decode_libraries(encode_libraries(notifications), &read));
+  EXPECT_EQ(read.flushed, notifications.flushed);
   ASSERT_EQ(read.entries.size(), 3U);
-  EXPECT_EQ(read.entries["gone"].stamp, news.entries.at("gone").stamp);
+  EXPECT_EQ(read.entries["gone"].stamp, notifications.entries.at("gone").stamp);
   EXPECT_TRUE(read.entries["gone"].is_deleted);
   EXPECT_FALSE(read.entries["told"].is_deleted);
   const Library& library = *read.entries["lib"].library;
@@ -47,9 +47,9 @@ TEST(LibraryBytes, RoundTrip) {
 }
 
 TEST(LibraryBytes, DamagedOnesAreRefused) {
-  const std::string bytes = encode_libraries(some_news());
-  const std::string file = encode_libraries_file(some_news());
-  LibraryNews read;
+  const std::string bytes = encode_libraries(some_notifications());
+  const std::string file = encode_libraries_file(some_notifications());
+  LibraryUpdate read;
   EXPECT_TRUE(decode_libraries_file(file, &read));
   for (size_t size = 0; size < file.size(); ++size) {
     EXPECT_FALSE(decode_libraries(bytes.substr(0, std::min(size, bytes.size() - 1)), &read));

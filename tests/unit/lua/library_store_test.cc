@@ -62,7 +62,7 @@ TEST(LibraryStore, RepeatingAnotherNodesChangeSucceeds) {
   const auto loaded = library("a", {"f"});
   LibraryStore first;
   LibraryStore second;
-  second.hear(first.add({loaded}, Policy::kAppend, {10, 1}).news);
+  second.hear(first.add({loaded}, Policy::kAppend, {10, 1}).notifications);
   EXPECT_TRUE(second.has_from_others(*loaded, 2));
   EXPECT_TRUE(second.add({loaded}, Policy::kAppend, {11, 2}).is_done());
   EXPECT_EQ(first.add({loaded}, Policy::kAppend, {11, 1}).library, "a") << "by itself";
@@ -75,7 +75,8 @@ TEST(LibraryStore, RepeatingAnotherNodesChangeSucceeds) {
 TEST(LibraryStore, WhatIsDeletedDoesNotComeBack) {
   LibraryStore store;
   LibraryStore away;
-  away.hear(store.add({library("a", {"f"}), library("b", {"g"})}, Policy::kAppend, {10, 1}).news);
+  away.hear(store.add({library("a", {"f"}), library("b", {"g"})}, Policy::kAppend, {10, 1})
+                .notifications);
   EXPECT_TRUE(store.remove("a", {5, 1}));  // by a clock that was set back
   EXPECT_FALSE(store.remove("a", {5, 1}));
   EXPECT_FALSE(store.hear(away.all()).has_changed);
@@ -121,7 +122,7 @@ TEST(LibraryStore, AllNodesConverge) {
   const auto below = [&](unsigned end) { return static_cast<unsigned>(random() % end); };
   for (int round = 0; round < 300; ++round) {
     std::vector<LibraryStore> nodes(3);
-    std::vector<LibraryNews> told;
+    std::vector<LibraryUpdate> told;
     for (int step = 0; step < 12; ++step) {
       const uint64_t node = below(3);
       const LibraryStamp now{100 + below(5), node};
@@ -130,9 +131,10 @@ TEST(LibraryStore, AllNodesConverge) {
           std::string(1, static_cast<char>('f' + below(4)))};
       const unsigned what = below(10);
       if (what < 6) {
-        told.push_back(nodes[node].add({library(name, functions)}, Policy::kReplace, now).news);
+        told.push_back(
+            nodes[node].add({library(name, functions)}, Policy::kReplace, now).notifications);
       } else if (what < 8) {
-        told.push_back(nodes[node].remove(name, now).value_or(LibraryNews{}));
+        told.push_back(nodes[node].remove(name, now).value_or(LibraryUpdate{}));
       } else if (what == 8) {
         told.push_back(nodes[node].flush(now));
       }
@@ -180,7 +182,7 @@ TEST(LibraryStore, SizeLimitCoversAllRetainedData) {
 TEST(LibraryStore, TheDigestShowsEveryChangeThatWasMissed) {
   LibraryStore store;
   LibraryStore away;
-  away.hear(store.add({library("a", {"f"})}, Policy::kAppend, {10, 1}).news);
+  away.hear(store.add({library("a", {"f"})}, Policy::kAppend, {10, 1}).notifications);
   EXPECT_EQ(store.digest(), away.digest());
   EXPECT_TRUE(store.add({library("a", {"g"})}, Policy::kReplace, {11, 1}).is_done());
   EXPECT_NE(store.digest(), away.digest());

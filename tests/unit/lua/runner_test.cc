@@ -122,7 +122,7 @@ TEST_F(RunnerTest, EndlessScriptYieldsAndCanBeAborted) {
   const Script script = compiled("while true do pcall(function() while true do end end) end");
   runner_->start(script, {}, {}, 1);
   for (int i = 0; i < 5; ++i) {
-    ASSERT_EQ(runner_->resume(), Pause::kTurn);
+    ASSERT_EQ(runner_->resume(), Pause::kTimeSliceOver);
   }
   runner_->abort("enough");
   ASSERT_EQ(runner_->resume(), Pause::kEnd);
@@ -146,7 +146,7 @@ TEST_F(RunnerTest, ErrorHandlerCannotPreventAbort) {
   const Script script =
       compiled("xpcall(function() while true do end end, function() while true do end end)");
   runner_->start(script, {}, {}, 1);
-  ASSERT_EQ(runner_->resume(), Pause::kTurn);
+  ASSERT_EQ(runner_->resume(), Pause::kTimeSliceOver);
   runner_->abort("enough");
   ASSERT_EQ(runner_->resume(), Pause::kEnd);
   EXPECT_EQ(run("return {xpcall(function(x) error('a', 0) end, function(e) return e .. 'b' end)}"),
@@ -158,7 +158,7 @@ TEST_F(RunnerTest, AbortedScriptReturnsTheAbortError) {
   const Script script = compiled(
       "coroutine.resume(coroutine.create(function() while true do end end)) return 'stored'");
   runner_->start(script, {}, {}, 1);
-  ASSERT_EQ(runner_->resume(), Pause::kTurn);
+  ASSERT_EQ(runner_->resume(), Pause::kTimeSliceOver);
   runner_->abort("enough");
   ASSERT_EQ(runner_->resume(), Pause::kEnd);
   ReplyWriter reply;
@@ -225,7 +225,7 @@ TEST_F(RunnerTest, APatternThatTakesForEverPausesAndCanBeEnded) {
     const Script script = compiled("local p = ('a-'):rep(12) .. 'b' return ('a'):rep(200):" + call);
     runner_->start(script, {}, {}, 1);
     for (int turn = 0; turn < 3; ++turn) {
-      EXPECT_EQ(runner_->resume(), Pause::kTurn) << call;
+      EXPECT_EQ(runner_->resume(), Pause::kTimeSliceOver) << call;
     }
     runner_->abort("enough");
     EXPECT_EQ(runner_->resume(), Pause::kEnd);

@@ -54,7 +54,7 @@ TEST(ScriptStore, LoadFailsWhenFull) {
 
 void tell_all(ScriptStore& from, ScriptStore& to) {
   const ScriptStore::Kept kept = from.kept();
-  to.hear_flush(kept.flushed_ms);
+  to.merge_flush(kept.flushed_ms);
   for (const ScriptStore::Stamped& one : kept.scripts) {
     to.hear(one);
   }

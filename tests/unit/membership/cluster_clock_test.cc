@@ -11,18 +11,18 @@ namespace kindred::membership_test {
 namespace {
 
 std::vector<ClockReading> readings(const std::vector<int64_t>& differences_ms,
-                                   int64_t unsure_ms = 0) {
+                                   int64_t uncertainty_ms = 0) {
   std::vector<ClockReading> all;
   all.reserve(differences_ms.size());
   for (const int64_t difference_ms : differences_ms) {
-    all.push_back({difference_ms, unsure_ms});
+    all.push_back({difference_ms, uncertainty_ms});
   }
   return all;
 }
 
-uint32_t error_ms_of(const std::vector<int64_t>& differences_ms, int64_t unsure_ms = 0) {
+uint32_t error_ms_of(const std::vector<int64_t>& differences_ms, int64_t uncertainty_ms = 0) {
   ClusterClock clock;
-  clock.end_beat(readings(differences_ms, unsure_ms), differences_ms.size() + 1);
+  clock.end_heartbeat(readings(differences_ms, uncertainty_ms), differences_ms.size() + 1);
   return clock.error_ms();
 }
 
@@ -40,27 +40,27 @@ TEST(ClusterClock, ErrorBoundCoversAnyMajoritysMedian) {
 }
 
 TEST(ClusterClock, SlowAnswersAreNoError) {
-  EXPECT_EQ(error_ms_of({-90, -80, 70, 60}, /*unsure_ms=*/100), 0U);
+  EXPECT_EQ(error_ms_of({-90, -80, 70, 60}, /*uncertainty_ms=*/100), 0U);
 }
 
 TEST(ClusterClock, ErrorBoundDecaysAtTheSlewRate) {
   ClusterClock clock;
-  clock.end_beat(readings({0, 0}), 3);
-  clock.end_beat(readings({2'000, 2'000}), 3);
+  clock.end_heartbeat(readings({0, 0}), 3);
+  clock.end_heartbeat(readings({2'000, 2'000}), 3);
   EXPECT_EQ(clock.error_ms(), 2'000U) << "it has jumped";
-  clock.end_beat({}, 3);
+  clock.end_heartbeat({}, 3);
   EXPECT_EQ(clock.error_ms(), 2'000U) << "nothing is known";
-  clock.end_beat(readings({2'000, 2'000}), 3);
+  clock.end_heartbeat(readings({2'000, 2'000}), 3);
   EXPECT_EQ(clock.error_ms(), 2'000 - ClusterClock::kSlewMsMax);
 }
 
 TEST(ClusterClock, JumpsOnceThenSlews) {
   ClusterClock clock;
   const auto first = readings({900, 1'000});
-  EXPECT_TRUE(clock.end_beat(first, 3));
+  EXPECT_TRUE(clock.end_heartbeat(first, 3));
   EXPECT_EQ(clock.offset_ms(), 900);
   const auto second = readings({1'000, 1'000});
-  EXPECT_TRUE(clock.end_beat(second, 3));
+  EXPECT_TRUE(clock.end_heartbeat(second, 3));
   EXPECT_EQ(clock.offset_ms(), 905);
   EXPECT_EQ(clock.setting().cluster_ms({0, 10'000}), 10'905u);
 }
@@ -70,12 +70,12 @@ TEST(ClusterClock, StandsStillWithoutAMajorityOfAtLeastThree) {
   clock.restore(40);
   const auto one = readings({900});
   const auto two = readings({900, 900});
-  EXPECT_FALSE(clock.end_beat({}, 1));
-  EXPECT_FALSE(clock.end_beat(one, 2));
-  EXPECT_FALSE(clock.end_beat(one, 3));
-  EXPECT_FALSE(clock.end_beat(two, 6));
+  EXPECT_FALSE(clock.end_heartbeat({}, 1));
+  EXPECT_FALSE(clock.end_heartbeat(one, 2));
+  EXPECT_FALSE(clock.end_heartbeat(one, 3));
+  EXPECT_FALSE(clock.end_heartbeat(two, 6));
   EXPECT_EQ(clock.offset_ms(), 40);
-  EXPECT_TRUE(clock.end_beat(two, 5));
+  EXPECT_TRUE(clock.end_heartbeat(two, 5));
   EXPECT_EQ(clock.offset_ms(), 900);
 }
 
@@ -148,17 +148,17 @@ TEST_F(WrongClock, AllFollowOnceMostClocksWereSet) {
 TEST(ClusterClock, OnePeerCorrectsItAfterSuspend) {
   ClusterClock clock;
   const auto others = readings({0, 0});
-  clock.end_beat(others, 3);
+  clock.end_heartbeat(others, 3);
   clock.follow({0, 10'000}, 3);
   clock.follow({0, 90'000}, 3);
-  clock.end_beat(std::span(others).first(1), 3);
+  clock.end_heartbeat(std::span(others).first(1), 3);
   EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 90'000u);
 }
 
 TEST(ClusterClock, UsesTheWallClockWithFewerThanThreeMembers) {
   ClusterClock clock;
   const auto others = readings({0, 0});
-  clock.end_beat(others, 3);
+  clock.end_heartbeat(others, 3);
   clock.follow({0, 10'000}, 3);
   EXPECT_EQ(clock.setting().cluster_ms({0, 90'000}), 10'000u);
   clock.follow({0, 10'000}, 2);
@@ -222,7 +222,7 @@ TEST_F(KnowsTime, WithoutOneWhoseLinkIsRefused) {
 TEST_F(KnowsTime, AtTheEndOfARoundWithoutOneThatHangs) {
   form(4);
   world_.hang(3, true);
-  EXPECT_LE(ms_until_known(), Membership::kBeatUs / 1000 + 10);
+  EXPECT_LE(ms_until_known(), Membership::kHeartbeatUs / 1000 + 10);
   EXPECT_LE(std::abs(error_ms()), 5);
 }
 

@@ -29,8 +29,8 @@ TEST(MembershipCodec, EveryMessageRoundTrips) {
     const auto decoded = decode_membership(bytes_of(message));
     ASSERT_TRUE(decoded.has_value()) << message.index();
     ASSERT_EQ(decoded->index(), message.index());
-    if (const auto* offer = std::get_if<DocumentOffer>(&message)) {
-      const auto& other = std::get<DocumentOffer>(*decoded);
+    if (const auto* offer = std::get_if<ConfigOffer>(&message)) {
+      const auto& other = std::get<ConfigOffer>(*decoded);
       EXPECT_EQ(other.sender, offer->sender);
       EXPECT_EQ(*other.document, *offer->document);
     } else if (const auto* hello = std::get_if<Hello>(&message)) {
@@ -184,8 +184,8 @@ TEST(NodeRecordCodec, RoundTrips) {
     EXPECT_EQ(decoded.name, record.name);
     EXPECT_EQ(decoded.promised_to, record.promised_to);
     EXPECT_EQ(decoded.clock_offset_ms, record.clock_offset_ms);
-    EXPECT_EQ(decoded.copies_filling, record.copies_filling);
-    EXPECT_EQ(decoded.data_is_void, record.data_is_void);
+    EXPECT_EQ(decoded.replicas_bootstrapping, record.replicas_bootstrapping);
+    EXPECT_EQ(decoded.must_erase_data, record.must_erase_data);
     EXPECT_EQ(decoded.acceptor.instance, record.acceptor.instance);
     EXPECT_EQ(decoded.acceptor.promised, record.acceptor.promised);
     EXPECT_EQ(decoded.acceptor.accepted, record.acceptor.accepted);
@@ -222,7 +222,7 @@ TEST(NodeRecordCodec, ARecordFromBeforeThereWereVotesIsRead) {
   EXPECT_EQ(decoded.clock_offset_ms, 7);
   EXPECT_EQ(*decoded.document, *sample_document());
   EXPECT_EQ(decoded.acceptor, Acceptor{});
-  EXPECT_FALSE(decoded.data_is_void);
+  EXPECT_FALSE(decoded.must_erase_data);
 }
 
 TEST(NodeRecordCodec, DetectsForeignAndCorruptRecords) {

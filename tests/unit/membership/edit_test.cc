@@ -11,10 +11,10 @@ using testing::StartsWith;
 
 class Edits : public testing::Test {
  protected:
-  void found(const Keyspaces& at_founding = {}) {
+  void found(const Keyspaces& at_formation = {}) {
     for (std::size_t node = 0; node < 3; ++node) {
       world_.add({0, 1, 2});
-      world_.config(node).keyspaces = at_founding;
+      world_.config(node).keyspaces = at_formation;
     }
     for (std::size_t node = 0; node < 3; ++node) {
       world_.start(node);
@@ -22,11 +22,11 @@ class Edits : public testing::Test {
     ASSERT_TRUE(world_.run_until([&] { return world_.all_see_each_other({0, 1, 2}); }, 5'000));
   }
   ChangeToken put(std::size_t node, const Keyspace& keyspace) {
-    return world_.request_edit(node, [keyspace](ClusterDocument* next) -> std::string {
+    return world_.request_edit(node, [keyspace](ClusterConfig* next) -> std::string {
       return put_keyspace(next->keyspaces, keyspace) ? "" : "ERR too many";
     });
   }
-  const ClusterDocument& document(std::size_t node) { return *world_.driver(node).installed; }
+  const ClusterConfig& document(std::size_t node) { return *world_.driver(node).installed; }
 
   World world_{77};
 };
@@ -84,7 +84,7 @@ TEST_F(Edits, WithoutAMajorityNothingChanges) {
 TEST_F(Edits, RejectedEditReturnsItsError) {
   found();
   const ChangeToken asked =
-      world_.request_edit(0, [](ClusterDocument*) { return std::string("ERR not this"); });
+      world_.request_edit(0, [](ClusterConfig*) { return std::string("ERR not this"); });
   EXPECT_EQ(world_.change_outcome(0, asked), "ERR not this");
 }
 

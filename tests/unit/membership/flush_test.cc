@@ -132,7 +132,7 @@ TEST_F(FlushOfThree, ClocksADayApartAreRefused) {
 
 TEST_F(FlushOfThree, TimestampFarAheadFromAMemberIsRejected) {
   found();
-  auto flushed = std::make_shared<ClusterDocument>(next_document(*world_.machine(0).document()));
+  auto flushed = std::make_shared<ClusterConfig>(next_config(*world_.machine(0).document()));
   flushed->flush_stamp = UINT64_MAX - 1;
   world_.inject(0, World::address(1),
                 Accept{world_.sender(1), number_of(*flushed), {9, world_.driver(1).self}, flushed});

@@ -42,8 +42,8 @@ MembershipMessage random_message(World& world, std::size_t node) {
     hello->member.directory = hello->sender.directory;
     hello->seeds = {pick_address(world), pick_address(world)};
     hello->promised_to = {pick_id(world, node), pick_id(world, node), pick_address(world)};
-  } else if (auto* offer = std::get_if<DocumentOffer>(&message)) {
-    auto document = std::make_shared<ClusterDocument>(*offer->document);
+  } else if (auto* offer = std::get_if<ConfigOffer>(&message)) {
+    auto document = std::make_shared<ClusterConfig>(*offer->document);
     document->cluster_id = pick_id(world, node);
     document->epoch = world.prng()() % 3;
     offer->document = world.prng()() % 8 == 0 ? nullptr : document;
@@ -67,7 +67,7 @@ TEST(HostileMessages, LeaveAClusterAsItIs) {
     world.start(node);
   }
   ASSERT_TRUE(world.run_until([&] { return world.all_see_each_other({0, 1, 2}); }, 5'000));
-  const ClusterDocument before = *world.machine(1).document();
+  const ClusterConfig before = *world.machine(1).document();
   for (int i = 0; i < 20'000; ++i) {
     MembershipMessage message = random_message(world, 1);
     const Sender& sender = std::visit([](auto& each) -> Sender& { return each.sender; }, message);

@@ -98,7 +98,7 @@ TEST_F(LivenessOfThree, StaleAcksDoNotMarkANodeUp) {
 }
 
 TEST_F(LivenessOfThree, BootstrapStatusIsGossiped) {
-  world_.step(2, [](Membership& machine, LocalTime now) { machine.set_whole(true, now); });
+  world_.step(2, [](Membership& machine, LocalTime now) { machine.set_bootstrapped(true, now); });
   world_.run_ms(1'000);
   for (const MemberView& view : world_.machine(0).others()) {
     EXPECT_EQ(view.is_whole, view.id == world_.driver(2).self);
@@ -107,7 +107,7 @@ TEST_F(LivenessOfThree, BootstrapStatusIsGossiped) {
 }
 
 TEST_F(LivenessOfThree, ARestartedNodesOldFlagsAreGoneWithinARound) {
-  world_.step(2, [](Membership& machine, LocalTime now) { machine.set_whole(true, now); });
+  world_.step(2, [](Membership& machine, LocalTime now) { machine.set_bootstrapped(true, now); });
   world_.run_ms(1'000);
   world_.restart(2);
   world_.run_ms(1'000);
@@ -183,7 +183,7 @@ TEST_F(LivenessAlone, AckProvidesAClockReading) {
   const std::vector<ClockReading> readings = liveness_.clock_readings();
   ASSERT_EQ(readings.size(), 1U);
   EXPECT_EQ(readings[0].difference_ms, kAheadMs - 1);
-  EXPECT_EQ(readings[0].unsure_ms, 2) << "half the round trip, and what is rounded off";
+  EXPECT_EQ(readings[0].uncertainty_ms, 2) << "half the round trip, and what is rounded off";
 }
 
 TEST_F(LivenessAlone, DelayedAckProvidesNoClockReading) {

@@ -11,10 +11,10 @@
 namespace kindred::membership_test {
 namespace {
 
-using DocumentPointer = std::shared_ptr<const ClusterDocument>;
+using DocumentPointer = std::shared_ptr<const ClusterConfig>;
 
-DocumentPointer document_after(const ClusterDocument& before, uint64_t mark) {
-  auto next = std::make_shared<ClusterDocument>(before);
+DocumentPointer document_after(const ClusterConfig& before, uint64_t mark) {
+  auto next = std::make_shared<ClusterConfig>(before);
   ++next->epoch;
   next->flush_stamp = mark;
   return next;
@@ -151,7 +151,7 @@ class Instance {
   }
 
   std::mt19937_64 prng_;
-  ClusterDocument before_;
+  ClusterConfig before_;
   std::vector<Node> nodes_;
   std::vector<std::function<void()>> network_;
   uint64_t last_mark_ = 0;

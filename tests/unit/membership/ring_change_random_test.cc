@@ -135,7 +135,7 @@ class Turmoil {
 
   World world_;
   std::size_t count_ = 0;
-  std::shared_ptr<const ClusterDocument> last_;
+  std::shared_ptr<const ClusterConfig> last_;
 };
 
 TEST(RingChangeRandom, EachEpochHasOneConfigThatFollowsFromTheOneBefore) {

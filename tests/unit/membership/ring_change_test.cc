@@ -65,9 +65,9 @@ class RingChanges : public testing::Test {
   bool settles(const Nodes& nodes, uint64_t ms_max = 15'000) {
     return world_.run_until([&] { return world_.is_settled(nodes); }, ms_max);
   }
-  const ClusterDocument& document(std::size_t node) { return *world_.driver(node).installed; }
+  const ClusterConfig& document(std::size_t node) { return *world_.driver(node).installed; }
   std::size_t places_of(std::size_t node) {
-    const auto owners = document(node).ring.flat_owners();
+    const auto owners = document(node).ring.flat_replicas();
     return static_cast<std::size_t>(std::ranges::count(owners, world_.machine(node).self()));
   }
   /// Returns the node with the lowest id, which proposes the phases of partition moves.
@@ -142,7 +142,7 @@ TEST_F(RingChanges, WaitingNodeIgnoresAStaleConfig) {
   world_.config(3).auto_join = false;
   world_.start(3);
   ASSERT_TRUE(world_.run_until([&] { return world_.has_logged(3, "auto-join is off"); }, 5'000));
-  world_.inject(3, World::address(0), DocumentOffer{world_.sender(0), old});
+  world_.inject(3, World::address(0), ConfigOffer{world_.sender(0), old});
   world_.run_ms(1'000);
   EXPECT_EQ(world_.driver(3).installed, nullptr);
   EXPECT_FALSE(world_.driver(3).left.has_value());
@@ -223,10 +223,10 @@ TEST_F(RingChanges, LeavingMemberHandsOffAndExits) {
   const auto asked = world_.request_change(3, change(ChangeKind::kLeave, ""));
   EXPECT_EQ(world_.change_outcome(3, asked), "ok");
   ASSERT_TRUE(world_.run_until([&] { return world_.driver(3).left.has_value(); }, 5'000));
-  EXPECT_FALSE(world_.driver(3).starts_anew);
+  EXPECT_FALSE(world_.driver(3).restarts_empty);
   EXPECT_TRUE(settles({0, 1, 2}));
   EXPECT_FALSE(world_.disk(3)->document);
-  EXPECT_TRUE(world_.disk(3)->data_is_void);
+  EXPECT_TRUE(world_.disk(3)->must_erase_data);
   world_.restart(3);
   EXPECT_TRUE(settles({0, 1, 2, 3})) << "it starts anew, as an empty node";
 }
@@ -258,9 +258,9 @@ TEST_F(RingChanges, BootstrappingReplicasBlockTheNextPhase) {
   tell_by_hand(joining);
   ASSERT_TRUE(world_.run_until([&] { return world_.is_one_cluster({0, 1, 2, 3}); }, 5'000));
   const std::vector<PartitionIndex> all = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
-  const auto tell = [&](const std::vector<PartitionIndex>& not_whole) {
+  const auto tell = [&](const std::vector<PartitionIndex>& not_bootstrapped) {
     world_.step(joining, [&](Membership& machine, LocalTime now) {
-      machine.set_progress({machine.document()->epoch, not_whole, false}, now);
+      machine.set_progress({machine.document()->epoch, not_bootstrapped, false}, now);
     });
   };
   tell(all);
@@ -303,11 +303,11 @@ TEST_F(RingChanges, BootstrapProgressReportsAreBatched) {
   ASSERT_TRUE(world_.run_until([&] { return world_.is_one_cluster(members); }, 5'000));
   const std::size_t driver = driver_of(members);
   const std::size_t teller = driver == 0 ? 1 : 0;
-  std::vector<PartitionIndex> not_whole(2'000);
-  std::ranges::generate(not_whole, [next = PartitionIndex{0}]() mutable { return next++; });
+  std::vector<PartitionIndex> not_bootstrapped(2'000);
+  std::ranges::generate(not_bootstrapped, [next = PartitionIndex{0}]() mutable { return next++; });
   const auto tell = [&] {
     world_.step(teller, [&](Membership& machine, LocalTime now) {
-      machine.set_progress({machine.document()->epoch, not_whole, false}, now);
+      machine.set_progress({machine.document()->epoch, not_bootstrapped, false}, now);
     });
   };
   tell();
@@ -315,19 +315,19 @@ TEST_F(RingChanges, BootstrapProgressReportsAreBatched) {
   const auto told = [&] {
     return world_.machine(driver).progress().at(world_.machine(teller).self());
   };
-  EXPECT_EQ(told().not_whole, not_whole);
+  EXPECT_EQ(told().not_bootstrapped, not_bootstrapped);
   const uint64_t before = world_.driver(teller).progress_reports_sent;
   for (int copies = 0; copies < 1'999; ++copies) {
-    not_whole.pop_back();
+    not_bootstrapped.pop_back();
     tell();
     world_.run_ms(1);
   }
-  EXPECT_LE(told().not_whole.size(), 150u) << "nothing waits for long";
+  EXPECT_LE(told().not_bootstrapped.size(), 150u) << "nothing waits for long";
   EXPECT_LE(world_.driver(teller).progress_reports_sent - before, 40u);
-  not_whole.clear();
+  not_bootstrapped.clear();
   tell();
   world_.run_ms(5);
-  EXPECT_TRUE(told().not_whole.empty()) << "the last one makes a step due";
+  EXPECT_TRUE(told().not_bootstrapped.empty()) << "the last one makes a step due";
 }
 
 TEST_F(RingChanges, ADeadMemberIsRemovedAndGoesWhenItComesBack) {
@@ -532,8 +532,8 @@ TEST_F(RingChanges, ForcedRemovalResetsTheDivergedSide) {
   ASSERT_TRUE(world_.run_until(
       [&] { return world_.driver(1).left.has_value() && world_.driver(2).left.has_value(); },
       5'000));
-  EXPECT_FALSE(world_.driver(1).starts_anew) << "removed";
-  EXPECT_TRUE(world_.driver(2).starts_anew) << "still a member, but with what this side gave up";
+  EXPECT_FALSE(world_.driver(1).restarts_empty) << "removed";
+  EXPECT_TRUE(world_.driver(2).restarts_empty) << "still a member, but with what this side gave up";
   world_.restart(2);
   ASSERT_TRUE(settles({0, 2}));
   EXPECT_TRUE(world_.driver(2).is_filling);

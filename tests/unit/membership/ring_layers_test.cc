@@ -15,8 +15,8 @@ using testing::HasSubstr;
 using testing::StartsWith;
 
 TEST(RingPlan, CustomNCreatesALayerWithTheSameOwners) {
-  const ClusterDocument start = founded(5, 16, 3);
-  const ClusterDocument split = with_row(start, "a*", 2);
+  const ClusterConfig start = founded(5, 16, 3);
+  const ClusterConfig split = with_row(start, "a*", 2);
   ASSERT_EQ(split.ring.partition_count(), 32u);
   for (PartitionIndex p = 0; p < 16; ++p) {
     EXPECT_TRUE(std::ranges::equal(split.ring.owners(16 + p), start.ring.owners(p)));
@@ -24,10 +24,10 @@ TEST(RingPlan, CustomNCreatesALayerWithTheSameOwners) {
     EXPECT_EQ(split.epoch_of(16 + p), split.epoch);
     const Move* move = split.find_move(16 + p);
     ASSERT_NE(move, nullptr);
-    EXPECT_TRUE(std::ranges::equal(move->new_owners, start.ring.owners(p).first(2)));
+    EXPECT_TRUE(std::ranges::equal(move->new_replicas, start.ring.owners(p).first(2)));
     EXPECT_EQ(split.find_move(p), nullptr);
   }
-  const ClusterDocument end = settled(split);
+  const ClusterConfig end = settled(split);
   for (PartitionIndex p = 0; p < 16; ++p) {
     EXPECT_TRUE(std::ranges::equal(end.ring.owners(16 + p), start.ring.owners(p).first(2)));
     EXPECT_TRUE(std::ranges::equal(end.ring.owners(p), start.ring.owners(p)));
@@ -35,24 +35,24 @@ TEST(RingPlan, CustomNCreatesALayerWithTheSameOwners) {
 }
 
 TEST(RingPlan, RaisingNExtendsThePreferenceList) {
-  const ClusterDocument end = settled(with_row(founded(6, 16, 3), "a*", 5));
+  const ClusterConfig end = settled(with_row(founded(6, 16, 3), "a*", 5));
   for (PartitionIndex p = 16; p < 32; ++p) {
     EXPECT_EQ(end.ring.owners(p).size(), 5u);
     EXPECT_TRUE(std::ranges::equal(end.ring.owners(p).first(3), end.ring.owners(p - 16)));
   }
-  const ClusterDocument few = settled(with_row(founded(4, 16, 3), "a*", 5));
+  const ClusterConfig few = settled(with_row(founded(4, 16, 3), "a*", 5));
   EXPECT_EQ(few.ring.owners(16).size(), 4u) << "no more than there are members";
   EXPECT_EQ(settled(after(few, join_of(5))).ring.owners(16).size(), 5u);
 }
 
 TEST(RingPlan, RemovingNRestoresTheEnclosingLayersOwners) {
-  const ClusterDocument one = settled(with_row(founded(5, 16, 3), "a*", 1));
+  const ClusterConfig one = settled(with_row(founded(5, 16, 3), "a*", 1));
   EXPECT_EQ(one.ring.owners(16).size(), 1u);
-  ClusterDocument next = next_document(one);
+  ClusterConfig next = next_config(one);
   ASSERT_TRUE(remove_keyspace(next.keyspaces, "a*"));
   ASSERT_EQ(add_layers(&next), "");
   start_moves(&next);
-  const ClusterDocument end = settled(next);
+  const ClusterConfig end = settled(next);
   ASSERT_EQ(end.layers.size(), 1u) << "it may have an n again, and moves then";
   for (PartitionIndex p = 0; p < 16; ++p) {
     EXPECT_TRUE(std::ranges::equal(end.ring.owners(16 + p), end.ring.owners(p)));
@@ -61,8 +61,8 @@ TEST(RingPlan, RemovingNRestoresTheEnclosingLayersOwners) {
 }
 
 TEST(RingPlan, ANarrowerPatternIsSplitOffTheWiderOne) {
-  const ClusterDocument wide = settled(with_row(founded(5, 16, 3), "a*", 2));
-  const ClusterDocument split = with_row(wide, "ab*", 3);
+  const ClusterConfig wide = settled(with_row(founded(5, 16, 3), "a*", 2));
+  const ClusterConfig split = with_row(wide, "ab*", 3);
   ASSERT_EQ(split.ring.partition_count(), 48u);
   EXPECT_TRUE(std::ranges::equal(split.ring.owners(32), wide.ring.owners(16)));
   EXPECT_EQ(split.epoch_of(16), split.epoch);
@@ -71,61 +71,64 @@ TEST(RingPlan, ANarrowerPatternIsSplitOffTheWiderOne) {
 }
 
 TEST(RingPlan, NewLayerInheritsMovesInProgress) {
-  const ClusterDocument moving = after(founded(3, 16, 3), join_of(4));
-  const ClusterDocument split = with_row(moving, "a*", 2);
+  const ClusterConfig moving = after(founded(3, 16, 3), join_of(4));
+  const ClusterConfig split = with_row(moving, "a*", 2);
   for (const Move& move : moving.moves) {
     const Move* other = split.find_move(16 + move.partition);
     ASSERT_NE(other, nullptr);
-    EXPECT_EQ(other->new_owners, move.new_owners);
+    EXPECT_EQ(other->new_replicas, move.new_replicas);
   }
-  const ClusterDocument end = settled(split);
+  const ClusterConfig end = settled(split);
   EXPECT_TRUE(std::ranges::equal(end.ring.owners(16), end.ring.owners(0).first(2)));
 }
 
 // Replicas must catch up even if their preference list does not change. A write acknowledged under
 // the old N may be on fewer of them than the new N assumes.
 TEST(RingPlan, LowerNAppliesOnceAllReplicasCatchUp) {
-  const ClusterDocument few = settled(with_row(founded(3, 16, 3), "a*", 5));
-  EXPECT_EQ(few.replicas_met(16), 5u);
-  ClusterDocument falls = with_row(few, "a*", 3);
+  const ClusterConfig few = settled(with_row(founded(3, 16, 3), "a*", 5));
+  EXPECT_EQ(few.replicas_for_quorum(16), 5u);
+  ClusterConfig falls = with_row(few, "a*", 3);
   ASSERT_EQ(falls.moves.size(), 16u);
-  EXPECT_EQ(falls.replicas_met(16), 5u);
-  EXPECT_EQ(falls.layers[0].falls_to, 3);
-  const ClusterDocument end = settled(falls);
-  EXPECT_EQ(end.replicas_met(16), 3u);
-  EXPECT_EQ(end.replicas_most(16), 3u);
-  EXPECT_EQ(end.layers[0].falls_to, 0);
+  EXPECT_EQ(falls.replicas_for_quorum(16), 5u);
+  EXPECT_EQ(falls.layers[0].reducing_to, 3);
+  const ClusterConfig end = settled(falls);
+  EXPECT_EQ(end.replicas_for_quorum(16), 3u);
+  EXPECT_EQ(end.max_replicas_of(16), 3u);
+  EXPECT_EQ(end.layers[0].reducing_to, 0);
   // A member removed in the meantime may hold writes that the others still lack.
-  ClusterDocument removed = after(falls, remove_of(3));
-  EXPECT_EQ(removed.replicas_met(16), 5u);
-  EXPECT_EQ(settled(removed).replicas_met(16), 3u);
+  ClusterConfig removed = after(falls, remove_of(3));
+  EXPECT_EQ(removed.replicas_for_quorum(16), 5u);
+  EXPECT_EQ(settled(removed).replicas_for_quorum(16), 3u);
   // Lowering N again restarts the catch-up. Restoring N cancels it.
-  EXPECT_EQ(with_row(falls, "a*", 2).replicas_met(16), 5u);
-  EXPECT_EQ(settled(with_row(falls, "a*", 2)).replicas_met(16), 2u);
-  EXPECT_EQ(settled(with_row(falls, "a*", 5)).replicas_met(16), 5u);
+  EXPECT_EQ(with_row(falls, "a*", 2).replicas_for_quorum(16), 5u);
+  EXPECT_EQ(settled(with_row(falls, "a*", 2)).replicas_for_quorum(16), 2u);
+  EXPECT_EQ(settled(with_row(falls, "a*", 5)).replicas_for_quorum(16), 5u);
 }
 
 TEST(RingPlan, APartitionsNumberHas16Bits) {
-  ClusterDocument document = founded(3, kSlotCount, 3);
+  ClusterConfig document = founded(3, kSlotCount, 3);
   for (const char* pattern : {"a*", "b*", "c*"}) {
     document = settled(with_row(document, pattern, 2));
   }
   EXPECT_EQ(settled(with_row(document, "a*", 1)).ring.owners(kSlotCount).size(), 1u);
-  ClusterDocument next = next_document(document);
+  ClusterConfig next = next_config(document);
   ASSERT_TRUE(put_keyspace(next.keyspaces, with_copies("d*", 2)));
-  const ClusterDocument before = next;
-  EXPECT_THAT(add_layers(&next),
-              StartsWith("ERR at most 3 patterns can have their own replication factor (n); already used by: "
-                         "a* b* c* "));
+  const ClusterConfig before = next;
+  EXPECT_THAT(
+      add_layers(&next),
+      StartsWith(
+          "ERR at most 3 patterns can have their own replication factor (n); already used by: "
+          "a* b* c* "));
   EXPECT_EQ(next, before);
-  next = next_document(document);
+  next = next_config(document);
   ASSERT_TRUE(put_keyspace(next.keyspaces, with_copies("d*", 3)));
   EXPECT_EQ(add_layers(&next), "") << "the cluster's own N needs none";
 }
 
 TEST(RingPlan, TheOnlyReplicaOfAPatternsKeysIsNotRemoved) {
-  const ClusterDocument end = settled(with_row(founded(3, 16, 3), "a*", 1));
-  EXPECT_THAT(refusal(end, remove_of(end.ring.owners(16)[0])), HasSubstr("holds the only replica of"));
+  const ClusterConfig end = settled(with_row(founded(3, 16, 3), "a*", 1));
+  EXPECT_THAT(refusal(end, remove_of(end.ring.owners(16)[0])),
+              HasSubstr("holds the only replica of"));
 }
 
 }  // namespace

@@ -26,7 +26,7 @@ class RandomChanges {
   }
 
   void act() {
-    ClusterDocument next = next_document(document_);
+    ClusterConfig next = next_config(document_);
     bool changes = false;
     if (below(12) == 0) {
       changes = change_copies(&next);
@@ -46,7 +46,7 @@ class RandomChanges {
 
   void settle() {
     for (int epoch = 0; epoch < 100; ++epoch) {
-      ClusterDocument next = next_document(document_);
+      ClusterConfig next = next_config(document_);
       start_moves(&next);
       if (!next.moves.empty() || next.ring != document_.ring) {
         install(next);
@@ -55,7 +55,7 @@ class RandomChanges {
       } else {
         break;
       }
-      next = next_document(document_);
+      next = next_config(document_);
       if (document_.moves.empty() || !advance_moves(all_done(document_), 2, &next)) {
         continue;
       }
@@ -63,12 +63,12 @@ class RandomChanges {
     }
   }
 
-  const ClusterDocument& document() const { return document_; }
+  const ClusterConfig& document() const { return document_; }
 
  private:
   uint64_t below(uint64_t bound) { return prng_() % bound; }
 
-  bool change_copies(ClusterDocument* next) {
+  bool change_copies(ClusterConfig* next) {
     constexpr const char* kPatterns[] = {"a*", "ab*", "abc", "b*"};
     const Keyspaces before = next->keyspaces;
     EXPECT_TRUE(put_keyspace(next->keyspaces,
@@ -113,20 +113,20 @@ class RandomChanges {
       told.is_departing = below(2) == 0;
       for (PartitionIndex p = 0; p < document_.ring.partition_count(); ++p) {
         if (below(8) == 0) {
-          told.not_whole.push_back(p);
+          told.not_bootstrapped.push_back(p);
         }
       }
     }
     return progress;
   }
 
-  void install(ClusterDocument next) {
+  void install(ClusterConfig next) {
     start_moves(&next);
     ASSERT_TRUE(may_follow(document_, next));
     check_layers_added(next);
     for (PartitionIndex p = 0; p < document_.ring.partition_count(); ++p) {
       ASSERT_FALSE(next.ring.owners(p).empty());
-      ASSERT_FALSE(next.serving_owners(p).empty());
+      ASSERT_FALSE(next.serving_replicas(p).empty());
       const bool is_touched = !std::ranges::equal(next.ring.owners(p), document_.ring.owners(p)) ||
                               !is_same_move(next.find_move(p), document_.find_move(p));
       ASSERT_TRUE(!is_touched || next.epoch_of(p) == next.epoch) << "partition " << p;
@@ -137,7 +137,7 @@ class RandomChanges {
 
   /// Checks that a new layer starts with the owners of its enclosing layer, and that the partition
   /// epochs of both advance.
-  void check_layers_added(const ClusterDocument& next) {
+  void check_layers_added(const ClusterConfig& next) {
     const uint32_t count = next.ring.slot_partitions();
     std::vector<std::string> patterns;
     for (const Layer& layer : next.layers) {
@@ -146,7 +146,7 @@ class RandomChanges {
     for (PartitionIndex p = document_.ring.partition_count(); p < next.ring.partition_count();
          ++p) {
       const std::size_t added = p / count - 1;
-      const uint32_t around = layer_around(std::span(patterns).first(added), patterns[added]);
+      const uint32_t around = enclosing_layer(std::span(patterns).first(added), patterns[added]);
       const PartitionIndex from = around * count + p % count;
       ASSERT_EQ(next.epoch_of(p), next.epoch);
       ASSERT_EQ(next.epoch_of(from), next.epoch);
@@ -160,8 +160,8 @@ class RandomChanges {
 
   /// Checks that every node serving the partition in the next epoch already holds a replica, unless
   /// all previous owners were removed.
-  void check_quorum_kept(const ClusterDocument& next, PartitionIndex p) {
-    for (const NodeId node : next.serving_owners(p)) {
+  void check_quorum_kept(const ClusterConfig& next, PartitionIndex p) {
+    for (const NodeId node : next.serving_replicas(p)) {
       const bool is_gift = std::ranges::none_of(document_.ring.owners(p), [&](NodeId owner) {
         return next.find_member(owner) != nullptr;
       });
@@ -170,7 +170,7 @@ class RandomChanges {
   }
 
   std::mt19937_64 prng_;
-  ClusterDocument document_;
+  ClusterConfig document_;
   NodeId next_id_ = 1;
 };
 
@@ -185,10 +185,10 @@ TEST(RingPlanRandom, ChangesAndStepsAlwaysEndAtTheClaimWithNoMoves) {
       }
     }
     world.settle();
-    const ClusterDocument& end = world.document();
+    const ClusterConfig& end = world.document();
     ASSERT_TRUE(end.moves.empty());
     for (PartitionIndex p = 0; p < end.ring.partition_count(); ++p) {
-      ASSERT_EQ(end.replicas_most(p), end.replicas_of(p)) << "all have caught up";
+      ASSERT_EQ(end.max_replicas_of(p), end.replicas_of(p)) << "all have caught up";
     }
     std::vector<ClaimMember> claims;
     for (const Member& member : end.members) {
@@ -198,7 +198,7 @@ TEST(RingPlanRandom, ChangesAndStepsAlwaysEndAtTheClaimWithNoMoves) {
     const auto able = static_cast<std::size_t>(
         std::ranges::count_if(claims, [](const ClaimMember& one) { return one.weight != 0; }));
     const uint32_t count = end.ring.slot_partitions();
-    const auto flat = end.ring.flat_owners().first(std::size_t{count} * end.ring.copies());
+    const auto flat = end.ring.flat_replicas().first(std::size_t{count} * end.ring.copies());
     const Ring first =
         *Ring::make(count, end.ring.replicas(), end.ring.copies(), {flat.begin(), flat.end()});
     const Ring wanted = BalancedClaim().place(&first, claims, {count, end.replicas});

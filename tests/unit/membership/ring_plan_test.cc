@@ -15,20 +15,20 @@ using testing::HasSubstr;
 using testing::StartsWith;
 
 TEST(RingPlan, JoinTakesThreeEpochsAndEndsBalanced) {
-  const ClusterDocument start = founded(3, 16, 3);
-  const ClusterDocument joined = after(start, join_of(4));
+  const ClusterConfig start = founded(3, 16, 3);
+  const ClusterConfig joined = after(start, join_of(4));
   EXPECT_EQ(joined.moves.size(), 12u);
   EXPECT_EQ(joined.ring, start.ring) << "the old owners serve";
   for (const Move& move : joined.moves) {
     EXPECT_EQ(move.phase, MovePhase::kReadOld);
     EXPECT_EQ(joined.epoch_of(move.partition), 2u);
   }
-  ClusterDocument read_new = next_document(joined);
+  ClusterConfig read_new = next_config(joined);
   ASSERT_TRUE(advance_moves(all_done(joined), 2, &read_new));
   EXPECT_EQ(read_new.moves.size(), 12u);
   EXPECT_EQ(read_new.moves[0].phase, MovePhase::kReadNew);
   EXPECT_EQ(read_new.epoch_of(read_new.moves[0].partition), 3u);
-  ClusterDocument done = next_document(read_new);
+  ClusterConfig done = next_config(read_new);
   ASSERT_TRUE(advance_moves(all_done(read_new), 2, &done));
   EXPECT_TRUE(done.moves.empty());
   EXPECT_EQ(places_of(done, 4), 12u);
@@ -36,11 +36,11 @@ TEST(RingPlan, JoinTakesThreeEpochsAndEndsBalanced) {
 }
 
 TEST(RingPlan, PhaseChangeWaitsForMajoritiesAndBootstrap) {
-  const ClusterDocument joined = after(founded(3, 16, 3), join_of(4));
+  const ClusterConfig joined = after(founded(3, 16, 3), join_of(4));
   const PartitionIndex partition = joined.moves[0].partition;
   Progress progress = all_done(joined);
-  progress[4].not_whole = {partition};
-  ClusterDocument next = next_document(joined);
+  progress[4].not_bootstrapped = {partition};
+  ClusterConfig next = next_config(joined);
   ASSERT_TRUE(advance_moves(progress, 2, &next));
   EXPECT_EQ(next.find_move(partition)->phase, MovePhase::kReadOld);
   EXPECT_EQ(next.epoch_of(partition), joined.epoch);
@@ -48,45 +48,45 @@ TEST(RingPlan, PhaseChangeWaitsForMajoritiesAndBootstrap) {
 
   progress = all_done(joined);
   progress[4].epoch = 1;  // bootstrapped, but in an earlier epoch
-  next = next_document(joined);
+  next = next_config(joined);
   EXPECT_FALSE(advance_moves(progress, 2, &next));
 
   progress = all_done(joined);
   progress.erase(1);
   progress.erase(2);
-  next = next_document(joined);
+  next = next_config(joined);
   EXPECT_FALSE(advance_moves(progress, 2, &next)) << "the old owners' majority is missing";
 }
 
 // An old owner that has not seen the new epoch could answer an R=1 read on its own.
 TEST(RingPlan, ReadableOldOwnersBlockTheLastPhase) {
-  ClusterDocument read_new = next_document(after(founded(3, 16, 3), join_of(4)));
+  ClusterConfig read_new = next_config(after(founded(3, 16, 3), join_of(4)));
   ASSERT_TRUE(advance_moves(all_done(after(founded(3, 16, 3), join_of(4))), 2, &read_new));
   const PartitionIndex partition = read_new.moves[0].partition;
   const NodeId behind = read_new.ring.owners(partition)[0];
   Progress progress = all_done(read_new);
   progress[behind].epoch = 1;
-  ClusterDocument next = next_document(read_new);
+  ClusterConfig next = next_config(read_new);
   (void)advance_moves(progress, 1, &next);
   EXPECT_NE(next.find_move(partition), nullptr);
-  next = next_document(read_new);
+  next = next_config(read_new);
   ASSERT_TRUE(advance_moves(progress, 2, &next));
   EXPECT_EQ(next.find_move(partition), nullptr);
 }
 
 TEST(RingPlan, UsesEachOldOwnersReadQuorum) {
-  ClusterDocument read_new = next_document(after(founded(3, 16, 3), join_of(4)));
+  ClusterConfig read_new = next_config(after(founded(3, 16, 3), join_of(4)));
   ASSERT_TRUE(advance_moves(all_done(after(founded(3, 16, 3), join_of(4))), 2, &read_new));
   const PartitionIndex partition = read_new.moves[0].partition;
   const NodeId behind = read_new.ring.owners(partition)[0];
   Progress progress = all_done(read_new);
   progress[behind].epoch = 1;
   progress[behind].read_quorum = 1;
-  ClusterDocument next = next_document(read_new);
+  ClusterConfig next = next_config(read_new);
   (void)advance_moves(progress, 2, &next);
   EXPECT_NE(next.find_move(partition), nullptr) << "it would answer alone";
   progress[behind].read_quorum = 2;
-  next = next_document(read_new);
+  next = next_config(read_new);
   ASSERT_TRUE(advance_moves(progress, 1, &next));
   EXPECT_EQ(next.find_move(partition), nullptr) << "whatever the driver's own R is";
 }
@@ -94,30 +94,30 @@ TEST(RingPlan, UsesEachOldOwnersReadQuorum) {
 // A move cannot roll back once reads use the new owners, because R of them may learn of the removal
 // late.
 TEST(RingPlan, RemovedMemberDoesNotRollBackWhenNewOwnersAreRead) {
-  const ClusterDocument joined = after(after(founded(3, 16, 3), join_of(4)), join_of(5));
-  ClusterDocument read_new = next_document(joined);
+  const ClusterConfig joined = after(after(founded(3, 16, 3), join_of(4)), join_of(5));
+  ClusterConfig read_new = next_config(joined);
   ASSERT_TRUE(advance_moves(all_done(joined), 2, &read_new));
   const auto move = std::ranges::find_if(read_new.moves, [](const Move& one) {
-    return one.phase == MovePhase::kReadNew && std::ranges::count(one.new_owners, 4) != 0;
+    return one.phase == MovePhase::kReadNew && std::ranges::count(one.new_replicas, 4) != 0;
   });
   ASSERT_NE(move, read_new.moves.end());
-  const ClusterDocument removed = after(read_new, remove_of(4));
+  const ClusterConfig removed = after(read_new, remove_of(4));
   const Move* left = removed.find_move(move->partition);
   ASSERT_NE(left, nullptr);
   EXPECT_EQ(left->phase, MovePhase::kReadNew);
-  EXPECT_EQ(left->new_owners.size(), 2u);
+  EXPECT_EQ(left->new_replicas.size(), 2u);
   const auto owners = removed.ring.owners(move->partition);
   EXPECT_EQ(owners.size(), 3u) << "writes still go to the old ones too";
 }
 
 TEST(RingPlan, LeavingMemberGoesOnceItHoldsNothing) {
-  ClusterDocument document = after(founded(4, 16, 3), leave_of(2));
+  ClusterConfig document = after(founded(4, 16, 3), leave_of(2));
   EXPECT_TRUE(document.find_member(2)->is_leaving);
   Progress progress;
   for (int epoch = 0; epoch < 6; ++epoch) {
     progress = all_done(document);
     progress[2].is_departing = true;
-    ClusterDocument next = next_document(document);
+    ClusterConfig next = next_config(document);
     if (advance_moves(progress, 2, &next)) {
       document = next;
     }
@@ -130,15 +130,15 @@ TEST(RingPlan, LeavingMemberGoesOnceItHoldsNothing) {
 }
 
 TEST(RingPlan, RemovedMemberIsOffTheListsAtOnceAndItsMovesAreRolledBack) {
-  const ClusterDocument joined = after(founded(3, 16, 3), join_of(4));
-  const ClusterDocument removed = after(joined, remove_of(4));
+  const ClusterConfig joined = after(founded(3, 16, 3), join_of(4));
+  const ClusterConfig removed = after(joined, remove_of(4));
   EXPECT_EQ(removed.find_member(4), nullptr);
   EXPECT_TRUE(removed.moves.empty());
   EXPECT_EQ(removed.ring, joined.ring);
   EXPECT_EQ(removed.epoch_of(joined.moves[0].partition), removed.epoch);
 
-  const ClusterDocument of_four = settled(joined);
-  const ClusterDocument without_one = after(of_four, remove_of(1));
+  const ClusterConfig of_four = settled(joined);
+  const ClusterConfig without_one = after(of_four, remove_of(1));
   for (PartitionIndex partition = 0; partition < 16; ++partition) {
     EXPECT_FALSE(without_one.holds(partition, 1));
     EXPECT_GE(without_one.ring.owners(partition).size(), 2u);
@@ -147,9 +147,9 @@ TEST(RingPlan, RemovedMemberIsOffTheListsAtOnceAndItsMovesAreRolledBack) {
 }
 
 TEST(RingPlan, ReplacementInheritsTheReplicaAssignments) {
-  const ClusterDocument start = settled(after(founded(3, 32, 3), join_of(4)));
-  const ClusterDocument replaced = after(start, replace_of(2, 9));
-  const ClusterDocument end = settled(replaced);
+  const ClusterConfig start = settled(after(founded(3, 32, 3), join_of(4)));
+  const ClusterConfig replaced = after(start, replace_of(2, 9));
+  const ClusterConfig end = settled(replaced);
   for (PartitionIndex partition = 0; partition < 32; ++partition) {
     const auto before = start.ring.owners(partition);
     std::vector<NodeId> wanted(before.begin(), before.end());
@@ -161,13 +161,13 @@ TEST(RingPlan, ReplacementInheritsTheReplicaAssignments) {
 }
 
 TEST(RingPlan, RefusalsSayWhatIsWrongAndWhatToDo) {
-  const ClusterDocument three = founded(3, 16, 3);
+  const ClusterConfig three = founded(3, 16, 3);
   EXPECT_THAT(refusal(three, leave_of(8)), HasSubstr("members are node-1 (127.0.0.1:17001), "));
   Member same_place = sample_member(2);
   same_place.id = 9;
   EXPECT_THAT(refusal(three, {ChangeKind::kJoin, 0, same_place}),
               HasSubstr("node-2 (127.0.0.1:17002) is a member already; RING REMOVE"));
-  const ClusterDocument alone = founded(1, 16, 3);
+  const ClusterConfig alone = founded(1, 16, 3);
   EXPECT_THAT(refusal(alone, leave_of(1)), HasSubstr("the last member that can hold data"));
   EXPECT_THAT(refusal(founded(2, 16, 1), remove_of(1)),
               HasSubstr("holds the only replica of 8 partitions; use RING LEAVE to transfer them"));
@@ -175,8 +175,8 @@ TEST(RingPlan, RefusalsSayWhatIsWrongAndWhatToDo) {
 }
 
 TEST(RingPlan, GivenUpPartitionsGetOwnersAtOnce) {
-  const ClusterDocument start = founded(2, 16, 1);
-  ClusterDocument next = next_document(start);
+  const ClusterConfig start = founded(2, 16, 1);
+  ClusterConfig next = next_config(start);
   ASSERT_EQ(apply_change(remove_of(1), true, &next), "");
   start_moves(&next);
   EXPECT_TRUE(may_follow(start, next));
@@ -184,8 +184,8 @@ TEST(RingPlan, GivenUpPartitionsGetOwnersAtOnce) {
 }
 
 TEST(RingPlan, StagedChangesShowTheirPlanAndAreAppliedTogether) {
-  const ClusterDocument start = founded(3, 16, 3);
-  ClusterDocument staged = next_document(start);
+  const ClusterConfig start = founded(3, 16, 3);
+  ClusterConfig staged = next_config(start);
   ASSERT_EQ(stage_change(join_of(4), &staged), "");
   ASSERT_EQ(stage_change(join_of(4), &staged), "") << "staged already";
   ASSERT_EQ(stage_change(leave_of(1), &staged), "");
@@ -198,14 +198,14 @@ TEST(RingPlan, StagedChangesShowTheirPlanAndAreAppliedTogether) {
   EXPECT_EQ(plan.error, "");
   EXPECT_EQ(plan.members.size(), 4u);
   EXPECT_EQ(plan.moves.size(), 16u);
-  EXPECT_EQ(plan.copies_to_get, (std::map<NodeId, uint32_t>{{4, 16}}));
+  EXPECT_EQ(plan.replicas_to_receive, (std::map<NodeId, uint32_t>{{4, 16}}));
   EXPECT_TRUE(plan.crowded.empty());
 
-  ClusterDocument next = next_document(staged);
+  ClusterConfig next = next_config(staged);
   ASSERT_EQ(apply_staged(&next), "");
   start_moves(&next);
   EXPECT_TRUE(next.staged.empty());
-  const ClusterDocument end = settled(next);
+  const ClusterConfig end = settled(next);
   EXPECT_EQ(end.members.size(), 3u);
   for (const RingPlan::PartitionMove& move : plan.moves) {
     const auto owners = end.ring.owners(move.partition);
@@ -214,16 +214,16 @@ TEST(RingPlan, StagedChangesShowTheirPlanAndAreAppliedTogether) {
 }
 
 TEST(RingPlan, ReportsReplicasThatShareANodeOrZone) {
-  ClusterDocument two = founded(2, 16, 3);
+  ClusterConfig two = founded(2, 16, 3);
   EXPECT_EQ(plan_staged(two).crowded.size(), 16u);
-  ClusterDocument zones = founded(3, 16, 3);
+  ClusterConfig zones = founded(3, 16, 3);
   zones.members[0].zone = "east";
   ASSERT_EQ(plan_staged(zones).crowded.size(), 16u);
   EXPECT_EQ(plan_staged(zones).crowded[0].zones, 2u);
 }
 
 TEST(RingPlan, NamesFindMembersUnlessTwoHaveThem) {
-  ClusterDocument document = founded(3, 16, 3);
+  ClusterConfig document = founded(3, 16, 3);
   EXPECT_EQ(find_named(document, "node-2")->id, 2u);
   EXPECT_EQ(find_named(document, "127.0.0.1:17003")->id, 3u);
   EXPECT_EQ(find_named(document, id_text(1))->id, 1u);

@@ -21,8 +21,8 @@ StagedChange replace_of(NodeId gone, NodeId next) {
   return {ChangeKind::kReplace, gone, sample_member(next)};
 }
 
-ClusterDocument founded(std::size_t members, uint32_t partitions, uint32_t replicas) {
-  ClusterDocument document;
+ClusterConfig founded(std::size_t members, uint32_t partitions, uint32_t replicas) {
+  ClusterConfig document;
   document.cluster_id = 77;
   document.epoch = 1;
   document.replicas = replicas;
@@ -36,23 +36,23 @@ ClusterDocument founded(std::size_t members, uint32_t partitions, uint32_t repli
   return document;
 }
 
-ClusterDocument after(const ClusterDocument& document, const StagedChange& change) {
-  ClusterDocument next = next_document(document);
+ClusterConfig after(const ClusterConfig& document, const StagedChange& change) {
+  ClusterConfig next = next_config(document);
   EXPECT_EQ(apply_change(change, false, &next), "");
   start_moves(&next);
   EXPECT_TRUE(may_follow(document, next));
   return next;
 }
 
-std::string refusal(const ClusterDocument& document, const StagedChange& change) {
-  ClusterDocument next = next_document(document);
-  const ClusterDocument before = next;
+std::string refusal(const ClusterConfig& document, const StagedChange& change) {
+  ClusterConfig next = next_config(document);
+  const ClusterConfig before = next;
   std::string error = apply_change(change, false, &next);
   EXPECT_EQ(next, before) << "refused and changed";
   return error;
 }
 
-Progress all_done(const ClusterDocument& document) {
+Progress all_done(const ClusterConfig& document) {
   Progress progress;
   for (const Member& member : document.members) {
     progress[member.id].epoch = document.epoch;
@@ -60,9 +60,9 @@ Progress all_done(const ClusterDocument& document) {
   return progress;
 }
 
-ClusterDocument settled(ClusterDocument document) {
+ClusterConfig settled(ClusterConfig document) {
   for (int epoch = 0; epoch < 100; ++epoch) {
-    ClusterDocument next = next_document(document);
+    ClusterConfig next = next_config(document);
     if (!advance_moves(all_done(document), 2, &next)) {
       return document;
     }
@@ -73,8 +73,8 @@ ClusterDocument settled(ClusterDocument document) {
   return document;
 }
 
-std::size_t places_of(const ClusterDocument& document, NodeId node) {
-  return static_cast<std::size_t>(std::ranges::count(document.ring.flat_owners(), node));
+std::size_t places_of(const ClusterConfig& document, NodeId node) {
+  return static_cast<std::size_t>(std::ranges::count(document.ring.flat_replicas(), node));
 }
 
 Keyspace with_copies(std::string pattern, uint8_t copies) {
@@ -84,8 +84,8 @@ Keyspace with_copies(std::string pattern, uint8_t copies) {
   return row;
 }
 
-ClusterDocument with_row(const ClusterDocument& document, std::string pattern, uint8_t copies) {
-  ClusterDocument next = next_document(document);
+ClusterConfig with_row(const ClusterConfig& document, std::string pattern, uint8_t copies) {
+  ClusterConfig next = next_config(document);
   EXPECT_TRUE(put_keyspace(next.keyspaces, with_copies(std::move(pattern), copies)));
   EXPECT_EQ(add_layers(&next), "");
   start_moves(&next);

@@ -14,25 +14,25 @@ StagedChange remove_of(NodeId id);
 StagedChange replace_of(NodeId gone, NodeId next);
 
 /// Returns a cluster of members 1..n with partitions assigned by the ring claim.
-ClusterDocument founded(std::size_t members, uint32_t partitions, uint32_t replicas);
+ClusterConfig founded(std::size_t members, uint32_t partitions, uint32_t replicas);
 
 /// Returns the configuration after `change`. Fails the test if the change is refused.
-ClusterDocument after(const ClusterDocument& document, const StagedChange& change);
+ClusterConfig after(const ClusterConfig& document, const StagedChange& change);
 
 /// Returns why `change` is refused. Fails the test if the configuration is modified anyway.
-std::string refusal(const ClusterDocument& document, const StagedChange& change);
+std::string refusal(const ClusterConfig& document, const StagedChange& change);
 
 /// Returns progress in which all members have stored the configuration and finished all transfers.
-Progress all_done(const ClusterDocument& document);
+Progress all_done(const ClusterConfig& document);
 
 /// Returns the configuration after all its moves have completed.
-ClusterDocument settled(ClusterDocument document);
+ClusterConfig settled(ClusterConfig document);
 
-std::size_t places_of(const ClusterDocument& document, NodeId node);
+std::size_t places_of(const ClusterConfig& document, NodeId node);
 
 Keyspace with_copies(std::string pattern, uint8_t copies);
 
 /// Returns the configuration after KEYSPACE SET. Fails the test if that is refused.
-ClusterDocument with_row(const ClusterDocument& document, std::string pattern, uint8_t copies);
+ClusterConfig with_row(const ClusterConfig& document, std::string pattern, uint8_t copies);
 
 }  // namespace kindred::membership_test

@@ -19,8 +19,8 @@ inline Member sample_member(NodeId id) {
   return member;
 }
 
-inline std::shared_ptr<const ClusterDocument> sample_document() {
-  auto document = std::make_shared<ClusterDocument>();
+inline std::shared_ptr<const ClusterConfig> sample_document() {
+  auto document = std::make_shared<ClusterConfig>();
   document->cluster_id = 77;
   document->epoch = 1;
   std::vector<ClaimMember> claims;
@@ -76,8 +76,8 @@ inline SwimMessage sample_exchange() {
 inline std::vector<MembershipMessage> sample_messages() {
   const Sender sender{1, 1001, 77};
   return {sample_hello(),
-          DocumentOffer{sender, sample_document()},
-          DocumentRequest{sender},
+          ConfigOffer{sender, sample_document()},
+          ConfigRequest{sender},
           Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_ping()},
           Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_digest()},
           Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_exchange()},

@@ -40,11 +40,11 @@ class World::Ports final : public MembershipPorts {
   void persist(const NodeRecord& record, PersistToken token) override {
     world_.sync_later(self_, record, token);
   }
-  void installed(std::shared_ptr<const ClusterDocument> document, NodeId self,
-                 bool copies_filling) override {
+  void installed(std::shared_ptr<const ClusterConfig> document, NodeId self,
+                 bool replicas_bootstrapping) override {
     driver().installed = std::move(document);
     driver().self = self;
-    driver().is_filling = copies_filling;
+    driver().is_filling = replicas_bootstrapping;
   }
   void alive_changed(NodeId member, bool is_up) override {
     const auto before = driver().alive.find(member);
@@ -68,9 +68,9 @@ class World::Ports final : public MembershipPorts {
     EXPECT_TRUE(driver().changes_done.emplace(token, std::pair(std::string(error), epoch)).second)
         << "answered twice";
   }
-  void left(std::string_view why, bool starts_anew) override {
+  void left(std::string_view why, bool restarts_empty) override {
     driver().left = why;
-    driver().starts_anew = starts_anew;
+    driver().restarts_empty = restarts_empty;
   }
   void log(LogLevel /*level*/, std::string_view text) override { driver().log.emplace_back(text); }
   void fatal(std::string_view text) override { driver().fatal = text; }
@@ -177,7 +177,7 @@ ChangeToken World::request_change(std::size_t node, const RingChange& change) {
   return token;
 }
 
-ChangeToken World::request_edit(std::size_t node, const Membership::DocumentEdit& edit) {
+ChangeToken World::request_edit(std::size_t node, const Membership::ConfigEdit& edit) {
   const ChangeToken token = ++last_change_;
   step(node, [&](Membership& machine, LocalTime now) { machine.request_edit(token, edit, now); });
   return token;
@@ -262,7 +262,7 @@ bool World::is_one_cluster(const std::vector<std::size_t>& nodes) {
     if (!is_running(node) || driver(node).installed == nullptr) {
       return false;
     }
-    const ClusterDocument& document = *driver(node).installed;
+    const ClusterConfig& document = *driver(node).installed;
     clusters.insert(document.cluster_id);
     if (document.members.size() != nodes.size() ||
         document.find_peer_address(address(node)) == nullptr) {
@@ -274,7 +274,7 @@ bool World::is_one_cluster(const std::vector<std::size_t>& nodes) {
 
 bool World::is_settled(const std::vector<std::size_t>& nodes) {
   return is_one_cluster(nodes) && std::ranges::all_of(nodes, [&](std::size_t node) {
-           const ClusterDocument& document = *driver(node).installed;
+           const ClusterConfig& document = *driver(node).installed;
            return document == *driver(nodes.front()).installed && document.moves.empty() &&
                   document.staged.empty();
          });
@@ -297,7 +297,7 @@ void World::at(uint64_t time_us, std::function<void()> call) {
 }
 
 /// Checks that a vote is sent only after it is synced or its Paxos instance is decided.
-void World::check_vote(std::size_t from, DocumentNumber instance, Ballot ballot, bool is_accepted) {
+void World::check_vote(std::size_t from, ConfigNumber instance, Ballot ballot, bool is_accepted) {
   const NodeRecord& record = *disk(from);
   const bool is_over = record.document != nullptr && number_of(*record.document) >= instance;
   const Ballot synced = is_accepted ? record.acceptor.accepted : record.acceptor.promised;
@@ -414,7 +414,7 @@ void World::look_for_two_clusters() {
   }
 }
 
-void World::look_at_document(const ClusterDocument& document) {
+void World::look_at_document(const ClusterConfig& document) {
   const auto key = [&](uint64_t epoch) {
     return std::tuple(document.cluster_id, document.generation, epoch);
   };

@@ -28,14 +28,14 @@ class World {
   };
   /// Records the outputs of a node's state machine.
   struct Driver {
-    std::shared_ptr<const ClusterDocument> installed;
+    std::shared_ptr<const ClusterConfig> installed;
     NodeId self = 0;
     bool is_filling = false;
     std::map<NodeId, bool> alive;
     std::map<FlushToken, std::string> flushes_done;
     std::map<ChangeToken, std::pair<std::string, uint64_t>> changes_done;  // error, epoch
     std::optional<std::string> left;
-    bool starts_anew = false;
+    bool restarts_empty = false;
     std::optional<std::string> fatal;
     std::vector<std::string> log;
     Stamp shards_highest = 0;
@@ -86,7 +86,7 @@ class World {
   Sender sender(std::size_t node);
   /// Requests a ring change. Use change_outcome() to get the result.
   ChangeToken request_change(std::size_t node, const RingChange& change);
-  ChangeToken request_edit(std::size_t node, const Membership::DocumentEdit& edit);
+  ChangeToken request_edit(std::size_t node, const Membership::ConfigEdit& edit);
   ChangeToken commit_staged(std::size_t node);
   ChangeToken clear_staged(std::size_t node);
   /// "ok", the error, or "pending" after `ms_max`.
@@ -130,14 +130,14 @@ class World {
 
   uint64_t below(uint64_t bound) { return prng_() % bound; }
   void at(uint64_t time_us, std::function<void()> call);
-  void check_vote(std::size_t from, DocumentNumber instance, Ballot ballot, bool is_accepted);
+  void check_vote(std::size_t from, ConfigNumber instance, Ballot ballot, bool is_accepted);
   void send(std::size_t from, const Address& to, const MembershipMessage& message);
   void sync_later(std::size_t node, const NodeRecord& record, PersistToken token);
   void sync_next(std::size_t node);
   void deliver_link(std::size_t to, std::size_t about, bool is_up);
   bool run_one(uint64_t end_us);
   void look_for_two_clusters();
-  void look_at_document(const ClusterDocument& document);
+  void look_at_document(const ClusterConfig& document);
 
   Settings settings_;
   std::mt19937_64 prng_;
@@ -146,7 +146,7 @@ class World {
   std::vector<Node> nodes_;
   std::set<std::pair<std::size_t, std::size_t>> cuts_;
   std::map<std::pair<std::size_t, std::size_t>, uint64_t> last_delivery_us_;
-  std::map<std::tuple<ClusterId, uint32_t, uint64_t>, ClusterDocument> documents_;
+  std::map<std::tuple<ClusterId, uint32_t, uint64_t>, ClusterConfig> documents_;
   ChangeToken last_change_ = 0;
   std::string violation_;
   std::string document_violation_;

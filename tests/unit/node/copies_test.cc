@@ -75,13 +75,13 @@ TEST(Quarantine, BootstrapsTheReplicaUnderANewActor) {
   node.ports.damaged.insert("k");
   const ClientToken token = node.submit(Node::read());
   EXPECT_FALSE(node.replied(token));
-  EXPECT_EQ(node.ports.take<PassOn>().size(), 1U) << "another replica runs it";
+  EXPECT_EQ(node.ports.take<Forward>().size(), 1U) << "another replica runs it";
   EXPECT_EQ(node.ports.quarantined, std::vector<std::string>{"k"});
   EXPECT_NE(node.actor(), before);
-  EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
   node.submit(Node::read());
-  EXPECT_EQ(node.ports.take<PassOn>().size(), 1U) << "a filling copy coordinates nothing";
-  EXPECT_EQ(replicate(node, some_state(node)).status, AckStatus::kFilling);
+  EXPECT_EQ(node.ports.take<Forward>().size(), 1U) << "a filling copy coordinates nothing";
+  EXPECT_EQ(replicate(node, some_state(node)).status, AckStatus::kBootstrapping);
   EXPECT_EQ(node.ports.held("k"), some_state(node)) << "it stores what comes";
 }
 
@@ -100,14 +100,14 @@ TEST(Quarantine, StopsRequestsThatWaitedMeanwhile) {
   for (ClientToken token : {read, write}) {
     EXPECT_FALSE(node.replied(token));
   }
-  EXPECT_EQ(node.ports.take<PassOn>().size(), 2U) << "another replica runs them";
+  EXPECT_EQ(node.ports.take<Forward>().size(), 2U) << "another replica runs them";
   ASSERT_EQ(node.ports.stores.size(), 1U);
   EXPECT_EQ(node.ports.stores[0].key.hint_for, kRoundMarks) << "the loss, and none of the writes";
 }
 
 /// Returns the replica's state after a restart that finds the stored round mark, with a node record
 /// that still says that bootstrap is complete.
-CopyState after_a_crash(const Node& crashed) {
+ReplicaState after_a_crash(const Node& crashed) {
   Node started;
   const KeyRef mark = KeyRef::round_mark(kPartition, KeyPartitions(kPartitions));
   started.shard().count_existing(mark, crashed.ports.held(RecordingPorts::name_of(mark)),
@@ -117,9 +117,9 @@ CopyState after_a_crash(const Node& crashed) {
 
 TEST(Quarantine, LeavesTheReplicaBootstrappingAfterACrash) {
   Node node;
-  EXPECT_EQ(after_a_crash(node), CopyState::kWhole);
+  EXPECT_EQ(after_a_crash(node), ReplicaState::kBootstrapped);
   node.shard().found_corrupt(Node::key("k"));
-  EXPECT_EQ(after_a_crash(node), CopyState::kFilling);
+  EXPECT_EQ(after_a_crash(node), ReplicaState::kBootstrapping);
 }
 
 TEST(Quarantine, CorruptMarkOrLogRecordForcesBootstrapAfterACrash) {
@@ -128,7 +128,7 @@ TEST(Quarantine, CorruptMarkOrLogRecordForcesBootstrapAfterACrash) {
     const KeyPartitions partitions(kPartitions);
     node.shard().found_corrupt(is_mark ? KeyRef::round_mark(kPartition, partitions)
                                        : KeyRef::log_record(kPartition, partitions, 1));
-    EXPECT_EQ(after_a_crash(node), CopyState::kFilling) << is_mark;
+    EXPECT_EQ(after_a_crash(node), ReplicaState::kBootstrapping) << is_mark;
   }
 }
 
@@ -137,7 +137,7 @@ TEST(Quarantine, KeepsTheRecordIfTheLossCannotBeStored) {
   node.ports.store_status = StoreStatus::kFailed;
   node.shard().found_corrupt(Node::key("k"));
   EXPECT_TRUE(node.ports.quarantined.empty());
-  EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
 }
 
 TEST(Quarantine, IsForgottenOnceTheReplicaIsBootstrapped) {
@@ -147,12 +147,12 @@ TEST(Quarantine, IsForgottenOnceTheReplicaIsBootstrapped) {
     node.pass_ms(5);
     const std::vector<Sent> asked = range_requests(node);
     ASSERT_EQ(asked.size(), 1U);
-    EXPECT_EQ(after_a_crash(node), CopyState::kFilling);
+    EXPECT_EQ(after_a_crash(node), ReplicaState::kBootstrapping);
     answer_range(node, asked[0], {}, /*done=*/true);
   }
   node.pass_ms(5);
-  ASSERT_EQ(node.copy_state(), CopyState::kWhole);
-  EXPECT_EQ(after_a_crash(node), CopyState::kWhole);
+  ASSERT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(after_a_crash(node), ReplicaState::kBootstrapped);
 }
 
 TEST(Emptying, LeavesTheReplicaBootstrappingAfterACrash) {
@@ -162,18 +162,18 @@ TEST(Emptying, LeavesTheReplicaBootstrappingAfterACrash) {
   node.shard().receive(
       2, Replicate{1, kEpoch, {agreed, agreed}, Node::key("k"), record, Durability::kLogged, false},
       node.now);
-  ASSERT_EQ(node.copy_state(), CopyState::kFilling);
+  ASSERT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
   node.pass_ms(5);
   for (const auto& read : std::exchange(node.ports.range_reads, {})) {
     node.shard().range_read(read.token, true, {}, /*done=*/true, node.now);
   }
-  EXPECT_EQ(after_a_crash(node), CopyState::kFilling);
+  EXPECT_EQ(after_a_crash(node), ReplicaState::kBootstrapping);
 }
 
 TEST(Quarantine, SoleReplicaSkipsBootstrap) {
   Node node({1});
   node.shard().found_corrupt(Node::key("k"));
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
   EXPECT_TRUE(node.outcome(node.submit(Node::read())).state.never_written());
 }
 
@@ -192,12 +192,13 @@ TEST(Fill, IsBootstrappedAfterMergingFromEnoughOthers) {
   EXPECT_EQ(asked[0].as<FetchRange>()->after_key, "k");
   EXPECT_EQ(asked[0].as<FetchRange>()->from_hash, first.hash);
   answer_range(node, asked[0], {}, /*done=*/true);
-  EXPECT_EQ(node.copy_state(), CopyState::kFilling) << "W=2 of 3: two sources are needed";
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping) << "W=2 of 3: two sources are needed";
   asked = range_requests(node);
   ASSERT_EQ(asked.size(), 1U);
   EXPECT_EQ(asked[0].to, 3U);
-  answer_range(node, asked[0], {{first, some_state(node)}}, /*done=*/true, FetchStatus::kFilling);
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  answer_range(node, asked[0], {{first, some_state(node)}}, /*done=*/true,
+               FetchStatus::kBootstrapping);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
   EXPECT_EQ(node.shard().metrics().filled_copies, 1U);
 }
 
@@ -222,7 +223,7 @@ TEST(Fill, BeginsAgainWhenAStoreFails) {
   asked = range_requests(node);
   node.ports.store_status = StoreStatus::kFailed;
   answer_range(node, asked[0], {{Node::key("k"), some_state(node)}}, /*done=*/true);
-  EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
   node.ports.store_status = StoreStatus::kDone;
   node.pass_ms(5);
   asked = range_requests(node);
@@ -244,9 +245,9 @@ TEST(Fill, ContinuesWithAnotherSourceWhenOneGoesDown) {
 
 TEST(Fill, SoleReplicaFinishesImmediately) {
   Node node({1});
-  node.shard().copies().at(kPartition).state = CopyState::kFilling;
+  node.shard().copies().at(kPartition).state = ReplicaState::kBootstrapping;
   node.pass_ms(5);
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
 TEST(Count, FollowsWritesDeletesAndExpiry) {
@@ -268,7 +269,7 @@ TEST(Count, FollowsWritesDeletesAndExpiry) {
   EXPECT_EQ(count.live(node.now.cluster_ms), 1U);
 }
 
-TEST(Copies, LostAcknowledgedWriteForcesANewActorAndBootstrap) {
+TEST(LocalReplicas, LostAcknowledgedWriteForcesANewActorAndBootstrap) {
   Node node;
   node.ports.store_status = StoreStatus::kDone;
   node.submit(Node::set("v"));
@@ -278,11 +279,11 @@ TEST(Copies, LostAcknowledgedWriteForcesANewActorAndBootstrap) {
   ASSERT_EQ(node.shard().copies().at(kPartition).count.live(node.now.cluster_ms), 1U);
   node.shard().lost(Node::key("k"), /*was_promised=*/true, held, &nothing, node.now);
   EXPECT_NE(node.actor(), actor);
-  EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
   EXPECT_EQ(node.shard().copies().at(kPartition).count.live(node.now.cluster_ms), 0U);
 }
 
-TEST(Copies, LostUnacknowledgedWriteOnlyChangesTheCount) {
+TEST(LocalReplicas, LostUnacknowledgedWriteOnlyChangesTheCount) {
   Node node;
   node.submit(Node::set("v"));
   const ActorId actor = node.actor();
@@ -290,7 +291,7 @@ TEST(Copies, LostUnacknowledgedWriteOnlyChangesTheCount) {
   const State nothing;
   node.shard().lost(Node::key("k"), /*was_promised=*/false, held, &nothing, node.now);
   EXPECT_EQ(node.actor(), actor);  // Only stored() retires the actor.
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
   EXPECT_EQ(node.shard().copies().at(kPartition).count.live(node.now.cluster_ms), 0U);
 }
 

@@ -1,4 +1,4 @@
-#include "replication/coordinator/cut_writes.h"
+#include "replication/coordinator/leaderless_writes.h"
 
 #include <gtest/gtest.h>
 
@@ -24,11 +24,11 @@ bool goes_on(uint8_t type, What what, std::vector<std::string_view> arguments,
   request.what = what;
   request.arguments = std::move(arguments);
   request.cursor = cursor;
-  return CutWrites::goes_on_in_cuts(
+  return LeaderlessWrites::may_run_leaderless(
       node_test::Node::modify(Modification::kElements, 0, encode_request(request)));
 }
 
-TEST(CutWrites, AllowUnconditionalWrites) {
+TEST(LeaderlessWrites, AllowUnconditionalWrites) {
   const std::string score = score_bytes(1);
   EXPECT_TRUE(goes_on(kTypeHash, What::kPut, {"f", "1"}));
   EXPECT_TRUE(goes_on(kTypeHash, What::kRemove, {"f"}));
@@ -42,7 +42,7 @@ TEST(CutWrites, AllowUnconditionalWrites) {
   EXPECT_TRUE(goes_on(kTypeList, What::kPush, {"e"}, push_flag::kAtFirst));
 }
 
-TEST(CutWrites, KeepTheirOrderUnderANewEpoch) {
+TEST(LeaderlessWrites, KeepTheirOrderUnderANewEpoch) {
   using node_test::Node;
   ShardConfig config = Node::default_config();
   config.quorum.is_sloppy = true;
@@ -71,7 +71,7 @@ TEST(CutWrites, KeepTheirOrderUnderANewEpoch) {
   EXPECT_TRUE(held.siblings[0].value.bytes().ends_with("last"));
 }
 
-TEST(CutWrites, ExcludeWritesThatDependOnCurrentState) {
+TEST(LeaderlessWrites, ExcludeWritesThatDependOnCurrentState) {
   const std::string score = score_bytes(1);
   EXPECT_FALSE(goes_on(kTypeHash, What::kPutIfAbsent, {"f", "1"}));
   EXPECT_FALSE(goes_on(kTypeHash, What::kIncrement, {"f"}));

@@ -53,7 +53,7 @@ void World::restart(NodeId id) {
   }
 }
 
-void Peer::document_wanted(NodeId) {
+void Peer::request_cluster_config(NodeId) {
   if (world_.pulls_documents) {
     world_.later([this] { world_.install_document(world_.peer(id_)); });
   }
@@ -85,7 +85,7 @@ void Peer::read_range(const FetchRange& range, StoreToken token) {
       RangeEntry entry;
       ASSERT_TRUE(decode_stored_key(place->first, partitions, &entry.key));
       entry.record = takes_outlines && sibling_count(place->second) >= kManyElements
-                         ? kRecordLeftOut
+                         ? kRecordOmitted
                          : std::string_view(place->second);
       if (!entry.record.empty() && (is_hints || entry.key.partition == partition)) {
         entries.push_back(entry);

@@ -96,8 +96,8 @@ class Peer final : public ShardPorts {
   void reply_repair(RepairToken token, const RepairReport& report) override {
     EXPECT_TRUE(reports.emplace(token, report).second);
   }
-  void document_wanted(NodeId) override;
-  void copies_changed() override {}
+  void request_cluster_config(NodeId) override;
+  void replicas_changed() override {}
   bool resolve(std::string_view, const KeyRef&, std::span<const std::string_view>,
                std::string*) override {
     return false;
@@ -173,7 +173,7 @@ class World {
   /// Installs the current cluster configuration on one node.
   void install_document(Peer& one) {
     one.partitions = document.partitions();
-    one.shard().set_cluster(std::make_shared<ClusterDocument>(document), fresh_copies, now);
+    one.shard().set_cluster(std::make_shared<ClusterConfig>(document), initial_replica_state, now);
   }
   /// Restarts the node from its engine's contents, assuming that no data was lost.
   void restart(NodeId id);
@@ -266,9 +266,9 @@ class World {
   std::function<void(NodeId from, NodeId to, std::function<void()> arrival)> carry =
       [this](NodeId, NodeId, std::function<void()> arrival) { later(std::move(arrival)); };
   bool pulls_documents = false;  // Whether requests for a newer configuration are served.
-  CopyState fresh_copies = CopyState::kWhole;  // see Shard::set_cluster()
+  ReplicaState initial_replica_state = ReplicaState::kBootstrapped;  // see Shard::set_cluster()
   std::function<std::unique_ptr<Procedure>(const Operation&)> make_procedure;
-  ClusterDocument document;
+  ClusterConfig document;
   uint64_t randoms = 0;
   std::function<void(NodeId from, const Message&)> observe;  // each message sent
 };

@@ -91,7 +91,7 @@ TEST_F(HandoffTest, HintIsDeletedOnceItsTargetStoresIt) {
 TEST_F(HandoffTest, LeavingNodeHandsOffHintsAndRejectsNewOnes) {
   keep("k", state("v"));
   node_.leave();
-  EXPECT_FALSE(node_.shard().may_go()) << "it holds a hint";
+  EXPECT_FALSE(node_.shard().is_ready_to_leave()) << "it holds a hint";
   Replicate late;
   late.id = 10;
   late.epoch = kEpoch;
@@ -106,10 +106,10 @@ TEST_F(HandoffTest, LeavingNodeHandsOffHintsAndRejectsNewOnes) {
   const auto sent = delivered();
   ASSERT_EQ(sent.size(), 2U) << "its target is down";
   node_.ack(sent[0]);
-  EXPECT_FALSE(node_.shard().may_go());
+  EXPECT_FALSE(node_.shard().is_ready_to_leave());
   node_.ports.copy_changes = 0;
   node_.ack(sent[1]);
-  EXPECT_TRUE(node_.shard().may_go());
+  EXPECT_TRUE(node_.shard().is_ready_to_leave());
   node_.pass_ms(5);
   EXPECT_EQ(node_.ports.copy_changes, 1) << "the driver hears of it";
   expect_conserved();
@@ -225,7 +225,7 @@ TEST_F(HandoffTest, HintForAFormerOwnerGoesToAllCurrentOwners) {
   const auto sent = delivered();
   ASSERT_EQ(sent.size(), 3U);
   node_.ack(sent[0]);
-  node_.ack(sent[1], AckStatus::kFilling);
+  node_.ack(sent[1], AckStatus::kBootstrapping);
   EXPECT_EQ(pending(), 1U);
   node_.ack(sent[2]);
   EXPECT_EQ(pending(), 0U);

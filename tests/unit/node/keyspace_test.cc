@@ -213,11 +213,11 @@ TEST(Keyspaces, AReplicaIsBootstrappedForTheLowestW) {
   for (int source = 0; source < 2; ++source) {
     answer_range(node, range_requests(node).at(0), {}, true);
     node.pass_ms(200);
-    EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+    EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
   }
   answer_range(node, range_requests(node).at(0), {}, true);
   node.pass_ms(200);
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
 }  // namespace

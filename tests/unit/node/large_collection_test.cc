@@ -100,10 +100,10 @@ TEST_F(LargeCollection, OtherOwnersServeItWhileTheFirstLoadsIt) {
   node_.submit(count_members());
   node_.shard().set_long_load(Node::key("k").hash, true, node_.now);
   node_.submit(count_members());
-  EXPECT_EQ(node_.ports.take<PassOn>().size(), 2U);
+  EXPECT_EQ(node_.ports.take<Forward>().size(), 2U);
   node_.shard().set_long_load(Node::key("k").hash, false, node_.now);
   node_.submit(count_members());
-  EXPECT_TRUE(node_.ports.take<PassOn>().empty());
+  EXPECT_TRUE(node_.ports.take<Forward>().empty());
 }
 
 /// The other owners are down, and three members are added at once, one of them twice.

@@ -90,10 +90,10 @@ TEST_F(LargeString, AJobThatOutlivesItsLeaderChangesNothing) {
     if (is_encoding) {
       finish_job(leader);
     }
-    leader.shard().set_storage(StorageTrouble::kFull);
+    leader.shard().set_storage(StorageFault::kFull);
     leader.pass_ms(1100);
     EXPECT_NE(leader.outcome(token).code, OutcomeCode::kOk);
-    leader.shard().set_storage(StorageTrouble::kNone);
+    leader.shard().set_storage(StorageFault::kNone);
     finish_job(leader);
     EXPECT_TRUE(leader.ports.stores.empty());
   }

@@ -103,7 +103,7 @@ TEST(Moves, ACoordinatorThatLostThePartitionStillGathersTheNewOwners) {
   node.ports.take<Replicate>();
   const size_t stores = node.ports.stores.size();
   node.reown({2, 3, 4}, kMoved);
-  EXPECT_EQ(node.copy_state(), CopyState::kDeparting);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kHandingOff);
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   EXPECT_EQ(targets(writes), (std::vector<NodeId>{2, 3, 4}));
   EXPECT_EQ(node.ports.stores.size(), stores);
@@ -118,11 +118,11 @@ TEST(Moves, FormerOwnerForwardsAReadInFlight) {
   const ClientToken token = node.submit(Node::read());
   const std::vector<Sent> fetches = node.ports.take<Fetch>();
   node.reown({2, 3, 4}, kMoved);
-  const std::vector<Sent> passed = node.ports.take<PassOn>();
+  const std::vector<Sent> passed = node.ports.take<Forward>();
   ASSERT_EQ(passed.size(), 1U);
   EXPECT_EQ(passed[0].to, 2U);
-  EXPECT_EQ(passed[0].as<PassOn>()->epoch, kMoved);
-  EXPECT_EQ(passed[0].as<PassOn>()->operation->kind, OpKind::kRead);
+  EXPECT_EQ(passed[0].as<Forward>()->epoch, kMoved);
+  EXPECT_EQ(passed[0].as<Forward>()->operation->kind, OpKind::kRead);
   node.answer(fetches[0], State{});
   EXPECT_FALSE(node.replied(token));
 }
@@ -134,7 +134,7 @@ TEST(Moves, FormerOwnerForwardsRequestsAwaitingStorage) {
   const std::vector<Loading> loads = node.ports.loads;
   ASSERT_EQ(loads.size(), 1U);
   node.reown({2, 3, 4}, kMoved);
-  EXPECT_EQ(node.ports.take<PassOn>().size(), 1U);
+  EXPECT_EQ(node.ports.take<Forward>().size(), 1U);
   for (const Loading& load : loads) {
     node.shard().loaded(load.token, LoadStatus::kLoaded, State{}, node.now);
   }
@@ -144,12 +144,12 @@ TEST(Moves, FormerOwnerForwardsRequestsAwaitingStorage) {
 TEST(Moves, FormerOwnerRejectsAForwardedRequest) {
   Node node;
   Operation operation = Node::read();
-  node.shard().receive(4, PassOn{99, kEpoch, &operation}, node.now);
+  node.shard().receive(4, Forward{99, kEpoch, &operation}, node.now);
   node.ports.take<Fetch>();
   node.reown({2, 3, 4}, kMoved);
-  const std::vector<Sent> replies = node.ports.take<PassOnReply>();
+  const std::vector<Sent> replies = node.ports.take<ForwardReply>();
   ASSERT_EQ(replies.size(), 1U);
-  EXPECT_EQ(replies[0].as<PassOnReply>()->status, PassOnStatus::kRefused);
+  EXPECT_EQ(replies[0].as<ForwardReply>()->status, ForwardStatus::kRefused);
 }
 
 TEST(Moves, ReplicaRejectsOtherEpochs) {
@@ -170,9 +170,9 @@ TEST(Moves, ReplicaRejectsOtherEpochs) {
     EXPECT_EQ(node.ports.take<FetchReply>()[0].as<FetchReply>()->status,
               is_older ? FetchStatus::kStale : FetchStatus::kBehind);
     const Operation operation = Node::set("w");
-    node.shard().receive(2, PassOn{9, epoch, &operation}, node.now);
-    EXPECT_EQ(node.ports.take<PassOnReply>()[0].as<PassOnReply>()->status,
-              is_older ? PassOnStatus::kStale : PassOnStatus::kBehind);
+    node.shard().receive(2, Forward{9, epoch, &operation}, node.now);
+    EXPECT_EQ(node.ports.take<ForwardReply>()[0].as<ForwardReply>()->status,
+              is_older ? ForwardStatus::kStale : ForwardStatus::kBehind);
     FetchRange range;
     range.id = 10;
     range.epoch = epoch;
@@ -304,9 +304,9 @@ TEST(Moves, ReadDoesNotRetryDownReplicas) {
   EXPECT_EQ(node.outcome(token).code, OutcomeCode::kNoQuorumRead);
 }
 
-void refuse(Node& node, const Sent& passed, PassOnStatus status) {
-  PassOnReply reply;
-  reply.id = passed.as<PassOn>()->id;
+void refuse(Node& node, const Sent& passed, ForwardStatus status) {
+  ForwardReply reply;
+  reply.id = passed.as<Forward>()->id;
   reply.status = status;
   node.shard().receive(passed.to, reply, node.now);
 }
@@ -314,16 +314,16 @@ void refuse(Node& node, const Sent& passed, PassOnStatus status) {
 TEST(Moves, ForwarderSkipsANodeWithAnOldEpoch) {
   Node node({2, 3, 4});
   node.submit(Node::set("v"));
-  std::vector<Sent> passed = node.ports.take<PassOn>();
-  refuse(node, passed[0], PassOnStatus::kBehind);
-  passed = node.ports.take<PassOn>();
+  std::vector<Sent> passed = node.ports.take<Forward>();
+  refuse(node, passed[0], ForwardStatus::kBehind);
+  passed = node.ports.take<Forward>();
   ASSERT_EQ(passed.size(), 1U);
   EXPECT_EQ(passed[0].to, 3U);
-  refuse(node, passed[0], PassOnStatus::kRefused);
-  refuse(node, node.ports.take<PassOn>()[0], PassOnStatus::kBehind);
-  EXPECT_TRUE(node.ports.take<PassOn>().empty());
+  refuse(node, passed[0], ForwardStatus::kRefused);
+  refuse(node, node.ports.take<Forward>()[0], ForwardStatus::kBehind);
+  EXPECT_TRUE(node.ports.take<Forward>().empty());
   node.pass_ms(20);
-  passed = node.ports.take<PassOn>();
+  passed = node.ports.take<Forward>();
   ASSERT_EQ(passed.size(), 1U) << "all over again";
   EXPECT_EQ(passed[0].to, 2U);
 }
@@ -331,14 +331,14 @@ TEST(Moves, ForwarderSkipsANodeWithAnOldEpoch) {
 TEST(Moves, StaleForwarderWaitsForTheConfig) {
   Node node({2, 3, 4});
   const ClientToken token = node.submit(Node::set("v"));
-  refuse(node, node.ports.take<PassOn>()[0], PassOnStatus::kStale);
+  refuse(node, node.ports.take<Forward>()[0], ForwardStatus::kStale);
   EXPECT_EQ(node.ports.documents_wanted, (std::vector<NodeId>{2}));
-  EXPECT_TRUE(node.ports.take<PassOn>().empty());
+  EXPECT_TRUE(node.ports.take<Forward>().empty());
   node.reown({3, 4, 2}, kMoved);
-  const std::vector<Sent> passed = node.ports.take<PassOn>();
+  const std::vector<Sent> passed = node.ports.take<Forward>();
   ASSERT_EQ(passed.size(), 1U);
   EXPECT_EQ(passed[0].to, 3U);
-  EXPECT_EQ(passed[0].as<PassOn>()->epoch, kMoved);
+  EXPECT_EQ(passed[0].as<Forward>()->epoch, kMoved);
   EXPECT_FALSE(node.replied(token));
 }
 

@@ -14,7 +14,7 @@ namespace kindred::node_test {
 
 inline constexpr NodeId kSelf = 1;
 inline constexpr uint32_t kPartitions = 16;
-inline constexpr Epoch kEpoch = 1;  // The initial epoch of every partition.
+inline constexpr Epoch kEpoch = 1;         // The initial epoch of every partition.
 inline constexpr uint16_t kPartition = 3;  // The default partition of test keys.
 
 /// One shard of node 1 with ports that record. Every partition has the same preference list,
@@ -25,7 +25,7 @@ class Node {
                 ShardConfig config = default_config(), bool knows_time = true)
       : owners_(owners), others_(owners), config_(config), shard_(config, kSelf, ports, &ports) {
     shard_.set_knows_time(knows_time);
-    install(CopyState::kWhole);
+    install(ReplicaState::kBootstrapped);
     for (NodeId node = 2; node <= 4; ++node) {
       shard_.set_alive(node, true, now);
     }
@@ -42,7 +42,7 @@ class Node {
   void move(const Move& move, Epoch epoch) {
     moves_ = {move};
     owners_epoch_ = epoch;
-    install(CopyState::kFilling);
+    install(ReplicaState::kBootstrapping);
   }
   void reown_and_move(const std::vector<NodeId>& owners, const Move& move_then, Epoch epoch) {
     owners_ = owners;
@@ -54,28 +54,28 @@ class Node {
     owners_ = owners;
     moves_.clear();
     owners_epoch_ = epoch;
-    install(CopyState::kFilling);
+    install(ReplicaState::kBootstrapping);
   }
 
   /// Marks this node as leaving the cluster.
   void leave() {
     is_leaving_ = true;
-    install(CopyState::kFilling);
+    install(ReplicaState::kBootstrapping);
   }
 
   void set_keyspaces(Keyspaces keyspaces) {
     keyspaces_ = std::move(keyspaces);
-    install(CopyState::kWhole);
+    install(ReplicaState::kBootstrapped);
   }
 
   /// Gives the keys that match `pattern` their own partitions, with the default owners.
   void add_layer(std::string pattern) {
     layers_.push_back({std::move(pattern), 3});
-    install(CopyState::kWhole);
+    install(ReplicaState::kBootstrapped);
   }
 
-  void install(CopyState fresh_copies, Stamp flush_stamp = 0) {
-    auto document = std::make_shared<ClusterDocument>();
+  void install(ReplicaState initial_replica_state, Stamp flush_stamp = 0) {
+    auto document = std::make_shared<ClusterConfig>();
     document->epoch = ++epoch_;
     document->replicas = static_cast<uint32_t>(std::max<size_t>(3, others_.size()));
     document->flush_stamp = flush_stamp;
@@ -102,7 +102,7 @@ class Node {
     document->ring = Ring::make(kPartitions * layers, document->replicas,
                                 static_cast<uint32_t>(copies), flat, layers)
                          .value();
-    shard_.set_cluster(std::move(document), fresh_copies, now);
+    shard_.set_cluster(std::move(document), initial_replica_state, now);
     if (tells_rounds) {
       tell_rounds();
     }
@@ -194,7 +194,7 @@ class Node {
   bool replied(ClientToken token) const { return ports.replied(token); }
   const Outcome& outcome(ClientToken token) const { return ports.outcome(token); }
   ActorId actor() { return shard_.copies().at(kPartition).actor; }
-  CopyState copy_state() { return shard_.copies().at(kPartition).state; }
+  ReplicaState copy_state() { return shard_.copies().at(kPartition).state; }
   Shard& shard() { return shard_; }
 
   RecordingPorts ports;
@@ -249,7 +249,7 @@ inline Move move_to(std::vector<NodeId> owners, MovePhase phase = MovePhase::kRe
   Move move;
   move.partition = kPartition;
   move.phase = phase;
-  move.new_owners = std::move(owners);
+  move.new_replicas = std::move(owners);
   return move;
 }
 

@@ -94,7 +94,7 @@ TEST(Read, RepairsOnlyStaleReplicas) {
 }
 
 /// Submits a read that finds `theirs` at another node.
-ClientToken read_beside(Node& node, const State& theirs) {
+ClientToken read_outside_subset(Node& node, const State& theirs) {
   const ClientToken token = node.submit(Node::read());
   node.answer(node.ports.take<Fetch>()[0], theirs);
   node.answer(node.ports.take<Fetch>()[0], theirs);
@@ -107,7 +107,7 @@ TEST(Read, RepairsAMissedDelete) {
   State deleted = old;
   apply_register(deleted, {stamp_ms_from(node.now, -1), 9}, nullptr);
   node.ports.hold("k", deleted);
-  const ClientToken token = read_beside(node, old);
+  const ClientToken token = read_outside_subset(node, old);
   EXPECT_TRUE(node.outcome(token).state.siblings.empty());
   const std::vector<Sent> repairs = node.ports.take<Replicate>();
   ASSERT_EQ(repairs.size(), 1U);
@@ -127,7 +127,7 @@ TEST(Read, RepairsPastAndFutureExpiryTimes) {
         static_cast<uint64_t>(static_cast<int64_t>(node.now.cluster_ms) + expires_ms);
     apply_register(expiring, version.dot, &version);
     node.ports.hold("k", old);
-    read_beside(node, expiring);
+    read_outside_subset(node, expiring);
     EXPECT_TRUE(node.ports.take<Replicate>().empty());
     EXPECT_EQ(node.ports.held("k"), expiring) << "with its time, dead or not";
     EXPECT_EQ(node.shard().metrics().read_repairs, 1U);
@@ -138,7 +138,7 @@ TEST(Read, ManyReadsOfOneKeyRepairItOnce) {
   Node node;
   node.ports.hold("k", some_state(node));
   for (int i = 0; i < 50; ++i) {
-    read_beside(node, State{});
+    read_outside_subset(node, State{});
   }
   const std::vector<Sent> repairs = node.ports.take<Replicate>();
   ASSERT_FALSE(repairs.empty());
@@ -149,7 +149,7 @@ TEST(Read, ManyReadsOfOneKeyRepairItOnce) {
   EXPECT_EQ(node.shard().metrics().read_repairs, repairs.size());
   EXPECT_EQ(node.shard().metrics().read_repairs_left, 50 - repairs.size());
   node.pass_ms(250);  // The repair may have been lost, so it can now be repeated.
-  read_beside(node, State{});
+  read_outside_subset(node, State{});
   EXPECT_EQ(node.ports.take<Replicate>().size(), 1U);
 }
 
@@ -161,7 +161,7 @@ TEST(Read, RepairsOnlyAsMuchAsTheBudgetAllows) {
   size_t repaired = 0;
   for (int i = 0; i < 1000; ++i) {
     node.ports.hold("k", register_state({stamp_ms_from(node.now, i), 9}, "v"));
-    answered += node.replied(read_beside(node, State{})) ? 1 : 0;
+    answered += node.replied(read_outside_subset(node, State{})) ? 1 : 0;
     repaired += node.ports.take<Replicate>().size();
     node.pass_ms(5);
   }
@@ -176,7 +176,7 @@ TEST(Read, SkipsFailedOrBootstrappingReplicas) {
   Node node;
   const ClientToken token = node.submit(Node::read());
   const std::vector<Sent> first = node.ports.take<Fetch>();
-  node.answer(first[0], State{}, FetchStatus::kFilling);
+  node.answer(first[0], State{}, FetchStatus::kBootstrapping);
   EXPECT_FALSE(node.replied(token)) << "a filling copy does not count";
   const std::vector<Sent> second = node.ports.take<Fetch>();
   ASSERT_EQ(second.size(), 1U);
@@ -264,7 +264,7 @@ TEST(Read, UnresponsiveReplicaIsAlwaysHedgedAndThenTriedLast) {
   }
   const std::vector<Sent> asked = node.ports.take<Fetch>();
   ASSERT_EQ(asked.size(), tokens.size());
-  node.pass_ms(SilentPeers::kPatienceUs / 1000 + 2 * Shard::kTickMs);
+  node.pass_ms(UnresponsivePeers::kTimeoutUs / 1000 + 2 * Shard::kTickMs);
   const std::vector<Sent> hedges = node.ports.take<Fetch>();
   ASSERT_EQ(hedges.size(), tokens.size()) << "all of them";
   for (size_t i = 0; i < hedges.size(); ++i) {
@@ -334,7 +334,7 @@ TEST(Explain, ReportsEveryOwner) {
   const std::vector<Sent> fetches = node.ports.take<Fetch>();
   ASSERT_EQ(fetches.size(), 1U);
   EXPECT_TRUE(fetches[0].as<Fetch>()->full_state);
-  node.answer(fetches[0], State{}, FetchStatus::kFilling);
+  node.answer(fetches[0], State{}, FetchStatus::kBootstrapping);
   ASSERT_TRUE(node.replied(token));
   const std::vector<ReplicaReport>& replicas = node.outcome(token).replicas;
   ASSERT_EQ(replicas.size(), 3U);

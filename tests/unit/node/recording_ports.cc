@@ -133,12 +133,12 @@ Message RecordingPorts::keep(const Message& message) {
     await->key = keep(await->key);
   } else if (auto* reply = std::get_if<FetchReply>(&kept)) {
     reply->record = keep(reply->record);
-  } else if (auto* pass_on = std::get_if<PassOn>(&kept)) {
-    Operation& operation = operations_.emplace_back(*pass_on->operation);
+  } else if (auto* forward = std::get_if<Forward>(&kept)) {
+    Operation& operation = operations_.emplace_back(*forward->operation);
     operation.value.own();
     operation.key = keep(operation.key);
-    pass_on->operation = &operation;
-  } else if (auto* answer = std::get_if<PassOnReply>(&kept)) {
+    forward->operation = &operation;
+  } else if (auto* answer = std::get_if<ForwardReply>(&kept)) {
     if (answer->outcome != nullptr) {
       answer->outcome = &outcomes_.emplace_back(*answer->outcome);
     }

@@ -25,7 +25,7 @@ class Records {
 
 struct Sent {
   NodeId to = 0;
-  Message message;  // The ports own the data that the message points to.
+  Message message;            // The ports own the data that the message points to.
   size_t replies_before = 0;  // The number of client replies sent before this message.
 
   template <typename Kind>
@@ -66,19 +66,21 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   void quarantine(const KeyRef& key) override;
   void send(NodeId to, const Message& message) override;
   void post(StepMail) override { std::abort(); }  // The node has no other shard.
-  uint64_t moved_us(MessageId id) const override {
+  uint64_t progress_us(MessageId id) const override {
     const auto found = moved.find(id);
     return found != moved.end() ? found->second : 0;
   }
   bool has_room_for(size_t bytes) override { return bytes <= room_bytes; }
-  bool runs_aside() const override { return true; }
-  void run_aside(Aside&& work) override { asides.push_back(std::move(work)); }
+  bool has_background_threads() const override { return true; }
+  void run_in_background(BackgroundComputation&& work) override {
+    asides.push_back(std::move(work));
+  }
   void reply(ClientToken token, Outcome&& outcome) override;
   void reply_scan(ClientToken token, ScanPage&& page) override;
   void wake(MessageId wait) override { woken.push_back(wait); }
   void reply_repair(RepairToken token, const RepairReport& report) override;
-  void document_wanted(NodeId holder) override { documents_wanted.push_back(holder); }
-  void copies_changed() override { ++copy_changes; }
+  void request_cluster_config(NodeId holder) override { documents_wanted.push_back(holder); }
+  void replicas_changed() override { ++copy_changes; }
   /// Implements only the "join" resolver, which joins the values with '+'.
   bool resolve(std::string_view resolver, const KeyRef& key,
                std::span<const std::string_view> values, std::string* resolved) override;
@@ -112,7 +114,7 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   std::set<std::string> damaged;  // keys whose record can't be read until they are quarantined
   std::map<MessageId, uint64_t> moved;  // The time at which each transfer last made progress.
   size_t room_bytes = SIZE_MAX;
-  std::vector<Aside> asides;
+  std::vector<BackgroundComputation> asides;
   std::vector<Loading> loads;
   std::vector<Stored> stores;  // without log records
   std::vector<Stored> log_stores;

@@ -11,7 +11,7 @@ ShardConfig sloppy_config(uint8_t read = 2, uint8_t write = 2) {
   return config;
 }
 
-const std::vector<NodeId> kOwners = {1, 2, 3};  // Node 1 is this node, and node 4 is the fallback.
+const std::vector<NodeId> kOwners = {1, 2, 3};   // Node 1 is this node, and node 4 is the fallback.
 const std::vector<NodeId> kNotHere = {2, 3, 4};  // this node is the fallback
 
 NodeId target_of(const Sent& sent) {
@@ -283,7 +283,7 @@ TEST_F(Fallback, KeepsAHintApartAndMergesTheNext) {
   keep(2, two);
   EXPECT_EQ(node_.ports.held("2<k"), merge(one, two));
   EXPECT_TRUE(node_.ports.held("k").never_written());
-  const HintBook& hints = node_.shard().hints();
+  const HintTracker& hints = node_.shard().hints();
   EXPECT_EQ(hints.counts().stored, 2U);
   EXPECT_EQ(hints.counts().superseded, 1U);
   EXPECT_EQ(hints.pending_count(), 1U);
@@ -371,78 +371,79 @@ TEST_F(Fallback, WritesWithAnActorThatLivesAsLongAsItsHint) {
 }
 
 TEST_F(Fallback, RunsOnlyRequestsForwardedWithTheFallbackFlag) {
-  PassOn pass_on;
-  pass_on.id = 7;
-  pass_on.epoch = kEpoch;
+  Forward forward;
+  forward.id = 7;
+  forward.epoch = kEpoch;
   const Operation set = Node::set("v");
-  pass_on.operation = &set;
-  node_.shard().receive(4, pass_on, node_.now);
-  EXPECT_EQ(node_.ports.take<PassOnReply>().at(0).as<PassOnReply>()->status,
-            PassOnStatus::kRefused);
-  pass_on.as_fallback = true;
-  node_.shard().receive(4, pass_on, node_.now);
+  forward.operation = &set;
+  node_.shard().receive(4, forward, node_.now);
+  EXPECT_EQ(node_.ports.take<ForwardReply>().at(0).as<ForwardReply>()->status,
+            ForwardStatus::kRefused);
+  forward.as_fallback = true;
+  node_.shard().receive(4, forward, node_.now);
   EXPECT_EQ(node_.ports.take<Replicate>().size(), 3U) << "it sees the primaries";
-  EXPECT_EQ(node_.ports.take<PassOnReply>().at(0).as<PassOnReply>()->status, PassOnStatus::kDone);
+  EXPECT_EQ(node_.ports.take<ForwardReply>().at(0).as<ForwardReply>()->status,
+            ForwardStatus::kDone);
 }
 
 /// A hint and its target's replica become one copy on delivery, so they count once towards W.
 TEST_F(Fallback, DoesNotCountBothAHintAndItsTarget) {
-  PassOn pass_on;
-  pass_on.id = 7;
-  pass_on.epoch = kEpoch;
-  pass_on.as_fallback = true;
+  Forward forward;
+  forward.id = 7;
+  forward.epoch = kEpoch;
+  forward.as_fallback = true;
   Operation put = Node::operation(OpKind::kPut, "v");
   put.quorum.w = 2;
-  pass_on.operation = &put;
+  forward.operation = &put;
   node_.ports.store_status = StoreStatus::kPending;
-  node_.shard().receive(4, pass_on, node_.now);
+  node_.shard().receive(4, forward, node_.now);
   const auto writes = node_.ports.take<Replicate>();
   ASSERT_EQ(writes.size(), 3U);
   ASSERT_EQ(writes[0].to, 2U) << "the first owner, for which it stands in";
   node_.ack(writes[0]);
   ASSERT_EQ(node_.ports.stores.size(), 1U);
   node_.shard().stored(node_.ports.stores[0].token, true, node_.now);
-  EXPECT_TRUE(node_.ports.take<PassOnReply>().empty());
+  EXPECT_TRUE(node_.ports.take<ForwardReply>().empty());
   node_.ack(writes[1]);
-  const auto replies = node_.ports.take<PassOnReply>();
+  const auto replies = node_.ports.take<ForwardReply>();
   ASSERT_EQ(replies.size(), 1U);
-  EXPECT_EQ(replies[0].as<PassOnReply>()->status, PassOnStatus::kDone);
+  EXPECT_EQ(replies[0].as<ForwardReply>()->status, ForwardStatus::kDone);
 }
 
 /// The fallback node's own pending hint can never count towards PW.
 TEST_F(Fallback, FailsAtOnceWhenPrimariesCanNoLongerMeetPW) {
-  PassOn pass_on;
-  pass_on.id = 7;
-  pass_on.epoch = kEpoch;
-  pass_on.as_fallback = true;
+  Forward forward;
+  forward.id = 7;
+  forward.epoch = kEpoch;
+  forward.as_fallback = true;
   Operation put = Node::operation(OpKind::kPut, "v");
   put.quorum.pw = 1;
-  pass_on.operation = &put;
+  forward.operation = &put;
   node_.ports.store_status = StoreStatus::kPending;
-  node_.shard().receive(4, pass_on, node_.now);
+  node_.shard().receive(4, forward, node_.now);
   const auto writes = node_.ports.take<Replicate>();
   ASSERT_EQ(writes.size(), 3U);
   for (const Sent& write : writes) {
-    EXPECT_TRUE(node_.ports.take<PassOnReply>().empty());
+    EXPECT_TRUE(node_.ports.take<ForwardReply>().empty());
     node_.ack(write, AckStatus::kFailed);
   }
-  const auto replies = node_.ports.take<PassOnReply>();
+  const auto replies = node_.ports.take<ForwardReply>();
   ASSERT_EQ(replies.size(), 1U);
-  EXPECT_EQ(replies[0].as<PassOnReply>()->outcome->code, OutcomeCode::kNoQuorumWrite);
+  EXPECT_EQ(replies[0].as<ForwardReply>()->outcome->code, OutcomeCode::kNoQuorumWrite);
 }
 
-TEST(PassesOn, ToTheFirstHealthyFallbackWhenAllPrimariesRefuse) {
+TEST(Forwards, ToTheFirstHealthyFallbackWhenAllPrimariesRefuse) {
   Node node(kOwners, sloppy_config());
-  node.install(CopyState::kWhole);
+  node.install(ReplicaState::kBootstrapped);
   node.shard().found_corrupt(Node::key("x"));  // The replica is now bootstrapping.
   for (NodeId peer : {2, 3}) {
     node.shard().set_alive(peer, false, node.now);
   }
   node.submit(Node::set("v"));
-  const auto passed = node.ports.take<PassOn>();
+  const auto passed = node.ports.take<Forward>();
   ASSERT_EQ(passed.size(), 1U);
   EXPECT_EQ(passed[0].to, 4U);
-  EXPECT_TRUE(passed[0].as<PassOn>()->as_fallback);
+  EXPECT_TRUE(passed[0].as<Forward>()->as_fallback);
 }
 
 }  // namespace

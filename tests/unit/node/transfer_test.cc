@@ -35,13 +35,13 @@ class Arrival : public ::testing::Test {
 };
 
 TEST_F(Arrival, AcksWhatItStoresAndServesNothing) {
-  EXPECT_EQ(node.copy_state(), CopyState::kArriving);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
   EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
             AckStatus::kStored);
   node.shard().receive(2, Fetch{8, kTransferEpoch, Node::key("k"), true}, node.now);
-  EXPECT_EQ(node.ports.take<FetchReply>()[0].as<FetchReply>()->status, FetchStatus::kFilling);
+  EXPECT_EQ(node.ports.take<FetchReply>()[0].as<FetchReply>()->status, FetchStatus::kBootstrapping);
   node.submit(Node::read());
-  EXPECT_EQ(node.ports.take<PassOn>().size(), 1U);
+  EXPECT_EQ(node.ports.take<Forward>().size(), 1U);
 }
 
 // The new replica must still answer range reads. Otherwise it would deadlock with bootstrapping
@@ -59,7 +59,7 @@ TEST(ArrivalUntold, DefersWritesUntilItKnowsTheReapRounds) {
       2, Replicate{56, kTransferEpoch, rounds, Node::key("k"), record, Durability::kLogged, false},
       node.now);
   EXPECT_EQ(node.ports.take<ReplicateAck>().at(0).as<ReplicateAck>()->status, AckStatus::kBehind);
-  EXPECT_EQ(node.copy_state(), CopyState::kArriving);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
   FetchRange range;
   range.id = 10;
   range.epoch = kTransferEpoch;
@@ -69,7 +69,7 @@ TEST(ArrivalUntold, DefersWritesUntilItKnowsTheReapRounds) {
   node.shard().range_read(node.ports.range_reads[0].token, true, {}, true, node.now);
   const std::vector<Sent> told = node.ports.take<FetchRangeReply>();
   ASSERT_EQ(told.size(), 1U);
-  EXPECT_EQ(told[0].as<FetchRangeReply>()->status, FetchStatus::kFilling);
+  EXPECT_EQ(told[0].as<FetchRangeReply>()->status, FetchStatus::kBootstrapping);
   EXPECT_TRUE(told[0].as<FetchRangeReply>()->done);
   node.tell_rounds();
   EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
@@ -83,7 +83,7 @@ TEST(ArrivalUntold, IsEmptiedWhenAFlushLeftItsTreeInDoubt) {
   node.move(move_to({1, 3, 4}), kTransferEpoch);
   node.ports.take<RoundCall>();
   ASSERT_TRUE(node.shard().count_existing(Node::key("k"), some_state(node), node.now));
-  node.install(CopyState::kWhole, stamp_ms_from(node.now, -100));
+  node.install(ReplicaState::kBootstrapped, stamp_ms_from(node.now, -100));
   const std::vector<Sent> asked = node.ports.take<RoundCall>();
   ASSERT_FALSE(asked.empty());
   RoundReply reply;
@@ -91,7 +91,7 @@ TEST(ArrivalUntold, IsEmptiedWhenAFlushLeftItsTreeInDoubt) {
   reply.rounds.committed = stamp_ms_from(node.now, -1);
   reply.rounds.clean = reply.rounds.committed;
   node.shard().receive(asked.front().to, reply, node.now);
-  const Copy& copy = node.shard().copies().at(kPartition);
+  const LocalReplica& copy = node.shard().copies().at(kPartition);
   EXPECT_EQ(copy.mark.round, 0U);
   EXPECT_EQ(copy.empties_to, reply.rounds.committed);
 }
@@ -101,19 +101,19 @@ TEST_F(Arrival, IsBootstrappedAfterMergingFromEnoughOldOwners) {
   const std::vector<Transfer> transfers = node.shard().transfers();
   ASSERT_EQ(transfers.size(), 1U);
   EXPECT_EQ(transfers[0].partition, kPartition);
-  EXPECT_EQ(transfers[0].state, CopyState::kArriving);
+  EXPECT_EQ(transfers[0].state, ReplicaState::kArriving);
   EXPECT_EQ(transfers[0].source, 2U);
   fill_from(2);
-  EXPECT_EQ(node.copy_state(), CopyState::kArriving) << "W=2 of 3: N-W+1 is two";
+  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving) << "W=2 of 3: N-W+1 is two";
   EXPECT_EQ(node.shard().transfers()[0].keys, 1U);
   node.ports.copy_changes = 0;
   fill_from(3);
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
   EXPECT_EQ(node.ports.copy_changes, 1);
   EXPECT_TRUE(node.shard().transfers().empty());
   EXPECT_EQ(node.ports.held("k"), some_state(node));
   node.submit(Node::read());
-  EXPECT_EQ(node.ports.take<PassOn>().size(), 1U) << "whole, but the old owners serve";
+  EXPECT_EQ(node.ports.take<Forward>().size(), 1U) << "whole, but the old owners serve";
   node.move(move_to({1, 3, 4}, MovePhase::kReadNew), kTransferEpoch + 1);
   node.submit(Node::read());
   EXPECT_EQ(node.ports.take<Fetch>().size(), 1U);
@@ -144,32 +144,33 @@ TEST_F(Arrival, PendingStoreDoesNotCompleteBootstrap) {
   node.ports.store_status = StoreStatus::kDone;
   node.pass_ms(5);
   for (int source = 0; source < 2; ++source) {
-    EXPECT_EQ(node.copy_state(), CopyState::kArriving) << "what was merged before counts no more";
+    EXPECT_EQ(node.copy_state(), ReplicaState::kArriving)
+        << "what was merged before counts no more";
     fill();
   }
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
 // A source may be bootstrapping because it lost a write that now exists only on the third replica.
 TEST_F(Arrival, CountsNoSourceThatIsBootstrappingUnlessThereIsNoOther) {
   node.pass_ms(5);
   fill_from(2);
-  fill_from(3, FetchStatus::kFilling);
-  EXPECT_EQ(node.copy_state(), CopyState::kArriving);
-  fill_from(4, FetchStatus::kFilling);
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole) << "nobody knows more";
+  fill_from(3, FetchStatus::kBootstrapping);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
+  fill_from(4, FetchStatus::kBootstrapping);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped) << "nobody knows more";
 }
 
 TEST_F(Arrival, AsksASourceThatWasBootstrappingAgain) {
   node.shard().set_alive(4, false, node.now);
   node.pass_ms(5);
   fill_from(2);
-  fill_from(3, FetchStatus::kFilling);
+  fill_from(3, FetchStatus::kBootstrapping);
   node.pass_ms(5);
   EXPECT_TRUE(range_requests(node).empty()) << "not at once";
   node.pass_ms(2'500);
   fill_from(3);
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
 TEST_F(Arrival, PrefersSourcesInTheSameEpoch) {
@@ -179,41 +180,41 @@ TEST_F(Arrival, PrefersSourcesInTheSameEpoch) {
   node.pass_ms(5);
   fill_from(3);
   fill_from(4);
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
 TEST_F(Arrival, RestartsInANewEpoch) {
   node.pass_ms(5);
   fill_from(2);
   node.move(move_to({1, 2, 4}), kTransferEpoch + 1);
-  EXPECT_EQ(node.copy_state(), CopyState::kArriving);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
   node.pass_ms(5);
   const std::vector<Sent> asked = range_requests(node);
   EXPECT_EQ(asked.back().as<FetchRange>()->epoch, kTransferEpoch + 1);
   answer_range(node, asked.back(), {}, true);
-  EXPECT_EQ(node.copy_state(), CopyState::kArriving) << "what was merged before counts no more";
+  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving) << "what was merged before counts no more";
 }
 
 TEST_F(Arrival, IsBootstrappingOnceItLosesWhatItAcked) {
   const ActorId actor = node.actor();
   node.shard().found_corrupt(Node::key("k"));
-  EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
   EXPECT_NE(node.actor(), actor);
   EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
-            AckStatus::kFilling);
+            AckStatus::kBootstrapping);
   // The replica must read from N-W+1 old owners for earlier writes, and from enough new owners to
   // recover the writes that it acknowledged.
   node.pass_ms(5);
   for (NodeId source : {2, 3, 4}) {
-    EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+    EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
     fill_from(source);
   }
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
 TEST_F(Arrival, KeepsBootstrappingIfThePhaseAdvancesEarly) {
   node.move(move_to({1, 3, 4}, MovePhase::kReadNew), kTransferEpoch + 1);
-  EXPECT_EQ(node.copy_state(), CopyState::kFilling);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
 }
 
 TEST_F(Arrival, IgnoresStoresFromAnAbandonedBootstrap) {
@@ -231,22 +232,22 @@ TEST_F(Arrival, IgnoresStoresFromAnAbandonedBootstrap) {
     ASSERT_EQ(asked.size(), 1U);
     answer_range(node, asked[0], {{Node::key("k"), some_state(node)}}, true);
   }
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
 TEST_F(Arrival, DepartsAgainWhenItsMoveIsRolledBack) {
   node.reown({2, 3, 4}, kTransferEpoch + 1);
-  EXPECT_EQ(node.copy_state(), CopyState::kDeparting);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kHandingOff);
   const ActorId actor = node.actor();
   node.move(move_to({1, 3, 4}), kTransferEpoch + 2);
-  EXPECT_EQ(node.copy_state(), CopyState::kArriving);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
   EXPECT_NE(node.actor(), actor) << "it may lack what the other one had met";
 }
 
 TEST(Filling, LimitsConcurrentPartitions) {
   constexpr size_t kAtATime = 8;
   Node node;
-  node.install(CopyState::kWhole);
+  node.install(ReplicaState::kBootstrapped);
   for (uint16_t partition = 0; partition < kPartitions; ++partition) {
     KeyRef key = Node::key("k");
     key.partition = partition;
@@ -270,7 +271,7 @@ TEST(Arriving, ReturningReplicaBootstrapsAgain) {
   Node node;
   const ActorId actor = node.actor();
   node.reown_and_move({2, 3, 4}, move_to({1, 2, 3}), kTransferEpoch + 5);
-  EXPECT_EQ(node.copy_state(), CopyState::kArriving);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
   EXPECT_NE(node.actor(), actor);
 }
 
@@ -279,9 +280,9 @@ TEST(Staying, AReplicaCatchesUpWhenItsListGetsShorterAndServesMeanwhile) {
   Node node;
   const ActorId actor = node.actor();
   node.move(move_to({1, 2}), kTransferEpoch);
-  EXPECT_EQ(node.copy_state(), CopyState::kWhole);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
   ASSERT_EQ(node.shard().transfers().size(), 1U);
-  EXPECT_EQ(node.shard().transfers()[0].state, CopyState::kArriving);
+  EXPECT_EQ(node.shard().transfers()[0].state, ReplicaState::kArriving);
   node.submit(Node::read());
   EXPECT_EQ(node.ports.take<Fetch>().size(), 1U);
   node.pass_ms(5);
@@ -339,12 +340,12 @@ class Departing : public ::testing::Test {
 };
 
 TEST_F(Departing, ServesNoRequests) {
-  EXPECT_EQ(node.copy_state(), CopyState::kDeparting);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kHandingOff);
   EXPECT_EQ(replicate_during_transfer(node, held, kTransferEpoch).status, AckStatus::kNotOwner);
   node.shard().receive(2, Fetch{8, kTransferEpoch, Node::key("k"), true}, node.now);
   EXPECT_EQ(node.ports.take<FetchReply>()[0].as<FetchReply>()->status, FetchStatus::kNotOwner);
   node.submit(Node::set("w"));
-  EXPECT_EQ(node.ports.take<PassOn>().size(), 1U);
+  EXPECT_EQ(node.ports.take<Forward>().size(), 1U);
 }
 
 TEST_F(Departing, IsErasedOnceEveryOwnerHasItsData) {
@@ -360,11 +361,11 @@ TEST_F(Departing, IsErasedOnceEveryOwnerHasItsData) {
   node.ack(sent[0]);
   EXPECT_FALSE(give_page());
   EXPECT_FALSE(is_erased());
-  node.ack(sent[1], AckStatus::kFilling);
+  node.ack(sent[1], AckStatus::kBootstrapping);
   node.ports.copy_changes = 0;
   ASSERT_TRUE(give_page()) << "all owners have it: it is erased";
   EXPECT_TRUE(is_erased());
-  EXPECT_EQ(node.copy_state(), CopyState::kNone);
+  EXPECT_EQ(node.copy_state(), ReplicaState::kNone);
   EXPECT_EQ(node.ports.copy_changes, 1);
   EXPECT_EQ(node.shard().metrics().departed_copies, 1U);
   node.pass_ms(5);
@@ -438,7 +439,7 @@ TEST_F(Departing, IsFoundAgainAfterARestart) {
   EXPECT_FALSE(restarted.shard().needs_tick());
   EXPECT_TRUE(
       restarted.shard().count_existing(Node::key("k"), some_state(restarted), restarted.now));
-  EXPECT_EQ(restarted.copy_state(), CopyState::kDeparting);
+  EXPECT_EQ(restarted.copy_state(), ReplicaState::kHandingOff);
   EXPECT_TRUE(restarted.shard().needs_tick());
   restarted.pass_ms(5);
   EXPECT_EQ(restarted.ports.range_reads.size(), 1U);

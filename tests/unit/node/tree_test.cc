@@ -17,7 +17,7 @@ using node_test::stamp_ms_from;
 
 const std::vector<std::string> kKeys = {"a", "b", "c", "d"};
 
-const CopyTree& tree_of(Node& node) {
+const ReplicaTree& tree_of(Node& node) {
   return node.shard().copies().at(kPartition).tree;
 }
 
@@ -83,7 +83,7 @@ void answer_reads(Node& node) {
   answer_reads(node, [] {});
 }
 
-TEST(CopyTree, FollowsWritesOfClientsAndPeers) {
+TEST(ReplicaTree, FollowsWritesOfClientsAndPeers) {
   Node node;
   node.submit(set("a", "1"));
   node.submit(set("b", "2"));
@@ -103,7 +103,7 @@ TEST(CopyTree, FollowsWritesOfClientsAndPeers) {
   EXPECT_EQ(tree_of(node).tree().keys(), 3U);
 }
 
-TEST(CopyTree, IsUnchangedByAFailedStore) {
+TEST(ReplicaTree, IsUnchangedByAFailedStore) {
   Node node;
   node.submit(set("a", "1"));
   node.ports.store_status = StoreStatus::kFailed;
@@ -111,7 +111,7 @@ TEST(CopyTree, IsUnchangedByAFailedStore) {
   expect_exact(node);
 }
 
-TEST(CopyTree, MatchesStorageAfterALostWrite) {
+TEST(ReplicaTree, MatchesStorageAfterALostWrite) {
   Node node;
   node.submit(set("a", "1"));
   const State shown = node.ports.held("a");
@@ -122,7 +122,7 @@ TEST(CopyTree, MatchesStorageAfterALostWrite) {
   expect_exact(node);
 }
 
-TEST(CopyTree, IsBuiltAgainAfterAQuarantineWhileWritesContinue) {
+TEST(ReplicaTree, IsBuiltAgainAfterAQuarantineWhileWritesContinue) {
   Node node;
   for (const std::string& name : kKeys) {
     node.submit(set(name, "1"));
@@ -145,28 +145,28 @@ TEST(CopyTree, IsBuiltAgainAfterAQuarantineWhileWritesContinue) {
   expect_exact(node);
 }
 
-TEST(CopyTree, ContainsOnlySurvivorsAfterAFlush) {
+TEST(ReplicaTree, ContainsOnlySurvivorsAfterAFlush) {
   Node node({1});
   node.submit(set("a", "old"));
   const Stamp flush = stamp_ms_from(node.now, 300);
   node.ports.hold("b", register_state({stamp_ms_from(node.now, 400), 9}, "newer"));
-  node.install(CopyState::kWhole, flush);
+  node.install(ReplicaState::kBootstrapped, flush);
   EXPECT_FALSE(tree_of(node).is_exact());
   answer_reads(node);
   expect_exact(node, flush);
   EXPECT_EQ(tree_of(node).tree().keys(), 1U);
 }
 
-TEST(CopyTree, IsExactForAReplicaAssignedAfterAFlush) {
+TEST(ReplicaTree, IsExactForAReplicaAssignedAfterAFlush) {
   Node node({2, 3, 4});
-  node.install(CopyState::kWhole, stamp_ms_from(node.now, 300));
+  node.install(ReplicaState::kBootstrapped, stamp_ms_from(node.now, 300));
   answer_reads(node);
   node.reown({1, 2, 3}, 2);
   answer_reads(node);
   EXPECT_TRUE(tree_of(node).is_exact());
 }
 
-TEST(CopyTree, IsBuiltAtStartupAndShrunkToFit) {
+TEST(ReplicaTree, IsBuiltAtStartupAndShrunkToFit) {
   Node node;
   const State held = register_state({stamp_ms_from(node.now, -5), 9}, "old");
   node.ports.hold("a", held);

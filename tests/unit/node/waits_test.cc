@@ -115,7 +115,7 @@ TEST_F(WaitsTest, WakesTheNextClientIfTheFirstTimesOut) {
   replicate(members(1));
   EXPECT_EQ(woken(), Clients{kOwnClient});
   EXPECT_TRUE(node_.shard().needs_tick());
-  node_.now.mono_us += WaitQueue::kPatienceUs;
+  node_.now.mono_us += WaitQueue::kTimeoutUs;
   node_.shard().tick(node_.now);
   EXPECT_EQ(woken(), Clients{kOthersClient});
 }
@@ -181,13 +181,13 @@ TEST_F(WokenAtOnce, LaterClientProceedsIfTheFirstCancels) {
 
 TEST_F(WokenAtOnce, LaterClientProceedsAfterATimeout) {
   EXPECT_TRUE(node_.shard().needs_tick());
-  node_.now.mono_us += WokenTries::kPatienceUs;
+  node_.now.mono_us += WokenRetries::kTimeoutUs;
   EXPECT_TRUE(has_begun());
 }
 
-TEST(WokenTries, RunInOrderPerKey) {
+TEST(WokenRetries, RunInOrderPerKey) {
   using Requests = std::vector<uint64_t>;
-  WokenTries tries;
+  WokenRetries tries;
   for (const uint64_t turn : {1, 2, 2, 3}) {
     tries.expect(7, turn, 0);
   }

@@ -99,7 +99,7 @@ TEST(Write, EndsOnceItsQuorumCannotBeMet) {
   Node node;
   const ClientToken token = node.submit(Node::set("v"));
   const std::vector<Sent> writes = node.ports.take<Replicate>();
-  node.ack(writes[0], AckStatus::kFilling);
+  node.ack(writes[0], AckStatus::kBootstrapping);
   EXPECT_FALSE(node.replied(token)) << "a filling copy does not count";
   node.shard().set_alive(3, false, node.now);
   ASSERT_TRUE(node.replied(token));

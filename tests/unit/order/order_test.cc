@@ -1,4 +1,4 @@
-#include "tests/sim/order.h"
+#include "tests/sim/linearizability.h"
 
 #include <gtest/gtest.h>
 
@@ -9,7 +9,7 @@ namespace kindred::sim {
 namespace {
 
 using Kind = Effect::Kind;
-using Verdict = OrderFound::Verdict;
+using Verdict = LinearizabilityResult::Verdict;
 
 constexpr uint64_t kUnknown = Call::kNever;
 
@@ -45,37 +45,38 @@ Verdict judge(std::vector<Call> calls, uint32_t keys = 1) {
 }
 
 TEST(Order, AcceptsSequentialCalls) {
-  EXPECT_EQ(judge({}), Verdict::kExplained);
-  EXPECT_EQ(judge({incr(0, 1, 1), incr(2, 3, 2), left(4, 2)}), Verdict::kExplained);
+  EXPECT_EQ(judge({}), Verdict::kLinearizable);
+  EXPECT_EQ(judge({incr(0, 1, 1), incr(2, 3, 2), left(4, 2)}), Verdict::kLinearizable);
 }
 
 TEST(Order, OrdersConcurrentCallsByTheirReplies) {
   EXPECT_EQ(judge({incr(0, 10, 2), incr(1, 9, 3), incr(2, 8, 1), left(11, 3)}),
-            Verdict::kExplained);
+            Verdict::kLinearizable);
 }
 
 TEST(Order, DetectsADuplicateCounterValue) {
-  const OrderFound found = find_order({incr(0, 10, 1), incr(5, 15, 1), left(20, 1)}, 1, 0);
-  EXPECT_EQ(found.verdict, Verdict::kUnexplained);
+  const LinearizabilityResult found =
+      find_order({incr(0, 10, 1), incr(5, 15, 1), left(20, 1)}, 1, 0);
+  EXPECT_EQ(found.verdict, Verdict::kNotLinearizable);
   EXPECT_EQ(found.at_us, 15U) << "where it went wrong";
   EXPECT_NE(found.text.find("INCRBY 1"), std::string::npos) << found.text;
 }
 
 TEST(Order, DetectsDecreasingReplies) {
-  EXPECT_EQ(judge({incr(0, 1, 2), incr(2, 3, 1)}), Verdict::kUnexplained);
+  EXPECT_EQ(judge({incr(0, 1, 2), incr(2, 3, 1)}), Verdict::kNotLinearizable);
 }
 
 TEST(Order, FindsAnIncrementThatVanished) {
-  EXPECT_EQ(judge({incr(0, 1, 1), incr(2, 3, 2), left(4, 1)}), Verdict::kUnexplained);
+  EXPECT_EQ(judge({incr(0, 1, 1), incr(2, 3, 2), left(4, 1)}), Verdict::kNotLinearizable);
 }
 
 TEST(Order, LetsAnUnknownOutcomeHappenOnceAtAnyTimeOrNever) {
   const Call unknown = incr(0, kUnknown, 0);
-  EXPECT_EQ(judge({unknown, incr(2, 3, 1), left(4, 1)}), Verdict::kExplained);
-  EXPECT_EQ(judge({unknown, incr(2, 3, 1), left(4, 2)}), Verdict::kExplained);
-  EXPECT_EQ(judge({unknown, incr(2, 3, 2), left(4, 2)}), Verdict::kExplained);
-  EXPECT_EQ(judge({unknown, incr(2, 3, 2), left(4, 3)}), Verdict::kUnexplained);
-  EXPECT_EQ(judge({incr(2, 3, 2), incr(5, kUnknown, 0)}), Verdict::kUnexplained)
+  EXPECT_EQ(judge({unknown, incr(2, 3, 1), left(4, 1)}), Verdict::kLinearizable);
+  EXPECT_EQ(judge({unknown, incr(2, 3, 1), left(4, 2)}), Verdict::kLinearizable);
+  EXPECT_EQ(judge({unknown, incr(2, 3, 2), left(4, 2)}), Verdict::kLinearizable);
+  EXPECT_EQ(judge({unknown, incr(2, 3, 2), left(4, 3)}), Verdict::kNotLinearizable);
+  EXPECT_EQ(judge({incr(2, 3, 2), incr(5, kUnknown, 0)}), Verdict::kNotLinearizable)
       << "it had not been asked for yet";
 }
 
@@ -87,24 +88,24 @@ TEST(Order, AllowsOnlyOneSetIfAbsentToWin) {
     return call(at_us, at_us + 1, {effect(Kind::kDelete, 0, told)});
   };
   EXPECT_EQ(judge({take(0, 5, 7, 1), take(1, 4, 8, 0), remove(6, 1), take(8, 9, 9, 1)}),
-            Verdict::kExplained);
-  EXPECT_EQ(judge({take(0, 5, 7, 1), take(1, 4, 8, 1)}), Verdict::kUnexplained);
-  EXPECT_EQ(judge({take(0, 1, 7, 0)}), Verdict::kUnexplained) << "refused, though it was free";
+            Verdict::kLinearizable);
+  EXPECT_EQ(judge({take(0, 5, 7, 1), take(1, 4, 8, 1)}), Verdict::kNotLinearizable);
+  EXPECT_EQ(judge({take(0, 1, 7, 0)}), Verdict::kNotLinearizable) << "refused, though it was free";
   EXPECT_EQ(judge({take(0, kUnknown, 6, 0), take(2, 3, 7, 0), take(4, 5, 8, 1)}),
-            Verdict::kExplained)
+            Verdict::kLinearizable)
       << "the first may have shown, and not stayed";
 }
 
 TEST(Order, ModelsExpiry) {
   const auto take = [](uint64_t at_us, int64_t told) {
     Effect taken = effect(Kind::kSetAbsent, 7, told);
-    taken.lives_us = 100;
+    taken.ttl_us = 100;
     return call(at_us, at_us + 1, {taken});
   };
-  EXPECT_EQ(judge({take(0, 1), take(150, 1)}), Verdict::kExplained);
-  EXPECT_EQ(judge({take(0, 1), take(50, 1)}), Verdict::kUnexplained);
-  EXPECT_EQ(judge({take(0, 1), take(150, 0)}), Verdict::kUnexplained);
-  EXPECT_EQ(find_order({take(0, 1), take(50, 1)}, 1, 60).verdict, Verdict::kExplained)
+  EXPECT_EQ(judge({take(0, 1), take(150, 1)}), Verdict::kLinearizable);
+  EXPECT_EQ(judge({take(0, 1), take(50, 1)}), Verdict::kNotLinearizable);
+  EXPECT_EQ(judge({take(0, 1), take(150, 0)}), Verdict::kNotLinearizable);
+  EXPECT_EQ(find_order({take(0, 1), take(50, 1)}, 1, 60).verdict, Verdict::kLinearizable)
       << "clocks may differ by so much";
 }
 
@@ -117,19 +118,19 @@ TEST(Order, RequiresAtomicTransactions) {
                 {effect(Kind::kRead, 0, first, 0), effect(Kind::kRead, 0, second, 1),
                  effect(Kind::kAdd, 5, 5, 2)});
   };
-  EXPECT_EQ(judge({paid, moved, look(1, std::nullopt)}, 3), Verdict::kExplained);
-  EXPECT_EQ(judge({paid, moved, look(0, 1)}, 3), Verdict::kExplained);
-  EXPECT_EQ(judge({paid, moved, look(0, std::nullopt)}, 3), Verdict::kUnexplained);
-  EXPECT_EQ(judge({paid, moved, look(1, 1)}, 3), Verdict::kUnexplained);
+  EXPECT_EQ(judge({paid, moved, look(1, std::nullopt)}, 3), Verdict::kLinearizable);
+  EXPECT_EQ(judge({paid, moved, look(0, 1)}, 3), Verdict::kLinearizable);
+  EXPECT_EQ(judge({paid, moved, look(0, std::nullopt)}, 3), Verdict::kNotLinearizable);
+  EXPECT_EQ(judge({paid, moved, look(1, 1)}, 3), Verdict::kNotLinearizable);
 }
 
 TEST(Order, EnforcesWatch) {
   Effect set = effect(Kind::kSet, 9, std::nullopt);
   set.is_watched = true;
   set.watched = 1;
-  EXPECT_EQ(judge({incr(0, 1, 1), call(2, 3, {set}), left(4, 9)}), Verdict::kExplained);
+  EXPECT_EQ(judge({incr(0, 1, 1), call(2, 3, {set}), left(4, 9)}), Verdict::kLinearizable);
   EXPECT_EQ(judge({incr(0, 1, 1), incr(2, 3, 2), call(4, 5, {set}), left(6, 9)}),
-            Verdict::kUnexplained);
+            Verdict::kNotLinearizable);
 }
 
 TEST(Order, TakesLongHistories) {
@@ -140,9 +141,9 @@ TEST(Order, TakesLongHistories) {
     const bool is_known = i % 20 != 0;  // Every second call with an unknown outcome took effect.
     calls.push_back(incr(at_us, is_known ? at_us + 35 : kUnknown, i + 1 - (i + 20) / 40));
   }
-  EXPECT_EQ(judge(calls), Verdict::kExplained);
+  EXPECT_EQ(judge(calls), Verdict::kLinearizable);
   calls[kCalls / 2 + 1].effects.front().told = 1;
-  EXPECT_NE(judge(calls), Verdict::kExplained);
+  EXPECT_NE(judge(calls), Verdict::kLinearizable);
 }
 
 }  // namespace

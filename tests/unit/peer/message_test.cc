@@ -82,13 +82,14 @@ class MessageTest : public ::testing::Test {
     entries_.push_back({make_key("", kPartitions), "damaged"});
     messages_.emplace_back(Replicate{1, 300, {500, 600}, key_, record_, Durability::kSynced, true});
     messages_.emplace_back(
-        ReplicateAck{2, AckStatus::kFilling, Durability::kLogged, {5, 6}, 0, 9, true});
+        ReplicateAck{2, AckStatus::kBootstrapping, Durability::kLogged, {5, 6}, 0, 9, true});
     messages_.emplace_back(Fetch{3, 7, key_, true, true, false});
-    messages_.emplace_back(FetchReply{4, {}, FetchStatus::kFilling, true, true, 0xd16e57, record_});
+    messages_.emplace_back(
+        FetchReply{4, {}, FetchStatus::kBootstrapping, true, true, 0xd16e57, record_});
     messages_.emplace_back(FetchReply{5, {}, FetchStatus::kOk, false, false, 0xd16e57, {}});
-    messages_.emplace_back(PassOn{6, 8, &operation_, true});
-    messages_.emplace_back(PassOnReply{7, PassOnStatus::kDone, &outcome_});
-    messages_.emplace_back(PassOnReply{8, PassOnStatus::kRefused, nullptr});
+    messages_.emplace_back(Forward{6, 8, &operation_, true});
+    messages_.emplace_back(ForwardReply{7, ForwardStatus::kDone, &outcome_});
+    messages_.emplace_back(ForwardReply{8, ForwardStatus::kRefused, nullptr});
     messages_.emplace_back(FetchRange{9, 9, 255, 16383, 10, "after", 11, 12, false, 0, 16380, 13});
     messages_.emplace_back(FetchRangeReply{13, {}, FetchStatus::kOk, 3, true, entries_, {7, 8}});
     messages_.emplace_back(FetchRangeReply{14, {}, FetchStatus::kOverloaded, 3, false, {}});
@@ -208,7 +209,7 @@ TEST_F(MessageTest, ReplicateAndItsAckRoundTrip) {
   EXPECT_TRUE(replicate.is_repair);
   const auto ack = passed<ReplicateAck>(1);
   EXPECT_EQ(ack.id, 2U);
-  EXPECT_EQ(ack.status, AckStatus::kFilling);
+  EXPECT_EQ(ack.status, AckStatus::kBootstrapping);
   EXPECT_EQ(ack.durability, Durability::kLogged);
   EXPECT_EQ(ack.highest, (Dot{5, 6}));
   EXPECT_EQ(ack.term, 9U);
@@ -232,7 +233,7 @@ TEST_F(MessageTest, FetchAndItsRepliesRoundTrip) {
   EXPECT_TRUE(fetch.full_state);
   EXPECT_TRUE(fetch.from_hints);
   const auto with_record = passed<FetchReply>(3);
-  EXPECT_EQ(with_record.status, FetchStatus::kFilling);
+  EXPECT_EQ(with_record.status, FetchStatus::kBootstrapping);
   EXPECT_TRUE(with_record.has_record);
   EXPECT_TRUE(with_record.is_undecided);
   EXPECT_EQ(with_record.digest, 0xd16e57U);
@@ -243,11 +244,11 @@ TEST_F(MessageTest, FetchAndItsRepliesRoundTrip) {
 }
 
 TEST_F(MessageTest, ForwardRoundTrips) {
-  const auto pass_on = passed<PassOn>(5);
-  ASSERT_NE(pass_on.operation, nullptr);
-  EXPECT_EQ(pass_on.epoch, 8U);
-  EXPECT_TRUE(pass_on.as_fallback);
-  const Operation& operation = *pass_on.operation;
+  const auto forward = passed<Forward>(5);
+  ASSERT_NE(forward.operation, nullptr);
+  EXPECT_EQ(forward.epoch, 8U);
+  EXPECT_TRUE(forward.as_fallback);
+  const Operation& operation = *forward.operation;
   EXPECT_EQ(operation.kind, operation_.kind);
   EXPECT_EQ(operation.modification, operation_.modification);
   EXPECT_EQ(operation.flags, operation_.flags);
@@ -266,7 +267,7 @@ TEST_F(MessageTest, ForwardRoundTrips) {
 }
 
 TEST_F(MessageTest, ForwardRepliesRoundTrip) {
-  const auto reply = passed<PassOnReply>(6);
+  const auto reply = passed<ForwardReply>(6);
   ASSERT_NE(reply.outcome, nullptr);
   const Outcome& outcome = *reply.outcome;
   EXPECT_EQ(outcome.code, outcome_.code);
@@ -290,8 +291,8 @@ TEST_F(MessageTest, ForwardRepliesRoundTrip) {
     EXPECT_EQ(outcome.replicas[i].whole, outcome_.replicas[i].whole);
     EXPECT_EQ(outcome.replicas[i].state, outcome_.replicas[i].state);
   }
-  const auto refused = passed<PassOnReply>(7);
-  EXPECT_EQ(refused.status, PassOnStatus::kRefused);
+  const auto refused = passed<ForwardReply>(7);
+  EXPECT_EQ(refused.status, ForwardStatus::kRefused);
   EXPECT_EQ(refused.outcome, nullptr);
 }
 
@@ -369,8 +370,9 @@ TEST_F(MessageTest, ReapingRoundsRoundTrip) {
 
 TEST_F(MessageTest, Differences) {
   const KeyRef key = key_;
-  messages_ = {DifferenceFetch{25, 300, key, DifferencePart::kInvite, 7, 90, "known", "question"},
-               DifferenceReply{25, {3, 4}, FetchStatus::kFilling, 7, kTypeSet, 99, "ab", "record"}};
+  messages_ = {
+      DifferenceFetch{25, 300, key, DifferencePart::kInvite, 7, 90, "known", "question"},
+      DifferenceReply{25, {3, 4}, FetchStatus::kBootstrapping, 7, kTypeSet, 99, "ab", "record"}};
   const auto fetch = passed<DifferenceFetch>(0);
   EXPECT_EQ(std::tuple(fetch.key.key, fetch.part, fetch.page, fetch.dead_up_to, fetch.known,
                        fetch.question),

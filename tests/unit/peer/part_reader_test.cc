@@ -82,7 +82,7 @@ TEST(LargeFrameTest, MatchesTheBuilderForEveryPayloadKind) {
   set.kind = OpKind::kSet;
   set.key = make_key("a large one", 256);
   set.value = Value::borrowed(load);
-  PassOn request;
+  Forward request;
   request.id = 7;
   request.operation = &set;
   Outcome got;
@@ -90,7 +90,7 @@ TEST(LargeFrameTest, MatchesTheBuilderForEveryPayloadKind) {
   apply_register(got.state, version.dot, &version);
   got.value = Value::borrowed(load);
   got.replicas.emplace_back().state = got.state;
-  PassOnReply reply;
+  ForwardReply reply;
   reply.id = 7;
   reply.outcome = &got;
   const RangeEntry entries[] = {{set.key, load}, {set.key, "small"}, {set.key, load}};

@@ -103,7 +103,8 @@ TEST_F(PureCPluginTest, ErrorsCrossWithTheirMessages) {
   const OpenedEngine full = open({{"fail", std::string(1000, 'x')}});
   EXPECT_EQ(full.status.code, StatusCode::kNoSpace);
   EXPECT_EQ(full.status.message, std::string(507, 'x'));
-  EXPECT_EQ(open({{"nothing", ""}}).status.message, "plugin engine 'pure-c' returned null from open");
+  EXPECT_EQ(open({{"nothing", ""}}).status.message,
+            "plugin engine 'pure-c' returned null from open");
   const OpenedEngine opened = open();
   std::string value;
   EXPECT_EQ(opened.engine->get("odd", &value).text(), "I/O error: plugin status 4711: odd key");

@@ -55,8 +55,10 @@ TEST(ResolverLoaderTest, AResolverInCWorksThroughTheInterface) {
   ASSERT_TRUE(resolver->resolve("key", values, &resolved).ok());
   EXPECT_EQ(resolved, "one");
   EXPECT_EQ(resolver->resolve("fail", values, &resolved).message, "asked to fail");
-  EXPECT_EQ(resolver->resolve("silent", values, &resolved).message, "the resolver must return one value but returned 0 values");
-  EXPECT_EQ(resolver->resolve("twice", values, &resolved).message, "the resolver must return one value but returned 2 values");
+  EXPECT_EQ(resolver->resolve("silent", values, &resolved).message,
+            "the resolver must return one value but returned 0 values");
+  EXPECT_EQ(resolver->resolve("twice", values, &resolved).message,
+            "the resolver must return one value but returned 2 values");
 }
 
 }  // namespace

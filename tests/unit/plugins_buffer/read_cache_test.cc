@@ -19,14 +19,14 @@ std::shared_ptr<const WriteTable> table_of(const std::string& key, const std::st
 }
 
 std::string find(const ReadCache& cache, const std::string& key) {
-  Written written;
+  BufferedValue written;
   return cache.find(key, &written) ? std::string(written.value()) : "(none)";
 }
 
 TEST(ReadCache, WritesOverrideCachedReads) {
   ReadCache cache(kBytesMax);
   cache.add("a", "read", cache.epoch());
-  cache.take_over(table_of("a", "written"));
+  cache.add_flushed(table_of("a", "written"));
   EXPECT_EQ(find(cache, "a"), "written");
   cache.add("b", "read", cache.epoch());
   EXPECT_EQ(find(cache, "a"), "written");
@@ -39,7 +39,7 @@ TEST(ReadCache, WritesOverrideCachedReads) {
 TEST(ReadCache, DoesNotCacheStaleReads) {
   ReadCache cache(kBytesMax);
   const std::uint64_t epoch = cache.epoch();
-  cache.take_over(table_of("a", "new"));
+  cache.add_flushed(table_of("a", "new"));
   cache.add("a", "old", epoch);
   EXPECT_EQ(find(cache, "a"), "new");
   cache.clear();
@@ -61,7 +61,7 @@ TEST(ReadCache, IsBounded) {
   }
   EXPECT_EQ(find(cache, "key 0"), "(none)");
   EXPECT_EQ(find(cache, "key 999").size(), 1000U);
-  cache.take_over(table_of("large", std::string(2 * kBytesMax, 'x')));
+  cache.add_flushed(table_of("large", std::string(2 * kBytesMax, 'x')));
   EXPECT_EQ(cache.bytes(), 0U);
   EXPECT_EQ(find(cache, "key 999"), "(none)");
 }

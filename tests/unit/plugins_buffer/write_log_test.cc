@@ -42,9 +42,9 @@ class WriteLogTest : public testing::Test {
   void TearDown() override { std::filesystem::remove_all(dir_); }
 
   /// Replays the log and returns its keys, concatenated.
-  std::string keys(bool bears_damage, Status* status) {
+  std::string keys(bool tolerate_corruption, Status* status) {
     std::string found;
-    *status = read_log(path_, bears_damage, [&](const WriteBatch& batch) {
+    *status = read_log(path_, tolerate_corruption, [&](const WriteBatch& batch) {
       EXPECT_EQ(batch.size(), 2U);
       EXPECT_EQ(batch[0].value, "value");
       EXPECT_EQ(batch[1].kind, WriteBatch::Kind::kDelete);

@@ -24,8 +24,8 @@ TEST(WriteTable, DistinguishesEmptyFromDeleted) {
 TEST(WriteTable, ReturnedValuesStayUnchanged) {
   WriteTable table;
   for (const char* value : {"first", "other", "a much longer one than these were", "short", ""}) {
-    const Written* before = table.find("k");
-    const Written taken = before != nullptr ? *before : Written();
+    const BufferedValue* before = table.find("k");
+    const BufferedValue taken = before != nullptr ? *before : BufferedValue();
     const std::string was(taken.value());
     WriteBatch batch;
     batch.put("k", "not the last");

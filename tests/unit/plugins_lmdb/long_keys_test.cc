@@ -10,11 +10,11 @@ namespace {
 
 TEST(LongKeys, OnlyKeysOverTheHeadGoIntoABucket) {
   const std::string head(kHeadBytes, 'h');
-  const Place whole(head);
+  const KeyLocation whole(head);
   EXPECT_FALSE(whole.in_bucket());
   EXPECT_EQ(whole.stored_key(), head);
   const std::string longer = head + "t";
-  const Place place(longer);
+  const KeyLocation place(longer);
   EXPECT_TRUE(place.in_bucket());
   EXPECT_EQ(place.stored_key(), head + std::string(1, '\0'));
   EXPECT_EQ(place.tail(), "t");

@@ -56,7 +56,7 @@ TEST(Shortfall, CountsReachableNodes) {
   EXPECT_EQ(shortfall(0, 0, rule).part, QuorumPart::kCopies);
 }
 
-struct JudgeCase {
+struct CheckerCase {
   const char* name;
   std::vector<Ack> acks;
   QuorumRule rule;  // needed, durable, primary
@@ -64,15 +64,15 @@ struct JudgeCase {
   Verdict verdict;
 };
 
-class Judge : public ::testing::TestWithParam<JudgeCase> {};
+class Checker : public ::testing::TestWithParam<CheckerCase> {};
 
-TEST_P(Judge, LooksAtTheSetOfAcks) {
-  const JudgeCase& one = GetParam();
+TEST_P(Checker, LooksAtTheSetOfAcks) {
+  const CheckerCase& one = GetParam();
   AckSet acks;
   for (const Ack& ack : one.acks) {
     ASSERT_TRUE(acks.add(ack));
   }
-  EXPECT_EQ(judge(acks, one.rule, Outstanding{one.outstanding, 0}), one.verdict);
+  EXPECT_EQ(evaluate_quorum(acks, one.rule, Outstanding{one.outstanding, 0}), one.verdict);
 }
 
 const Ack kOne = ack_of(1);
@@ -82,43 +82,45 @@ const Ack kLoggedThree = ack_of(3, true, Durability::kLogged);
 const Ack kFallback = ack_of(9, false);
 
 INSTANTIATE_TEST_SUITE_P(
-    Table, Judge,
+    Table, Checker,
     ::testing::Values(
-        JudgeCase{"none_yet", {}, {2, 0, 0}, 3, Verdict::kPending},
-        JudgeCase{"none_left", {}, {1, 0, 0}, 0, Verdict::kImpossible},
-        JudgeCase{"met", {kOne, kTwo}, {2, 0, 0}, 1, Verdict::kMet},
-        JudgeCase{"met_with_none_left", {kOne, kTwo}, {2, 0, 0}, 0, Verdict::kMet},
-        JudgeCase{"one_short", {kOne}, {2, 0, 0}, 1, Verdict::kPending},
-        JudgeCase{"one_short_for_good", {kOne}, {2, 0, 0}, 0, Verdict::kImpossible},
-        JudgeCase{"two_short", {kOne}, {3, 0, 0}, 1, Verdict::kImpossible},
-        JudgeCase{"not_synced", {kOne, kTwo}, {2, 1, 0}, 1, Verdict::kPending},
-        JudgeCase{"logged_is_not_synced", {kOne, kLoggedThree}, {2, 1, 0}, 0, Verdict::kImpossible},
-        JudgeCase{"synced", {kOne, kSyncedTwo}, {2, 1, 0}, 0, Verdict::kMet},
-        JudgeCase{"fallback_counts_for_w", {kOne, kFallback}, {2, 0, 1}, 0, Verdict::kMet},
-        JudgeCase{"fallback_is_no_primary", {kOne, kFallback}, {2, 0, 2}, 1, Verdict::kPending},
-        JudgeCase{"no_primary_left", {kOne, kFallback}, {2, 0, 2}, 0, Verdict::kImpossible}),
+        CheckerCase{"none_yet", {}, {2, 0, 0}, 3, Verdict::kPending},
+        CheckerCase{"none_left", {}, {1, 0, 0}, 0, Verdict::kImpossible},
+        CheckerCase{"met", {kOne, kTwo}, {2, 0, 0}, 1, Verdict::kMet},
+        CheckerCase{"met_with_none_left", {kOne, kTwo}, {2, 0, 0}, 0, Verdict::kMet},
+        CheckerCase{"one_short", {kOne}, {2, 0, 0}, 1, Verdict::kPending},
+        CheckerCase{"one_short_for_good", {kOne}, {2, 0, 0}, 0, Verdict::kImpossible},
+        CheckerCase{"two_short", {kOne}, {3, 0, 0}, 1, Verdict::kImpossible},
+        CheckerCase{"not_synced", {kOne, kTwo}, {2, 1, 0}, 1, Verdict::kPending},
+        CheckerCase{
+            "logged_is_not_synced", {kOne, kLoggedThree}, {2, 1, 0}, 0, Verdict::kImpossible},
+        CheckerCase{"synced", {kOne, kSyncedTwo}, {2, 1, 0}, 0, Verdict::kMet},
+        CheckerCase{"fallback_counts_for_w", {kOne, kFallback}, {2, 0, 1}, 0, Verdict::kMet},
+        CheckerCase{"fallback_is_no_primary", {kOne, kFallback}, {2, 0, 2}, 1, Verdict::kPending},
+        CheckerCase{"no_primary_left", {kOne, kFallback}, {2, 0, 2}, 0, Verdict::kImpossible}),
     [](const auto& one) { return std::string(one.param.name); });
 
 Ack on_move(NodeId node, bool is_old, bool is_new, Durability durability = Durability::kMemory) {
   Ack ack = ack_of(node, true, durability);
-  ack.is_old_owner = is_old;
-  ack.is_new_owner = is_new;
+  ack.is_old_replica = is_old;
+  ack.is_new_replica = is_new;
   return ack;
 }
 
-TEST(JudgeBoth, EachListMeetsItsOwnRule) {
+TEST(CheckerBoth, EachListMeetsItsOwnRule) {
   AckSet acks;
   const QuorumRule two{2, 0, 0};
-  EXPECT_EQ(judge_both(acks, two, two, {{3, 0}, {3, 0}}), Verdict::kPending);
+  EXPECT_EQ(evaluate_joint_quorum(acks, two, two, {{3, 0}, {3, 0}}), Verdict::kPending);
   acks.add(on_move(1, true, false));
   acks.add(on_move(2, true, true));
-  EXPECT_EQ(judge_both(acks, two, two, {{1, 0}, {1, 0}}), Verdict::kPending);
-  EXPECT_EQ(judge_both(acks, two, two, {{1, 0}, {0, 0}}), Verdict::kImpossible);
-  EXPECT_EQ(judge_both(acks, two, {1, 0, 0}, {{0, 0}, {0, 0}}), Verdict::kMet) << "a list of one";
+  EXPECT_EQ(evaluate_joint_quorum(acks, two, two, {{1, 0}, {1, 0}}), Verdict::kPending);
+  EXPECT_EQ(evaluate_joint_quorum(acks, two, two, {{1, 0}, {0, 0}}), Verdict::kImpossible);
+  EXPECT_EQ(evaluate_joint_quorum(acks, two, {1, 0, 0}, {{0, 0}, {0, 0}}), Verdict::kMet)
+      << "a list of one";
   acks.add(on_move(4, false, true, Durability::kSynced));
-  EXPECT_EQ(judge_both(acks, two, two, {{0, 0}, {0, 0}}), Verdict::kMet);
+  EXPECT_EQ(evaluate_joint_quorum(acks, two, two, {{0, 0}, {0, 0}}), Verdict::kMet);
   const QuorumRule synced{2, 1, 0};
-  EXPECT_EQ(judge_both(acks, synced, two, {{1, 0}, {0, 0}}), Verdict::kPending)
+  EXPECT_EQ(evaluate_joint_quorum(acks, synced, two, {{1, 0}, {0, 0}}), Verdict::kPending)
       << "none of the old is synced";
 }
 
@@ -215,8 +217,8 @@ TEST(StrictlyMet, RequiresOldAndNewReplicas) {
     Ack ack;
     ack.node = node;
     ack.is_primary = is_primary;
-    ack.is_old_owner = is_old;
-    ack.is_new_owner = is_new;
+    ack.is_old_replica = is_old;
+    ack.is_new_replica = is_new;
     return ack;
   };
   AckSet acks;
@@ -225,7 +227,7 @@ TEST(StrictlyMet, RequiresOldAndNewReplicas) {
   acks.add(ack_of(9, false, true, true));
   QuorumRule two;
   two.needed = 2;
-  EXPECT_EQ(judge_both(acks, two, two, {}), Verdict::kMet);
+  EXPECT_EQ(evaluate_joint_quorum(acks, two, two, {}), Verdict::kMet);
   EXPECT_FALSE(are_strictly_met(acks, two, two));
   acks.add(ack_of(2, true, true, false));
   EXPECT_TRUE(are_strictly_met(acks, two, two));
@@ -242,17 +244,19 @@ TEST(FillSources, OverlapEveryWriteQuorumOfTheLostReplica) {
   const SourcesCase cases[] = {{2, 3, 3, 2}, {3, 3, 3, 2}, {1, 3, 3, 2}, {2, 3, 1, 0},
                                {2, 3, 2, 1}, {1, 2, 2, 1}, {3, 5, 5, 3}, {0, 3, 3, 2}};
   for (const SourcesCase& one : cases) {
-    EXPECT_EQ(fill_sources_needed({2, one.write, 0}, one.replicas, one.copies, true), one.sources)
+    EXPECT_EQ(bootstrap_sources_needed({2, one.write, 0}, one.replicas, one.copies, true),
+              one.sources)
         << "W=" << int{one.write} << " of " << int{one.copies};
   }
-  EXPECT_EQ(fill_sources_needed({2, 2, 0}, 3, 3, false), 2);
-  EXPECT_EQ(fill_sources_needed({2, 1, 0}, 3, 3, false), 3) << "any one may hold a write alone";
-  EXPECT_EQ(fill_sources_needed({2, 2, 0}, 3, 1, false), 1);
+  EXPECT_EQ(bootstrap_sources_needed({2, 2, 0}, 3, 3, false), 2);
+  EXPECT_EQ(bootstrap_sources_needed({2, 1, 0}, 3, 3, false), 3)
+      << "any one may hold a write alone";
+  EXPECT_EQ(bootstrap_sources_needed({2, 2, 0}, 3, 1, false), 1);
 }
 
 // With N=3 and W=2, a write may be on the removed member and only one of the two remaining ones.
 TEST(FillSources, QuorumAccountsForARemovedMember) {
-  EXPECT_EQ(fill_sources_needed({2, 2, 0}, 3, 2, false), 2);
+  EXPECT_EQ(bootstrap_sources_needed({2, 2, 0}, 3, 2, false), 2);
   EXPECT_EQ(resolve_quorum({}, {1, 2, 0}, 3, 2).overlapping_read, 2);
 }
 

@@ -31,7 +31,7 @@ FileReader::Read pieces(const std::string& text, size_t piece = SIZE_MAX) {
 struct Read {
   std::vector<FileKey> keys;
   FileReader::Next last = FileReader::Next::kKey;
-  std::string flaw;
+  std::string defect;
 };
 
 Read read(const std::string& file, uint64_t payload_bytes_max = 1 << 20, size_t piece = SIZE_MAX) {
@@ -41,7 +41,7 @@ Read read(const std::string& file, uint64_t payload_bytes_max = 1 << 20, size_t 
   while ((all.last = reader.next(&key)) == FileReader::Next::kKey) {
     all.keys.push_back(key);
   }
-  all.flaw = reader.flaw();
+  all.defect = reader.defect();
   return all;
 }
 
@@ -82,7 +82,7 @@ TEST(FileReaderTest, EveryKeyMatchesItsDump) {
   const auto all = samples();
   for (const size_t piece : {size_t{1}, size_t{7}, file.size()}) {
     const Read found = read(file, 1 << 20, piece);
-    ASSERT_EQ(found.last, FileReader::Next::kEnd) << found.flaw;
+    ASSERT_EQ(found.last, FileReader::Next::kEnd) << found.defect;
     ASSERT_EQ(found.keys.size(), all.size() + 1);
     for (size_t i = 0; i < all.size(); ++i) {
       const FileKey& key = found.keys[i];
@@ -113,20 +113,19 @@ TEST(FileReaderTest, CorruptionIsReportedWithItsOffset) {
   for (size_t size = 0; size < file.size(); size += 13) {
     const Read found = read(file.substr(0, size));
     ASSERT_EQ(found.last, FileReader::Next::kDamaged);
-    EXPECT_EQ(found.flaw, "unexpected end of file at byte " + std::to_string(size));
+    EXPECT_EQ(found.defect, "unexpected end of file at byte " + std::to_string(size));
   }
   for (size_t i = 0; i < file.size(); i += 7) {
     std::string flipped = file;
     flipped[i] = static_cast<char>(flipped[i] ^ 0x10);
     EXPECT_EQ(read(flipped).last, FileReader::Next::kDamaged) << i;
   }
-  EXPECT_EQ(read("*3\r\n$3\r\nSET\r\n").flaw, "not an RDB file: invalid header ending at byte 9");
-  EXPECT_EQ(
-      read(ended(std::string("REDIS0012\xfe\0\x63\x01"
-                             "a",
-                             14)))
-          .flaw,
-      "a value of type 99 of RDB version 12 is unsupported and cannot be skipped at byte 14");
+  EXPECT_EQ(read("*3\r\n$3\r\nSET\r\n").defect, "not an RDB file: invalid header ending at byte 9");
+  EXPECT_EQ(read(ended(std::string("REDIS0012\xfe\0\x63\x01"
+                                   "a",
+                                   14)))
+                .defect,
+            "a value of type 99 of RDB version 12 is unsupported and cannot be skipped at byte 14");
 }
 
 TEST(FileReaderTest, FilesOfOtherVersions) {

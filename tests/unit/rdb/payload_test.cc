@@ -71,8 +71,8 @@ std::string describe_stream(const Contents& contents) {
     EXPECT_TRUE(reader.add({name, *items.next()}));
   }
   const Stream stream = reader.finish();
-  std::string text = "last " + text_of(stream.figures.last_id) + " added " +
-                     std::to_string(stream.figures.entries_added) + "\n";
+  std::string text = "last " + text_of(stream.metadata.last_id) + " added " +
+                     std::to_string(stream.metadata.entries_added) + "\n";
   for (const StreamEntry& entry : stream.entries) {
     text += text_of(entry.id);
     ItemReader fields(entry.fields);
@@ -101,8 +101,8 @@ constexpr std::string_view kStream =
     "idle: 5000-2 read -1\n"
     "readers: 6000-0 read -1 ann bob 2000-2:annx1 4000-1:annx1 5000-2:bobx1 6000-0:bobx1\n";
 
-Flaw decode(std::string_view payload, Contents* contents, const ContentLimits& limits = {}) {
-  return is_payload(payload) ? decode_payload(payload, limits, contents) : Flaw::kMalformed;
+DecodeError decode(std::string_view payload, Contents* contents, const ContentLimits& limits = {}) {
+  return is_payload(payload) ? decode_payload(payload, limits, contents) : DecodeError::kMalformed;
 }
 
 TEST(PayloadTest, EveryEncodingOfEveryVersionIsRead) {
@@ -111,7 +111,7 @@ TEST(PayloadTest, EveryEncodingOfEveryVersionIsRead) {
   for (const Sample& sample : all) {
     SCOPED_TRACE(sample.name);
     Contents contents;
-    ASSERT_EQ(decode(sample.payload, &contents), Flaw::kNone);
+    ASSERT_EQ(decode(sample.payload, &contents), DecodeError::kNone);
     if (sample.type != "stream") {
       EXPECT_EQ(in_order(sample.type, items_of(contents)), in_order(sample.type, sample.items));
     } else if (sample.name.ends_with(" emptied")) {
@@ -127,13 +127,13 @@ TEST(PayloadTest, RoundTrips) {
   for (const Sample& sample : samples()) {
     SCOPED_TRACE(sample.name);
     Contents before;
-    ASSERT_EQ(decode(sample.payload, &before), Flaw::kNone);
+    ASSERT_EQ(decode(sample.payload, &before), DecodeError::kNone);
     const std::string string =
         before.unpacked.empty() ? std::string(before.string) : before.unpacked;
     const std::string payload =
         encode_payload(before.type, before.type == kTypeString ? string : before.items.bytes());
     Contents after;
-    ASSERT_EQ(decode(payload, &after), Flaw::kNone);
+    ASSERT_EQ(decode(payload, &after), DecodeError::kNone);
     EXPECT_EQ(after.type, before.type);
     if (sample.type == "stream") {
       EXPECT_EQ(describe_stream(after), describe_stream(before));
@@ -153,23 +153,24 @@ std::string sealed(std::string_view value, uint16_t version = 10) {
 TEST(PayloadTest, ScoresOfTheFirstVersionsAreText) {
   Contents contents;
   const std::string scores = from_hex("03 04 0161 03312e35 0162 fe 0163 ff 0164 022d32");
-  ASSERT_EQ(decode(sealed(scores, 1), &contents), Flaw::kNone);
+  ASSERT_EQ(decode(sealed(scores, 1), &contents), DecodeError::kNone);
   EXPECT_EQ(items_of(contents), (Items{"a", "1.5", "b", "inf", "c", "-inf", "d", "-2"}));
   // The score is NaN.
-  EXPECT_EQ(decode(sealed(from_hex("03 01 0161 fd")), &contents), Flaw::kMalformed);
+  EXPECT_EQ(decode(sealed(from_hex("03 01 0161 fd")), &contents), DecodeError::kMalformed);
 }
 
 TEST(PayloadTest, UnknownEncodingsAreNamed) {
   Contents contents;
   for (const uint8_t type : {6, 7, 8, 22, 24, 25, 28, 99}) {
     const std::string payload = sealed(std::string(1, static_cast<char>(type)) + "xyz", 12);
-    EXPECT_EQ(decode(payload, &contents), Flaw::kUnknownType);
-    EXPECT_FALSE(refused_value(payload).empty());
+    EXPECT_EQ(decode(payload, &contents), DecodeError::kUnknownType);
+    EXPECT_FALSE(describe_unsupported_value(payload).empty());
   }
-  EXPECT_EQ(refused_value(sealed("\x07xyz")), "a Redis module value");
-  EXPECT_EQ(refused_value(sealed("\x19xyz", 12)), "a hash with per-field TTLs");
-  EXPECT_EQ(refused_value(sealed("\x16xyz", 80)), "a hash with per-field TTLs");
-  EXPECT_EQ(refused_value(sealed("\x63xyz", 12)), "a value of type 99 of RDB version 12");
+  EXPECT_EQ(describe_unsupported_value(sealed("\x07xyz")), "a Redis module value");
+  EXPECT_EQ(describe_unsupported_value(sealed("\x19xyz", 12)), "a hash with per-field TTLs");
+  EXPECT_EQ(describe_unsupported_value(sealed("\x16xyz", 80)), "a hash with per-field TTLs");
+  EXPECT_EQ(describe_unsupported_value(sealed("\x63xyz", 12)),
+            "a value of type 99 of RDB version 12");
 }
 
 TEST(PayloadTest, LimitsHoldHoweverSmallThePayloadIs) {
@@ -177,18 +178,19 @@ TEST(PayloadTest, LimitsHoldHoweverSmallThePayloadIs) {
   // Test a declared length far beyond the data, and 12 KB that decompress to 1 MB.
   const std::string packed = "\x01zz" + std::string(2, '\0');
   EXPECT_EQ(decode(sealed(std::string("\0\xc3\x05\x80\x7f\xff\xff\xff", 8) + packed), &contents),
-            Flaw::kMalformed);
+            DecodeError::kMalformed);
   for (const Sample& sample : samples()) {
     if (sample.name == "7.0.15 list") {
-      EXPECT_EQ(decode(sample.payload, &contents, {.bytes_max = 20'000}), Flaw::kTooLong);
-      EXPECT_EQ(decode(sample.payload, &contents, {.elements_max = 30}), Flaw::kTooManyElements);
-      EXPECT_EQ(decode(sample.payload, &contents, {.elements_max = 31}), Flaw::kNone);
+      EXPECT_EQ(decode(sample.payload, &contents, {.bytes_max = 20'000}), DecodeError::kTooLong);
+      EXPECT_EQ(decode(sample.payload, &contents, {.elements_max = 30}),
+                DecodeError::kTooManyElements);
+      EXPECT_EQ(decode(sample.payload, &contents, {.elements_max = 31}), DecodeError::kNone);
     }
   }
   // Each payload declares 2^60 elements but contains none.
   for (const char type : {1, 2, 3, 4, 5, 14, 15, 18, 19, 21}) {
     const std::string value = std::string(1, type) + "\x81\x10" + std::string(7, '\0');
-    EXPECT_EQ(decode(sealed(value), &contents), Flaw::kMalformed);
+    EXPECT_EQ(decode(sealed(value), &contents), DecodeError::kMalformed);
   }
 }
 

@@ -102,7 +102,7 @@ TEST_F(LargeRecordsTest, AHintIsDeliveredFromItsLoadedRecord) {
 TEST_F(LargeRecordsTest, SharedDataOutlivesTheLoopIteration) {
   const Value kept = Value::kept(records_.encode(key_, written(arrived('v'), 64)));
   records_.clear();
-  EXPECT_TRUE(has_right_checksum(key_, kept.bytes()));
+  EXPECT_TRUE(has_valid_checksum(key_, kept.bytes()));
   EXPECT_EQ(Value::kept(kept.bytes()).bytes().data(), kept.bytes().data());
 }
 

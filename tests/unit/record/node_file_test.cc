@@ -11,8 +11,8 @@
 namespace kindred {
 namespace {
 
-ClusterDocument small_cluster() {
-  ClusterDocument cluster;
+ClusterConfig small_cluster() {
+  ClusterConfig cluster;
   cluster.cluster_id = 0xc1;
   cluster.generation = 2;
   cluster.epoch = 3;
@@ -51,7 +51,7 @@ ClusterDocument small_cluster() {
   return cluster;
 }
 
-std::string encode(const ClusterDocument& cluster) {
+std::string encode(const ClusterConfig& cluster) {
   std::string bytes;
   encode_cluster(cluster, &bytes);
   return bytes;
@@ -66,15 +66,15 @@ std::string summed(std::string bytes) {
 }
 
 TEST(NodeFileTest, AClusterRoundTrips) {
-  for (const ClusterDocument& cluster : {small_cluster(), ClusterDocument{}}) {
-    ClusterDocument decoded = small_cluster();
+  for (const ClusterConfig& cluster : {small_cluster(), ClusterConfig{}}) {
+    ClusterConfig decoded = small_cluster();
     ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
     EXPECT_EQ(decoded, cluster);
   }
 }
 
 TEST(NodeFileTest, AClusterWrittenBeforeThereWereMovesIsRead) {
-  ClusterDocument cluster = small_cluster();
+  ClusterConfig cluster = small_cluster();
   cluster.members.back().is_leaving = false;
   cluster.moves.clear();
   cluster.epochs.clear();
@@ -86,42 +86,42 @@ TEST(NodeFileTest, AClusterWrittenBeforeThereWereMovesIsRead) {
   constexpr size_t kAddedBytes = 2 + 7;  // two members' flags, seven empty lists
   bytes.erase(bytes.size() - 8 - kAddedBytes, kAddedBytes);
   bytes[8] = 1;
-  ClusterDocument decoded;
+  ClusterConfig decoded;
   ASSERT_EQ(decode_cluster(summed(bytes), &decoded), ClusterBytes::kValid);
   EXPECT_EQ(decoded, cluster);
 }
 
 TEST(NodeFileTest, AClusterWrittenBeforeThereWereKeyspacesIsRead) {
-  ClusterDocument cluster = small_cluster();
+  ClusterConfig cluster = small_cluster();
   cluster.keyspaces.clear();
   cluster.users.clear();
   std::string bytes = encode(cluster);
   bytes.erase(bytes.size() - 8 - 3, 3);
   bytes[8] = 2;
-  ClusterDocument decoded;
+  ClusterConfig decoded;
   ASSERT_EQ(decode_cluster(summed(bytes), &decoded), ClusterBytes::kValid);
   EXPECT_EQ(decoded, cluster);
 }
 
 TEST(NodeFileTest, AClusterWrittenBeforeThereWereLayersIsRead) {
-  ClusterDocument cluster = small_cluster();
+  ClusterConfig cluster = small_cluster();
   cluster.keyspaces.clear();
   std::string bytes = encode(cluster);
   bytes.erase(bytes.size() - 8 - 1, 1);
   bytes[8] = 3;
-  ClusterDocument decoded;
+  ClusterConfig decoded;
   ASSERT_EQ(decode_cluster(summed(bytes), &decoded), ClusterBytes::kValid);
   EXPECT_EQ(decoded, cluster);
 }
 
 TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
-  ClusterDocument cluster = small_cluster();
+  ClusterConfig cluster = small_cluster();
   cluster.layers = {{"a*", 5, 2}};
   cluster.ring =
       *Ring::make(cluster.ring.partition_count(), cluster.ring.replicas(), cluster.ring.copies(),
-                  {cluster.ring.flat_owners().begin(), cluster.ring.flat_owners().end()},
+                  {cluster.ring.flat_replicas().begin(), cluster.ring.flat_replicas().end()},
                   /*layers=*/2);
-  ClusterDocument decoded;
+  ClusterConfig decoded;
   ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
   EXPECT_EQ(decoded, cluster);
   cluster.layers.assign(4, {"a*", 5, 2});
@@ -140,7 +140,7 @@ TEST(NodeFileTest, GoldenBytes) {
 
 TEST(NodeFileTest, EveryFlippedBitAndEveryTruncationIsRefused) {
   const std::string bytes = encode(small_cluster());
-  ClusterDocument decoded;
+  ClusterConfig decoded;
   for (size_t bit = 0; bit < bytes.size() * 8; ++bit) {
     std::string flipped = bytes;
     flipped[bit / 8] = static_cast<char>(flipped[bit / 8] ^ (1 << (bit % 8)));
@@ -153,24 +153,24 @@ TEST(NodeFileTest, EveryFlippedBitAndEveryTruncationIsRefused) {
 }
 
 TEST(NodeFileTest, TheNewVersionIsWrittenOnlyIfItIsNeeded) {
-  ClusterDocument cluster = small_cluster();
+  ClusterConfig cluster = small_cluster();
   EXPECT_EQ(encode(cluster)[8], 4);
   for (uint8_t number = 16; number-- > 0;) {
     cluster.databases.push_back({number, cluster.flush_stamp});
   }
-  cluster.regrouping = {Regrouping::Phase::kClosing,
-                        cluster.epoch,
-                        cluster.members.front().id,
-                        {{.pattern = "q:*", .together = 2}}};
+  cluster.key_migration = {KeyMigration::Phase::kClosing,
+                           cluster.epoch,
+                           cluster.members.front().id,
+                           {{.pattern = "q:*", .together = 2}}};
   EXPECT_EQ(encode(cluster)[8], 5);
-  ClusterDocument decoded;
+  ClusterConfig decoded;
   ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
   EXPECT_TRUE(decoded == cluster);
 }
 
 TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
   const std::string bytes = encode(small_cluster());
-  ClusterDocument decoded;
+  ClusterConfig decoded;
   EXPECT_EQ(decode_cluster(summed(bytes + "12345678"), &decoded), ClusterBytes::kDamaged);
   std::string newer = bytes;
   newer[8] = 6;
@@ -189,8 +189,8 @@ TEST(NodeFileTest, GarbageWithAValidChecksumIsRejected) {
 }
 
 TEST(NodeFileTest, OverlongTextsAreRefused) {
-  ClusterDocument cluster = small_cluster();
-  ClusterDocument decoded;
+  ClusterConfig cluster = small_cluster();
+  ClusterConfig decoded;
   cluster.members[0].zone = std::string(kClusterTextBytesMax, 'z');
   EXPECT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
   cluster.members[0].zone += 'z';

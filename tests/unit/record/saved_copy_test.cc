@@ -1,4 +1,4 @@
-#include "protocol/record/saved_copy.h"
+#include "protocol/record/saved_replica.h"
 
 #include <gtest/gtest.h>
 
@@ -13,8 +13,8 @@ using testing_record::hex;
 
 constexpr uint64_t kId = 0x1122334455667788;
 
-SavedCopy small_copy() {
-  SavedCopy copy;
+SavedReplica small_copy() {
+  SavedReplica copy;
   copy.keys = 3;
   copy.leaves.assign(64, 0);
   copy.leaves[1] = 0xabcdef;
@@ -28,74 +28,74 @@ SavedCopy small_copy() {
   return copy;
 }
 
-TEST(SavedCopy, RoundTrips) {
-  for (const SavedCopy& copy : {small_copy(), SavedCopy()}) {
+TEST(SavedReplica, RoundTrips) {
+  for (const SavedReplica& copy : {small_copy(), SavedReplica()}) {
     std::string bytes;
-    encode_saved_copy(kId, 9, copy, &bytes);
-    SavedCopy read;
-    ASSERT_TRUE(decode_saved_copy(bytes, kId, 9, &read));
+    encode_saved_replica(kId, 9, copy, &bytes);
+    SavedReplica read;
+    ASSERT_TRUE(decode_saved_replica(bytes, kId, 9, &read));
     EXPECT_EQ(read, copy);
-    EXPECT_FALSE(decode_saved_copy(bytes, kId + 1, 9, &read)) << "of another save";
-    EXPECT_FALSE(decode_saved_copy(bytes, kId, 8, &read)) << "of another partition";
+    EXPECT_FALSE(decode_saved_replica(bytes, kId + 1, 9, &read)) << "of another save";
+    EXPECT_FALSE(decode_saved_replica(bytes, kId, 8, &read)) << "of another partition";
   }
 }
 
-TEST(SavedCopy, GoldenBytes) {
+TEST(SavedReplica, GoldenBytes) {
   std::string bytes;
-  SavedCopy copy;
-  encode_saved_copy(kId, 0x0102, copy, &bytes);
+  SavedReplica copy;
+  encode_saved_replica(kId, 0x0102, copy, &bytes);
   EXPECT_EQ(hex(bytes),
             "028877665544332211020100000000000000000000000000000000000000000000c23f05437c83cccc");
-  encode_save_mark({kId, 256, 5}, &bytes);
+  encode_shutdown_marker({kId, 256, 5}, &bytes);
   EXPECT_EQ(hex(bytes), "028877665544332211000100000500000000000000c169e7d9ba61c442");
-  EXPECT_EQ(hex(save_mark_key()), "04");
-  EXPECT_EQ(hex(saved_copy_key(0x0102)), "040102");
+  EXPECT_EQ(hex(shutdown_marker_key()), "04");
+  EXPECT_EQ(hex(saved_replica_key(0x0102)), "040102");
 }
 
-TEST(SavedCopy, AnyDamageIsNoticed) {
+TEST(SavedReplica, AnyDamageIsNoticed) {
   std::string sound;
-  encode_saved_copy(kId, 9, small_copy(), &sound);
+  encode_saved_replica(kId, 9, small_copy(), &sound);
   std::string mark;
-  encode_save_mark({kId, 256, 5}, &mark);
-  SavedCopy copy;
-  SaveMark read;
-  ASSERT_TRUE(decode_save_mark(mark, &read));
-  EXPECT_EQ(read, (SaveMark{kId, 256, 5}));
+  encode_shutdown_marker({kId, 256, 5}, &mark);
+  SavedReplica copy;
+  ShutdownMarker read;
+  ASSERT_TRUE(decode_shutdown_marker(mark, &read));
+  EXPECT_EQ(read, (ShutdownMarker{kId, 256, 5}));
   for (size_t i = 0; i < sound.size(); ++i) {
     std::string damaged = sound;
     damaged[i] = static_cast<char>(damaged[i] ^ 4);
-    EXPECT_FALSE(decode_saved_copy(damaged, kId, 9, &copy)) << i;
-    EXPECT_FALSE(decode_saved_copy(sound.substr(0, i), kId, 9, &copy)) << i;
+    EXPECT_FALSE(decode_saved_replica(damaged, kId, 9, &copy)) << i;
+    EXPECT_FALSE(decode_saved_replica(sound.substr(0, i), kId, 9, &copy)) << i;
   }
   for (size_t i = 0; i < mark.size(); ++i) {
     std::string damaged = mark;
     damaged[i] = static_cast<char>(damaged[i] ^ 4);
-    EXPECT_FALSE(decode_save_mark(damaged, &read)) << i;
-    EXPECT_FALSE(decode_save_mark(mark.substr(0, i), &read)) << i;
+    EXPECT_FALSE(decode_shutdown_marker(damaged, &read)) << i;
+    EXPECT_FALSE(decode_shutdown_marker(mark.substr(0, i), &read)) << i;
   }
 }
 
 // A valid checksum does not prove that the contents are consistent.
-TEST(SavedCopy, NumbersThatContradictEachOtherAreRefused) {
-  const auto is_taken = [](void (*change)(SavedCopy&)) {
-    SavedCopy copy = small_copy();
+TEST(SavedReplica, NumbersThatContradictEachOtherAreRefused) {
+  const auto is_taken = [](void (*change)(SavedReplica&)) {
+    SavedReplica copy = small_copy();
     change(copy);
     std::string bytes;
-    encode_saved_copy(kId, 9, copy, &bytes);
-    SavedCopy read;
-    return decode_saved_copy(bytes, kId, 9, &read);
+    encode_saved_replica(kId, 9, copy, &bytes);
+    SavedReplica read;
+    return decode_saved_replica(bytes, kId, 9, &read);
   };
-  EXPECT_TRUE(is_taken([](SavedCopy&) {}));
-  EXPECT_FALSE(is_taken([](SavedCopy& copy) { ++copy.keys; }));
-  EXPECT_FALSE(is_taken([](SavedCopy& copy) { copy.leaves.clear(); }));
-  EXPECT_FALSE(is_taken([](SavedCopy& copy) { copy.leaves.resize(32); }));
-  EXPECT_FALSE(is_taken([](SavedCopy& copy) { copy.count.live = 4; }));
-  EXPECT_FALSE(is_taken([](SavedCopy& copy) { copy.count.live = 1; }));
-  EXPECT_FALSE(is_taken([](SavedCopy& copy) { copy.count.crowded = 4; }));
-  EXPECT_FALSE(is_taken([](SavedCopy& copy) { ++copy.count.by_clock[3]; }));
-  EXPECT_FALSE(is_taken([](SavedCopy& copy) { --copy.count.by_siblings[1]; }));
-  EXPECT_FALSE(is_taken([](SavedCopy& copy) { copy.count.dying[0].first = 300; }));
-  EXPECT_FALSE(is_taken([](SavedCopy& copy) { copy.count.dying.pop_back(); }));
+  EXPECT_TRUE(is_taken([](SavedReplica&) {}));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { ++copy.keys; }));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.leaves.clear(); }));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.leaves.resize(32); }));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.count.live = 4; }));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.count.live = 1; }));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.count.crowded = 4; }));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { ++copy.count.by_clock[3]; }));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { --copy.count.by_siblings[1]; }));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.count.dying[0].first = 300; }));
+  EXPECT_FALSE(is_taken([](SavedReplica& copy) { copy.count.dying.pop_back(); }));
 }
 
 }  // namespace

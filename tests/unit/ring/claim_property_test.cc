@@ -218,7 +218,7 @@ void check_ring(const Ring* previous, Cluster& cluster, Ring& ring, Tally& tally
   }
   if (previous != nullptr) {
     ++tally.changes;
-    tally.moved += copies_to_transfer(*previous, ring);
+    tally.moved += replicas_to_transfer(*previous, ring);
     ASSERT_TRUE(ring_test::moves_fewest(*previous, ring, cluster.members(),
                                         ideal_shares(ring, cluster.members())));
   }
@@ -234,7 +234,7 @@ TEST(BalancedClaimProperty, ARingThatForgetsThePreviousOneMovesTooMuch) {
     const Ring fresh = claim.place(nullptr, cluster.members(), cluster.params());
     const Ring kept = claim.place(&previous, cluster.members(), cluster.params());
     const bool moves_more =
-        copies_to_transfer(previous, fresh) > copies_to_transfer(previous, kept);
+        replicas_to_transfer(previous, fresh) > replicas_to_transfer(previous, kept);
     EXPECT_EQ(ring_test::moves_fewest(previous, fresh, cluster.members(),
                                       ideal_shares(fresh, cluster.members())),
               !moves_more)

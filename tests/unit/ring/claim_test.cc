@@ -32,12 +32,12 @@ TEST(BalancedClaim, ListsAreAsLongAsThereAreNodes) {
   EXPECT_EQ(claim.place(nullptr, {}, {16, 3}).copies(), 0u);
   const Ring one = claim.place(nullptr, same_weight(1), {16, 3});
   EXPECT_EQ(one.copies(), 1u);
-  EXPECT_THAT(one.flat_owners(), SizeIs(16));
-  EXPECT_THAT(one.flat_owners(), Each(1));
+  EXPECT_THAT(one.flat_replicas(), SizeIs(16));
+  EXPECT_THAT(one.flat_replicas(), Each(1));
   const Ring two = claim.place(&one, same_weight(2), {16, 3});
   EXPECT_EQ(two.copies(), 2u);
   EXPECT_EQ(two.replicas(), 3u);
-  EXPECT_EQ(copies_to_transfer(one, two), 16u);
+  EXPECT_EQ(replicas_to_transfer(one, two), 16u);
 }
 
 TEST(BalancedClaim, AMemberWithoutWeightHoldsNothing) {
@@ -63,7 +63,7 @@ TEST(BalancedClaim, ExistingReplicasSucceedALeavingFirstReplica) {
   for (PartitionIndex partition = 0; partition < 60; ++partition) {
     EXPECT_TRUE(before.owns(partition, after.owners(partition)[0])) << "partition " << partition;
   }
-  EXPECT_EQ(copies_to_transfer(before, after), 30u);
+  EXPECT_EQ(replicas_to_transfer(before, after), 30u);
 }
 
 TEST(BalancedClaim, OtherZonesComeBeforeRepeatedOnes) {
@@ -94,7 +94,7 @@ class AllRings {
  public:
   AllRings(const Ring& previous, const std::vector<ClaimMember>& members, PlacementParams params)
       : previous_(previous), members_(members), params_(params) {
-    shares_ = copy_shares(members, params.partition_count, params.replicas);
+    shares_ = replica_shares(members, params.partition_count, params.replicas);
     counts_.resize(members.size());
     std::set<std::string> zones;
     for (const ClaimMember& member : members) {
@@ -169,7 +169,8 @@ TEST(BalancedClaim, NoBalancedRingMovesLess) {
   Ring ring = claim.place(nullptr, sequence[0], params);
   for (std::size_t step = 1; step < sequence.size(); ++step) {
     const Ring next = claim.place(&ring, sequence[step], params);
-    EXPECT_EQ(copies_to_transfer(ring, next), AllRings(ring, sequence[step], params).fewest_moves())
+    EXPECT_EQ(replicas_to_transfer(ring, next),
+              AllRings(ring, sequence[step], params).fewest_moves())
         << "step " << step;
     ring = next;
   }
@@ -193,7 +194,7 @@ TEST(BalancedClaim, NoBalancedRingMovesLessOnRandomChanges) {
     const Ring before = claim.place(nullptr, random_members(), params);
     const auto members = random_members();
     const Ring after = claim.place(&before, members, params);
-    ASSERT_EQ(copies_to_transfer(before, after), AllRings(before, members, params).fewest_moves())
+    ASSERT_EQ(replicas_to_transfer(before, after), AllRings(before, members, params).fewest_moves())
         << "round " << round;
   }
 }

@@ -101,7 +101,7 @@ class Exchanges {
   const Ring& previous_;
   const Ring& ring_;
   std::span<const ClaimMember> members_;
-  std::vector<std::size_t> zone_of_;  // The zone index of each entry in `members_`.
+  std::vector<std::size_t> zone_of_;     // The zone index of each entry in `members_`.
   std::vector<std::size_t> zone_sizes_;  // The number of members in each zone.
   std::size_t vertex_count_;
   std::vector<Arc> arcs_;

@@ -45,9 +45,9 @@ TEST(Ring, HashFollowsEquality) {
 
 TEST(Ring, CountsReplicasToTransfer) {
   const Ring from = *Ring::make(2, 2, 2, {1, 2, 2, 3});
-  EXPECT_EQ(copies_to_transfer(from, *Ring::make(2, 2, 2, {2, 1, 3, 2})), 0u);
-  EXPECT_EQ(copies_to_transfer(from, *Ring::make(2, 3, 3, {2, 1, 4, 3, 2, 1})), 2u);
-  EXPECT_EQ(copies_to_transfer(from, *Ring::make(2, 2, 1, {1, 2})), 0u);
+  EXPECT_EQ(replicas_to_transfer(from, *Ring::make(2, 2, 2, {2, 1, 3, 2})), 0u);
+  EXPECT_EQ(replicas_to_transfer(from, *Ring::make(2, 3, 3, {2, 1, 4, 3, 2, 1})), 2u);
+  EXPECT_EQ(replicas_to_transfer(from, *Ring::make(2, 2, 1, {1, 2})), 0u);
 }
 
 TEST(RingTest, ListsMayDifferInLength) {

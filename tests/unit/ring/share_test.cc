@@ -23,23 +23,23 @@ void expect_shares(const std::vector<ShareRange>& shares, const std::vector<Expe
 
 TEST(Share, FollowsWeight) {
   const std::vector<ClaimMember> members{{1, 1, "a"}, {2, 2, "a"}, {3, 1, "a"}};
-  expect_shares(copy_shares(members, 10, 1), {{2, 3}, {5, 5}, {2, 3}});
+  expect_shares(replica_shares(members, 10, 1), {{2, 3}, {5, 5}, {2, 3}});
 }
 
 TEST(Share, ANodeHoldsAPartitionOnce) {
   const std::vector<ClaimMember> members{{1, 100, "a"}, {2, 1, "a"}, {3, 3, "a"}};
-  expect_shares(copy_shares(members, 16, 2), {{16, 16}, {4, 4}, {12, 12}});
+  expect_shares(replica_shares(members, 16, 2), {{16, 16}, {4, 4}, {12, 12}});
 }
 
 TEST(Share, AZoneHoldsAPartitionOnceWhileZonesSuffice) {
   const std::vector<ClaimMember> members{{1, 9, "a"}, {2, 9, "a"}, {3, 1, "b"},
                                          {4, 1, "c"}, {5, 1, "c"}, {6, 1, "c"}};
-  expect_shares(copy_shares(members, 16, 2), {{8, 8}, {8, 8}, {4, 4}, {4, 4}, {4, 4}, {4, 4}});
+  expect_shares(replica_shares(members, 16, 2), {{8, 8}, {8, 8}, {4, 4}, {4, 4}, {4, 4}, {4, 4}});
 }
 
 TEST(Share, EveryZoneHoldsEveryPartitionWhenZonesAreFew) {
   const std::vector<ClaimMember> members{{1, 9, "a"}, {2, 9, "a"}, {3, 9, "a"}, {4, 1, "b"}};
-  expect_shares(copy_shares(members, 16, 3), {{10, 11}, {10, 11}, {10, 11}, {16, 16}});
+  expect_shares(replica_shares(members, 16, 3), {{10, 11}, {10, 11}, {10, 11}, {16, 16}});
 }
 
 TEST(Share, FirstPositionsFollowWeightAlone) {
@@ -54,7 +54,7 @@ TEST(Share, LargestInputsDoNotOverflow) {
   }
   // Zone a gets one replica of each partition, or 16384 / 2500 = 6.55 per node. The other nodes
   // share 63 replicas of each partition, or 412.88 per node.
-  const auto shares = copy_shares(members, kSlotCount, 64);
+  const auto shares = replica_shares(members, kSlotCount, 64);
   for (std::size_t i = 0; i < members.size(); ++i) {
     ASSERT_EQ(shares[i].low, i % 2 == 0 ? 6u : 412u);
     ASSERT_EQ(shares[i].high, i % 2 == 0 ? 7u : 413u);

@@ -26,7 +26,7 @@ std::vector<ClaimMember> nodes(NodeId count, std::uint32_t zones = 1) {
 
 std::map<NodeId, std::uint32_t> copies_by_node(const Ring& ring) {
   std::map<NodeId, std::uint32_t> counts;
-  for (const NodeId node : ring.flat_owners()) {
+  for (const NodeId node : ring.flat_replicas()) {
     ++counts[node];
   }
   return counts;

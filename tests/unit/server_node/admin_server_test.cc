@@ -23,7 +23,7 @@ class AdminServerTest : public testing::Test {
     guard_.start(kHungAfterMs);
     setup_.hosts = {"127.0.0.1"};
     setup_.access = [this] { return AdminAccess{&users_, needs_login_}; };
-    setup_.is_stranger = [this](int) { return is_stranger_; };
+    setup_.is_untrusted = [this](int) { return is_stranger_; };
     setup_.ask = [](AdminPage, const AdminServer::Respond& respond) { respond(health_page()); };
   }
 

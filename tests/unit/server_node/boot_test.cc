@@ -20,45 +20,45 @@ using enum DurabilityDirective;
 
 TEST(Boot, ACleanStopLosesNothing) {
   for (const auto durability : {kNone, kAsync, kGroup}) {
-    EXPECT_FALSE(copies_need_filling(situation(true, "now", durability)));
-    EXPECT_FALSE(copies_need_filling(situation(true, "before", durability)));
+    EXPECT_FALSE(replicas_need_bootstrap(situation(true, "now", durability)));
+    EXPECT_FALSE(replicas_need_bootstrap(situation(true, "before", durability)));
   }
 }
 
 TEST(Boot, AKilledProcessKeepsWhatItHandedToTheSystem) {
-  EXPECT_TRUE(copies_need_filling(situation(false, "now", kNone)));
-  EXPECT_FALSE(copies_need_filling(situation(false, "now", kAsync)));
-  EXPECT_FALSE(copies_need_filling(situation(false, "now", kGroup)));
+  EXPECT_TRUE(replicas_need_bootstrap(situation(false, "now", kNone)));
+  EXPECT_FALSE(replicas_need_bootstrap(situation(false, "now", kAsync)));
+  EXPECT_FALSE(replicas_need_bootstrap(situation(false, "now", kGroup)));
 }
 
 TEST(Boot, ACrashOfTheMachineKeepsWhatWasSynced) {
-  EXPECT_TRUE(copies_need_filling(situation(false, "before", kNone)));
-  EXPECT_TRUE(copies_need_filling(situation(false, "before", kAsync)));
-  EXPECT_FALSE(copies_need_filling(situation(false, "before", kGroup)));
+  EXPECT_TRUE(replicas_need_bootstrap(situation(false, "before", kNone)));
+  EXPECT_TRUE(replicas_need_bootstrap(situation(false, "before", kAsync)));
+  EXPECT_FALSE(replicas_need_bootstrap(situation(false, "before", kGroup)));
 }
 
 TEST(Boot, AnUnknownBootIdCountsAsACrash) {
   BootSituation unknown = situation(false, "", kAsync);
   unknown.machine_boot_id = "";
-  EXPECT_TRUE(copies_need_filling(unknown));
+  EXPECT_TRUE(replicas_need_bootstrap(unknown));
 }
 
 TEST(Boot, MissingDataOrBootRecordForcesBootstrap) {
   BootSituation volatile_engine = situation(true, "now", kGroup);
   volatile_engine.engine_persistent = false;
-  EXPECT_TRUE(copies_need_filling(volatile_engine));
+  EXPECT_TRUE(replicas_need_bootstrap(volatile_engine));
   BootSituation other_engine = situation(true, "now", kGroup);
   other_engine.engine_had_data = false;
-  EXPECT_TRUE(copies_need_filling(other_engine));
+  EXPECT_TRUE(replicas_need_bootstrap(other_engine));
   BootSituation no_record = situation(true, "now", kGroup);
   no_record.has_record = false;
-  EXPECT_TRUE(copies_need_filling(no_record));
+  EXPECT_TRUE(replicas_need_bootstrap(no_record));
 }
 
 TEST(Boot, ARunOnAnotherEngineLeavesThisOneBehind) {
   BootSituation back_again = situation(true, "now", kGroup);
   back_again.before.engine = "memory";
-  EXPECT_TRUE(copies_need_filling(back_again));
+  EXPECT_TRUE(replicas_need_bootstrap(back_again));
 }
 
 TEST(Boot, AnEngineKeepsAsMuchOfTheDurabilityAsItCan) {

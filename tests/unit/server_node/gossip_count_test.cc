@@ -1,4 +1,4 @@
-#include "server/figures/gossip_count.h"
+#include "server/metrics/gossip_count.h"
 
 #include <gtest/gtest.h>
 

@@ -11,7 +11,7 @@ namespace kindred {
 namespace {
 
 constexpr uint32_t kTimeoutMs = 1000;
-constexpr uint64_t kPatienceUs = 500'000;
+constexpr uint64_t kTimeoutUs = 500'000;
 
 class Ports final : public KeyCountPorts {
  public:
@@ -21,7 +21,7 @@ class Ports final : public KeyCountPorts {
     std::vector<uint16_t> partitions;
   };
 
-  std::vector<NodeId> owners_in_reach(uint16_t partition) override {
+  std::vector<NodeId> reachable_replicas(uint16_t partition) override {
     std::vector<NodeId> in_reach;
     for (const NodeId owner : owners[partition]) {
       if (!down.contains(owner)) {
@@ -30,13 +30,13 @@ class Ports final : public KeyCountPorts {
     }
     return in_reach;
   }
-  bool is_in_reach(NodeId node) override { return !down.contains(node); }
+  bool is_node_reachable(NodeId node) override { return !down.contains(node); }
   void ask_count(NodeId holder, uint64_t question, DatabaseId,
                  std::vector<uint16_t> partitions) override {
     asked.push_back({holder, question, std::move(partitions)});
   }
-  void counted(Asker, uint64_t keys) override { total = keys; }
-  void count_failed(Asker, std::string_view text) override { error = text; }
+  void counted(Requester, uint64_t keys) override { total = keys; }
+  void count_failed(Requester, std::string_view text) override { error = text; }
 
   std::map<uint16_t, std::vector<NodeId>> owners;
   std::set<NodeId> down;
@@ -71,9 +71,9 @@ TEST_F(KeyCountsTest, EachPartitionIsAskedForOnceAtItsFirstReplica) {
 TEST_F(KeyCountsTest, AnUnresponsiveNodeIsReplacedAndItsLateReplyIgnored) {
   begin();
   counts_.answered(ports_.asked[1].question, 5);
-  counts_.tick(kPatienceUs - 1);
+  counts_.tick(kTimeoutUs - 1);
   EXPECT_EQ(ports_.asked.size(), 2U);
-  counts_.tick(kPatienceUs);
+  counts_.tick(kTimeoutUs);
   ASSERT_EQ(ports_.asked.size(), 3U);
   EXPECT_EQ(ports_.asked[2].holder, 2U);
   EXPECT_EQ(ports_.asked[2].partitions, (std::vector<uint16_t>{0, 1}));
@@ -95,7 +95,7 @@ TEST_F(KeyCountsTest, ASlowNodeIsWaitedForIfThereIsNoOther) {
   ports_.owners[2] = {2};
   begin();
   counts_.answered(ports_.asked[0].question, 10);
-  counts_.tick(kPatienceUs);
+  counts_.tick(kTimeoutUs);
   EXPECT_EQ(ports_.asked.size(), 2U);
   counts_.answered(ports_.asked[1].question, 5);
   EXPECT_EQ(ports_.total, 15U);
@@ -112,7 +112,7 @@ TEST_F(KeyCountsTest, ALostNodeWithoutAnotherIsAnErrorAtOnce) {
 TEST_F(KeyCountsTest, ATimeoutIsAnError) {
   begin();
   counts_.answered(ports_.asked[0].question, 10);
-  counts_.tick(kPatienceUs);
+  counts_.tick(kTimeoutUs);
   counts_.tick(kTimeoutMs * 1000);
   EXPECT_FALSE(ports_.total);
   EXPECT_TRUE(ports_.error.starts_with("NOQUORUM read R=1 answered=0 within 1000 ms"))

@@ -1,4 +1,4 @@
-#include "server/node/large_pace.h"
+#include "server/node/large_value_throttle.h"
 
 #include <gtest/gtest.h>
 
@@ -10,33 +10,33 @@ namespace {
 constexpr uint64_t kLaterUs = 1'000'000;
 
 TEST(LargePaceTest, HoldsBackOnlyWhileOthersAreServed) {
-  LargePace pace;
+  LargeValueThrottle pace;
   pace.set_rate(1'000'000);
   EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 0U);
   pace.note_small_request(kLaterUs);
   EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 10U);
-  EXPECT_EQ(pace.pause_ms(10'000, kLaterUs + LargePace::kServedUs + 1), 0U);
+  EXPECT_EQ(pace.pause_ms(10'000, kLaterUs + LargeValueThrottle::kServedUs + 1), 0U);
   pace.set_rate(0);
   EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 0U);
 }
 
 TEST(LargePaceTest, ValuesShareTheRateAndNoneStandsStill) {
-  LargePace pace;
+  LargeValueThrottle pace;
   pace.set_rate(1'000'000);
   pace.note_small_request(kLaterUs);
   EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 10U);
   EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 20U);
-  EXPECT_EQ(pace.pause_ms(10'000'000, kLaterUs), LargePace::kPauseUsMax / 1000);
+  EXPECT_EQ(pace.pause_ms(10'000'000, kLaterUs), LargeValueThrottle::kPauseUsMax / 1000);
 }
 
 TEST(LargePaceTest, TheDiskHasTheRateForItselfUnlessSomethingSmallerWaitsForIt) {
-  LargePace pace;
+  LargeValueThrottle pace;
   pace.set_rate(1'000'000);
   pace.note_small_request(kLaterUs);
   EXPECT_FALSE(pace.is_disk_moving(kLaterUs));
   EXPECT_EQ(pace.pause_ms(10'000, kLaterUs), 10U);
   EXPECT_EQ(pace.disk_pause_ms(10'000, kLaterUs), 10U);
-  pace.hurry_disk(kLaterUs);
+  pace.suspend_disk_throttle(kLaterUs);
   EXPECT_EQ(pace.disk_pause_ms(10'000, kLaterUs), 0U);
   EXPECT_TRUE(pace.is_disk_moving(kLaterUs));
 }
@@ -45,9 +45,9 @@ TEST(TransfersTest, KeysAreAnnouncedImmediatelyThenPeriodically) {
   Transfers transfers;
   EXPECT_TRUE(transfers.key_moved(7, kLaterUs));
   EXPECT_FALSE(transfers.key_moved(7, kLaterUs + 1));
-  EXPECT_EQ(transfers.moved_us(7), kLaterUs + 1);
-  EXPECT_TRUE(transfers.key_moved(7, kLaterUs + Transfers::kTellUs));
-  EXPECT_EQ(transfers.moved_us(8), 0U);
+  EXPECT_EQ(transfers.progress_us(7), kLaterUs + 1);
+  EXPECT_TRUE(transfers.key_moved(7, kLaterUs + Transfers::kReportIntervalUs));
+  EXPECT_EQ(transfers.progress_us(8), 0U);
 }
 
 }  // namespace

@@ -1,12 +1,12 @@
-#include "server/node/messages_ahead.h"
+#include "server/node/prefetch_batch.h"
 
 #include <gtest/gtest.h>
 
 namespace kindred {
 namespace {
 
-TEST(MessagesAhead, KeepsReadsAndWritesInOrder) {
-  MessagesAhead ahead;
+TEST(PrefetchBatch, KeepsReadsAndWritesInOrder) {
+  PrefetchBatch ahead;
   Fetch fetch;
   Replicate write;
   for (uint64_t hash = 0; !ahead.is_full(); ++hash) {
@@ -20,10 +20,10 @@ TEST(MessagesAhead, KeepsReadsAndWritesInOrder) {
   }
 }
 
-TEST(MessagesAhead, DoesNotKeepMessagesThatPointIntoTheReader) {
-  MessagesAhead ahead;
+TEST(PrefetchBatch, DoesNotKeepMessagesThatPointIntoTheReader) {
+  PrefetchBatch ahead;
   EXPECT_FALSE(ahead.take(LeaderMessage{}));
-  EXPECT_FALSE(ahead.take(PassOn{}));
+  EXPECT_FALSE(ahead.take(Forward{}));
   EXPECT_TRUE(ahead.messages().empty());
 }
 

@@ -70,7 +70,7 @@ TEST_F(NodeFilesTest, ADamagedBootFileIsNeverTakenForABetterOne) {
       const BootRecord sound{is_clean, "d7-43", durability, "rocksdb"};
       const std::string bytes = encode_boot_record(sound);
       BootSituation situation{true, sound, "d7-43", "rocksdb", true, true};
-      const bool needed = copies_need_filling(situation);
+      const bool needed = replicas_need_bootstrap(situation);
       for (size_t place = 0; place < bytes.size(); ++place) {
         ASSERT_EQ(directory_->write(kBootFile, flipped(bytes, place)), "");
         NodeFiles files;
@@ -78,7 +78,7 @@ TEST_F(NodeFilesTest, ADamagedBootFileIsNeverTakenForABetterOne) {
         EXPECT_EQ(files.warning.empty(), files.boot.has_value());
         situation.has_record = files.boot.has_value();
         situation.before = files.boot.value_or(BootRecord{});
-        EXPECT_TRUE(copies_need_filling(situation) || !needed) << place;
+        EXPECT_TRUE(replicas_need_bootstrap(situation) || !needed) << place;
       }
     }
   }

@@ -77,29 +77,29 @@ TEST(PartQueueTest, AFrameWhosePartsWereLostBeginsAgainOnce) {
   queue.push(first);
   queue.push(second);
   static_cast<void>(joined(queue, 2));
-  queue.begin_anew();
+  queue.restart_front();
   EXPECT_EQ(queue.waiting_bytes(), first.size() + second.size());
   const std::string again = joined(queue, 2);
   EXPECT_FALSE(again.empty());
   EXPECT_TRUE(bytes_of(first).starts_with(again));
-  queue.begin_anew();
+  queue.restart_front();
   EXPECT_EQ(queue.waiting_bytes(), second.size());
-  queue.begin_anew();  // No part of this frame has been sent yet.
+  queue.restart_front();  // No part of this frame has been sent yet.
   EXPECT_TRUE(joined(queue, 100) == bytes_of(second));
 }
 
 TEST(TransfersTest, ReportTheTimeOfLastProgress) {
   Transfers transfers;
-  EXPECT_EQ(transfers.moved_us(7), 0U);
+  EXPECT_EQ(transfers.progress_us(7), 0U);
   transfers.moved(7, 100);
   transfers.moved(8, 150);
   transfers.moved(7, 200);
   transfers.moved(0, 300);  // These parts belong to a message without an id.
-  EXPECT_EQ(transfers.moved_us(7), 200U);
-  EXPECT_EQ(transfers.moved_us(8), 150U);
-  EXPECT_EQ(transfers.moved_us(0), 0U);
+  EXPECT_EQ(transfers.progress_us(7), 200U);
+  EXPECT_EQ(transfers.progress_us(8), 150U);
+  EXPECT_EQ(transfers.progress_us(0), 0U);
   transfers.moved(9, 61'000'000);
-  EXPECT_EQ(transfers.moved_us(8), 0U) << "forgotten";
+  EXPECT_EQ(transfers.progress_us(8), 0U) << "forgotten";
 }
 
 class ResumedFrameTest : public ::testing::Test {
@@ -127,10 +127,10 @@ class ResumedFrameTest : public ::testing::Test {
       EXPECT_EQ(read_frame_header(part, kFramePayloadBytesMax, &header), FrameError::kNone);
       const std::string_view payload = std::string_view(part).substr(kFrameHeaderBytes);
       passed_bytes_ += payload.size();
-      if (PartsMark mark; header.kind == FrameKind::kPartsSkipped) {
-        EXPECT_TRUE(decode_parts_mark(payload, &mark) && reader.skip_to(mark));
+      if (ResumeOffset mark; header.kind == FrameKind::kPartsSkipped) {
+        EXPECT_TRUE(decode_resume_offset(payload, &mark) && reader.skip_to(mark));
       } else if (status = reader.add(payload); status == FrameStatus::kNeedMore) {
-        queue.skip_to(reader.recognise(&kept_).value_or(PartsMark{}));
+        queue.skip_to(reader.recognise(&kept_).value_or(ResumeOffset{}));
       }
     }
     return status;
@@ -154,14 +154,14 @@ class ResumedFrameTest : public ::testing::Test {
   }
 
   PartReader reader_;
-  KeptParts kept_;
+  PartialFrame kept_;
   size_t passed_bytes_ = 0;
 };
 
 TEST_F(ResumedFrameTest, ResumesAfterEveryInterruption) {
   const std::string record = record_of('d');
   interrupt_after(1 + 5, hint(1, record));
-  interrupt_after(1 + 1, hint(2, record));  // The sender has not skipped ahead yet.
+  interrupt_after(1 + 1, hint(2, record));          // The sender has not skipped ahead yet.
   interrupt_after(1 + 1 + 1 + 1, hint(3, record));  // one more part
   const LargeFrame last = hint(4, record);
   ASSERT_EQ(finish(last), FrameStatus::kFrame);

@@ -238,9 +238,9 @@ TEST_F(PeerLinksTest, APeerThatStopsReadingIsDisconnected) {
     impatient.send(b_.address, frame);
   }
   // The queued frames were dropped with the old link, and a new link works.
-  std::string news;
-  encode_frame(FrameKind::kControl, {kCluster, 1}, "news", &news);
-  Timer again(loop_, [&] { impatient.send(b_.address, news); });
+  std::string notifications;
+  encode_frame(FrameKind::kControl, {kCluster, 1}, "news", &notifications);
+  Timer again(loop_, [&] { impatient.send(b_.address, notifications); });
   again.start(0, 20);
   run_until([&] { return b_.frames.back().second == "news"; });
   EXPECT_LT(b_.frames.size(), sent);
@@ -300,7 +300,7 @@ TEST_F(PeerLinksTest, UnidentifiedConnectionsAreLimited) {
   class Stranger final : public TcpHandler {
    public:
     explicit Stranger(std::function<void()> ended) : ended_(std::move(ended)) {}
-    std::span<char> read_room() override { return room_; }
+    std::span<char> read_buffer() override { return room_; }
     void received(size_t) override {}
     void drained() override {}
     void closed(std::string_view) override { ended_(); }

@@ -14,18 +14,18 @@ TEST(PeerMessages, RoundTrip) {
   const ControlMessage messages[] = {CountKeys{7, {0, 3, 16383}},
                                      CountKeys{8, {}},
                                      CountKeysReply{9, 1ULL << 40},
-                                     AskActors{10, {1, ~0ULL}},
+                                     ActorsRequest{10, {1, ~0ULL}},
                                      ActorsReply{11, {}},
-                                     Yielding{},
+                                     DrainNotice{},
                                      MakeBackup{12, "monday"},
                                      BackupReply{13, "no", "d"},
-                                     StillAtIt{14},
+                                     ProgressNotice{14},
                                      ScriptsDigest{16, 17},
                                      ScriptsKnown{18, 19, {std::string(40, 'a')}},
-                                     ScriptTold{20, "return 2"},
+                                     ScriptUpdate{20, "return 2"},
                                      LibrariesDigest{15},
                                      LibrariesKnown{true, "these"},
-                                     LibrariesTold{"those"}};
+                                     LibrariesUpdate{"those"}};
   for (const ControlMessage& message : messages) {
     ControlMessage read;
     ASSERT_TRUE(decode_control(encode_control(message), &read));

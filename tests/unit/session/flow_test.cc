@@ -304,14 +304,14 @@ TEST_F(FlowTest, AClientAboveTheSoftLimitIsDisconnectedWhenItsTimeIsOver) {
   service().set_now_ms(now_ms);
   receive(session_, line("GET a"));
   service().answer_value(0, std::string(200, 'x'));
-  EXPECT_TRUE(worker_.hub().any_watched());
+  EXPECT_TRUE(worker_.hub().needs_maintenance());
   service().set_now_ms(now_ms + 2000);
-  worker_.hub().look_after_sessions();
+  worker_.hub().maintain_sessions();
   EXPECT_FALSE(session_.killed());
   service().set_now_ms(now_ms + 2001);
-  worker_.hub().look_after_sessions();
+  worker_.hub().maintain_sessions();
   EXPECT_TRUE(session_.killed());
-  EXPECT_FALSE(worker_.hub().any_watched());
+  EXPECT_FALSE(worker_.hub().needs_maintenance());
 }
 
 TEST_F(FlowTest, TheSoftLimitsTimeBeginsAgainOnceTheOutputWasTaken) {
@@ -321,11 +321,11 @@ TEST_F(FlowTest, TheSoftLimitsTimeBeginsAgainOnceTheOutputWasTaken) {
   service().answer_value(0, std::string(200, 'x'));
   sent(session_);
   service().set_now_ms(1'010'000);
-  worker_.hub().look_after_sessions();
-  EXPECT_FALSE(worker_.hub().any_watched());
+  worker_.hub().maintain_sessions();
+  EXPECT_FALSE(worker_.hub().needs_maintenance());
   receive(session_, line("GET a"));
   service().answer_value(1, std::string(200, 'x'));
-  worker_.hub().look_after_sessions();
+  worker_.hub().maintain_sessions();
   EXPECT_FALSE(session_.killed());
 }
 

@@ -96,7 +96,7 @@ TEST_F(LimitsTest, AClientMaySendAllBeforeItReadsAny) {
   const size_t reply_bytes = std::string_view("$20\r\n\r\n").size() + 20;
   EXPECT_LT(peak_bytes_, 5 * kCommands * reply_bytes) << "small replies wait as they are sent";
   EXPECT_EQ(take_all(session_), kCommands * reply_bytes);
-  hub().look_after_sessions();
+  hub().maintain_sessions();
   session_.shrink_idle();
   EXPECT_LT(session_.memory_bytes(), 64U * 1024) << "memory is given back";
 }
@@ -225,10 +225,10 @@ TEST_F(LimitsTest, AHalfClosedClientThatNeverReadsIsDisconnected) {
   session_.end_input();
   session_.watch();
   worker_.service().set_now_ms(now_ms + 60'000);
-  hub().look_after_sessions();
+  hub().maintain_sessions();
   EXPECT_FALSE(session_.killed());
   worker_.service().set_now_ms(now_ms + 60'001);
-  hub().look_after_sessions();
+  hub().maintain_sessions();
   EXPECT_TRUE(session_.killed());
 }
 

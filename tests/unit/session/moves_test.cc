@@ -63,7 +63,7 @@ TEST_F(MovesTest, AMultiKeyWriteIsOneProcedureAndNeverRunsKeyByKey) {
 
 TEST_F(MovesTest, ABlockedMoveOutlastsFailuresThatApplyNothing) {
   const auto wake = [this] {
-    session_.tell_waiter([](Waiter& waiter, Call& call) { waiter.woken(call, 0); });
+    session_.notify_waiter([](Waiter& waiter, Call& call) { waiter.woken(call, 0); });
   };
   ask("BRPOPLPUSH a b 0");
   answer_procedure("$-1\r\n");

@@ -145,7 +145,7 @@ TEST(NotificationsOfUnknownOutcomesTest, AreNotPublished) {
   operation.key.key = "k";
   notifications.asked(wanted, 7, *find_command("set"), operation, {}, 0);
   notifications.answered(wanted, 7, unknown);
-  EXPECT_FALSE(notifications.any_under_way());
+  EXPECT_FALSE(notifications.any_in_flight());
   EXPECT_TRUE(notifications.gathered() == (Changes{{}, {}, {{"k", 0, /*is_settled=*/false}}}))
       << "caches drop it all the same";
   notifications.answered(wanted, 8, unknown);

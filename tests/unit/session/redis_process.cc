@@ -90,8 +90,8 @@ RedisProcess::~RedisProcess() {
 
 int RedisProcess::connect() {
   const int connection = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
-  const timeval patience{.tv_sec = 30, .tv_usec = 0};
-  setsockopt(connection, SOL_SOCKET, SO_RCVTIMEO, &patience, sizeof(patience));
+  const timeval timeout{.tv_sec = 30, .tv_usec = 0};
+  setsockopt(connection, SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof(timeout));
   const sockaddr_in address = loopback(port_);
   if (::connect(connection, reinterpret_cast<const sockaddr*>(&address), sizeof(address)) != 0) {
     close(connection);

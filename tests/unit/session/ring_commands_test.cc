@@ -70,11 +70,11 @@ TEST_F(RingCommandsTest, HelpAndSubcommandErrors) {
 
 class RingRepairTest : public testing::Test {
  protected:
-  void answer(std::vector<RepairFigure> repairs) {
-    RingFigures figures;
-    figures.repairs = std::move(repairs);
-    worker_.service().client().ring_figures_done(worker_.service().repairs().back().first,
-                                                 std::move(figures));
+  void answer(std::vector<RepairSummary> repairs) {
+    RingMetrics metrics_snapshot;
+    metrics_snapshot.repairs = std::move(repairs);
+    worker_.service().client().ring_metrics_done(worker_.service().repairs().back().first,
+                                                 std::move(metrics_snapshot));
   }
 
   Worker<ScriptedService> worker_;
@@ -101,7 +101,8 @@ TEST_F(RingRepairTest, AsksForTheOneThatIsNamed) {
   receive(session_, line("RING REPAIR 15"));
   EXPECT_EQ(worker_.service().repairs().back().second, 15U);
   answer({});
-  EXPECT_EQ(sent(session_), "-ERR this node holds no replica of partition 15; run the command on one of: ok\r\n");
+  EXPECT_EQ(sent(session_),
+            "-ERR this node holds no replica of partition 15; run the command on one of: ok\r\n");
 }
 
 TEST_F(RingRepairTest, ErrorsAreNamed) {
@@ -119,9 +120,9 @@ TEST_F(RingBackupTest, ReportsEachMembersResult) {
   const auto& [token, request] = worker_.service().backups().back();
   EXPECT_EQ(request.name, "monday");
   EXPECT_TRUE(request.everywhere);
-  RingFigures figures;
-  figures.backups = {{"a", "", "/a/backups/monday"}, {"b", "it is down", ""}};
-  worker_.service().client().ring_figures_done(token, std::move(figures));
+  RingMetrics metrics_snapshot;
+  metrics_snapshot.backups = {{"a", "", "/a/backups/monday"}, {"b", "it is down", ""}};
+  worker_.service().client().ring_metrics_done(token, std::move(metrics_snapshot));
   const Reply reply = parsed(sent(session_));
   ASSERT_EQ(reply.elements.size(), 2U);
   EXPECT_EQ(reply.elements[0].find("node")->text, "a");
@@ -211,7 +212,7 @@ TEST_F(RingCommandsTest, NothingStagedIsAnEmptyPlan) {
 }
 
 TEST(PreferenceList, ShowsIncomingAndOutgoingReplicas) {
-  ClusterDocument cluster;
+  ClusterConfig cluster;
   for (NodeId id = 1; id <= 5; ++id) {
     Member member;
     member.id = id;

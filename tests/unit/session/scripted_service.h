@@ -98,7 +98,7 @@ class ScriptedService final : public NodeService {
     ring_requests_.emplace_back(token, std::move(request));
   }
   std::vector<std::pair<ClientToken, RingRequest>>& ring_requests() { return ring_requests_; }
-  void ring_figures(ClientToken token) override { other_tokens_.push_back(token); }
+  void ring_metrics(ClientToken token) override { other_tokens_.push_back(token); }
   void repair(ClientToken token, std::optional<PartitionIndex> partition) override {
     repairs_.emplace_back(token, partition);
   }
@@ -124,29 +124,29 @@ class ScriptedService final : public NodeService {
   void visit_hubs(ClientToken token, HubVisit) override { other_tokens_.push_back(token); }
   void run_at_hubs(std::function<void(SessionHub&)>) override {}
   void keep_script(std::shared_ptr<const Script>) override {}
-  void tell_script_flush() override {}
-  void tell_libraries(ClientToken token, std::shared_ptr<const LibraryNews>) override {
+  void replicate_script_flush() override {}
+  void replicate_libraries(ClientToken token, std::shared_ptr<const LibraryUpdate>) override {
     other_tokens_.push_back(token);
   }
-  void announce(Question question) override { inner_.announce(std::move(question)); }
-  void poll(ClientToken token, Question question) override {
+  void announce(PollQuery question) override { inner_.announce(std::move(question)); }
+  void poll(ClientToken token, PollQuery question) override {
     if (question.is_about_scripts()) {
       return inner_.poll(token, std::move(question));
     }
-    if (question.kind == Question::Kind::kPublish) {
+    if (question.kind == PollQuery::Kind::kPublish) {
       spread_.push_back(question.words.back());
     }
     other_tokens_.push_back(token);
   }
-  void tell_changes(Changes changes) override { changes_.push_back(std::move(changes)); }
+  void publish_changes(Changes changes) override { changes_.push_back(std::move(changes)); }
   const std::vector<Changes>& changes() const { return changes_; }
   const std::vector<std::string>& spread_messages() const { return spread_; }
   void shut_down() override {}
-  std::shared_ptr<const ClusterDocument> cluster() override {
+  std::shared_ptr<const ClusterConfig> cluster() override {
     return renewed_ != nullptr ? renewed_ : inner_.cluster();
   }
   /// Replaces the cluster configuration with an equal copy.
-  void renew_document() { renewed_ = std::make_shared<ClusterDocument>(*cluster()); }
+  void renew_document() { renewed_ = std::make_shared<ClusterConfig>(*cluster()); }
   NodeId self() override { return inner_.self(); }
   std::vector<MemberStatus> member_statuses() override { return inner_.member_statuses(); }
   std::vector<NodeId> first_live_holders() override { return inner_.first_live_holders(); }
@@ -156,14 +156,14 @@ class ScriptedService final : public NodeService {
   void end_pause_after(uint64_t) override {}
   bool ready() override { return true; }
   void prefetch(std::span<const KeyRef> keys) override { prefetches_ += keys.size(); }
-  void run_aside(ClientToken token, std::function<void()> job) override {
+  void run_in_background(ClientToken token, std::function<void()> job) override {
     job();
     client_.number_done(token, 0);
   }
 
  private:
   ServiceClient& client_;
-  std::shared_ptr<const ClusterDocument> renewed_;
+  std::shared_ptr<const ClusterConfig> renewed_;
   OkService inner_;
   std::vector<Asked> asked_;
   std::vector<std::pair<ClientToken, ScanRequest>> scans_;

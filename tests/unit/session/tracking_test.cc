@@ -75,7 +75,7 @@ TEST_F(TrackingTest, LongKeysCountAsSeveral) {
   say(session_, "GET " + std::string(10'000, 'x'));
   worker_.service().answer_value(1, "v");
   EXPECT_GT(told().size(), 10'000U);
-  EXPECT_LE(worker_.hub().tracking().figures().keys, 1U);
+  EXPECT_LE(worker_.hub().tracking().metrics_snapshot().keys, 1U);
 }
 
 }  // namespace

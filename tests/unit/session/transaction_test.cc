@@ -261,7 +261,7 @@ TEST_F(TransactionTest, AUserWhoseRulesChangeMeanwhileFinishesWhatHasBegun) {
   roll_back();
   auto users = std::make_shared<Users>(worker_.hub().users());
   User user = users->default_user();
-  ASSERT_EQ(user.apply("-set"), RuleFlaw::kNone);
+  ASSERT_EQ(user.apply("-set"), RuleDefect::kNone);
   users->put(std::move(user));
   worker_.hub().set_users(users);
   answer(0);

@@ -431,7 +431,7 @@ TEST_F(WatchTest, ForbiddenCommandsAreExcluded) {
   receive(session_, line("MULTI") + line("SET {t}a 1") + line("GET {t}a") + line("APPEND {t}a 2"));
   auto users = std::make_shared<Users>(worker_.hub().users());
   User user = users->default_user();
-  ASSERT_EQ(user.apply("-get"), RuleFlaw::kNone);
+  ASSERT_EQ(user.apply("-get"), RuleDefect::kNone);
   users->put(std::move(user));
   worker_.hub().set_users(std::move(users));
   receive(session_, line("EXEC"));

@@ -181,7 +181,7 @@ TEST_F(DirectStoreTest, AHintAndTheReplicaAreTwoKeys) {
   const auto note = [&](const KeyRef& key, const State& one) {
     found.push_back(std::to_string(key.hint_for) + ":" + value_in(one));
   };
-  InventoryTaker taker;
+  InventoryVisitor taker;
   taker.wanted = [](uint32_t) { return true; };
   taker.knows = [](uint32_t) { return false; };
   taker.found = note;
@@ -190,7 +190,7 @@ TEST_F(DirectStoreTest, AHintAndTheReplicaAreTwoKeys) {
   EXPECT_EQ(found, (std::vector<std::string>{"0:copy", "9:hint"}));
   found.clear();
   taker.knows = [&](uint32_t one) { return one == hint.partition; };
-  EXPECT_EQ(take_inventory(*engine_, kTestPartitions, taker).known_copies, 1U);
+  EXPECT_EQ(take_inventory(*engine_, kTestPartitions, taker).known_replicas, 1U);
   EXPECT_EQ(found, std::vector<std::string>{"9:hint"}) << "hints are looked at all the same";
   found.clear();
   taker.wanted = [&](uint32_t one) { return one != hint.partition; };
@@ -205,7 +205,7 @@ TEST_F(DirectStoreTest, InventoryFindsTheLogOfASavedReplica) {
   ASSERT_EQ(store_->store(log, record_of(log, "entry", 1), Durability::kMemory, 1),
             StoreStatus::kDone);
   std::vector<uint64_t> found;
-  InventoryTaker taker;
+  InventoryVisitor taker;
   taker.wanted = taker.knows = [](uint32_t) { return true; };
   taker.found = [&](const KeyRef& key, const State&) { found.push_back(key.hash); };
   EXPECT_TRUE(take_inventory(*engine_, kTestPartitions, taker).status.ok());
@@ -218,7 +218,7 @@ TEST_F(DirectStoreTest, InventoryFindsSoundAndDamagedRecords) {
   ASSERT_EQ(store_->store(bad, "nonsense", Durability::kMemory, 1), StoreStatus::kDone);
   std::vector<std::string> found;
   std::vector<std::string> damaged;
-  InventoryTaker taker;
+  InventoryVisitor taker;
   taker.wanted = [](uint32_t) { return true; };
   taker.knows = [](uint32_t) { return false; };
   taker.found = [&](const KeyRef& key, const State&) { found.emplace_back(key.key); };

@@ -28,11 +28,11 @@ class LargeWritesTest : public testing::Test {
     }
   }
   /// Returns the keys of the large writes that are ready to go to the engine.
-  Keys go_on() {
+  Keys advance() {
     Keys keys;
-    for (const GroupedWrite* large :
-         writes_.go_on([this](std::string_view key) { return grouped_.contains(std::string(key)); },
-                       &group_)) {
+    for (const GroupedWrite* large : writes_.advance(
+             [this](std::string_view key) { return grouped_.contains(std::string(key)); },
+             &group_)) {
       keys.emplace_back(large->stored_key);
       under_way_.push_back(large);
     }
@@ -64,15 +64,15 @@ TEST_F(LargeWritesTest, ALargeWriteBlocksOnlyItsKey) {
   write("a", 10);
   write("a", kLargeBytes);
   EXPECT_EQ(grouped_, std::set<std::string>{"b"});
-  EXPECT_EQ(go_on(), Keys{"a"});
-  EXPECT_EQ(go_on(), Keys()) << "it is under way";
+  EXPECT_EQ(advance(), Keys{"a"});
+  EXPECT_EQ(advance(), Keys()) << "it is under way";
   EXPECT_EQ(grouped(), Keys());
   finish_first();
-  grouped_ = {"a"};  // `go_on()` adds the small write to the group.
-  EXPECT_EQ(go_on(), Keys()) << "the last one waits for that";
+  grouped_ = {"a"};  // `advance()` adds the small write to the group.
+  EXPECT_EQ(advance(), Keys()) << "the last one waits for that";
   EXPECT_EQ(grouped(), Keys{"a"});
   grouped_.clear();
-  EXPECT_EQ(go_on(), Keys{"a"});
+  EXPECT_EQ(advance(), Keys{"a"});
   finish_first();
   EXPECT_TRUE(writes_.empty());
 }
@@ -86,19 +86,19 @@ TEST_F(LargeWritesTest, ReturnsTheLatestWritePerKey) {
 
 TEST_F(LargeWritesTest, ARangeWaitsForWhatCameBeforeItAndForNothingElse) {
   write("a", kLargeBytes);
-  writes_.add(RangeAsked{7, RangeRead(FetchRange())});
+  writes_.add(PendingRangeRead{7, RangeRead(FetchRange())});
   write("b", kLargeBytes);
-  EXPECT_EQ(go_on(), (Keys{"a", "b"}));
+  EXPECT_EQ(advance(), (Keys{"a", "b"}));
   EXPECT_TRUE(group_.ranges.empty());
   finish_first();
-  EXPECT_EQ(go_on(), Keys());
+  EXPECT_EQ(advance(), Keys());
   ASSERT_EQ(group_.ranges.size(), 1U);
   EXPECT_EQ(group_.ranges[0].token, 7U);
 }
 
 TEST_F(LargeWritesTest, PendingWritesDrainInOrder) {
   write("a", kLargeBytes);
-  EXPECT_EQ(go_on(), Keys{"a"});
+  EXPECT_EQ(advance(), Keys{"a"});
   write("a", 10);
   write("b", kLargeBytes);
   writes_.leave(&group_);

@@ -403,11 +403,11 @@ TEST_F(SplitRecordsTest, AHugeCollectionIsMadeAndReadByOtherThreads) {
   store.stop();
   ASSERT_NE(client.collection, nullptr);
   EXPECT_TRUE(client.collection->full_state() == state);
-  const auto is_left_out = [](std::string_view, std::string_view record) {
-    EXPECT_EQ(record, kRecordLeftOut);
+  const auto is_omitted = [](std::string_view, std::string_view record) {
+    EXPECT_EQ(record, kRecordOmitted);
     return true;
   };
-  EXPECT_TRUE(records_->scan_without_huge("\x01", "\x02", is_left_out).ok());
+  EXPECT_TRUE(records_->scan_without_huge("\x01", "\x02", is_omitted).ok());
 }
 
 TEST_F(SplitRecordsTest, ACollectionThatTheStoreKeepsTakesNoRoomInTheEngine) {

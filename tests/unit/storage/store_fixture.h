@@ -68,8 +68,8 @@ class RecordingClient final : public StoreClient {
                       shown != nullptr ? value_in(*shown) : "(unknown)"});
   }
   void stored(StoreToken token, bool ok) override { stores.push_back({token, ok}); }
-  void storage_changed(StorageTrouble trouble, std::string_view) override {
-    troubles.push_back(trouble);
+  void storage_changed(StorageFault storage_fault, std::string_view) override {
+    troubles.push_back(storage_fault);
   }
   void engine_damaged(std::string_view) override { ++damages; }
   void loaded(StoreToken token, LoadStatus status, const State& state) override {
@@ -99,7 +99,7 @@ class RecordingClient final : public StoreClient {
   std::shared_ptr<const Collection> collection;
   std::function<void(StoreToken)> on_loaded;
   std::vector<Loss> losses;
-  std::vector<StorageTrouble> troubles;
+  std::vector<StorageFault> troubles;
   int damages = 0;
   bool was_load_owned = false;  // This refers to the most recent load.
   std::vector<Stored> stores;

@@ -178,7 +178,7 @@ TEST_F(ThreadedStoreTest, ALargeRecordThatIsRefusedIsReportedAndNotSeen) {
             StoreStatus::kPending);
   deliver_stores(1);
   EXPECT_EQ(client_.stores, (std::vector<RecordingClient::Stored>{{1, false}}));
-  EXPECT_EQ(client_.troubles.front(), StorageTrouble::kFull);
+  EXPECT_EQ(client_.troubles.front(), StorageFault::kFull);
   store_->load(key("k"), 2);
   deliver_loads(1);
   EXPECT_EQ(client_.loads[0].value, "(none)");
@@ -414,9 +414,9 @@ TEST_F(ThreadedStoreTest, AnEngineThatRefusesIsProbedUntilItTakesWrites) {
   EXPECT_EQ(store("k", "v", Durability::kSynced, 1), StoreStatus::kPending);
   deliver_stores(1);
   EXPECT_EQ(client_.stores[0], (RecordingClient::Stored{1, false}));
-  EXPECT_EQ(client_.troubles, std::vector<StorageTrouble>{StorageTrouble::kFull});
+  EXPECT_EQ(client_.troubles, std::vector<StorageFault>{StorageFault::kFull});
   wakes_.deliver_until(*store_, client_, [&] { return client_.troubles.size() > 1; });
-  EXPECT_EQ(client_.troubles.back(), StorageTrouble::kNone);
+  EXPECT_EQ(client_.troubles.back(), StorageFault::kNone);
   EXPECT_EQ(plan_->faults_injected(), 3U) << "two probes failed before one came through";
 }
 
@@ -434,12 +434,12 @@ TEST_F(ThreadedStoreTest, HeldWritesWaitForTheBootRecord) {
       *engine_, 1, [this] { wakes_.wake(); }, false, &held);
   store_->set_partitions(kTestPartitions);
   wakes_.deliver_until(*store_, client_, [&] { return !client_.troubles.empty(); });
-  EXPECT_EQ(client_.troubles, std::vector<StorageTrouble>{StorageTrouble::kReadOnly})
+  EXPECT_EQ(client_.troubles, std::vector<StorageFault>{StorageFault::kReadOnly})
       << "told before any write";
   EXPECT_TRUE(slow_->applied().empty());
   is_writable = true;
   wakes_.deliver_until(*store_, client_, [&] { return client_.troubles.size() > 1; });
-  EXPECT_EQ(client_.troubles.back(), StorageTrouble::kNone);
+  EXPECT_EQ(client_.troubles.back(), StorageFault::kNone);
   EXPECT_FALSE(held.is_held());
   const int needed = tries;
   EXPECT_EQ(store("k", "v", Durability::kSynced, 1), StoreStatus::kPending);

@@ -15,9 +15,9 @@ Rumour alive(NodeId node, uint64_t incarnation) {
   return {node, incarnation, SwimState::kAlive, 0};
 }
 
-std::vector<NodeId> told(RumourQueue& queue, std::size_t count, uint32_t tellings = 100) {
+std::vector<NodeId> told(RumourQueue& queue, std::size_t count, uint32_t max_transmissions = 100) {
   std::vector<Rumour> words;
-  queue.tell(count, tellings, &words);
+  queue.tell(count, max_transmissions, &words);
   std::vector<NodeId> nodes;
   for (const Rumour& word : words) {
     nodes.push_back(word.node);

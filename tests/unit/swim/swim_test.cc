@@ -472,12 +472,12 @@ TEST_F(OneSwim, RumourRetransmissionsAreBounded) {
   run_ms(20'000, {1, 2, 3});
   sent_.clear();
   hear(1, {{3, 2, SwimState::kAlive, 0}});
-  std::size_t tellings = 0;
+  std::size_t max_transmissions = 0;
   run_ms(20'000, {1, 2, 3});
   for (const SwimEffects::Send& send : sent_) {
-    tellings += std::ranges::count(send.message.rumours, NodeId{3}, &Rumour::node);
+    max_transmissions += std::ranges::count(send.message.rumours, NodeId{3}, &Rumour::node);
   }
-  EXPECT_EQ(tellings, 6u);  // The limit is 3 * ceil(log2(cluster size)).
+  EXPECT_EQ(max_transmissions, 6u);  // The limit is 3 * ceil(log2(cluster size)).
 }
 
 class OneSwimExchange : public OneSwim {

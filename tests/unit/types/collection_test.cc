@@ -6,8 +6,8 @@
 #include <random>
 #include <set>
 
-#include "replication/types/excerpt.h"
-#include "replication/types/list_places.h"
+#include "replication/types/collection_subset.h"
+#include "replication/types/list_positions.h"
 #include "replication/types/read_answer.h"
 #include "replication/types/sorted_set.h"
 #include "replication/types/stream_requests.h"
@@ -25,7 +25,7 @@ class Twins {
 
   /// Applies the write to both forms. Returns false if the write needs the full state.
   [[nodiscard]] bool write(const Operation& operation) {
-    Excerpt excerpt(collection_);
+    CollectionSubset excerpt(collection_);
     if (!excerpt.add(operation)) {
       return false;
     }
@@ -36,7 +36,7 @@ class Twins {
       read.push_back(sibling.dot);
     }
     const Outcome of_part = run(operation, excerpt.beside(), dot, &part);
-    const Outcome of_whole = run(operation, Beside{}, dot, &state_);
+    const Outcome of_whole = run(operation, OmittedElements{}, dot, &state_);
     EXPECT_EQ(of_part.code, of_whole.code);
     EXPECT_EQ(of_part.integer, of_whole.integer);
     EXPECT_EQ(of_part.applied, of_whole.applied);
@@ -67,8 +67,8 @@ class Twins {
     if (result.effect == Mutation::Effect::kNothing) {
       return;
     }
-    State part = Excerpt(collection_).state();
-    std::vector<Dot> read = result.elements.read_beside;
+    State part = CollectionSubset(collection_).state();
+    std::vector<Dot> read = result.elements.read_outside_subset;
     std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
     read_dots += read.size();
     apply_elements(part, dot, std::move(result.elements));
@@ -105,13 +105,13 @@ class Twins {
   size_t read_dots = 0;  // The number of dots read by all batches.
 
  private:
-  static Outcome run(const Operation& operation, const Beside& beside, const Dot& dot,
+  static Outcome run(const Operation& operation, const OmittedElements& beside, const Dot& dot,
                      State* state) {
-    Workspace workspace(*state, nullptr, kNowMs, 0, Sight::kQuorum, beside);
+    Workspace workspace(*state, nullptr, kNowMs, 0, ReadCoverage::kQuorum, beside);
     Outcome outcome = workspace.run(operation, MutationLimits{});
     Mutation result = workspace.result();
     if (result.effect == Mutation::Effect::kElements) {
-      EXPECT_FALSE(result.elements.drops_beside);
+      EXPECT_FALSE(result.elements.drops_unread);
       apply_elements(*state, dot, std::move(result.elements));
       state->own();
     }
@@ -183,7 +183,7 @@ INSTANTIATE_TEST_SUITE_P(Collection, OfType,
 TEST(Collection, RandomSamplesAreDistinct) {
   const State state = with_elements(kTypeSet, 1000);
   const Collection collection(state);
-  Excerpt excerpt(collection);
+  CollectionSubset excerpt(collection);
   ASSERT_TRUE(excerpt.add(write_of(bytes_of(kTypeSet, What::kTake, {}, 60, 1))));
   EXPECT_EQ(excerpt.state().siblings.size(), 60U);
   EXPECT_EQ(excerpt.beside().count, 940U);
@@ -254,15 +254,15 @@ TEST(Collection, DeleteAndReplaceDoNotNeedTheElements) {
     operation.kind = OpKind::kModify;
     operation.modification = modification;
     operation.value = Value::copied("text");
-    Excerpt excerpt(collection);
+    CollectionSubset excerpt(collection);
     ASSERT_TRUE(excerpt.add(operation));
     const State part = excerpt.state();
     EXPECT_TRUE(part.siblings.empty());
-    Workspace workspace(part, nullptr, kNowMs, 0, Sight::kQuorum, excerpt.beside());
+    Workspace workspace(part, nullptr, kNowMs, 0, ReadCoverage::kQuorum, excerpt.beside());
     EXPECT_EQ(workspace.value()->type, kTypeHash);
     EXPECT_TRUE(workspace.run(operation, MutationLimits{}).applied);
     const Mutation result = workspace.result();
-    EXPECT_TRUE(result.effect != Mutation::Effect::kElements || result.elements.drops_beside);
+    EXPECT_TRUE(result.effect != Mutation::Effect::kElements || result.elements.drops_unread);
   }
 }
 

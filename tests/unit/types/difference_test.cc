@@ -32,16 +32,16 @@ struct Walked {
 
 Walked walk(const Collection& own, const Collection& other, const DifferenceLimits& limits = {}) {
   Walked walked;
-  DifferenceWalk asker(own, limits);
-  for (bool is_sound = true; is_sound && !asker.is_done(); ++walked.pages) {
-    const std::string question = asker.question();
+  DifferenceWalk requester(own, limits);
+  for (bool is_sound = true; is_sound && !requester.is_done(); ++walked.pages) {
+    const std::string question = requester.question();
     const auto page = answer_difference(other, own.head().context, question, limits).value();
     EXPECT_LE(page.listed.siblings.size(), limits.elements_max + 2);
     walked.bytes += question.size() + page.listed.siblings.size() * sizeof(Dot);
-    is_sound = asker.take(page);
+    is_sound = requester.take(page);
     EXPECT_TRUE(is_sound);
   }
-  walked.merged = asker.merged().full_state();
+  walked.merged = requester.merged().full_state();
   return walked;
 }
 

@@ -35,7 +35,8 @@ class Copy {
  public:
   explicit Copy(ActorId actor) : actor_(actor) {}
 
-  Outcome run(Operation operation, uint64_t now_ms = kNowMs, Sight sight = Sight::kQuorum) {
+  Outcome run(Operation operation, uint64_t now_ms = kNowMs,
+              ReadCoverage sight = ReadCoverage::kQuorum) {
     operation.kind = OpKind::kModify;
     const std::optional<Sibling> collection = collection_of(state, now_ms);
     Workspace workspace(state, collection ? nullptr : winner(state, now_ms), now_ms, 0, sight,
@@ -45,7 +46,7 @@ class Copy {
     const Stamp above =
         std::max({stamp_at_ms(now_ms), state.highest_stamp(), lowest_stamp(result.elements)});
     const Dot dot{above + stamps_of(result.elements) + 1, actor_};
-    keep_within_end(result.elements, dot.stamp, now_ms);
+    keep_expiry_after_write(result.elements, dot.stamp, now_ms);
     switch (result.effect) {
       case Mutation::Effect::kNothing:
         break;
@@ -98,7 +99,7 @@ class Copy {
   }
 
   State state;
-  Beside beside;
+  OmittedElements beside;
 
  private:
   ActorId actor_;

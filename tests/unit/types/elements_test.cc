@@ -72,7 +72,7 @@ TEST(Elements, ExpiryRemovesEarlierWrites) {
   a.set({"f", "1"});
   exchange(a, b);
   EXPECT_EQ(a.simple(Modification::kExpire, kNowMs + 100).integer, 1);
-  b.set({"g", "1"}, kNowMs + 50);  // Replica b has not seen the TTL.
+  b.set({"g", "1"}, kNowMs + 50);   // Replica b has not seen the TTL.
   b.set({"h", "1"}, kNowMs + 150);  // This is written after the key expires.
   exchange(a, b);
   EXPECT_EQ(a.shown(kNowMs + 99), "f=1 g=1 h=1");
@@ -123,7 +123,7 @@ TEST(Elements, OneReplicaCannotExpireAKeyThatAQuorumKeeps) {
   Operation operation;
   operation.modification = Modification::kElements;
   operation.value = Value::borrowed(bytes);
-  EXPECT_EQ(part.run(operation, kNowMs + 200, Sight::kPart).integer, 1);
+  EXPECT_EQ(part.run(operation, kNowMs + 200, ReadCoverage::kPart).integer, 1);
   EXPECT_EQ(part.shown(kNowMs + 200), "c=1");
   exchange(quorum, part);
   EXPECT_EQ(part.shown(kNowMs + 200), "a=1 b=1 c=1");

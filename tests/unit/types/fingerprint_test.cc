@@ -13,16 +13,18 @@ TEST(Witness, ChangesWithEveryWriteThatIsSeen) {
   add(rewritten, {11, 1}, "v");
   State deleted;
   apply_register(deleted, {12, 1}, nullptr);
-  EXPECT_EQ(witness(state, kNowMs), witness(live("v"), kNowMs));
-  EXPECT_NE(witness(state, kNowMs), witness(rewritten, kNowMs));
-  EXPECT_NE(witness(missing(), kNowMs), witness(state, kNowMs));
-  EXPECT_NE(witness(missing(), kNowMs), witness(deleted, kNowMs)) << "made and deleted in between";
+  EXPECT_EQ(version_fingerprint(state, kNowMs), version_fingerprint(live("v"), kNowMs));
+  EXPECT_NE(version_fingerprint(state, kNowMs), version_fingerprint(rewritten, kNowMs));
+  EXPECT_NE(version_fingerprint(missing(), kNowMs), version_fingerprint(state, kNowMs));
+  EXPECT_NE(version_fingerprint(missing(), kNowMs), version_fingerprint(deleted, kNowMs))
+      << "made and deleted in between";
 }
 
 TEST(Witness, ChangesIfAValueExpires) {
   const State state = live("v", kExpiresMs);
-  EXPECT_NE(witness(state, kNowMs), witness(state, kExpiresMs));
-  EXPECT_EQ(witness(expired("v"), kNowMs), witness(expired("v"), kNowMs + 1));
+  EXPECT_NE(version_fingerprint(state, kNowMs), version_fingerprint(state, kExpiresMs));
+  EXPECT_EQ(version_fingerprint(expired("v"), kNowMs),
+            version_fingerprint(expired("v"), kNowMs + 1));
 }
 
 }  // namespace

@@ -61,7 +61,7 @@ class Places {
       members.push_back({name, score});
     }
     std::string names;
-    for (const GeoMatch& match : find_places(search, search.center, members)) {
+    for (const GeoMatch& match : find_geo_matches(search, search.center, members)) {
       names += (names.empty() ? "" : " ") + std::string(match.element.name);
     }
     return names;

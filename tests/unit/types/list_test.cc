@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "replication/types/list_commands.h"
-#include "replication/types/list_places.h"
+#include "replication/types/list_positions.h"
 #include "replication/types/read_answer.h"
 #include "tests/unit/types/element_copy.h"
 
@@ -161,7 +161,7 @@ TEST(List, ThereIsAlwaysRoomBetweenTwo) {
     const auto at = std::find(order.begin(), order.end(), pivot) + (side == kAfter ? 1 : 0);
     order.insert(at, std::to_string(i));
     for (const Sibling& sibling : a.state.siblings) {
-      ASSERT_LE(place_of(sibling).size(), kPlaceBytesMax);
+      ASSERT_LE(place_of(sibling).size(), kPositionBytesMax);
     }
   }
   std::string expected;
@@ -184,7 +184,7 @@ TEST(List, PositionsLieBetweenTheirNeighbours) {
   for (size_t low = 0; low < std::size(places); ++low) {
     for (size_t high = low + 1; high < std::size(places); ++high) {
       for (const ListEnd nearer : {ListEnd::kFirst, ListEnd::kLast}) {
-        const std::string between = place_between(places[low], places[high], nearer);
+        const std::string between = position_between(places[low], places[high], nearer);
         EXPECT_LT(places[low], between) << low << " " << high;
         EXPECT_LT(between + behind_all, places[high]) << low << " " << high;
       }

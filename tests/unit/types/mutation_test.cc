@@ -290,11 +290,12 @@ TEST(StringChange, HasAStableWireLayout) {
   const Value value = Value::borrowed("v");
   check(ConditionalSet{value, 7, {.if_absent = true}}, What::kSet, op_flag::kIfAbsent, "v", 7, 0);
   check(ConditionalSet{value, 0, {.if_present = true}}, What::kSet, op_flag::kIfPresent, "v", 0, 0);
-  check(ConditionalSet{value, 0, {.tells_old = true}}, What::kSet, op_flag::kReturnOld, "v", 0, 0);
+  check(ConditionalSet{value, 0, {.returns_old = true}}, What::kSet, op_flag::kReturnOld, "v", 0,
+        0);
   check(ConditionalSet{value, 0, {.keeps_expiry = true}}, What::kSet, op_flag::kKeepExpiry, "v", 0,
         0);
   check(Delete{}, What::kDelete, 0, "", 0, 0);
-  check(Delete{.tells_old = true}, What::kGetDelete, 0, "", 0, 0);
+  check(Delete{.returns_old = true}, What::kGetDelete, 0, "", 0, 0);
   check(Append{"tail"}, What::kAppend, 0, "tail", 0, 0);
   check(SetRange{3, "patch"}, What::kSetRange, 0, "patch", 0, 3);
   check(Increment{-5}, What::kIncrement, 0, "", 0, -5);
@@ -303,22 +304,22 @@ TEST(StringChange, HasAStableWireLayout) {
   check(Expire{9, {.if_any = true}}, What::kExpire, op_flag::kExpireIfAny, "", 9, 0);
   check(Expire{9, {.if_later = true}}, What::kExpire, op_flag::kExpireIfLater, "", 9, 0);
   check(Expire{9, {.if_earlier = true}}, What::kExpire, op_flag::kExpireIfEarlier, "", 9, 0);
-  check(Expire{.at_ms = 9, .tells_old = true}, What::kExpire, op_flag::kReturnOld, "", 9, 0);
+  check(Expire{.at_ms = 9, .returns_old = true}, What::kExpire, op_flag::kReturnOld, "", 9, 0);
   check(Persist{}, What::kPersist, 0, "", 0, 0);
-  check(Persist{.tells_old = true}, What::kPersist, op_flag::kReturnOld, "", 0, 0);
+  check(Persist{.returns_old = true}, What::kPersist, op_flag::kReturnOld, "", 0, 0);
   check(EditBits{"ops"}, What::kBitfield, 0, "ops", 0, 0);
 }
 
 TEST(StringChange, LeavesTheFlagsOfAnyRequest) {
   Operation operation;
   operation.flags = op_flag::kWantEffects;
-  pack_change(string_change::Persist{.tells_old = true}, &operation);
+  pack_change(string_change::Persist{.returns_old = true}, &operation);
   EXPECT_EQ(operation.flags, op_flag::kWantEffects | op_flag::kReturnOld);
 }
 
 TEST(StringChange, OtherRequestsAreNotStringChanges) {
   for (const Modification what : {Modification::kNone, Modification::kProcedure,
-                                  Modification::kElements, Modification::kCarry}) {
+                                  Modification::kElements, Modification::kMigrate}) {
     Operation operation;
     operation.modification = what;
     Operation again;

@@ -3,7 +3,7 @@
 #include <random>
 
 #include "replication/types/collection.h"
-#include "replication/types/list_places.h"
+#include "replication/types/list_positions.h"
 #include "replication/types/sorted_set.h"
 #include "replication/types/stream_requests.h"
 #include "tests/unit/types/element_copy.h"
@@ -81,7 +81,7 @@ class RandomRequests {
     if (type_ == kTypeStream) {
       StreamTrim trim;
       trim.by = static_cast<StreamTrim::By>(below(3));
-      trim.is_about = below(2) == 0;
+      trim.is_approximate = below(2) == 0;
       trim.length = 370 + below(60);
       trim.id = {below(60), below(3)};
       const StreamId id{1000 + writes_++, 0};

@@ -25,7 +25,7 @@ class SortedSetCopy : public Copy {
   using Copy::Copy;
 
   Outcome add(const std::vector<Scored>& members, uint64_t flags = 0,
-              Sight sight = Sight::kQuorum) {
+              ReadCoverage sight = ReadCoverage::kQuorum) {
     std::vector<std::string> scores;
     scores.reserve(members.size());
     std::vector<std::string_view> arguments;
@@ -155,7 +155,7 @@ TEST(SortedSet, ReAddsSurviveANetworkPartition) {
   a.add({{1, "a"}});
   exchange(a, b);
   EXPECT_EQ(a.write(kTypeSortedSet, ElementRequest::What::kRemove, {"a"}).integer, 1);
-  b.add({{1, "a"}}, 0, Sight::kPart);
+  b.add({{1, "a"}}, 0, ReadCoverage::kPart);
   exchange(a, b);
   EXPECT_EQ(a.in(by_rank(0, -1)), "a");
 }

@@ -2,7 +2,7 @@
 
 #include <gtest/gtest.h>
 
-#include "replication/types/excerpt.h"
+#include "replication/types/collection_subset.h"
 #include "replication/types/fingerprint.h"
 #include "tests/unit/types/random_requests.h"
 
@@ -248,7 +248,7 @@ TEST(StagedKey, LockIsHeldUntilEveryClockHasPassedItsTtl) {
   EXPECT_TRUE(lock(kNowMs + 10));
   context.time = MutationTime(kNowMs + 20, kNowMs + 9);
   EXPECT_FALSE(lock(kNowMs + 100));
-  context.time.surely_ms = kNowMs + 10;
+  context.time.earliest_now_ms = kNowMs + 10;
   EXPECT_TRUE(lock(kNowMs + 100));
 }
 
@@ -294,7 +294,7 @@ TEST(StagedKey, WatchOfALargeKeyReturnsOnlyItsFingerprint) {
                        op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint),
                context_at());
   EXPECT_TRUE(read.state.siblings.empty());
-  EXPECT_EQ(witness(read, kNowMs), witness(state, kNowMs));
+  EXPECT_EQ(version_fingerprint(read, kNowMs), version_fingerprint(state, kNowMs));
 }
 
 void expect_small_excerpt(const Collection& all, What what, std::vector<std::string_view> arguments,
@@ -305,12 +305,12 @@ void expect_small_excerpt(const Collection& all, What what, std::vector<std::str
     EXPECT_TRUE(read_collection(all, op_flag::kWantAnswer, request, kNowMs).has_value());
     return;
   }
-  Excerpt excerpt(all);
+  CollectionSubset excerpt(all);
   ASSERT_TRUE(excerpt.add(write_of(request)));
   EXPECT_LE(excerpt.state().siblings.size(), 5U);
 }
 
-TEST(Excerpt, JobQueueCommandsTouchFewElements) {
+TEST(CollectionSubset, JobQueueCommandsTouchFewElements) {
   const Collection list(with_elements(kTypeList, 1000));
   expect_small_excerpt(list, What::kPop, {}, 1);
   expect_small_excerpt(list, What::kPush, {"job"});
@@ -335,7 +335,7 @@ TEST(Excerpt, JobQueueCommandsTouchFewElements) {
   const Collection stream(copy.state);
   StreamTrim trim;
   trim.by = StreamTrim::By::kLength;
-  trim.is_about = true;
+  trim.is_approximate = true;
   trim.length = 310;
   const std::string id(kindred::bytes_of(StreamId{5000, 0}));
   expect_small_excerpt(stream, What::kAddEntry, {id, encode(trim), "fields"});

@@ -57,8 +57,8 @@ class StreamCopy : public Copy {
   }
 };
 
-std::string flaw(StreamFlaw flaw) {
-  return std::to_string(static_cast<int64_t>(flaw));
+std::string defect(StreamError defect) {
+  return std::to_string(static_cast<int64_t>(defect));
 }
 
 TEST(Stream, IdsHaveNeighbours) {
@@ -74,12 +74,12 @@ TEST(Stream, IdsFollowTheClockMonotonically) {
   EXPECT_EQ(a.add({}, stream_flag::kAnyId), text_of({kNowMs, 0}));
   EXPECT_EQ(a.add({}, stream_flag::kAnyId, kNowMs - 5), text_of({kNowMs, 1}));
   EXPECT_EQ(a.add({kNowMs, 0}, stream_flag::kAnySequence), text_of({kNowMs, 2}));
-  EXPECT_EQ(a.add({kNowMs, 2}), flaw(StreamFlaw::kIdTooLow));
+  EXPECT_EQ(a.add({kNowMs, 2}), defect(StreamError::kIdTooLow));
   const StreamId last{kNowMs, 2};
   EXPECT_EQ(a.ask(What::kRemoveEntries, {kindred::bytes_of(last)}).integer, 1);
-  EXPECT_EQ(a.add(last), flaw(StreamFlaw::kIdTooLow));
+  EXPECT_EQ(a.add(last), defect(StreamError::kIdTooLow));
   EXPECT_EQ(a.add(kHighestStreamId), text_of(kHighestStreamId));
-  EXPECT_EQ(a.add({}, stream_flag::kAnyId), flaw(StreamFlaw::kNoIdLeft));
+  EXPECT_EQ(a.add({}, stream_flag::kAnyId), defect(StreamError::kNoIdLeft));
 }
 
 TEST(Stream, AnEmptyStreamExists) {
@@ -89,8 +89,8 @@ TEST(Stream, AnEmptyStreamExists) {
   a.ask(What::kRemoveEntries, {kindred::bytes_of(first)});
   EXPECT_TRUE(collection_of(a.state, kNowMs).has_value());
   EXPECT_EQ(a.stream().length, 0U);
-  EXPECT_EQ(a.stream().figures.entries_added, 1U);
-  EXPECT_EQ(a.stream().figures.max_deleted_id, first);
+  EXPECT_EQ(a.stream().metadata.entries_added, 1U);
+  EXPECT_EQ(a.stream().metadata.max_deleted_id, first);
 }
 
 TEST(Stream, ARecreatedStreamRestartsItsIds) {
@@ -109,9 +109,9 @@ TEST(Stream, IsTrimmedByNumberAndById) {
   StreamTrim trim;
   trim.by = StreamTrim::By::kLength;
   trim.length = 40;
-  trim.is_about = true;  // Approximate trimming removes entries in blocks of 100.
+  trim.is_approximate = true;  // Approximate trimming removes entries in blocks of 100.
   EXPECT_EQ(a.ask(What::kTrimEntries, {encode(trim)}).integer, 200);
-  trim.is_about = false;
+  trim.is_approximate = false;
   EXPECT_EQ(a.ask(What::kTrimEntries, {encode(trim)}).integer, 10);
   trim.by = StreamTrim::By::kId;
   trim.id = {249, 0};
@@ -121,7 +121,7 @@ TEST(Stream, IsTrimmedByNumberAndById) {
   trim.length = 0;
   EXPECT_EQ(a.add({252, 0}, 0, kNowMs, trim), "252-0");
   EXPECT_EQ(a.ids(), "");
-  EXPECT_EQ(a.stream().figures.last_id, (StreamId{252, 0}));
+  EXPECT_EQ(a.stream().metadata.last_id, (StreamId{252, 0}));
 }
 
 /// Conflicting entries can result from writes whose outcome is unknown.
@@ -135,7 +135,7 @@ TEST(Stream, MergedEntriesAreOrderedAndUnique) {
   b.add({3, 1});
   exchange(a, b);
   EXPECT_EQ(a.ids(), "1-1 2-1 3-1");
-  EXPECT_EQ(a.add({3, 1}), flaw(StreamFlaw::kIdTooLow));
+  EXPECT_EQ(a.add({3, 1}), defect(StreamError::kIdTooLow));
   EXPECT_EQ(a.add({4, 1}), "4-1");
 }
 

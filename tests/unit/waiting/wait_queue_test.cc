@@ -120,7 +120,7 @@ TEST_F(WaitQueueTest, ClientsOfLostNodesAreDropped) {
   now_us_ += kSecondUs;
   EXPECT_TRUE(hear(2));
   now_us_ += WaitQueue::kSilenceUs - kSecondUs;
-  queue_.drop_silent(now_us_);
+  queue_.drop_unresponsive(now_us_);
   EXPECT_EQ(wake(5), Woken{2});
 }
 

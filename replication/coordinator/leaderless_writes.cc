@@ -1,0 +1,282 @@
+#include "replication/coordinator/leaderless_writes.h"
+
+#include <algorithm>
+#include <limits>
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
+#include "replication/types/collection_subset.h"
+#include "replication/types/element_request.h"
+#include "replication/types/elements.h"
+#include "replication/types/list_commands.h"
+#include "replication/types/mutation.h"
+#include "replication/types/resolution.h"
+#include "replication/types/sorted_set.h"
+#include "replication/types/workspace.h"
+
+namespace kindred {
+
+namespace {
+
+/// Returns true for inserts that do not depend on the current value: HSET, SADD, ZADD, LPUSH,
+/// RPUSH, PFADD, PFMERGE and DPUT of a field. This excludes ZINCRBY, LPUSHX and ZADD with NX, XX,
+/// GT or LT.
+bool adds(const Operation& operation) {
+  const auto write = element_write_of(operation);
+  return write &&
+         (write->what == ElementRequest::What::kPut ||
+          write->what == ElementRequest::What::kPutVersion || write->type == kTypeHyperLogLog ||
+          (write->what == ElementRequest::What::kPush &&
+           (write->cursor & push_flag::kIfListExists) == 0) ||
+          (write->what == ElementRequest::What::kAddScored &&
+           (write->cursor & ~score_flag::kCountChanged) == 0));
+}
+
+/// Returns true for removals that are safe without a leader. ZREM is excluded, because job
+/// schedulers use its reply to claim a job.
+bool only_removes(const Operation& operation) {
+  const auto write = element_write_of(operation);
+  return write &&
+         (write->what == ElementRequest::What::kRemoveVersion ||
+          (write->what == ElementRequest::What::kPop && KINDRED_BUG(list_popped_in_a_cut)) ||
+          (write->what == ElementRequest::What::kRemove && write->type != kTypeSortedSet));
+}
+
+/// Returns false unless a planted bug is enabled.
+bool computes_leaderless(const Operation& operation) {
+  return (operation.modification == Modification::kIncrement && KINDRED_BUG(counted_in_a_cut)) ||
+         (operation.modification == Modification::kSet && KINDRED_BUG(locked_in_a_cut));
+}
+
+/// Returns true if the request can be combined with others into a single write with one quorum and
+/// one dot.
+bool is_batchable(const CoordinatedOp& op) {
+  const auto write = element_write_of(op.operation);
+  return op.spec.as_configured() && !(write && write->needs_own_dot());
+}
+
+}  // namespace
+
+LeaderlessWrites::LeaderlessWrites(ShardCore& core, const Parts& parts)
+    : core_(core),
+      parts_(parts),
+      queues_(parts.requests, parts.request_router,
+              [this](CoordinatedOp& op, Now now) { start(op, now); }) {}
+
+bool LeaderlessWrites::may_run_leaderless(const Operation& operation) {
+  if (operation.kind != OpKind::kModify) {
+    return false;
+  }
+  switch (operation.modification) {
+    case Modification::kDelete:
+    case Modification::kExpire:
+    case Modification::kPersist:
+      return true;
+    case Modification::kElements:
+      return (adds(operation) || only_removes(operation)) &&
+             !KINDRED_BUG(elements_refused_in_a_cut);
+    default:
+      return computes_leaderless(operation);
+  }
+}
+
+void LeaderlessWrites::begin(CoordinatedOp& op, Now now) {
+  const bool takes_turns = op.turn == nullptr && (queues_.has(op) || may_be_large(op));
+  return takes_turns ? queues_.add(op, now) : start(op, now);
+}
+
+bool LeaderlessWrites::may_be_large(CoordinatedOp& op) {
+  if (op.operation.modification != Modification::kElements) {
+    return false;
+  }
+  State state;
+  return core_.large_keys.find(op.key.ref()) != nullptr ||
+         parts_.own.try_load(op, &state) == LoadStatus::kPending ||
+         state.siblings.size() >= core_.config.large_elements_min;
+}
+
+/// Executes the requests queued behind `op` as part of its write. They are answered when `op` is.
+void LeaderlessWrites::run_batched_requests(CoordinatedOp& op, const State& state,
+                                            Workspace& workspace) {
+  // Limits the elements scanned per batch, since each request may scan the entire collection.
+  constexpr size_t kLookedAtMax = size_t{8} << 20;
+  const auto is_string = [](const Sibling& sibling) { return sibling.type == kTypeString; };
+  if (!is_batchable(op) || std::any_of(state.siblings.begin(), state.siblings.end(), is_string)) {
+    return;
+  }
+  const bool has_read = op.home == 0 || !adds(op.operation);
+  for (size_t looked_at = 0; looked_at < kLookedAtMax;
+       looked_at += workspace.copied_bytes() / sizeof(Sibling)) {
+    CoordinatedOp* next = queues_.behind(op);
+    if (next == nullptr || !is_batchable(*next) || !(has_read || adds(next->operation))) {
+      return;
+    }
+    op.turn->batched_requests.push_back(
+        {next->origin, workspace.run(next->operation, MutationLimits{})});
+    parts_.requests.free(*next);
+  }
+}
+
+void LeaderlessWrites::start(CoordinatedOp& op, Now now) {
+  if (!parts_.quorums.writers_are_up(op, now)) {
+    return;
+  }
+  if (op.home != 0 && adds(op.operation)) {
+    // No replica is reachable, so skip the read. The new elements are merged with the existing ones
+    // when the hint is delivered.
+    op.read.merged.clear();
+    op.read.clean = std::numeric_limits<Round>::max();
+    return write_over_read(op, now);
+  }
+  parts_.reads.begin(op, now);
+}
+
+void LeaderlessWrites::write_over_read(CoordinatedOp& op, Now now) {
+  op.stage = CoordinatedOp::Stage::kWriting;
+  op.write.phase = WriteState::Phase::kLoading;
+  if (apply_to_lone(op, now)) {
+    return;
+  }
+  State held;
+  parts_.own.load(op, &held, now,
+                  [this](CoordinatedOp& loaded, LoadStatus status, const State& state, Now later) {
+                    return status == LoadStatus::kLoaded && !parts_.own.is_lost(loaded)
+                               ? apply(loaded, state, later)
+                               : parts_.request_router.leave(loaded, later);
+                  });
+}
+
+/// No leader orders this write, so it may hide a concurrent one, as a SET may.
+void LeaderlessWrites::apply(CoordinatedOp& op, const State& local, Now now) {
+  if (op.read.clean < parts_.own.admitted(op)) {
+    parts_.requests.renew(op);
+    // A reap round completed after the quorum read, so read again.
+    return parts_.reads.begin(op, now);
+  }
+  const KeyStats before = key_stats(local);
+  State state = merge(local, op.read.merged);
+  state.round = op.home == 0 ? 0 : std::min(local.round, op.read.clean);
+  const KeyRef key = op.key.ref();
+  const Keyspace* keyspace = core_.keyspace_of(key.key);
+  const Resolution seen(state, keyspace, key, now.cluster_ms, core_.ports);
+  Mutation mutation;
+  if (is_collection(state, now.cluster_ms) ||
+      op.operation.modification == Modification::kElements) {
+    mutation = compute(op, state,
+                       Workspace(state, seen.shown(), now.cluster_ms,
+                                 keyspace == nullptr ? 0 : keyspace->ttl_ms, ReadCoverage::kPart));
+  } else {
+    mutation = mutate(op.operation, state, seen.shown(), now.cluster_ms, MutationLimits{});
+  }
+  if (assign_dot(op, std::move(mutation), state, now)) {
+    parts_.writes.store(op, before, state, now);
+  }
+}
+
+/// Applies the write as a delta if this node is the only reachable replica of a large collection.
+/// Returns false, having done nothing, if that is not possible.
+bool LeaderlessWrites::apply_to_lone(CoordinatedOp& op, Now now) {
+  Collection* held = parts_.own.lone_collection(op);
+  if (held == nullptr || op.read.clean < parts_.own.admitted(op) || !held->takes(op.read.merged)) {
+    return false;
+  }
+  if (op.read.merged.context.dots().size() > held->size()) {
+    return false;  // The accumulated deltas are larger than the full state, so send that instead.
+  }
+  Collection all = *held;
+  merge_into(&all, op.read.merged);
+  if (all.has_ended(now.cluster_ms) || all.count() == 0) {
+    return false;
+  }
+  State part = CollectionSubset(all).state();
+  const Keyspace* keyspace = core_.keyspace_of(op.key.ref().key);
+  Mutation mutation =
+      compute(op, part,
+              Workspace(all, now.cluster_ms, keyspace == nullptr ? 0 : keyspace->ttl_ms,
+                        ReadCoverage::kPart));
+  const bool stays =
+      mutation.effect == Mutation::Effect::kElements && !mutation.elements.drops_unread;
+  std::vector<Dot> read = std::move(mutation.elements.read_outside_subset);
+  std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
+  if (!assign_dot(op, std::move(mutation), part, now)) {
+    return true;
+  }
+  if (!stays) {
+    parts_.writes.store(op, key_stats(*held), part, now);
+    return true;
+  }
+  const Dot dot = op.write.dot;
+  const State change = change_of(all_dots({}, std::move(read)), part, dot);
+  all.join(change);
+  all.raise(dot.actor, dot.stamp);
+  parts_.writes.store_change(op, *held, std::move(all),
+                             KINDRED_BUG(hinted_change_covers_all) ? part : change, now);
+  return true;
+}
+
+Mutation LeaderlessWrites::compute(CoordinatedOp& op, const State& state, Workspace workspace) {
+  Outcome outcome =
+      workspace.run(op.operation, MutationLimits{.siblings_max = core_.config.siblings_max});
+  if (op.turn != nullptr && outcome.code == OutcomeCode::kOk) {
+    run_batched_requests(op, state, workspace);
+  }
+  Mutation mutation = workspace.result();
+  mutation.outcome = std::move(outcome);
+  return mutation;
+}
+
+/// Assigns the write's dot and applies the mutation to `state`. Returns false if the request has
+/// ended, because it changed nothing or failed.
+bool LeaderlessWrites::assign_dot(CoordinatedOp& op, Mutation mutation, State& state, Now now) {
+  WriteState& write = op.write;
+  const Keyspace* keyspace = core_.keyspace_of(op.key.ref().key);
+  write.outcome = std::move(mutation.outcome);
+  if (mutation.effect == Mutation::Effect::kNothing) {
+    const ReadRepair plan = parts_.reads.plan_repair(op);
+    Outcome outcome = std::move(write.outcome);
+    set_field_reply_context(op.operation, &outcome);
+    parts_.requests.end(op, std::move(outcome), now);
+    parts_.repairs.send(plan, now);
+    return false;
+  }
+  // Reserve one extra timestamp in case the expiry marker must be rewritten.
+  const Stamp stamps = stamps_of(mutation.elements) + 1;
+  const Stamp above = std::max({state.highest_stamp(), parts_.own.log_ack(op, 0).highest.stamp,
+                                lowest_stamp(mutation.elements)});
+  const Stamp stamp = core_.stamp(now, op.key.partition(), state, above + stamps);
+  // EXPIRE needs one timestamp for each sibling.
+  if (stamp == 0 || ~stamp < state.siblings.size()) {
+    parts_.requests.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
+    return false;
+  }
+  const ActorId actor = parts_.own.actor_to_write(op);
+  write.has_version = false;
+  if (mutation.effect == Mutation::Effect::kKeepSiblings) {
+    write.is_register = false;
+    write.dot = apply_expiry(state, actor, stamp, mutation.expire_at_ms, now.cluster_ms);
+    core_.clock.observe(now.cluster_ms, write.dot.stamp);
+  } else if (mutation.effect == Mutation::Effect::kElements) {
+    write.is_register = false;
+    write.dot = Dot{stamp, actor};
+    keep_expiry_after_write(mutation.elements, stamp, now.cluster_ms);
+    apply_elements(state, write.dot, std::move(mutation.elements));
+    write.outcome.dot = write.dot;
+    set_field_reply_context(op.operation, &write.outcome);
+  } else if (computes_leaderless(op.operation)) {
+    write.is_register = false;
+    write.outcome.dot = write.dot = Dot{stamp, actor};
+    static_cast<void>(apply_mutation(write.dot, keyspace, mutation, now.cluster_ms, &state));
+  } else {
+    write.dot = Dot{stamp, actor};
+    write.is_register = keyspace == nullptr || keyspace->has_registers;
+    if (write.is_register) {
+      apply_register(state, write.dot, nullptr);
+      write.first_cover = state.context;
+    } else {
+      apply_put(state, context_of_read(state), write.dot, nullptr);
+    }
+  }
+  return true;
+}
+
+}  // namespace kindred

@@ -1,0 +1,116 @@
+#include "replication/coordinator/local_state_loader.h"
+
+#include "replication/core/actor_succession.h"
+
+#include <algorithm>
+
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, State* state) {
+  return op.home == 0 ? loads_.try_load_one(op.key.ref(), state) : try_load_hints(op, state);
+}
+
+[[gnu::noinline]] LoadStatus LocalStateLoader::try_load_hints(CoordinatedOp& op, State* state) {
+  HintsOfKey hints;
+  const LoadStatus status = core_.hint_reader.try_read(op.key.ref(), &hints);
+  if (status != LoadStatus::kLoaded) {
+    return status;
+  }
+  const LoadStatus taken = take_hints(op, hints);
+  *state = std::move(hints.state);
+  return taken;
+}
+
+[[gnu::noinline]] void LocalStateLoader::wait(const CoordinatedOp& op, Then then) {
+  const uint64_t id = op.id;
+  if (op.home != 0) {
+    return loads_.wait_for_hints(
+        op.key.ref(),
+        [this, id, then = std::move(then)](LoadStatus status, HintsOfKey& hints, Now later) {
+          if (CoordinatedOp* loaded = requests_.find(id); loaded != nullptr) {
+            then(*loaded, status == LoadStatus::kLoaded ? take_hints(*loaded, hints) : status,
+                 hints.state, later);
+          }
+        });
+  }
+  const KeyRef key = op.key.ref();
+  loads_.wait({&key, 1},
+              [this, id, then = std::move(then)](LoadStatus status, KeyLoads::Keys,
+                                                 std::span<LocalKeyState> held, Now later) {
+                if (CoordinatedOp* loaded = requests_.find(id); loaded != nullptr) {
+                  if (loaded->stage != CoordinatedOp::Stage::kReading) {
+                    held.front().take_full_state();
+                  }
+                  then(*loaded, status, held.front().state, later);
+                }
+              });
+}
+
+/// Prepares loaded hints for the request. An empty state cannot contain reaped data, so it is
+/// labelled with the latest reap round that this node knows.
+LoadStatus LocalStateLoader::take_hints(CoordinatedOp& op, HintsOfKey& hints) const {
+  const RoundMark& mark = core_.copies.at(op.key.partition()).mark;
+  op.write.hint_before = hints.mark_of(op.home);
+  core_.filter(op.key.ref(), hints.state);
+  if (hints.state.never_written()) {
+    hints.state.round = std::max(mark.bar, mark.begins);
+  }
+  // Fail if the hints were erased during the load and this node has since told a reap round that it
+  // holds none.
+  return hints.state.round >= mark.bar ? LoadStatus::kLoaded : LoadStatus::kFailed;
+}
+
+[[gnu::noinline]] Collection* LocalStateLoader::lone_collection(const CoordinatedOp& op) const {
+  Collection* large = core_.large_keys.find(ref(op));
+  const bool is_alone = core_.written_up(op.key.partition()).empty() && !is_lost(op);
+  return is_alone && large != nullptr && large->size() >= core_.config.hinted_changes_min ? large
+                                                                                          : nullptr;
+}
+
+bool LocalStateLoader::is_lost(const CoordinatedOp& op) const {
+  return op.home == 0 && !core_.serves(op.key.partition()) &&
+         !KINDRED_BUG(filling_copy_coordinates);
+}
+
+bool LocalStateLoader::is_lost_by(const CoordinatedOp& op, Round committed) {
+  if (op.home != 0 || committed == 0) {
+    return false;
+  }
+  const bool was_lost = is_lost(op);
+  core_.see_round(op.key.partition(), committed);
+  return !was_lost && is_lost(op);
+}
+
+ActorId LocalStateLoader::actor(const CoordinatedOp& op) const {
+  return op.home == 0 ? core_.copies.at(op.key.partition()).actor : core_.hints.actor(ref(op));
+}
+
+ActorId LocalStateLoader::actor_to_write(const CoordinatedOp& op) {
+  ActorId own = actor(op);
+  if (own == 0) {
+    own = core_.ports.random();
+    core_.hints.set_actor(ref(op), own);
+  }
+  return own;
+}
+
+[[gnu::noinline]] Ack LocalStateLoader::hint_ack(const CoordinatedOp& op, NodeId holder,
+                                                 NodeId target, Durability durability) const {
+  Ack ack = core_.ack_of(target, op.key.partition(), durability);
+  ack.node = holder;
+  ack.is_primary = false;
+  return ack;
+}
+
+Ack LocalStateLoader::ack(const CoordinatedOp& op, Durability durability, bool is_empty) const {
+  if (op.home == 0) [[likely]] {
+    return core_.ack_of(core_.self, op.key.partition(), durability);
+  }
+  Ack ack = hint_ack(op, core_.self, op.home, durability);
+  ack.is_empty = is_empty;
+  return ack;
+}
+
+}  // namespace kindred

@@ -1,0 +1,112 @@
+#pragma once
+
+#include <functional>
+#include <utility>
+
+#include "replication/coordinator/coordinated_op.h"
+#include "replication/coordinator/requests.h"
+#include "replication/core/key_loads.h"
+#include "replication/core/shard_core.h"
+
+namespace kindred {
+
+/// Gives access to the local state of a request's key. That is the local replica's record or, on a
+/// fallback node, the merge of all hints for the key.
+class LocalStateLoader {
+ public:
+  LocalStateLoader(ShardCore& core, Requests& requests, KeyLoads& loads)
+      : core_(core), requests_(requests), loads_(loads) {}
+
+  /// Loads the key and calls `then(op, status, state, now)`, never with kPending. If the state is
+  /// available at once, it is loaded into `into`. Otherwise the callback runs later, provided the
+  /// request still has the same id.
+  template <typename Then>
+  void load(CoordinatedOp& op, State* into, Now now, Then then) {
+    const LoadStatus status = try_load(op, into);
+    if (status != LoadStatus::kPending) [[likely]] {
+      return then(op, status, *into, now);
+    }
+    wait(op, std::move(then));
+  }
+  /// Like load(), but also preserves the operation and calls `then(op, operation, status, state,
+  /// now)`.
+  template <typename Then>
+  void load_for(CoordinatedOp& op, const Operation& operation, Now now, Then then) {
+    State state;
+    const LoadStatus status = try_load(op, &state);
+    if (status != LoadStatus::kPending) [[likely]] {
+      return then(op, operation, status, state, now);
+    }
+    op.keep(operation);
+    wait(op,
+         [then](CoordinatedOp& loaded, LoadStatus later_status, State& loaded_state, Now later) {
+           then(loaded, loaded.operation, later_status, loaded_state, later);
+         });
+  }
+
+  /// Loads the key without blocking. If the result is kPending, call wait().
+  [[nodiscard]] LoadStatus try_load(CoordinatedOp& op, State* state);
+  /// wait() loads the key asynchronously and calls this function if the request still has the same
+  /// id. For a large collection, a read receives only the context and floor; the elements are in
+  /// ShardCore::large_keys.
+  using Then = std::function<void(CoordinatedOp& op, LoadStatus status, State& state, Now now)>;
+  void wait(const CoordinatedOp& op, Then then);
+
+  /// Returns the key's collection if this node is its only reachable replica and it is too large to
+  /// send to fallback nodes in full. Otherwise returns null.
+  Collection* lone_collection(const CoordinatedOp& op) const;
+
+  /// Returns true if the local replica stopped serving while the request waited, for example
+  /// because a record was corrupt or the partition moved. The replica may then lack acknowledged
+  /// writes.
+  bool is_lost(const CoordinatedOp& op) const;
+  /// Records a committed reap round that a peer reported. Returns true if the local replica missed
+  /// that round and has therefore stopped serving.
+  [[nodiscard]] bool is_lost_by(const CoordinatedOp& op, Round committed);
+
+  /// Returns the actor for the request's dots: the local replica's or, on a fallback node, the
+  /// hint's.
+  ActorId actor(const CoordinatedOp& op) const;
+  /// Like actor(), but creates an actor for a hint that has none yet.
+  ActorId actor_to_write(const CoordinatedOp& op);
+  /// Returns an acknowledgement that holds the local log's term and highest unapplied dot, for a
+  /// write with timestamps up to `written`.
+  ReplicateAck log_ack(const CoordinatedOp& op, Stamp written) const {
+    ReplicateAck ack;
+    if (op.home == 0) {
+      core_.logs->annotate(op.key.ref(), written, &ack);
+    }
+    return ack;
+  }
+  /// Returns the reap round numbers to send with the local state.
+  Rounds rounds(const CoordinatedOp& op) const {
+    return op.home == 0 && !op.write.is_change ? core_.rounds(op.key.partition())
+                                               : Rounds{0, op.write.hint_clean};
+  }
+  /// Returns the lowest Rounds::clean that a state needs in order to be merged with the local
+  /// state.
+  Round admitted(const CoordinatedOp& op) const { return core_.admitted(ref(op)); }
+  /// Returns the key under which the local record or hint is stored.
+  static KeyRef ref(const CoordinatedOp& op) {
+    KeyRef key = op.key.ref();
+    key.hint_for = op.home;
+    return key;
+  }
+
+  /// Returns this node's own acknowledgement. `is_empty` means that it is a fallback without a hint
+  /// for the key.
+  Ack ack(const CoordinatedOp& op, Durability durability, bool is_empty) const;
+  /// Returns the acknowledgement of the fallback node `holder`, which counts in place of the
+  /// replica `target`.
+  Ack hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target, Durability durability) const;
+
+ private:
+  LoadStatus try_load_hints(CoordinatedOp& op, State* state);
+  LoadStatus take_hints(CoordinatedOp& op, HintsOfKey& hints) const;
+
+  ShardCore& core_;
+  Requests& requests_;
+  KeyLoads& loads_;
+};
+
+}  // namespace kindred

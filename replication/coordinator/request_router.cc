@@ -1,0 +1,383 @@
+#include "replication/coordinator/request_router.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+/// A node that is working on a large record reports progress several times within this interval.
+constexpr uint64_t kLargeSilenceUs = 250'000;
+
+bool has_tried(const CoordinatedOp& op, NodeId node) {
+  return std::find(op.tried.begin(), op.tried.end(), node) != op.tried.end();
+}
+
+/// Returns true if a fallback node cannot run the request, because it inspects the replicas
+/// themselves or its effect cannot be merged.
+bool needs_replica(const CoordinatedOp& op) {
+  return op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
+         op.kind == OpKind::kSpread || (op.kind == OpKind::kModify && !op.may_run_leaderless);
+}
+
+}  // namespace
+
+/// Returns true if the request is a write and local storage is refusing writes.
+bool RequestRouter::cannot_keep(const CoordinatedOp& op) const {
+  const bool writes = op.kind == OpKind::kPut || op.kind == OpKind::kRemove ||
+                      op.kind == OpKind::kSet || op.kind == OpKind::kModify;
+  return writes && !core_.takes_writes();
+}
+
+bool RequestRouter::runs_here(const CoordinatedOp& op) const {
+  if (cannot_keep(op) || has_tried(op, core_.self)) {
+    return false;
+  }
+  const bool defers_while_loading =
+      !core_.long_loads.empty() && core_.defers_while_loading(op.key.ref());
+  if ((core_.yields || defers_while_loading) && op.kind != OpKind::kReadLocal &&
+      (op.origin.forwarded() || next_candidate(op) != 0)) {
+    return false;
+  }
+  const uint16_t partition = op.key.partition();
+  const ReplicaState mine = core_.copies.at(partition).state;
+  const bool able = core_.serves(partition) ||
+                    (mine == ReplicaState::kBootstrapping && KINDRED_BUG(filling_copy_coordinates));
+  if (!able && op.kind != OpKind::kReadLocal) {
+    return false;
+  }
+  // An atomic request gets here if this node has no leader. Another replica may still reach one.
+  return op.kind != OpKind::kModify ||
+         (op.may_run_leaderless && (op.origin.forwarded() || is_first_choice(op)));
+}
+
+/// Leaderless writes go to the first healthy replica, where they see each other.
+[[gnu::noinline]] bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
+  for (const NodeId node : core_.owners(op.key.partition())) {
+    if (node == core_.self) {
+      return true;
+    }
+    if (core_.is_up(node) && !core_.silent.contains(node) && !has_tried(op, node)) {
+      return false;
+    }
+  }
+  return false;
+}
+
+/// Returns the next replica to forward the request to, or 0 if none is left. Unresponsive replicas
+/// are tried last.
+[[gnu::noinline]] NodeId RequestRouter::next_candidate(const CoordinatedOp& op) const {
+  NodeId silent = 0;
+  for (const NodeId node : core_.owners(op.key.partition())) {
+    if (node == core_.self || !core_.is_up(node) || has_tried(op, node)) {
+      continue;
+    }
+    if (!core_.silent.contains(node)) {
+      return node;
+    }
+    silent = silent != 0 ? silent : node;
+  }
+  return silent;
+}
+
+/// Returns true if a fallback node may run the request when no fully bootstrapped replica is
+/// reachable.
+bool RequestRouter::may_use_fallback(const CoordinatedOp& op) const {
+  return core_.config.quorum.is_sloppy && !needs_replica(op) &&
+         !core_.owners(op.key.partition()).empty();
+}
+
+/// Returns the first healthy fallback node that has not been tried, or 0 if there is none.
+NodeId RequestRouter::next_fallback(const CoordinatedOp& op) {
+  for (const NodeId node : core_.fallbacks(op.key.partition())) {
+    // This node must know the partition's latest reap round, or the replicas would reject its
+    // hints.
+    const bool is_able =
+        node != core_.self || (!cannot_keep(op) && core_.copies.at(op.key.partition()).knows_round);
+    if (core_.is_up(node) && is_able && !has_tried(op, node)) {
+      return node;
+    }
+  }
+  return 0;
+}
+
+void RequestRouter::run_as_fallback(CoordinatedOp& op, const Operation& operation, Now now) {
+  if (!take_turn(op, operation, core_.self, now)) {
+    return;
+  }
+  const auto owners = core_.owners(op.key.partition());
+  const auto absent = std::find_if(owners.begin(), owners.end(),
+                                   [this](NodeId node) { return !core_.is_up(node); });
+  op.home = absent != owners.end() ? *absent : owners.front();
+  ++core_.metrics.fallback_coordinated;
+  runner_.run(op, operation, now);
+}
+
+void RequestRouter::place(CoordinatedOp& op, const Operation& operation, Now now) {
+  if (leader_.takes(op, operation, now)) [[unlikely]] {
+    if (take_turn(op, operation, PipelinePosition::kLeader, now)) {
+      leader_.submit(op, operation, now);
+    }
+  } else if (!runs_here(op)) [[unlikely]] {
+    route_elsewhere(op, operation, now);
+  } else if (take_turn(op, operation, core_.self, now)) [[likely]] {
+    runner_.run(op, operation, now);
+  }
+}
+
+/// Returns true if the connection's request order allows `node` to run the request now. Otherwise
+/// holds or fails the request.
+bool RequestRouter::take_turn(CoordinatedOp& op, const Operation& operation, NodeId node, Now now) {
+  const bool may_overlap = op.line.before != nullptr && leader_.may_overlap(op, node);
+  const PipelineQueues::Turn turn = requests_.lines().take_turn(op, node, may_overlap, now);
+  if (turn == PipelineQueues::Turn::kLater) [[unlikely]] {
+    op.keep(operation);
+    op.stage = CoordinatedOp::Stage::kHeld;
+    op.held_us = now.mono_us;
+    op.turn
+        .reset();  // Unblock LeaderlessQueues, which may hold the requests that this one waits for.
+  } else if (turn == PipelineQueues::Turn::kNever) [[unlikely]] {
+    requests_.fail(op, OutcomeCode::kOverloaded, 0, 0, now);
+  }
+  return turn == PipelineQueues::Turn::kNow;
+}
+
+void RequestRouter::route_woken(Now now) {
+  while (requests_.lines().has_woken()) {
+    CoordinatedOp* op = requests_.find(requests_.lines().take_woken());
+    if (op == nullptr || op->stage != CoordinatedOp::Stage::kHeld) {
+      continue;
+    }
+    op->started_us += now.mono_us - op->held_us;
+    op->deadline_us += now.mono_us - op->held_us;
+    op->stage = CoordinatedOp::Stage::kDelayed;
+    requests_.renew(*op);
+    place(*op, op->operation, now);
+  }
+}
+
+[[gnu::noinline]] void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operation,
+                                                      Now now) {
+  if (op.origin.forwarded()) {
+    const bool holds_copy = core_.cluster().holds(op.key.partition(), core_.self);
+    if (op.origin.as_fallback && !holds_copy && may_use_fallback(op) && !cannot_keep(op) &&
+        core_.copies.at(op.key.partition()).knows_round) {
+      return run_as_fallback(op, operation, now);
+    }
+    const Origin origin = op.origin;
+    requests_.free(op);
+    return requests_.refuse(origin);
+  }
+  requests_.lines().take_back(op);
+  NodeId to = next_candidate(op);
+  if (to == 0 && op.was_refused_by_epoch) {
+    return delay(op, now);
+  }
+  const bool as_fallback = to == 0 && may_use_fallback(op);
+  if (as_fallback) {
+    to = next_fallback(op);
+    if (to == core_.self) {
+      return run_as_fallback(op, operation, now);
+    }
+  }
+  if (to == 0 && (cannot_keep(op) || has_tried(op, core_.self))) {
+    return requests_.fail(op, core_.storage_error(), 0, 0, now);
+  }
+  if (to == 0) {
+    const uint8_t needed = is_read(op.kind) ? op.quorum.read.needed
+                           : op.kind == OpKind::kModify && !op.may_run_leaderless
+                               ? leader_.replicas_needed(op)
+                               : op.quorum.write.needed;
+    return requests_.fail(op, OutcomeCode::kNoReplicas, needed,
+                          core_.replicas_up(op.key.partition()), now);
+  }
+  if (take_turn(op, operation, to, now)) {
+    forward(op, operation, to, as_fallback, now);
+  }
+}
+
+[[gnu::noinline]] void RequestRouter::route_again(CoordinatedOp& op, Now now) {
+  requests_.renew(op);
+  op.home = 0;
+  const bool was_kept = (op.flags & (op_flag::kWantAnswer | op_flag::kWantState)) != 0;
+  if (!was_kept && (op.kind == OpKind::kRead || op.kind == OpKind::kExplain)) {
+    op.operation = Operation{};
+    op.operation.kind = op.kind;
+    op.operation.flags = op.flags;
+    op.operation.key = op.key.ref();
+    op.operation.quorum = op.spec;
+  }
+  place(op, op.operation, now);
+}
+
+[[gnu::noinline]] bool RequestRouter::divert_to_leader(CoordinatedOp& op, Now now) {
+  if (op.home != 0 || !asks_for_majority(core_, op) || !leader_.is_available(op, now)) {
+    return false;
+  }
+  --(op.kind == OpKind::kRead ? core_.metrics.coordinated_reads : core_.metrics.coordinated_writes);
+  op.needs_leader = true;
+  route_again(op, now);
+  return true;
+}
+
+[[gnu::noinline]] void RequestRouter::leave(CoordinatedOp& op, Now now) {
+  const bool stays = op.home != 0 || op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
+                     op.kind == OpKind::kSpread;
+  if (stays || op.written) {
+    return requests_.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
+  }
+  op.tried.push_back(core_.self);
+  route_again(op, now);
+}
+
+/// The request is routed again after a short delay or when a new cluster configuration arrives. It
+/// gets a new id, so that a late or duplicate refusal of the earlier attempt is ignored.
+[[gnu::noinline]] void RequestRouter::delay(CoordinatedOp& op, Now now) {
+  requests_.renew(op);
+  requests_.lines().take_back(op);
+  op.stage = CoordinatedOp::Stage::kDelayed;
+  op.tried.clear();
+  op.was_refused_by_epoch = false;
+  requests_.wake_at(op, now.mono_us + kEpochRetryUs);
+}
+
+void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeId to,
+                            bool as_fallback, Now now) {
+  ++core_.metrics.forwarded_requests;
+  op.stage = CoordinatedOp::Stage::kElsewhere;
+  op.keep(operation);
+  if (op.kind == OpKind::kRead) {
+    op.operation.set_forwarded_ms(now.cluster_ms);
+  } else if (op.kind == OpKind::kSet) {
+    op.fence = as_fallback ? 0 : leader_.fence_for(op, now);
+    op.operation.integer = static_cast<int64_t>(op.fence);
+  }
+  op.tried.push_back(to);
+  start_peer_timer(op, now);
+  Forward message;
+  message.id = op.id;
+  message.epoch = core_.epoch(op.key.partition());
+  message.operation = &op.operation;
+  message.as_fallback = as_fallback;
+  core_.ports.send(to, message);
+  if (KINDRED_BUG(coordinated_twice)) {
+    if (const NodeId second = next_candidate(op); second != 0) {
+      core_.ports.send(second, message);
+    }
+  }
+}
+
+void RequestRouter::start_peer_timer(CoordinatedOp& op, Now now) {
+  op.forwarded_us = now.mono_us;
+  if (now.mono_us + UnresponsivePeers::kTimeoutUs < op.deadline_us) {
+    requests_.wake_at(op, now.mono_us + UnresponsivePeers::kTimeoutUs);
+  }
+}
+
+void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
+  if (now.mono_us < op.forwarded_us + UnresponsivePeers::kTimeoutUs) {
+    return;  // This timer belongs to an earlier attempt, which was refused.
+  }
+  if (const uint64_t progress_us = core_.large.progress_us(op.key.hash());
+      progress_us != 0 && now.mono_us < progress_us + kLargeSilenceUs) {
+    return start_peer_timer(op, now);  // The peer is still working on a large record for this key.
+  }
+  core_.silent.add(op.tried.back(), now);
+  if (op.fence != 0 && !KINDRED_BUG(silent_peer_loses_writes)) {
+    return leader_.watch(op.tried.back()) || !leader_.is_available(op, now)
+               ? requests_.wake_at(op, now.mono_us + 1)
+               : on_lost(op, now);
+  }
+  // A read can be retried elsewhere. A write cannot, because the slow node may still execute it.
+  const bool may_move = is_read(op.kind) || KINDRED_BUG(silent_peer_loses_writes);
+  const NodeId next = may_move ? next_candidate(op) : 0;
+  if (next != 0 && !core_.silent.contains(next)) {
+    forward(op, op.operation, next, /*as_fallback=*/false, now);
+  }
+}
+
+void RequestRouter::on_lost(CoordinatedOp& op, Now now) {
+  if (is_read(op.kind)) {
+    return place(op, op.operation, now);
+  }
+  if (op.fence != 0 && leader_.is_available(op, now)) {
+    return leader_.take_over(op, {}, 0, now);
+  }
+  requests_.fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, 0, now);
+}
+
+void RequestRouter::on_due(CoordinatedOp& op, Now now) {
+  if (is_read(op.kind)) {
+    return requests_.fail(op, OutcomeCode::kNoQuorumRead, op.quorum.read.needed, 0, now);
+  }
+  const bool is_untouched = op.stage == CoordinatedOp::Stage::kDelayed;
+  requests_.fail(op, is_untouched ? OutcomeCode::kNoReplicas : OutcomeCode::kNoQuorumWrite,
+                 op.quorum.write.needed, 0, now);
+}
+
+void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
+  core_.silent.heard(from);
+  if (reply.outcome != nullptr) {
+    // The client's next write must get a higher timestamp than the one just acknowledged.
+    core_.clock.observe(now.cluster_ms, reply.outcome->dot.stamp);
+  }
+  CoordinatedOp* op = requests_.find(reply.id);
+  if (op == nullptr || op->stage != CoordinatedOp::Stage::kElsewhere || op->tried.empty()) {
+    return;
+  }
+  // Accept a late reply to a read that has been retried elsewhere. Otherwise the read could never
+  // succeed when all replicas are slow.
+  const bool is_late_read = is_read(op->kind) && reply.status == ForwardStatus::kDone &&
+                            reply.outcome != nullptr && reply.outcome->code == OutcomeCode::kOk &&
+                            has_tried(*op, from) && !KINDRED_BUG(late_reads_dropped);
+  if (op->tried.back() != from && !is_late_read && !KINDRED_BUG(coordinated_twice)) {
+    return;
+  }
+  switch (reply.status) {
+    case ForwardStatus::kStale:
+      op->was_refused_by_epoch = true;
+      core_.ports.request_cluster_config(from);
+      return delay(*op, now);
+    case ForwardStatus::kBehind:
+      op->was_refused_by_epoch = true;  // Another replica may be in the same epoch as this node.
+      [[fallthrough]];
+    case ForwardStatus::kRefused:
+      return place(*op, op->operation, now);
+    case ForwardStatus::kDone:
+    case ForwardStatus::kOverloaded:
+      break;
+  }
+  Outcome outcome;
+  if (reply.status == ForwardStatus::kOverloaded || reply.outcome == nullptr) {
+    outcome.code = OutcomeCode::kOverloaded;
+  } else {
+    outcome = *reply.outcome;
+    outcome.value.own();
+    outcome.state.own();
+    for (ReplicaReport& report : outcome.replicas) {
+      report.state.own();
+    }
+  }
+  if (op->fence != 0 && outcome.code == OutcomeCode::kOk && !outcome.applied) {
+    return take_back_set(*op, outcome, now);
+  }
+  requests_.end(*op, std::move(outcome), now);
+}
+
+/// Hands a forwarded SET to the leader after its coordinator could not finish it within the
+/// timestamp limit `fence`. The outcome's dot is zero if the coordinator wrote nothing.
+[[gnu::noinline]] void RequestRouter::take_back_set(CoordinatedOp& op, const Outcome& outcome,
+                                                    Now now) {
+  if (!outcome.dot.is_zero()) {
+    return leader_.take_over(op, outcome.dot, static_cast<Stamp>(outcome.integer), now);
+  }
+  op.needs_leader = true;
+  op.operation.integer = 0;
+  op.tried.clear();
+  route_again(op, now);
+}
+
+}  // namespace kindred

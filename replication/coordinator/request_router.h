@@ -1,0 +1,73 @@
+#pragma once
+
+#include <cstdint>
+#include <unordered_map>
+
+#include "replication/coordinator/coordinated_op.h"
+#include "replication/coordinator/leader_requests.h"
+#include "replication/coordinator/requests.h"
+#include "replication/core/shard_core.h"
+
+namespace kindred {
+
+/// The interface for running a request on this node once it has been routed here.
+class RequestRunner {
+ public:
+  virtual ~RequestRunner() = default;
+  /// Starts the request. `operation` is valid only during this call.
+  virtual void run(CoordinatedOp& op, const Operation& operation, Now now) = 0;
+  /// Continues a write that had to read first. The result of the read is in `op.read`.
+  virtual void write_over_read(CoordinatedOp& op, Now now) = 0;
+};
+
+/// Decides where a request runs: on this node, at the partition's leader, on another replica
+/// (Dynamo paper, section 4.5) or, if no replica is reachable, on a fallback node.
+class RequestRouter {
+ public:
+  RequestRouter(ShardCore& core, Requests& requests, LeaderRequests& leader, RequestRunner& runner)
+      : core_(core), requests_(requests), leader_(leader), runner_(runner) {}
+
+  void place(CoordinatedOp& op, const Operation& operation, Now now);
+  /// Routes a request again under a new id. The request must not have written anything yet.
+  void route_again(CoordinatedOp& op, Now now);
+  /// Routes the request to another node because the local state is unusable, or fails it if it
+  /// cannot move.
+  void leave(CoordinatedOp& op, Now now);
+  /// Sends a read or an unwritten SET through the leader after all. Returns false, having done
+  /// nothing, if its quorum is not a majority or there is no leader to be had.
+  [[nodiscard]] bool divert_to_leader(CoordinatedOp& op, Now now);
+  /// Schedules the request to be routed again shortly. CoordinatedOp::keep() must have been called.
+  void delay(CoordinatedOp& op, Now now);
+  /// Routes the pipelined requests that no longer need to wait for others (see PipelineQueues).
+  void route_woken(Now now);
+
+  void on_reply(NodeId from, const ForwardReply& reply, Now now);
+  /// Retries or fails a request that was forwarded to a node that has gone down.
+  void on_lost(CoordinatedOp& op, Now now);
+  /// Handles a forwarded request that is slow but has not timed out. Marks the peer as unresponsive
+  /// and retries elsewhere if that is safe.
+  void on_peer_slow(CoordinatedOp& op, Now now);
+  /// Fails a forwarded or delayed request whose deadline has passed.
+  void on_due(CoordinatedOp& op, Now now);
+
+ private:
+  [[nodiscard]] bool runs_here(const CoordinatedOp& op) const;
+  [[nodiscard]] bool take_turn(CoordinatedOp& op, const Operation& operation, NodeId node, Now now);
+  void take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now);
+  void start_peer_timer(CoordinatedOp& op, Now now);
+  void route_elsewhere(CoordinatedOp& op, const Operation& operation, Now now);
+  bool is_first_choice(const CoordinatedOp& op) const;
+  NodeId next_candidate(const CoordinatedOp& op) const;
+  bool may_use_fallback(const CoordinatedOp& op) const;
+  NodeId next_fallback(const CoordinatedOp& op);
+  void run_as_fallback(CoordinatedOp& op, const Operation& operation, Now now);
+  bool cannot_keep(const CoordinatedOp& op) const;
+  void forward(CoordinatedOp& op, const Operation& operation, NodeId to, bool as_fallback, Now now);
+
+  ShardCore& core_;
+  Requests& requests_;
+  LeaderRequests& leader_;
+  RequestRunner& runner_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,113 @@
+#pragma once
+
+#include <boost/container/flat_set.hpp>
+#include <cstdint>
+#include <map>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "replication/core/shard_core.h"
+#include "replication/ports/key_cursor.h"
+#include "replication/replica/catch_ups.h"
+
+namespace kindred {
+
+/// Bootstraps replicas that are new or have lost data, a few partitions at a time.
+///
+/// It merges all keys of the partition, page by page, from N-W+1 fully bootstrapped replicas or
+/// else from all other replicas. Only sources with the same partition epoch count. See
+/// docs/design/ring-changes.md for the sources used during a move.
+class ReplicaBootstrap {
+ public:
+  ReplicaBootstrap(ShardCore& core, CatchUps& catch_ups)
+      : core_(core), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
+
+  /// The progress of a bootstrap. progress() returns null if the partition has none running.
+  struct Progress {
+    NodeId source = 0;  // The node being read from, or 0 for none.
+    uint64_t keys = 0;
+    uint64_t bytes = 0;
+  };
+  const Progress* progress(uint16_t partition) const;
+
+  /// Starts new bootstraps and resumes waiting ones. Call on every tick.
+  void tick(Now now);
+  void on_range_reply(NodeId from, const FetchRangeReply& reply, Now now);
+  void on_stored(uint64_t id, bool ok, Now now);
+  void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
+  void on_peer_down(NodeId peer);
+  /// Returns whether any bootstrap is pending, even one that is currently blocked.
+  bool active() const { return !bootstraps_.empty() || pending_scan_ || core_.has_new_bootstrap; }
+  void on_new_cluster();
+
+ private:
+  /// The bootstrap state of one partition, which reads one page from one source at a time.
+  struct PartitionBootstrap {
+    uint64_t number = 0;  // Distinguishes this bootstrap from later ones of the same partition.
+    /// The fully bootstrapped sources that have been merged completely.
+    boost::container::flat_set<NodeId> merged;
+    /// The merged sources that were themselves bootstrapping, with the time at which to retry each.
+    std::map<NodeId, uint64_t> merged_bootstrapping;
+    Epoch epoch = 0;  // The partition epoch in which the sources were read.
+    LogPosition log;  // The latest log position that any source had committed.
+    /// Whether the source reported being fully bootstrapped with every page so far.
+    bool is_source_bootstrapped = true;
+    Progress progress;
+    NodeId last_source = 0;  // The previous source. Sources are tried in rotation.
+    MessageId request = 0;
+    uint64_t asked_us = 0;
+    KeyCursor place;  // All keys up to this position have been merged.
+    bool page_is_last = false;
+    uint32_t stores_waiting = 0;
+    bool failed = false;  // Whether a key of the current page could not be merged.
+    ActorId actor = 0;
+    Round page_clean = 0;     // The current page contains nothing reaped up to this round.
+    Round clean = ~Round{0};  // The lowest `page_clean` of all merged pages.
+  };
+  /// Identifies the bootstrap that issued a load or store. The operation can outlive the bootstrap
+  /// if the partition moves away.
+  struct Origin {
+    uint16_t partition = 0;
+    uint64_t fill = 0;  // The bootstrap's `number`.
+  };
+  struct WaitingLoad {
+    Origin origin;
+    std::string key;
+    KeyRef ref;
+    Value record;
+  };
+
+  struct List {
+    std::span<const NodeId> owners;
+    uint8_t needed = 0;
+  };
+  bool needs_bootstrap(uint16_t partition) const;
+  std::vector<List> lists(uint16_t partition) const;
+  bool is_complete(uint16_t partition, const PartitionBootstrap& fill) const;
+  NodeId next_source(uint16_t partition, const PartitionBootstrap& fill, uint64_t again_us) const;
+  static void forget_merged(PartitionBootstrap& fill);
+  void start_pending_bootstraps(Now now);
+  void start(uint16_t partition, Now now);
+  void ask(uint16_t partition, PartitionBootstrap& fill, Now now);
+  void merge_entry(uint16_t partition, PartitionBootstrap& fill, const RangeEntry& entry, Now now);
+  void catch_up(PartitionBootstrap& fill, const KeyRef& key, Now now);
+  void merge_into(uint16_t partition, PartitionBootstrap& fill, const KeyRef& key,
+                  const State& held, std::string_view record, Now now);
+  void page_done(uint16_t partition, PartitionBootstrap& fill, Now now);
+  void rewind(PartitionBootstrap& fill);
+  uint64_t next_id();
+  PartitionBootstrap* find(uint16_t partition);
+  PartitionBootstrap* find(Origin origin);
+
+  ShardCore& core_;
+  CatchUps& catch_ups_;
+  std::map<uint16_t, PartitionBootstrap> bootstraps_;
+  std::map<uint64_t, Origin> stores_;  // Pending writes, keyed by token.
+  std::map<uint64_t, WaitingLoad> loads_;
+  uint64_t counter_;  // The request id counter, which starts at a different value in each run.
+  uint64_t bootstraps_started_ = 0;
+  bool pending_scan_ = true;
+};
+
+}  // namespace kindred

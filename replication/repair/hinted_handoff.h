@@ -1,0 +1,110 @@
+#pragma once
+
+#include <boost/container/small_vector.hpp>
+#include <cstdint>
+#include <map>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "replication/core/op_table.h"
+#include "replication/core/shard_core.h"
+#include "replication/ports/key_cursor.h"
+#include "replication/ports/key_holder.h"
+#include "replication/replica/replica.h"
+
+namespace kindred {
+
+/// Hinted handoff (Dynamo paper, section 4.6): delivers writes stored for unreachable replicas.
+///
+/// A hint goes to its target when the target is up, to all current replicas if the target no longer
+/// holds the partition, or to the other replicas once it is older than hint-ttl-ms. It is deleted
+/// when the recipients have stored that exact state. Delivery is paged and rate-limited, and backs
+/// off after failures. This class keeps no persistent state.
+class HintedHandoff {
+ public:
+  /// `core` and `replica` must outlive this object.
+  HintedHandoff(ShardCore& core, Replica& replica);
+
+  void tick(Now now);
+  void on_ack(NodeId from, const ReplicateAck& ack, Now now);
+  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
+  void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
+  void on_peer_up(NodeId peer);
+  /// Called when the node is being drained and stops keeping hints for targets that are down.
+  void on_yield() { must_look_ = true; }
+  void on_peer_down(NodeId peer, Now now);
+  /// Returns whether tick() may have hints to deliver.
+  bool active() const;
+
+ private:
+  enum class Destination : uint8_t { kToTarget, kToHolders, kExpiring, kNone };
+  /// The delivery state for one target node.
+  struct Target {
+    uint64_t next_us = 0;  // The earliest time for the next page.
+    uint64_t backoff_us = 0;
+    uint64_t page_ends_us = 0;
+    uint64_t request = 0;  // The id of the pending range read, or 0.
+    uint32_t items_left = 0;
+    uint16_t partition = 0;
+    KeyCursor place;
+    Destination way = Destination::kNone;  // The destination of the current page.
+    bool has_page = false;
+    bool is_at_begin = true;    // Whether the partition's scan has yet to start.
+    bool page_is_last = false;  // Whether this is the partition's last page.
+    bool has_failed = false;    // Whether a delivery in this page failed.
+    bool has_skipped = false;   // Whether the scan skipped a hint that cannot be delivered yet.
+  };
+  /// A hint that is being delivered.
+  struct Item {
+    uint64_t id = 0;
+    KeyHolder hint;
+    Digest digest = 0;  // The digest of the hint as stored.
+    Round clean = 0;    // The hint contains nothing that was reaped up to this round.
+    Round voids = 0;    // The newer reap round for which a recipient rejected the hint, or 0.
+    Destination way = Destination::kNone;
+    uint8_t acks_missing = 0;
+    boost::container::small_vector<NodeId, 3> waiting;
+    /// Whether the hint is being reloaded to check that it did not change during delivery.
+    bool is_verifying = false;
+    void reset() {
+      waiting.clear();
+      is_verifying = false;
+      voids = 0;
+    }
+  };
+
+  Destination destination_in_any_layer(NodeId target, uint16_t partition, Now now) const;
+  bool is_old(uint64_t since_ms, Now now) const;
+  Destination destination_of(NodeId target, uint16_t partition, Now now) const;
+  std::vector<NodeId> receivers(NodeId target, uint16_t partition, Destination way) const;
+  bool choose_partition(NodeId whose, Target& target, Now now) const;
+  void go_on(NodeId whose, Target& target, Now now);
+  bool is_being_read(const Target& target, Now now) const;
+  bool is_moving(NodeId whose, Now now);
+  void read_page(NodeId whose, Target& target, Now now);
+  void deliver(Target& target, const RangeEntry& entry, Now now);
+  ReplicateAck store_here(const Replicate& message, Now now);
+  void received(Item& item, Now now);
+  void verified(Item& item, const State& state, Now now);
+  void relabel(Item& item, const State& state, Now now);
+  void item_over(Item& item, bool has_failed, Now now);
+  void page_over(Target& target, Now now);
+  void drop_page(NodeId whose, Target& target, Now now);
+  uint64_t request_timeout_us() const;
+
+  ShardCore& core_;
+  Replica& replica_;
+  OpTable<Item> items_;
+  std::map<NodeId, Target> targets_;
+  std::map<uint64_t, NodeId> reads_;
+  uint64_t last_read_;
+  /// The combined version of the hint index and the cluster state at the last tick.
+  uint64_t seen_version_ = 0;
+  bool has_work_ = false;
+  bool must_look_ = false;
+  double budget_bytes_ = 0;
+  uint64_t budget_at_us_ = 0;
+};
+
+}  // namespace kindred

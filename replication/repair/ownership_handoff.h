@@ -1,0 +1,104 @@
+#pragma once
+
+#include <boost/container/small_vector.hpp>
+#include <cstdint>
+#include <map>
+#include <span>
+#include <string>
+
+#include "replication/coordinator/coordinator.h"
+#include "replication/core/op_table.h"
+#include "replication/core/shard_core.h"
+#include "replication/ports/key_cursor.h"
+#include "replication/ports/key_holder.h"
+#include "replication/replica/catch_ups.h"
+
+namespace kindred {
+
+/// Ownership handoff: transfers and then erases the local replicas of partitions that are no longer
+/// assigned to this node.
+///
+/// It scans a few partitions at a time in pages, compares each key's digest with every current
+/// replica, and sends the full state if they differ. A page is done when all replicas have it. A
+/// failed page is retried, and a change of the partition's epoch restarts the scan.
+class OwnershipHandoff {
+ public:
+  /// `coordinator` outlives this.
+  OwnershipHandoff(ShardCore& core, CatchUps& catch_ups, const Coordinator& coordinator);
+
+  /// The progress of a handoff. progress() returns null if the partition has none running.
+  struct Progress {
+    uint64_t keys = 0;
+    uint64_t bytes = 0;
+  };
+  const Progress* progress(uint16_t partition) const;
+
+  void tick(Now now);
+  void on_fetch_reply(NodeId from, const FetchReply& reply, Now now);
+  void on_ack(NodeId from, const ReplicateAck& ack);
+  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
+  void on_peer_down(NodeId peer);
+  void on_new_cluster();
+  /// Returns whether any handoff is pending, including those waiting for a replica to come up.
+  bool active() const { return !leaving_.empty() || pending_scan_; }
+  /// Schedules a search for replicas to hand off, such as those found at startup.
+  void look_again() { pending_scan_ = true; }
+
+ private:
+  /// The handoff state of one partition.
+  struct Leaving {
+    Epoch epoch = 0;
+    bool erases = false;   // Whether the transfer is complete and local records are being erased.
+    KeyCursor place;       // All keys up to this position are done.
+    uint64_t request = 0;  // The id of the pending page read.
+    Rounds rounds;         // The reap rounds at the time the page was requested.
+    bool has_page = false;
+    bool page_failed = false;
+    bool page_is_last = false;
+    size_t items_left = 0;  // The number of unconfirmed keys in the page.
+    KeyCursor page_end;
+    uint64_t next_page_us = 0;
+    uint64_t page_ends_us = 0;
+    Progress progress;
+  };
+  /// A key that is being transferred to the current replicas.
+  struct Item {
+    uint64_t id = 0;
+    uint16_t partition = 0;
+    KeyHolder key;
+    Value record;   // The encoded state, which outlives the page.
+    Rounds rounds;  // The reap rounds at the time the page was requested.
+    Digest digest = 0;
+    /// The replicas that have not confirmed the key yet.
+    boost::container::small_vector<NodeId, 4> waiting;
+    void reset() {
+      record = Value();
+      waiting.clear();
+    }
+  };
+
+  void find_departing();
+  void go_on(uint16_t partition, Leaving& leaving, Now now);
+  void read_page(uint16_t partition, Leaving& leaving, Now now);
+  void hand_over(Leaving& leaving, const RangeEntry& entry);
+  bool erase(const RangeEntry& entry, Now now);
+  void holder_has(Item& item, NodeId holder);
+  void fail_page(uint16_t partition);
+  void drop_items(uint16_t partition);
+  void page_done(uint16_t partition, Leaving& leaving);
+  void rewind(uint16_t partition, Leaving& leaving);
+  bool holders_are_up(uint16_t partition) const;
+  void end(uint16_t partition);
+  uint64_t next_id();
+
+  ShardCore& core_;
+  CatchUps& catch_ups_;
+  const Coordinator& coordinator_;
+  OpTable<Item> items_;
+  std::map<uint16_t, Leaving> leaving_;
+  std::map<uint64_t, uint16_t> reads_;  // id -> partition
+  uint64_t counter_;
+  bool pending_scan_ = false;
+};
+
+}  // namespace kindred

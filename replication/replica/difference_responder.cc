@@ -1,0 +1,139 @@
+#include "replication/replica/difference_responder.h"
+
+#include <string>
+
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kServedMax = 8192;
+constexpr uint64_t kSnapshotKeptUs = 10'000'000;
+
+}  // namespace
+
+void DifferenceResponder::tell(NodeId to, const DifferenceFetch& message, FetchStatus status) {
+  core_.ports.send(to, DifferenceReply{.id = message.id, .status = status, .page = message.page});
+}
+
+/// A replica that is being handed off still serves pages, so that the new replicas can fetch its
+/// data.
+FetchStatus DifferenceResponder::check(NodeId from, const DifferenceFetch& message) const {
+  if (!core_.has_cluster()) {
+    return FetchStatus::kNotOwner;
+  }
+  const LocalReplica& copy = core_.copies.at(message.key.partition);
+  const auto agreed = replica_.agreement(from, message.key.partition, message.epoch);
+  const bool hands_out = agreed == Replica::Agreement::kNotHeld && copy.empties_to == 0 &&
+                         copy.state == ReplicaState::kHandingOff &&
+                         message.part == DifferencePart::kPage;
+  if (agreed != Replica::Agreement::kSame && !hands_out) {
+    return Replica::fetch_status(agreed);
+  }
+  const Stamp dead_up_to = core_.dead().up_to(message.key);
+  if (message.dead_up_to > dead_up_to) {
+    core_.ports.request_cluster_config(from);
+    return FetchStatus::kBehind;
+  }
+  return message.dead_up_to < dead_up_to ? FetchStatus::kStale : FetchStatus::kOk;
+}
+
+void DifferenceResponder::on_fetch(NodeId from, const DifferenceFetch& message, Now now) {
+  const Requester requester(from, message.id);
+  if (message.part == DifferencePart::kEnd || KINDRED_BUG(difference_of_two_moments)) {
+    served_.erase(requester);
+  }
+  if (message.part == DifferencePart::kEnd) {
+    return;
+  }
+  if (const FetchStatus status = check(from, message); status != FetchStatus::kOk) {
+    return tell(from, message, status);
+  }
+  if (const auto known = served_.find(requester); known != served_.end()) {
+    if (known->second.snapshot) {
+      answer(from, message, known->second, now);
+    } else if (message.part == DifferencePart::kInvite) {
+      tell(from, message, FetchStatus::kBootstrapping);
+    }
+    return;
+  }
+  if (served_.size() >= kServedMax) {
+    return tell(from, message, FetchStatus::kOverloaded);
+  }
+  served_.try_emplace(requester);
+  if (message.part == DifferencePart::kPage) {
+    return load(from, message, now);
+  }
+  catch_ups_.pull(message.key, from, now, [this, requester](const CaughtUp& result, Now) {
+    served_.erase(requester);
+    const FetchStatus status = result.ok ? FetchStatus::kOk : FetchStatus::kFailed;
+    core_.ports.send(requester.first, DifferenceReply{.id = requester.second, .status = status});
+  });
+}
+
+void DifferenceResponder::load(NodeId from, const DifferenceFetch& message, Now now) {
+  loads_.load({&message.key, 1}, now,
+              [this, from, message, known = std::string(message.known),
+               question = std::string(message.question)](LoadStatus loaded, KeyLoads::Keys keys,
+                                                         std::span<LocalKeyState> held, Now later) {
+                DifferenceFetch asked = message;
+                asked.key = keys.front();
+                asked.known = known;
+                asked.question = question;
+                served_.erase({from, asked.id});
+                const FetchStatus status =
+                    loaded == LoadStatus::kLoaded ? check(from, asked) : FetchStatus::kFailed;
+                status == FetchStatus::kOk ? answer_first(from, asked, held.front(), later)
+                                           : tell(from, asked, status);
+              });
+}
+
+void DifferenceResponder::answer_first(NodeId from, const DifferenceFetch& message,
+                                       const LocalKeyState& held, Now now) {
+  const uint16_t partition = message.key.partition;
+  const bool counts = core_.copies.at(partition).state == ReplicaState::kBootstrapped;
+  DifferenceReply reply{.id = message.id,
+                        .rounds = core_.rounds(partition),
+                        .status = counts ? FetchStatus::kOk : FetchStatus::kBootstrapping,
+                        .page = message.page,
+                        .digest = held.digest()};
+  if (held.large == nullptr) {
+    if (!held.state.never_written()) {
+      reply.record = core_.ports.encode(message.key, held.state);
+    }
+    return core_.ports.send(from, reply);
+  }
+  reply.type = held.large->type();
+  Served& served = served_[{from, message.id}];
+  served.snapshot = *held.large;
+  served.reply = reply;
+  answer(from, message, served, now);
+}
+
+void DifferenceResponder::answer(NodeId from, const DifferenceFetch& message, Served& served,
+                                 Now now) {
+  served.asked_us = now.mono_us;
+  State known;
+  const auto page = core_.ports.decode(message.key, message.known, &known)
+                        ? answer_difference(*served.snapshot, known.context, message.question,
+                                            core_.config.difference_limits)
+                        : std::nullopt;
+  if (!page) {
+    ++core_.metrics.damaged_records_received;
+    return tell(from, message, FetchStatus::kFailed);
+  }
+  DifferenceReply reply = served.reply;
+  reply.page = message.page;
+  reply.verdicts = page->verdicts;
+  reply.record = core_.ports.encode(message.key, page->listed);
+  core_.ports.send(from, reply);
+}
+
+void DifferenceResponder::tick(Now now) {
+  std::erase_if(served_, [now](const auto& one) {
+    return one.second.snapshot && now.mono_us >= one.second.asked_us + kSnapshotKeptUs;
+  });
+}
+
+}  // namespace kindred

@@ -1,0 +1,42 @@
+#pragma once
+
+#include <span>
+#include <string>
+#include <vector>
+
+#include "replication/core/op_table.h"
+#include "replication/core/shard_core.h"
+
+namespace kindred {
+
+/// Answers anti-entropy requests for Merkle tree nodes and key digests. A replica answers only if
+/// it is fully bootstrapped and has the same epoch and last flush as the requester.
+class TreeResponder {
+ public:
+  explicit TreeResponder(ShardCore& core);
+
+  void on_tree_fetch(NodeId from, const TreeFetch& message);
+  void on_key_digests_fetch(NodeId from, const KeyDigestsFetch& message);
+  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done);
+  size_t in_flight() const { return table_.size(); }
+
+ private:
+  struct Reading {
+    uint64_t id = 0;
+    NodeId from = 0;
+    MessageId request = 0;
+    Epoch epoch = 0;
+    Stamp flush_stamp = 0;
+    uint16_t partition = 0;
+    void reset() {}
+  };
+
+  FetchStatus status_for(NodeId from, uint16_t partition, Epoch epoch, Stamp flush_stamp) const;
+
+  ShardCore& core_;
+  OpTable<Reading> table_;
+  std::vector<uint64_t> hashes_;
+  std::vector<StateDigest> digests_;
+};
+
+}  // namespace kindred

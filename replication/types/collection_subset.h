@@ -1,0 +1,72 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <vector>
+
+#include "replication/causal/state.h"
+#include "replication/ports/operation.h"
+#include "replication/types/collection.h"
+#include "replication/types/element_request.h"
+#include "replication/types/mutation.h"
+#include "replication/types/stream.h"
+
+namespace kindred {
+
+/// The subset of a large collection that one request needs. Given this subset and a summary of the
+/// rest (`OmittedElements`), the request has the same result as on the full collection.
+class CollectionSubset {
+ public:
+  /// The collection must have no elapsed TTL, and must outlive this object without changing.
+  explicit CollectionSubset(const Collection& all) : all_(all) {}
+
+  /// Selects the elements that the request needs. Returns false if it needs the full collection. At
+  /// most one request may be added.
+  [[nodiscard]] bool add(const Operation& operation);
+  [[nodiscard]] bool add(const ElementRequest& request);
+
+  /// Prefetches the index nodes that a write to the selected elements will modify.
+  void prefetch() const;
+  /// Returns the selected elements with the collection's version metadata and TTL markers. Values
+  /// are shared, not copied.
+  [[nodiscard]] State state() const;
+  [[nodiscard]] OmittedElements beside() const;
+
+ private:
+  /// If a request needs more than 1/kPartMax of the elements, using all of them is just as cheap.
+  static constexpr size_t kPartMax = 8;
+
+  [[nodiscard]] bool add_names(const ElementRequest& request, size_t first, size_t stride);
+  [[nodiscard]] bool add_ends(int64_t count, bool from_last);
+  [[nodiscard]] bool add_random(const ElementRequest& request);
+  [[nodiscard]] bool add_page(const ElementRequest& request);
+  [[nodiscard]] bool add_range(const ElementRequest& request);
+  [[nodiscard]] bool add_for_list(const ElementRequest& request);
+  [[nodiscard]] bool add_equal(const ElementRequest& request);
+  void add_name(std::string_view name);
+  std::vector<const Sibling*> chosen() const;
+
+  // Element selection for streams.
+  [[nodiscard]] bool add_for_stream(const ElementRequest& request);
+  [[nodiscard]] bool add_trimmed(std::string_view trim, bool adds_entry);
+  [[nodiscard]] bool add_entries(const ElementRequest& request);
+  [[nodiscard]] bool add_undelivered(const ElementRequest& request);
+  size_t rank_of(const StreamId& id, bool is_behind) const;
+
+  const Collection& all_;
+  std::vector<const Sibling*> named_;  // Individually selected elements. May have duplicates.
+  size_t first_ = 0;  // The number of elements selected from the head; `last_` is for the tail.
+  size_t last_ = 0;
+};
+
+/// Answers a read like answer_read(), or returns nullopt if it needs the collection's full state.
+///
+/// With kWantState, the query may ask only for the versions of some names (kFind) or of none
+/// (kCount). The returned state then also has the newest element, which shows the type. In that
+/// case `is_answered` is set and `integer` is the total number of elements.
+[[nodiscard]] std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
+                                                     std::string_view question, uint64_t now_ms);
+
+}  // namespace kindred

@@ -1,0 +1,220 @@
+#include "replication/types/list_positions.h"
+
+#include <algorithm>
+#include <array>
+#include <cstring>
+#include <limits>
+#include <set>
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+/// The first byte of a stored element gives its kind. It also starts a pushed element's position.
+constexpr uint8_t kPlaced = 0;  // Followed by a one-byte length and the position.
+/// Earlier versions wrote this kind during LMOVE. It is read like kPlaced, except that a deadline
+/// (8 bytes), which is ignored, precedes the length.
+constexpr uint8_t kPlacedWithDeadline = 1;
+constexpr uint8_t kPushedFirst = 0x7f;
+constexpr uint8_t kPushedLast = 0x80;
+
+/// The position of a pushed element: the kind byte, the timestamp and the actor. The last two are
+/// inverted for LPUSH, so that the newest element sorts first.
+using PushedPosition = std::array<char, 1 + sizeof(Stamp) + sizeof(ActorId)>;
+
+uint8_t kind_of(const Sibling& sibling) {
+  return sibling.value.size() == 0 ? kPushedLast
+                                   : static_cast<uint8_t>(sibling.value.bytes().front());
+}
+
+PushedPosition pushed_position(const Sibling& sibling) {
+  constexpr uint64_t kNewest = std::numeric_limits<uint64_t>::max();
+  const Dot dot = sibling.dot.is_zero() ? Dot{kNewest, kNewest} : sibling.dot;
+  const uint8_t kind = kind_of(sibling);
+  const uint64_t inverted = kind == kPushedFirst ? kNewest : 0;
+  PushedPosition place;
+  size_t at = 0;
+  place[at++] = static_cast<char>(kind);
+  for (const uint64_t number : {dot.stamp ^ inverted, dot.actor ^ inverted}) {
+    const uint64_t highest_first = __builtin_bswap64(number);
+    std::memcpy(&place[at], &highest_first, sizeof highest_first);
+    at += sizeof highest_first;
+  }
+  return place;
+}
+
+/// Returns the size of the header that precedes an explicit position.
+size_t head_bytes(uint8_t kind) {
+  return kind == kPlacedWithDeadline ? 2 + sizeof(uint64_t) : 2;
+}
+
+bool is_placed(uint8_t kind) {
+  return kind == kPlaced || kind == kPlacedWithDeadline;
+}
+
+std::string_view explicit_position(const Sibling& sibling) {
+  const std::string_view bytes = sibling.value.bytes();
+  const size_t head = head_bytes(kind_of(sibling));
+  return bytes.size() < head ? std::string_view()
+                             : bytes.substr(head, static_cast<uint8_t>(bytes[head - 1]));
+}
+
+}  // namespace
+
+Sibling pushed_element(ListEnd end, std::string_view bytes) {
+  std::string value;
+  value.reserve(1 + bytes.size());
+  value.push_back(static_cast<char>(end == ListEnd::kFirst ? kPushedFirst : kPushedLast));
+  value.append(bytes);
+  Sibling sibling;
+  sibling.type = kTypeList;
+  sibling.is_register = true;  // A later SET replaces the element.
+  sibling.value = Value::copied(value);
+  return sibling;
+}
+
+Sibling positioned_element(std::string_view place, std::string_view bytes) {
+  std::string value;
+  value.reserve(2 + place.size() + bytes.size());
+  value.push_back(static_cast<char>(kPlaced));
+  value.push_back(static_cast<char>(place.size()));
+  value.append(place).append(bytes);
+  Sibling sibling;
+  sibling.type = kTypeList;
+  sibling.is_register = true;
+  sibling.value = Value::copied(value);
+  return sibling;
+}
+
+void add_hidden(const State& state, std::vector<uint32_t>* meant) {
+  std::set<std::string_view> places;
+  for (const uint32_t i : *meant) {
+    if (is_placed(kind_of(state.siblings[i]))) {
+      places.insert(explicit_position(state.siblings[i]));
+    }
+  }
+  for (uint32_t i = 0; !places.empty() && i < state.siblings.size(); ++i) {
+    const Sibling& sibling = state.siblings[i];
+    if (sibling.type == kTypeList && is_placed(kind_of(sibling)) &&
+        places.contains(explicit_position(sibling))) {
+      meant->push_back(i);
+    }
+  }
+}
+
+Sibling replacement_element(const Sibling& old, std::string_view bytes) {
+  for (const ListEnd end : {ListEnd::kFirst, ListEnd::kLast}) {
+    if (old.dot.is_zero() && is_pushed(old, end)) {
+      return pushed_element(end, bytes);
+    }
+  }
+  return positioned_element(place_of(old), bytes);
+}
+
+bool is_pushed(const Sibling& sibling, ListEnd end) {
+  return kind_of(sibling) == (end == ListEnd::kFirst ? kPushedFirst : kPushedLast);
+}
+
+std::string_view bytes_of_element(const Sibling& sibling) {
+  const std::string_view bytes = sibling.value.bytes();
+  const uint8_t kind = kind_of(sibling);
+  const size_t before = is_placed(kind) ? head_bytes(kind) + explicit_position(sibling).size() : 1;
+  return bytes.substr(std::min(before, bytes.size()));
+}
+
+std::string place_of(const Sibling& sibling) {
+  if (is_placed(kind_of(sibling))) {
+    return std::string(explicit_position(sibling));
+  }
+  const PushedPosition place = pushed_position(sibling);
+  return {place.data(), place.size()};
+}
+
+int compare_positions(const Sibling& a, const Sibling& b) {
+  if (is_placed(kind_of(a)) || is_placed(kind_of(b))) {
+    return place_of(a).compare(place_of(b));
+  }
+  return std::memcmp(pushed_position(a).data(), pushed_position(b).data(), sizeof(PushedPosition));
+}
+
+std::string position_between(std::string_view before, std::string_view behind, ListEnd nearer) {
+  constexpr unsigned kDigits = 256;
+  const auto low_digit = [before](size_t i) {
+    return i < before.size() ? static_cast<uint8_t>(before[i]) : 0U;
+  };
+  size_t i = 0;
+  while (i < behind.size() && low_digit(i) == static_cast<uint8_t>(behind[i])) {
+    ++i;
+  }
+  std::string place(behind.substr(0, i));
+  unsigned high = i < behind.size() ? static_cast<uint8_t>(behind[i]) : kDigits;
+  // While no byte value fits between the bounds, copy a byte of `before` and try the next one.
+  for (; high - low_digit(i) < 2; ++i) {
+    place.push_back(static_cast<char>(low_digit(i)));
+    high = kDigits;
+  }
+  place.push_back(static_cast<char>(nearer == ListEnd::kFirst ? low_digit(i) + 1 : high - 1));
+  return place;
+}
+
+std::vector<uint32_t> list_order(const State& state, uint64_t now_ms) {
+  const ExpiryTimes lifetimes(state);
+  const bool may_be_dead = lifetimes.has_expiry_markers();
+  std::vector<uint32_t> pushed;  // Elements pushed to the head, which are reversed below.
+  std::vector<uint32_t> last;
+  std::vector<std::pair<std::string_view, uint32_t>> placed;
+  last.reserve(state.siblings.size());
+  for (uint32_t i = 0; i < state.siblings.size(); ++i) {
+    const Sibling& sibling = state.siblings[i];
+    if (sibling.type != kTypeList || (may_be_dead && !lifetimes.is_alive(sibling, now_ms))) {
+      continue;
+    }
+    const uint8_t kind = kind_of(sibling);
+    if (is_placed(kind)) {
+      placed.emplace_back(explicit_position(sibling), i);
+    } else {
+      (kind == kPushedFirst ? pushed : last).push_back(i);
+    }
+  }
+  if (KINDRED_BUG(list_ordered_by_node)) {
+    std::stable_sort(last.begin(), last.end(), [&state](uint32_t a, uint32_t b) {
+      return state.siblings[a].dot.actor < state.siblings[b].dot.actor;
+    });
+  }
+  if (pushed.empty()) {
+    pushed = std::move(last);
+  } else {
+    std::reverse(pushed.begin(), pushed.end());
+    pushed.insert(pushed.end(), last.begin(), last.end());
+  }
+  if (placed.empty()) {
+    return pushed;
+  }
+  if (!std::is_sorted(placed.begin(), placed.end())) {
+    std::sort(placed.begin(), placed.end());
+  }
+  std::vector<uint32_t> order;
+  order.reserve(pushed.size() + placed.size());
+  auto from = pushed.begin();
+  for (size_t i = 0; i < placed.size(); ++i) {
+    const auto& [place, sibling] = placed[i];
+    if (i + 1 < placed.size() && placed[i + 1].first == place) {
+      continue;  // Of two concurrent writes to one position, the newer wins.
+    }
+    const auto to = std::upper_bound(
+        from, pushed.end(), place, [&state](std::string_view wanted, uint32_t other) {
+          const PushedPosition its = pushed_position(state.siblings[other]);
+          return wanted < std::string_view(its.data(), its.size());
+        });
+    order.insert(order.end(), from, to);
+    order.push_back(sibling);
+    from = to;
+  }
+  order.insert(order.end(), from, pushed.end());
+  return order;
+}
+
+}  // namespace kindred

@@ -1,0 +1,493 @@
+#include <sys/utsname.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <cstdio>
+#include <cstdlib>
+#include <filesystem>
+#include <iterator>
+#include <numeric>
+#include <span>
+#include <system_error>
+
+#include "protocol/command/command_table.h"
+#include "protocol/resp/ascii.h"
+#include "server/config/value_text.h"
+#include "server/metrics/metrics.h"
+#include "server/metrics/process_metrics.h"
+#include "server/session/cluster_text.h"
+
+namespace kindred {
+
+namespace {
+
+/// The version of Redis whose commands and replies clients may expect.
+constexpr std::string_view kRedisVersion = "7.0.15";
+
+void line(std::string* out, std::string_view name, std::string_view value) {
+  out->append(name).append(":").append(value).append("\r\n");
+}
+void line(std::string* out, std::string_view name, uint64_t value) {
+  line(out, name, std::to_string(value));
+}
+
+std::string human_bytes(uint64_t bytes) {
+  static constexpr const char* kUnits[] = {"B", "K", "M", "G", "T"};
+  double value = static_cast<double>(bytes);
+  size_t unit = 0;
+  while (value >= 1024 && unit + 1 < std::size(kUnits)) {
+    value /= 1024;
+    ++unit;
+  }
+  char text[32];
+  std::snprintf(text, sizeof text, unit == 0 ? "%.0f%s" : "%.2f%s", value, kUnits[unit]);
+  return text;
+}
+
+std::string ratio(uint64_t part, uint64_t total) {
+  char text[32];
+  std::snprintf(text, sizeof text, "%.2f",
+                static_cast<double>(part) / static_cast<double>(std::max<uint64_t>(total, 1)));
+  return text;
+}
+
+std::string kilobytes(uint64_t bytes) {
+  return ratio(bytes, 1024);
+}
+
+/// Writes two INFO fields: the ratio and the difference between `outer` and `inner`.
+void overhead_lines(std::string* out, const std::string& name, uint64_t outer, uint64_t inner) {
+  line(out, name + "_ratio", ratio(outer, inner));
+  line(out, name + "_bytes", std::to_string(static_cast<int64_t>(outer - inner)));
+}
+
+void server_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  utsname system{};
+  ::uname(&system);
+  line(out, "redis_version", kRedisVersion);
+  line(out, "redis_git_sha1", "00000000");
+  line(out, "redis_git_dirty", uint64_t{0});
+  line(out, "kindred_version", metrics_snapshot.version);
+  line(out, "redis_mode", "cluster");
+  line(out, "os", std::string(system.sysname) + " " + system.release + " " + system.machine);
+  line(out, "arch_bits", uint64_t{64});
+  line(out, "monotonic_clock", "POSIX clock_gettime");
+  line(out, "multiplexing_api", "epoll");
+  line(out, "gcc_version",
+       std::to_string(__GNUC__) + "." + std::to_string(__GNUC_MINOR__) + "." +
+           std::to_string(__GNUC_PATCHLEVEL__));
+  line(out, "process_id", static_cast<uint64_t>(::getpid()));
+  line(out, "process_supervised", ::getenv("NOTIFY_SOCKET") != nullptr ? "systemd" : "no");
+  line(out, "run_id", hex(metrics_snapshot.node_id) + hex(metrics_snapshot.node_id) + "00000000");
+  line(out, "tcp_port", metrics_snapshot.port);
+  line(out, "server_time_usec", metrics_snapshot.unix_ms * 1000);
+  line(out, "uptime_in_seconds", metrics_snapshot.uptime_s);
+  line(out, "uptime_in_days", metrics_snapshot.uptime_s / 86400);
+  line(out, "io_threads_active", uint64_t{metrics_snapshot.workers > 1});
+  std::error_code unknown;
+  line(out, "executable", std::filesystem::read_symlink("/proc/self/exe", unknown).string());
+  line(out, "config_file", metrics_snapshot.config_file);
+}
+
+void clients_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  line(out, "connected_clients", metrics_snapshot.sum.clients);
+  line(out, "cluster_connections", uint64_t{0});
+  line(out, "maxclients", metrics_snapshot.maxclients);
+  line(out, "client_recent_max_input_buffer", metrics_snapshot.sum.input_bytes_max);
+  line(out, "client_recent_max_output_buffer", metrics_snapshot.sum.output_bytes_max);
+  line(out, "blocked_clients", metrics_snapshot.sum.waiting_clients);
+  line(out, "tracking_clients", metrics_snapshot.sum.tracking.clients);
+  line(out, "clients_in_timeout_table", uint64_t{0});
+}
+
+void memory_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  const ProcessMetrics process = process_metrics(metrics_snapshot.sum.engine.mapped_bytes);
+  const uint64_t overhead_bytes = metrics_snapshot.startup_bytes + metrics_snapshot.client_bytes;
+  line(out, "used_memory", process.used_bytes);
+  line(out, "used_memory_human", human_bytes(process.used_bytes));
+  line(out, "used_memory_rss", process.resident_bytes);
+  line(out, "used_memory_rss_human", human_bytes(process.resident_bytes));
+  line(out, "used_memory_peak", process.resident_peak_bytes);
+  line(out, "used_memory_peak_human", human_bytes(process.resident_peak_bytes));
+  line(out, "used_memory_peak_perc",
+       ratio(100 * process.resident_bytes, process.resident_peak_bytes) + "%");
+  line(out, "used_memory_overhead", overhead_bytes);
+  line(out, "used_memory_startup", metrics_snapshot.startup_bytes);
+  line(out, "used_memory_dataset", metrics_snapshot.sum.engine.data_bytes);
+  line(out, "used_memory_dataset_perc",
+       ratio(100 * std::min(metrics_snapshot.sum.engine.data_bytes, process.used_bytes),
+             process.used_bytes) +
+           "%");
+  line(out, "allocator_allocated", process.used_bytes);
+  line(out, "allocator_active", process.held_bytes);
+  line(out, "allocator_resident", std::min(process.held_bytes, process.resident_bytes));
+  overhead_lines(out, "allocator_frag", process.held_bytes, process.used_bytes);
+  line(out, "used_memory_lua", metrics_snapshot.sum.lua_bytes);
+  line(out, "used_memory_lua_human", human_bytes(metrics_snapshot.sum.lua_bytes));
+  line(out, "used_memory_vm_total", metrics_snapshot.sum.lua_bytes);
+  line(out, "used_memory_vm_total_human", human_bytes(metrics_snapshot.sum.lua_bytes));
+  line(out, "number_of_cached_scripts", metrics_snapshot.scripts);
+  line(out, "number_of_functions", metrics_snapshot.functions);
+  line(out, "number_of_libraries", metrics_snapshot.libraries);
+  line(out, "total_system_memory", process.machine_bytes);
+  line(out, "total_system_memory_human", human_bytes(process.machine_bytes));
+  line(out, "maxmemory", uint64_t{0});
+  line(out, "maxmemory_human", human_bytes(0));
+  line(out, "maxmemory_policy", "noeviction");
+  line(out, "maxmemory_clients", metrics_snapshot.client_bytes_max);
+  line(out, "mem_clients_slaves", uint64_t{0});
+  line(out, "mem_clients_normal", metrics_snapshot.client_bytes);
+  overhead_lines(out, "mem_fragmentation", process.resident_bytes, process.used_bytes);
+  line(out, "mem_allocator", "libc");
+}
+
+std::string_view storage_word(StorageFault storage_fault) {
+  switch (storage_fault) {
+    case StorageFault::kNone:
+      return "ok";
+    case StorageFault::kFull:
+      return "full";
+    case StorageFault::kReadOnly:
+      return "read-only";
+    case StorageFault::kFailing:
+      break;
+  }
+  return "failing";
+}
+
+void persistence_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  line(out, "loading", uint64_t{metrics_snapshot.loading});
+  line(out, "async_loading", uint64_t{0});
+  const SaveMetrics& saves = metrics_snapshot.saves;
+  const bool any_saved = saves.count > 0 || saves.last_failed;
+  // This is always 0 because durability does not depend on snapshots.
+  line(out, "rdb_changes_since_last_save", uint64_t{0});
+  line(out, "rdb_bgsave_in_progress", uint64_t{saves.begun_us != 0});
+  line(out, "rdb_last_save_time", saves.last_save_s);
+  line(out, "rdb_last_bgsave_status", saves.last_failed ? "err" : "ok");
+  line(out, "rdb_last_bgsave_time_sec", any_saved ? std::to_string(saves.last_took_s) : "-1");
+  line(out, "rdb_current_bgsave_time_sec",
+       saves.begun_us != 0 ? std::to_string(metrics_snapshot.save_runs_s) : "-1");
+  line(out, "rdb_saves", saves.count);
+  line(out, "aof_enabled", uint64_t{0});
+  line(out, "aof_rewrite_in_progress", uint64_t{0});
+  line(out, "aof_rewrite_scheduled", uint64_t{0});
+  line(out, "aof_last_rewrite_time_sec", "-1");
+  line(out, "aof_current_rewrite_time_sec", "-1");
+  line(out, "aof_last_bgrewrite_status", "ok");
+  line(out, "aof_last_write_status", "ok");
+  line(out, "storage_engine", metrics_snapshot.engine);
+  line(out, "storage_durability", metrics_snapshot.durability);
+  line(out, "storage_disk_bytes", metrics_snapshot.sum.engine.disk_bytes);
+  line(out, "storage_failed_writes", metrics_snapshot.sum.failed_writes);
+  line(out, "storage_status", storage_word(metrics_snapshot.storage_trouble));
+  line(out, "storage_error", metrics_snapshot.storage_error);
+}
+
+void stats_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  const SessionStats& sessions = metrics_snapshot.sum.sessions;
+  line(out, "total_connections_received", sessions.connections_received);
+  line(out, "total_commands_processed", sessions.commands_processed);
+  line(out, "instantaneous_ops_per_sec", sessions.commands_per_s);
+  line(out, "total_net_input_bytes", sessions.bytes_received);
+  line(out, "total_net_output_bytes", sessions.bytes_sent);
+  line(out, "total_net_repl_input_bytes", metrics_snapshot.links.bytes_received);
+  line(out, "total_net_repl_output_bytes", metrics_snapshot.links.bytes_sent);
+  line(out, "instantaneous_input_kbps", kilobytes(sessions.received_bytes_per_s));
+  line(out, "instantaneous_output_kbps", kilobytes(sessions.sent_bytes_per_s));
+  line(out, "rejected_connections", metrics_snapshot.rejected_connections);
+  line(out, "expired_keys", metrics_snapshot.sum.expired_keys);
+  line(out, "evicted_keys", uint64_t{0});
+  line(out, "evicted_clients", sessions.evicted_clients);
+  line(out, "exec_not_isolated", sessions.exec_not_isolated);
+  line(out, "whole_store_not_isolated", sessions.whole_store_not_isolated);
+  line(out, "keyspace_hits", sessions.keyspace_hits);
+  line(out, "keyspace_misses", sessions.keyspace_misses);
+  line(out, "pubsub_channels", metrics_snapshot.sum.listened_count(SubscriptionKind::kChannel));
+  line(out, "pubsub_patterns", metrics_snapshot.sum.listened_count(SubscriptionKind::kPattern));
+  line(out, "pubsubshard_channels",
+       metrics_snapshot.sum.listened_count(SubscriptionKind::kShardChannel));
+  line(out, "tracking_total_keys", metrics_snapshot.sum.tracking.keys);
+  line(out, "tracking_total_items", metrics_snapshot.sum.tracking.items);
+  line(out, "tracking_total_prefixes", metrics_snapshot.sum.tracking.prefixes);
+  line(out, "total_error_replies", sessions.error_replies);
+  line(out, "total_reads_processed", sessions.reads);
+  line(out, "total_writes_processed", sessions.writes);
+  line(out, "peer_input_bytes", metrics_snapshot.links.bytes_received);
+  line(out, "peer_output_bytes", metrics_snapshot.links.bytes_sent);
+  line(out, "peer_frames_received", metrics_snapshot.links.frames_received);
+  line(out, "peer_frames_sent", metrics_snapshot.links.frames_sent);
+  line(out, "peer_frames_dropped", metrics_snapshot.links.frames_dropped);
+  line(out, "operations_in_flight", metrics_snapshot.sum.operations_in_flight);
+}
+
+void replication_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  const ShardMetrics& shard = metrics_snapshot.sum.shard;
+  line(out, "role", "master");
+  line(out, "connected_slaves", uint64_t{0});
+  line(out, "master_failover_state", "no-failover");
+  line(out, "master_repl_offset", uint64_t{0});
+  line(out, "coordinated_reads", shard.coordinated_reads);
+  line(out, "coordinated_writes", shard.coordinated_writes);
+  line(out, "passed_on_requests", shard.forwarded_requests);
+  line(out, "led_partitions", shard.led_partitions);
+  line(out, "leader_elections", shard.leader_elections);
+  line(out, "leader_requests", shard.leader_requests);
+  line(out, "leader_entries", shard.leader_entries);
+  line(out, "leader_retries", shard.leader_retries);
+  line(out, "leaderless_requests", shard.leaderless_requests);
+  line(out, "cross_partition_commits", shard.cross_partition_commits);
+  line(out, "transaction_restarts", shard.transaction_restarts);
+  line(out, "prepared_transactions", shard.prepared_transactions);
+  line(out, "in_doubt_transactions", shard.in_doubt_transactions);
+  line(out, "catch_ups", shard.catch_ups);
+  line(out, "catch_up_bytes", shard.catch_up_bytes);
+  line(out, "read_repairs", shard.read_repairs);
+  line(out, "read_repairs_left", shard.read_repairs_left);
+  line(out, "quorum_failures", shard.quorum_failures);
+  line(out, "hedged_reads", shard.hedged_reads);
+  line(out, "overload_refusals", shard.overload_refusals);
+  line(out, "hints_stored", metrics_snapshot.sum.hint_counts.stored);
+  line(out, "hints_delivered", metrics_snapshot.sum.hint_counts.delivered);
+  line(out, "hints_superseded", metrics_snapshot.sum.hint_counts.superseded);
+  line(out, "hints_expired", metrics_snapshot.sum.hint_counts.expired);
+  line(out, "hints_pending", metrics_snapshot.sum.hints_pending);
+  line(out, "hints_refused", shard.hints_refused);
+  line(out, "fallback_coordinated", shard.fallback_coordinated);
+  line(out, "restamped_writes", shard.restamped_writes);
+  line(out, "whole_copies", metrics_snapshot.sum.whole_copies);
+  line(out, "filling_copies", metrics_snapshot.sum.filling_copies);
+}
+
+void cpu_section(const NodeMetrics&, std::string* out) {
+  const auto seconds = [](uint64_t us) {
+    char text[32];
+    std::snprintf(text, sizeof text, "%llu.%06llu", static_cast<unsigned long long>(us / 1'000'000),
+                  static_cast<unsigned long long>(us % 1'000'000));
+    return std::string(text);
+  };
+  const ProcessMetrics process = process_metrics();
+  line(out, "used_cpu_sys", seconds(process.system_cpu_us));
+  line(out, "used_cpu_user", seconds(process.user_cpu_us));
+  line(out, "used_cpu_sys_main_thread", seconds(process.thread_system_cpu_us));
+  line(out, "used_cpu_user_main_thread", seconds(process.thread_user_cpu_us));
+}
+
+void command_line(const CommandSpec& spec, const SessionStats& stats, std::string* out) {
+  const SessionStats::Command& command = stats.commands[static_cast<size_t>(spec.id)];
+  if (command.calls == 0 && command.rejected == 0) {
+    return;
+  }
+  const uint64_t usec = command.nanoseconds / 1000;
+  char text[192];
+  std::snprintf(
+      text, sizeof text,
+      "calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,failed_calls=%llu",
+      static_cast<unsigned long long>(command.calls), static_cast<unsigned long long>(usec),
+      command.calls == 0
+          ? 0.0
+          : static_cast<double>(command.nanoseconds) / 1000 / static_cast<double>(command.calls),
+      static_cast<unsigned long long>(command.rejected),
+      static_cast<unsigned long long>(command.failed));
+  line(out, "cmdstat_" + std::string(spec.name), text);
+}
+
+void commandstats_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  for (const CommandSpec* spec : all_commands()) {
+    command_line(*spec, metrics_snapshot.sum.sessions, out);
+    for (const CommandSpec& subcommand : spec->subcommands) {
+      command_line(subcommand, metrics_snapshot.sum.sessions, out);
+    }
+  }
+}
+
+void latency_line(const CommandSpec& spec, const SessionStats& stats, std::string* out) {
+  const LatencyHistogram& latency = stats.commands[static_cast<size_t>(spec.id)].latency;
+  if (latency.count() == 0) {
+    return;
+  }
+  char text[96];
+  std::snprintf(text, sizeof text, "p50=%llu.000,p99=%llu.000,p99.9=%llu.000",
+                static_cast<unsigned long long>(latency.bound_of(500)),
+                static_cast<unsigned long long>(latency.bound_of(990)),
+                static_cast<unsigned long long>(latency.bound_of(999)));
+  line(out, "latency_percentiles_usec_" + std::string(spec.name), text);
+}
+
+void latencystats_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  for (const CommandSpec* spec : all_commands()) {
+    latency_line(*spec, metrics_snapshot.sum.sessions, out);
+    for (const CommandSpec& subcommand : spec->subcommands) {
+      latency_line(subcommand, metrics_snapshot.sum.sessions, out);
+    }
+  }
+}
+
+void errorstats_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  for (const SessionStats::Error& error : metrics_snapshot.sum.sessions.errors) {
+    line(out, "errorstat_" + error.prefix, "count=" + std::to_string(error.count));
+  }
+}
+
+void cluster_section(const NodeMetrics&, std::string* out) {
+  line(out, "cluster_enabled", uint64_t{1});
+}
+
+void keyspace_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  for (size_t number = 0; number < kDatabases; ++number) {
+    if (const KeyMetrics& own = metrics_snapshot.sum.databases[number]; own.keys > 0) {
+      line(out, "db" + std::to_string(number),
+           "keys=" + std::to_string(own.keys) + ",expires=" + std::to_string(own.expiring) +
+               ",avg_ttl=" +
+               std::to_string(own.expiring == 0 ? 0 : own.time_left_ms / own.expiring));
+    }
+  }
+}
+
+void kindred_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  line(out, "kindred_version", metrics_snapshot.version);
+  line(out, "node_name", metrics_snapshot.node_name);
+  line(out, "node_id", hex(metrics_snapshot.node_id));
+  line(out, "actor", hex(metrics_snapshot.sum.actor));
+  line(out, "cluster_id", hex(metrics_snapshot.cluster_id));
+  line(out, "ring_epoch", metrics_snapshot.ring_epoch);
+  line(out, "ring_hash", hex(metrics_snapshot.ring_hash));
+  line(out, "members_up", metrics_snapshot.members_up);
+  line(out, "members_down", metrics_snapshot.members_down);
+  line(out, "clock_offset_ms", std::to_string(metrics_snapshot.clock_offset_ms));
+  line(out, "clock_error_ms", std::to_string(metrics_snapshot.clock_error_ms));
+  line(out, "gossip_messages_sent", metrics_snapshot.gossip.all_sent().messages);
+  line(out, "gossip_messages_received", metrics_snapshot.gossip.all_received().messages);
+  line(out, "gossip_bytes_sent", metrics_snapshot.gossip.all_sent().bytes);
+  line(out, "gossip_bytes_received", metrics_snapshot.gossip.all_received().bytes);
+  line(out, "gossip_messages_sent_per_sec", metrics_snapshot.gossip.sent_a_second().messages);
+  line(out, "gossip_bytes_sent_per_sec", metrics_snapshot.gossip.sent_a_second().bytes);
+  line(out, "gossip_suspicions", metrics_snapshot.swim.suspicions);
+  line(out, "gossip_refutations", metrics_snapshot.swim.refutations);
+  line(out, "gossip_rejected", metrics_snapshot.swim.rejected);
+}
+
+std::string histogram_text(const LiveCount::SiblingHistogram& histogram) {
+  static constexpr std::string_view kSizes[] = {"1", "2", "3-4", "5-8", "9-16", "17+"};
+  std::string text;
+  for (size_t i = 0; i < std::size(kSizes); ++i) {
+    text += (i == 0 ? "" : ",") + std::string(kSizes[i]) + "=" + std::to_string(histogram[i + 1]);
+  }
+  return text;
+}
+
+void versions_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  const LiveCount::SiblingHistogram& keys = metrics_snapshot.sum.by_siblings;
+  line(out, "keys_with_siblings", std::accumulate(keys.begin() + 2, keys.end(), uint64_t{0}));
+  line(out, "siblings_histogram", histogram_text(keys));
+  line(out, "clock_sizes_histogram", histogram_text(metrics_snapshot.sum.by_clock));
+  line(out, "conflicts_hidden", metrics_snapshot.sum.shard.conflicts_hidden);
+  line(out, "stale_reads", metrics_snapshot.sum.shard.stale_reads);
+  line(out, "tombstones", keys[0]);
+  const ShardMetrics& shard_counts = metrics_snapshot.sum.shard;
+  line(out, "reap_rounds", shard_counts.reap_rounds);
+  line(out, "reaped_keys", shard_counts.reaped_keys);
+  line(out, "pruned_keys", shard_counts.pruned_keys);
+  line(out, "reap_waiting_partitions", shard_counts.reap_waiting);
+  line(out, "reap_held_up_by", metrics_snapshot.reap_held_up_by);
+  line(out, "emptied_copies", shard_counts.emptied_copies);
+  line(out, "reap_rounds_disbelieved", shard_counts.rounds_disbelieved);
+}
+
+void anti_entropy_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  const ShardMetrics& shard = metrics_snapshot.sum.shard;
+  line(out, "exchanges", shard.exchanges);
+  line(out, "exchanges_failed", shard.failed_exchanges);
+  line(out, "keys_compared", shard.exchanged_keys);
+  line(out, "keys_repaired", shard.exchange_repairs);
+  line(out, "bytes", shard.exchanged_bytes);
+  line(out, "last_full_cycle_ms", shard.last_full_cycle_ms);
+  line(out, "tree_bytes", metrics_snapshot.sum.tree_bytes);
+  line(out, "copies_restored", shard.restored_copies);
+  line(out, "copies_checked", shard.checked_copies);
+  line(out, "copies_mended", shard.mended_copies);
+}
+
+void background_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  const BudgetMetrics& budget = metrics_snapshot.sum.background;
+  line(out, "background_rate", budget.bytes_per_s);
+  line(out, "background_rate_max", budget.bytes_per_s_max);
+  line(out, "background_p99_us", budget.p99_us);
+  line(out, "background_p99_target_us", budget.target_us);
+  line(out, "background_slowdowns", budget.slowdowns);
+  line(out, "background_speedups", budget.speedups);
+  for (size_t work = 0; work < kBackgroundWorks; ++work) {
+    line(out, "background_bytes_" + std::string(kBackgroundWorkNames[work]),
+         budget.spent_bytes[work]);
+  }
+}
+
+void integrity_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+  line(out, "checksum_failures_disk",
+       metrics_snapshot.inventory_damaged + metrics_snapshot.sum.shard.quarantined_records);
+  line(out, "checksum_failures_wire",
+       metrics_snapshot.links.checksum_failures +
+           metrics_snapshot.sum.shard.damaged_records_received);
+  line(out, "unproven_links", metrics_snapshot.links.unproven_links);
+  line(out, "rejected_frames",
+       metrics_snapshot.links.rejected_frames + metrics_snapshot.membership_rejected);
+  line(out, "rejected_contexts", metrics_snapshot.sum.sessions.rejected_contexts);
+  line(out, "quarantined_records", metrics_snapshot.sum.shard.quarantined_records);
+}
+
+struct Section {
+  std::string_view title;
+  bool by_default;
+  void (*write)(const NodeMetrics&, std::string*);
+};
+
+constexpr Section kSections[] = {
+    {"Server", true, server_section},
+    {"Clients", true, clients_section},
+    {"Memory", true, memory_section},
+    {"Persistence", true, persistence_section},
+    {"Stats", true, stats_section},
+    {"Replication", true, replication_section},
+    {"CPU", true, cpu_section},
+    {"Modules", true, [](const NodeMetrics&, std::string*) {}},
+    {"Commandstats", false, commandstats_section},
+    {"Errorstats", true, errorstats_section},
+    {"Latencystats", false, latencystats_section},
+    {"Cluster", true, cluster_section},
+    {"Keyspace", true, keyspace_section},
+    {"Kindred", true, kindred_section},
+    {"Versions", true, versions_section},
+    {"AntiEntropy", true, anti_entropy_section},
+    {"Background", true, background_section},
+    {"Integrity", true, integrity_section},
+};
+
+bool is_wanted(const Section& section, const std::vector<std::string>& names) {
+  if (names.empty()) {
+    return section.by_default;
+  }
+  return std::any_of(names.begin(), names.end(), [&](const std::string& name) {
+    const std::string word = lower_case(name);
+    return word == "all" || word == "everything" || word == lower_case(section.title) ||
+           (word == "default" && section.by_default);
+  });
+}
+
+}  // namespace
+
+std::string info_text(const NodeMetrics& metrics_snapshot,
+                      const std::vector<std::string>& sections) {
+  std::string out;
+  for (const Section& section : kSections) {
+    if (is_wanted(section, sections)) {
+      if (!out.empty()) {
+        out += "\r\n";
+      }
+      out.append("# ").append(section.title).append("\r\n");
+      section.write(metrics_snapshot, &out);
+    }
+  }
+  return out;
+}
+
+}  // namespace kindred

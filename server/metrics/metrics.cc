@@ -1,0 +1,99 @@
+#include "server/metrics/metrics.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+namespace kindred {
+
+void WorkerMetrics::add(const WorkerMetrics& other) {
+  sessions.add(other.sessions);
+  background.add(other.background);
+  shard.coordinated_reads += other.shard.coordinated_reads;
+  shard.coordinated_writes += other.shard.coordinated_writes;
+  shard.forwarded_requests += other.shard.forwarded_requests;
+  shard.led_partitions += other.shard.led_partitions;
+  shard.leader_elections += other.shard.leader_elections;
+  shard.leader_requests += other.shard.leader_requests;
+  shard.leader_entries += other.shard.leader_entries;
+  shard.leader_retries += other.shard.leader_retries;
+  shard.leaderless_requests += other.shard.leaderless_requests;
+  shard.cross_partition_commits += other.shard.cross_partition_commits;
+  shard.transaction_restarts += other.shard.transaction_restarts;
+  shard.prepared_transactions += other.shard.prepared_transactions;
+  shard.in_doubt_transactions += other.shard.in_doubt_transactions;
+  shard.catch_ups += other.shard.catch_ups;
+  shard.catch_up_bytes += other.shard.catch_up_bytes;
+  shard.read_repairs += other.shard.read_repairs;
+  shard.read_repairs_left += other.shard.read_repairs_left;
+  shard.quorum_failures += other.shard.quorum_failures;
+  shard.restamped_writes += other.shard.restamped_writes;
+  shard.hedged_reads += other.shard.hedged_reads;
+  shard.overload_refusals += other.shard.overload_refusals;
+  shard.conflicts_seen += other.shard.conflicts_seen;
+  shard.conflicts_hidden += other.shard.conflicts_hidden;
+  shard.stale_reads += other.shard.stale_reads;
+  shard.quarantined_records += other.shard.quarantined_records;
+  shard.damaged_records_received += other.shard.damaged_records_received;
+  shard.storage_failures += other.shard.storage_failures;
+  shard.filled_copies += other.shard.filled_copies;
+  shard.exchanges += other.shard.exchanges;
+  shard.failed_exchanges += other.shard.failed_exchanges;
+  shard.exchanged_keys += other.shard.exchanged_keys;
+  shard.exchange_repairs += other.shard.exchange_repairs;
+  shard.exchanged_bytes += other.shard.exchanged_bytes;
+  shard.last_full_cycle_ms = std::max(shard.last_full_cycle_ms, other.shard.last_full_cycle_ms);
+  shard.reap_rounds += other.shard.reap_rounds;
+  shard.reaped_keys += other.shard.reaped_keys;
+  shard.pruned_keys += other.shard.pruned_keys;
+  shard.emptied_copies += other.shard.emptied_copies;
+  shard.restored_copies += other.shard.restored_copies;
+  shard.checked_copies += other.shard.checked_copies;
+  shard.mended_copies += other.shard.mended_copies;
+  shard.rounds_disbelieved += other.shard.rounds_disbelieved;
+  shard.reap_waiting += other.shard.reap_waiting;
+  shard.reap_held_up_by =
+      shard.reap_held_up_by != 0 ? shard.reap_held_up_by : other.shard.reap_held_up_by;
+  tree_bytes += other.tree_bytes;
+  shard.hints_refused += other.shard.hints_refused;
+  shard.fallback_coordinated += other.shard.fallback_coordinated;
+  hint_counts.add(other.hint_counts);
+  hints_pending += other.hints_pending;
+  clients += other.clients;
+  waiting_clients += other.waiting_clients;
+  operations_in_flight += other.operations_in_flight;
+  for (size_t number = 0; number < databases.size(); ++number) {
+    databases[number].add(other.databases[number]);
+  }
+  lua_bytes += other.lua_bytes;
+  input_bytes_max = std::max(input_bytes_max, other.input_bytes_max);
+  output_bytes_max = std::max(output_bytes_max, other.output_bytes_max);
+  expired_keys += other.expired_keys;
+  tracking.clients += other.tracking.clients;
+  tracking.keys += other.tracking.keys;
+  tracking.items += other.tracking.items;
+  tracking.prefixes += other.tracking.prefixes;
+  for (size_t i = 0; i < by_siblings.size(); ++i) {
+    by_siblings[i] += other.by_siblings[i];
+    by_clock[i] += other.by_clock[i];
+  }
+  actor = actor != 0 ? actor : other.actor;
+  filling_copies += other.filling_copies;
+  whole_copies += other.whole_copies;
+  failed_writes += other.failed_writes;
+  dropped_messages += other.dropped_messages;
+  engine.records += other.engine.records;
+  engine.data_bytes += other.engine.data_bytes;
+  engine.memory_bytes += other.engine.memory_bytes;
+  engine.mapped_bytes += other.engine.mapped_bytes;
+  engine.disk_bytes += other.engine.disk_bytes;
+  for (size_t kind = 0; kind < subscriptions.size(); ++kind) {
+    std::vector<uint64_t> all;
+    std::set_union(subscriptions[kind].begin(), subscriptions[kind].end(),
+                   other.subscriptions[kind].begin(), other.subscriptions[kind].end(),
+                   std::back_inserter(all));
+    subscriptions[kind] = std::move(all);
+  }
+}
+
+}  // namespace kindred

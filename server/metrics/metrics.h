@@ -1,0 +1,135 @@
+#pragma once
+
+#include <array>
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "plugins/api/engine.h"
+#include "replication/membership/swim.h"
+#include "replication/shard/shard.h"
+#include "server/metrics/gossip_count.h"
+#include "server/metrics/peer_link_metrics.h"
+#include "server/session/channels.h"
+#include "server/session/stats.h"
+#include "server/session/tracking.h"
+
+namespace kindred {
+
+/// The names used in INFO and metric labels, indexed by BackgroundWork.
+inline constexpr std::string_view kBackgroundWorkNames[kBackgroundWorks] = {
+    "transfers", "hints", "anti_entropy", "read_repair", "tree_rebuilds", "sweeps", "reaping"};
+
+/// Statistics about the live keys stored on this node.
+struct KeyMetrics {
+  uint64_t keys = 0;
+  uint64_t expiring = 0;
+  uint64_t time_left_ms = 0;  // The sum of the TTLs of all expiring keys.
+
+  void add(const KeyMetrics& other) {
+    keys += other.keys;
+    expiring += other.expiring;
+    time_left_ms += other.time_left_ms;
+  }
+};
+
+/// One worker's metrics, collected on its thread. The node reports the sum over all workers.
+struct WorkerMetrics {
+  SessionStats sessions;
+  ShardMetrics shard;
+  BudgetMetrics background;
+  HintCounts hint_counts;
+  uint64_t hints_pending = 0;
+  uint64_t clients = 0;
+  uint64_t waiting_clients = 0;  // Clients blocked on keys, for example in BLPOP.
+  uint64_t operations_in_flight = 0;
+  std::array<KeyMetrics, kDatabases> databases{};  // Indexed by database number.
+  uint64_t expired_keys = 0;
+  uint64_t lua_bytes = 0;
+  uint64_t input_bytes_max = 0;  // The largest current input buffer of any client.
+  uint64_t output_bytes_max = 0;
+  Tracking::Metrics tracking;
+  LiveCount::SiblingHistogram by_siblings{};
+  LiveCount::SiblingHistogram by_clock{};
+  ActorId actor = 0;  // The actor ID of the first partition that this worker stores.
+  uint64_t filling_copies = 0;
+  uint64_t whole_copies = 0;
+  uint64_t tree_bytes = 0;
+  uint64_t failed_writes = 0;
+  uint64_t dropped_messages = 0;
+  plugins::EngineStats engine;
+  /// Sorted hashes of the subscribed channels and patterns, indexed by SubscriptionKind. They let
+  /// the node count a channel once even if several workers have subscribers to it.
+  std::array<std::vector<uint64_t>, static_cast<size_t>(SubscriptionKind::kCount)> subscriptions;
+
+  size_t listened_count(SubscriptionKind kind) const {
+    return subscriptions[static_cast<size_t>(kind)].size();
+  }
+  KeyMetrics all_databases() const {
+    KeyMetrics all;
+    for (const KeyMetrics& database : databases) {
+      all.add(database);
+    }
+    return all;
+  }
+  void add(const WorkerMetrics& other);
+};
+
+/// Statistics about SAVE and BGSAVE.
+struct SaveMetrics {
+  uint64_t begun_us = 0;     // The start time of the running save, or 0 if none is running.
+  uint64_t last_save_s = 0;  // The Unix time of the last save, or of startup if there was none.
+  uint64_t last_took_s = 0;  // Valid only if `count` > 0 or `last_failed` is set.
+  uint64_t count = 0;        // The number of successful saves.
+  bool last_failed = false;
+};
+
+/// A snapshot of the node's metrics, as reported by INFO.
+struct NodeMetrics {
+  WorkerMetrics sum;
+  PeerLinkMetrics links;
+  GossipCount gossip;
+  SwimMetrics swim;
+  std::string version;
+  std::string node_name;
+  std::string reap_held_up_by;  // The name of a member that is blocking tombstone cleanup, if any.
+  std::string engine;
+  std::string durability;
+  uint64_t node_id = 0;
+  uint64_t cluster_id = 0;
+  uint64_t ring_epoch = 0;
+  uint64_t ring_hash = 0;
+  uint64_t members_up = 0;
+  uint64_t members_down = 0;
+  int64_t clock_offset_ms = 0;
+  uint32_t clock_error_ms = 0;
+  uint64_t membership_rejected = 0;
+  uint64_t uptime_s = 0;
+  uint64_t startup_bytes = 0;  // The memory in use before the first client connected.
+  uint64_t unix_ms = 0;
+  uint64_t maxclients = 0;
+  uint64_t scripts = 0;  // The number of cached scripts.
+  uint64_t functions = 0;
+  uint64_t libraries = 0;         // The number of function libraries.
+  uint64_t client_bytes = 0;      // The total size of all client buffers.
+  uint64_t client_bytes_max = 0;  // 0 means no limit.
+  uint64_t rejected_connections = 0;
+  uint64_t inventory_damaged = 0;
+  uint16_t port = 0;
+  uint32_t workers = 1;
+  std::string config_file;
+  bool loading = false;
+  StorageFault storage_trouble = StorageFault::kNone;
+  std::string storage_error;  // The storage engine's error message.
+  SaveMetrics saves;
+  uint64_t save_runs_s = 0;  // The elapsed time of the running save.
+};
+
+/// Returns the INFO text for `sections`, which holds section names, "all", "default" or
+/// "everything". An empty list selects the default sections.
+/// Source: the INFO page of Redis's command reference.
+std::string info_text(const NodeMetrics& metrics_snapshot,
+                      const std::vector<std::string>& sections);
+
+}  // namespace kindred

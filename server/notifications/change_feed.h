@@ -1,0 +1,107 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <string_view>
+#include <vector>
+
+#include "replication/causal/clock.h"
+#include "server/notifications/expiry_votes.h"
+#include "server/notifications/notification_message.h"
+
+namespace kindred {
+
+/// The interface through which a ChangeFeed performs I/O. Implementations must not call back into
+/// the feed.
+class ChangeFeedPorts {
+ public:
+  virtual ~ChangeFeedPorts() = default;
+  /// Sends a message produced by encode_notifications(). Delivery is not guaranteed.
+  virtual void send_notifications(NodeId to, std::string_view message) = 0;
+  /// Delivers changes to this node's clients. `changes` contains no expiry votes.
+  virtual void deliver(Changes changes) = 0;
+  /// Sets the kinds of change that workers must collect, as a mask (see kWantChangedKeys).
+  virtual void gather(uint32_t wanted) = 0;
+  /// Applies a notify-keyspace-events value that was set by CONFIG SET on another node.
+  virtual void adopt_classes(uint32_t classes) = 0;
+  /// Returns whether CLUSTER SLOTS directs clients to this node for the key.
+  virtual bool is_advertised_here(uint8_t database, std::string_view key) = 0;
+};
+
+/// Sends this node's key changes to the nodes that want them, and delivers their changes to local
+/// clients. If changes may have been lost, client-side caches are invalidated completely. This
+/// class is not thread-safe. See docs/design/news.md.
+class ChangeFeed {
+ public:
+  /// The maximum interval between reports to a node that has tracking clients.
+  static constexpr uint64_t kBeatMs = 250;
+  /// If a peer sends no report for this long, some of its changes may have been missed.
+  static constexpr uint64_t kSilenceMs = 1000;
+  /// The delay before a key is invalidated again if its change was not yet visible to all reads.
+  static constexpr uint64_t kRepeatMs = 1000;
+
+  /// `ports` must outlive the feed. `run` must be different each time the process starts.
+  ChangeFeed(ChangeFeedPorts& ports, uint64_t run) : ports_(ports), run_(run) {}
+
+  void set_peers(const std::vector<NotificationPeer>& peers, Now now);
+  /// Sets notify-keyspace-events. If `for_all` is true, the other nodes adopt the value too.
+  void set_classes(uint32_t classes, bool for_all, Now now);
+  /// Applies pubsub-scope. If `hears` is false, clients receive only this node's keyspace events.
+  void set_cluster_scope(bool hears) { has_cluster_scope_ = hears; }
+  /// Records whether any local client has enabled CLIENT TRACKING or is about to.
+  void set_tracks(bool tracks, Now now);
+  /// Records that peers have had time to learn that tracking is on, so clients may now cache
+  /// values.
+  void mark_caches_active() { has_caches_ = own_.tracks; }
+
+  /// Sends local changes to interested peers, and calls deliver() for any expiries that the votes
+  /// in `changes` confirm. The caller delivers the other changes locally.
+  void tell(const Changes& changes, Now now);
+  void receive(NodeId from, ChangeReport told, Now now);
+  /// Runs timed work. Call this several times per `kBeatMs` unless is_idle() is true.
+  void tick(Now now);
+  bool is_idle() const { return wanted_ == 0 && own_ == NodeSubscription{} && repeats_.empty(); }
+
+ private:
+  struct Peer {
+    NotificationPeer member;
+    NodeSubscription interest;
+    uint64_t sent = 0;  // The sequence number of the last report sent.
+    uint64_t sent_ms = 0;
+    uint64_t run = 0;
+    uint64_t received = 0;
+    uint64_t heard_ms = 0;
+    /// True if the peer's last report showed that it knows this node has tracking clients.
+    bool sends_invalidations = false;
+    uint64_t up_for_others_until_ms = 0;
+  };
+  struct Repeat {
+    uint64_t due_ms = 0;
+    std::string key;
+  };
+
+  void interest_changed(Now now);
+  void refresh_wanted();
+  void report(Peer& peer, Changes changes, Now now);
+  void spread(const Changes& changes, Now now);
+  void count_votes(NodeId voter, const std::vector<ExpiryVote>& votes, Now now);
+  void drop_caches(Now now);
+  void repeat_due(Now now);
+
+  ChangeFeedPorts& ports_;
+  const uint64_t run_;
+  NodeSubscription own_;
+  uint32_t wanted_ = 0;
+  bool has_cluster_scope_ = true;
+  bool has_caches_ = false;
+  std::map<NodeId, Peer> peers_;
+  ExpiryVotes votes_;
+  std::deque<Repeat> repeats_;
+  size_t repeat_bytes_ = 0;
+  /// If `repeats_` overflowed, all keys are invalidated until this time. Otherwise it is 0.
+  uint64_t repeats_all_until_ms_ = 0;
+  uint64_t drops_again_ms_ = 0;  // When to repeat a full cache invalidation, or 0 if none is due.
+};
+
+}  // namespace kindred

@@ -1,0 +1,64 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <variant>
+
+#include "replication/ring/ring.h"
+#include "server/notifications/changes.h"
+#include "server/notifications/poll_query.h"
+
+namespace kindred {
+
+/// Another member, as this node sees it.
+struct NotificationPeer {
+  NodeId id = 0;
+  bool is_up = false;
+  friend bool operator==(const NotificationPeer&, const NotificationPeer&) = default;
+};
+
+/// Describes the notifications that a node wants to receive.
+struct NodeSubscription {
+  uint32_t classes = 0;  // The node's notify-keyspace-events setting.
+  /// The timestamp of the CONFIG SET that set `classes` on any node, or 0 if there was none.
+  uint64_t set_stamp = 0;
+  bool tracks = false;  // True if the node has clients that use CLIENT TRACKING.
+
+  /// Returns the mask of wanted changes (see kWantChangedKeys).
+  uint32_t wanted() const;
+  friend bool operator==(const NodeSubscription&, const NodeSubscription&) = default;
+};
+
+/// A batch of changes sent from one node to another. Reports are numbered to detect losses.
+struct ChangeReport {
+  uint64_t run = 0;  // Changes each time the sender restarts.
+  uint64_t sequence = 0;
+  NodeSubscription own;
+  /// The receiver's subscription as known to the sender, who used it to filter `changes`.
+  NodeSubscription known;
+  Changes changes;
+  /// The peers that the sender sees as up. Only nodes with tracking clients receive this list.
+  std::vector<NodeId> peers_up = {};
+  friend bool operator==(const ChangeReport&, const ChangeReport&) = default;
+};
+struct PollRequest {
+  uint64_t id = 0;
+  PollQuery question;
+  friend bool operator==(const PollRequest&, const PollRequest&) = default;
+};
+struct PollReply {
+  uint64_t id = 0;
+  Tally tally;
+  friend bool operator==(const PollReply&, const PollReply&) = default;
+};
+using NotificationMessage = std::variant<ChangeReport, PollRequest, PollReply>;
+
+/// Encodes a message for a kPublication frame. The first byte distinguishes it from a plain Pub/Sub
+/// message. A query's `large_message` is omitted, and the caller must send it after these bytes.
+[[nodiscard]] std::string encode_notifications(const NotificationMessage& message);
+/// Decodes a message. Returns nullopt if it is malformed or of another kind.
+[[nodiscard]] std::optional<NotificationMessage> decode_notifications(std::string_view bytes);
+
+}  // namespace kindred

@@ -1,0 +1,96 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/causal/value.h"
+
+namespace kindred {
+
+/// A query that Polls sends to every worker of every reachable node. Its arguments are in `words`
+/// and `number`.
+struct PollQuery {
+  enum class Kind : uint8_t {
+    /// A barrier that is answered once all earlier messages have been processed. Given a script's
+    /// digest, it counts the workers that lack the script.
+    kNothing,
+    kPublish,    // Takes a channel and a message, publishes the message and counts its receivers.
+    kReceivers,  // Counts the clients that would receive a message on the given channel.
+    kChannels,   // Counts the subscribers of each channel that matches the given pattern.
+    kListeners,  // Counts the subscribers of each given channel.
+    kPatterns,   // Counts the subscribers of each pattern.
+    kState,      // Counts the workers in each `worker_state`, relative to the epoch `number`.
+    /// Kills busy scripts, or functions if `number` is 1, and counts each `kill_result`.
+    kKillScripts,
+    kBusyFunctions,  // Maps each busy function's description to its running time in milliseconds.
+    /// Announces how many milliseconds a leader has run the script of request `number`.
+    kScriptRuns,
+    /// Gives the reason to abort the script of request `number`, or an empty string to let it
+    /// continue.
+    kScriptVerdict,
+  };
+  Kind kind = Kind::kNothing;
+  bool of_shard_channels = false;
+  std::vector<std::string> words = {};
+  uint64_t number = 0;
+  /// Owns a kPublish message that is too large for `words`, whose last element is then empty.
+  Value large_message = {};
+
+  bool is_about_scripts() const { return kind >= Kind::kKillScripts; }
+  bool is_announcement() const { return kind >= Kind::kScriptRuns; }
+  std::string_view message() const {
+    return large_message.size() != 0 ? large_message.bytes() : std::string_view(words.back());
+  }
+  /// Adds the message of a kPublish query. The channel must have been added first.
+  void add_message(std::string_view bytes) {
+    const bool is_large = bytes.size() >= kLargeValueBytes;
+    large_message = is_large ? Value::copied(bytes) : Value();
+    words.emplace_back(is_large ? std::string_view() : bytes);
+  }
+  friend bool operator==(const PollQuery&, const PollQuery&) = default;
+};
+
+namespace kill_result {
+inline constexpr const char* kKilled = "killed";
+inline constexpr const char* kUnkillable = "unkillable";
+inline constexpr const char* kOtherKind =
+    "other";  // A script is running but the command was FUNCTION KILL, or the reverse.
+}  // namespace kill_result
+
+namespace worker_state {
+inline constexpr const char* kBehind = "behind";
+inline constexpr const char* kWrites = "writes";
+inline constexpr const char* kSweeps = "sweeps";
+}  // namespace worker_state
+
+/// The answer to a query: named counts that are summed over all responders. An answer with a single
+/// count uses the empty name.
+using Tally = std::map<std::string, uint64_t>;
+
+inline void add_to(Tally* sum, const Tally& part) {
+  for (const auto& [name, count] : part) {
+    (*sum)[name] += count;
+  }
+}
+
+/// Flattens a tally into alternating names and counts, the form that sessions receive.
+inline std::vector<std::string> pack_tally(const Tally& tally) {
+  std::vector<std::string> texts;
+  for (const auto& [name, count] : tally) {
+    texts.push_back(name);
+    texts.push_back(std::to_string(count));
+  }
+  return texts;
+}
+inline Tally unpack_tally(const std::vector<std::string>& texts) {
+  Tally tally;
+  for (size_t i = 0; i + 1 < texts.size(); i += 2) {
+    tally[texts[i]] = std::stoull(texts[i + 1]);
+  }
+  return tally;
+}
+
+}  // namespace kindred

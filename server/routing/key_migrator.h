@@ -1,0 +1,79 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <unordered_map>
+#include <unordered_set>
+#include <utility>
+#include <vector>
+
+#include "server/routing/key_layout.h"
+#include "server/routing/route_ports.h"
+
+namespace kindred {
+
+/// Migrates keys by reading each from a quorum of its old replicas and merging it into a quorum of
+/// its new ones. This is idempotent, so several nodes may migrate a key concurrently. Keys are
+/// identified by their new full keys. This class is not thread-safe.
+class KeyMigrator {
+ public:
+  /// Both arguments must outlive this object.
+  KeyMigrator(RoutePorts& ports, const KeyLayout& layout) : ports_(ports), layout_(layout) {}
+
+  /// Installs a cluster configuration. If the migration or its phase has changed, work in progress
+  /// is abandoned.
+  void set_cluster(std::shared_ptr<const ClusterConfig> cluster);
+  /// Returns true if the key is known to be at its new location.
+  bool is_key_migrated(const std::string& key) const { return migrated_.contains(key); }
+  void carry(const std::string& key);
+  /// migrate_all() scans the whole store, migrates the remaining keys and then calls this callback.
+  /// After a failure, the next call resumes where the scan stopped.
+  using WalkDone = std::function<void(bool ok, uint64_t keys)>;
+  void migrate_all(WalkDone done);
+
+  /// These two functions only queue their results, because they may be called during a shard step.
+  void answered(ClientToken token, Outcome&& outcome);
+  void scanned(ClientToken token, ScanPage&& page);
+  /// Processes the queued results and calls `ended` for each key whose migration has finished.
+  void go_on(const std::function<void(const std::string& key, bool ok)>& ended);
+
+ private:
+  struct PendingMigration {
+    std::string key;
+    bool is_read = false;
+    std::shared_ptr<Value> record;  // Set while a background thread encodes the record.
+  };
+  struct Walk {
+    WalkDone done;  // Null if no scan of the store is in progress.
+    uint64_t cursor = 0;
+    uint64_t keys = 0;
+    ClientToken scan = 0;          // The outstanding scan request, or 0 for none.
+    std::optional<ScanPage> page;  // The unprocessed keys of the current page.
+    std::unordered_set<std::string> awaited;
+    bool has_failed = false;
+  };
+
+  ClientToken next_token();
+  QuorumSpec quorum_for(const KeyRef& key, OpKind kind);
+  void encode(ClientToken token, PendingMigration& carry, const State& state);
+  void write(ClientToken token, const std::string& key, Value record);
+  void end(const std::string& key, bool ok);
+  void continue_scan();
+
+  RoutePorts& ports_;
+  const KeyLayout& layout_;
+  std::shared_ptr<const ClusterConfig> cluster_;
+  uint32_t counter_ = 0;
+  std::unordered_map<ClientToken, PendingMigration> migrations_;
+  std::unordered_set<std::string> under_way_;
+  std::deque<std::pair<ClientToken, Outcome>> answers_;
+  std::unordered_set<std::string> migrated_;  // A bounded cache of recently migrated keys.
+  size_t migrated_bytes_ = 0;
+  Walk walk_;
+};
+
+}  // namespace kindred

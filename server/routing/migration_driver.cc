@@ -1,0 +1,169 @@
+#include "server/routing/migration_driver.h"
+
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
+#include "replication/membership/key_edits.h"
+
+namespace kindred {
+
+namespace {
+
+// How long to wait for members to be up and for hints and sweeps to finish. Other clients are not
+// blocked during this wait.
+constexpr uint64_t kQuietWaitMs = 10'000;
+constexpr uint64_t kClosingMsMax = 3000;
+constexpr uint64_t kRestMs = 250;
+constexpr uint64_t kWarningIntervalMs = 10'000;
+/// Two polls are needed, because a request that finishes during the first one may leave a hint on a
+/// member that has already answered.
+constexpr unsigned kQuietPasses = 2;
+
+constexpr std::string_view kNotQuiet =
+    "TRYAGAIN keys are moved only while all members are up, no hints are pending and no"
+    " flush cleanup is running; nothing was changed";
+
+bool is_quiet(const MembersState& members) {
+  return members.all_answered && !members.any_behind && !members.any_writes;
+}
+
+}  // namespace
+
+void MigrationDriver::begin(Keyspaces wanted, std::function<void(std::string_view error)> done,
+                            uint64_t now_ms) {
+  if (!is_idle()) {
+    return done(kKeyMigrationUnderWay);
+  }
+  request_ = {ports_.document()->keyspaces, std::move(wanted), std::move(done),
+              now_ms + kQuietWaitMs};
+}
+
+void MigrationDriver::tick(uint64_t now_ms) {
+  now_ms_ = now_ms;
+  const auto document = ports_.document();
+  const KeyMigration& key_migration = document->key_migration;
+  if (request_ && key_migration.is_under_way()) {
+    request_->deadline_ms = now_ms + kQuietWaitMs;
+  }
+  if (is_waiting_ || now_ms < retry_at_ms_) {
+    return;
+  }
+  if (!key_migration.is_under_way()) {
+    if (request_) {
+      request_->has_begun ? answer_when_swept() : start_when_quiet();
+    }
+    return;
+  }
+  if (ports_.driver_for(key_migration.driver) != self_) {
+    return;
+  }
+  if (std::exchange(driven_, key_migration.since_epoch) != key_migration.since_epoch) {
+    closes_until_ms_ = now_ms + kClosingMsMax;
+    quiet_passes_ = 0;
+    has_migrated_ = false;
+    ports_.log_notice("Starting key migration after a keyspace change");
+  }
+  key_migration.phase == KeyMigration::Phase::kClosing ? close(key_migration)
+                                                       : carry(key_migration);
+}
+
+/// Starts the migration once the cluster is quiescent. Sweeps must have finished, because stale
+/// records from an earlier migration may occupy the keys' new locations.
+void MigrationDriver::start_when_quiet() {
+  const Stamp swept = ports_.document()->flush_stamp;
+  ask_members([this, swept](const MembersState& members) {
+    if (!is_quiet(members) || members.any_sweeps) {
+      return now_ms_ >= request_->deadline_ms ? answer(kNotQuiet) : void();
+    }
+    is_waiting_ = true;
+    ports_.edit_cluster_config(
+        [self = self_, swept, before = request_->before,
+         wanted = request_->wanted](ClusterConfig* next) {
+          return next->keyspaces == before && next->flush_stamp == swept
+                     ? begin_key_migration(wanted, self, next)
+                     : "TRYAGAIN a flush or another keyspace change ran concurrently; retry the "
+                       "command";
+        },
+        [this](std::string_view error, uint64_t /*epoch*/) {
+          is_waiting_ = false;
+          request_->has_begun = true;
+          return error.empty() ? void() : answer(error);
+        });
+  });
+}
+
+void MigrationDriver::close(const KeyMigration& key_migration) {
+  if (quiet_passes_ >= kQuietPasses || KINDRED_BUG(closing_not_awaited)) {
+    return enter_phase(begin_migrating_keys, key_migration.since_epoch);
+  }
+  if (now_ms_ >= closes_until_ms_) {
+    return enter_phase(abort_key_migration, key_migration.since_epoch);
+  }
+  ask_members([this](const MembersState& members) {
+    quiet_passes_ = is_quiet(members) ? quiet_passes_ + 1 : 0;
+  });
+}
+
+void MigrationDriver::carry(const KeyMigration& key_migration) {
+  if (has_migrated_) {
+    return enter_phase(end_key_migration, key_migration.since_epoch);
+  }
+  is_waiting_ = true;
+  ports_.migrate_all([this](bool ok, uint64_t keys) {
+    is_waiting_ = false;
+    has_migrated_ = ok;
+    if (ok) {
+      ports_.log_notice("Key migration finished; " + std::to_string(keys) +
+                        " keys were moved by the final scan");
+    } else {
+      retry_at_ms_ = now_ms_ + kRestMs;
+      if (now_ms_ >= next_warning_ms_) {
+        next_warning_ms_ = now_ms_ + kWarningIntervalMs;
+        ports_.log_notice(
+            "Key migration stalled after " + std::to_string(keys) +
+            " keys: a quorum is unavailable or the new replicas are out of space; retrying");
+      }
+    }
+  });
+}
+
+/// Delays the reply until the old records have been swept, so that DBSIZE is accurate. On a large
+/// store, the deadline may pass first.
+void MigrationDriver::answer_when_swept() {
+  if (ports_.document()->keyspaces == request_->before) {
+    return answer(kNotQuiet);
+  }
+  ask_members([this](const MembersState& members) {
+    if ((!members.any_behind && !members.any_sweeps) || now_ms_ >= request_->deadline_ms) {
+      answer({});
+    }
+  });
+}
+
+void MigrationDriver::ask_members(std::function<void(const MembersState&)> then) {
+  is_waiting_ = true;
+  ports_.ask_members(ports_.document()->epoch,
+                     [this, next = std::move(then)](const MembersState& members) {
+                       is_waiting_ = false;
+                       next(members);
+                     });
+}
+
+/// Proposes the next phase. After a failure, tick() retries unless another node has advanced the
+/// phase.
+void MigrationDriver::enter_phase(std::string (*edit)(uint64_t, ClusterConfig*),
+                                  uint64_t since_epoch) {
+  is_waiting_ = true;
+  ports_.edit_cluster_config(
+      [edit, since_epoch](ClusterConfig* next) { return edit(since_epoch, next); },
+      [this](std::string_view error, uint64_t /*epoch*/) {
+        is_waiting_ = false;
+        retry_at_ms_ = error.empty() ? 0 : now_ms_ + kRestMs;
+      });
+}
+
+void MigrationDriver::answer(std::string_view error) {
+  std::exchange(request_, std::nullopt)->done(error);
+}
+
+}  // namespace kindred

@@ -1,0 +1,59 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/ring/ring.h"
+
+namespace kindred {
+
+/// The hints that a node stores for one target node, as shown by RING HINTS.
+struct HintSummary {
+  NodeId target = 0;
+  uint64_t hints = 0;
+  uint64_t bytes = 0;
+  uint64_t oldest_ms = 0;  // The age of the oldest hint.
+};
+
+/// A local replica that is bootstrapping or being handed off, as shown by RING TRANSFERS.
+struct TransferSummary {
+  uint16_t partition = 0;
+  /// The replica's state, a string literal: "filling", "arriving" or "departing".
+  std::string_view copy;
+  NodeId source = 0;  // The node that data is currently read from, or 0 for none.
+  uint64_t keys = 0;  // The keys transferred so far.
+  uint64_t bytes = 0;
+};
+
+/// The result of comparing a replica with the partition's other replicas, for RING REPAIR.
+struct RepairSummary {
+  uint16_t partition = 0;
+  bool is_complete = false;  // Whether every other replica was compared.
+  uint64_t exchanges = 0;    // The number of completed anti-entropy exchanges.
+  uint64_t keys_compared = 0;
+  uint64_t keys_repaired = 0;
+  uint64_t bytes = 0;
+};
+
+/// One member's result of RING BACKUP.
+struct BackupSummary {
+  std::string node;
+  std::string error;      // Empty if the backup succeeded.
+  std::string directory;  // The backup's path on that member's machine.
+};
+
+/// A node's ring metrics, summed over its workers.
+struct RingMetrics {
+  std::vector<HintSummary> hints;  // One entry for each target node.
+  std::vector<TransferSummary> transfers;
+  std::vector<RepairSummary> repairs;  // Filled only for RING REPAIR.
+  std::vector<BackupSummary> backups;  // Filled only for RING BACKUP.
+  uint64_t copies = 0;                 // The number of partition replicas on this node.
+  uint64_t data_bytes = 0;             // The total size of those replicas.
+
+  void add(const RingMetrics& other);
+};
+
+}  // namespace kindred

@@ -1,0 +1,81 @@
+#include "server/storage/saved_replicas.h"
+
+#include <string>
+
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+plugins::Status put_saved(plugins::Engine& engine, const std::string& key,
+                          const std::string& value) {
+  plugins::WriteBatch batch;
+  batch.put(key, value);
+  return engine.apply(batch, plugins::Durability::kAsync);
+}
+
+}  // namespace
+
+bool can_save_replicas(const plugins::Capabilities& engine) {
+  return engine.persistent && engine.can_sync && !engine.thread_bound;
+}
+
+plugins::Status save_replicas(
+    plugins::Engine& engine, const ShutdownMarker& mark,
+    const std::function<std::optional<SavedReplica>(uint16_t partition)>& saved) {
+  plugins::Status status = drop_saved_replicas(engine);
+  std::string bytes;
+  for (uint32_t p = 0; p < mark.partition_count && status.ok(); ++p) {
+    const auto partition = static_cast<uint16_t>(p);
+    if (const std::optional<SavedReplica> copy = saved(partition); copy) {
+      encode_saved_replica(mark.id, partition, *copy, &bytes);
+      status = put_saved(engine, saved_replica_key(partition), bytes);
+    }
+  }
+  if (status.ok()) {
+    encode_shutdown_marker(mark, &bytes);
+    status = put_saved(engine, shutdown_marker_key(), bytes);
+  }
+  return status;
+}
+
+TakenShutdownMarker take_shutdown_marker(plugins::Engine& engine) {
+  TakenShutdownMarker taken;
+  std::string bytes;
+  const plugins::Status found = engine.get(shutdown_marker_key(), &bytes);
+  if (found.not_found()) {
+    return taken;
+  }
+  // Remove an unreadable marker too. Otherwise a later start might read it and trust stale
+  // summaries.
+  if (!KINDRED_BUG(save_mark_kept)) {
+    plugins::WriteBatch batch;
+    batch.remove(shutdown_marker_key());
+    taken.status = engine.apply(batch, plugins::Durability::kGroup);
+  }
+  ShutdownMarker mark;
+  if (taken.status.ok() && found.ok() && decode_shutdown_marker(bytes, &mark)) {
+    taken.mark = mark;
+  }
+  return taken;
+}
+
+bool fits(const ShutdownMarker& mark, const ClusterConfig& document) {
+  return mark.partition_count == document.ring.partition_count() &&
+         mark.flush_stamp == document.flush_stamp;
+}
+
+bool load_saved_replica(plugins::Engine& engine, const ShutdownMarker& mark, uint16_t partition,
+                        SavedReplica* copy) {
+  std::string bytes;
+  return engine.get(saved_replica_key(partition), &bytes).ok() &&
+         decode_saved_replica(bytes, mark.id, partition, copy);
+}
+
+plugins::Status drop_saved_replicas(plugins::Engine& engine) {
+  const StoredKeyRange all = all_saved_range();
+  return engine.erase(all.begin, all.end);
+}
+
+}  // namespace kindred

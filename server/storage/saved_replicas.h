@@ -1,0 +1,46 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+
+#include "plugins/api/engine.h"
+#include "protocol/record/saved_replica.h"
+#include "replication/membership/cluster.h"
+
+// Saves each replica's Merkle tree and key counts on a clean shutdown, so that the next start can
+// skip scanning its records (see docs/design/anti-entropy.md). These functions block and need
+// exclusive use of the engine.
+
+namespace kindred {
+
+/// Returns true if the engine can hold replica summaries. It must be persistent and able to sync,
+/// because removing the shutdown marker has to be durable before any new write.
+[[nodiscard]] bool can_save_replicas(const plugins::Capabilities& engine);
+
+/// Writes the summaries and then the shutdown marker. Call it after the last data write. Partitions
+/// for which `saved` returns nullopt are skipped.
+[[nodiscard]] plugins::Status save_replicas(
+    plugins::Engine& engine, const ShutdownMarker& mark,
+    const std::function<std::optional<SavedReplica>(uint16_t partition)>& saved);
+
+/// The clean-shutdown marker, if a valid one was found and durably removed.
+struct TakenShutdownMarker {
+  plugins::Status status;
+  std::optional<ShutdownMarker> mark;
+};
+/// Reads and removes the clean-shutdown marker. Call it at startup before the first write.
+[[nodiscard]] TakenShutdownMarker take_shutdown_marker(plugins::Engine& engine);
+
+/// Returns true if the marker matches the partition count and flush timestamp of the cluster
+/// configuration.
+[[nodiscard]] bool fits(const ShutdownMarker& mark, const ClusterConfig& document);
+
+/// Loads a replica's summary. Returns false if it is missing or corrupt.
+[[nodiscard]] bool load_saved_replica(plugins::Engine& engine, const ShutdownMarker& mark,
+                                      uint16_t partition, SavedReplica* copy);
+
+/// Deletes all saved summaries and the marker.
+[[nodiscard]] plugins::Status drop_saved_replicas(plugins::Engine& engine);
+
+}  // namespace kindred

@@ -1,0 +1,190 @@
+#include "server/transfer/command_sender.h"
+
+#include <algorithm>
+#include <chrono>
+#include <cstdlib>
+#include <numeric>
+#include <thread>
+#include <utility>
+
+namespace kindred::transfer {
+
+namespace {
+
+constexpr size_t kCommandsMax = 1000;
+constexpr size_t kBytesMax = 32 << 20;
+constexpr size_t kGatheredMax = 500;
+
+/// The maximum number of attempts. With backoff they take about a minute.
+constexpr int kTimesMax = 12;
+constexpr std::chrono::milliseconds kFirstPause(100);
+constexpr std::chrono::milliseconds kLongestPause(10'000);
+
+/// Returns true for transient errors, caused by overload or unavailable nodes.
+bool is_transient_error(std::string_view error) {
+  constexpr std::string_view kErrors[] = {"TRYAGAIN ", "NOREPLICAS ", "NOQUORUM ", "LOADING "};
+  return std::any_of(std::begin(kErrors), std::end(kErrors),
+                     [error](std::string_view known) { return error.starts_with(known); });
+}
+
+/// Returns the target's proto-max-bulk-len. Sending a longer argument would close the connection.
+uint64_t max_bulk_length(Connection& target) {
+  constexpr uint64_t kUsual = 512ULL << 20;
+  const Reply reply = target.ask({"CONFIG", "GET", "proto-max-bulk-len"});
+  const bool is_told = reply != nullptr && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2;
+  const uint64_t told = is_told ? std::strtoull(reply->element[1]->str, nullptr, 10) : 0;
+  return told != 0 ? told : kUsual;
+}
+
+/// Returns true if the payload of a RESTORE command is a string.
+bool makes_string(const std::vector<std::string>& words) {
+  constexpr size_t kPayloadAt = 3;
+  return words.size() > kPayloadAt && words[kPayloadAt].starts_with('\0');
+}
+
+}  // namespace
+
+CommandSender::CommandSender(Connection& target, Progress& progress, Retries repeats,
+                             Bookmark::ResumePoint place)
+    : target_(target),
+      progress_(progress),
+      repeats_(repeats),
+      word_bytes_max_(max_bulk_length(target)),
+      next_position_(place.position),
+      left_over_(std::move(place.left_over)) {}
+
+void CommandSender::fail(const Command& command, std::string_view why) {
+  left_over_.insert(command.position);
+  progress_.failed(command.words.size() > 1 ? command.words[1] : "", why);
+}
+
+/// Switches databases once all earlier commands, including retries, have finished.
+bool CommandSender::select(const std::string& database) {
+  if (std::exchange(database_, database) == database) {
+    return true;
+  }
+  const Reply reply = finish() ? target_.ask({"SELECT", database}) : nullptr;
+  const bool is_refused = reply != nullptr && reply->type == REDIS_REPLY_ERROR;
+  database_error_ = is_refused ? "database " + database + ": " + std::string(text_of(*reply)) : "";
+  return reply != nullptr;
+}
+
+bool CommandSender::send(std::vector<std::string> words, uint64_t position) {
+  if (words.size() == 2 && words[0] == "SELECT") {
+    return select(words[1]);
+  }
+  Command command{std::move(words), position};
+  command.bytes =
+      std::accumulate(command.words.begin(), command.words.end(), size_t{0},
+                      [](size_t sum, const std::string& word) { return sum + word.size(); });
+  next_position_ = std::max(next_position_, position + 1);
+  left_over_.erase(position);
+  const bool is_too_long =
+      std::any_of(command.words.begin(), command.words.end(),
+                  [this](const std::string& word) { return word.size() > word_bytes_max_; });
+  if (is_too_long || !database_error_.empty()) {
+    fail(command, is_too_long ? "exceeds the target's proto-max-bulk-len" : database_error_);
+    return true;
+  }
+  std::deque<Command>& kind = gathered_[makes_string(command.words) ? 0 : 1];
+  gathered_bytes_ += command.bytes;
+  kind.push_back(std::move(command));
+  const bool is_enough =
+      repeats_ == Retries::kNo || kind.size() >= kGatheredMax || gathered_bytes_ >= kBytesMax;
+  const bool is_busy = retry_queue_.size() >= kCommandsMax || retry_bytes_ >= kBytesMax;
+  return !is_enough || (send_gathered() && (!is_busy || finish()));
+}
+
+/// If the connection fails, unsent commands stay queued so that place() includes them.
+bool CommandSender::send_gathered() {
+  for (std::deque<Command>& kind : gathered_) {
+    while (!kind.empty()) {
+      gathered_bytes_ -= kind.front().bytes;
+      send(std::move(kind.front()));
+      kind.pop_front();
+      if (!make_room()) {
+        return false;
+      }
+    }
+  }
+  return true;
+}
+
+/// Reads replies if too many commands are in flight. Returns false if the connection fails.
+bool CommandSender::make_room() {
+  const bool is_full = in_flight_.size() >= kCommandsMax || bytes_ >= kBytesMax;
+  return !is_full || drain(kCommandsMax / 2, kBytesMax / 2);
+}
+
+void CommandSender::send(Command command) {
+  target_.append({command.words.begin(), command.words.end()});
+  ++command.times_sent;
+  bytes_ += command.bytes;
+  in_flight_.push_back(std::move(command));
+}
+
+bool CommandSender::take_reply() {
+  const Reply reply = target_.read();
+  if (reply == nullptr) {
+    return false;
+  }
+  Command command = std::move(in_flight_.front());
+  in_flight_.pop_front();
+  bytes_ -= command.bytes;
+  if (reply->type != REDIS_REPLY_ERROR) {
+    progress_.moved(command.bytes);
+  } else if (repeats_ == Retries::kYes && command.times_sent < kTimesMax &&
+             is_transient_error(text_of(*reply))) {
+    retry_bytes_ += command.bytes;
+    retry_queue_.push_back(std::move(command));
+  } else {
+    fail(command, text_of(*reply));
+  }
+  return true;
+}
+
+bool CommandSender::drain(size_t commands_left, size_t bytes_left) {
+  while (in_flight_.size() > commands_left || bytes_ > bytes_left) {
+    if (!take_reply()) {
+      return false;
+    }
+  }
+  return true;
+}
+
+bool CommandSender::finish() {
+  if (!send_gathered()) {
+    return false;
+  }
+  auto pause = kFirstPause;
+  while (drain(0, 0)) {
+    if (retry_queue_.empty()) {
+      return true;
+    }
+    std::this_thread::sleep_for(pause);
+    pause = std::min(2 * pause, kLongestPause);
+    for (size_t left = retry_queue_.size(); left > 0; --left) {
+      Command command = std::move(retry_queue_.front());
+      retry_queue_.pop_front();
+      retry_bytes_ -= command.bytes;
+      send(std::move(command));
+      if (!make_room()) {
+        return false;
+      }
+    }
+  }
+  return false;
+}
+
+Bookmark::ResumePoint CommandSender::place() const {
+  Bookmark::ResumePoint place{next_position_, left_over_};
+  const auto note = [&place](const Command& command) { place.left_over.insert(command.position); };
+  for (const std::deque<Command>& kind : gathered_) {
+    std::for_each(kind.begin(), kind.end(), note);
+  }
+  std::for_each(in_flight_.begin(), in_flight_.end(), note);
+  std::for_each(retry_queue_.begin(), retry_queue_.end(), note);
+  return place;
+}
+
+}  // namespace kindred::transfer

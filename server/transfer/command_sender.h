@@ -1,0 +1,74 @@
+#pragma once
+
+#include <array>
+#include <cstddef>
+#include <cstdint>
+#include <deque>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "server/transfer/bookmark.h"
+#include "server/transfer/connection.h"
+#include "server/transfer/progress.h"
+
+namespace kindred::transfer {
+
+/// Pipelines commands to the target, with limits on the commands and bytes in flight. Results are
+/// reported to Progress under each command's key.
+/// Strings and collections are batched separately, because alternating between them can stall a
+/// node's pipeline.
+class CommandSender {
+ public:
+  /// Whether commands may be reordered, and retried after transient errors such as TRYAGAIN or
+  /// NOQUORUM.
+  enum class Retries : uint8_t { kNo, kYes };
+
+  /// `place` is the saved progress if an import is being resumed.
+  CommandSender(Connection& target, Progress& progress, Retries repeats,
+                Bookmark::ResumePoint place = {});
+
+  /// Queues a command that came from file offset `position`. After a rejected SELECT, commands fail
+  /// without being sent. Returns false if the connection fails.
+  [[nodiscard]] bool send(std::vector<std::string> words, uint64_t position = 0);
+  /// Sends all queued commands and waits for their replies, including retries.
+  [[nodiscard]] bool finish();
+
+  /// Returns the progress to save for resuming, including failed and unacknowledged commands.
+  Bookmark::ResumePoint place() const;
+
+ private:
+  struct Command {
+    std::vector<std::string> words;
+    uint64_t position = 0;
+    size_t bytes = 0;
+    int times_sent = 0;
+  };
+
+  [[nodiscard]] bool select(const std::string& database);
+  [[nodiscard]] bool send_gathered();
+  void send(Command command);
+  void fail(const Command& command, std::string_view why);
+  bool make_room();
+  bool take_reply();
+  bool drain(size_t commands_left, size_t bytes_left);
+
+  Connection& target_;
+  Progress& progress_;
+  Retries repeats_;
+  /// The unsent commands for strings (index 0) and other types (index 1).
+  std::array<std::deque<Command>, 2> gathered_;
+  size_t gathered_bytes_ = 0;
+  std::deque<Command> in_flight_;
+  std::deque<Command> retry_queue_;
+  size_t bytes_ = 0;        // The size of the commands in flight.
+  size_t retry_bytes_ = 0;  // The size of the commands awaiting a retry.
+  uint64_t word_bytes_max_ = 0;
+  std::string database_ = "0";
+  std::string database_error_;  // The error from the last SELECT, or empty.
+  uint64_t next_position_;
+  std::set<uint64_t> left_over_;
+};
+
+}  // namespace kindred::transfer

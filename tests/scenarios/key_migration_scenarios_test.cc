@@ -1,0 +1,280 @@
+// Randomised tests that increment counters while colocation changes migrate their keys
+// (docs/design/together.md).
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <cstdlib>
+#include <deque>
+#include <map>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/routing/key_router.h"
+#include "server/routing/migration_driver.h"
+#include "tests/unit/node/exchange_world.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr NodeId kRoutedNodes = 4;
+constexpr uint64_t kRoutedKeys = 24;
+
+/// The replies that the clients of one counter received.
+struct CounterHistory {
+  std::set<int64_t> answers;
+  int64_t unknown = 0;
+};
+
+/// A cluster whose nodes route and migrate keys. Configurations reach each node after a random
+/// delay, and messages arrive in any order.
+class RoutedCluster {
+ public:
+  explicit RoutedCluster(uint64_t seed) : world(seed, kRoutedNodes, 3) {
+    world.pending_loads_of_100 = seed % 3 * 20;
+    world.is_cut = [this](NodeId from, NodeId to) { return from == away_ || to == away_; };
+    for (NodeId id = 1; id <= kRoutedNodes; ++id) {
+      nodes_.emplace_back(*this, id).install();
+    }
+  }
+
+  void step() {
+    world.now.cluster_ms += Shard::kTickMs;
+    world.tick();
+    for (uint64_t left = world.random() % 60; left > 0 && !world.events.empty(); --left) {
+      std::swap(world.events.front(), world.events[world.random() % world.events.size()]);
+      world.deliver_next();
+    }
+    for (Routed& node : nodes_) {
+      node.take_turn();
+    }
+  }
+  void increment(uint64_t key) { nodes_[world.random() % kRoutedNodes].increment(key); }
+  bool any_asked() const { return !asked_.empty(); }
+  void want(NodeId at, std::optional<uint8_t> together, std::optional<std::string>* answer) {
+    nodes_[at - 1].regrouper.begin(
+        {{.pattern = "q:*", .together = together}},
+        [answer](std::string_view error) { *answer = error; }, now_ms());
+  }
+  /// Isolates a node and marks it as down. An id of 0 reconnects all nodes.
+  void set_away(NodeId id) {
+    away_ = id;
+    for (NodeId one = 1; one <= kRoutedNodes; ++one) {
+      for (NodeId other = 1; other <= kRoutedNodes; ++other) {
+        world.peer(one).shard().set_alive(other, one == other || (one != id && other != id),
+                                          world.now);
+      }
+    }
+  }
+
+  exchange_test::World world;
+  std::map<uint64_t, CounterHistory> counters;
+  uint64_t errors = 0;
+
+ private:
+  struct Routed final : RoutePorts, MigrationDriverPorts {
+    Routed(RoutedCluster& of, NodeId self) : cluster(of), id(self), peer(of.world.peer(self)) {}
+
+    void install() {
+      known = std::make_shared<ClusterConfig>(cluster.world.document);
+      cluster.world.install_document(peer);
+      router.set_cluster(known);
+    }
+    void take_turn() {
+      if (known->epoch < cluster.world.document.epoch && id != cluster.away_ &&
+          cluster.world.random() % 4 == 0) {
+        install();
+      }
+      for (auto& [token, outcome] : std::exchange(peer.outcomes, {})) {
+        if (token >= kFirstRouterToken) {
+          router.migrator().answered(token, std::move(outcome));
+        } else {
+          router.note_answer(token);
+          cluster.judge(token, outcome);
+        }
+      }
+      for (auto& [token, page] : std::exchange(peer.pages, {})) {
+        router.migrator().scanned(token, std::move(page));
+      }
+      router.go_on(cluster.now_ms());
+      regrouper.tick(cluster.now_ms());
+    }
+    void increment(uint64_t key) {
+      const std::string name = "q:" + std::to_string(key % 3) + ":" + std::to_string(key);
+      Operation operation;
+      operation.kind = OpKind::kModify;
+      operation.modification = Modification::kIncrement;
+      operation.integer = 1;
+      operation.key = router.layout().client_key(0, name);
+      const ClientToken token = ++cluster.world.tokens;
+      cluster.asked_[token] = key;
+      router.try_bypass(operation) ? send(token, operation)
+                                   : router.submit(token, operation, cluster.now_ms() + 1000);
+    }
+
+    void send(ClientToken token, const Operation& operation) override {
+      peer.shard().submit(token, operation, cluster.world.now);
+    }
+    void send_scan(ClientToken token, const ScanRequest& request) override {
+      peer.shard().submit_scan(token, request, cluster.world.now);
+    }
+    void refuse(ClientToken token, Outcome&& outcome) override { cluster.judge(token, outcome); }
+    void run_in_background(ClientToken, std::function<void()>) override {
+      FAIL() << "no value is large";
+    }
+    uint8_t write_quorum() override { return 2; }
+    std::shared_ptr<const ClusterConfig> document() override { return known; }
+    NodeId driver_for(NodeId named) override {
+      return named != cluster.away_ ? named : named % kRoutedNodes + 1;
+    }
+    void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) override {
+      MembersState members{cluster.away_ == 0};
+      for (Routed& node : cluster.nodes_) {
+        members.any_behind |= node.known->epoch < epoch;
+        members.any_writes |=
+            !node.router.is_drained() || node.peer.shard().hints().pending_count() != 0;
+        members.any_sweeps |= node.peer.shard().is_sweeping();
+      }
+      done(members);
+    }
+    void edit_cluster_config(Edit edit,
+                             std::function<void(std::string_view, uint64_t)> done) override {
+      ClusterConfig next = cluster.world.document;
+      ++next.epoch;
+      const std::string error = id == cluster.away_ ? "NOMAJORITY" : edit(&next);
+      if (error.empty()) {
+        cluster.world.document = next;
+        install();
+      }
+      done(error, next.epoch);
+    }
+    void migrate_all(std::function<void(bool, uint64_t)> done) override {
+      router.migrator().migrate_all(std::move(done));
+    }
+    void log_notice(std::string_view) override {}
+
+    RoutedCluster& cluster;
+    NodeId id;
+    exchange_test::Peer& peer;
+    std::shared_ptr<const ClusterConfig> known;
+    KeyRouter router{*this};
+    MigrationDriver regrouper{id, *this};
+  };
+
+  uint64_t now_ms() const { return world.now.mono_us / 1000; }
+  void judge(ClientToken token, const Outcome& outcome) {
+    const uint64_t key = asked_.extract(token).mapped();
+    errors += outcome.code != OutcomeCode::kOk ? 1 : 0;
+    counters[key].unknown += outcome.code == OutcomeCode::kNoQuorumWrite ? 1 : 0;
+    EXPECT_TRUE(outcome.code != OutcomeCode::kOk ||
+                counters[key].answers.insert(outcome.integer).second)
+        << "counter " << key << " answered " << outcome.integer << " twice";
+  }
+
+  std::deque<Routed> nodes_;
+  std::map<ClientToken, uint64_t> asked_;
+  NodeId away_ = 0;
+};
+
+void increment_all(RoutedCluster& cluster) {
+  for (uint64_t key = 0; key < kRoutedKeys; ++key) {
+    cluster.increment(key);
+  }
+  while (cluster.any_asked()) {
+    cluster.step();
+  }
+}
+
+/// Runs one key migration while half of the counters are in use. Returns true if it succeeded.
+bool regroup(RoutedCluster& cluster, std::optional<uint8_t> together, bool has_faults) {
+  auto& random = cluster.world.random;
+  const uint64_t begins = 20;
+  const uint64_t goes = has_faults ? begins + random() % 60 : UINT32_MAX;
+  const uint64_t returns = goes + 1 + random() % (random() % 4 == 0 ? 900 : 100);
+  std::optional<std::string> answer;
+  for (uint64_t step = 0; step < 20'000 && (!answer || (has_faults && step <= returns)); ++step) {
+    if (step == begins) {
+      cluster.want(1 + random() % kRoutedNodes, together, &answer);
+    }
+    if (step == goes || step == returns) {
+      cluster.set_away(step == goes ? 1 + random() % kRoutedNodes : 0);
+    }
+    if (step < 150 || step % 10 == 0) {
+      cluster.increment(random() % (kRoutedKeys / 2));
+    }
+    cluster.step();
+  }
+  EXPECT_TRUE(answer.has_value());
+  return answer == "";
+}
+
+void let_a_copy_miss_writes(RoutedCluster& cluster) {
+  for (int step = 0; step < 50; ++step) {
+    cluster.step();
+  }
+  cluster.world.drops = [](NodeId, NodeId to, const Message& message) {
+    return to == 3 && exchange_test::carries_entries(message);
+  };
+  increment_all(cluster);
+  cluster.world.drops = nullptr;
+}
+
+/// Runs three key migrations and returns how many succeeded.
+int live_through_regroupings(uint64_t seed, bool has_faults) {
+  SCOPED_TRACE("seed " + std::to_string(seed));
+  RoutedCluster cluster(seed);
+  increment_all(cluster);
+  int done = 0;
+  for (const std::optional<uint8_t> together : {std::optional<uint8_t>(2), {0}, {}}) {
+    if (has_faults) {
+      let_a_copy_miss_writes(cluster);
+    }
+    done += regroup(cluster, together, has_faults) ? 1 : 0;
+  }
+  EXPECT_TRUE(has_faults || cluster.errors == 0) << cluster.errors << " requests failed";
+  for (int step = 0; step < 400; ++step) {
+    cluster.step();
+  }
+  const uint64_t errors = cluster.errors;
+  increment_all(cluster);
+  cluster.world.settle();
+  EXPECT_EQ(cluster.errors, errors);
+  for (const auto& [key, counter] : cluster.counters) {
+    EXPECT_LE(*counter.answers.rbegin(), std::ssize(counter.answers) + counter.unknown) << key;
+  }
+  const auto records =
+      std::ranges::count_if(cluster.world.peer(1).engine(), [](const auto& stored) {
+        return stored.first.front() == static_cast<char>(StoredKind::kRecord) &&
+               !stored.second.empty();
+      });
+  EXPECT_EQ(records, kRoutedKeys) << "no record remains at an old location";
+  return done;
+}
+
+/// Returns the number of seeds to run, which KINDRED_SEEDS overrides.
+uint64_t key_migration_seeds() {
+  const char* wanted = std::getenv("KINDRED_SEEDS");
+  return wanted != nullptr ? std::stoull(wanted) : 80;
+}
+
+TEST(MigratingCounters, NoRequestFailsWithoutFaults) {
+  for (uint64_t seed = 1; seed <= key_migration_seeds() && !HasFailure(); ++seed) {
+    EXPECT_EQ(live_through_regroupings(seed, false), 3);
+  }
+}
+
+TEST(MigratingCounters, CountersStayExactWhileANodeIsIsolated) {
+  uint64_t done = 0;
+  for (uint64_t seed = 1; seed <= key_migration_seeds() && !HasFailure(); ++seed) {
+    done += live_through_regroupings(seed, true);
+  }
+  EXPECT_GE(done, 2 * key_migration_seeds());
+}
+
+}  // namespace
+
+}  // namespace kindred

@@ -1,0 +1,224 @@
+#include <gtest/gtest.h>
+
+#include <deque>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "protocol/command/keyspace_events.h"
+#include "server/notifications/change_feed.h"
+#include "server/notifications/polls.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint32_t kStringEvents = event_class::kKeyevent | event_class::kString;
+using Texts = std::vector<std::string>;
+
+/// Three nodes that exchange serialized messages.
+class News : public testing::Test {
+ protected:
+  struct Desk final : ChangeFeedPorts, PollPorts {
+    Desk(News& of, NodeId self) : test(of), id(self) {}
+    void send_notifications(NodeId to, std::string_view message) override {
+      ++test.messages_;
+      if (id != test.mute_) {
+        test.later_.emplace_back(
+            [this, to, bytes = std::string(message)] { test.at(to).receive(id, bytes); });
+      }
+    }
+    void receive(NodeId from, const std::string& bytes) {
+      const NotificationMessage message = decode_notifications(bytes).value();
+      if (const auto* report = std::get_if<ChangeReport>(&message)) {
+        feed->receive(from, *report, test.now_);
+      } else if (const auto* ask = std::get_if<PollRequest>(&message)) {
+        polls.receive(from, *ask);
+      } else {
+        polls.receive(from, std::get<PollReply>(message));
+      }
+    }
+    void deliver(Changes changes) override {
+      for (const KeyEvent& event : changes.events) {
+        heard.push_back(event.name + " " + event.key);
+      }
+      for (const ChangedKey& changed : changes.keys) {
+        heard.push_back("drop " + changed.key);
+      }
+      heard.insert(heard.end(), changes.all_keys ? 1 : 0, "drop all");
+    }
+    void gather(uint32_t now_wanted) override { wanted = now_wanted; }
+    void adopt_classes(uint32_t set) override { classes = set; }
+    bool is_advertised_here(uint8_t, std::string_view) override { return id == 1; }
+    void ask_workers(PollQuery, std::function<void(Tally)> done) override {
+      test.later_.emplace_back([this, done] { done({{"", id}}); });
+    }
+
+    News& test;
+    NodeId id;
+    std::optional<ChangeFeed> feed;
+    Polls polls{*this, 0};
+    Texts heard;
+    uint32_t wanted = 0;
+    uint32_t classes = 0;
+  };
+
+  News() {
+    for (NodeId id = 1; id <= 3; ++id) {
+      desks_.emplace_back(*this, id);
+      start(id);
+    }
+    pass_ms(50);
+  }
+  Desk& at(NodeId id) { return desks_[id - 1]; }
+  void start(NodeId id) {
+    at(id).feed.emplace(at(id), ++runs_);
+    see_down(id, 0);
+  }
+  void see_down(NodeId id, NodeId down) {
+    std::vector<NotificationPeer> peers;
+    for (const NodeId other : {id % 3 + 1, (id + 1) % 3 + 1}) {
+      peers.push_back({other, other != down});
+    }
+    at(id).feed->set_peers(peers, now_);
+    at(id).polls.set_peers(peers);
+  }
+  void pass_ms(uint64_t ms) {
+    for (uint64_t passed = 0; passed < ms; passed += 50) {
+      for (; !later_.empty(); later_.pop_front()) {
+        later_.front()();
+      }
+      now_ = {now_.mono_us + 50'000, now_.cluster_ms + 50};
+      for (Desk& desk : desks_) {
+        desk.polls.tick(now_.mono_us / 1000);
+        desk.feed->is_idle() ? void() : desk.feed->tick(now_);
+      }
+    }
+  }
+  Texts heard_within(NodeId id, uint64_t ms) {
+    pass_ms(ms);
+    return std::exchange(at(id).heard, {});
+  }
+  void write(NodeId id, bool is_settled = true) {
+    at(id).feed->tell({{}, {{0, "k", "set", event_class::kString}}, {{"k", 7, is_settled}}}, now_);
+  }
+  void track(NodeId id) {
+    at(id).feed->set_tracks(true, now_);
+    pass_ms(50);
+    at(id).feed->mark_caches_active();
+  }
+  /// Polls the cluster. Returns the sum of the replies and whether all nodes replied.
+  std::pair<uint64_t, bool> polled_within(uint64_t ms) {
+    polled_ = {};
+    at(1).polls.ask({}, Polls::Scope::kCluster, now_.mono_us / 1000 + 500,
+                    [this](Tally tally, bool all) {
+                      polled_ = {tally[""], all};
+                    });
+    pass_ms(ms);
+    return polled_;
+  }
+
+  std::deque<Desk> desks_;
+  std::deque<std::function<void()>> later_;
+  Now now_{1'000'000, 1'700'000'000'000};
+  NodeId mute_ = 0;
+  uint64_t runs_ = 0;
+  uint64_t messages_ = 0;
+  std::pair<uint64_t, bool> polled_;
+};
+
+TEST_F(News, SendsNothingWithoutSubscribers) {
+  messages_ = 0;
+  write(1);
+  pass_ms(10'000);
+  EXPECT_EQ(messages_, 0U);
+}
+
+TEST_F(News, NodesReceiveOnlySubscribedEvents) {
+  at(2).feed->set_classes(kStringEvents, false, now_);
+  track(3);
+  EXPECT_EQ(at(1).wanted, kStringEvents | kWantChangedKeys);
+  write(1);
+  EXPECT_EQ(heard_within(2, 100'000), Texts{"set k"});
+  EXPECT_EQ(heard_within(3, 0), Texts{"drop k"});
+}
+
+TEST_F(News, EventClassesPropagateAndSurviveARestart) {
+  at(1).feed->set_classes(kStringEvents, true, now_);
+  pass_ms(50);
+  EXPECT_EQ(at(3).classes, kStringEvents);
+  start(1);
+  pass_ms(50);
+  EXPECT_EQ(at(1).classes, kStringEvents);
+  at(2).feed->set_classes(0, true, now_);
+  pass_ms(50);
+  EXPECT_EQ(at(1).wanted | at(2).wanted | at(3).wanted, 0U);
+}
+
+TEST_F(News, ALostReportOrARestartDropsTheCaches) {
+  track(3);
+  mute_ = 1;
+  write(1);
+  mute_ = 0;
+  EXPECT_EQ(heard_within(3, 2 * ChangeFeed::kBeatMs), Texts{"drop all"});
+  EXPECT_EQ(heard_within(3, 10'000), Texts{"drop all"}) << "once more, for what was not settled";
+  start(2);
+  EXPECT_EQ(heard_within(3, 50).at(0), "drop all");
+}
+
+TEST_F(News, CachesAreDroppedEachSecondWhileAMemberIsUpAndUnresponsive) {
+  track(3);
+  mute_ = 1;
+  for (int second = 0; second < 5; ++second) {
+    EXPECT_EQ(heard_within(3, 1100), Texts{"drop all"});
+  }
+  see_down(3, 1);
+  EXPECT_GE(heard_within(3, 5000).size(), 5U) << "it is up for another node";
+  see_down(2, 1);
+  heard_within(3, 3000);
+  EXPECT_EQ(heard_within(3, 100'000), Texts{});
+}
+
+TEST_F(News, UnsettledWriteIsInvalidatedTwice) {
+  track(3);
+  write(1, /*is_settled=*/false);
+  EXPECT_EQ(heard_within(3, 900), Texts{"drop k"});
+  EXPECT_EQ(heard_within(3, 5000), Texts{"drop k"});
+}
+
+TEST_F(News, AnUnresponsiveMemberHoldsUpOnePoll) {
+  EXPECT_EQ(polled_within(50), std::pair(6UL, true));
+  mute_ = 3;
+  EXPECT_EQ(polled_within(550), std::pair(3UL, false));
+  mute_ = 0;
+  EXPECT_EQ(polled_within(50), std::pair(3UL, false));
+  EXPECT_EQ(polled_within(50), std::pair(6UL, true));
+}
+
+TEST(NotificationsMessages, RoundTripAndRejectTruncation) {
+  const NotificationMessage messages[] = {
+      ChangeReport{1,
+                   2,
+                   {3, 4, true},
+                   {5, 6, false},
+                   {{{1, "a", 9, 2}}, {{2, "b", "set", 8}}, {{"c"}}, true},
+                   {11, 12}},
+      PollRequest{7, {PollQuery::Kind::kPublish, true, {"channel", "text"}, 8}},
+      PollReply{7, {{"a", 1}, {"b", 2}}}};
+  for (const NotificationMessage& message : messages) {
+    const std::string bytes = encode_notifications(message);
+    EXPECT_TRUE(decode_notifications(bytes) == message);
+    for (size_t size = 0; size < bytes.size(); ++size) {
+      EXPECT_FALSE(decode_notifications(bytes.substr(0, size)).has_value());
+    }
+  }
+  EXPECT_FALSE(
+      decode_notifications(encode_notifications(PollRequest{7, {PollQuery::Kind::kPublish}}))
+          .has_value());
+}
+
+}  // namespace
+
+}  // namespace kindred
