@@ -12,7 +12,7 @@ namespace kindred {
 namespace {
 
 /// The maximum length of a number's text (compare MAX_LONG_DOUBLE_CHARS in Redis).
-constexpr size_t kNumberTextMax = 255;
+constexpr size_t kNumberTextMax = 5 * 1024 - 1;
 
 }  // namespace
 
@@ -30,7 +30,7 @@ bool parse_long_double(std::string_view text, long double* number) {
 }
 
 std::string format_long_double(long double number) {
-  std::array<char, 5 * 1024> text{};
+  std::array<char, kNumberTextMax + 1> text{};
   int length = std::snprintf(text.data(), text.size(), "%.17Lf", number);
   std::string_view view(text.data(), static_cast<size_t>(std::max(length, 0)));
   if (view.find('.') != std::string_view::npos) {

@@ -38,7 +38,7 @@ TlsConnection::TlsConnection(Loop& loop, TcpHandler& handler, const TlsContext& 
         if (established_) {
           deliver();
         } else {
-          end("the TLS handshake took too long");
+          end("TLS handshake timed out");
         }
       }) {
   if (state_ != nullptr) {
