@@ -4,7 +4,7 @@ namespace kindred {
 
 namespace {
 
-using Metrics = const MetricMetrics&;
+using Metrics = const MetricInputs&;
 constexpr auto kCounter = MetricSpec::Kind::kCounter;
 constexpr auto kGauge = MetricSpec::Kind::kGauge;
 

@@ -52,8 +52,8 @@ std::string label(std::string_view name, std::string_view value) {
 }
 
 void write_table(const NodeMetrics& metrics_snapshot, std::string* out) {
-  const MetricMetrics values{metrics_snapshot,
-                             process_metrics(metrics_snapshot.sum.engine.mapped_bytes)};
+  const MetricInputs values{metrics_snapshot,
+                            process_metrics(metrics_snapshot.sum.engine.mapped_bytes)};
   for (const MetricSpec& metric : metric_table()) {
     const bool is_counter = metric.kind == MetricSpec::Kind::kCounter;
     head(metric.name, is_counter ? "counter" : "gauge", metric.help, out);

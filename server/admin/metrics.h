@@ -11,7 +11,7 @@
 namespace kindred {
 
 /// The values from which the /metrics page is built.
-struct MetricMetrics {
+struct MetricInputs {
   const NodeMetrics& node;
   ProcessMetrics process;
 };
@@ -23,7 +23,7 @@ struct MetricSpec {
   Kind kind;
   std::string_view info;  // The INFO field that reports the same value.
   std::string_view help;
-  double (*value)(const MetricMetrics& metrics_snapshot);
+  double (*value)(const MetricInputs& metrics_snapshot);
 };
 std::span<const MetricSpec> metric_table();
 
