@@ -24,8 +24,9 @@ namespace {
 
 constexpr size_t kLargeBytes = size_t{16} << 20;
 
-/// Frees a large block. The kernel does not yield the CPU while it reclaims pages, so release them
-/// a few at a time unless other blocks are queuing up.
+/// Frees a large block in 2 MB pieces with short sleeps in between, because the kernel would occupy
+/// the CPU for the whole of one big release. If several other blocks are waiting to be freed, the
+/// rest is released at once.
 void free_in_pieces(void* memory, const std::atomic<size_t>& blocks) {
   constexpr size_t kPieceBytes = size_t{2} << 20;
   constexpr size_t kBlocksMax = 4;

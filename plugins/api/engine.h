@@ -24,11 +24,11 @@ namespace kindred::plugins {
 // Optional engine features, all off by default. The conformance suite tests each one that an engine
 // claims.
 struct Capabilities {
-  // try_get answers without waiting for a device.
+  // True if the engine implements try_get(), which reads a value without waiting for I/O.
   bool try_get = false;
-  // No call ever waits for a device: all of them may run on an event loop.
+  // True if no method ever waits for I/O, so that all of them may be called from an event loop.
   bool nonblocking = false;
-  // Data written with kAsync survives the end of the process, and is there after a reopen.
+  // True if data written with kAsync survives a restart of the process.
   bool persistent = false;
   // The engine supports Durability::kGroup, so data can survive a power loss.
   bool can_sync = false;
@@ -45,16 +45,19 @@ struct Capabilities {
 enum class Durability : std::uint8_t {
   // The write may be lost if the process crashes.
   kNone,
-  // Handed to the operating system before apply returns: survives the process, not the machine.
+  // The write reaches the operating system before apply() returns. It survives a process crash but
+  // may be lost in a power failure.
   kAsync,
-  // Synced to the device before apply returns. Concurrent calls share syncs where the engine can.
+  // The write is synced to disk before apply() returns. The engine may use one fsync for several
+  // concurrent calls (group commit).
   kGroup,
 };
 
 enum class TryGet : std::uint8_t {
   kFound,
   kNotFound,
-  // The caller must use get() instead. Errors also return this value, and get() then reports them.
+  // The value cannot be read without blocking, so the caller must use get(). try_get() also returns
+  // this on an error, which get() then reports.
   kWouldBlock,
 };
 
@@ -75,9 +78,10 @@ struct EngineStats {
   std::vector<std::pair<std::string, std::uint64_t>> others;
 };
 
-// A borrowed callable `bool(std::string_view key, std::string_view value)`; both views are valid
-// during the call only. Returns false to stop the scan. It must not throw, and must not apply,
-// erase or close on the engine it is called by. Lives for the scan call, owns nothing.
+// A non-owning reference to the callback of Engine::scan(), valid for the duration of the scan. The
+// callback has the signature `bool(std::string_view key, std::string_view value)` and returns false
+// to stop the scan. Both views are valid only during the callback. It must not throw, or call
+// apply(), erase() or close() on the engine being scanned.
 class ScanVisitor {
  public:
   // The constructor is implicit so that callers can pass a lambda.
@@ -156,9 +160,9 @@ class Engine {
     return apply(batch, durability);
   }
 
-  // Visits begin <= key < end in ascending order; an empty `end` means no upper bound. Each key at
-  // most once; a key written or removed during the scan may or may not be seen. kOk also when the
-  // visitor stopped it.
+  // Calls `visitor` once for each key with begin <= key < end, in ascending order. An empty `end`
+  // means no upper bound. A key that is written or removed during the scan may or may not be
+  // visited. Returns kOk even if the visitor stops the scan early.
   virtual Status scan(std::string_view begin, std::string_view end, ScanVisitor visitor) = 0;
 
   // Removes begin <= key < end, with the same bounds as scan() and the durability of kAsync. After
@@ -180,10 +184,10 @@ class Engine {
   virtual Status close() { return Status(); }
 };
 
-// See OpenOptions::keep_value.
+// A callback that returns shared ownership of a value's buffer. See OpenOptions::keep_value.
 using KeepValue = std::function<std::shared_ptr<const void>(std::string_view value)>;
 
-// See OpenOptions::on_progress.
+// A progress report for the read or write of a large value, passed to OpenOptions::on_progress.
 struct Progress {
   std::string_view key;
   std::size_t value_bytes = 0;
@@ -192,9 +196,10 @@ struct Progress {
 };
 
 struct OpenOptions {
-  // The engine's own directory: nothing else lives there. Unused unless persistent.
+  // The data directory, which only this engine uses. Engines that are not persistent ignore it.
   std::string dir = {};
-  // The engine's own settings, see settings.h; engines refuse names they don't know.
+  // Engine-specific settings as name-value pairs (see settings.h). Opening fails on an unknown
+  // name.
   std::vector<std::pair<std::string, std::string>> settings = {};
   // The version of the server's key and value encoding. It is recorded in the directory's ENGINE
   // file.
@@ -212,7 +217,7 @@ struct OpenOptions {
   KeepValue keep_value = {};
 };
 
-// `engine` is set exactly when `status` is ok.
+// The result of opening an engine. `engine` is non-null if and only if `status` is ok.
 struct [[nodiscard]] OpenedEngine {
   Status status;
   std::unique_ptr<Engine> engine;

@@ -166,8 +166,9 @@ class ExportedEngine {
         error, [&]() -> Status { return engine_of(engine)->erase(view_of(begin), view_of(end)); });
   }
 
-  // Allocates a separate PinnedValue as the pin, because the server's C++ object cannot cross the C
-  // ABI.
+  // Calls Engine::try_get(). The server's PinnedValue cannot cross the C ABI, so this function
+  // allocates its own and returns it as an opaque handle, which keeps the value valid until
+  // release_pin().
   static std::int32_t try_get(kindred_engine* engine, kindred_bytes key, kindred_pin* pin) {
     TryGet outcome = TryGet::kWouldBlock;
     const std::int32_t code = guarded(nullptr, [&]() -> Status {

@@ -57,7 +57,8 @@ Status write_synced(const std::string& path, const std::string& content) {
   return synced ? Status() : io_error("can't write", path, error);
 }
 
-// Uses FNV-1a, which is enough to detect corruption and needs no library.
+// Returns the checksum line for the ENGINE file. The checksum is FNV-1a, which is enough to detect
+// corruption and needs no library.
 std::string checksum_line(std::string_view text) {
   std::uint64_t sum = 0xcbf29ce484222325U;
   for (const char each : text) {
@@ -116,7 +117,7 @@ Status read_identity(const std::string& dir, Identity* identity) {
     return malformed(path);
   }
   const std::string text = text_of(*identity);
-  // Files from the first release have no checksum.
+  // Also accept a file without a checksum line, because the first release did not write one.
   if (content != text + checksum_line(text) && content != text) {
     return malformed(path);
   }

@@ -24,7 +24,7 @@ inline constexpr char kIdentityFile[] = "ENGINE";
 // or differs, and kCorruption if it cannot be parsed.
 Status claim_directory(const std::string& dir, const Identity& expected);
 
-// kNotFound when the directory has no ENGINE file.
+// Reads the ENGINE file in `dir`. Returns kNotFound if there is no such file.
 Status read_identity(const std::string& dir, Identity* identity);
 Status write_identity(const std::string& dir, const Identity& identity);
 

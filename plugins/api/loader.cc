@@ -15,7 +15,8 @@
 namespace kindred::plugins {
 namespace {
 
-// The minimum table sizes, which are those of the first release of this ABI version.
+// The smallest function tables that a plugin may export. These are the sizes in the first release
+// of this ABI version; later releases only append members.
 constexpr std::size_t kTableBytesMin =
     offsetof(kindred_engine_plugin, stats) + sizeof(kindred_engine_plugin::stats);
 constexpr std::size_t kResolverBytesMin =
@@ -35,7 +36,7 @@ struct Library {
 };
 
 Library open_library(const std::string& path) {
-  // A bare name would be looked for in the system's library directories.
+  // Prefix a bare file name with "./", or dlopen() would search the system's library directories.
   const std::string file = path.find('/') == std::string::npos ? "./" + path : path;
   void* handle = ::dlopen(file.c_str(), RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
   if (handle == nullptr) {

@@ -10,7 +10,8 @@
 
 namespace kindred::plugins {
 
-// `status` names the file in every error. `name` and `factory` are set when it is ok.
+// The result of load_plugin(). `name` and `factory` are set if `status` is ok. Error messages
+// include the plugin's path.
 struct [[nodiscard]] LoadedPlugin {
   Status status;
   std::string name;
@@ -32,7 +33,8 @@ struct [[nodiscard]] LoadedResolver {
 // Loads a resolver plugin with the same checks as load_plugin().
 LoadedResolver load_resolver(const std::string& path);
 
-// Loads and registers what the file offers: an engine, a resolver, or both.
+// Loads the shared object at `path` and registers the engine and the resolver that it exports. It
+// must export at least one of them.
 Status register_plugin(const std::string& path, Registry* engines, ResolverRegistry* resolvers);
 
 }  // namespace kindred::plugins

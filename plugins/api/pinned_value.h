@@ -25,10 +25,11 @@ class PinnedValue {
   ~PinnedValue() { reset(); }
 
   std::string_view view() const { return view_; }
-  // Returns true if a holder exists and will have to be released.
+  // Returns true if this object retains an engine resource, such as a cache block, that must be
+  // released.
   bool holds_resource() const { return destroy_holder_ != nullptr; }
 
-  // Clears the view and destroys the holder, so that the object can be reused.
+  // Clears the view and releases any retained engine resource, so that the object can be reused.
   void reset() {
     view_ = {};
     if (destroy_holder_ != nullptr) {
@@ -37,10 +38,12 @@ class PinnedValue {
     }
   }
 
-  // Only engines call this method and hold(), from within try_get().
+  // Sets the bytes that view() returns. Only engines call this method and hold(), from within
+  // try_get().
   void set_view(std::string_view view) { view_ = view; }
 
-  // Destroys any previous holder and constructs a new one.
+  // Constructs a `Holder`, an object that keeps the value's bytes alive, in the inline storage. Any
+  // previous holder is destroyed first.
   template <typename Holder>
   Holder& hold() {
     static_assert(sizeof(Holder) <= kHolderBytesMax, "the holder must fit into PinnedValue");

@@ -38,7 +38,8 @@ struct ErrorBuffer {
   }
 };
 
-// Kept inside a PinnedValue; gives the pin back to the plugin.
+// Owns the handle with which a plugin keeps a try_get() result valid, and releases it on
+// destruction. It is stored inside a PinnedValue.
 struct PluginPin {
   const kindred_engine_plugin* plugin = nullptr;
   kindred_engine* engine = nullptr;
@@ -79,7 +80,8 @@ class PluginEngine : public Engine {
     if (plugin_->try_get == nullptr) {
       return Engine::try_get(key, value);
     }
-    // Release the previous pin first, because the plugin may support only one at a time.
+    // Release the previous try_get() result first, because the plugin may be able to keep only one
+    // result valid at a time.
     value->reset();
     kindred_pin found{};
     switch (plugin_->try_get(engine_, to_abi(key), &found)) {

@@ -23,7 +23,8 @@ struct EngineFactory {
 // Registration is single-threaded. Afterwards the const methods are thread-safe.
 class Registry {
  public:
-  // kInvalidArgument when the name is taken, empty, or holds anything but a-z, 0-9, '-' and '_'.
+  // Registers an engine. Returns kInvalidArgument if the name is taken, empty, or contains anything
+  // but a-z, 0-9, '-' and '_'.
   Status register_engine(std::string name, EngineFactory factory);
 
   // Returns the factory, which the registry owns, or null if the name is unknown.

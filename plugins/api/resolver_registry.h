@@ -28,7 +28,8 @@ class ResolverRegistry {
   std::vector<std::string> names() const;
 
  private:
-  // The two reserved names map to null.
+  // The resolvers by name. "lww" and "siblings" map to null, because the server implements them
+  // itself.
   std::map<std::string, std::shared_ptr<const Resolver>, std::less<>> resolvers_ = {
       {"lww", nullptr}, {"siblings", nullptr}};
 };

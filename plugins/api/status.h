@@ -8,17 +8,17 @@
 
 namespace kindred::plugins {
 
-// The numbers are those of the C ABI (abi.h) and never change.
+// Engine status codes. Their numeric values are part of the C ABI (abi.h) and must not change.
 enum class StatusCode : std::int32_t {
   kOk = 0,
   kNotFound = 1,
   // The operation cannot complete without blocking.
   kWouldBlock = 2,
   kIoError = 3,
-  // The device, a quota or the engine's own limit is full; nothing was applied.
+  // The disk is full, or a quota or the engine's size limit has been reached. Nothing was written.
   kNoSpace = 4,
   kReadOnly = 5,
-  // Stored bytes fail the engine's own checks, or the directory is not what it should be.
+  // Stored data failed the engine's integrity checks, or the data directory has invalid contents.
   kCorruption = 6,
   // The operation needs a capability that the engine does not have.
   kNotSupported = 7,
@@ -49,7 +49,7 @@ constexpr std::string_view status_code_name(StatusCode code) {
   return "unknown status";
 }
 
-// `message` is for people and logs, and empty on success.
+// A status code with a human-readable message, which is empty on success.
 struct [[nodiscard]] Status {
   StatusCode code = StatusCode::kOk;
   std::string message;

@@ -9,25 +9,24 @@
 
 namespace kindred::plugins {
 
-// Copies keys and values into one arena, so the caller's buffers are free at once. Build it, apply
-// it, clear() it and build the next: after a few uses it no longer allocates. One thread at a
-// time.
+// The batch copies keys and values into its own buffer, so the caller need not keep them alive.
+// Reusing a batch with clear() avoids further allocations. Not thread-safe.
 class WriteBatch {
  public:
   enum class Kind : std::uint8_t { kPut, kDelete };
 
-  // Views into the batch: valid until it is next changed, cleared or destroyed.
+  // One put or delete. Its views are valid until the batch is changed, cleared or destroyed.
   struct Operation {
     Kind kind;
     std::string_view key;
-    std::string_view value;  // empty for kDelete
+    std::string_view value;  // Empty for kDelete.
   };
 
   void put(std::string_view key, std::string_view value) { add(Kind::kPut, key, value); }
-  // Deleting a key that is not there is no error.
+  // Adds a delete to the batch. It is not an error if the key does not exist.
   void remove(std::string_view key) { add(Kind::kDelete, key, {}); }
 
-  // Keeps the memory for the next batch.
+  // Removes all operations but keeps the allocated memory for reuse.
   void clear() {
     arena_.clear();
     operations_.clear();
@@ -36,7 +35,7 @@ class WriteBatch {
 
   std::size_t size() const { return operations_.size(); }
   bool empty() const { return operations_.empty(); }
-  // Bytes of all keys and values together.
+  // Returns the total size of all keys and values in the batch.
   std::size_t payload_bytes() const { return arena_.size(); }
   // Returns false if a key was empty, or a key or value was 4 GiB or larger. Engines reject the
   // entire batch in that case.

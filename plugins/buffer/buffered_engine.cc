@@ -42,11 +42,13 @@ struct PinnedWritten {
 
 // A set of buffered writes that are flushed to the engine together, and their log files.
 struct Generation {
-  // The buffered writes. After the flush, this table becomes a layer of the read cache.
+  // The buffered writes. After they are flushed to the engine, the read cache takes over this
+  // table.
   std::shared_ptr<WriteTable> table = std::make_shared<WriteTable>();
   std::shared_ptr<WriteLog> log;   // Null until the first logged write.
   std::vector<std::string> paths;  // The paths of this generation's log files.
-  // True once the generation is closed and its logs are synced. Guarded by write_mutex_.
+  // True once this generation accepts no more writes and its log files are synced to disk. Guarded
+  // by write_mutex_.
   bool is_synced = false;
 
   bool empty() const { return table->empty() && paths.empty(); }
@@ -180,8 +182,8 @@ class BufferedEngine final : public Engine {
     if (Status status = flush_all(); !status.ok()) {
       return status;
     }
-    // Exclude flushes. Otherwise a generation flushed before the erase could enter the cache after
-    // it.
+    // Block buffer flushes during the erase. Otherwise a flush could write keys just before they
+    // are erased and then add them to the read cache after it has been cleared.
     const std::lock_guard handing(engine_mutex_);
     Status status = engine_->erase(begin, end);
     cache_.clear();
@@ -203,7 +205,8 @@ class BufferedEngine final : public Engine {
       }
     }
     stats.memory_bytes += cache_.bytes();
-    // An overwritten key counts twice until it has been flushed.
+    // Add the buffered keys that have not been flushed yet. A key that is both in the buffer and in
+    // the engine is counted twice.
     stats.records += records - std::min<std::uint64_t>(records, flushed_keys_);
     stats.disk_bytes += log_bytes;
     stats.others.emplace_back("buffered-keys",
@@ -217,7 +220,7 @@ class BufferedEngine final : public Engine {
     if (Status status = flush_all(); !status.ok()) {
       return status;
     }
-    // Exclude flushes, so that the checkpoint never contains part of a generation.
+    // Block buffer flushes, so that the checkpoint never contains a partially flushed buffer.
     const std::lock_guard handing(engine_mutex_);
     {
       const std::shared_lock lock(mutex_);
@@ -267,7 +270,7 @@ class BufferedEngine final : public Engine {
       wake_collector();
     }
   }
-  // Wakes the flush thread, which also frees evicted cache layers.
+  // Wakes the flush thread so that it frees the tables evicted from the read cache.
   void wake_collector() {
     { const std::lock_guard lock(mutex_); }  // Taking the lock prevents a lost wakeup.
     changed_.notify_all();
@@ -280,7 +283,8 @@ class BufferedEngine final : public Engine {
   Status close_generation();
   Status wait_for_engine(std::unique_lock<std::shared_mutex>* lock);
 
-  // These two methods flush or sync all earlier writes. The caller must not hold write_mutex_.
+  // flush_all() moves all earlier writes into the engine, and sync_all() makes them durable on
+  // disk. The caller must not hold write_mutex_.
   Status flush_all();
   Status sync_all();
 
@@ -304,8 +308,8 @@ class BufferedEngine final : public Engine {
 
   mutable std::shared_mutex mutex_;
   std::condition_variable_any changed_;
-  std::shared_ptr<Generation> open_;             // The generation that accepts writes. Never null.
-  std::shared_ptr<Generation> closed_;           // The generation being flushed, or null.
+  std::shared_ptr<Generation> open_;             // The buffer that accepts new writes. Never null.
+  std::shared_ptr<Generation> closed_;           // The buffer being flushed to the engine, or null.
   std::atomic<std::uint64_t> flushed_keys_ = 0;  // The number of keys of `closed_` flushed so far.
   Status flush_error_;            // The error from the last attempt to flush `closed_`.
   bool retry_requested_ = false;  // True if a caller is waiting for a failed flush to be retried.
@@ -313,7 +317,8 @@ class BufferedEngine final : public Engine {
   std::thread flush_thread_;
 };
 
-// Creates the log file on the first write, so that a full or read-only disk can still serve reads.
+// Appends the batch to the write-ahead log. The log file is created on the first write rather than
+// at startup, so that a node with a full or read-only disk can still serve reads.
 Status BufferedEngine::log_batch(const WriteBatch& batch) {
   if (open_->log == nullptr) {
     if (Status status = make_directory(dir_); !status.ok()) {
@@ -331,8 +336,8 @@ Status BufferedEngine::log_batch(const WriteBatch& batch) {
   return open_->log->append(batch);
 }
 
-// Makes room for another batch. While flushes fail, writes fail too, so the buffer cannot grow
-// without bound.
+// Starts a new write buffer if the current one is full or its log is unusable. Returns an error for
+// as long as flushes to the engine fail, so that buffered data cannot grow without bound.
 Status BufferedEngine::make_room() {
   const std::shared_ptr<WriteLog>& log = open_->log;
   const bool is_full = open_->table->bytes() >= buffer_bytes_ ||
@@ -348,8 +353,9 @@ Status BufferedEngine::make_room() {
   return is_full || is_broken ? close_generation() : Status();
 }
 
-// Makes the closed generation durable. A synced write may depend on earlier writes in the previous
-// log: for example, the head record of a large collection is written after its elements.
+// Makes the previous write buffer (`closed_`) durable, by syncing its log to disk or else waiting
+// for its flush. This must precede a durable write, which may depend on earlier writes: for
+// example, the main record of a large collection refers to elements written before it.
 Status BufferedEngine::sync_closed() {
   std::shared_ptr<Generation> closed;
   {
@@ -417,8 +423,8 @@ Status BufferedEngine::sync_all() {
     for (std::size_t i = 0; i < std::size(logs); ++i) {
       if (generations[i] != nullptr && !generations[i]->paths.empty()) {
         logs[i] = generations[i]->log;
-        // Recovered or broken logs are not synced here. Their writes are flushed to the engine
-        // instead.
+        // A log cannot be synced here if it comes from a previous run or an earlier fsync on it
+        // failed. Its writes are then made durable by flushing them to the engine below.
         can_sync_logs = can_sync_logs && logs[i] != nullptr && !logs[i]->is_broken();
       }
     }
@@ -460,8 +466,9 @@ void BufferedEngine::flush_loop() {
       retry_requested_ = false;
       flush_error_ = std::move(status);
       if (flush_error_.ok()) {
-        // Move the table into the cache under the lock, so that readers never miss a key. Unlogged
-        // writes are not cached, because the engine may lose them.
+        // Move the flushed table into the read cache under the lock, so that readers never miss a
+        // key. If none of its writes was logged (kNone), the engine may lose them, so clear the
+        // cache instead.
         if (closed_->paths.empty()) {
           cache_.clear();
         } else {
@@ -473,16 +480,18 @@ void BufferedEngine::flush_loop() {
     }
     changed_.notify_all();
     lock.unlock();
-    generation.reset();  // Freeing a generation is slow, so do it outside the lock.
+    generation.reset();  // Freeing the flushed buffer is slow, so do it outside the lock.
     lock.lock();
   }
 }
 
-// Flushes a closed generation to the engine, and removes its logs once the engine has synced.
+// Writes a buffer's contents to the engine, and deletes its log files once the engine has synced
+// the data to disk.
 Status BufferedEngine::flush_generation(const Generation& generation) {
   const bool is_logged = !generation.paths.empty();
-  // Sync the log first. Otherwise recovery could replay a prefix of it over newer flushed values. A
-  // failed sync is ignored, because completing the flush also makes the writes durable.
+  // Sync the log to disk first. Otherwise a power loss could leave only the start of the log, and
+  // replaying that would overwrite newer values in the engine. A failed sync is ignored, because
+  // completing the flush also makes the writes durable.
   static_cast<void>(generation.sync());
   WriteBatch batch;
   flushed_keys_ = 0;
@@ -508,8 +517,8 @@ Status BufferedEngine::flush_generation(const Generation& generation) {
   return status.ok() ? remove_logs(generation.paths) : status;
 }
 
-// Merges the engine's scan with the two current generations, which stay alive during the scan.
-// Together they contain every earlier write.
+// Scans the engine and merges in the two write buffers: the active one and the one being flushed.
+// The scan keeps both alive, so it sees every earlier write even if a flush completes meanwhile.
 Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVisitor visitor) {
   std::shared_ptr<Generation> generations[2];
   {
@@ -525,7 +534,8 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
   const auto seek = [&](std::string_view from, bool is_exclusive) {
     Next next;
     const std::shared_lock lock(mutex_);
-    for (const auto& generation : generations) {  // The newer generation comes first and wins ties.
+    // The newer buffer comes first, so its value is used if both buffers contain the key.
+    for (const auto& generation : generations) {
       if (generation == nullptr) {
         continue;
       }

@@ -7,9 +7,11 @@
 namespace kindred::plugins::buffer {
 namespace {
 
-constexpr std::size_t kLayersMax = 4;      // Kept small because a lookup may search every layer.
-constexpr std::size_t kLayersOfReads = 2;  // This many layers of read results fill the cache.
-// Larger values are too slow to copy on an event loop.
+// The maximum number of tables in the cache. It is small because a lookup may search all of them.
+constexpr std::size_t kLayersMax = 4;
+// A table of read results is full when it reaches the cache size divided by this number.
+constexpr std::size_t kLayersOfReads = 2;
+// The largest value that is cached on a read. Larger ones are too slow to copy on an event loop.
 constexpr std::size_t kValueBytesMax = 16 << 10;
 
 }  // namespace
@@ -42,7 +44,8 @@ bool ReadCache::add(std::string_view key, std::string_view value, std::uint64_t 
   WriteBatch batch;
   batch.put(key, value);
   const std::lock_guard lock(mutex_);
-  // The value may be stale, or evicted layers have not been freed yet.
+  // Do not cache the value if the engine has changed since the read began, because it may be stale.
+  // Also wait until evicted tables have been freed, to bound memory use.
   if (epoch != epoch_ || !dropped_.empty()) {
     return false;
   }
@@ -91,8 +94,8 @@ std::size_t ReadCache::bytes() const {
   return bytes_;
 }
 
-// Evicts layers, oldest first, until the cache is within its limits. This order ensures that an
-// eviction never exposes an older value.
+// Evicts tables until the cache is within its limits. The oldest goes first, because evicting a
+// newer table could expose a stale value of the same key in an older one.
 void ReadCache::drop_oldest() {
   while (bytes_ > bytes_max_ || layers_.size() > kLayersMax) {
     bytes_ -= layers_.back()->bytes();

@@ -28,12 +28,13 @@ class ReadCache {
   // Returns a counter that increases whenever the engine's contents change. A reader samples it
   // before reading the engine, so that add() can reject a stale result.
   std::uint64_t epoch() const { return epoch_.load(std::memory_order_acquire); }
-  // Caches a value whose read began in `epoch`. This runs on event loops, so it does not free
-  // evicted layers. It returns true if free_dropped() must be called, and caches nothing more until
-  // then.
+  // Caches a value read from the engine. `epoch` is the result of epoch() from before the read.
+  // Returns true if older entries were evicted. Freeing them is too slow for an event loop, so
+  // another thread must then call free_dropped(), and no more reads are cached until it has.
   bool add(std::string_view key, std::string_view value, std::uint64_t epoch);
 
-  // Adds a completely flushed, immutable table as the newest layer.
+  // Adds a table of writes that have all been flushed to the engine. Its entries take precedence
+  // over those already cached, and it must not change afterwards.
   void add_flushed(std::shared_ptr<const WriteTable> written);
   // Empties the cache. Call this after an engine change that the cache does not reflect.
   void clear();
@@ -48,10 +49,11 @@ class ReadCache {
   const std::size_t bytes_max_;
   mutable std::mutex mutex_;
   std::atomic<std::uint64_t> epoch_{0};
-  std::deque<std::shared_ptr<const WriteTable>> layers_;  // Ordered newest first.
-  /// The newest layer if it accepts read results, otherwise null.
+  std::deque<std::shared_ptr<const WriteTable>> layers_;  // The cached tables, newest first.
+  /// The table into which add() inserts values. It is the first of `layers_`, or null if add() must
+  /// start a new table.
   std::shared_ptr<WriteTable> reads_;
-  std::size_t bytes_ = 0;  // The total size of all layers.
+  std::size_t bytes_ = 0;  // The total size of the tables in `layers_`.
   std::vector<std::shared_ptr<const WriteTable>> dropped_;
 };
 

@@ -35,9 +35,11 @@ constexpr std::size_t kOperationBytes = 9;
 constexpr std::string_view kSuffix = ".log";
 constexpr int kNameDigits = 12;
 constexpr std::uint64_t kReservedMin = 64 << 10;
-// Preallocation is capped because the next sync has to write the zeros.
+// The largest step in which the file is preallocated. It is capped because the next fsync has to
+// write all the new zeros.
 constexpr std::uint64_t kReservedMax = 512 << 10;
-// The minimum number of zero bytes that follow the last record and are synced with it.
+// The minimum number of preallocated zero bytes after the last record. Recovery relies on this
+// margin to distinguish a truncated file from a write that a crash interrupted.
 constexpr std::uint64_t kMarginBytes = 32 << 10;
 constexpr std::size_t kSectorBytes = 512;  // The unit that a disk writes atomically.
 constexpr std::size_t kRetainedBytes = std::size_t{1} << 20;
@@ -89,8 +91,9 @@ std::uint64_t checksum_of(std::uint64_t seed, const char* record, std::size_t bo
 }
 
 struct Record {
-  std::size_t bytes = 0;     // The size including the header, or 0 if there is no valid record.
-  std::uint64_t synced = 0;  // The synced length of the file when the record was written.
+  std::size_t bytes = 0;  // The size including the header, or 0 if there is no valid record.
+  // How many bytes of the file had been synced to disk when this record was written.
+  std::uint64_t synced = 0;
 };
 
 Record read_record(std::string_view from, std::uint64_t seed, WriteBatch* batch) {
@@ -110,8 +113,8 @@ bool is_zeros(std::string_view bytes) {
   return bytes.find_first_not_of('\0') == std::string_view::npos;
 }
 
-// Returns true if the part of [begin, end) in some sector is all zeros, which suggests that the
-// sector was never written.
+// Splits [begin, end) at disk sector boundaries and returns true if any piece is all zeros, which
+// suggests that a crash prevented that sector from being written.
 bool lacks_a_sector(std::string_view file, std::size_t begin, std::size_t end) {
   while (begin < end) {
     const std::size_t next = std::min(end, (begin / kSectorBytes + 1) * kSectorBytes);
@@ -123,8 +126,8 @@ bool lacks_a_sector(std::string_view file, std::size_t begin, std::size_t end) {
   return false;
 }
 
-// Returns true if the record's checksum matches when its magic is ignored and its length is derived
-// from its operations. In that case only the header is corrupt.
+// Returns true if an invalid record is intact except for its magic number or length field. To find
+// out, it recomputes the length from the record's operations and verifies the checksum.
 bool has_only_corrupt_header(std::string_view from, std::uint64_t seed) {
   std::size_t end = kHeadBytes;
   while (from.size() - end >= kOperationBytes && static_cast<std::uint8_t>(from[end]) <= 1 &&
@@ -141,9 +144,10 @@ bool has_only_corrupt_header(std::string_view from, std::uint64_t seed) {
   return checksum_of(seed, record.data(), body_bytes) == get<std::uint64_t>(&record[20]);
 }
 
-// Describes the corruption at offset `at`, where the intact records end, or returns an empty string
-// if a crash explains it. A crash leaves zeros in unwritten sectors and never shortens the file
-// below its synced size. `synced` comes from the last intact record.
+// Examines the log at offset `at`, where the intact records end. Returns a description of the
+// corruption, or an empty string if an interrupted write explains the contents. A crash leaves
+// zeros in unwritten sectors, but never removes bytes that were synced to disk. `synced` is the
+// synced file length stored in the last intact record.
 std::string_view tail_corruption(std::string_view file, std::size_t at, std::uint64_t seed,
                                  std::uint64_t synced) {
   const std::string_view rest = file.substr(at);
@@ -413,8 +417,8 @@ Status read_log(const std::string& path, bool tolerate_corruption,
     if (is_behind_damage && !tolerate_corruption && record.synced > damaged_at) {
       return corruption_error(path, "damaged", damaged_at);
     }
-    // Records after a gap in unsynced data are left over from a power loss. Only a salvage replays
-    // them.
+    // A power loss can leave intact records after a damaged one if none of them had been synced to
+    // disk. Skip those records, unless the caller wants everything that is still readable.
     if (!is_behind_damage || tolerate_corruption) {
       replay(batch);
       synced = record.synced;

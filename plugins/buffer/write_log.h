@@ -28,13 +28,14 @@ class WriteLog {
   WriteLog(const WriteLog&) = delete;
   WriteLog& operator=(const WriteLog&) = delete;
 
-  // Writes the batch without syncing. After an error, the next batch is written at the same offset.
+  // Appends the batch without syncing it to disk. After an error, the next batch is written at the
+  // same offset.
   Status append(const WriteBatch& batch);
   // Makes the first `bytes` of the log durable. Concurrent calls share syncs.
   Status sync(std::uint64_t bytes);
   std::uint64_t bytes() const { return bytes_.load(std::memory_order_acquire); }
-  // Returns true after a failed sync. Nothing more may be appended, but the intact prefix can be
-  // replayed.
+  // Returns true if an fsync of this log has failed. Nothing more may then be appended, but the
+  // intact part of the file can still be replayed.
   bool is_broken() const;
 
  private:

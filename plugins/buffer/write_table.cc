@@ -86,7 +86,7 @@ WriteTable::Item* WriteTable::look_up(std::string_view key, std::uint32_t hash) 
 std::size_t WriteTable::prefetch_hashes(std::span<const std::uint32_t> hashes,
                                         std::uint32_t* absent) const {
   constexpr std::size_t kLineBytes = 64;
-  // The hardware prefetcher handles the rest of a longer value.
+  // Prefetch only the start of a long value. The hardware prefetcher loads the rest.
   constexpr std::size_t kNearBytesMax = 6 * kLineBytes;
   const std::size_t mask = slots_.size() - 1;
   for (const std::uint32_t hash : hashes) {
@@ -148,8 +148,8 @@ WriteTable::LeafPosition WriteTable::lower_bound(const Key& key) const {
   while (begin < end) {
     const std::size_t middle = (begin + end) / 2;
     const std::uint64_t head = leaf.heads[middle];
-    // Equal prefixes are common among a collection's elements. Prefetch both candidates for the
-    // next comparison.
+    // If the first eight bytes match, as they often do for elements of one collection, the search
+    // has to read full keys. Prefetch the two keys that it may compare next.
     if (head == key.head) {
       __builtin_prefetch(leaf.items[(begin + middle) / 2].get() + 1);
       __builtin_prefetch(leaf.items[(middle + end) / 2].get() + 1);

@@ -89,7 +89,8 @@ class WriteTable {
   // Returns the latest write to `key`, or null. The pointer is valid until the next apply().
   const BufferedValue* find(std::string_view key) const;
 
-  /// About the number of cache misses that a CPU can have in flight.
+  /// The number of keys that are prefetched together. It is about the number of cache misses that a
+  /// CPU can have in flight.
   static constexpr std::size_t kPrefetchBatchSize = 16;
   // A group of keys to prefetch from several tables in succession.
   class PrefetchKeys {
@@ -148,7 +149,7 @@ class WriteTable {
     std::uint32_t hash = 0;
     Item* item = nullptr;  // Null if the slot is free.
   };
-  /// The size is a power of two, and at least a third of the slots are free.
+  /// An open-addressing hash table. Its size is a power of two, and at least a third of it is free.
   using Slots = std::vector<Slot>;
   struct Leaf {
     std::size_t count = 0;

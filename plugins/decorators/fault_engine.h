@@ -38,7 +38,8 @@ class FaultPlan {
  public:
   explicit FaultPlan(std::uint64_t prng_seed = 0) : random_(prng_seed) {}
 
-  // The next `count` calls of the kind fail, before any random fault is drawn.
+  // Makes the next `count` calls of kind `call` fail with `fault`. This takes precedence over
+  // fail_randomly().
   void fail_next(EngineCall call, std::size_t count, Fault fault);
   // Makes later calls of this kind fail with probability `per_mille` / 1000.
   void fail_randomly(EngineCall call, unsigned per_mille, Fault fault);

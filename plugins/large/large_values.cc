@@ -80,7 +80,9 @@ class LargeValuesEngine final : public Engine {
       if (reference == missing) {
         return Status(StatusCode::kCorruption, "large values: a referenced value file is missing");
       }
-      missing = reference;  // The value was probably overwritten concurrently, so retry.
+      // The file is gone, probably because the key was overwritten concurrently. Read the key
+      // again.
+      missing = reference;
     }
   }
 
@@ -150,8 +152,9 @@ class LargeValuesEngine final : public Engine {
         return true;
       }
       if (failure.code == StatusCode::kCorruption) {
-        // Pass the reference in place of the corrupt value. The server's checksum then rejects this
-        // one record, and the scan continues.
+        // The value's file is corrupt. Give the visitor the bytes of the file reference instead:
+        // they fail the server's record checksum, so only this record is rejected and the scan
+        // continues.
         failure = Status();
         return visitor(key, found);
       }
@@ -264,7 +267,9 @@ class LargeValuesEngine final : public Engine {
       const std::lock_guard lock(mutex_);
       for (const Stored& one : stored) {
         files_of_[one.key].push_back(one.reference);
-        written.insert(one.key);  // Another thread may already have overwritten the key.
+        // Check the new file for cleanup too, because another thread may already have overwritten
+        // the key.
+        written.insert(one.key);
       }
       has_files_.store(!files_of_.empty(), std::memory_order_relaxed);
     } else if (status.code != StatusCode::kIoError) {
@@ -276,12 +281,13 @@ class LargeValuesEngine final : public Engine {
     return status;
   }
 
-  // A write that replaces a file-backed value must survive a process crash, because the file will
-  // be deleted.
+  // Raises the durability to at least kAsync. A write that replaces a file-backed value must
+  // survive a process crash, because the old value's file will be deleted.
   static Durability logged(Durability asked) { return std::max(asked, Durability::kAsync); }
 
-  // Deletes the files of a rejected batch. A file that is referenced anyway, or cannot be deleted,
-  // is left for the next start.
+  // Deletes the value files that were written for a failed batch. A file is kept if the engine
+  // stored its reference despite the failure. Files that cannot be deleted are cleaned up at the
+  // next start.
   void remove_files(const std::vector<Stored>& stored) {
     std::string shown;
     for (const Stored& one : stored) {
@@ -322,7 +328,8 @@ class LargeValuesEngine final : public Engine {
 
   // Serializes file writes, so that they do not starve other syncs on the same disk.
   std::mutex write_mutex_;
-  // The number of smaller values waiting for write_mutex_.
+  // The number of threads that are waiting for write_mutex_ to write a value of at most
+  // kFileValueBytes.
   std::atomic<int> small_writers_waiting_{0};
   std::uint64_t last_file_ = 0;
 
@@ -383,8 +390,8 @@ bool LargeValuesEngine::remove_unused(const std::set<std::string>& keys) {
   for (const std::string& key : keys) {
     std::vector<Reference> files;
     {
-      // Copy the list before reading the engine, so that every listed reference was written before
-      // the read.
+      // Copy the key's file list before reading its current value. In the opposite order, a file
+      // written in between would look unreferenced and be deleted.
       const std::lock_guard lock(mutex_);
       const auto found = files_of_.find(key);
       files = found != files_of_.end() ? found->second : std::vector<Reference>();
@@ -400,7 +407,8 @@ bool LargeValuesEngine::remove_unused(const std::set<std::string>& keys) {
       }
     }
   }
-  // Sync first, because the writes that replaced these files may not be durable yet.
+  // Sync the engine to disk before deleting files. Otherwise a crash could undo the writes that
+  // replaced them and leave references to missing files.
   if (unused.empty() || !engine_->apply(WriteBatch(), Durability::kGroup).ok()) {
     return unused.empty();
   }

@@ -18,7 +18,7 @@ struct Reference {
   std::uint64_t bytes = 0;  // The size of the value.
 
   // Returns true if `value` has the format of a reference. An ordinary value that happens to match
-  // must itself be stored in a file.
+  // must be stored in a file, so that it is not mistaken for a reference when it is read.
   static bool is_reference(std::string_view value);
   static Reference decode(std::string_view value);
   std::string encode() const;
@@ -31,7 +31,7 @@ struct Reference {
 // Values are not checksummed here, because the server's records carry their own checksums.
 class ValueFiles {
  public:
-  // `on_progress`: see OpenOptions.
+  // Called after each chunk of a large value is read or written. See OpenOptions::on_progress.
   using OnProgress = std::function<void(const Progress&)>;
   explicit ValueFiles(std::string dir, OnProgress on_progress = {})
       : dir_(std::move(dir)), on_progress_(std::move(on_progress)) {}

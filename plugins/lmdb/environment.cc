@@ -13,7 +13,7 @@ namespace kindred::plugins::lmdb {
 namespace {
 
 constexpr mdb_mode_t kFileMode = 0644;
-// Each reading thread needs one reader slot of 64 bytes.
+// The maximum number of concurrent readers. Each takes 64 bytes in LMDB's reader table.
 constexpr unsigned kReadersMax = 1024;
 constexpr std::string_view kTurnKey = "turn";
 
@@ -28,7 +28,7 @@ StatusCode code_of(int error) {
     case EFBIG:
     case MDB_MAP_FULL:
     case MDB_TXN_FULL:     // The batch is too large for one transaction.
-    case MDB_BAD_VALSIZE:  // A bucket of long keys exceeds 4 GiB.
+    case MDB_BAD_VALSIZE:  // A record shared by several long keys (see long_keys.h) exceeds 4 GiB.
       return StatusCode::kNoSpace;
     case EROFS:
       return StatusCode::kReadOnly;
@@ -101,8 +101,9 @@ Status Environment::lock_directory() {
 }
 
 Status Environment::open_map() {
-  // MDB_NOMETASYNC: a commit syncs its pages before it writes the page that points to them, so a
-  // crash of the machine leaves an older, sound tree. MDB_NOSYNC gives that up.
+  // With MDB_NOMETASYNC, a commit syncs its data pages to disk before it writes the meta page that
+  // points to them, so a machine crash leaves an older but consistent tree. MDB_NOSYNC skips the
+  // sync and loses that guarantee.
   const unsigned flags = MDB_NOTLS | (settings_.sync_commits ? MDB_NOMETASYNC : MDB_NOSYNC);
   int error = ::mdb_env_create(&env_);
   if (error == MDB_SUCCESS) {

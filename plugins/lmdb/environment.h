@@ -44,7 +44,7 @@ class Gate {
 struct EnvironmentSettings {
   std::uint64_t map_bytes = 0;      // The initial size of the memory map.
   std::uint64_t map_bytes_max = 0;  // The maximum file size.
-  bool sync_commits = true;         // see lmdb_engine.h
+  bool sync_commits = true;         // True if every commit syncs its data pages to disk.
 };
 
 struct EnvironmentMetrics {
@@ -105,9 +105,12 @@ class Environment {
   std::uint64_t map_bytes_ = 0;  // Changed only while write_mutex_ and gate_ are held exclusively.
 
   std::mutex commits_mutex_;
-  std::uint64_t commits_ = 0;  // changes under both write_mutex_ and commits_mutex_
+  /// The number of committed transactions. Changing it requires both write_mutex_ and
+  /// commits_mutex_.
+  std::uint64_t commits_ = 0;
   std::mutex sync_mutex_;
-  std::uint64_t synced_commits_ = 0;  // under sync_mutex_
+  /// The number of commits that have been synced to disk. Guarded by sync_mutex_.
+  std::uint64_t synced_commits_ = 0;
 };
 
 }  // namespace kindred::plugins::lmdb

@@ -118,7 +118,7 @@ struct CursorCloser {
 };
 using Cursor = std::unique_ptr<MDB_cursor, CursorCloser>;
 
-// Records in order, copied out of a transaction.
+// A batch of scan results in key order. They are copies, so they outlive the LMDB transaction.
 class Page {
  public:
   bool full() const { return pieces_.size() >= kPageEntriesMax || bytes_.size() >= kPageBytesMax; }
@@ -170,8 +170,8 @@ struct Range {
   bool ends_before(std::string_view key) const { return !end.empty() && key >= end; }
 };
 
-// Adds the bucket's records within `range` to the page. Returns false if the page is full or the
-// range has ended.
+// Adds the entries of `bucket` (long keys that share the prefix `head`) to the page if they are
+// within `range`. Returns false if the page is full or the range has ended.
 bool read_bucket(const Range& range, std::string_view head, const std::vector<LongRecord>& bucket,
                  Page* page) {
   std::string key(head);
@@ -280,7 +280,8 @@ class LmdbEngine : public Engine {
       page.clear();
       Status status =
           environment_->read([&](MDB_txn* txn) { return read_page(txn, records_, range, &page); });
-      // Visited outside of the transaction, so a visitor may read from the engine.
+      // Call the visitor after the transaction has ended, so that it may itself read from the
+      // engine.
       if (!page.visit(visitor) || !status.ok() || !page.full()) {
         return status;
       }
@@ -346,8 +347,8 @@ class LmdbEngine : public Engine {
   }
 
  private:
-  // Removes about kErasedAtOnceMax keys. Keys are deleted individually because the range may cover
-  // only part of a bucket.
+  // Removes up to about kErasedAtOnceMax keys of the range. Keys are deleted individually because
+  // several long keys can share one LMDB record, and the range may cover only some of them.
   int erase_some(MDB_txn* txn, const Range& range, bool* more) const {
     Page page;
     *more = false;

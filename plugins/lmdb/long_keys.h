@@ -17,7 +17,8 @@ namespace kindred::plugins::lmdb {
 
 inline constexpr std::size_t kHeadBytes = 510;
 
-// Where a key is stored. Views the key, which must outlive it and not be empty.
+// Maps a key to the LMDB record that stores it. The key must not be empty and must outlive this
+// object.
 class KeyLocation {
  public:
   explicit KeyLocation(std::string_view key);
@@ -25,7 +26,8 @@ class KeyLocation {
   // Returns the key to pass to LMDB. The view is valid for the lifetime of this object.
   std::string_view stored_key() const { return in_bucket_ ? bucket_key_ : key_; }
   bool in_bucket() const { return in_bucket_; }
-  // Empty unless in_bucket().
+  // Returns the part of a long key after its first kHeadBytes bytes, or an empty view for a short
+  // key.
   std::string_view tail() const { return tail_; }
 
  private:
@@ -35,7 +37,8 @@ class KeyLocation {
   bool in_bucket_;
 };
 
-// Returns true if `stored_key` identifies a bucket of long keys.
+// Returns true if `stored_key` identifies a bucket: an LMDB record that holds all long keys with
+// the same first kHeadBytes bytes.
 inline bool is_bucket(std::string_view stored_key) {
   return stored_key.size() > kHeadBytes;
 }
@@ -49,7 +52,7 @@ struct LongRecord {
 [[nodiscard]] bool decode_bucket(std::string_view bytes, std::vector<LongRecord>* records);
 std::string encode_bucket(const std::vector<LongRecord>& records);
 
-// Returns the record with this tail, or the position at which to insert it.
+// Returns the record whose key suffix equals `tail`, or the position at which to insert it.
 std::vector<LongRecord>::iterator find_tail(std::vector<LongRecord>& records,
                                             std::string_view tail);
 

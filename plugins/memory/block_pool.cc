@@ -51,8 +51,8 @@ void BlockPool::give_back(char* block) {
   if (++page->free_blocks == 1) {
     link(page);
   }
-  // Keep the last page with free blocks. Otherwise repeatedly adding and deleting one key would
-  // cost a system call each time.
+  // Release an empty page, unless it is the only page of this block size with free blocks. Without
+  // that exception, repeatedly adding and deleting one key would cost a system call each time.
   const bool is_alone = page->previous == nullptr && page->next == nullptr;
   if (page->free_blocks == blocks_of_page(page->block_bytes) && !is_alone) {
     unlink(page);

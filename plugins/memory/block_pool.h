@@ -34,7 +34,7 @@ class BlockPool {
   std::size_t memory_bytes() const { return pages_in_use_ * kPageBytes; }
 
  private:
-  /// A free block must be able to hold a free-list pointer.
+  /// Block sizes are multiples of this value, so a free block can always hold a free-list pointer.
   static constexpr std::size_t kGrain = 8;
   static constexpr std::size_t kRegionPages = 64;
 

@@ -193,8 +193,9 @@ class MemoryEngine : public Engine {
     index_.records().free(record);
   }
 
-  // Deletes always go through, so that a full engine can be emptied. The index is estimated, as
-  // counting it would cost a walk over its chunks.
+  // Returns true if the batch's puts would exceed memory-bytes-max. A batch of only deletes is
+  // always allowed, so that a full engine can be emptied. The size of the index is estimated,
+  // because measuring it would require a full traversal.
   bool grows_too_large(const WriteBatch& batch) const {
     std::uint64_t put_bytes = 0;
     for (const WriteBatch::Operation operation : batch) {

@@ -1,4 +1,4 @@
-// The engine that keeps everything in memory and nothing across a restart.
+// The in-memory storage engine. Its data is lost on a restart.
 #pragma once
 
 #include "plugins/api/registry.h"

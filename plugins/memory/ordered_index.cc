@@ -11,8 +11,9 @@ namespace kindred::plugins::memory {
 namespace {
 
 constexpr std::ptrdiff_t kCacheLineBytes = 64;
-// The search windows cover 2.5 standard deviations on each side of the interpolated position, for
-// 500 chunks and for 90 entries.
+// The number of elements that are searched around an interpolated guess, to find a chunk and an
+// entry respectively. For uniformly distributed keys, each window covers 2.5 standard deviations of
+// the guess's error on either side, assuming 500 chunks per group and 90 entries per chunk.
 constexpr std::size_t kFirstsWindow = 16;
 constexpr std::size_t kEntriesWindow = 24;
 constexpr std::size_t kAtOnce = 16;  // The number of keys that are prefetched together.
@@ -29,15 +30,16 @@ std::uint64_t prefix_of(std::string_view key) {
   return __builtin_bswap64(bytes);
 }
 
-// Prefetches four cache lines, which cover a record with a 100-byte value. Readers checksum the
-// entire record.
+// Prefetches four cache lines, enough for a record with a 100-byte value. All of them are needed
+// because readers verify the checksum of the entire record.
 void prefetch_record(const char* record) {
   for (std::ptrdiff_t line = 0; line < 4; ++line) {
     __builtin_prefetch(record + line * kCacheLineBytes);
   }
 }
 
-// Where `value` would lie among `count` numbers spread evenly from `low` to `high`.
+// Estimates the index of `value` in a sorted array of `count` numbers spread evenly from `low` to
+// `high`.
 std::size_t interpolate(std::uint64_t value, std::uint64_t low, std::uint64_t high,
                         std::size_t count) {
   if (value <= low || count == 0) {
@@ -46,14 +48,15 @@ std::size_t interpolate(std::uint64_t value, std::uint64_t low, std::uint64_t hi
   if (value >= high) {
     return count - 1;
   }
-  // Halved, so that the conversions are of signed numbers, which the CPU has instructions for.
+  // Halve both differences so that they fit in int64_t, which the CPU converts to double faster
+  // than uint64_t.
   const auto offset = static_cast<double>(static_cast<std::int64_t>((value - low) >> 1));
   const auto width = static_cast<double>(static_cast<std::int64_t>((high - low) >> 1) + 1);
   const auto guess = static_cast<std::size_t>(offset / width * static_cast<double>(count));
   return std::min(guess, count - 1);
 }
 
-// Returns the first index whose number is >= `value`, using an exponential search from `guess`.
+// Returns the first index i with number_at(i) >= `value`, using an exponential search from `guess`.
 template <typename NumberAt>
 [[gnu::noinline]] std::size_t gallop(std::size_t guess, std::size_t count, std::uint64_t value,
                                      NumberAt number_at) {
@@ -89,8 +92,9 @@ template <typename NumberAt>
   return low;
 }
 
-// Like gallop(), but for numbers that are in the CPU cache. It uses a branchless binary search in a
-// window around the guess, which nearly always contains the result.
+// Returns the first index i with number_at(i) >= `value`, and is tuned for arrays that are in the
+// CPU cache. It uses a branchless binary search in a window around `guess`, and falls back to
+// gallop() in the rare case that the result lies outside the window.
 template <std::size_t kWindow, typename NumberAt>
 std::size_t halve_near(std::size_t guess, std::size_t count, std::uint64_t value,
                        NumberAt number_at) {
@@ -119,9 +123,10 @@ std::size_t count_below(std::size_t start, std::uint64_t value, NumberAt number_
   return (... + static_cast<std::size_t>(number_at(start + kStride * kOffsets) < value));
 }
 
-// As gallop, but counts the smaller numbers in a window around the guess first, which is right
-// nearly always. It has no branch that waits for a cache miss and is then mispredicted, so the CPU
-// goes on to the next operation meanwhile; that halves the time of a lookup.
+// Returns the first index i with number_at(i) >= `value`, and is tuned for arrays that are not in
+// the CPU cache. It counts the smaller elements in a window around `guess`, and falls back to
+// gallop() in the rare case that the result lies outside the window. Counting avoids unpredictable
+// branches, so the CPU can run ahead during a cache miss, which halves the time of a lookup.
 template <std::size_t kWindow, typename NumberAt>
 std::size_t lower_bound_near(std::size_t guess, std::size_t count, std::uint64_t value,
                              NumberAt number_at) {
@@ -133,7 +138,8 @@ std::size_t lower_bound_near(std::size_t guess, std::size_t count, std::uint64_t
     return below;
   }
   const std::size_t start = std::min(guess - std::min(guess, kWindow / 2), count - kWindow);
-  // First find the right run of four by its last number, then search within that run.
+  // Divide the window into groups of four elements. Pick the group by comparing the last element of
+  // each, then search within that group.
   constexpr std::size_t kRun = 4;
   static_assert(kWindow % kRun == 0);
   std::size_t below = kRun * count_below<kRun>(start + kRun - 1, value, number_at,
@@ -214,7 +220,8 @@ std::size_t OrderedIndex::chunk_of(std::size_t group, std::uint64_t prefix,
                        [&in](std::size_t i) { return first_key(in.chunks[i]); });
 }
 
-// Interpolates between the first prefixes of this chunk and the next, to avoid loading the entries.
+// Estimates the index of `prefix` within a chunk. It interpolates between the first key prefixes of
+// this chunk and the next, which avoids a cache miss on the chunk's entries.
 std::size_t OrderedIndex::guess_entry(std::size_t group, std::size_t chunk,
                                       std::uint64_t prefix) const {
   const Group& in = groups_[group];
@@ -230,7 +237,9 @@ std::size_t OrderedIndex::guess_entry(std::size_t group, std::size_t chunk,
   return interpolate(prefix, in.firsts[chunk], next, entries.size());
 }
 
-// Uses the cached position if the neighbouring entries confirm it. This also works for absent keys.
+// Tries the cached result of an earlier lookup before searching the index. The cached result is
+// used only if the entries around it confirm that the key is stored there or would be inserted
+// there.
 OrderedIndex::Position OrderedIndex::lower_bound(std::string_view key) const {
   const std::uint64_t prefix = prefix_of(key);
   const Hint& hint = hint_slot(prefix);
@@ -287,8 +296,8 @@ OrderedIndex::Position OrderedIndex::lower_bound(std::string_view key) const {
   return position;
 }
 
-// Caches the position of a prefix, unless a chunk starts with it, in which case its keys may span
-// two chunks.
+// Caches where a key prefix was found, to speed up the next lookup. Nothing is cached if a chunk
+// starts with this prefix, because keys with the prefix may then span two chunks.
 void OrderedIndex::remember(std::uint64_t prefix, const Position& position) const {
   const Group& in = groups_[position.group];
   const bool shared =
@@ -494,8 +503,9 @@ OrderedIndex::Erased OrderedIndex::erase_in_chunk(Position position, std::string
   return erased;
 }
 
-// Updates the first prefixes, removes an empty chunk and merges small chunks. It cannot fail,
-// because a merge is skipped if its allocation fails.
+// Restores the index's invariants after entries were erased from a chunk. It removes the chunk if
+// it is empty. Otherwise it updates the chunk's first key prefix and merges a small chunk with its
+// neighbour. It never throws, because the merge is skipped if memory runs out.
 void OrderedIndex::settle_after_erase(std::size_t group, std::size_t chunk) {
   Group& in = groups_[group];
   if (in.chunks[chunk].empty()) {

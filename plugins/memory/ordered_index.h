@@ -49,7 +49,8 @@ class OrderedIndex {
   // Returns the record for `key`, or null.
   Record find(std::string_view key) const;
 
-  // Loads the cache lines that find will need for each of the keys, all at the same time.
+  // Prefetches the memory that find() will access for these keys, so that their cache misses
+  // overlap.
   void prefetch(std::span<const std::string_view> keys) const;
 
   // Inserts a new key at the position that lower_bound() returned for it. Takes ownership of the
@@ -96,7 +97,8 @@ class OrderedIndex {
     std::uint64_t prefix;
     Record record;
   };
-  // Chunks grow in small steps, because doubling would leave a third of the memory unused.
+  // A sorted array of entries, which is a leaf of the index. It grows in small steps, because
+  // doubling would leave a third of the memory unused.
   using Chunk = boost::container::vector<
       Entry, boost::container::new_allocator<Entry>,
       boost::container::vector_options_t<boost::container::stored_size<std::uint16_t>>>;
@@ -125,9 +127,10 @@ class OrderedIndex {
   void settle_after_erase(std::size_t group, std::size_t chunk);
   void refresh_first(std::size_t group, std::size_t chunk);
 
-  // Caches the position at which a key prefix was last found, because a key is often prefetched,
-  // read and written in succession. It is stored only if all keys with the prefix are in one chunk,
-  // and is valid while `layout` equals `layout_`. The `entry` field must be verified before use.
+  // Caches where in the index an eight-byte key prefix was last found, because a key is often
+  // prefetched, read and written in succession. Only prefixes whose keys all lie in one chunk are
+  // cached. `group` and `chunk` are valid while `layout` equals `layout_`. Inserts and erases can
+  // shift `entry`, so it must be verified before use.
   struct Hint {
     std::uint64_t prefix = 0;
     std::uint64_t layout = 0;
@@ -147,7 +150,8 @@ class OrderedIndex {
   boost::container::vector<std::uint64_t> group_firsts_;
   boost::container::vector<Group> groups_;
   std::size_t size_ = 0;
-  /// Incremented when a chunk is added or removed, or its first prefix changes.
+  /// A version number that invalidates the cached lookups in `hints_`. It is incremented when a
+  /// chunk is added or removed, or the prefix of a chunk's first key changes.
   std::uint64_t layout_ = 1;
   mutable std::array<Hint, kHints> hints_{};
 };

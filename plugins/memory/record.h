@@ -2,7 +2,7 @@
 //
 //   u8 key size, or 255 and u32 key size | u32 value size | key | value
 //
-// Sizes use native byte order. If a large value stays in the server's buffer, the record holds a
+// Sizes use native byte order. If a large value stays in the server's buffer, the record holds an
 // ExternalValue in place of the value.
 #pragma once
 
@@ -22,7 +22,8 @@ using Record = char*;
 inline constexpr std::size_t kShortKeyBytesMax = 254;
 inline constexpr unsigned char kLongKeyMark = 255;
 
-// A special value size which means that a ExternalValue follows the key.
+// A special value size which means that the key is followed by an ExternalValue instead of the
+// value's bytes.
 inline constexpr std::uint32_t kExternalMark = UINT32_MAX;
 struct ExternalValue {
   const char* data;

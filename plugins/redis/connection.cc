@@ -189,7 +189,8 @@ void Connection::connect() {
   ::redisAsyncSetDisconnectCallback(context_, Loop::on_disconnect);
 }
 
-// If the connection attempt failed, hiredis frees the context itself.
+// Handles the result of a connection attempt. After a failure, the context must not be freed here:
+// hiredis or the caller frees it.
 void Connection::connected(bool ok, const std::string& error) {
   if (ok) {
     authenticated_ = false;
@@ -378,7 +379,8 @@ void Connection::check_deadlines() {
   } else if (context_ != nullptr && !ready_ && in_flight_.empty() && attempt_deadline_ms_ < now) {
     drop("no connection within " + std::to_string(setup_.timeout_ms) + " ms");
   }
-  // The queue is not sorted by deadline, because retried requests go to the back.
+  // Fail the queued requests that have timed out. Check the entire queue, because retried requests
+  // go to the back and so it is not sorted by deadline.
   const auto late = std::stable_partition(
       waiting_.begin(), waiting_.end(),
       [now](const PendingPtr& pending) { return pending->deadline_ms >= now; });

@@ -27,11 +27,14 @@ class Ledger {
   const std::string& run() const { return run_; }
   std::uint64_t client() const { return client_; }
 
-  // `run` must be at most 40 bytes long and contain no spaces.
+  // Records the Redis server's run_id and the current connection's CLIENT ID. `run` must be at most
+  // 40 bytes long and contain no spaces.
   Status set_connection(const std::string& run, std::uint64_t client);
-  // Records that the key prefix has been claimed, and syncs the file.
+  // Records that this node has reserved its key prefix on the Redis server, and syncs the file to
+  // disk.
   Status set_claimed();
-  // Records the last acknowledged batch without syncing, so a machine crash may revert it.
+  // Records the sequence number of the last batch that the Redis server acknowledged. The file is
+  // not synced to disk, so a machine crash may undo the update.
   Status set_acknowledged(std::uint64_t number);
 
  private:

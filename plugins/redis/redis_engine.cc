@@ -26,8 +26,8 @@
 namespace kindred::plugins::redis {
 namespace {
 
-// Keys are indexed by their first two bytes, which hold the record kind and the high byte of the
-// slot.
+// To support ordered scans, keys are listed in Redis sorted sets, one for each two-byte key prefix.
+// These two bytes hold the record kind and the high byte of the hash slot.
 constexpr std::size_t kIndexBytes = 2;
 // Redis's default limit on the size of a string.
 constexpr std::size_t kStringBytesMax = std::size_t{512} << 20;
@@ -90,7 +90,8 @@ class RedisEngine : public Engine {
                               return greet(replies, next);
                             }})) {}
 
-  // Loads the list of indexes from the server. Must be called first.
+  // Loads the names of the key indexes (the sorted sets used for scans) from the Redis server. Must
+  // be called before any other method.
   Status start();
 
   Capabilities capabilities() const override { return kCapabilities; }
@@ -134,7 +135,8 @@ class RedisEngine : public Engine {
   bool greeted_ = false;            // Used only on the connection thread.
 
   std::mutex mutex_;
-  // All indexes that may exist. The value is true if the index is confirmed to be listed in
+  // The two-byte key prefixes that may have an index (a sorted set of keys) on the Redis server.
+  // The value is true once the server has confirmed adding that index to its list of indexes,
   // <prefix>d.
   std::map<std::string, bool, std::less<>> indexes_;
   EngineStats metrics_;
@@ -343,8 +345,9 @@ void RedisEngine::change_index(const char* command,
   }
 }
 
-// Adds commands that register new indexes on the server. Scans include these indexes immediately,
-// because the batch may be applied even if it reports an error.
+// Appends commands that add new key indexes to the list on the Redis server. The indexes are also
+// added to `indexes_` at once, so that scans find their keys even if the batch is applied but
+// reports an error.
 void RedisEngine::announce(const std::map<std::string, std::vector<std::string>>& keys,
                            std::vector<Command>* commands, std::vector<std::string>* fresh) {
   const std::lock_guard lock(mutex_);
@@ -436,8 +439,9 @@ Status RedisEngine::erase(std::string_view begin, std::string_view end) {
   return Status();
 }
 
-// Removes exactly the keys that were listed. Removing a range of the index could drop a key that
-// was written concurrently.
+// Erases one index's keys within the range, by listing them and then deleting them by name.
+// ZREMRANGEBYLEX could remove a concurrently written key from the index while leaving its record
+// behind.
 Status RedisEngine::erase_index(std::string_view index, std::string_view begin,
                                 std::string_view end) {
   while (true) {

@@ -21,7 +21,7 @@ struct Candidate {
   std::optional<long double> number;
 };
 
-// Whether `a` is chosen before `b`.
+// Returns true if the resolver prefers `a` to `b`.
 bool beats(const Candidate& a, const Candidate& b, Extreme extreme) {
   if (a.number.has_value() != b.number.has_value()) {
     return a.number.has_value();

@@ -51,7 +51,7 @@ StatusCode code_of(const rocksdb::Status& status) {
   if (status.IsInvalidArgument()) {
     return StatusCode::kInvalidArgument;
   }
-  // RocksDB has no code of its own for EROFS.
+  // RocksDB has no status code for EROFS, so recognize that error by its message.
   if (status.IsIOError() && status.ToString().find("Read-only file system") != std::string::npos) {
     return StatusCode::kReadOnly;
   }
@@ -257,7 +257,8 @@ class RocksdbEngine : public Engine {
       return Status();  // Another thread has already reopened the database.
     }
     if (db_ != nullptr) {
-      static_cast<void>(db_->Close());  // Close() only repeats the earlier write error.
+      // Ignore the result, which only repeats the earlier write error.
+      static_cast<void>(db_->Close());
       db_.reset();
     }
     rocksdb::DB* raw = nullptr;
@@ -302,7 +303,9 @@ class RocksdbEngine : public Engine {
     return db_ != nullptr && db_->GetIntProperty(name, &value) ? value : 0;
   }
 
-  const rocksdb::Options options_;  // Owns the block cache, so pinned values survive a reopen.
+  // The options own the block cache, so try_get() results that point into it stay valid when the
+  // database is reopened.
+  const rocksdb::Options options_;
   // Held shared by every call on db_, and exclusively while db_ is replaced.
   std::shared_mutex gate_;
   std::unique_ptr<rocksdb::DB> db_;

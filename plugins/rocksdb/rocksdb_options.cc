@@ -82,7 +82,8 @@ Status make_options(const std::vector<std::pair<std::string, std::string>>& sett
   options->write_buffer_size = write_buffer_bytes;
   options->max_write_buffer_number = static_cast<int>(write_buffers_max);
   options->max_total_wal_size = log_bytes_max;
-  // With preallocation, even a tiny log would occupy a full write buffer's size on disk.
+  // Disable preallocation, which would make even a tiny log occupy a full write buffer's size on
+  // disk.
   options->allow_fallocate = false;
   options->max_open_files = static_cast<int>(open_files_max);
   options->max_background_jobs = static_cast<int>(background_jobs_max);

@@ -6,7 +6,7 @@ namespace kindred {
 
 // Identifies each command and subcommand for dispatch.
 enum class CommandId : uint16_t {
-  // connection
+  // Connection commands.
   kAuth,
   kClient,
   kClientCaching,
@@ -33,7 +33,7 @@ enum class CommandId : uint16_t {
   kQuit,
   kReset,
   kSelect,
-  // server
+  // Server commands.
   kBgrewriteaof,
   kBgsave,
   kCommand,
@@ -84,7 +84,7 @@ enum class CommandId : uint16_t {
   kSlowlogLen,
   kSlowlogReset,
   kTime,
-  // generic
+  // Commands for keys of any type.
   kCopy,
   kDel,
   kDump,
@@ -118,7 +118,7 @@ enum class CommandId : uint16_t {
   kWait,
   kSort,
   kSortRo,
-  // hash
+  // Hash commands.
   kHdel,
   kHexists,
   kHget,
@@ -135,7 +135,7 @@ enum class CommandId : uint16_t {
   kHsetnx,
   kHstrlen,
   kHvals,
-  // set
+  // Set commands.
   kSadd,
   kScard,
   kSdiff,
@@ -153,7 +153,7 @@ enum class CommandId : uint16_t {
   kSscan,
   kSunion,
   kSunionstore,
-  // list
+  // List commands.
   kBlmove,
   kBlmpop,
   kBlpop,
@@ -176,7 +176,7 @@ enum class CommandId : uint16_t {
   kRpoplpush,
   kRpush,
   kRpushx,
-  // sorted set
+  // Sorted set commands.
   kBzmpop,
   kBzpopmax,
   kBzpopmin,
@@ -212,7 +212,7 @@ enum class CommandId : uint16_t {
   kZscore,
   kZunion,
   kZunionstore,
-  // stream
+  // Stream commands.
   kXack,
   kXadd,
   kXautoclaim,
@@ -238,7 +238,7 @@ enum class CommandId : uint16_t {
   kXrevrange,
   kXsetid,
   kXtrim,
-  // geo
+  // Geospatial commands.
   kGeoadd,
   kGeodist,
   kGeohash,
@@ -249,12 +249,12 @@ enum class CommandId : uint16_t {
   kGeoradiusbymemberRo,
   kGeosearch,
   kGeosearchstore,
-  // hyperloglog
+  // HyperLogLog commands.
   kPfadd,
   kPfcount,
   kPfdebug,
   kPfmerge,
-  // string
+  // String commands.
   kAppend,
   kDecr,
   kDecrby,
@@ -277,7 +277,7 @@ enum class CommandId : uint16_t {
   kSetrange,
   kStrlen,
   kSubstr,
-  // bitmap
+  // Bitmap commands.
   kBitcount,
   kBitfield,
   kBitfieldRo,
@@ -285,7 +285,7 @@ enum class CommandId : uint16_t {
   kBitpos,
   kGetbit,
   kSetbit,
-  // pubsub
+  // Pub/sub commands.
   kPsubscribe,
   kPublish,
   kPubsub,
@@ -301,13 +301,13 @@ enum class CommandId : uint16_t {
   kSubscribe,
   kSunsubscribe,
   kUnsubscribe,
-  // transactions
+  // Transaction commands.
   kDiscard,
   kExec,
   kMulti,
   kUnwatch,
   kWatch,
-  // scripting
+  // Script and function commands.
   kEval,
   kEvalRo,
   kEvalsha,
@@ -331,7 +331,7 @@ enum class CommandId : uint16_t {
   kScriptHelp,
   kScriptKill,
   kScriptLoad,
-  // cluster
+  // Redis Cluster commands.
   kAsking,
   kCluster,
   kClusterCountkeysinslot,
@@ -345,7 +345,7 @@ enum class CommandId : uint16_t {
   kClusterSlots,
   kReadonly,
   kReadwrite,
-  // kindred
+  // Kindred's commands for versioned values and keyspace settings.
   kDcontext,
   kDdel,
   kDexplain,
@@ -358,7 +358,7 @@ enum class CommandId : uint16_t {
   kKeyspaceHelp,
   kKeyspaceList,
   kKeyspaceSet,
-  // ring
+  // Kindred's commands for cluster administration.
   kRing,
   kRingBackup,
   kRingClear,
@@ -377,7 +377,7 @@ enum class CommandId : uint16_t {
   kRingReplace,
   kRingStatus,
   kRingTransfers,
-  // users
+  // Access control commands.
   kAcl,
   kAclCat,
   kAclDeluser,

@@ -116,8 +116,9 @@ struct KeyPositions {
   int stride = 0;
   KeyFlags flags;
   KeyFlags rest = {};  // The flags of the keys after the first, if they differ from `flags`.
-  // The index of the numkeys argument, or 0 for none. If `first` is smaller, it is an additional
-  // key, as in ZUNIONSTORE.
+  // The index of the numkeys argument, or 0 for none. If `first` is less than this index, the
+  // argument at `first` is a key that numkeys does not count, such as the destination of
+  // ZUNIONSTORE.
   int count_at = 0;
   // The index from which to search for a STORE or STOREDIST destination key, or 0 if there is no
   // such option.
@@ -171,7 +172,7 @@ struct CommandSpec {
   constexpr bool is_container() const { return !subcommands.empty(); }
 };
 
-// All categories of a command, those that follow from its flags included.
+// Returns all ACL categories of a command, including those implied by its flags.
 AclCategories acl_categories(const CommandSpec& spec);
 
 }  // namespace kindred

@@ -29,8 +29,8 @@ uint64_t load_bytes(const char* from) {
   return word;
 }
 
-// Packs a non-empty name. Head and tail overlap for short names, so lookups must also compare
-// lengths.
+// Packs the first and last bytes of a non-empty command name into a NameKey. Names of different
+// lengths can produce the same key, so lookups must also compare lengths.
 NameKey name_key(std::string_view name) {
   constexpr uint64_t kLowerCase = 0x2020202020202020;
   const char* const bytes = name.data();
@@ -93,7 +93,8 @@ class CommandIndex {
   struct Slot {
     NameKey key;
     const CommandSpec* spec = nullptr;
-    // True if matching the key and length is enough to identify the name.
+    // True if the packed name (`key`) and its length identify the command, so that lookups can skip
+    // the string comparison.
     bool key_is_exact = true;
   };
 

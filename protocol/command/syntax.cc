@@ -130,7 +130,8 @@ class SyntaxParser {
       return pure;
     }
     const bool repeated = values.back().multiple;
-    // The token appears only once before repeated values, so attach it to a block around them.
+    // In syntax such as "KEYS key [key ...]", only the values repeat. Wrap them in a block and
+    // attach the keyword to the block, so that the keyword is not marked as repeatable.
     SyntaxArgument argument =
         repeated ? group(Type::kBlock, std::move(values)) : as_one(std::move(values));
     argument.token = token;

@@ -22,7 +22,8 @@ struct SyntaxArgument {
 
   std::string name;
   Type type = Type::kString;
-  std::string token;  // the literal word before the value, if there is one
+  /// The keyword that precedes the value, such as "EX", or empty if there is none.
+  std::string token;
   bool optional = false;
   bool multiple = false;
   std::vector<SyntaxArgument> children;  // The nested arguments of a kOneof or kBlock.

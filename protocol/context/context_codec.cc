@@ -18,7 +18,8 @@ namespace kindred {
 
 namespace {
 
-// Layout: format, key id, key digest, entries, tag.
+// An encoded context consists of this format byte, the signing key's id, the digest of the data
+// key, the context's entries and an HMAC tag.
 constexpr uint8_t kContextFormat = 1;
 constexpr size_t kTagBytes = 16;
 constexpr size_t kHeaderBytes = 2 + sizeof(KeyDigest);
@@ -26,7 +27,8 @@ constexpr size_t kFieldBytesMin = 2;
 constexpr size_t kFieldBytesMax = 2 * kVarintBytesMax + kDotBytes * (kClientContextEntriesMax + 1);
 constexpr size_t kContextBytesMax = kHeaderBytes + kFieldBytesMax + kTagBytes;
 
-// OpenSSL fails here only without memory or without SHA-256, and then no context can be trusted.
+// Aborts the process if an OpenSSL call failed. That happens only if memory is exhausted or SHA-256
+// is unavailable, and contexts can then be neither signed nor verified.
 void require_sha256(bool done) {
   if (!done) [[unlikely]] {
     std::fprintf(stderr, "OpenSSL failed to compute SHA-256\n");
@@ -45,7 +47,7 @@ ClientContext within_limit(const ClientContext& context) {
   for (const CausalContext::Entry& entry : vector.first(entry_count)) {
     in_order = kept.covered.append_entry(entry) && in_order;
   }
-  // Keep the newest dots, which include that of the last write.
+  // Keep the newest dots (write ids), so that the context still covers the client's latest write.
   for (const Dot& dot : dots.last(dot_count)) {
     in_order = kept.covered.append_dot(dot) && in_order;
   }

@@ -21,10 +21,12 @@ enum class ContextStatus : uint8_t {
   kOtherKey,       // The context is valid but belongs to a different key.
 };
 
-/// The first 128 bits of a key's SHA-256, which bind a context to that key.
+/// The first 128 bits of the SHA-256 of a key's name. A causal context includes this digest so that
+/// it cannot be used with another key.
 using KeyDigest = std::array<uint8_t, 16>;
 
-/// The contents of a context, decoded without knowing its key. Used by DCONTEXT.
+/// The contents of a client's causal context, decoded without knowing which key it belongs to. The
+/// DCONTEXT command displays them.
 struct ContextDescription {
   KeyDigest key_digest{};
   ClientContext context;
@@ -44,12 +46,13 @@ class ContextCodec {
   ContextCodec(ContextCodec&&) noexcept;
   ContextCodec& operator=(ContextCodec&&) noexcept;
 
-  /// Encodes a context. An empty context becomes an empty string. Entries beyond
-  /// kClientContextEntriesMax are dropped, version vector entries first. This is safe, because the
-  /// versions they covered remain as siblings.
+  /// Encodes and signs a context. An empty context becomes an empty string. Entries beyond
+  /// kClientContextEntriesMax are dropped, version vector entries first. No data is lost by this: a
+  /// write with the shortened context keeps the omitted versions instead of replacing them.
   [[nodiscard]] std::string encode(std::string_view key, const ClientContext& context);
 
-  /// `context` is unspecified unless the result is kOk.
+  /// Decodes `text` and verifies that this cluster signed it for `key`. `context` is unspecified
+  /// unless the result is kOk.
   [[nodiscard]] ContextStatus decode(std::string_view key, std::string_view text,
                                      ClientContext* context);
 

@@ -17,7 +17,8 @@ const unsigned char* as_unsigned(std::string_view bytes) {
   return reinterpret_cast<const unsigned char*>(bytes.data());
 }
 
-// OpenSSL fails here only without memory, SHA-256 or its random source.
+// Aborts the process if an OpenSSL call failed. That happens only if memory is exhausted, or
+// SHA-256 or the random source is unavailable.
 void require_hmac(bool done) {
   if (!done) [[unlikely]] {
     std::fprintf(stderr, "OpenSSL failed to compute HMAC-SHA-256\n");

@@ -21,7 +21,7 @@ class FieldWriter {
   template <typename T>
   using Value = const T;
 
-  /// `bytes` outlives this object.
+  /// `bytes` must outlive this object.
   explicit FieldWriter(ByteWriter* bytes) : bytes_(*bytes) {}
 
   template <typename... Fields>
@@ -70,7 +70,7 @@ class FieldReader {
   template <typename T>
   using Value = T;
 
-  /// `bytes` outlives this object.
+  /// `bytes` must outlive this object.
   explicit FieldReader(ByteReader* bytes) : bytes_(*bytes) {}
 
   template <typename... Fields>
@@ -117,7 +117,8 @@ class FieldReader {
   ByteReader& bytes_;
 };
 
-// The following field lists are shared by membership messages and the node record.
+// The following field lists are used both in membership messages and in the node record, which is a
+// node's membership state on disk.
 
 template <typename Io>
 void visit_fields(Io& io, typename Io::template Value<Address>& address) {

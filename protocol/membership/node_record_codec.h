@@ -15,7 +15,7 @@ void encode_node_record(const NodeRecord& record, std::string* out);
 enum class NodeRecordBytes : uint8_t {
   kValid,
   kForeign,       // The bytes are not a node record.
-  kVersionNewer,  // written by a later version of the program
+  kVersionNewer,  // The record was written by a newer version of Kindred.
   kDamaged,       // The record is truncated, fails its checksum or has invalid fields.
 };
 

@@ -14,8 +14,9 @@ constexpr size_t kSummedFrom = kFrameSummedFrom;
 constexpr size_t kChecksumAt = 8;
 constexpr size_t kHeaderCheckAt = 32;
 
-// Every protocol version sets this bit in the header checksum, so a version mismatch can be
-// distinguished from corruption.
+// This bit is always set in the header checksum. All protocol versions must compute that checksum
+// in the same way, so that a frame of another version is reported as a version mismatch and not as
+// corruption.
 constexpr uint64_t kIsCheck = uint64_t{1} << 63;
 
 /// Computes the header checksum over the version, kind, flags, payload length and cluster id.

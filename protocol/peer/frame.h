@@ -22,16 +22,18 @@ enum class FrameKind : uint8_t {
   kChallenge,
   kAnswer,
   kWelcome,
-  kPartsKept,  // The receiver already has a prefix of the current large frame; see `ResumeOffset`.
-  kPartsSkipped,  // The sender has skipped the prefix that kPartsKept reported.
+  /// Tells the sender that the receiver still has the start of the current large frame from an
+  /// interrupted transfer; see `ResumeOffset`.
+  kPartsKept,
+  kPartsSkipped,  // Confirms that the sender is skipping the bytes that kPartsKept reported.
 };
 
-/// The version of everything that nodes send to each other. Every frame header carries it, so nodes
-/// of different versions refuse each other at the first frame of a link.
+/// The version of the protocol between nodes. Every frame header carries it, so nodes with
+/// different versions reject each other at the first frame of a connection.
 inline constexpr uint8_t kProtocolVersion = 3;
 inline constexpr size_t kFrameHeaderBytes = 48;
-/// The payload limit leaves room for the largest client value (proto-max-bulk-len) with its key and
-/// siblings.
+/// The maximum payload size. It leaves room for the largest client value (proto-max-bulk-len)
+/// together with its key and the key's concurrent versions.
 inline constexpr uint32_t kFramePayloadBytesMax = 1U << 30;
 
 /// The identity of the sender's cluster.
@@ -59,8 +61,8 @@ struct Frame {
 /// Writes the header and checksum at `frame`. The `header.payload_bytes` bytes of payload must
 /// already be in place after the header.
 void seal_frame(const FrameHeader& header, char* frame);
-/// These two functions seal a frame that is not contiguous in memory. The checksum is the hash64()
-/// of all bytes from offset kFrameSummedFrom.
+/// These two functions write the header and the checksum separately, for a frame that is not
+/// contiguous in memory. The checksum is the hash64() of all bytes from offset kFrameSummedFrom.
 void store_frame_header(const FrameHeader& header, char* frame);
 void store_frame_checksum(uint64_t checksum, char* frame);
 

@@ -25,13 +25,13 @@ class FrameBuilder {
   /// limits.
   [[nodiscard]] bool append(const Message& message);
 
-  /// Messages in the frame being built.
+  /// Returns the number of messages in the frame being built.
   uint32_t message_count() const { return is_finished_ ? 0 : message_count_; }
   /// Returns the size of the frame that finish() would produce, or 0 if it has no messages.
   size_t size_bytes() const { return message_count() == 0 ? 0 : size_; }
 
-  /// Seals the frame, which must not be empty. The result is valid until the next append(), clear()
-  /// or move.
+  /// Writes the header and checksum and returns the complete frame, which must contain a message.
+  /// The view is valid until the next append(), clear() or move.
   [[nodiscard]] std::string_view finish(const FrameOrigin& origin);
 
   /// Discards all messages, and frees the buffer if it is larger than kRetainedBytes.

@@ -58,7 +58,7 @@ class FrameReader {
 
   /// Returns true if the header of the incomplete frame has been received and verified.
   bool knows_length() const { return frame_bytes_ > 0; }
-  /// Bytes received and not yet handed out.
+  /// Returns the number of received bytes that next() has not yet returned as frames.
   size_t buffered_bytes() const { return end_ - begin_; }
   size_t capacity_bytes() const { return capacity_; }
 
@@ -73,8 +73,8 @@ class FrameReader {
   ClusterId cluster_id_ = 0;
   std::unique_ptr<char[]> buffer_;
   size_t capacity_ = 0;
-  size_t begin_ = 0;        // start of the frame being received
-  size_t end_ = 0;          // end of the received bytes
+  size_t begin_ = 0;        // The buffer offset of the frame being received.
+  size_t end_ = 0;          // The buffer offset at which the received bytes end.
   size_t frame_bytes_ = 0;  // The size of the frame at begin_, or 0 until its header has been read.
   FrameHeader header_;      // The header of the frame at begin_.
   std::optional<FrameMac> mac_;

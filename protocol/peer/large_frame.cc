@@ -63,8 +63,8 @@ LargeFrame large_frame_of(FrameKind kind, const FrameOrigin& origin, std::string
   return frame;
 }
 
-// The block has gaps for large values. Those pages are never touched, so they use no physical
-// memory.
+// The block is sized for the entire message, but large values are referenced instead of being
+// copied into it. The pages reserved for them are never touched, so they use no physical memory.
 LargeFrame large_frame_of(const Message& message, const FrameOrigin& origin) {
   const auto block =
       ByteBlock::make(static_cast<uint32_t>(kFrameHeaderBytes + message_bytes_max(message)));

@@ -17,7 +17,8 @@ namespace kindred {
 
 namespace {
 
-/// An output of BodyWriter that computes an upper bound of the size.
+/// An output for BodyWriter that writes nothing and only computes an upper bound on the encoded
+/// size.
 struct SizeBound {
   void varint(uint64_t /*number*/) { bytes += kVarintBytesMax; }
   void wide(uint64_t number) { bytes += sizeof(number); }
@@ -28,7 +29,8 @@ struct SizeBound {
   size_t bytes = 0;
 };
 
-/// An output of BodyWriter that fills a buffer of that size.
+/// An output for BodyWriter that writes into a buffer, which must have the size computed by
+/// SizeBound.
 struct BufferOutput {
   void varint(uint64_t number) { at = store_varint(at, number); }
   void wide(uint64_t number) { at = store_le(at, number); }
@@ -114,7 +116,8 @@ class BodyReader {
   void check(const auto& is_valid) { expect(is_valid()); }
 
  private:
-  /// Longer lists grow as they are read, so that a false count allocates little.
+  /// The maximum number of list elements to reserve in advance. Longer lists grow as they are read,
+  /// so a corrupt count cannot cause a large allocation.
   static constexpr size_t kReservedMax = 1024;
 
   void expect(bool holds) {
@@ -188,7 +191,8 @@ class BodyReader {
 
 }  // namespace
 
-// These are not inlined into the flattened code that handles plain reads and writes.
+// These two functions are noinline to keep their code out of the hot path for GET and SET messages,
+// whose encoder inlines everything that it calls.
 
 [[gnu::noinline]] size_t leader_body_bytes_max(const LeaderMessageBody& body) {
   return BodyWriter(SizeBound{}).write_body(body).bytes;

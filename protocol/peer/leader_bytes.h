@@ -11,13 +11,13 @@
 // leader_fields.h lists.
 namespace kindred {
 
-/// An upper bound of what store_leader_body() writes.
+/// Returns an upper bound on the number of bytes that store_leader_body() writes.
 [[nodiscard]] size_t leader_body_bytes_max(const LeaderMessageBody& body);
-/// Returns the end of what it wrote.
+/// Encodes `body` at `to` and returns a pointer past the last byte written.
 char* store_leader_body(char* to, const LeaderMessageBody& body);
-/// Consumes the rest of `bytes`. Returns false if they are malformed or name a key outside the
-/// slots of `partition`. The body owns its values; large ones share the ByteBlock that they arrived
-/// in.
+/// Decodes the rest of `bytes` into `body`. Returns false if the input is malformed or contains a
+/// key outside the hash slots of `partition`. The body stays valid after the input is released:
+/// small values are copied, and large ones keep a reference to the buffer in which they arrived.
 [[nodiscard]] bool load_leader_body(ByteReader& bytes, const KeyPartitions& partitions,
                                     uint16_t partition, LeaderMessageBody* body);
 

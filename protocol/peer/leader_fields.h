@@ -10,7 +10,8 @@
 // `last`.
 namespace kindred::log_fields {
 
-/// Returns whether `entries` continue, without a gap, a log that ends at `previous`.
+/// Returns true if `entries` are consecutive log entries and the first directly follows the entry
+/// at `previous`.
 inline bool continue_log(std::span<const SharedEntry> entries, LogPosition previous) {
   for (const SharedEntry& entry : entries) {
     if (entry->position.index != previous.index + 1 || entry->previous_term != previous.term) {
@@ -92,7 +93,8 @@ void fields(Io& io, Of<Io, ExecuteRequest>& request) {
   io.wide(request.requester, request.leader, request.after, request.finished_below);
   io(request.term, request.id, request.attempt, request.is_in_doubt);
   io(request.replicas, request.synced, request.dot, request.step);
-  io(request.operation);  // must be last, because its value extends to the end of the message
+  /// The operation must be the last field, because its value extends to the end of the message.
+  io(request.operation);
   io.check([&] {
     return request.step == nullptr || request.step->kind != TransactionStep::Kind::kRun ||
            request.operation != nullptr;

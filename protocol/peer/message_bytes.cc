@@ -16,7 +16,8 @@ namespace {
 constexpr size_t kMessageFixedBytesMax = 128;
 constexpr size_t kLengthBytesMax = kVarintBytesMax;
 
-// Writes the committed reap round, then the clean round as a delta, which is usually 0.
+// Writes the sender's two tombstone cleanup round numbers (see `Rounds`). `clean` is stored as its
+// difference from `committed`, which is usually 0 and then takes one byte.
 char* store_rounds(char* to, const Rounds& rounds) {
   require(rounds.clean >= rounds.committed, "what is clean is so for what was agreed");
   return store_varint(store_varint(to, rounds.committed), rounds.clean - rounds.committed);

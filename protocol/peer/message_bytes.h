@@ -43,10 +43,12 @@ inline constexpr size_t kKeyDigestsMax = 4096;
 inline constexpr size_t kReapItemsMax = 4096;
 inline constexpr size_t kRoundActorsMax = 256;
 
-/// Bits of the flag bytes of a Replicate and of a Fetch.
+/// The bits of the flag bytes in Replicate and Fetch messages.
 namespace replicate_flag {
 inline constexpr uint8_t kRepair = 1;
-inline constexpr uint8_t kHint = 2;  // The id of the hint's target node follows.
+/// The write is a hint, to be held for an unreachable replica. That replica's node id follows the
+/// flags.
+inline constexpr uint8_t kHint = 2;
 inline constexpr uint8_t kAll = 3;
 }  // namespace replicate_flag
 namespace fetch_flag {
@@ -57,7 +59,8 @@ inline constexpr uint8_t kLeaderless = 8;
 inline constexpr uint8_t kAll = kFullState | kFromHints | kUnlessLarge | kLeaderless;
 }  // namespace fetch_flag
 
-/// Bits of the flag byte of an outcome, and of a replica's report in it.
+/// The bits of the flag bytes in an encoded Outcome (the result of a request) and in each
+/// ReplicaReport that it contains.
 namespace outcome_flag {
 inline constexpr uint8_t kStrict = 1;
 inline constexpr uint8_t kHasValue = 2;
@@ -71,7 +74,7 @@ inline constexpr uint8_t kWhole = 4;
 inline constexpr uint8_t kAll = 7;
 }  // namespace report_flag
 
-/// False for a message with more elements than the format allows.
+/// Returns false if a list in the message has more elements than the wire format allows.
 [[nodiscard]] bool can_be_sent(const Message& message);
 
 /// Returns an upper bound on the bytes that store_message() writes.

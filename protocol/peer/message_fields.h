@@ -32,7 +32,8 @@ inline uint8_t read_flag_byte(ByteReader& reader, uint8_t all) {
   return flags;
 }
 
-// Values outside an enumeration's range are malformed: a switch over it may rely on that.
+// Reads a one-byte enum value. A value outside [first, last] marks the reader as failed and returns
+// `first`, so callers never see an invalid enumerator.
 template <typename Enum>
 Enum read_enum(ByteReader& reader, Enum first, Enum last) {
   const uint8_t value = reader.u8();

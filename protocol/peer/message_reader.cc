@@ -256,8 +256,9 @@ bool MessageReader::read_round_call(ByteReader& body) {
     item.key = key_of(body.sized());
     item.digest = body.u64();
     item.is_drop = body.boolean();
-    // Check only the key's slot range. Its ring layer depends on the epoch, which the
-    // receiver checks.
+    // Check only that the key's hash slot belongs to the message's partition. Several partitions
+    // can share a slot, and which one holds the key depends on the cluster configuration. The
+    // message handler checks that both nodes use the same configuration.
     if (body.ok() && partitions_.first_layer(item.key.partition) !=
                          message.partition % partitions_.slot_partitions()) {
       return false;

@@ -27,8 +27,8 @@ class MessageReader {
   /// Starts reading a kData frame. Its payload must stay valid while it is read.
   void start(const Frame& frame);
 
-  /// Returns the next message, which is valid until the next call. Returns null at the end of the
-  /// frame or on malformed input. In the latter case failed() is true and the link must be closed.
+  /// Returns the next message, which is valid until the next call, or null at the end of the frame.
+  /// Malformed input also returns null; failed() is then true and the link must be closed.
   [[nodiscard]] const Message* next();
   bool failed() const { return failed_; }
 
@@ -60,8 +60,8 @@ class MessageReader {
   bool read_await(ByteReader& body);
   [[nodiscard]] std::span<const RangeEntry> read_entries(ByteReader& body);
   KeyRef key_of(std::string_view key) const;
-  /// Accepts any possible partition index, because the sender may know of ring layers that
-  /// this node does not.
+  /// Returns true if the partition index could exist in any cluster configuration. A keyspace with
+  /// its own replica count adds partitions, and the sender may learn of them before this node does.
   bool is_partition(uint16_t partition) const {
     return partition < partitions_.slot_partitions() * layers_max(partitions_.slot_partitions());
   }

@@ -10,12 +10,14 @@ namespace kindred {
 
 namespace {
 
-// An upper bound of the numbers and lengths in an operation or an outcome.
+// An upper bound on the total size of the numeric fields and length prefixes in an encoded
+// Operation or Outcome.
 constexpr size_t kScalarBytesMax = 64;
-// A replica's report has a node id, flags and the length of its state.
+// The fixed part of an encoded ReplicaReport: the node id, the flags and the length of the key's
+// state.
 constexpr size_t kReportBytes = 8 + 1 + 4;
-// The limit on context entries applies only to clients. Between nodes, the message size is the only
-// bound.
+// Disables the limit on the number of entries in a causal context, which applies only to clients.
+// Between nodes, the message size is the only bound.
 constexpr size_t kNoLimit = SIZE_MAX;
 
 // Writes a key's state with a four-byte length prefix, which is filled in afterwards.

@@ -6,12 +6,14 @@
 #include "replication/keyspace/key_partitions.h"
 #include "replication/ports/operation.h"
 
-// Operations and outcomes within peer messages. A store function writes at most the matching
-// `bytes_max` and returns the end of what it wrote. A load function returns false for malformed
-// input, and its result borrows the input.
+// Encodes requests (Operation) and their results (Outcome) within peer messages. Each store_
+// function writes at most the size given by the matching _bytes_max function and returns the end
+// pointer. Each load_ function returns false for malformed input, and its result points into the
+// input.
 namespace kindred {
 
-/// An operation must be the last field of its message, because its value has no length.
+/// An operation must be the last field of its message, because its value has no length prefix and
+/// extends to the end of the message.
 [[nodiscard]] size_t operation_bytes_max(const Operation& operation);
 char* store_operation(char* to, const Operation& operation);
 [[nodiscard]] bool load_operation(ByteReader& body, const KeyPartitions& partitions,

@@ -7,8 +7,8 @@
 
 namespace kindred {
 
-// The block starts with kHeadRoomBytes of spare space, so that a forwarded value can become a
-// record in place.
+// The frame starts kHeadRoomBytes into the block. This spare space allows a record header to be
+// written in front of a received value, so that the value can be stored without a copy.
 Frame frame_in(ByteBlock& assembled) {
   const std::string_view bytes(assembled.data() + kHeadRoomBytes,
                                assembled.size() - kHeadRoomBytes);
@@ -72,8 +72,9 @@ boost::intrusive_ptr<ByteBlock> PartReader::take() {
   return std::move(frame_);
 }
 
-// Only records can be resumed, because their leading checksum and dots identify them. A prefix of a
-// raw client value does not identify the value.
+// A transfer can be resumed only if it carries a stored record, because a record starts with a
+// checksum and write ids by which it can be recognized again. Two different raw client values could
+// start with the same bytes.
 PartialFrame PartReader::interrupt() {
   if (frame_ == nullptr || kept_.bytes > received_bytes_) {
     return std::exchange(kept_, {});
@@ -103,8 +104,8 @@ std::optional<ResumeOffset> PartReader::recognise(PartialFrame* kept) {
   return ResumeOffset{frame_checksum({bytes_of(*frame_), kFrameHeaderBytes}), kept_.bytes};
 }
 
-// The kept bytes are included in the checksum, so the frame is rejected if they came from another
-// record.
+// The bytes from the interrupted transfer are added to the checksum, so the frame is rejected if
+// they turn out to belong to another record.
 bool PartReader::skip_to(const ResumeOffset& mark) {
   if (kept_.frame == nullptr || frame_ == nullptr || mark.bytes != kept_.bytes ||
       mark.bytes <= received_bytes_ ||

@@ -16,8 +16,9 @@ namespace kindred {
 /// Returns the frame in a block obtained from PartReader::take().
 [[nodiscard]] Frame frame_in(ByteBlock& assembled);
 
-/// The received prefix of a large frame whose link closed. When a hint or repair resends the
-/// record, the new frame differs only in its first part, so the transfer can resume.
+/// The bytes of a large frame that were received before its connection closed. If hint delivery or
+/// repair later resends the same record, the new frame differs only in its first part, so the
+/// transfer can resume where it stopped.
 struct PartialFrame {
   boost::intrusive_ptr<ByteBlock> frame;  // Null if nothing was kept.
   size_t bytes = 0;
@@ -46,8 +47,9 @@ class PartReader {
 
   /// Called when the link closes. Returns the received prefix if the transfer can be resumed later.
   [[nodiscard]] PartialFrame interrupt();
-  /// Call this after each part. If the frame carries the same record as `*kept`, takes ownership of
-  /// `*kept` and returns the offset that the sender may skip to.
+  /// Checks whether an interrupted transfer can be resumed. Call it after each part. If the current
+  /// frame carries the same record as the partial frame `*kept`, it takes ownership of `*kept` and
+  /// returns the offset that the sender may skip to.
   [[nodiscard]] std::optional<ResumeOffset> recognise(PartialFrame* kept);
   /// Continues at the offset that the sender skipped to. Returns false if it is not the offset that
   /// recognise() offered, in which case the link must be closed.
@@ -63,7 +65,9 @@ class PartReader {
   size_t received_bytes_ = 0;
   size_t parts_ = 0;
   size_t first_part_bytes_ = 0;
-  PartialFrame kept_;  // A longer prefix of the same record from an interrupted transfer.
+  /// The bytes of the same record from an earlier, interrupted transfer that got further than this
+  /// one.
+  PartialFrame kept_;
   HashStream hash_;
   MessageId id_ = 0;
   FrameError error_ = FrameError::kNone;

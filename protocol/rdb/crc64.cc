@@ -9,7 +9,8 @@ namespace kindred::rdb {
 
 namespace {
 
-constexpr uint64_t kPolynomial = 0x95ac9329ac4bc9b5ULL;  // 0xad93d23594c935a9, reflected
+// The Jones polynomial 0xad93d23594c935a9 with its bits reversed.
+constexpr uint64_t kPolynomial = 0x95ac9329ac4bc9b5ULL;
 constexpr size_t kStride = sizeof(uint64_t);
 
 using Tables = std::array<std::array<uint64_t, 256>, kStride>;

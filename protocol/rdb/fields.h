@@ -66,7 +66,7 @@ class FieldReader {
 
 class FieldWriter {
  public:
-  /// `out` outlives the writer.
+  /// `out` must outlive the writer.
   explicit FieldWriter(std::string* out) : bytes_(out) {}
 
   void length(uint64_t length);

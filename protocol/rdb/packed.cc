@@ -34,7 +34,8 @@ size_t integer_bytes(const IntegerForm (&forms)[kCount], uint8_t mark) {
 }
 
 /// Returns the size of the backlen field that follows a listpack item and allows reverse traversal.
-/// The bounds match Redis's exactly, including those that are one lower than necessary.
+/// The thresholds must match Redis's exactly, which is why the last three are one below a power of
+/// two.
 size_t length_bytes(size_t item_bytes) {
   constexpr size_t kBounds[] = {128, 16'383, 2'097'151, 268'435'455};
   return 1 +

@@ -173,8 +173,8 @@ class StreamDecoder {
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
       read_consumer(name, &pending);
     }
-    // kStream5 adds a count here. The format that follows a non-zero count is unknown, so it is
-    // rejected.
+    // The kStream5 encoding has an extra count at the end of each consumer group. Kindred does not
+    // know the format of the items that it counts, so only a count of 0 is accepted.
     const bool is_known = type_ < ValueType::kStream5 || fields_.length() == 0;
     if (!is_known || !pending.empty() || !budget_.take_element(fields_) ||
         !budget_.take_bytes(name.size(), fields_)) {

@@ -49,7 +49,7 @@ inline char* store_bytes(char* to, std::string_view bytes) {
 /// Appends encoded fields to a caller-owned string. Hot paths use the store_ functions instead.
 class ByteWriter {
  public:
-  /// `out` outlives the writer.
+  /// `out` must outlive the writer.
   explicit ByteWriter(std::string* out) : out_(out) {}
 
   void u8(uint8_t value) { out_->push_back(static_cast<char>(value)); }
@@ -62,7 +62,7 @@ class ByteWriter {
     out_->append(room, static_cast<size_t>(store_varint(room, value) - room));
   }
   void raw(std::string_view bytes) { out_->append(bytes); }
-  /// A varint length, then the bytes.
+  /// Writes the length of `bytes` as a varint, followed by the bytes.
   void sized(std::string_view bytes) {
     varint(bytes.size());
     raw(bytes);
@@ -96,7 +96,7 @@ class ByteReader {
   uint16_t u16() { return fixed<uint16_t>(); }
   uint32_t u32() { return fixed<uint32_t>(); }
   uint64_t u64() { return fixed<uint64_t>(); }
-  /// Anything but 0 and 1 is malformed.
+  /// Reads a one-byte boolean. Any value other than 0 or 1 marks the reader as failed.
   bool boolean() {
     const uint8_t value = u8();
     if (value > 1) {

@@ -10,16 +10,18 @@ namespace kindred {
 /// Returns an upper bound on the bytes that store_client_context() writes.
 [[nodiscard]] size_t client_context_bytes_max(const ClientContext& context);
 
-/// Writes the fields of a context (docs/design/formats.md) to `to`; returns their end.
+/// Encodes a client's causal context at `to` and returns the end pointer. See
+/// docs/design/formats.md for the format.
 char* store_client_context(char* to, const ClientContext& context);
 
-/// Reads the output of store_client_context(). Fails the reader and returns false if the input is
-/// malformed, or has more than `entries_max` vector entries and dots in total.
+/// Reads the output of store_client_context(). Marks the reader as failed and returns false if the
+/// input is malformed, or has more than `entries_max` version vector entries and dots (write ids)
+/// in total.
 [[nodiscard]] bool load_client_context(ByteReader& reader, size_t entries_max,
                                        ClientContext* context);
 
-/// These functions write and read a causal context's entries and dots. The caller encodes their
-/// counts.
+/// These functions write and read a causal context's version vector entries and individual dots
+/// (write ids). The caller encodes how many there are of each.
 char* store_causal_context(char* to, const CausalContext& context);
 [[nodiscard]] bool load_causal_context(ByteReader& reader, size_t entry_count, size_t dot_count,
                                        CausalContext* context);

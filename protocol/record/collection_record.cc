@@ -117,7 +117,8 @@ StoredKeyRange elements_range(std::string_view record_key, uint32_t generation) 
   range.begin = with_kind(record_key, StoredKind::kElement);
   append_be(&range.begin, generation);
   range.end = range.begin;
-  range.end.append(2 * sizeof(uint64_t) + 1, '\xff');  // This suffix sorts after every dot.
+  // This suffix sorts after every 16-byte dot (write id), so the range includes all elements.
+  range.end.append(2 * sizeof(uint64_t) + 1, '\xff');
   return range;
 }
 

@@ -9,9 +9,9 @@
 #include "replication/causal/state.h"
 #include "replication/ports/collection_change.h"
 
-// The storage format of large collections (see docs/design/formats.md). A head record is stored
-// under the collection's key, and each element version (sibling) has its own record, so an update
-// writes only what changed.
+// The storage format of large collections (see docs/design/formats.md). A metadata record, called
+// the head, is stored under the collection's key. Each version of each element has its own record,
+// so an update writes only what changed.
 
 namespace kindred {
 
@@ -22,17 +22,21 @@ struct CollectionHead {
   uint32_t generation = 0;
   uint64_t change = 0;  // The number of updates applied in this generation.
   uint64_t count = 0;   // The number of element records.
-  uint64_t sum = 0;     // The sum of digest_of() over the elements' dots.
-  State state;          // The causal context and floor, without any siblings.
+  /// A checksum that detects missing or extra element records: the sum of digest_of() over the
+  /// elements' dots (write ids).
+  uint64_t sum = 0;
+  /// The key's version metadata. It contains no values, because the elements are stored separately.
+  State state;
 };
 
 /// Returns true if `record` is a CollectionHead and not an ordinary record.
 [[nodiscard]] bool is_collection_head(std::string_view record);
-/// Returns the sibling count from a record's header, or 0 if the header is malformed.
+/// Returns the number of versions (siblings) in a record, reading only its header. Returns 0 if the
+/// header is malformed.
 [[nodiscard]] uint64_t sibling_count(std::string_view record);
 
-/// These functions encode and decode a head record, with `key_hash` as the checksum seed. Encoding
-/// overwrites `out`, and decoding returns false if the record is corrupt.
+/// These functions encode and decode a large collection's metadata record, with `key_hash` as the
+/// checksum seed. Encoding overwrites `out`, and decoding returns false if the record is corrupt.
 void encode_collection_head(uint64_t key_hash, const CollectionHead& head, std::string* out);
 [[nodiscard]] bool decode_collection_head(uint64_t key_hash, std::string_view record,
                                           CollectionHead* head);
@@ -43,7 +47,8 @@ void encode_element_key(std::string_view record_key, uint32_t generation, const 
 /// Splits an element's engine key into its components. Returns false if it is malformed.
 [[nodiscard]] bool decode_element_key(std::string_view stored, std::string* record_key,
                                       uint32_t* generation, Dot* dot);
-/// Returns the key range of the elements in one generation of a collection.
+/// Returns the range of engine keys that holds a collection's elements with the given
+/// CollectionHead::generation.
 [[nodiscard]] StoredKeyRange elements_range(std::string_view record_key, uint32_t generation);
 /// Returns the key range of the elements of all collections.
 [[nodiscard]] StoredKeyRange all_elements_range();
@@ -56,15 +61,18 @@ void encode_element_key(std::string_view record_key, uint32_t generation, const 
 }
 
 void encode_element(const Sibling& sibling, std::string* out);
-/// Decodes an element, given the dot from its key. The value points into `bytes`.
+/// Decodes an element record. `dot` is the write id from the element's engine key. The value points
+/// into `bytes`.
 [[nodiscard]] bool decode_element(const Dot& dot, std::string_view bytes, Sibling* sibling);
 
-/// These functions convert between a record's engine key and the pseudo-key that carries an
-/// incremental change to it.
+/// These functions convert between a collection's engine key and its change key. A write to the
+/// change key carries an incremental update, which is turned into element writes before it reaches
+/// the disk.
 [[nodiscard]] std::string change_key(std::string_view record_key);
 [[nodiscard]] std::string record_key_of(std::string_view change_key);
 void encode_collection_change(const KeyRef& key, const CollectionChange& change, std::string* out);
-/// Decodes an incremental change. `state` receives the new causal metadata and the added siblings.
+/// Decodes an incremental update of a collection. `removed` receives the write ids of the removed
+/// elements, and `state` receives the new version metadata and the added elements.
 [[nodiscard]] bool decode_collection_change(uint64_t key_hash, std::string_view bytes,
                                             std::vector<Dot>* removed, State* state);
 

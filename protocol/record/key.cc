@@ -105,7 +105,8 @@ StoredKeyRange range_of(StoredKind kind) {
   return {std::string(1, first), std::string(1, first + 1)};
 }
 
-/// Decodes the engine key of a reap round marker or a log record.
+/// Decodes the engine key of a partition's internal record: either its tombstone cleanup progress
+/// or a record of its replicated log.
 bool decode_internal_key(std::string_view stored, const KeyPartitions& partitions, KeyRef* key) {
   const bool is_mark = stored.front() == static_cast<char>(StoredKind::kRoundMark);
   ByteReader reader(stored.substr(1));

@@ -20,18 +20,20 @@ enum class StoredKind : uint8_t {
   kRoundMark = 3,
   kSave = 4,
   kElement = 5,  // One element of a large collection; see collection_record.h.
-  /// An incremental change to a large collection. It is expanded before it reaches the disk.
+  /// An incremental change to a large collection. It is turned into writes of individual elements
+  /// before it reaches the disk.
   kChange = 6,
   kLogRecord = 7,
 };
 
-/// The bytes that encode_stored_key() adds to a key of up to 254 bytes. A hint's key also includes
-/// the target node's id.
+/// The number of bytes that encode_stored_key() adds to a key of up to 254 bytes. The key of a hint
+/// (a write held for an unreachable node) also includes that node's id.
 inline constexpr size_t kStoredKeyOverhead = 12;
 inline constexpr size_t kHintTargetBytes = 8;
 
-/// Encodes the engine key of a record or hint into `out`, reusing its memory. Records sort before
-/// hints, and then by hint target, slot, hash, key length and key; see comes_before().
+/// Encodes the storage engine key of a record or hint into `out`, reusing its memory. Records sort
+/// before hints, and hints are grouped by their target node. Within each group, keys sort by slot,
+/// hash, length and name; see comes_before().
 void encode_stored_key(const KeyRef& key, std::string* out);
 
 /// Decodes an engine key. Returns false if it is malformed or its slot or hash does not match the
@@ -46,27 +48,30 @@ void encode_stored_key(const KeyRef& key, std::string* out);
 /// Returns true if `a` sorts before `b` in the engine.
 [[nodiscard]] bool comes_before(const KeyRef& a, const KeyRef& b);
 
-/// Stored keys k with begin <= k < end, compared as bytes.
+/// The range of engine keys from `begin` (inclusive) to `end` (exclusive), in byte order.
 struct StoredKeyRange {
   std::string begin;
   std::string end;
 };
 
-/// Returns the key range of a valid partition's records. It also covers partitions in other
-/// ring layers that share the same slots.
+/// Returns the range of engine keys for the hash slots of `partition`, which must be valid. The
+/// range can include keys of other partitions, because a keyspace with its own replica count has
+/// separate partitions for the same slots.
 [[nodiscard]] StoredKeyRange partition_range(uint32_t partition, const KeyPartitions& partitions);
 
-/// Returns the key range that stores each partition's reap round (KeyRef::round_mark()).
+/// Returns the range of engine keys that record each partition's progress in tombstone cleanup (see
+/// KeyRef::round_mark()).
 [[nodiscard]] StoredKeyRange all_round_marks_range();
 
 /// Returns the key range of all partitions' replicated logs (KeyRef::log_record()).
 [[nodiscard]] StoredKeyRange all_log_records_range();
 
-/// Returns the key range of the hints for all nodes.
+/// Returns the range of engine keys of all hints, which are writes held for unreachable nodes.
 [[nodiscard]] StoredKeyRange all_hints_range();
 
-/// Returns the key range of the records or hints that `range` requests, across all ring
-/// layers. It is empty (begin >= end) if the start position is past the partition.
+/// Returns the range of engine keys that a FetchRange request covers. Like partition_range(), it
+/// can include keys of other partitions with the same slots. It is empty (begin >= end) if the
+/// request starts past the partition's last slot.
 [[nodiscard]] StoredKeyRange fetch_range(const FetchRange& range, const KeyPartitions& partitions);
 
 }  // namespace kindred

@@ -11,7 +11,8 @@ namespace kindred {
 
 namespace {
 
-/// The cache needs the block index to find the block that owns a record.
+/// Enables tracking of large buffers at program startup. LargeRecords needs it to find the buffer
+/// that contains a given record.
 [[maybe_unused]] const bool kAreBlocksTraced = (trace_large_blocks(), true);
 
 /// Compares two values. Pointer checks usually avoid comparing the bytes.

@@ -9,16 +9,18 @@
 
 namespace kindred {
 
-/// A large record whose checksum is known to be right.
+/// A large record whose checksum has already been computed or verified.
 struct CheckedRecord {
   uint64_t key_hash = 0;
   Value record;  // Owns the record's bytes.
-  /// If the record's last value was copied from another record, this points to the end of that
-  /// source.
+  /// If the record's last value was copied from another record, this points to the end of the
+  /// original bytes. It lets the cache recognize that value by its address instead of comparing
+  /// bytes.
   const char* source_end = nullptr;
 };
 
-/// Returns true if any sibling's value is large enough to share instead of copying.
+/// Returns true if any version of the key has a value large enough to be shared by reference
+/// instead of copied.
 [[nodiscard]] inline bool has_large_value(const State& state) {
   for (const Sibling& sibling : state.siblings) {
     if (sibling.value.size() >= kLargeValueBytes) {
@@ -28,7 +30,8 @@ struct CheckedRecord {
   return false;
 }
 
-/// Makes the state's large strings hold references to the blocks that contain them.
+/// Makes each large string value in `state` share ownership of the buffer that it points into, so
+/// that the value stays valid without being copied.
 void share_strings(State* state);
 
 /// Caches the large records that a worker handles in one event loop iteration, so that none is

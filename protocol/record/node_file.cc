@@ -16,7 +16,7 @@ constexpr std::string_view kNodeFileMagic = "KINDREDC";
 constexpr uint16_t kNodeFileVersion = 5;
 // This older version is still written if no newer field is needed.
 constexpr uint16_t kVersionWithoutDatabases = 4;
-// This version and the following ones are read but never written.
+// Format versions 1 to 3 can still be read but are never written.
 constexpr uint16_t kVersionWithoutLayers = 3;
 constexpr uint16_t kVersionWithoutKeyspaces = 2;
 constexpr uint16_t kVersionWithoutMoves = 1;
@@ -182,7 +182,8 @@ Member read_member(ByteReader& reader) {
   return member;
 }
 
-/// The ring's fields, held until the number of layers has been read later in the input.
+/// The raw fields of a Ring. It cannot be constructed as soon as they are read, because it also
+/// depends on `ClusterConfig::layers`, which comes later in the input.
 struct RingFields {
   uint32_t partition_count = 0;
   uint32_t replicas = 0;

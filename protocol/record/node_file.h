@@ -21,7 +21,7 @@ void encode_cluster(const ClusterConfig& cluster, std::string* out);
 enum class ClusterBytes : uint8_t {
   kValid,
   kForeign,       // The bytes are not a cluster configuration.
-  kVersionNewer,  // written by a later version of the program
+  kVersionNewer,  // The configuration was written by a newer version of Kindred.
   kDamaged,       // The input is truncated, fails its checksum or has invalid fields.
 };
 

@@ -72,8 +72,8 @@ std::string record_head(const State& state) {
           kHeadRoomBytes) {
     return {};
   }
-  // The last value ends the record and has no length prefix, so encoding without it gives exactly
-  // the header.
+  // The last value ends the record and has no length prefix. Encoding the state with that value
+  // empty therefore produces exactly the bytes that precede it.
   State bare = state;
   bare.siblings.back().value = Value();
   std::string head(state_bytes_max(bare), '\0');

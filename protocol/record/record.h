@@ -20,10 +20,12 @@ void encode_record(const KeyRef& key, const State& state, std::string* out);
 [[nodiscard]] std::string_view encode_record_in(const KeyRef& key, const State& state,
                                                 std::string* room);
 
-/// Encodes a written state with large values into a shareable block. If the last value has spare
-/// space in front (see Value::widened()), the record is built in place without copying that value.
+/// Encodes a non-empty state with large values into a reference-counted buffer. If there is spare
+/// space in front of the last value (see Value::widened()), the record is built there without
+/// copying that value.
 [[nodiscard]] Value encode_large_record(const KeyRef& key, const State& state);
-/// Returns true if encode_large_record() can currently build the record in place.
+/// Returns true if encode_large_record() could currently build the record without copying its last
+/// value.
 [[nodiscard]] bool can_encode_in_place(const State& state);
 
 /// Returns the part of the record between the checksum and the last value. Returns an empty string
@@ -35,8 +37,9 @@ void encode_record(const KeyRef& key, const State& state, std::string* out);
 /// Like has_valid_checksum(), but yields the CPU between chunks. Intended for storage threads.
 [[nodiscard]] bool verify_large_record(const KeyRef& key, std::string_view record);
 
-/// Converts a hint's record into the form that replicas store by removing its reap round. Returns
-/// an empty value if it has no round. Yields the CPU while copying.
+/// Converts a hint (a write held for an unreachable replica) into an ordinary record, by removing
+/// the tombstone cleanup round number that hints carry. Returns an empty value if the record has no
+/// such number. Yields the CPU while copying.
 [[nodiscard]] Value record_without_round(const KeyRef& key, std::string_view record);
 /// Returns an owned copy of a large record, or shares its block if possible. Yields the CPU while
 /// copying.

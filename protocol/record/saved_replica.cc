@@ -11,7 +11,8 @@ namespace kindred {
 
 namespace {
 
-// Increase this version also when the state digest or the order of Merkle leaves changes.
+// The format version. Also increase it if the digest of a key's state or the order of Merkle leaves
+// changes, because that makes saved trees invalid.
 constexpr uint8_t kSaveVersion = 2;
 constexpr char kSaveKind = static_cast<char>(StoredKind::kSave);
 constexpr size_t kSaveChecksumBytes = 8;

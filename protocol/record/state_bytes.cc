@@ -13,23 +13,29 @@ namespace kindred {
 namespace {
 
 constexpr uint8_t kFormat = 1;
-// The format of hints: a u64 reap round followed by the state in format 1.
+// The format of hints (writes held for an unreachable replica): the number of a tombstone cleanup
+// round as a u64, followed by the state in format 1.
 constexpr uint8_t kFormatWithRound = 2;
 constexpr size_t kRoundBytes = 1 + sizeof(uint64_t);
 
-// The shape byte holds the number of version vector entries (bits 0-2), a flag for individual dots
-// (bit 3), the number of siblings (bits 4-5) and the floor's encoding (bits 6-7). If a count's bits
-// are all set, the remainder follows as a varint.
+// The second byte of an encoded state, called its shape, describes what follows:
+// - Bits 0-2: the number of version vector entries.
+// - Bit 3: set if the causal context also lists individual dots (write ids).
+// - Bits 4-5: the number of siblings (current versions).
+// - Bits 6-7: a FloorEncoding.
+// If all bits of a count are set, the rest of the count follows as a varint.
 constexpr unsigned kManyEntries = 7;
 constexpr unsigned kHasDots = 1U << 3;
 constexpr unsigned kSiblingsShift = 4;
 constexpr unsigned kManySiblings = 3;
 constexpr unsigned kFloorShift = 6;
 
-// The ways to encode the floor dot. The canonical encoding uses the first one that applies.
+// The ways to encode `State::floor`, the id of the newest last-writer-wins write to the key. The
+// canonical encoding uses the first way that applies.
 enum class FloorEncoding : uint8_t { kNone = 0, kLastSibling, kReference, kExplicit };
 
-// A sibling's header byte holds these flags, and its Reference index in the upper four bits.
+// Each encoded version (sibling) starts with a byte that has these flags in its lower four bits and
+// `Reference::index` in its upper four bits.
 constexpr unsigned kIsRegister = 1U << 0;
 constexpr unsigned kHasExpiry = 1U << 1;
 constexpr unsigned kHasType = 1U << 2;
@@ -37,9 +43,9 @@ constexpr unsigned kIsOlder = 1U << 3;
 constexpr unsigned kIndexShift = 4;
 constexpr unsigned kLargeIndex = 15;
 
-// The shape of the state that a plain SET leaves, which is by far the most common: a few vector
-// entries, no individual dots, and one string without a TTL whose dot is the floor. It has a fast
-// path. All other input, including corrupt input, goes to the general code.
+// The header bits of the state that a plain SET produces: a short version vector and a single
+// string value, which is the newest write and has no TTL. This state is by far the most common, so
+// it has a fast path. All other input, including corrupt input, is handled by the general code.
 constexpr unsigned kPlainShape =
     (1U << kSiblingsShift) | (static_cast<unsigned>(FloorEncoding::kLastSibling) << kFloorShift);
 constexpr unsigned kHeadFlags = (1U << kIndexShift) - 1;
@@ -48,9 +54,9 @@ constexpr size_t kSiblingHeadBytesMax = 1 + kVarintBytesMax + 1 + 8 + 8 + kVarin
 constexpr size_t kFixedBytesMax =
     kRoundBytes + 2 + 3 * kVarintBytesMax + kDotBytes + kVarintBytesMax;
 
-// Identifies a dot by its index in the causal context, counting vector entries first and then
-// individual dots. If `is_older` is set, the dot has that entry's actor and an earlier timestamp,
-// which is stored separately.
+// A compact encoding of a dot (a writer id and timestamp that identify a write) as an index into
+// the causal context. Version vector entries are counted first, then individual dots. If `is_older`
+// is set, the dot has that entry's writer but an earlier timestamp, which is stored separately.
 struct Reference {
   size_t index = 0;
   bool is_older = false;
@@ -73,8 +79,8 @@ bool find_reference(const CausalContext& context, const Dot& dot, Reference* ref
   return true;
 }
 
-// Resolves a Reference to a dot, reading its timestamp if `is_older` is set. Returns false if the
-// index or the timestamp is invalid.
+// Looks up the dot (write id) at `index` in the causal context. If `is_older` is set, the dot's
+// timestamp is read from `reader` instead. Returns false if the index or the timestamp is invalid.
 bool resolve(ByteReader& reader, const CausalContext& context, uint64_t index, bool is_older,
              Dot* dot) {
   const auto vector = context.vector();
@@ -188,7 +194,8 @@ class StateLoader {
     constexpr size_t kSiblingBytesMin = 2;
     state_.siblings.reserve(std::min<uint64_t>(count, reader_.remaining() / kSiblingBytesMin + 1));
     for (uint64_t i = 0; i < count; ++i) {
-      // Fails at the end of the input, before another sibling is allocated.
+      // Read the header byte first, so that truncated input fails before another version is
+      // allocated.
       const unsigned head = reader_.u8();
       if (!reader_.ok() || !load_sibling(head, i + 1 == count, &state_.siblings.emplace_back())) {
         return false;
@@ -217,8 +224,9 @@ class StateLoader {
            ((head & kHasExpiry) != 0) == (sibling->expire_at_ms != 0);
   }
 
-  // Resolves a kLastSibling floor. Returns false if the floor's encoding is not the one that
-  // choose_floor_encoding() chooses, or if a register sibling is below the floor.
+  // Finishes decoding and validates `State::floor`, the id of the newest last-writer-wins write.
+  // Returns false if the encoder would have stored it differently, or if the state still has an
+  // older last-writer-wins value, which a merge would have discarded.
   bool is_floor_canonical() {
     if (floor_encoding() == FloorEncoding::kLastSibling) {
       if (state_.siblings.empty()) {
@@ -276,7 +284,8 @@ bool load_plain_register(std::string_view bytes, State* state) {
   return true;
 }
 
-// The fast path for kPlainShape. Returns null if the state has another shape.
+// Encodes the state that a plain SET produces (see kPlainShape) on a fast path. Returns the end
+// pointer, or null for any other state.
 char* store_plain_register(char* to, const State& state) {
   const auto entries = state.context.vector();
   if (state.siblings.size() != 1 || entries.size() >= kManyEntries ||

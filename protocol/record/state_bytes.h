@@ -13,18 +13,21 @@ namespace kindred {
 /// Returns an upper bound on the bytes that store_state() writes.
 [[nodiscard]] size_t state_bytes_max(const State& state);
 
-/// Writes the state to `to` and returns the end pointer. Aborts if the causal context is empty or
-/// does not cover all siblings, because such a record could not be decoded.
+/// Writes the state to `to` and returns the end pointer. Aborts if the causal context (the set of
+/// known writes) is empty or omits one of the state's versions, because such a record could not be
+/// decoded.
 char* store_state(char* to, const State& state);
 
 /// Decodes a state whose values point into `bytes`. Returns false, leaving `state` unspecified,
 /// unless the encoding is canonical. Memory use is proportional to the input size.
 [[nodiscard]] bool load_state(std::string_view bytes, State* state);
 
-/// Returns the encoded state without its reap round prefix, if it has one.
+/// Returns the encoded state without the tombstone cleanup round number that precedes it in a hint.
+/// A state without that prefix is returned unchanged.
 [[nodiscard]] std::string_view state_without_round(std::string_view bytes);
 
-/// Returns the sibling count from an encoded state's header, or 0 if the header is invalid.
+/// Returns the number of versions (siblings) in an encoded state, reading only its header. Returns
+/// 0 if the header is invalid.
 [[nodiscard]] uint64_t siblings_in_state(std::string_view bytes);
 
 }  // namespace kindred

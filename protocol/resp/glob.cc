@@ -62,7 +62,8 @@ bool match_one(std::string_view pattern, size_t& at, char c, GlobCase letter_cas
 }  // namespace
 
 bool glob_match(std::string_view pattern, std::string_view text, GlobCase letter_case) {
-  // Every element but '*' takes exactly one byte, so only the last '*' ever has to be revisited.
+  // Every pattern element except '*' matches exactly one byte, so a mismatch only needs to
+  // backtrack to the most recent '*'.
   size_t at = 0;
   size_t position = 0;
   size_t after_star = std::string_view::npos;

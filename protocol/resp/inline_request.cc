@@ -37,8 +37,8 @@ char escaped(char c) {
   }
 }
 
-// Reads one argument at a time, writing its decoded bytes over the line it came from: decoding
-// never makes an argument longer.
+// Reads the arguments of an inline command one at a time. It decodes them in place, which is safe
+// because removing quotes and escapes never makes an argument longer.
 class Splitter {
  public:
   Splitter(char* line, size_t size) : next_(line), end_(line + size) {}

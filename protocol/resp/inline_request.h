@@ -6,10 +6,13 @@
 
 namespace kindred {
 
-// Splits an inline command into arguments by Redis's quoting rules: "..." knows \n \r \t \b \a \xHH
-// and \c for any other c, '...' knows \' alone, a closing quote must end its argument. Appends to
-// `args` views of `line`, which is rewritten where a quoted argument shrinks. A NUL ends the line.
-// Returns false on unbalanced quotes.
+// Splits an inline command into arguments, following Redis's quoting rules:
+// - Double quotes support the escapes \n, \r, \t, \b, \a and \xHH. Any other escaped character
+//   stands for itself.
+// - Single quotes support only the escape \'.
+// - A closing quote must end its argument, and a NUL ends the line.
+// The arguments are decoded in place and appended to `args` as views of `line`. Returns false if
+// the quotes are unbalanced.
 [[nodiscard]] bool split_inline_request(char* line, size_t size,
                                         std::vector<std::string_view>& args);
 

@@ -17,8 +17,8 @@ class LargeBulk {
  public:
   // The largest argument that fits in a ByteBlock.
   static constexpr int64_t kBytesMax = INT32_MAX;
-  // The limit for one read, because page faults on fresh memory would otherwise stall the event
-  // loop.
+  // The maximum size of one socket read. A larger read would cause enough page faults on fresh
+  // memory to stall the event loop.
   static constexpr size_t kReadBytesMax = size_t{256} << 10;
   // The block grows by this amount or by twice the bytes received, whichever is larger.
   static constexpr size_t kMinGrowthBytes = size_t{64} << 10;

@@ -25,7 +25,8 @@ constexpr size_t kUnauthenticatedRequestBytes = size_t{256} * 1024;
 constexpr std::ptrdiff_t kShortHeaderWindow = 12;
 constexpr size_t kRetainedArgs = 1024;
 
-// The first words of an HTTP request that a browser can be tricked into sending.
+// Returns true if the command name is POST or Host:. These indicate an HTTP request, which a
+// malicious web page can make a browser send to this port.
 bool is_cross_protocol(std::string_view name) {
   return (name.size() == 4 && equals_ignoring_case(name, "post")) ||
          (name.size() == 5 && equals_ignoring_case(name, "host:"));
@@ -117,8 +118,8 @@ void RequestParser::release_large_args() {
   large_args_returned_ = 0;
 }
 
-// Returns true if the rest of a long bulk string fits in the buffer. Growing the buffer would then
-// copy it needlessly.
+// Returns true if the rest of a long bulk string fits in the buffer. In that case writable() does
+// not grow the buffer, which would copy the string needlessly.
 bool RequestParser::holds_rest_of_bulk() const {
   return bulk_length_ >= 0 && end_ - begin_ >= kMinGrowthBytes && capacity_ > end_ &&
          static_cast<size_t>(bulk_length_) + 2 <= capacity_ - pos_;
@@ -247,8 +248,8 @@ ParseStatus RequestParser::finish_request(Request& request) {
   return ParseStatus::kRequest;
 }
 
-// The size limit takes precedence over a protocol error, so that the result does not depend on read
-// boundaries.
+// Returns the status for a malformed request. If the request is also too large, that error takes
+// precedence, so that the result does not depend on how the input was split across socket reads.
 [[gnu::noinline]] ParseStatus RequestParser::refuse() {
   if (exceeds_request_limit(pos_ + scanned_ - begin_)) {
     return close_too_long();
@@ -276,8 +277,8 @@ ParseStatus RequestParser::wait_for_more() {
   return failure_;
 }
 
-// Reports the lower of the applicable limits, so that the message does not depend on read
-// boundaries.
+// Fails a request that is too large. The message names the lowest limit that applies, so that it
+// does not depend on how the input was split across socket reads.
 [[gnu::noinline]] ParseStatus RequestParser::close_too_long() {
   const bool is_unauthenticated_limit =
       !authenticated_ && kUnauthenticatedRequestBytes < limits_.query_buffer_limit;

@@ -21,9 +21,10 @@ struct RequestLimits {
   size_t query_buffer_limit = size_t{1024} * 1024 * 1024;
 };
 
-// The arguments of one request, command name first, never empty. The span is valid until the next
-// call of RequestParser::next, the bytes behind the views until the next call of writable or
-// shrink_idle: a pipeline can be executed out of one read.
+// The arguments of one request, starting with the command name. The span is never empty and is
+// valid until the next RequestParser::next(). The argument bytes stay valid until the next
+// writable() or shrink_idle(), so all pipelined requests from one socket read can be used without
+// copying.
 struct Request {
   std::span<const std::string_view> args;
 };
@@ -45,7 +46,7 @@ enum class ParseStatus : uint8_t {
 // Not thread-safe. Source: https://redis.io/docs/reference/protocol-spec/.
 class RequestParser {
  public:
-  // `limits` outlives the parser.
+  // `limits` must outlive the parser.
   explicit RequestParser(const RequestLimits& limits);
   RequestParser(const RequestParser&) = delete;
   RequestParser& operator=(const RequestParser&) = delete;
@@ -72,11 +73,11 @@ class RequestParser {
   // counts as authenticated.
   void set_authenticated(bool authenticated) { authenticated_ = authenticated; }
 
-  // Bytes received and not yet handed out as requests.
+  // Returns the number of received bytes that next() has not yet returned as requests.
   size_t buffered_bytes() const { return end_ - begin_ + large_arg_bytes_; }
   // Returns the announced length of the large argument being received, or 0 if there is none.
   size_t arriving_bytes() const { return is_reading_large_arg() ? arriving_->length() : 0; }
-  // Bytes allocated for the receive buffer and the argument views.
+  // Returns the number of bytes allocated for received data and argument views.
   size_t capacity_bytes() const;
 
   // Frees the buffers if they are empty and larger than `retain_bytes`. Invalidates all argument
@@ -112,14 +113,15 @@ class RequestParser {
   const RequestLimits& limits_;
   std::unique_ptr<char[]> buffer_;
   size_t capacity_ = 0;
-  size_t begin_ = 0;    // start of the request being parsed
-  size_t pos_ = 0;      // next byte to parse
-  size_t end_ = 0;      // end of the received bytes
+  size_t begin_ = 0;    // The buffer offset of the request being parsed.
+  size_t pos_ = 0;      // The buffer offset of the next byte to parse.
+  size_t end_ = 0;      // The buffer offset at which the received bytes end.
   size_t scanned_ = 0;  // The number of bytes after pos_ already searched for a line ending.
   int64_t args_left_ = 0;
   int64_t bulk_length_ = -1;  // The announced length of the bulk string at pos_, or -1.
   std::vector<std::string_view> args_;
-  /// The large argument being received. Its CRLF will be at pos_.
+  /// The large argument that is being received into its own buffer. The CRLF after it goes into the
+  /// main buffer, at pos_.
   std::optional<LargeBulk> arriving_;
   std::vector<Value> large_args_;  // Large arguments that are complete.
   /// The number of `large_args_` entries that belong to requests already returned.

@@ -14,7 +14,7 @@ class ReplyBuffer {
   size_t size() const { return size_; }
   bool empty() const { return size_ == 0; }
   size_t capacity_bytes() const { return capacity_; }
-  // Valid until the next call that changes the buffer.
+  // Returns the contents. The view is valid until the buffer is next changed.
   std::string_view view() const { return {bytes_.get(), size_}; }
 
   // Returns space for `size` more bytes. Call commit() after writing them.
@@ -33,7 +33,7 @@ class ReplyBuffer {
     }
   }
 
-  // Forgets all but the first `size` bytes.
+  // Discards all but the first `size` bytes.
   void truncate(size_t size) { size_ = size < size_ ? size : size_; }
   void clear() { size_ = 0; }
   // Empties the buffer and frees its memory if that is more than `retain_bytes`.
@@ -54,8 +54,9 @@ enum class RespVersion : uint8_t { kResp2 = 2, kResp3 = 3 };
 class LargeBulkSender {
  public:
   virtual ~LargeBulkSender() = default;
-  // Returns true if the sender will send `bytes` and has called bulk_around(). Otherwise the writer
-  // copies them.
+  // Offers a large bulk string to the sender. If it accepts, it calls ReplyWriter::bulk_around() to
+  // write the RESP framing and returns true. If it returns false, the writer copies the bytes as
+  // usual.
   [[nodiscard]] virtual bool take_bulk(std::string_view bytes) = 0;
 };
 
@@ -78,10 +79,11 @@ class ReplyWriter {
   std::string_view view() const { return buffer_.view(); }
   size_t size() const { return buffer_.size(); }
 
-  // `text` holds neither CR nor LF.
+  // Writes a simple string. `text` must not contain CR or LF.
   void simple_string(std::string_view text);
   void ok() { buffer_.append("+OK\r\n"); }
-  // `text` begins with the error's prefix ("ERR ..."), without '-'; CR and LF become spaces.
+  // Writes an error reply. `text` starts with the error code, such as "ERR", without the leading
+  // '-'. CR and LF are replaced by spaces.
   void error(std::string_view text);
   void integer(int64_t value);
   void bulk(std::string_view bytes);

@@ -46,7 +46,8 @@ void Decisions::run(LogIndex relog_through, Now now) {
     if (decision.logged_in <= relog_through) {
       decision.logged_in = term_.open_index();
       term_.batch.decisions.push_back(decision.record);
-      term_.batch.must_sync = true;  // The first copy may have been synced.
+      // The old record may have been synced to disk, so its replacement must be equally durable.
+      term_.batch.must_sync = true;
     }
   }
 }

@@ -9,34 +9,41 @@
 
 namespace kindred {
 
-/// The transactions that this coordinator has decided to commit, until all their participants have
-/// committed too (docs/design/two-phase-commit.md).
+/// Tracks the cross-partition transactions that this leader, as their coordinator, has decided to
+/// commit, until all their participants have committed too (docs/design/two-phase-commit.md).
 class Decisions {
  public:
   explicit Decisions(TermState& term) : term_(term) {}
 
-  /// Takes over the decisions of earlier terms, which must all be committed in the log.
+  /// Takes over the commit decisions that earlier leaders left in the log. Call it only after all
+  /// entries of earlier terms are committed.
   void restore();
-  /// Adds the record to the open batch. `request` supplies W and DW.
+  /// Adds a commit decision to the batch for the next log entry. The participants will commit with
+  /// the write quorum (W and DW) of `request`.
   void add(DecisionRecord record, const ExecuteRequest& request);
-  /// Sends the commit steps that are due, and logs the records up to `relog_through` again.
+  /// Tells participants to commit once the decision is durable, and retries failed messages.
+  /// Decisions at log indexes up to `relog_through` are appended again, so that the old entries can
+  /// be truncated.
   void run(LogIndex relog_through, Now now);
 
   bool empty() const { return decisions_.empty(); }
   bool contains(const TransactionId& id) const { return decisions_.contains(id); }
-  /// Whether the reply should wait, because participants are committing and none has failed to.
+  /// Returns true if the client's reply must wait because participants are still committing. The
+  /// wait ends early if one of them cannot be reached.
   bool delays(const RequestId& request) const { return delayed_.contains(request); }
   bool delays_any() const { return !delayed_.empty(); }
-  /// Whether the request may have committed at fewer than W replicas of some participant.
+  /// Returns true if some participant may have stored the request's writes on fewer than W
+  /// replicas.
   bool may_lack_replicas(const RequestId& request) const {
     return request.sequence <= unconfirmed_;
   }
 
  private:
   struct Decision {
-    DecisionRecord record;  // lists the participants that have not committed yet
+    DecisionRecord record;  // The decision. Participants are removed from its list as they commit.
     LogIndex logged_in = 0;
-    std::vector<uint16_t> unsent;  // those of them without a step in flight
+    /// The participants to which a commit message must be sent or resent.
+    std::vector<uint16_t> unsent;
     uint8_t replicas = 0;
     uint8_t synced = 0;
     uint64_t retry_at_us = 0;
@@ -49,7 +56,9 @@ class Decisions {
   TermState& term_;
   std::map<TransactionId, Decision> decisions_;
   std::set<RequestId> delayed_;
-  Stamp unconfirmed_ = 0;  // the last request for which a participant did not confirm W
+  /// The highest sequence number of a request for which a participant did not confirm that W
+  /// replicas stored the commit.
+  Stamp unconfirmed_ = 0;
   CallbackGuard guard_;
 };
 

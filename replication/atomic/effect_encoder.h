@@ -8,28 +8,29 @@
 
 namespace kindred {
 
-/// An effect before it is encoded.
+/// A change to one key, before it is encoded as a KeyEffect for the log.
 struct KeyChange {
   KeyRef key;
   StagedEffect effect;
   Dot highest;
 };
 
-/// Encodes effects for the log. Another thread encodes large ones, and then the partition is woken.
+/// Encodes changes to keys for a log entry. Large changes are encoded on a background thread, and
+/// the partition is scheduled to run again when they are ready.
 class EffectEncoder {
  public:
-  /// The keys need to be valid only during this call.
+  /// Starts encoding. The key names in `changes` are copied, so they need not outlive this call.
   EffectEncoder(LogContext& context, uint16_t partition, std::vector<KeyChange> changes);
   EffectEncoder(const EffectEncoder&) = delete;
   EffectEncoder& operator=(const EffectEncoder&) = delete;
 
   bool is_done() const { return is_done_; }
-  /// Requires is_done(). The effects are in the order of the changes.
+  /// Returns the encoded changes in the order in which they were given. Requires is_done().
   std::vector<KeyEffect> take();
 
  private:
   struct LargeEffect {
-    size_t index = 0;  // in `effects_`
+    size_t index = 0;  // The element of `effects_` that receives the encoded record.
     uint64_t key_hash = 0;
     State state;
     Value record = {};

@@ -9,7 +9,8 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kVoteResendUs = 60'000;
-/// The low bits of a term rank simultaneous candidates by their place in the preference list.
+/// The low bits of a term number encode the candidate's position in the partition's replica list.
+/// Of two simultaneous candidates, the earlier one in the list thus gets the higher term.
 constexpr Term kTermRanks = 64;
 
 }  // namespace
@@ -83,8 +84,8 @@ Election::Result Election::advance(Now now) {
   return Result::kOpen;
 }
 
-/// A voter that defends a leader agrees after all if that leader has answered that it does not
-/// lead.
+/// Returns true if `node` supports this candidate. A pre-vote refusal that names a current leader
+/// also counts as support if that supposed leader has replied without claiming to lead.
 bool Election::is_granted_by(NodeId node) const {
   const auto reply = replies_.find(node);
   return reply != replies_.end() &&
@@ -103,7 +104,8 @@ bool Election::awaits(NodeId node) {
   return !replies_.contains(node) && context_.monitor.watch(node);
 }
 
-/// A voter that is up may only be slow, so it does not make the election hopeless.
+/// Returns true if a replica that is up has not replied yet. It may only be slow, so the election
+/// can still succeed.
 bool Election::awaits_any() {
   return std::ranges::any_of(context_.core.written_up(log_.partition()),
                              [this](NodeId node) { return !replies_.contains(node); });
@@ -132,7 +134,8 @@ Election::Result Election::count_pre_votes(Now now) {
   }
   for (const auto& [node, reply] : replies_) {
     if (reply.status == VoteReply::Status::kHasLeader && !is_granted_by(node)) {
-      // The leader may have died a moment ago. It is alive if the voter keeps hearing from it.
+      // This voter recently heard from a leader, which may have died since. Keep asking the voter,
+      // and report that leader only if the voter still hears from it after a full timeout.
       resend_at_us_ = std::min(resend_at_us_, now.mono_us + kVoteResendUs / 4);
       return !awaits_leader && now.mono_us > began_us_ + PeerMonitor::kTimeoutUs
                  ? report_leader(node, reply.promise)
@@ -187,7 +190,9 @@ void Election::adopt_votes(Now now) {
     return support_of(is_granted_by(node) && !replies_.at(node).is_recovering);
   });
   if (!remembers) {
-    // Only replicas that lost data may have known some requests, so no retry can be trusted.
+    // The election needed votes from replicas that have lost data, so the record of executed
+    // requests may be incomplete. Treat all earlier requests as forgotten, so that none of them is
+    // executed twice.
     const Stamp present = stamp_at_ms(now.cluster_ms + 2ULL * context_.core.clock_error_ms());
     log_.history().forget({present, present});
   }

@@ -8,29 +8,32 @@
 
 namespace kindred {
 
-/// One attempt of this replica to become a partition's leader. It starts with a pre-vote, which
-/// also finds a leader that is still working, and raises the term only if a majority would agree.
+/// One attempt by this replica to become a partition's leader. It starts with a pre-vote, a trial
+/// ballot that changes nothing and also discovers any working leader. The real vote, in a new term,
+/// follows only if a majority supports the pre-vote.
 class Election {
  public:
   enum class Result : uint8_t {
     kOpen,
-    kWon,          // the log is now the most recent one among a majority
-    kLeaderFound,  // see found()
+    kWon,          // This replica won, and has adopted the most recent log among its voters.
+    kLeaderFound,  // A working leader already exists, and found() describes it.
     kNoMajority,
-    kLost,  // another candidate interfered, or the voters were too slow
+    kLost,  // Another candidate interfered, or the voters did not reply in time.
   };
 
   Election(LogContext& context, PartitionLog& log, const FindLeader& request, Now now);
 
-  /// Another node could not use the leader of this term, so the election need not wait for it.
+  /// Records that another node could not use the leader of `term`. The election then no longer
+  /// waits for a reply from that leader.
   void note_failed(Term term) { failed_term_ = std::max(failed_term_, term); }
   void on_reply(NodeId from, const VoteReply& reply, Now now);
-  /// Call it after each event and each tick. The election is over unless the result is kOpen.
+  /// Counts the votes and resends unanswered requests. Call it after each event and each tick. The
+  /// election is over unless the result is kOpen.
   [[nodiscard]] Result advance(Now now);
 
   bool is_pre_vote() const { return term_ == 0; }
   const FindLeaderReply& found() const { return found_; }
-  /// The leader of the last term before this election, or 0.
+  /// Returns the leader of the last term before this election, or 0 if there was none.
   NodeId predecessor() const { return latest_.leader; }
 
  private:
@@ -48,8 +51,9 @@ class Election {
   LogContext& context_;
   PartitionLog& log_;
   Term failed_term_;
-  TermPromise latest_;  // the highest promise of any voter before this election
-  Term term_ = 0;       // 0 during the pre-vote
+  /// The latest term, with its leader, that any voter had accepted before this election.
+  TermPromise latest_;
+  Term term_ = 0;  // The term that this candidate is running for, or 0 during the pre-vote.
   std::map<NodeId, VoteReply> replies_;
   FindLeaderReply found_;
   uint64_t began_us_;
@@ -57,7 +61,8 @@ class Election {
   MessageId transfer_;
 };
 
-/// This replica's answer to a pre-vote of `candidate`, given that it does not lead itself.
+/// Returns this replica's reply to a pre-vote (trial ballot) request from `candidate`. The caller
+/// must handle the case that this replica is itself the leader.
 VoteReply answer_pre_vote(const LogContext& context, const PartitionLog& log, NodeId candidate,
                           Now now);
 

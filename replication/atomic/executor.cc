@@ -12,16 +12,19 @@ namespace kindred {
 namespace {
 
 constexpr size_t kLoggedReplyBytesMax = size_t{1} << 20;
-/// Replies of reads accumulate outside the limit on entries, so fewer of them are kept.
+/// The maximum size of a read's reply that is kept for retries. It is lower than for writes,
+/// because replies from many read-only batches can accumulate in one log entry.
 constexpr size_t kLoggedReadBytesMax = size_t{8} << 10;
 
 size_t reply_bytes_of(const Outcome& outcome) {
   return outcome.value.size() + value_bytes(outcome.state);
 }
 
-/// Whether a SET whose first attempt lies below `fence`, if it exists, can be written without
-/// taking effect twice. Either nothing was written since the attempt began, or the key holds just
-/// its value. Writes up to `reaped` may have left no trace.
+/// Returns true if a forwarded SET whose result is unknown can be repeated without visibly taking
+/// effect twice. If the first attempt was written, its timestamp is within kFenceWindow below
+/// `fence`. Repeating is safe if the key has not been written since that window began, or if it
+/// holds exactly the SET's value. A missing key may have had writes up to the timestamp `reaped`,
+/// whose tombstones have been removed.
 bool is_repeat_invisible(const Operation& set, const State& head, Stamp fence, Stamp reaped) {
   if (std::max(head.highest_stamp(), head.never_written() ? reaped : 0) + kFenceWindow <= fence) {
     return true;
@@ -151,7 +154,8 @@ void Executor::run_concurrent(Now now) {
 }
 
 void Executor::run_queue(Now now) {
-  // Returns the position after the request.
+  // Removes the request from `queue_` if it has been executed or belongs in `concurrent_`. Returns
+  // an iterator to the next request.
   const auto move_on = [this](std::list<Request*>::iterator position, bool is_executed) {
     const auto after = std::next(position);
     if (is_executed) {
@@ -184,7 +188,8 @@ bool Executor::try_execute(Request& request, Now now) {
       operation.key.partition != term_.partition() || operation.key.hint_for != 0) {
     return complete(request, failure(OutcomeCode::kStorageFailed));
   }
-  // The keys of all queued requests load in parallel, whatever the requests wait for.
+  // Start loading the keys before checking whether the request must wait, so that the loads of all
+  // queued requests overlap.
   if (!load_declared_keys(request, now) || follows_queued(request)) {
     return false;
   }
@@ -235,7 +240,9 @@ bool Executor::load_declared_keys(Request& request, Now now) {
   return request.loaded_keys == keys.size();
 }
 
-/// A write that is to be confirmed is at a majority, so a check of its key brings it here.
+/// Reconciles the request's key with a majority of replicas, and returns true once that has
+/// succeeded or failed. This fetches the write that the leader is asked to confirm, because a
+/// majority has already stored it.
 bool Executor::is_checked(Request& request, Now now) {
   if (request.check == Check::kNotStarted) {
     request.check = Check::kRunning;
@@ -250,8 +257,9 @@ bool Executor::is_checked(Request& request, Now now) {
   return request.check != Check::kRunning;
 }
 
-/// A write queues for the lock. A read goes before the holder, unless the holder may have committed
-/// elsewhere or may revive a key that the read would see as expired.
+/// Returns true if the request must wait because another request has locked its key. A write always
+/// queues for the lock. A read waits only if the lock holder may already have committed in another
+/// partition, or may extend the TTL of a key that the read would report as expired.
 bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
   if (key.lock.holder == nullptr || (key.prepared && KINDRED_BUG(write_ignores_lock))) {
     return false;
@@ -298,7 +306,8 @@ bool Executor::run_operation(Request& request, Now now) {
   }
   ++term_.core.metrics.leader_requests;
   if (operation.kind == OpKind::kRead) {
-    // What has expired by the reader's clock must stay expired.
+    // Advance the leader's clock to the time at which the read was sent, so that a key that the
+    // sending node saw as expired is expired here too.
     const MutationTime time = term_.advance_time(now, stamp_unix_ms(request.message.id.sequence));
     return complete(request, key.current.run(operation, term_.staging_for(operation.key, time)));
   }
@@ -311,9 +320,9 @@ bool Executor::run_operation(Request& request, Now now) {
   return complete(request, write(operation, key, 0, now));
 }
 
-/// Gives a write that went to the replicas directly its place among the atomic requests. A SET has
-/// taken effect if a request has read it, or if it is the key's latest write and no request is
-/// running that has read an earlier one.
+/// Confirms or repeats a write that bypassed the log, so that it is ordered with the atomic
+/// commands on its key. The write has already taken effect if an atomic command has read it. For a
+/// confirmation, it is also enough that the write is the key's latest.
 std::optional<Outcome> Executor::order_plain_write(const Request& request, WorkingKey& key,
                                                    Now now) {
   const Dot& dot = request.message.dot;
@@ -327,13 +336,15 @@ std::optional<Outcome> Executor::order_plain_write(const Request& request, Worki
   if (outcome.applied) {
     return outcome;
   }
-  // A dot without an actor is a fence, and the SET may have any dot in the window below it.
+  // If the dot has no actor, the SET's exact version is unknown, and `dot.stamp` is only an upper
+  // bound on its timestamp.
   const bool is_safe = dot.actor == 0
                            ? is_repeat_invisible(request.operation(), key.current.head(), dot.stamp,
                                                  term_.core.stamp_floor(term_.partition()))
                            : dot.stamp > term_.log.history().horizon().sets;
   if (!is_safe) {
-    outcome.dot = {};  // The leader cannot tell whether the SET was read, and leaves it alone.
+    // Repeating the SET might apply it twice, so report that nothing was written.
+    outcome.dot = {};
     return outcome;
   }
   Operation set = request.operation();
@@ -347,8 +358,8 @@ Outcome Executor::write(const Operation& operation, WorkingKey& key, Stamp above
   StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
   staging.stamp_above = std::max(staging.stamp_above, above);
   term_.working_set.note_write(key);
-  // A small write of elements cannot exceed the size limits, and is faster without a snapshot to
-  // return to.
+  // Take a snapshot so that an oversized write can be undone. Small writes to a collection skip
+  // this cost, because they cannot exceed the size limits.
   const bool may_be_large = operation.value.size() >= kLargeValueBytes ||
                             operation.modification != Modification::kElements;
   const StagedKey before = may_be_large ? key.current : StagedKey();
@@ -401,7 +412,8 @@ bool Executor::run_step(Request& request, Now now) {
   return true;
 }
 
-/// A transaction that is neither running nor decided can never commit (presumed abort).
+/// Tells a participant the status of a transaction that this partition coordinates. A transaction
+/// that is neither running nor recorded as committed is reported as aborted (presumed abort).
 StepResult Executor::answer_inquiry(const TransactionStep& step) {
   using Status = StepReply::Status;
   if (decisions_.contains(step.transaction)) {
@@ -458,7 +470,8 @@ Executor::Batch Executor::seal(Now now) {
     request.phase = Phase::kSealed;
     entry->must_sync = entry->must_sync || request.message.synced > 0;
     if (request.message.step != nullptr) {
-      continue;  // A step can be repeated safely.
+      // Two-phase commit messages are idempotent, so their replies need not be kept for retries.
+      continue;
     }
     const bool may_write = is_logged && request.operation().kind != OpKind::kRead;
     const bool is_kept =

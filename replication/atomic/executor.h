@@ -14,54 +14,60 @@
 
 namespace kindred {
 
-/// Executes the requests of one partition at its leader and collects their effects into batches.
-/// Requests run one at a time. One that waits for a lock or for another partition steps aside, and
-/// its locks isolate it. An Executor lives for one term. The Leader replicates the batches and says
-/// when to reply.
+/// Executes the requests of one partition at its leader, and collects their writes into batches
+/// that become log entries. Requests run one at a time. A request that waits for a lock or for
+/// another partition lets later ones pass, and its key locks isolate it from them.
+///
+/// An Executor lives for one leader term. The Leader replicates the batches and decides when to
+/// reply.
 class Executor {
  public:
-  /// Executed requests that are answered together.
+  /// A group of executed requests that is replicated as one log entry and then answered.
   struct Batch {
-    SharedEntry entry;  // null if the requests wrote nothing
+    SharedEntry entry;  // The log entry, or null if the requests wrote nothing.
     std::vector<RequestId> requests;
   };
 
-  /// Keys expire by a clock that starts at `time_ms` or later.
+  /// `time_ms` is the minimum initial value of the clock that decides whether keys have expired.
   Executor(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised,
            uint64_t time_ms);
 
-  /// Queues a request, or answers a status query. Replies go to `from` under the id `transfer`.
+  /// Queues a new request, or answers a query about the status of an earlier one. Replies are sent
+  /// to `from` with the message id `transfer`.
   void on_request(NodeId from, MessageId transfer, const ExecuteRequest& message,
                   bool is_log_progressing, Now now);
-  /// Lets a blocked client's request run, which was held under `ticket` (WokenRetries).
+  /// Queues a blocked client's retry for execution. WokenRetries had delayed it under `ticket`, so
+  /// that blocked clients are served in order.
   void release(uint64_t ticket);
   void wake_procedure() { ++term_.procedure_wakes; }
 
-  /// Executes the queued requests that are ready, until the open batch is full. The transaction
-  /// records up to `relog_through` are logged again, so that those entries can be truncated.
+  /// Executes the queued requests that are ready, until the current batch is full. Two-phase commit
+  /// records at log indexes up to `relog_through` are appended again, so that the old entries can
+  /// be truncated.
   void run(LogIndex relog_through, Now now);
   void tick(Now now) {
     is_scan_due_ = true;
     term_.working_set.tick(now, queue_.size());
   }
   bool has_open_batch() const { return !open_.empty() || term_.batch.has_records(); }
-  /// Closes the open batch. Its entry continues the log.
+  /// Closes the current batch and returns it. The caller must append its entry, if any, to the log.
   Batch seal(Now now);
   const ExecuteRequest& request(const RequestId& id) const { return requests_.at(id).message; }
-  /// Sends the outcome of a sealed request, or `error` in its place.
+  /// Replies to a request that seal() has returned. If `error` is set, it replaces the result.
   void answer(const RequestId& id, std::optional<Outcome> error = std::nullopt);
-  /// Tells all requesters to try the next leader.
+  /// Tells the senders of all unanswered requests to retry at the next leader.
   void resign();
 
   WorkingSet& working_set() { return term_.working_set; }
   const WorkingSet& working_set() const { return term_.working_set; }
-  /// Whether `matches` holds for the key of an unanswered request, or for a key that one has
-  /// opened.
+  /// Returns true if `matches` accepts any key that an unanswered request names or has locked.
   bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
   bool runs_procedure() const { return running_ != nullptr; }
-  /// Null until the transactions of earlier terms have been taken over.
+  /// Returns the commit decisions in progress, or null until run() has restored those of earlier
+  /// leaders from the log.
   const Decisions* decisions() const { return is_restored_ ? &decisions_ : nullptr; }
-  /// Whether requests wait for locks or for other leaders. Those waits have their own timeouts.
+  /// Returns true if any request is waiting for a key lock or for another partition's leader. Such
+  /// waits have their own timeouts.
   bool awaits_transactions() const { return !concurrent_.empty() || decisions_.delays_any(); }
   bool is_busy() const {
     return !requests_.empty() || !participants_.empty() || !decisions_.empty();
@@ -76,15 +82,24 @@ class Executor {
     NodeId reply_to = 0;
     MessageId transfer = 0;
     Phase phase = Phase::kQueued;
-    Check check = Check::kNotStarted;      // for kConfirmWrite
-    bool is_new = false;                   // the history has been searched for it in vain
-    bool is_concurrent = false;            // it belongs in `concurrent_`
-    std::unique_ptr<Procedure> procedure;  // until it runs
+    /// For a kConfirmWrite request, the progress of reconciling its key with a majority of
+    /// replicas.
+    Check check = Check::kNotStarted;
+    /// True once the request history has been searched for an earlier execution.
+    bool is_new = false;
+    /// True if the request has had to wait for a lock or another partition, and so moves from
+    /// `queue_` to `concurrent_`.
+    bool is_concurrent = false;
+    /// The decoded script or transaction. `run` takes it over when execution starts.
+    std::unique_ptr<Procedure> procedure;
     std::unique_ptr<ProcedureRun> run;
-    std::unique_ptr<LockOwner> lock;  // of a single operation that found its key locked
+    /// Queues a single-key operation for the key's lock. It is null unless the key was already
+    /// locked.
+    std::unique_ptr<LockOwner> lock;
     std::shared_ptr<const StepReply> step_reply;
-    size_t loaded_keys = 0;                  // of the procedure's declared keys
-    std::shared_ptr<const Outcome> outcome;  // null if the outcome is unknown
+    size_t loaded_keys = 0;  // How many of the request's declared keys have been loaded.
+    /// The result to send, or null if it is unknown whether an earlier attempt was executed.
+    std::shared_ptr<const Outcome> outcome;
 
     const Operation& operation() const { return message.operation->operation; }
   };
@@ -114,17 +129,26 @@ class Executor {
   Decisions decisions_;
   Participants participants_;
   bool is_restored_ = false;
-  std::map<RequestId, Request> requests_;  // all that are not answered
+  std::map<RequestId, Request> requests_;  // All unanswered requests.
   std::list<Request*> queue_;
-  std::list<Request*> concurrent_;      // transaction steps, and requests that have stepped aside
-  std::map<uint64_t, RequestId> held_;  // by ticket
-  Request* running_ = nullptr;          // the procedure that the queue waits for
-  bool is_scan_due_ = false;  // some queued request may be able to pass the running procedure
+  /// The requests that do not hold up `queue_`: two-phase commit messages from other leaders, and
+  /// requests that wait for a lock or another partition.
+  std::list<Request*> concurrent_;
+  /// Blocked clients' retries that are waiting for release(), indexed by ticket.
+  std::map<uint64_t, RequestId> held_;
+  /// The script or transaction that currently holds up `queue_`, or null.
+  Request* running_ = nullptr;
+  /// True if the entire queue should be scanned, because a plain read or SET in it may be able to
+  /// overtake `running_`.
+  bool is_scan_due_ = false;
   std::vector<RequestId> open_;
-  /// The replies of batches that wrote nothing. The next entry records them, or a retry could see
-  /// the writes that followed it in its pipeline.
+  /// The replies of read-only batches, which have no log entry of their own. They are added to the
+  /// next entry. Otherwise a retried read could run again and see writes that came later in the
+  /// client's pipeline.
   RequestHistory unlogged_;
-  RequestHistory being_logged_;  // those in the last entry, which may not be committed yet
+  /// The replies that were moved from `unlogged_` to the last log entry, which may not be committed
+  /// yet.
+  RequestHistory being_logged_;
 };
 
 }  // namespace kindred

@@ -10,7 +10,8 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kLaggingProbeUs = 40'000;
-/// Truncation normally rides on later entries. An idle log is cleaned up at this pace.
+/// The interval at which an idle leader contacts its followers so that applied entries can be
+/// truncated. A busy leader sends that information along with new entries.
 constexpr uint64_t kCleanupProbeUs = 200'000;
 constexpr uint64_t kHandBackAfterUs = 3'000'000;
 constexpr uint64_t kTransferRetryUs = 500'000;
@@ -22,7 +23,8 @@ FollowerProgress::FollowerProgress(LogContext& context, PartitionLog& log)
       log_(log),
       inherited_(log.entries().last()),
       transfer_(context.make_token(IdKind::kLog, log.partition())) {
-  // Large entries of earlier terms are sent only to followers that report a mismatch.
+  // If the entries from earlier terms are large, assume that the followers have them. They are then
+  // sent only to a follower that reports them missing.
   const LogIndex sent = log.entries().bytes() >= kLargeValueBytes ? inherited_.index
                                                                   : log.entries().committed().index;
   bool is_preferred = true;
@@ -52,7 +54,8 @@ void FollowerProgress::on_reply(NodeId from, const AppendReply& reply, Now now) 
   AppendReply& known = follower->known;
   const AppendReply before = std::exchange(known, reply);
   known.probe = std::max(before.probe, reply.probe);
-  // Replies may be reordered. Progress goes backwards only at a follower that has lost data.
+  // Replies may be reordered, so keep the highest indexes seen. A follower's progress can really
+  // decrease only if it has lost data.
   if (!reply.is_recovering) {
     known.stored = std::max(before.stored, reply.stored);
     known.applied = std::max(before.applied, reply.applied);
@@ -60,7 +63,8 @@ void FollowerProgress::on_reply(NodeId from, const AppendReply& reply, Now now) 
   if (!reply.can_lead || follower->suitable_since_us == 0) {
     follower->suitable_since_us = reply.can_lead ? now.mono_us : 0;
   }
-  // A small message can overtake a large entry, and that is no reason to send the entry again.
+  // Resend the entries that the follower lacks, unless a large entry is still in transit. In that
+  // case a small message may simply have overtaken it.
   if (reply.status == AppendReply::Status::kMismatch && reply.probe >= follower->resent_at &&
       now.mono_us >= context_.core.extended_deadline_us(transfer_)) {
     follower->sent = reply.received;
@@ -82,7 +86,8 @@ bool FollowerProgress::is_lagging(const Follower& follower) const {
 }
 
 bool FollowerProgress::is_settled(const Follower& follower) const {
-  // Key checks skip a recovering follower, so the leader has to notice the end of its bootstrap.
+  // Keep polling a follower that is recovering from data loss. The leader does not read keys from
+  // such a follower, so it needs to learn when the recovery ends.
   return !is_lagging(follower) && !follower.known.is_recovering &&
          follower.known.base == log_.entries().last().index;
 }

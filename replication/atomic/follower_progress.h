@@ -8,49 +8,56 @@
 
 namespace kindred {
 
-/// Replicates a leader's log to its followers and tracks how far each has come. It lives for one
-/// term. It sends nothing once all reachable followers have truncated the entire log.
+/// Replicates a leader's log to its followers and tracks each follower's progress. It lives for one
+/// leader term. It sends nothing once all reachable followers have applied and dropped every entry.
 class FollowerProgress {
  public:
-  /// The log must not have an entry of the new term yet.
+  /// Construct this before the new leader appends its first entry to `log`.
   FollowerProgress(LogContext& context, PartitionLog& log);
 
   /// The index of the first entry of this term.
   LogIndex term_start() const { return inherited_.index + 1; }
   void on_reply(NodeId from, const AppendReply& reply, Now now);
-  /// Makes sure that the follower hears from the leader, because it may have missed something.
+  /// Makes the next send() request a reply from the follower, which may have missed earlier
+  /// messages.
   void contact(NodeId node);
-  /// Asks all followers to confirm the term. Returns the number for is_confirmed().
+  /// Asks all followers to confirm that this node is still their leader. Returns a probe number to
+  /// pass to is_confirmed().
   uint64_t request_confirmation() { return confirmation_ = ++last_probe_; }
-  /// Sends new entries, the commit index and due probes.
+  /// Sends new entries and the commit index to the followers, and asks for progress reports if they
+  /// are due.
   void send(Now now);
 
-  // Each of these is true if it holds for a majority, counting the leader.
+  // Each of these returns true if its condition holds for a majority of the replicas, including the
+  // leader.
   bool is_stored(LogIndex index, uint8_t at_least = 0, bool is_synced = false) const;
   bool is_durably_applied(LogIndex index) const;
   bool is_confirmed(uint64_t probe) const;
   bool is_reachable() const;
 
   size_t count_stored(LogIndex index) const;
-  /// Whether the follower has durably promised this term and has lost no data.
+  /// Returns true if the follower has durably accepted this leader's term and has lost no data.
   bool has_promised(NodeId node) const;
-  /// Whether a large entry is still on its way to a follower or to a disk.
+  /// Returns true if a large log entry is still being sent to a follower or written to disk.
   bool is_transferring(Now now) const;
-  /// A follower that should lead instead of this node, or 0. Each is proposed only now and then.
+  /// Returns a follower to which this node should hand over leadership, or 0 if there is none.
+  /// After returning a follower, it returns 0 for a while, to give the handover time to finish.
   NodeId take_successor(Now now);
-  /// Whether a reachable follower has yet to acknowledge something.
+  /// Returns true if the leader is waiting for an acknowledgement from a reachable follower.
   bool awaits_any() const;
   bool is_idle() const;
 
  private:
   struct Follower {
     NodeId node = 0;
-    bool is_preferred = false;  // it comes before this node in the preference list
+    /// True if the follower precedes this node in the partition's replica list, and so should lead.
+    bool is_preferred = false;
     AppendReply known = {};
     LogIndex sent = 0;
-    LogIndex announced = 0;  // the commit index that was sent
-    uint64_t probed = 0;     // the last probe that was sent
-    uint64_t resent_at = 0;  // the probe with which entries were last sent again
+    LogIndex announced = 0;  // The last commit index sent to the follower.
+    uint64_t probed = 0;     // The last AppendRequest::probe number sent to the follower.
+    /// The probe number of the last retransmission. Mismatch replies to earlier probes are ignored.
+    uint64_t resent_at = 0;
     uint64_t required_probe = 0;
     uint64_t sent_us = 0;
     uint64_t suitable_since_us = 0;
@@ -69,7 +76,7 @@ class FollowerProgress {
   PartitionLog& log_;
   const LogPosition inherited_;
   const MessageId transfer_;
-  std::vector<Follower> followers_;  // in the order of the preference list
+  std::vector<Follower> followers_;  // The other replicas, most preferred leader first.
   uint64_t last_probe_ = 0;
   uint64_t confirmation_ = 0;
 };

@@ -14,7 +14,9 @@ namespace {
 
 constexpr uint64_t kStatusPollUs = 100'000;
 
-/// A query must fall into the second half of the timeout, where progress extends the deadline.
+/// Returns the interval at which the leader is asked for a request's status. At least one query
+/// must fall in the second half of the request timeout, because only then does a report of progress
+/// extend the deadline.
 uint64_t status_poll_us(const ShardCore& core) {
   return std::min(kStatusPollUs, uint64_t{core.config.request_timeout_ms} * 1000 / 5);
 }
@@ -55,13 +57,15 @@ Stamp Forwarder::submit(Submission submission, Now now) {
   return last_sequence_;
 }
 
-/// Does nothing while the request's predecessor is not on its way to the same leader.
+/// Sends the request to the leader. To preserve order, it does nothing if the preceding request is
+/// still pending and has not been sent along the same route.
 void Forwarder::send(uint16_t partition, Queue& queue, Request& request,
                      const LeaderLocator::Route& route, Now now) {
   ExecuteRequest& message = request.message;
   if (const auto predecessor = queue.find(message.after); predecessor == queue.end()) {
     if (std::exchange(message.after, 0) != 0 && request.awaits_predecessor) {
-      // The leader could not report progress for a request that it had rejected.
+      // Restart the timeout. The leader had rejected this request as out of order, so no progress
+      // reports extended its deadline while it waited.
       request.deadline_us = std::max(request.deadline_us, core_.deadline_after(now.mono_us));
     }
   } else if (predecessor->second.sent_by != route) {
@@ -91,9 +95,11 @@ void Forwarder::poll(uint16_t partition, Request& request, Now now) {
   network_.send(request.sent_by.next_hop, partition, std::move(query), transfer_of(request));
 }
 
-/// A deadline is for a lack of progress, and a status query would overtake a large message.
+/// Extends the request's deadline while a large message is making progress. The next status query
+/// is postponed too, because it would overtake that message.
 void Forwarder::extend_for_transfer(Request& request, Now now) const {
-  // The request has to outlast the longer timeout that PeerMonitor uses for busy nodes.
+  // While nodes handle very large records, PeerMonitor takes longer to detect a dead leader. Extend
+  // the deadline so that the request can still be retried afterwards.
   const uint64_t limit_ms =
       stamp_unix_ms(request.message.id.sequence) + ShardCore::kKeyWorkUsMax / 1000;
   if (const uint64_t busy_until_us = core_.extended_deadline_us(kVeryLargeProgressId);
@@ -114,7 +120,8 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
     return;
   }
   const auto found = queue->second.find(reply.id.sequence);
-  // An earlier attempt that wrote nothing is not logged, so a later one may have another outcome.
+  // Ignore replies to earlier attempts. An attempt that wrote nothing is not logged, so the latest
+  // attempt may execute again with a different result.
   if (found == queue->second.end() || found->second.message.attempt != reply.attempt) {
     return;
   }
@@ -127,7 +134,8 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
       return finish(partition, reply.id.sequence, Result::kUnknown, nullptr, now);
     case Status::kInProgress:
       request.is_poll_unanswered = false;
-      // Early progress extends nothing, so a request whose majority fails still ends on time.
+      // Extend the deadline only after half of the timeout has passed, so that a request still
+      // fails on time if its leader loses the majority early on.
       if (now.mono_us - request.submitted_us > core_.config.request_timeout_ms * 1000ULL / 2) {
         request.deadline_us = std::max(request.deadline_us, core_.deadline_after(now.mono_us));
       }
@@ -151,7 +159,8 @@ void Forwarder::finish(uint16_t partition, Stamp sequence, Result result, const 
                        Now now) {
   Queue& queue = queues_.at(partition);
   const auto request = queue.extract(sequence);
-  // If it ends before its predecessor, its successor has to wait for that one instead.
+  // If this request ends before the one that it follows, make the next request follow that earlier
+  // one, so that the remaining requests stay in order.
   if (const Stamp before = request.mapped().message.after; queue.contains(before)) {
     const auto successor =
         std::find_if(queue.upper_bound(sequence), queue.end(),
@@ -179,7 +188,8 @@ void Forwarder::end_hopeless(uint16_t partition, Now now) {
     const bool has_moved =
         core_.has_layers() && request.message.step == nullptr &&
         core_.placed(request.message.operation->key.ref()).partition != partition;
-    // A request leaves with its predecessor and never before it, so that the two keep their order.
+    // Decide whether to hand the request back for execution without a leader. To preserve order, it
+    // is handed back together with the preceding request, and never before it.
     const bool falls_back = (ended.contains(after) && ended.at(after) == Result::kReturned) ||
                             (is_leaderless && !queue.contains(after) &&
                              (request.may_fall_back || !core_.takes_writes()));

@@ -11,7 +11,8 @@
 
 namespace kindred {
 
-/// A fenced SET gets a timestamp within this window below its fence (docs/design/leader.md).
+/// A forwarded SET carries a fence, which is an upper bound on the timestamp that its coordinator
+/// may assign. The assigned timestamp is at most this far below the fence (docs/design/leader.md).
 inline constexpr Stamp kFenceWindow = stamp_at_ms(100);
 
 /// Sends this node's requests to their partitions' leaders, and retries them by id when a leader
@@ -20,46 +21,59 @@ class Forwarder {
  public:
   enum class Result : uint8_t {
     kDone,
-    kReturned,  // not executed; the partition is leaderless or the key has changed its partition
-    kExpired,   // not executed; no leader was found before the deadline
-    kUnknown,   // it may have been executed
+    /// The request was not executed, because the partition has no leader or the key now belongs to
+    /// another partition.
+    kReturned,
+    kExpired,  // The request was not executed, because no leader was found before the deadline.
+    kUnknown,  // The request may or may not have been executed.
   };
-  /// Called once, and never within submit(). `reply` is not null exactly with kDone.
+  /// The completion callback. It is called exactly once, and never from within submit(). `reply` is
+  /// null unless the result is kDone.
   using Then = std::function<void(Result result, const ExecuteReply* reply, Now now)>;
 
   struct Submission {
     uint16_t partition = 0;
-    /// The caller sets the operation, step, purpose, dot, replicas, synced and after.
+    /// The request to send. The caller sets `operation`, `step`, `purpose`, `dot`, `replicas`,
+    /// `synced` and `after`, and the Forwarder sets the other fields.
     ExecuteRequest message;
-    uint64_t deadline_us = 0;    // extended while the leader reports progress
-    bool may_fall_back = false;  // it is returned as soon as the partition is leaderless
+    /// The monotonic time at which the request times out. It is extended while the leader reports
+    /// progress.
+    uint64_t deadline_us = 0;
+    /// If true, the request ends with kReturned as soon as the partition is considered leaderless,
+    /// instead of waiting for its deadline.
+    bool may_fall_back = false;
     Then then;
   };
 
   Forwarder(ShardCore& core, LeaderNetwork& network, LeaderLocator& locator)
       : core_(core), network_(network), locator_(locator) {}
 
-  /// Returns the request's sequence, which a later request may name as its `after`.
+  /// Queues a request for its partition's leader and returns its sequence number. A later request
+  /// that must execute after this one puts that number in ExecuteRequest::after.
   Stamp submit(Submission submission, Now now);
   void on_reply(uint16_t partition, const ExecuteReply& reply, Now now);
-  /// Sends, resends or ends the partition's requests, as its route and their deadlines require.
+  /// Goes through the partition's pending requests. It sends those that have not been sent to the
+  /// current leader, polls slow ones, and ends those that have timed out or cannot succeed.
   void review(uint16_t partition, Now now);
   void tick(Now now);
   bool needs_tick() const { return !queues_.empty(); }
 
  private:
   struct Request : Submission {
-    LeaderLocator::Route sent_by = {};  // of the attempt in flight, if there is one
+    /// The route of the attempt in flight, or empty if there is none.
+    LeaderLocator::Route sent_by = {};
     uint64_t submitted_us = 0;
     uint64_t poll_at_us = 0;
     bool is_poll_unanswered = false;
-    bool awaits_predecessor = false;  // it overtook `after` on its way to the leader
+    /// True if the leader rejected the request because the one that must precede it had not
+    /// arrived.
+    bool awaits_predecessor = false;
 
-    /// Whether some attempt may have changed data.
+    /// Returns true if an attempt may have reached a leader and changed data.
     bool is_in_doubt() const;
     void abandon_attempt();
   };
-  using Queue = std::map<Stamp, Request>;  // by sequence
+  using Queue = std::map<Stamp, Request>;  // Requests indexed by sequence number.
 
   void send(uint16_t partition, Queue& queue, Request& request, const LeaderLocator::Route& route,
             Now now);
@@ -75,7 +89,8 @@ class Forwarder {
   LeaderLocator& locator_;
   uint64_t source_ = 0;
   Stamp last_sequence_ = 0;
-  std::map<uint16_t, Queue> queues_;  // by partition; none is empty
+  /// The pending requests of each partition. Empty queues are removed.
+  std::map<uint16_t, Queue> queues_;
 };
 
 }  // namespace kindred

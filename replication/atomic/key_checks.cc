@@ -51,7 +51,8 @@ void KeyChecks::advance(MessageId id, Now now) {
       Majority(core_, partition).size_for(core_.replica_count_of(partition))) {
     return finish(id, /*ok=*/true, now);
   }
-  // An exchange ends by itself, and a peer may need a long time to load a huge collection.
+  // Do not time out during an exchange with a peer, which has its own timeout, or while a peer is
+  // still making progress on loading a huge collection.
   if (now.mono_us > check.deadline_us && count(PeerState::kExchanging) == 0 &&
       now.mono_us > core_.extended_deadline_us(check.key.hash())) {
     return finish(id, /*ok=*/false, now);

@@ -11,18 +11,19 @@
 
 namespace kindred {
 
-/// Reconciles single keys with a majority. After a successful check this replica holds
-/// all that the majority held, and the majority holds all that this replica held.
+/// Reconciles individual keys with a majority of their replicas, which is called a key check. After
+/// a successful check, this replica and that majority have merged each other's versions of the key.
 class KeyChecks {
  public:
   using Then = std::function<void(bool ok, Now now)>;
-  /// Whether the peer has promised the leader's term, so that it may be part of the majority.
+  /// Returns true if the peer may count towards the majority. A leader accepts only peers that have
+  /// accepted its term.
   using IsEligible = std::function<bool(NodeId peer)>;
 
   KeyChecks(ShardCore& core, KeyLoads& loads, CatchUps& catch_ups)
       : core_(core), loads_(loads), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
 
-  /// `then` may be called within this call.
+  /// Starts reconciling `key`. `then` receives the result, possibly before this call returns.
   void start(const KeyRef& key, IsEligible is_eligible, Then then, Now now);
   /// Drops the partition's checks without calling their callbacks.
   void cancel(uint16_t partition);
@@ -37,7 +38,8 @@ class KeyChecks {
     IsEligible is_eligible;
     Then then;
     Digest digest = 0;
-    uint64_t deadline_us = 0;  // 0 while this replica's state is loading
+    /// The monotonic time at which the check fails, or 0 while the key is still loading locally.
+    uint64_t deadline_us = 0;
     uint64_t resend_at_us = 0;
     std::map<NodeId, PeerState> peers;
   };

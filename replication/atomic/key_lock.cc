@@ -44,7 +44,8 @@ void LockOwner::release_if(const std::function<bool(const KeyLock&)>& is_release
   }
 }
 
-/// The oldest waiter gets the lock, so none of the remaining ones has to wound it.
+/// Passes the lock to the oldest waiter. All remaining waiters are younger than the new holder, so
+/// the wound-wait rule lets them keep waiting.
 void LockOwner::release(KeyLock& lock) {
   require(lock.holder == this, "only its holder releases a lock");
   lock.holder = nullptr;

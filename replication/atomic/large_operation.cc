@@ -44,17 +44,20 @@ bool is_large_operation(const ShardCore& core, const Operation& operation, const
   return work_bytes(operation, key) >= kBackgroundBytesMin && core.large.has_background_threads();
 }
 
-/// Owns everything that the other thread uses, because the leader may resign meanwhile.
+/// Owns all data that the background thread uses, because the leader may resign and destroy its own
+/// state while the job runs.
 struct LargeOperation::Job {
   KeyHolder name;
   Operation operation;
   std::optional<Keyspace> keyspace;
   Resolve resolve;
   StagingContext staging;
-  StagedKey original;  // keeps the other thread from changing shared data in place
+  // A second reference to the key's data, which forces the background thread to copy shared data
+  // before modifying it.
+  StagedKey original;
   StagedKey key;
   Outcome outcome;
-  bool is_done = false;  // only the shard's thread uses this
+  bool is_done = false;  // Only the shard's thread accesses this flag.
 };
 
 LargeOperation::LargeOperation(LogContext& context, uint16_t partition, const Operation& operation,

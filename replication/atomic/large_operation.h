@@ -11,18 +11,19 @@
 // A leader computes operations on large values on another thread (docs/design/large-values.md).
 namespace kindred {
 
-/// Whether the operation would occupy the shard's thread for too long, and there is another thread.
+/// Returns true if the operation would block the shard's thread for too long and a background
+/// thread can run it instead.
 bool is_large_operation(const ShardCore& core, const Operation& operation, const StagedKey& key);
 
-/// Runs one operation on a snapshot of its key, and then wakes the partition. Destroying the object
-/// abandons the result.
+/// Runs one operation on a snapshot of its key in a background thread, and then schedules the
+/// partition to run. Destroying the object discards the result.
 class LargeOperation {
  public:
   LargeOperation(LogContext& context, uint16_t partition, const Operation& operation,
                  const StagedKey& key, const StagingContext& staging);
 
   bool is_done() const;
-  /// Requires is_done(). Replaces `key` by the version after the operation.
+  /// Returns the operation's result and replaces `*key` with the updated state. Requires is_done().
   Outcome take(StagedKey* key);
 
  private:
@@ -30,10 +31,11 @@ class LargeOperation {
   std::shared_ptr<Job> job_;
 };
 
-/// Presents a single operation as a procedure, so that it can be suspended with its key locked.
+/// Wraps a single operation in the Procedure interface that scripts use, so that it can be
+/// suspended with its key locked.
 class SingleOperation final : public Procedure {
  public:
-  /// `operation` outlives this object.
+  /// `operation` must outlive this object.
   explicit SingleOperation(const Operation& operation) : operation_(operation) {}
 
   std::span<const KeyRef> declared_keys() const override { return {&operation_.key, 1}; }

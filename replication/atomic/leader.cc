@@ -11,10 +11,12 @@ namespace kindred {
 
 namespace {
 
-// The leader stops appending while a majority has this much left to apply.
+// The leader stops appending when this many entries or bytes have not yet been applied by a
+// majority.
 constexpr size_t kTailEntriesMax = 256;
 constexpr size_t kTailBytesMax = size_t{64} << 20;
-// A transaction record is logged again once it keeps so many entries from being truncated.
+// A two-phase commit record that blocks the truncation of this many entries is appended again, so
+// that its old entry can be dropped.
 constexpr size_t kRetainedEntriesMax = 128;
 constexpr size_t kRetainedLargeEntriesMax = 8;
 constexpr size_t kRememberedResolutionsMax = 1024;
@@ -26,7 +28,8 @@ Leader::Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now n
       log_(log),
       followers_(context, log),
       flush_stamp_(context.core.cluster().flush_stamp),
-      // Keys that had expired by the predecessor's clock must stay expired.
+      // Start ahead by the maximum clock skew, so that keys that the previous leader saw as expired
+      // stay expired.
       first_time_ms_(predecessor == 0 || predecessor == context.core.self
                          ? 0
                          : now.cluster_ms + 2ULL * context.core.config.clock_error_ms),
@@ -37,7 +40,8 @@ Leader::Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now n
   settled_ = log.entries().base().position.index;
   ++context.core.metrics.leader_elections;
   ++context.core.metrics.led_partitions;
-  // Entries of earlier terms commit only together with one of this term (Raft, section 5.4.2).
+  // Append an empty entry, because entries of earlier terms can commit only together with an entry
+  // of the current term (Raft, section 5.4.2).
   auto first = std::make_shared<LogEntry>();
   first->position = {log.promise().term, followers_.term_start()};
   first->previous_term = log.entries().last().term;
@@ -57,7 +61,8 @@ bool Leader::awaits_majority() const {
   return log_.entries().has_uncommitted() || !followers_.is_confirmed(probe_);
 }
 
-/// Settled entries do not count, because it may take another entry to release them.
+/// Returns true if the leader must pause appending. Entries that a majority has applied are not
+/// counted, because truncating them may require appending another entry first.
 bool Leader::is_log_full() const {
   const ReplicatedLog& entries = log_.entries();
   size_t bytes = 0;
@@ -81,7 +86,8 @@ void Leader::run(Now now) {
       seal(now);
     }
   }
-  // Followers learn of a commit no later than the clients, whose next read would wait for it.
+  // Send the commit index to the followers before replying. A client's next read at a follower
+  // would otherwise have to wait for it.
   followers_.send(now);
   answer(now);
 }
@@ -107,7 +113,9 @@ LogIndex Leader::first_needed_record() const {
   return first;
 }
 
-/// Entries of earlier terms always have to go, because the log of a new layer waits for that.
+/// Returns the log index up to which two-phase commit records should be appended again, so that
+/// their old entries can be truncated. This always covers earlier terms, because a partition that
+/// was split from this one cannot start its log until those entries are gone.
 LogIndex Leader::relog_limit() const {
   const ReplicatedLog& entries = log_.entries();
   size_t prepared_bytes = 0;
@@ -126,7 +134,8 @@ void Leader::truncate() {
          (followers_.is_durably_applied(settled_ + 1) || KINDRED_BUG(truncated_before_applied))) {
     ++settled_;
   }
-  // A follower that skips an entry reports it as stored, which must not count towards a large W.
+  // Keep the entries of unanswered batches. A follower that never received a truncated entry still
+  // reports it as stored, and would wrongly count towards a W above the majority.
   const LogIndex limit = std::min({settled_, first_needed_record() - 1,
                                    batches_.empty() ? UINT64_MAX : batches_.front().index - 1});
   for (LogIndex next = log_.entries().base().position.index + 1; next <= limit; ++next) {
@@ -159,7 +168,9 @@ void Leader::seal(Now now) {
   }
   batches_.push_back({std::move(batch.requests), log_.entries().last().index, probe_, now.mono_us});
   progress_us_ = now.mono_us;
-  context_.wake(log_.partition());  // The next batch has room, and a lone replica commits at once.
+  // Run again, because queued requests can now fill a new batch, and a leader without followers can
+  // commit immediately.
+  context_.wake(log_.partition());
 }
 
 void Leader::answer(Now now) {
@@ -174,8 +185,9 @@ void Leader::answer(Now now) {
   std::erase_if(batches_, [](const SealedBatch& batch) { return batch.requests.empty(); });
 }
 
-/// Whether the request's effects may be at no more than a majority, whoever stores its batch. They
-/// may lie in an earlier entry or in another partition.
+/// Returns true if acknowledgements of the request's batch cannot prove that more than a majority
+/// stored its writes. This happens if the writes are in an earlier log entry or in another
+/// partition.
 bool Leader::may_lack_replicas(const ExecuteRequest& request) const {
   if (request.step != nullptr) {
     return request.step->kind == TransactionStep::Kind::kCommit &&
@@ -188,8 +200,9 @@ bool Leader::may_lack_replicas(const ExecuteRequest& request) const {
           executor_->decisions()->may_lack_replicas(request.id));
 }
 
-/// A committed request still waits for its participants, and if its W or DW asks for more than a
-/// majority.
+/// Replies to a committed request, or returns false if the reply must wait. It waits for the other
+/// partitions of a transaction to commit, and for any further acknowledgements that W or DW
+/// requires.
 bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) {
   if (executor_->decisions()->delays(id)) {
     return false;
@@ -244,7 +257,8 @@ bool Leader::can_continue(Now now) const {
       !log_.is_writable() || !is_majority_up(core, partition)) {
     return false;
   }
-  // The actor changes whenever the store may have lost something that this leader has merged.
+  // The replica gets a new actor (writer id) whenever its storage may have lost writes. The leader
+  // can then no longer trust its local data, and must resign.
   if (executor_ && (!log_.can_execute() || executor_->working_set().actor() !=
                                                log_actor_of(core.copies.at(partition).actor))) {
     return false;
@@ -256,7 +270,9 @@ bool Leader::can_continue(Now now) const {
 
 bool Leader::is_progressing(Now now) const {
   if (executor_->working_set().are_checks_failing(now)) {
-    return false;  // Each queued procedure would take a full timeout to fail.
+    // Keys cannot be read from a majority. Let the queued requests time out together, rather than
+    // fail one after another with a full timeout each.
+    return false;
   }
   if (awaits_majority() || is_log_full() || !is_established()) {
     return now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||

@@ -11,12 +11,13 @@
 
 namespace kindred {
 
-/// A partition's leader for one term. It commits the executor's batches, one at a time, and
-/// truncates the log. A replica that is not bootstrapped leads without an executor, only to decide
-/// the entries of earlier terms.
+/// A partition's leader for one term. It replicates and commits the Executor's batches one at a
+/// time, and truncates the log. A replica that is still bootstrapping can lead too, but it executes
+/// no requests and only commits the entries left by earlier leaders.
 class Leader {
  public:
-  /// This replica has won the term that `log` has promised. `predecessor` led before it, or is 0.
+  /// Starts leading in the term `log.promise().term`, which this replica has just won.
+  /// `predecessor` is the previous leader, or 0 if there was none.
   Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now now);
   Leader(const Leader&) = delete;
   Leader& operator=(const Leader&) = delete;
@@ -24,16 +25,18 @@ class Leader {
 
   void run(Now now);
   void tick(Now now);
-  /// False if the replica has lost its data, its disk or its majority, and has to resign.
+  /// Returns false if the leader must resign, for example because it has lost data, cannot write to
+  /// disk or cannot reach a majority.
   bool can_continue(Now now) const;
-  /// Whether the store shows all entries of earlier terms.
+  /// Returns true once all log entries of earlier terms have been applied to local storage.
   bool is_established() const { return log_.applied() >= followers_.term_start(); }
-  /// Whether requests that wait here should go on waiting past their deadlines.
+  /// Returns true if the leader is making progress, so that the deadlines of its queued requests
+  /// should be extended.
   bool is_progressing(Now now) const;
   bool is_idle() const;
   bool is_busy() const { return followers_.awaits_any() || (executor_ && executor_->is_busy()); }
 
-  /// Null if this replica cannot execute requests.
+  /// Returns the executor, or null if this replica cannot execute requests.
   Executor* executor() { return executor_ ? &*executor_ : nullptr; }
   const Executor* executor() const { return executor_ ? &*executor_ : nullptr; }
   FollowerProgress& followers() { return followers_; }
@@ -41,8 +44,10 @@ class Leader {
  private:
   struct SealedBatch {
     std::vector<RequestId> requests;
-    LogIndex index = 0;  // the last entry that the requests depend on
-    uint64_t probe = 0;  // if they wrote nothing: confirms that the term had not ended
+    LogIndex index = 0;  // The log entry that must be applied before the requests are answered.
+    /// For a read-only batch, the probe number that a majority must echo to prove that this node
+    /// still leads. Otherwise 0.
+    uint64_t probe = 0;
     uint64_t sealed_us = 0;
   };
 
@@ -65,12 +70,19 @@ class Leader {
   std::deque<SealedBatch> batches_;
   const Stamp flush_stamp_;
   const uint64_t first_time_ms_;
-  LogIndex settled_ = 0;  // this replica and a majority have durably applied the log up to here
-  /// The latest transactions resolved in this term, in entries that no follower can have skipped.
+  /// The log index up to which this replica and a majority have durably applied all entries.
+  LogIndex settled_ = 0;
+  /// Transactions that were recently committed or aborted in this term, with the index of the entry
+  /// that records it. A transaction is removed if its entry is truncated before all followers have
+  /// stored it.
   std::deque<std::pair<LogIndex, TransactionId>> resolved_;
-  Stamp skippable_ = 0;   // a follower may have skipped the entries of requests up to this sequence
-  uint64_t probe_ = 0;    // of the last batch
-  uint64_t progress_us_;  // when the last batch was sealed, or a large one last moved
+  /// Requests with sequence numbers up to this one may be in entries that were truncated before all
+  /// followers had stored them.
+  Stamp skippable_ = 0;
+  uint64_t probe_ = 0;  // The SealedBatch::probe of the most recent batch.
+  /// The monotonic time at which the last batch was closed, or a large entry's transfer last made
+  /// progress.
+  uint64_t progress_us_;
 };
 
 }  // namespace kindred

@@ -60,7 +60,8 @@ void LeaderLocator::learn(uint16_t partition, Term term, NodeId leader, NodeId r
   if (searches_.erase(partition) > 0 || known.term != term) {
     changed_.push_back(partition);
   }
-  // A relay is kept only if it is needed now. Otherwise it would hide the leader's later death.
+  // Use the relay only if the leader cannot be reached directly. Otherwise, if the leader died
+  // later, the route through the relay would still look healthy.
   const bool needs_relay = relay != 0 && relay != core_.self && !monitor_.is_reachable(leader);
   known = {epoch, term, leader, needs_relay ? relay : 0};
 }
@@ -108,7 +109,7 @@ void LeaderLocator::ask(uint16_t partition, Search& search, Now now) {
                 FindLeader{has_failed ? known.term : 0, search.is_last_resort});
 }
 
-/// No replica can become a working leader at present.
+/// Pauses the search for a random time, because no replica can currently become the leader.
 void LeaderLocator::back_off(uint16_t partition, Search& search, Now now) {
   search.lacks_majority = true;
   search.asked = 0;
@@ -137,7 +138,7 @@ void LeaderLocator::on_reply(NodeId from, uint16_t partition, const FindLeaderRe
   if (search.is_last_resort && reply.status == FindLeaderReply::Status::kNoMajority) {
     return back_off(partition, search, now);
   }
-  // Another replica may be healthier, or may reach more voters.
+  // Ask the next replica, which may be healthier or able to reach more voters.
   search.declined.push_back(from);
   ask(partition, search, now);
 }

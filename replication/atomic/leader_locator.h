@@ -12,14 +12,16 @@
 
 namespace kindred {
 
-/// Knows which node leads each partition, and asks the replicas when it does not. Asking is what
-/// starts an election. It runs on every node, whether or not that holds the partition.
+/// Caches the leader of each partition, and asks the partition's replicas if the leader is unknown.
+/// Such a query starts an election if there is no leader. Nodes also use this for partitions that
+/// they do not store.
 class LeaderLocator {
  public:
   struct Route {
     Term term = 0;
     NodeId leader = 0;
-    NodeId next_hop = 0;  // the leader, or a relay; 0 if there is no route
+    /// The node to send to: the leader or a node that relays to it. It is 0 if there is no route.
+    NodeId next_hop = 0;
 
     explicit operator bool() const { return next_hop != 0; }
     friend bool operator==(const Route&, const Route&) = default;
@@ -28,22 +30,27 @@ class LeaderLocator {
   LeaderLocator(ShardCore& core, LeaderNetwork& network, PeerMonitor& monitor)
       : core_(core), network_(network), monitor_(monitor) {}
 
-  /// The way to the leader. If there is none, a search starts. Call it each tick while waiting.
+  /// Returns the route to the partition's leader. If none is known, it starts a search and returns
+  /// an empty route. Call it on every tick while waiting, to keep the search alive.
   Route route(uint16_t partition, Now now);
-  /// Checks that the partition has a working leader, which then also contacts its followers.
+  /// Starts a search for the partition's leader even if one is known. This triggers an election if
+  /// the leader has failed, and otherwise makes it contact this node's replica.
   void verify(uint16_t partition, Now now);
-  /// The leader of `term` has answered that it does not lead.
+  /// Forgets the leader of `term`, because it no longer leads the partition.
   void invalidate(uint16_t partition, Term term);
-  /// `relay` may be 0.
+  /// Records the partition's leader. `relay` is a node that can reach the leader, or 0 if none is
+  /// known.
   void learn(uint16_t partition, Term term, NodeId leader, NodeId relay);
   /// Whether requests should stop waiting for a leader. The search goes on in the background.
   bool is_leaderless(uint16_t partition, Now now);
-  /// The partitions whose search has ended or failed since the last call.
+  /// Returns the partitions whose leader has changed, or whose search for one has succeeded or
+  /// failed, since the last call.
   std::vector<uint16_t> take_changed() { return std::exchange(changed_, {}); }
   bool has_changed() const { return !changed_.empty(); }
 
   void on_reply(NodeId from, uint16_t partition, const FindLeaderReply& reply, Now now);
-  /// A node has come up or the cluster has changed, so searches that failed may succeed now.
+  /// Restarts all searches for leaders. Call it when a node comes up or the cluster configuration
+  /// changes, because failed searches may then succeed.
   void restart_searches(Now now);
   void tick(Now now);
   bool needs_tick() const { return !searches_.empty(); }
@@ -52,7 +59,7 @@ class LeaderLocator {
   struct Known {
     Epoch epoch = 0;
     Term term = 0;
-    NodeId leader = 0;  // 0 if the leader of `term` has resigned
+    NodeId leader = 0;  // The leader of `term`, or 0 if it has resigned.
     NodeId relay = 0;
   };
   struct Search {

@@ -20,7 +20,7 @@ class LeaderNetwork {
 
   explicit LeaderNetwork(ShardCore& core) : core_(core) {}
 
-  /// `transfer` is LeaderMessage::id.
+  /// Sends a message. `transfer` is the id under which the progress of a large message is tracked.
   void send(NodeId to, uint16_t partition, LeaderMessageBody body, MessageId transfer = 0);
   bool has_local() const { return !local_.empty(); }
   std::vector<Local> take_local() { return std::exchange(local_, {}); }

@@ -10,7 +10,8 @@ namespace kindred {
 
 namespace {
 
-/// Terms count elections, so a larger one is corrupt, and the next would overflow.
+/// Messages with a term this large are ignored as corrupt. Real elections never get this far, and
+/// increasing such a term could overflow.
 constexpr Term kTermMax = Term{1} << 62;
 
 constexpr uint64_t kCleanupTickUs = 50'000;
@@ -55,8 +56,9 @@ bool Leadership::holds(uint16_t partition) const {
   return state != ReplicaState::kNone && state != ReplicaState::kHandingOff;
 }
 
-/// When a keyspace gets its own N, its keys move to a partition of a new layer. Their last entries
-/// remain in the log of an earlier layer with the same slots.
+/// Visits the log of `partition` and the logs of older partitions with the same hash slots. When a
+/// keyspace gets its own replication factor, its keys move to a new set of partitions, called a
+/// layer, but their latest entries remain in the old partitions' logs.
 template <typename Visit>
 void Leadership::for_each_layer(uint16_t partition, Visit visit) const {
   if (replicas_.empty()) {
@@ -70,15 +72,17 @@ void Leadership::for_each_layer(uint16_t partition, Visit visit) const {
   }
 }
 
-/// Returns null if the replica is not idle, or if earlier layers have to be searched too.
+/// Returns the cached state of an idle replica, or null if it is not idle. It also returns null for
+/// a partition that was split from another, whose log may still affect its keys.
 const Leadership::IdleReplica* Leadership::find_idle(uint16_t partition) const {
   const bool is_first_layer = partition < core_.partitions().slot_partitions();
   return is_first_layer && partition < idle_.size() && idle_[partition] ? &*idle_[partition]
                                                                         : nullptr;
 }
 
-/// The log of a new layer starts only when the entries from before the split are truncated, and
-/// with them the prepared transactions on its keys.
+/// Returns true if a newly split partition must not start its log yet. The original partition first
+/// has to truncate its entries from before the split, including any prepared transactions on the
+/// keys that moved.
 bool Leadership::awaits_split(uint16_t partition, Now now) {
   LogReplica* own = find(partition);
   if (own != nullptr && own->log().promise().term != 0) {
@@ -97,7 +101,8 @@ bool Leadership::awaits_split(uint16_t partition, Now now) {
       locator_.verify(log.partition(), now);
       awaits = true;
     } else if (own != nullptr) {
-      // Only the earlier log knows which of the SETs from before the split were read.
+      // The new log does not know which SETs were read by atomic commands before the split. Mark
+      // that period as forgotten, so that none of those SETs is repeated.
       own->log().history().forget({.sets = log.entries().base().horizon.sets});
     }
   });
@@ -140,7 +145,8 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
 void Leadership::receive_request(NodeId from, const LeaderMessage& message,
                                  const ExecuteRequest& request, Now now) {
   const uint16_t partition = message.partition;
-  // A status query may overtake a large request, and its answer would overtake a large reply.
+  // While a large request or its reply is in transit, answer status queries with kInProgress. The
+  // small query or its answer could overtake the large message and make it appear lost.
   if (request.is_query() && now.mono_us < core_.extended_deadline_us(message.id)) {
     return network_.send(from, partition,
                          ExecuteReply{request.requester, request.id, request.attempt,
@@ -165,7 +171,8 @@ void Leadership::receive_request(NodeId from, const LeaderMessage& message,
 void Leadership::receive_as_replica(NodeId from, const LeaderMessage& message, Now now) {
   const uint16_t partition = message.partition;
   core_.see_round(partition, message.rounds.committed);
-  // Entries that were sent before the last reap round may hold what it has removed.
+  // Entries that were sent before the last tombstone cleanup (reap round) could bring back deleted
+  // data, so messages with such writes are ignored below.
   const bool is_clean = message.rounds.clean >= core_.rounds(partition).committed;
   LogReplica& replica = open(partition);
   replica.check_role(now);
@@ -202,7 +209,8 @@ void Leadership::on_stored(StoreToken token, bool ok) {
     replica->log().on_stored(token, ok);
     active_[partition] = true;
     if (ok) {
-      context_.wake(partition);  // A failed write is repeated at the next tick.
+      // Run immediately only after a success. A failed write is retried at the next tick.
+      context_.wake(partition);
     }
   }
 }
@@ -266,7 +274,8 @@ void Leadership::run_replica(uint16_t partition, Now now) {
     }
     return;
   }
-  // The new replicas have caught up with the log, or the move would not have ended.
+  // This node no longer stores the partition, so discard its log. That is safe because a move ends
+  // only after the new replicas have caught up with the log.
   replica->log().release_waiters(/*gives_up=*/true, now);
   active_[partition] = true;
   if (core_.takes_writes()) {

@@ -18,12 +18,12 @@ namespace kindred {
 
 class LogReplica;
 
-/// The entry point of this module: one shard's part in the leaders and logs of its partitions
-/// (docs/design/leader.md). It routes events to the LogReplica of their partition, which it creates
-/// on first use. It is not thread-safe, and each method is called within a step of the shard.
+/// The entry point of this module. It manages leader election and log replication for one shard's
+/// partitions (docs/design/leader.md), and routes each event to the partition's LogReplica, which
+/// it creates on first use. Use it only on the shard's thread.
 class Leadership final : public PartitionLogs {
  public:
-  /// Registers itself as `core.logs`. All arguments outlive it.
+  /// Registers the new object as `core.logs`. All reference arguments must outlive it.
   Leadership(ShardCore& core, KeyLoads& loads, Replica& replica, CatchUps& catch_ups,
              ExchangePartition exchange);
   ~Leadership() override;
@@ -37,17 +37,19 @@ class Leadership final : public PartitionLogs {
   void on_stored(StoreToken token, bool ok);
   void on_new_cluster(Now now);
   void on_liveness_changed(NodeId peer, Now now);
-  /// Takes a log record that was found at startup. Returns false if it is not one.
+  /// Restores a log record that was found in storage at startup. Returns false if the record is
+  /// invalid.
   bool restore(const KeyRef& key, const State& state);
-  /// See Shard::deliver(), Shard::wake_procedure() and Shard::run_leaders().
+  /// The next three methods implement Shard::deliver(), Shard::wake_procedure() and
+  /// Shard::run_leaders().
   void deliver(StepMail mail) { steps_.deliver(std::move(mail)); }
   void wake_procedure(uint16_t partition);
   bool run(Now now);
   void tick(Now now);
   bool needs_tick() const;
-  /// Frees the replies that nobody will ask for again. Call it every few seconds.
+  /// Frees the saved replies of requests that are too old to be retried. Call it every few seconds.
   void expire_histories(Now now);
-  /// Whether a key for which `matches` holds may still be written by a log entry.
+  /// Returns true if a pending request or log entry may still write a key that `matches` accepts.
   bool may_write(const std::function<bool(const KeyRef&)>& matches) const;
 
   Pending pending(const KeyRef& key) const override { return find_pending(key.partition, &key); }
@@ -62,8 +64,8 @@ class Leadership final : public PartitionLogs {
   [[nodiscard]] bool has_reached(uint16_t partition, const LogPosition& position, Now now) override;
 
  private:
-  /// All that plain requests need to know about an idle replica. Reading it from the LogReplica
-  /// would cost each GET and SET several cache misses.
+  /// A compact copy of the leadership state that GET and SET need while a partition's log is idle.
+  /// Reading it from the LogReplica would cost each request several cache misses.
   struct IdleReplica {
     Term term = 0;
     bool is_leader = false;
@@ -92,10 +94,13 @@ class Leadership final : public PartitionLogs {
   KeyChecks key_checks_;
   StepRouter steps_;
   LogContext context_;
-  std::vector<std::unique_ptr<LogReplica>> replicas_;  // by partition; most are null
-  /// By partition. An element is reset before its replica's log or role can change.
+  /// The log replicas, indexed by partition. An element is null until it is first used.
+  std::vector<std::unique_ptr<LogReplica>> replicas_;
+  /// The cached state of idle replicas, indexed by partition. An element is cleared before its
+  /// replica's log or role can change.
   std::vector<std::optional<IdleReplica>> idle_;
-  /// The partitions that need ticks, and whether they need every one (LogReplica::is_busy()).
+  /// The partitions whose logs are not idle. The value is true if the partition needs every tick,
+  /// and false if it only needs occasional cleanup.
   boost::container::flat_map<uint16_t, bool> active_;
   uint64_t cleanup_at_us_ = 0;
 };

@@ -60,7 +60,9 @@ bool LogApplier::apply(Item& item, KeyLoads::Keys keys, std::span<LocalKeyState>
     const LocalReplica& copy = context_.core.copies.at(keys[i].partition);
     if (copy.state == ReplicaState::kNone || copy.state == ReplicaState::kHandingOff ||
         copy.empties_to != 0) {
-      continue;  // This node no longer holds the key, or is about to bootstrap it again.
+      // Skip the key, because this node no longer stores it or is about to erase and refetch its
+      // partition.
+      continue;
     }
     const StoreToken token = context_.make_token(IdKind::kLogApply, partition_);
     const StoreStatus status =
@@ -83,7 +85,8 @@ StoreStatus LogApplier::store_effect(const KeyEffect& effect, const KeyRef& key,
   Replica::Incoming incoming;
   if (context_.replica.read(key, effect.record.bytes(), &incoming, now) != AckStatus::kStored) {
     if (!incoming.is_flushed) {
-      core.lose_writes(key.partition);  // The record is damaged, so other replicas must supply it.
+      // The record is corrupt, so this replica has to recover the write from the others.
+      core.lose_writes(key.partition);
     }
     return StoreStatus::kDone;
   }
@@ -92,7 +95,9 @@ StoreStatus LogApplier::store_effect(const KeyEffect& effect, const KeyRef& key,
                           effect.after > core.dead().up_to(key) &&
                           !KINDRED_BUG(change_without_its_basis);
   if (through.is_zero() || lacks_base) {
-    // Without its base a delta still merges correctly, but its dots stay single until the repair.
+    // Use an ordinary merge for a full state, or for a delta whose preceding writes are missing
+    // here. The version vector then does not claim the missing writes, which are fetched from the
+    // leader.
     const StoreStatus status = context_.replica.merge_in(key, held, incoming, effect.record.bytes(),
                                                          durability, token, now);
     if (lacks_base && leader_ != core.self) {
@@ -119,7 +124,8 @@ void LogApplier::on_stored(StoreToken token, bool ok) {
   }
 }
 
-/// Later entries were merged with what the engine has refused, so they are repeated too.
+/// Restarts from the first entry that is not durable. Later entries are applied again too, because
+/// their results may build on a write that failed.
 void LogApplier::start_over() {
   guard_ = {};
   is_loading_ = false;

@@ -10,25 +10,27 @@
 
 namespace kindred {
 
-/// Merges a partition's committed entries into the store, in order. All effects of an entry are
-/// stored in one step. An entry stays here until they are durable, and is repeated if a store
-/// fails.
+/// Applies a partition's committed log entries to local storage, in order. All writes of an entry
+/// are submitted together. An entry is kept until its writes are durable, and is applied again if
+/// one fails.
 class LogApplier {
  public:
   LogApplier(LogContext& context, uint16_t partition) : context_(context), partition_(partition) {}
 
   void push(SharedEntry entry);
-  /// Applies as many entries as it can without waiting. A key that turns out to lack earlier
-  /// entries is repaired from `leader`.
+  /// Applies as many entries as possible without blocking. If a key has missed earlier entries, the
+  /// missing data is fetched from `leader`.
   void run(NodeId leader, Now now);
   void on_stored(StoreToken token, bool ok);
-  /// Gives up the entries up to `index`. Returns whether there were any.
+  /// Discards the entries up to `index`, even if they are not applied. Returns true if there were
+  /// any.
   bool skip_through(LogIndex index);
 
-  /// The first entry that loads do not show yet, and the first whose effects are not durable.
+  /// These return the index of the first entry whose writes are not yet visible in storage, or not
+  /// yet durable, respectively. They return nullopt if there is no such entry.
   std::optional<LogIndex> first_unapplied() const { return index_at(applied_); }
   std::optional<LogIndex> first_undurable() const { return index_at(0); }
-  /// Calls `visit` with each entry whose effects are not durable.
+  /// Calls `visit` with each committed entry whose writes are not yet durable.
   template <typename Visit>
   void for_each(Visit visit) const {
     for (const Item& item : items_) {
@@ -54,7 +56,8 @@ class LogApplier {
   LogContext& context_;
   const uint16_t partition_;
   std::deque<Item> items_;
-  size_t applied_ = 0;  // so many items have been handed to the store
+  /// The number of entries at the front of `items_` whose writes have been submitted to storage.
+  size_t applied_ = 0;
   std::unordered_map<StoreToken, Item*> stores_;
   NodeId leader_ = 0;
   bool is_loading_ = false;

@@ -36,7 +36,8 @@ struct LogContext {
   KeyChecks& key_checks;
   StepRouter& steps;
   ExchangePartition exchange;
-  /// The partitions that have work to do at the end of the turn. It may hold duplicates.
+  /// The partitions that have work to do at the end of this event loop iteration. The list may
+  /// contain duplicates.
   std::vector<uint16_t> runnable = {};
   uint32_t last_token = 0;
 
@@ -45,7 +46,8 @@ struct LogContext {
       runnable.push_back(partition);
     }
   }
-  /// A new id for a store or a transfer, from which partition_of() recovers the partition.
+  /// Returns a new id for a storage write or a message transfer. partition_of() extracts the
+  /// partition from it.
   uint64_t make_token(IdKind kind, uint16_t partition) {
     return counted_id(core.config.shard_index, kind, uint64_t{partition} << 32 | ++last_token);
   }

@@ -9,19 +9,20 @@
 #include "replication/ports/log_fields.h"
 #include "replication/types/packing.h"
 
-// The last sibling of the state holds the record's fields. Each large effect is a sibling of its
-// own before that one, so that it need not be copied.
+// A log record is stored as a State, whose siblings serve as a list of byte strings. The last
+// sibling holds the record's encoded fields. Each large value gets a separate sibling before it, so
+// that the value need not be copied.
 namespace kindred {
 
 namespace {
 
 /// Formats 1 and 2 were transaction proposals, which earlier versions stored under the same keys.
 constexpr uint8_t kLogRecordFormat = 4;
-/// This format is still read. Its entries have no transaction records.
+/// The previous format, which can still be read. Its entries have no two-phase commit records.
 constexpr uint8_t kBasicLogRecordFormat = 3;
-/// The siblings' dots only keep them in order.
+/// A dummy writer id for the siblings of a log record, whose dots serve only to keep them in order.
 constexpr ActorId kLogRecordActor = 1;
-/// Replaces the length of a value that is in a sibling of its own.
+/// This marker is written instead of a value's length if the value is stored in a separate sibling.
 constexpr uint32_t kInOwnSibling = UINT32_MAX;
 
 class LogRecordWriter {
@@ -145,7 +146,7 @@ class LogRecordReader {
   void read(auto& value) { log_fields::fields(*this, value); }
 
   PackedDecoder bytes_;
-  std::span<const Sibling> large_;  // the siblings that have not been read yet
+  std::span<const Sibling> large_;  // The siblings with large values that have not been read yet.
   const uint8_t format_;
 };
 

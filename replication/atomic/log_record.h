@@ -8,19 +8,21 @@
 
 namespace kindred {
 
-/// One stored record of a partition's log (docs/design/formats.md). Every record repeats the
-/// promise and the base, so that appending an entry takes one write.
+/// One stored record of a partition's log (docs/design/formats.md). Every record includes the
+/// replica's current vote (`promise`) and the log's truncation point (`base`), so that appending an
+/// entry takes only one write.
 struct LogRecord {
-  uint64_t serial = 0;  // increases with each record that a replica writes for the partition
+  /// A number that increases with each record that the replica writes for the partition.
+  uint64_t serial = 0;
   TermPromise promise;
   LogBase base;
-  SharedEntry entry;  // may be null
+  SharedEntry entry;  // The log entry, or null if the record only updates the fields above.
 };
 
 /// Wraps the record in a State, which is the only thing that engines store. Large values are shared
 /// with the entry, not copied.
 [[nodiscard]] State encode_log_record(const LogRecord& record);
-/// Returns nothing if the state is not a log record. The result owns its values.
+/// Decodes a log record, or returns nullopt if `state` is not one. The result owns its values.
 [[nodiscard]] std::optional<LogRecord> decode_log_record(const State& state);
 
 }  // namespace kindred

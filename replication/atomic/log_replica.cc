@@ -14,7 +14,8 @@ namespace {
 constexpr uint64_t kElectionBackoffUs = 40'000;
 constexpr uint64_t kLeaderProbeUs = 12'000;
 constexpr uint64_t kLeaderProbeValidUs = 500'000;
-// A follower with entries left asks for the leader after so long without a message.
+// A follower with a non-empty log searches for the leader after this long without a message. The
+// shorter timeout applies while requests are waiting for the entries.
 constexpr uint64_t kAwaitedEntryQuietUs = 60'000;
 constexpr uint64_t kLeftoverEntryQuietUs = 600'000;
 
@@ -70,7 +71,9 @@ void LogReplica::on_find_leader(NodeId from, const FindLeader& request, Now now)
     return;
   }
   if (request.is_last_resort && !context_.core.knows_time) {
-    return;  // This node has just started, and can lead in a moment.
+    // This node has just started and can lead once its clock is synchronised. The sender will ask
+    // again.
+    return;
   }
   if (std::ranges::count(seekers_, from) == 0) {
     seekers_.push_back(from);
@@ -116,8 +119,9 @@ void LogReplica::run_election(Now now) {
   }
 }
 
-/// An idle leader is silent, so a voter checks it before it supports a candidate. Otherwise the two
-/// ends of a broken link would depose each other. Returns true while the reply may still arrive.
+/// Sends a heartbeat to the current leader before this replica supports `candidate`, because an
+/// idle leader sends nothing by itself. Without this check, two nodes that cannot reach each other
+/// would keep deposing each other. Returns true while the reply may still arrive.
 bool LogReplica::probe_leader(NodeId candidate, Now now) {
   const TermPromise& promise = log_.promise();
   if (promise.epoch != context_.core.epoch(log_.partition()) || promise.leader == candidate ||
@@ -140,13 +144,15 @@ void LogReplica::on_vote_request(NodeId from, MessageId transfer, const VoteRequ
   const TermPromise asked{request.term, from, context_.core.epoch(log_.partition())};
   if (request.term == 0) {
     if (election_ && !election_->is_pre_vote() && log_.is_suitable_leader()) {
-      return;  // The requester asks again, and by then this election is decided.
+      return;  // Do not reply during this replica's own election. The sender will ask again.
     }
     if (leader_) {
       leader_->followers().contact(from);
       if (leader_->executor() == nullptr && !log_.entries().empty() &&
           log_.transactions().empty()) {
-        return;  // The same holds while this replica settles the log.
+        // Do not reply while this replica leads only to finish old entries. The sender will ask
+        // again.
+        return;
       }
       reply.status = leader_->executor() != nullptr ? VoteReply::Status::kIsLeader : reply.status;
     } else if (probe_leader(from, now) && reply.status == VoteReply::Status::kGranted) {
@@ -208,7 +214,9 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
     following_.status = received ? AppendReply::Status::kOk : AppendReply::Status::kMismatch;
   } else {
     if (context_.core.copies.at(log_.partition()).empties_to == 0) {
-      AppendRequest decisions = request;  // Reads need these even while the disk is full.
+      // The replica cannot store new entries, but it still takes the commit index, because reads
+      // may be waiting for it.
+      AppendRequest decisions = request;
       decisions.entries.clear();
       log_.follow(decisions, now);
     }
@@ -287,7 +295,8 @@ void LogReplica::run(Now now) {
   }
 }
 
-/// Entries that no leader finishes would block reads, reaping and bootstraps for ever.
+/// Checks that the partition still has a leader, and triggers an election if not. Otherwise
+/// leftover log entries would block reads, tombstone cleanup and bootstraps forever.
 void LogReplica::watch_leader(Now now) {
   if (log_.entries().has_uncommitted() || log_.has_waiters()) {
     context_.locator.route(log_.partition(), now);
@@ -325,8 +334,9 @@ bool LogReplica::is_settled() const {
 }
 
 PartitionLogs::Pending LogReplica::pending(const KeyRef* key) const {
-  // A leader answers no request before it has applied the entry. A successor that commits the entry
-  // does so on a majority without this leader, where every quorum read finds it.
+  // At the leader, a read of one key need not wait for uncommitted entries, because this leader has
+  // not acknowledged them to any client. If a newer leader has committed them, a majority of other
+  // replicas has them, and every quorum read includes one of those.
   const LogIndex limit = leader_ && leader_->is_established() && key != nullptr
                              ? log_.entries().committed().index
                              : UINT64_MAX;
@@ -372,7 +382,8 @@ void LogReplica::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
     ack->highest =
         std::max({ack->highest, used->current.highest_dot(), used->prepared.value_or(Dot{})});
     if (used->is_open && !KINDRED_BUG(set_during_script_acked)) {
-      // The running procedure has not seen the write and may yet overwrite it.
+      // A running script or transaction has not seen this write and may overwrite it. Report a
+      // higher version, so that the coordinator sends the write through the leader.
       ack->highest = std::max(ack->highest, Dot{written, ~ActorId{0}});
     }
   }

@@ -12,8 +12,9 @@
 
 namespace kindred {
 
-/// This node's member of one partition's consensus group. It votes and follows, and it owns the
-/// Election or the Leader while it has one of those roles. Messages are of the current epoch.
+/// This node's member of one partition's consensus group. It acts as a voter and follower, and owns
+/// an Election while it is a candidate or a Leader while it leads. The caller must filter out
+/// messages from other epochs (configuration versions).
 class LogReplica {
  public:
   LogReplica(LogContext& context, uint16_t partition)
@@ -24,26 +25,33 @@ class LogReplica {
   void on_vote_reply(NodeId from, const VoteReply& reply, Now now);
   void on_append(NodeId from, const AppendRequest& request, Now now);
   void on_append_reply(NodeId from, const AppendReply& reply, Now now);
-  /// Returns false if this replica does not execute requests in the request's term.
+  /// Passes a request to the executor. Returns false if this replica is not the leader of the
+  /// request's term or cannot execute requests.
   [[nodiscard]] bool on_execute(NodeId from, MessageId transfer, const ExecuteRequest& request,
                                 Now now);
-  /// Gives up a role that the replica can no longer fill.
+  /// Resigns as leader or candidate if the replica can no longer act as one.
   void check_role(Now now);
 
-  /// Does all that the events of a turn have made possible.
+  /// Advances the election or leader, applies and saves the log, and sends pending replies. It runs
+  /// at the end of an event loop iteration.
   void run(Now now);
   void tick(Now now);
   bool is_idle() const;
-  /// Whether something waits for this replica. Otherwise it has at most its log to truncate.
+  /// Returns true if an election, a request or an unapplied entry needs this replica's attention.
+  /// Pending log truncation does not count.
   bool is_busy() const;
 
-  /// What a read of the key, or of any key if it is null, has to wait for.
+  /// Returns the unapplied entries and prepared transactions that a read of `key` must wait for. A
+  /// null `key` means the entire partition.
   PartitionLogs::Pending pending(const KeyRef* key) const;
-  /// See PartitionLogs::annotate().
+  /// Adds this replica's term, its role and the key's highest pending version to the
+  /// acknowledgement of a write that bypassed the log.
   void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const;
-  /// Whether this replica's acknowledgement of a plain write counts as the leader's.
+  /// Returns true if this replica may acknowledge writes that bypass the log, such as SET, as the
+  /// partition's leader.
   bool acks_as_leader() const;
-  /// Whether the last promised term is of the current epoch and has committed an entry.
+  /// Returns true if the latest term began in the partition's current configuration and has
+  /// committed an entry, or if there has never been an election.
   bool is_settled() const;
 
   PartitionLog& log() { return log_; }
@@ -52,17 +60,17 @@ class LogReplica {
   Executor* executor() { return leader_ ? leader_->executor() : nullptr; }
 
  private:
-  /// A vote that is sent as soon as its promise is durable.
+  /// A granted vote whose reply is delayed until the vote is durably stored.
   struct OwedVote {
     LogPosition candidate_last;
     MessageId transfer = 0;
   };
-  /// What this replica has heard from the leader of the promised term.
+  /// This replica's state as a follower of the current leader.
   struct Following {
     AppendReply::Status status = AppendReply::Status::kOk;
     uint64_t probe = 0;
     LogIndex received = 0;
-    LogIndex reported = 0;  // as stored
+    LogIndex reported = 0;  // The last index that was reported to the leader as stored.
     bool owes_reply = false;
   };
 
@@ -80,13 +88,15 @@ class LogReplica {
   PartitionLog log_;
   std::unique_ptr<Election> election_;
   std::unique_ptr<Leader> leader_;
-  std::vector<NodeId> seekers_;  // they have asked for the leader
+  std::vector<NodeId> seekers_;  // The nodes that are waiting for a reply to FindLeader.
   std::optional<OwedVote> owed_vote_;
   Following following_;
   Epoch election_epoch_ = 0;
-  uint64_t probed_us_ = 0;  // of the first unanswered probe_leader()
+  /// When probe_leader() sent the first heartbeat that is still unanswered, or 0.
+  uint64_t probed_us_ = 0;
   uint64_t backoff_until_us_ = 0;
-  uint64_t contact_us_ = 0;  // when the leader was last heard, or last asked for
+  /// When this replica last heard from the leader or started a search for it.
+  uint64_t contact_us_ = 0;
 };
 
 }  // namespace kindred

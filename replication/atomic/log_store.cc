@@ -48,7 +48,8 @@ uint32_t LogStore::take_slot() {
   return slot;
 }
 
-/// Drops the entries that the log has discarded, and assigns slots to its new ones.
+/// Updates `entries_` to match `log`: drops discarded entries and assigns storage slots to new
+/// ones.
 void LogStore::mirror(const ReplicatedLog& log) {
   const LogIndex base = log.base().position.index;
   const auto last = [this] { return entries_.back().entry->position; };
@@ -65,7 +66,8 @@ void LogStore::mirror(const ReplicatedLog& log) {
 void LogStore::save(const ReplicatedLog& log, const TermPromise& promise) {
   found_.clear();
   mirror(log);
-  // A write that completes at once may remove entries, so each search starts from the front.
+  // A write that completes synchronously may remove elements of `entries_` and invalidate
+  // iterators, so each search starts from the front.
   const auto next_unwritten = [this] {
     return std::ranges::find(entries_, 0U, &StoredEntry::serial);
   };
@@ -80,7 +82,8 @@ void LogStore::save(const ReplicatedLog& log, const TermPromise& promise) {
   }
 }
 
-/// Returns false if the engine refused at once. The next save() then tries again.
+/// Writes a record to a slot. Returns false if the storage engine refused it immediately, in which
+/// case the next save() tries again.
 bool LogStore::write(uint32_t slot, const LogRecord& record) {
   ShardCore& core = context_.core;
   written_ = {record.serial, record.promise, record.base, nullptr};
@@ -122,7 +125,8 @@ void LogStore::complete(LogRecord record, bool ok) {
     durable_ = record;
   }
   if (written_.serial < durable_.serial) {
-    written_ = durable_;  // An earlier write failed while this one was in progress.
+    // An earlier write failed and reset `written_` while this write was in progress.
+    written_ = durable_;
   }
   const LogIndex base = std::min(durable_.base.position.index, written_.base.position.index);
   while (!entries_.empty() && entries_.front().entry->position.index <= base) {
@@ -137,7 +141,8 @@ void LogStore::complete(LogRecord record, bool ok) {
   }
 }
 
-/// A record that survives its erasure is harmless, because a restart sees that it is obsolete.
+/// Erases a slot without waiting for durability. If the record survives a crash, the restart
+/// recognises it as obsolete.
 void LogStore::erase(uint32_t slot) {
   if (context_.core.ports.store(key_of(slot), {}, Durability::kMemory, 0) == StoreStatus::kFailed) {
     ++context_.core.metrics.storage_failures;

@@ -12,24 +12,28 @@
 
 namespace kindred {
 
-/// Keeps a partition's log and promise in the storage engine. Each entry occupies a numbered slot.
-/// Slots are reused, so a busy log overwrites a few records and leaves no tombstones in the engine.
+/// Persists a partition's log entries and the replica's vote in the storage engine. Each entry is
+/// stored under a numbered key, called a slot (unrelated to hash slots). Slots are reused, so a
+/// busy log overwrites a few records and leaves no tombstones in the engine.
 class LogStore {
  public:
   LogStore(LogContext& context, uint16_t partition) : context_(context), partition_(partition) {}
 
-  /// Takes a record that was found at startup. Returns the log that all records so far describe.
+  /// Adds a record that was found in storage at startup. Returns the log rebuilt from all records
+  /// added so far.
   ReplicatedLog restore(uint32_t slot, LogRecord record);
-  /// Starts to write whatever the engine lacks, including writes that failed.
+  /// Starts writing the parts of `log` and `promise` that are not stored yet, and retries failed
+  /// writes.
   void save(const ReplicatedLog& log, const TermPromise& promise);
   void on_stored(StoreToken token, bool ok);
   /// Removes all records, because this node no longer holds the partition.
   void erase_all();
 
   const TermPromise& durable_promise() const { return durable_.promise; }
-  /// The end of the log that a restart would find.
+  /// Returns the position of the last log entry that would survive a restart.
   LogPosition durable_last() const;
-  /// Whether a restart could find an entry for the key.
+  /// Returns true if a stored entry writes the key, so that the write could be replayed after a
+  /// restart.
   bool holds(const KeyRef& key) const;
   /// Whether no entry is stored and no write is in progress.
   bool is_idle() const { return entries_.empty() && writes_.empty(); }
@@ -38,12 +42,14 @@ class LogStore {
   size_t pending_writes() const { return writes_.size(); }
 
  private:
-  static constexpr uint32_t kHeaderSlot = 0;  // holds a record without an entry
+  /// The slot for the record that holds only the vote and the truncation point, without an entry.
+  static constexpr uint32_t kHeaderSlot = 0;
 
   struct StoredEntry {
     SharedEntry entry;
     uint32_t slot = 0;
-    uint64_t serial = 0;  // of its record; 0 if it has yet to be written
+    /// The LogRecord::serial of the entry's record, or 0 if it has yet to be written.
+    uint64_t serial = 0;
     bool is_durable = false;
   };
 
@@ -56,16 +62,20 @@ class LogStore {
 
   LogContext& context_;
   const uint16_t partition_;
-  std::deque<StoredEntry> entries_;  // those after the durable base, by index
+  /// The entries after the last durable truncation point, in log order.
+  std::deque<StoredEntry> entries_;
   std::map<StoreToken, LogRecord> writes_;
-  LogRecord durable_;  // the newest record that is durable, without its entry
-  LogRecord written_;  // the newest record that was handed to the engine, without its entry
-  bool is_header_newest_ =
-      false;  // `durable_` is in the header slot, so no other slot is needed for it
+  LogRecord durable_;  // The newest durable record, without its entry.
+  LogRecord written_;  // The newest record submitted to the storage engine, without its entry.
+  /// True if the newest durable record is in kHeaderSlot, so that erasing the other slots cannot
+  /// lose the vote or the truncation point.
+  bool is_header_newest_ = false;
   uint64_t last_serial_ = 0;
   uint32_t last_slot_ = kHeaderSlot;
-  std::vector<uint32_t> free_slots_;       // they still hold obsolete records
-  std::map<LogIndex, StoredEntry> found_;  // at startup: the newest record of each index
+  /// The slots that can be reused. They still contain obsolete records.
+  std::vector<uint32_t> free_slots_;
+  /// The newest record found for each log index. It is used only during startup.
+  std::map<LogIndex, StoredEntry> found_;
 };
 
 }  // namespace kindred

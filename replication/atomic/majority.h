@@ -11,7 +11,7 @@ namespace kindred {
 /// How one replica counts towards a quorum.
 enum class Support : uint8_t {
   kNo,
-  kRecovering,  // it agrees, but it has lost data and may have forgotten earlier promises
+  kRecovering,  // The replica agrees, but it has lost data and may have forgotten earlier votes.
   kYes,
 };
 
@@ -23,21 +23,23 @@ inline Support support_of(bool agrees, bool is_recovering = false) {
                                                                  : Support::kYes;
 }
 
-/// The quorum rule of a partition's log in the current epoch. It views the cluster configuration,
-/// so it must not outlive the step.
+/// Decides whether a set of replicas is a majority for a partition's log. It points into the
+/// current cluster configuration, so it must not be kept after the current call into the shard
+/// returns.
 class Majority {
  public:
   Majority(const ShardCore& core, uint16_t partition);
 
-  /// The size of a majority of a preference list. It is computed from the configured N, because a
-  /// removed member may have been part of earlier majorities.
+  /// Returns how many of `list_length` replicas form a majority. If the list is shorter than the
+  /// replication factor N, the majority of N is used (capped at the list's length), because a
+  /// removed node may have been part of earlier majorities.
   size_t size_for(size_t list_length) const {
     return std::min(list_length, std::max(list_length, replicas_) / 2 + 1);
   }
 
-  /// Whether a majority supports something, and at least `at_least` replicas do. While the
-  /// partition moves, this must hold for the old and for the new list. `support` maps a NodeId to a
-  /// Support.
+  /// Returns true if the replicas that agree form a majority and number at least `at_least`. While
+  /// the partition moves, this must hold for both its old and its new replicas. `support` maps a
+  /// NodeId to a Support.
   template <typename SupportOf>
   bool is_met(SupportOf support, size_t at_least = 0) const {
     return !old_.empty() && is_met_in(old_, support, at_least) &&
@@ -45,7 +47,8 @@ class Majority {
   }
 
  private:
-  /// Recovering replicas count in a unanimous list, which contains all data that has survived.
+  /// Evaluates one list of replicas. Replicas that have lost data count only if the entire list
+  /// agrees, because the quorum then includes all data that has survived.
   template <typename SupportOf>
   bool is_met_in(std::span<const NodeId> list, SupportOf& support, size_t at_least) const {
     size_t healthy = 0;
@@ -59,11 +62,12 @@ class Majority {
   }
 
   std::span<const NodeId> old_;
-  std::span<const NodeId> new_;  // empty unless the partition moves
+  /// The replicas after the partition's move, or empty if it is not moving.
+  std::span<const NodeId> new_;
   size_t replicas_;
 };
 
-/// Whether membership considers a majority of the partition's replicas to be up.
+/// Returns true if the failure detector considers a majority of the partition's replicas to be up.
 bool is_majority_up(const ShardCore& core, uint16_t partition);
 
 }  // namespace kindred

@@ -13,7 +13,8 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kInquiryIntervalUs = 100'000;
-/// This bounds the memory that a transaction on many keys takes at its coordinator.
+/// The maximum amount of key data that one participant copies to the coordinator. It limits the
+/// coordinator's memory use for a transaction on many keys.
 constexpr size_t kCopiedBytesPerParticipant = size_t{512} << 10;
 
 }  // namespace
@@ -71,7 +72,9 @@ Participant::~Participant() {
   for (WorkingKey* key : prepared_keys_) {
     key->prepared.reset();
   }
-  term_.wake();  // Reads wait for prepared keys without queueing for their locks.
+  // Reads that wait for these keys are not in the lock queues, so releasing the locks would not
+  // wake them.
+  term_.wake();
 }
 
 std::optional<StepResult> Participant::try_step(const ExecuteRequest& request, Now now) {
@@ -122,7 +125,8 @@ std::optional<StepResult> Participant::try_next_step(const ExecuteRequest& reque
   return kind == Kind::kRun ? execute(request.operation.get()) : prepare(request, now);
 }
 
-/// Without an error, the coordinator starts another attempt.
+/// Aborts the transaction in this partition and returns the reply for the coordinator. If no
+/// `error` is given, the coordinator retries the transaction.
 StepResult Participant::refuse(Outcome error) {
   require(phase_ == Phase::kActive, "a prepared participant does not abort by itself");
   phase_ = Phase::kEnded;
@@ -190,7 +194,9 @@ std::optional<StepResult> Participant::prepare(const ExecuteRequest& request, No
   staged_->commit_reads();
   staged_.reset();
   phase_ = Phase::kPrepared;
-  commits_.reset();  // An inquiry that failed is no longer a reason to abort.
+  // Cancel any pending abort after a failed inquiry, because a prepared participant must not abort
+  // on its own.
+  commits_.reset();
   must_sync_ = request.synced > 0;
   ++term_.core.metrics.prepared_transactions;
   set_error_for_waiters(OutcomeCode::kOk);
@@ -200,7 +206,9 @@ std::optional<StepResult> Participant::prepare(const ExecuteRequest& request, No
                                          : StepResult::confirmed(StepReply::Status::kOk);
 }
 
-/// This node may already have reported that no write to a closed key remains.
+/// Returns true if every written key is locked, occurs only once and is not about to be migrated.
+/// Migrating keys are refused because this node may already have reported that all writes to them
+/// have finished.
 bool Participant::may_prepare() const {
   const auto is_closed = keys_closed_for_migration(term_.core.cluster());
   std::unordered_set<std::string_view> names;
@@ -235,8 +243,9 @@ void Participant::log_record() {
 
 void Participant::resolve(bool commits) {
   if (phase_ == Phase::kActive) {
-    phase_ =
-        Phase::kEnded;  // A transaction that commits without this vote has not used these keys.
+    // Nothing was prepared here, so just release the locks. Even if the transaction committed, it
+    // did not use this partition's keys.
+    phase_ = Phase::kEnded;
   }
   if (phase_ != Phase::kPrepared) {
     return;

@@ -6,7 +6,8 @@ namespace kindred {
 
 void Participants::restore() {
   for (const auto& [id, logged] : term_.log.transactions().prepared()) {
-    participants_.erase(id);  // A duplicate of its first step may have arrived.
+    // Replace any Participant that a duplicate of the transaction's first message has created.
+    participants_.erase(id);
     participants_.try_emplace(id, term_, logged);
   }
 }
@@ -22,7 +23,9 @@ std::optional<StepResult> Participants::try_step(const ExecuteRequest& request, 
   const Kind kind = request.step->kind;
   const auto found = participants_.find(request.step->transaction);
   if (found == participants_.end()) {
-    // A commit may be a duplicate, but only a confirmed leader knows that nothing is prepared.
+    // A commit for an unknown transaction is normally a duplicate. Acknowledge it only after a
+    // majority confirms that this node still leads, because a newer leader might hold the prepared
+    // transaction.
     const bool is_vote = kind == Kind::kPrepare || kind == Kind::kValidate;
     return kind == Kind::kCommit || (is_vote && KINDRED_BUG(lost_locks_ignored))
                ? StepResult::confirmed(StepReply::Status::kOk)

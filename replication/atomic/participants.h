@@ -12,11 +12,14 @@ class Participants {
  public:
   explicit Participants(TermState& term) : term_(term) {}
 
-  /// Takes over the prepared transactions of earlier terms. No lock may have been taken yet.
+  /// Restores the transactions that earlier leaders prepared, and locks their keys. Call it before
+  /// any other lock is taken.
   void restore();
-  /// Call it once when a step arrives.
+  /// Creates a Participant if `step` is a transaction's first message. Call it once for each
+  /// message that arrives.
   void admit(const TransactionStep& step, Now now);
-  /// These two are as in Participant.
+  /// These two call the Participant methods of the same names, and remove the transactions that
+  /// have ended.
   [[nodiscard]] std::optional<StepResult> try_step(const ExecuteRequest& request, Now now);
   void run(LogIndex relog_through, Now now);
   bool empty() const { return participants_.empty(); }

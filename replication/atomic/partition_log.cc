@@ -11,7 +11,8 @@ namespace kindred {
 
 namespace {
 
-/// A replica whose disk is further behind than this stops taking entries, and is repaired later.
+/// A replica with this many log entries waiting for its disk refuses or skips entries, and catches
+/// up later by anti-entropy.
 constexpr size_t kLogBacklogMax = 512;
 
 LogIndex last_index_of(const AppendRequest& other) {
@@ -51,7 +52,8 @@ LogIndex PartitionLog::durably_applied() const {
 }
 
 void PartitionLog::restore(uint32_t slot, LogRecord record) {
-  // The leader may have counted on this replica to remember the replies of any entry it stored.
+  // The restart lost the in-memory history of executed requests. Mark the requests that this record
+  // covers as forgotten, so that their retries are not mistaken for new requests.
   history_.forget(record.base.horizon);
   if (record.entry != nullptr) {
     history_.forget(horizon_of(*record.entry));
@@ -124,8 +126,8 @@ void PartitionLog::advance_base(const AppendRequest& other, Now now) {
   }
   learn_commit(base, now);
   if (entries_.contains(base)) {
-    // This replica may have counted towards a W above the majority, so it keeps what its store
-    // lacks.
+    // Keep entries until they are durably applied here, unless the backlog is too long. This
+    // replica's acknowledgement may have counted towards a W above the majority.
     const bool is_backlogged = applier_.size() > kLogBacklogMax;
     return entries_.truncate_through(is_backlogged ? base.index
                                                    : std::min(base.index, durably_applied()));
@@ -133,8 +135,10 @@ void PartitionLog::advance_base(const AppendRequest& other, Now now) {
   if (other.inherited.index <= base.index) {
     learn_commit(other.inherited, now);
   }
-  // A replica that merely lagged was not counted for the skipped entries, so any majority includes
-  // another one that remembers their replies. That does not hold for a new or a wiped replica.
+  // This replica is about to skip entries, and will not know their replies. If it only lagged, that
+  // is harmless: the entries committed without it, so every majority includes a replica that has
+  // seen them. A new or wiped replica may replace one that had seen them, so it must mark those
+  // requests as forgotten.
   if (entries_.last().index == 0 || !context_.core.serves(partition_)) {
     history_.forget(other.base.horizon);
   }
@@ -180,7 +184,9 @@ std::optional<LogIndex> PartitionLog::take_entries(const AppendRequest& other, N
 void PartitionLog::apply(Now now) {
   const ShardCore& core = context_.core;
   if (core.copies.at(partition_).empties_to != 0 && (!entries_.empty() || applier_.size() > 0)) {
-    start_from({});  // The entries may hold data that the other replicas have reaped since.
+    // The replica is being erased, so drop its log too. The entries could bring back deleted data
+    // whose tombstones the other replicas have removed.
+    start_from({});
   }
   if (applier_.size() > kLogBacklogMax) {
     has_gap_ = applier_.skip_through(entries_.base().position.index) || has_gap_;
@@ -261,8 +267,9 @@ void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
   }
 }
 
-/// Whether a later leader, which cannot reach this replica, has decided its remaining entries.
-/// Every read quorum includes a replica that knows the decision.
+/// Returns true if a newer leader that this replica cannot reach directly has already committed or
+/// discarded this replica's uncommitted entries. Reads need not wait for those entries, because
+/// every read quorum includes a replica that knows the result.
 bool PartitionLog::is_cut_off(Now now) const {
   if (committed_term_ <= entries_.last().term) {
     return false;
@@ -275,7 +282,8 @@ void PartitionLog::release_waiters(bool gives_up, Now now) {
   const LogIndex committed = entries_.committed().index;
   const LogIndex readable = context_.core.takes_writes() ? applied() : committed;
   const LogIndex last = is_cut_off(now) ? committed : entries_.last().index;
-  // Waiters outlive the deadlines of their requests, so a hung disk would let them pile up.
+  // A waiter is not removed when its request times out. Release all waiters if there are too many,
+  // so that they cannot pile up behind a hung disk.
   const bool releases_all = (gives_up && readable == committed) ||
                             waiters_.size() > context_.core.config.operations_max ||
                             !context_.core.cluster().holds(partition_, context_.core.self);

@@ -16,8 +16,9 @@
 
 namespace kindred {
 
-/// The state that a replica keeps for a partition's log in every role: its promise, the entries,
-/// their way to the disk and into the store, and the requests that wait for them.
+/// The log state that a replica keeps for a partition, whether it leads or follows. It holds the
+/// replica's vote and the entries, persists and applies them, and tracks the requests that wait for
+/// them.
 class PartitionLog {
  public:
   PartitionLog(LogContext& context, uint16_t partition)
@@ -36,24 +37,27 @@ class PartitionLog {
   const SkippedPrepares& skipped() const { return skipped_; }
   RequestHistory& history() { return history_; }
   bool is_promise_durable() const { return store_.durable_promise() == promise_; }
-  /// Whether this replica has lost data and is not bootstrapped again.
+  /// Returns true if this replica has lost data and has not finished copying it from the others.
   bool is_recovering() const;
-  /// Whether it can store a promise or an entry.
+  /// Returns true if this replica can currently persist a vote or a log entry.
   bool is_writable() const;
-  /// Whether it could execute requests as the leader.
+  /// Returns true if this replica could execute requests as the leader.
   bool can_execute() const;
-  /// Whether it can, has a working disk and is not about to stop.
+  /// Returns true if this replica can execute requests, its disk is not stalled and its node is not
+  /// shutting down.
   bool is_suitable_leader() const;
 
-  /// The log is durable up to this index.
+  /// Returns the index up to which the log is durably stored.
   LogIndex stored() const;
-  /// Loads show the effects up to this index, except for entries that this replica skipped.
+  /// Returns the index up to which entries have been applied to local storage. Entries that this
+  /// replica skipped because it lagged count as applied.
   LogIndex applied() const;
   LogIndex durably_applied() const;
   bool is_applying() const { return applier_.is_loading(); }
 
   void restore(uint32_t slot, LogRecord record);
-  /// Promises a term of the current epoch. It must not be earlier than the last one promised.
+  /// Accepts `leader` for `term`, and thereby promises to reject earlier terms. `term` must not be
+  /// lower than the last one accepted.
   void make_promise(Term term, NodeId leader);
   void append(SharedEntry entry);
   void commit_through(LogIndex index, Now now);
@@ -63,10 +67,12 @@ class PartitionLog {
     entries_.truncate_through(index);
     transactions_.drop_through(index);
   }
-  /// Makes this log a prefix-wise copy of a leader's or of a more recent voter's. Returns the index
-  /// up to which they are known to be equal, or nothing if this log lacks `other.previous`.
+  /// Updates this log to match that of the leader or, during an election, of a voter with a newer
+  /// log. Returns the index up to which the logs are known to match, or nullopt if this log lacks
+  /// the entry `other.previous`.
   std::optional<LogIndex> follow(const AppendRequest& other, Now now);
-  /// Whether entries were skipped since the last call, so that the store needs anti-entropy.
+  /// Returns true if this replica has skipped log entries since the last call. It must then fetch
+  /// the missed writes by anti-entropy.
   bool take_gap() { return std::exchange(has_gap_, false); }
 
   void apply(Now now);
@@ -76,7 +82,7 @@ class PartitionLog {
   void on_stored(StoreToken token, bool ok);
   void erase_records() { store_.erase_all(); }
 
-  /// Calls `visit` with each entry that loads do not show yet, in order.
+  /// Calls `visit`, in log order, with each entry that has not been applied to storage yet.
   template <typename Visit>
   void for_each_unapplied(Visit visit) const {
     const LogIndex shown = applied();
@@ -89,7 +95,8 @@ class PartitionLog {
       visit(*entries_.at(index + 1));
     }
   }
-  /// Calls `visit` with each prepare record that is not known to be resolved.
+  /// Calls `visit` with the prepare record of each transaction that is not known to have committed
+  /// or aborted.
   template <typename Visit>
   void for_each_prepared(Visit visit) const {
     for (const auto& [id, logged] : transactions_.prepared()) {
@@ -103,10 +110,11 @@ class PartitionLog {
   bool may_apply(const KeyRef& key) const;
   void wait(const PartitionLogs::Pending& pending, PartitionLogs::Then then);
   bool has_waiters() const { return !waiters_.empty(); }
-  /// Resumes the requests whose entries are applied or discarded. With `gives_up` it also resumes
-  /// those that wait for a decision.
+  /// Resumes the waiting requests whose log entries have been applied or discarded. If `gives_up`
+  /// is true, it also resumes those that wait for uncommitted entries or prepared transactions.
   void release_waiters(bool gives_up, Now now);
-  /// See PartitionLogs::merge_stranded().
+  /// Merges into `state` the key's committed writes that are not yet durable in storage, for
+  /// example because the disk is full. Returns true if there are any. `state` may be null.
   bool merge_stranded(const KeyRef& key, State* state) const;
 
   /// Whether no entry remains in memory or on disk.
@@ -118,7 +126,9 @@ class PartitionLog {
     PartitionLogs::Then then;
     uint64_t key_hash = 0;
     std::vector<TransactionId> prepared = {};
-    uint64_t gives_up_us = 0;  // on the prepared transactions; 0 until the wait begins
+    /// The monotonic time at which to stop waiting for the transactions in `prepared`, or 0 until
+    /// the wait begins.
+    uint64_t gives_up_us = 0;
     bool has_given_up = false;
 
     void give_up_on_prepared() {
@@ -145,7 +155,8 @@ class PartitionLog {
   SkippedPrepares skipped_;
   std::vector<Waiter> waiters_;
   bool has_gap_ = false;
-  Term committed_term_ = 0;  // the latest in which another replica has seen a commit
+  /// The latest term in which another replica has reported a committed entry.
+  Term committed_term_ = 0;
   std::pair<StoreToken, LogIndex> oldest_disk_work_;
   uint64_t disk_progress_us_ = 0;
   bool is_disk_stalled_ = false;

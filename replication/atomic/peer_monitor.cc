@@ -9,17 +9,19 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kHeartbeatIntervalUs = 25'000;
-/// A longer gap between ticks means that this node was stalled, which says nothing about its peers.
+/// One tick counts at most this much towards a peer's timeout. A longer gap between ticks means
+/// that this node was stalled, which is not the peer's fault.
 constexpr uint64_t kListenedPerTickUsMax = 15'000;
 constexpr uint8_t kWatchedTicks = 3;
 constexpr uint64_t kLearnedPauseUsMax = 2'000'000;
-/// The timeout while very large records are in progress. A new leader would repeat that work.
+/// The peer timeout while any node handles a very large record. Replacing a leader that is merely
+/// busy would not help, because its successor would repeat the same work.
 constexpr uint64_t kBusyTimeoutUs = 1'500'000;
 
 }  // namespace
 
-/// The peer was slow but alive. Without a longer timeout, a slow link or one expensive command
-/// would depose one leader after another.
+/// Temporarily raises the timeout of a peer that responded late. Otherwise a slow link or one
+/// expensive command would depose one leader after another.
 void PeerMonitor::extend_timeout(Peer& peer, Now now) {
   const uint64_t pause_us = std::min(peer.silent_us, kLearnedPauseUsMax);
   if (2 * pause_us >= peer.timeout_us || now.mono_us + 4 * pause_us > peer.extended_until_us) {
@@ -69,7 +71,8 @@ void PeerMonitor::tick(Now now) {
     if (peer.silent_us >= kHeartbeatIntervalUs &&
         now.mono_us >= peer.heartbeat_us + kHeartbeatIntervalUs) {
       peer.heartbeat_us = now.mono_us;
-      // The reply is routed by its partition, and this one belongs to this shard.
+      // Replies are routed to shards by partition number. The partition whose number equals this
+      // shard's index always belongs to this shard.
       network_.send(node, core_.config.shard_index, Heartbeat{});
     }
   }

@@ -8,8 +8,9 @@
 
 namespace kindred {
 
-/// Detects unresponsive peers long before membership marks them down. It sends heartbeats only to
-/// peers that somebody is waiting for. Its verdicts affect availability, never safety.
+/// Detects unresponsive peers long before the cluster's failure detector marks them down. It sends
+/// heartbeats only to peers that this shard is waiting for. A wrong result can affect availability,
+/// but never correctness.
 class PeerMonitor {
  public:
   static constexpr uint64_t kTimeoutUs = 100'000;
@@ -29,10 +30,11 @@ class PeerMonitor {
 
   /// Whether the node is up and has not timed out.
   bool is_reachable(NodeId node) const;
-  /// The same for a caller that waits for the node. The timeout runs while this is called each
-  /// tick.
+  /// Returns is_reachable(node) and starts monitoring the node. Call it on every tick while waiting
+  /// for the node, because the timeout runs only while the calls continue.
   bool watch(NodeId node);
-  /// Whether the node sent something so recently that nobody should have timed it out.
+  /// Returns true if a message from the node arrived well within its timeout, so that other nodes
+  /// have no reason to consider it dead.
   bool was_heard_recently(NodeId node, Now now) const;
 
   void tick(Now now);
@@ -41,11 +43,12 @@ class PeerMonitor {
  private:
   struct Peer {
     uint64_t heard_us = 0;
-    uint64_t silent_us = 0;  // how long this node has listened for it in vain
+    uint64_t silent_us = 0;  // How long the peer has been monitored without sending a message.
     uint64_t heartbeat_us = 0;
     uint64_t timeout_us = kTimeoutUs;
     uint64_t extended_until_us = 0;
-    uint8_t watched_ticks = 0;  // the timeout runs for so many more
+    /// The number of ticks until monitoring stops, unless watch() is called again.
+    uint8_t watched_ticks = 0;
 
     bool has_timed_out() const { return silent_us >= timeout_us; }
   };

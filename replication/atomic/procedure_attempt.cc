@@ -129,7 +129,8 @@ std::optional<ProcedureAttempt::Progress> ProcedureAttempt::step(Decisions& deci
 }
 
 std::optional<ProcedureAttempt::Progress> ProcedureAttempt::resume() {
-  const uint64_t wakes = term_.procedure_wakes;  // The procedure may ask for one before it returns.
+  // Read the counter first, so that a wake-up requested during resume() is not missed.
+  const uint64_t wakes = term_.procedure_wakes;
   const Procedure::Status status =
       suspended_at_ == wakes ? Procedure::Status::kSuspended : procedure_->resume(*this, &outcome_);
   locks_.set_error_for_waiters(procedure_->busy_error());

@@ -11,28 +11,30 @@
 
 namespace kindred {
 
-/// One attempt to execute a procedure at the leader of its home partition. It locks the keys, runs
-/// the procedure, collects the participants' votes and adds the result to the open batch
-/// (docs/design/two-phase-commit.md). Destroying it earlier aborts it.
+/// One attempt to execute a procedure (a script, transaction or multi-key command) at the leader
+/// that coordinates it. It locks the keys, runs the procedure, collects the votes of any other
+/// partitions and adds the result to the current batch (docs/design/two-phase-commit.md).
+/// Destroying an unfinished attempt aborts it.
 class ProcedureAttempt final : private ProcedureKeys {
  public:
   enum class Progress : uint8_t {
     kWaiting,
-    kEnded,    // see outcome()
-    kWounded,  // it should be repeated at once
-    kRetry,    // it should be repeated a little later
-    kFailed,   // outcome() is an error, but a later attempt may succeed
+    kEnded,    // The procedure has finished, and outcome() holds its result.
+    kWounded,  // The attempt must yield its locks to an older transaction, and restart immediately.
+    kRetry,    // The attempt should be repeated after a short delay.
+    kFailed,   // outcome() holds an error, but a later attempt may succeed.
   };
 
-  /// `request` outlives this object. Its W is raised to that of each key that is written.
+  /// `request` must outlive this object. Its write quorum is raised if the procedure writes a key
+  /// whose keyspace has a higher W.
   ProcedureAttempt(TermState& term, ExecuteRequest& request, std::unique_ptr<Procedure> procedure,
                    const LockAge& age, bool was_wounded);
 
-  /// Must not be called again after it has returned anything but kWaiting.
+  /// Runs the attempt until it finishes or has to wait. Call it again only if it returned kWaiting.
   [[nodiscard]] Progress advance(Decisions& decisions, Now now);
   Outcome& outcome() { return outcome_; }
   LockOwner& locks() { return locks_; }
-  /// Null while the procedure has stayed in its home partition.
+  /// Returns the keys that the procedure uses in other partitions, or null if there are none.
   const RemoteKeys* remote() const { return remote_.get(); }
 
  private:
@@ -46,7 +48,7 @@ class ProcedureAttempt final : private ProcedureKeys {
   bool is_contended() const override;
 
   bool is_at_participant(const KeyRef& key) { return remote_ != nullptr && remote_->use(key); }
-  // These return nothing if the attempt can go on.
+  // These return nullopt if advance() should continue, and otherwise the result for it to return.
   std::optional<Progress> await_keys(Now now);
   std::optional<Progress> step(Decisions& decisions, Now now);
   std::optional<Progress> resume();
@@ -64,14 +66,16 @@ class ProcedureAttempt final : private ProcedureKeys {
   std::optional<EffectEncoder> encoder_;
   std::unique_ptr<Procedure> procedure_;
   Phase phase_ = Phase::kNew;
-  std::optional<uint64_t> suspended_at_;  // a value of TermState::procedure_wakes
+  /// The value of TermState::procedure_wakes when the procedure was suspended. It resumes once that
+  /// counter changes.
+  std::optional<uint64_t> suspended_at_;
   bool commits_ = false;
   size_t written_bytes_ = 0;
   Outcome outcome_;
 };
 
-/// Locking or preparing very many keys delays heartbeats. This makes all nodes use their longer
-/// timeouts meanwhile, so that they do not depose the coordinator. `procedure` may be null.
+/// Makes all nodes use longer peer timeouts if the procedure declares very many keys. Locking those
+/// keys delays heartbeats, which could otherwise depose the leader. `procedure` may be null.
 void announce_if_large(ShardCore& core, const Procedure* procedure);
 
 }  // namespace kindred

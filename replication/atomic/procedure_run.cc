@@ -6,7 +6,8 @@ namespace kindred {
 
 namespace {
 
-constexpr uint64_t kRestartBackoffUs = 5'000;  // for each failure so far
+// The delay before a restart. It grows by this amount with each failed attempt.
+constexpr uint64_t kRestartBackoffUs = 5'000;
 constexpr uint32_t kLostAttemptsMin = 3;
 
 }  // namespace
@@ -53,7 +54,9 @@ std::optional<Outcome> ProcedureRun::advance(Decisions& decisions, Now now) {
   return std::nullopt;
 }
 
-/// One failover must not fail a procedure, however long it has waited for its locks.
+/// Records a failed attempt, and returns true if the procedure should not be retried. The time
+/// limit starts at the first failure, so that a procedure that waited long for its locks still
+/// survives a change of leader.
 bool ProcedureRun::gives_up(OutcomeCode error, Now now) {
   first_failure_us_ = failures_++ == 0 ? now.mono_us : first_failure_us_;
   return now.mono_us >= first_failure_us_ + term_.context.request_timeout_us() / 2 &&

@@ -8,18 +8,23 @@
 
 namespace kindred {
 
-/// Repeats the attempts of one procedure until one ends. All attempts have the same age.
+/// Runs a procedure (a script, transaction or multi-key command), and restarts it after lock
+/// conflicts and transient failures. It keeps its lock priority (LockAge) across restarts, so it
+/// cannot starve.
 class ProcedureRun {
  public:
-  /// `request` outlives this object. `procedure` is for the first attempt.
+  /// `request` must outlive this object. The first attempt runs `procedure`, and later attempts
+  /// recreate it from `request`.
   ProcedureRun(TermState& term, ExecuteRequest& request, std::unique_ptr<Procedure> procedure,
                Now now);
 
-  /// Returns the outcome once the procedure has ended. Its writes are then in the open batch.
+  /// Continues the procedure. Returns nullopt while it waits, and its result once it has ended. Its
+  /// writes are then in the batch for the next log entry.
   [[nodiscard]] std::optional<Outcome> advance(Decisions& decisions, Now now);
-  /// Whether it depends on other transactions or partitions, so that it must not block its own.
+  /// Returns true if the procedure has waited for a lock, uses other partitions or is about to
+  /// restart. Other requests in this partition must then be allowed to overtake it.
   bool is_concurrent();
-  /// Null between attempts.
+  /// Returns the current attempt, or null while waiting to restart.
   ProcedureAttempt* attempt() { return attempt_ ? &*attempt_ : nullptr; }
 
  private:

@@ -2,16 +2,18 @@
 
 #include <cstdint>
 
-// These ids take the place of a key hash in LargeRecordPorts::progress_us(), so all nodes learn of
-// the progress. No message has such an id.
+// Reserved ids for reporting progress on slow work to all nodes. They are passed to
+// LargeRecordPorts::progress_us() in place of a key hash, and never collide with a message id.
 namespace kindred {
 
-/// Stands for the large log entries of a partition. `partition` is that of the first layer.
+/// Returns the id under which progress on a partition's large log entries is reported. Partitions
+/// with the same hash slots share an id, so pass the result of KeyPartitions::first_layer().
 constexpr uint64_t log_progress_id(uint32_t partition) {
   return (uint64_t{1} << 63) | partition;
 }
 
-/// Stands for all records of 16 MB or more. Nodes respond less promptly while they handle one.
+/// The id under which progress on any record of 16 MB or more is reported. Such records slow nodes
+/// down, so timeouts are extended meanwhile.
 inline constexpr uint64_t kVeryLargeProgressId = log_progress_id(UINT32_MAX);
 
 }  // namespace kindred

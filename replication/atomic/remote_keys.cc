@@ -155,7 +155,8 @@ void RemoteKeys::send(uint16_t partition, TransactionStep step, const Operation*
   term_.context.steps.send(id_.home, partition, std::move(step), std::move(request), guard_(then));
 }
 
-/// Nobody waits for an abort. A participant that misses it will inquire.
+/// Sends an abort without waiting for a reply. A participant that misses it finds out when it next
+/// asks for the transaction's status.
 void RemoteKeys::send_abort(uint16_t partition) {
   TransactionStep step;
   step.kind = TransactionStep::Kind::kAbort;
@@ -181,7 +182,8 @@ void RemoteKeys::on_reply(uint16_t partition, TransactionStep::Kind kind,
   } else if (outcome.code != OutcomeCode::kOk) {
     error_ = outcome;
     if (outcome.code == OutcomeCode::kNoQuorumWrite) {
-      error_->code = OutcomeCode::kNoReplicas;  // Without a decision, nothing will be applied.
+      // The transaction will abort, so report the error that guarantees that nothing was applied.
+      error_->code = OutcomeCode::kNoReplicas;
     }
   } else if (!is_accepted || (kind == Kind::kLock && !take_locks(participant, *reply.step))) {
     error_ = failure(OutcomeCode::kLocksLost);

@@ -13,12 +13,14 @@
 
 namespace kindred {
 
-/// The keys that one attempt of a transaction uses in other partitions, and its conversations with
-/// their leaders. Each participant has at most one step in flight. Destroying the object aborts the
-/// attempt, unless take_decision() was called.
+/// Tracks the keys that one attempt of a transaction uses in other partitions, and exchanges
+/// two-phase commit messages with those partitions' leaders (the participants). Each participant
+/// has at most one request in flight. Destroying the object aborts the attempt, unless
+/// take_decision() was called.
 class RemoteKeys {
  public:
-  /// Copies are opened in `staged`. All arguments but `age` outlive this object.
+  /// The copies of small keys that participants return are added to `staged`. All arguments except
+  /// `age` must outlive this object.
   RemoteKeys(TermState& term, const ExecuteRequest& request, const LockAge& age,
              StagedTransaction& staged);
   RemoteKeys(const RemoteKeys&) = delete;
@@ -29,34 +31,38 @@ class RemoteKeys {
   bool is_idle() const { return steps_in_flight_ == 0; }
   bool awaits_locks() const { return locked_keys_ < keys_.size(); }
   bool has_waited() const { return has_waited_; }
-  /// Set when the attempt cannot commit. After kLocksLost or kNoReplicas another one may succeed.
+  /// Returns the error, if any, that prevents this attempt from committing. After kLocksLost or
+  /// kNoReplicas, a new attempt may succeed.
   const std::optional<Outcome>& error() const { return error_; }
-  /// Whether membership reports that a participant has no majority.
+  /// Returns true if some participating partition does not have a majority of its replicas up.
   bool lacks_majority() const;
   bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
 
   /// Returns whether the key is locked. If not, the next send_locks() asks for it.
   bool open(const KeyRef& key);
-  /// Requires is_idle().
+  /// Sends lock requests for the keys that open() has queued. Requires is_idle().
   void send_locks();
 
-  /// Notes that the result depends on an open key. Returns whether the key has stayed at another
-  /// leader, so that the next three methods apply to it. They are as in ProcedureKeys.
+  /// Records that the transaction depends on a locked key. Returns true if the key is in another
+  /// partition and was not copied here. The caller must then access it through the next three
+  /// methods, which correspond to those of ProcedureKeys.
   [[nodiscard]] bool use(const KeyRef& key);
   [[nodiscard]] bool precompute(const Operation& operation);
   Outcome take_result();
   uint64_t fingerprint(const KeyRef& key) const { return keys_.at(key.key).fingerprint; }
 
-  /// Asks the participants for their votes. Without `commits` they only confirm the reads.
+  /// Starts the prepare phase of two-phase commit. If `commits` is false, the participants discard
+  /// the writes and only confirm that the reads were valid.
   void prepare(bool commits, std::vector<KeyEffect> effects_on_copies);
-  /// Requires that all have voted. The caller must log the result if it has participants.
+  /// Returns the decision to commit, once all participants have agreed. The caller must log the
+  /// record if it lists any participants.
   DecisionRecord take_decision();
 
  private:
   struct Participant {
     uint64_t steps = 0;
     uint64_t incarnation = 0;
-    std::vector<KeyRef> requested;  // they are not locked yet
+    std::vector<KeyRef> requested;  // The keys that this participant has yet to lock.
     bool is_used = false;
     bool is_written = false;
   };
@@ -78,13 +84,15 @@ class RemoteKeys {
   const LockAge age_;
   const TransactionId id_;
   StagedTransaction& staged_;
-  std::map<uint16_t, Participant> participants_;  // by partition
-  std::vector<uint16_t> unasked_;                 // the participants that need a kLock step
+  std::map<uint16_t, Participant> participants_;  // The participants, indexed by partition.
+  std::vector<uint16_t> unasked_;  // The partitions that the next send_locks() must contact.
   std::deque<KeyHolder> names_;
-  std::unordered_map<std::string_view, Key> keys_;  // by the entries of `names_`
+  /// The keys in other partitions, indexed by name. The views point into `names_`.
+  std::unordered_map<std::string_view, Key> keys_;
   size_t locked_keys_ = 0;
   size_t steps_in_flight_ = 0;
-  std::optional<Outcome> result_;  // of the last kRun
+  /// The result of the last operation executed at a participant, until take_result() is called.
+  std::optional<Outcome> result_;
   std::optional<Outcome> error_;
   bool has_waited_ = false;
   CallbackGuard guard_;

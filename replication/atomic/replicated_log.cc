@@ -64,7 +64,8 @@ bool follows(const LogEntry& entry, const LogPosition& previous) {
 }
 
 bool is_chain(LogPosition previous, std::span<const SharedEntry> entries, Term term) {
-  constexpr LogIndex kIndexMax = LogIndex{1} << 62;  // keeps arithmetic on indexes from overflowing
+  // Larger indexes are rejected, so that arithmetic on them cannot overflow.
+  constexpr LogIndex kIndexMax = LogIndex{1} << 62;
   if (previous.index > kIndexMax) {
     return false;
   }

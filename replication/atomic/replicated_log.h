@@ -10,7 +10,8 @@
 
 namespace kindred {
 
-/// The tail of a partition's log in memory. It maintains base <= committed <= last, and it never
+/// The entries of a partition's log that have not been truncated, held in memory. The base is the
+/// position of the last truncated entry. The class maintains base <= committed <= last, and never
 /// replaces a committed entry.
 class ReplicatedLog {
  public:
@@ -25,21 +26,21 @@ class ReplicatedLog {
   size_t size() const { return entries_.size(); }
   size_t bytes() const { return bytes_; }
 
-  /// `index` must be after the base and at most last().
+  /// Returns the entry at `index`, which must be after base() and at most last().
   const SharedEntry& at(LogIndex index) const;
-  /// `index` may also be that of the base.
+  /// Returns the term and index of the entry at `index`, which may be the last truncated entry.
   LogPosition position_of(LogIndex index) const;
-  /// Whether this is the position of the base or of an entry.
+  /// Returns true if the term and index match an entry in the log or the last truncated entry.
   bool contains(const LogPosition& position) const;
   std::vector<SharedEntry> entries_after(LogIndex index) const;
 
-  /// The entry must continue the log.
+  /// Appends an entry, which must directly follow last().
   void append(SharedEntry entry);
   /// Removes the uncommitted entries from `index` on.
   void discard_from(LogIndex index);
   /// Commits one more entry and returns it.
   const SharedEntry& commit_next();
-  /// Moves the base forward over committed entries.
+  /// Drops the entries up to and including `index`, which must all be committed.
   void truncate_through(LogIndex index);
 
  private:
@@ -51,14 +52,16 @@ class ReplicatedLog {
 
 /// Whether the entry directly follows the one at `previous`.
 bool follows(const LogEntry& entry, const LogPosition& previous);
-/// Whether the entries follow `previous` and each other, and none is of a term after `term`.
+/// Returns true if the entries form a gapless sequence after `previous`, and none has a term above
+/// `term`.
 bool is_chain(LogPosition previous, std::span<const SharedEntry> entries, Term term);
-/// The effect on the key among sorted effects, or null.
+/// Returns the change to `key`, or null if there is none. `effects` must be sorted by key hash.
 const KeyEffect* find_effect(std::span<const KeyEffect> effects, const KeyRef& key);
-/// Whether the entry has an effect on the key, or prepares one.
+/// Returns true if the entry writes the key or prepares a transaction that writes it.
 bool mentions(const LogEntry& entry, const KeyRef& key);
 bool mentions_any(const LogEntry& entry, const std::function<bool(const KeyRef&)>& matches);
-/// What a replica no longer knows if it forgets the entry.
+/// Returns the highest request sequence number and SET timestamp that the entry records. A replica
+/// that forgets the entry has an incomplete history up to those values.
 HistoryHorizon horizon_of(const LogEntry& entry);
 
 }  // namespace kindred

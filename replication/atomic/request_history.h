@@ -11,18 +11,20 @@
 
 namespace kindred {
 
-/// What a replica remembers of committed entries after they have left the log: the replies that may
-/// still be retried, and the SETs that entries have read. Forgetting either raises the horizon.
+/// Prevents retried requests from taking effect twice. It remembers the replies to committed
+/// requests, and the SETs whose values those requests read, even after the log is truncated.
+/// horizon() tells up to which point this history may be incomplete.
 class RequestHistory {
  public:
   void add(std::span<const LoggedReply> replies, std::span<const Dot> observed_sets, Now now);
   void forget(const HistoryHorizon& horizon) { horizon_.raise(horizon); }
-  /// Forgets what is too old to be retried.
+  /// Forgets the requests and SETs that are too old to be retried.
   void expire(Now now);
 
-  /// The encoded outcome of the request, or null. It is valid until the next change.
+  /// Returns the request's encoded result, or null if it is not recorded. The pointer is valid
+  /// until the history changes.
   const Value* find(const RequestId& request) const;
-  /// Whether the request's source has stopped waiting for it.
+  /// Returns true if the node that sent the request has reported that it will not retry it.
   bool is_finished(const RequestId& request) const;
   bool has_observed(const Dot& set) const { return observed_sets_.contains(set); }
   const HistoryHorizon& horizon() const { return horizon_; }
@@ -34,7 +36,7 @@ class RequestHistory {
   struct Source {
     Stamp finished_below = 0;
     uint64_t used_us = 0;
-    std::map<Stamp, Value> outcomes;  // by sequence
+    std::map<Stamp, Value> outcomes;  // The encoded results, indexed by request sequence number.
   };
 
   void expire_sets(Now now);

@@ -30,7 +30,9 @@ bool SkippedPrepares::repair(uint64_t key_hash, const TransactionId& id, LogInde
   if (found == end) {
     return false;
   }
-  // By now the outcome is either in this log, or truncated and therefore applied by a majority.
+  // Wait until the log is committed up to `key.through`. The transaction's next record is then
+  // either in this log, or was truncated after a majority applied it, so that reconciling finds its
+  // writes.
   if (Key& key = found->second; committed >= key.through && now.mono_us >= key.merge_at_us) {
     key.merge_at_us = UINT64_MAX;
     const auto then = [this, found](bool ok, Now later) {

@@ -8,21 +8,23 @@
 
 namespace kindred {
 
-/// The keys whose prepare records a lagging replica has truncated without seeing their outcome. A
-/// quorum read that is in progress may depend on this replica for the transaction, so the replica
-/// merges such a key from a majority before it answers. Later reads find the outcome at a majority,
-/// so the keys are forgotten after two request timeouts.
+/// Tracks the keys of prepared transactions whose commit or abort this replica missed because it
+/// lagged behind the log's truncation. A quorum read in progress may rely on this replica to report
+/// such a transaction's write, so the replica reconciles the key with a majority before it answers.
+/// Later reads find the write on the other replicas, so keys are forgotten after two request
+/// timeouts.
 class SkippedPrepares {
  public:
   SkippedPrepares(LogContext& context, uint16_t partition)
       : context_(context), partition_(partition) {}
 
-  /// The record was resolved or logged again at or before the index `through`.
+  /// Tracks the keys of a truncated prepare record. By log index `through`, the leader had either
+  /// ended the transaction or appended the record again.
   void add(const PrepareRecord& record, LogIndex through, Now now);
   bool contains(uint64_t key_hash) const { return keys_.contains(key_hash); }
   std::vector<TransactionId> transactions_on(uint64_t key_hash) const;
-  /// Starts the merge of the key if the log has caught up. Returns whether a read still has to wait
-  /// for this transaction.
+  /// Starts reconciling the key with a majority, once this replica's log has caught up. Returns
+  /// true if a read of the key must still wait for transaction `id`.
   [[nodiscard]] bool repair(uint64_t key_hash, const TransactionId& id, LogIndex committed,
                             Now now);
   void expire(Now now);
@@ -40,7 +42,7 @@ class SkippedPrepares {
 
   LogContext& context_;
   const uint16_t partition_;
-  std::multimap<uint64_t, Key> keys_;  // by hash
+  std::multimap<uint64_t, Key> keys_;  // The tracked keys, indexed by key hash.
 };
 
 }  // namespace kindred

@@ -9,7 +9,8 @@ namespace kindred {
 
 namespace {
 
-/// Up to this size, copying a key costs less than a round trip.
+/// Keys up to this size are copied to the transaction's coordinator, which is cheaper than a round
+/// trip for each operation.
 constexpr uint64_t kCopiedKeyBytesMax = uint64_t{16} << 10;
 
 }  // namespace
@@ -94,7 +95,9 @@ StagedTransaction::OpenKey& StagedTransaction::opened(const KeyRef& key) {
   return found->second;
 }
 
-/// Other requests may have seen the key expire between the start of the procedure and the lock.
+/// Returns the time against which the key's TTL is checked. The transaction's clock is frozen at
+/// its start, but a key that expired before it was locked must stay expired, because other requests
+/// may have seen it expire.
 uint64_t StagedTransaction::now_ms_for(const OpenKey& key) const {
   return std::max(time_.now_ms, key.expired_ms);
 }
@@ -107,8 +110,9 @@ StagingContext StagedTransaction::staging_for(const OpenKey& key) const {
   return staging;
 }
 
-/// SET NX treats a key as present until it has expired by every node's clock, while other commands
-/// go by the leader's. A procedure waits out the difference, so that all its commands agree.
+/// Returns true if a SET NX must wait because its key has only just expired. SET NX treats a key as
+/// present until it has expired on every node's clock, whereas other commands use the leader's
+/// clock. Waiting out the skew makes all commands of a transaction agree.
 bool StagedTransaction::awaits_expiry(const Operation& operation, const OpenKey& key) {
   if (operation.modification != Modification::kSet || !operation.has_flag(op_flag::kIfAbsent)) {
     return false;
@@ -140,7 +144,8 @@ Outcome StagedTransaction::run(const Operation& operation) {
   precomputed_.reset();
   ++operations_;
   if (key.expired_ms > time_.now_ms) {
-    // The procedure would take these versions for alive, because it judges them by its own clock.
+    // Remove the versions that expired after the transaction started but before the key was locked.
+    // The caller checks TTLs against the start time, and would treat them as live.
     const auto is_expired = [&, lifetimes = ExpiryTimes(outcome.state)](const Sibling& sibling) {
       return sibling.expired(key.expired_ms) ||
              (sibling.type != kTypeExpiryMarker && !lifetimes.is_alive(sibling, key.expired_ms));

@@ -11,33 +11,35 @@
 
 namespace kindred {
 
-/// The keys on which a transaction computes at this leader: those of its own partition, and at a
-/// coordinator the copies from other partitions. Writes go to private snapshots, so destroying the
-/// object rolls them back.
+/// A transaction's private view of its keys at this leader. It holds the keys of this partition
+/// and, at the coordinator, copies of keys from other partitions. Writes go to snapshots, so
+/// destroying the object rolls them back.
 class StagedTransaction {
  public:
-  /// `locks` outlives this object.
+  /// `locks` must outlive this object.
   StagedTransaction(TermState& term, LockOwner& locks) : term_(term), locks_(locks) {}
   StagedTransaction(const StagedTransaction&) = delete;
   StagedTransaction& operator=(const StagedTransaction&) = delete;
   ~StagedTransaction();
 
-  /// Call it first in each step. Returns whether all requested keys are open and no operation is
-  /// being computed.
+  /// Continues locking and loading the requested keys. Call it first whenever the transaction
+  /// resumes. Returns true if all keys are ready and no operation is still waiting or running in
+  /// the background.
   [[nodiscard]] bool poll(Now now);
-  /// The reason why a requested key will not open, if there is one.
+  /// Returns the error, if any, that prevents a requested key from being locked or loaded.
   std::optional<Outcome> error() const;
   const MutationTime& time() const { return time_; }
   void set_time(const MutationTime& time) { time_ = time; }
 
   bool is_open(const KeyRef& key) const { return keys_.contains(key.key); }
-  /// Locks and loads a key of this partition. If that has to wait, poll() continues it.
+  /// Locks and loads a key of this partition. Returns false if the key is not ready yet, in which
+  /// case poll() keeps trying.
   bool open(const KeyRef& key);
-  /// Describes an open key to the coordinator. It is copied if it is small and `*budget` bytes
-  /// suffice.
+  /// Returns the description of a locked key that is sent to the coordinator. It includes the key's
+  /// data if that is small and fits in `*budget` bytes, and reduces the budget accordingly.
   LockedKey describe(const KeyRef& name, size_t* budget);
-  /// Opens a copy from another leader. `name` outlives this object. Returns false if the copy is
-  /// malformed.
+  /// Adds a copy of a key that another partition's leader has locked. `name` must outlive this
+  /// object. Returns false if the copy is malformed.
   [[nodiscard]] bool adopt(const KeyRef& name, const LockedKey& copy, const Dot& above);
 
   // These three implement the methods of the same names in ProcedureKeys.
@@ -48,22 +50,27 @@ class StagedTransaction {
   size_t operations() const { return operations_; }
   /// An estimate of the bytes that the writes add to log entries.
   size_t written_bytes() const;
-  /// The writes to the copies, or else those to this partition's keys.
+  /// Returns the transaction's writes to keys copied from other partitions if `of_copies` is true,
+  /// and otherwise its writes to this partition's keys.
   std::vector<KeyChange> changes(bool of_copies) const;
-  /// Makes the open batch depend on what was read in this partition.
+  /// Records the transaction's reads of this partition in the current batch, so that the values it
+  /// read become as durable as its result.
   void commit_reads();
-  /// Adds the writes to this partition's keys to the open batch. Call commit_reads() first.
+  /// Adds the transaction's writes in this partition to the current batch. Call commit_reads()
+  /// first.
   void commit_writes();
 
  private:
   struct OpenKey {
     KeyRef name;
-    WorkingKey* shared = nullptr;  // null for a copy
+    /// The key in the leader's working set, or null if it was copied from another partition.
+    WorkingKey* shared = nullptr;
     StagedKey base;
     StagedKey own;
-    Dot above;                  // see StepReply
-    uint64_t expired_ms = 0;    // see LockedKey
-    size_t argument_bytes = 0;  // of the writes
+    Dot above;  // Writes to the key must use this dot's actor (writer id) and a higher timestamp.
+    /// The key's latest expiry time that had already passed when it was locked, or 0.
+    uint64_t expired_ms = 0;
+    size_t argument_bytes = 0;  // The total size of the arguments of all writes to the key.
     bool is_written = false;
   };
 
@@ -77,9 +84,12 @@ class StagedTransaction {
   MutationTime time_{0};
   uint64_t waits_until_us_ = 0;
   Now now_;
-  std::unordered_map<std::string_view, OpenKey> keys_;  // by OpenKey::name
+  /// The locked and loaded keys, indexed by name. The views point to the same bytes as
+  /// OpenKey::name.
+  std::unordered_map<std::string_view, OpenKey> keys_;
   std::vector<KeyHolder> requested_;
-  std::optional<LargeOperation> precomputed_;  // the next operation
+  /// The background computation, if any, whose result the next run() returns.
+  std::optional<LargeOperation> precomputed_;
   size_t operations_ = 0;
   bool has_failed_ = false;
 };

@@ -35,7 +35,8 @@ void StepRouter::forward(StepMail& mail, Now now) {
                                                            : ExecuteReply::Status::kUnknown;
     mail_.push_back({to, from, call, reply != nullptr ? *reply : failed});
   };
-  if (mail.to >= core_.copies.size()) {  // This shard has yet to receive the configuration.
+  // This shard has not yet received the cluster configuration that contains the partition.
+  if (mail.to >= core_.copies.size()) {
     return submission.then(Forwarder::Result::kExpired, nullptr, now);
   }
   submission.partition = mail.to;

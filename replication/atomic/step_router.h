@@ -9,19 +9,20 @@
 
 namespace kindred {
 
-/// Sends the steps of transactions to the leaders of other partitions. It hands each step to the
-/// Forwarder of the shard that the partition belongs to, which may run on another thread.
+/// Sends two-phase commit messages (TransactionStep) to the leaders of other partitions. Each
+/// message goes through the Forwarder of the local shard that handles the target partition, which
+/// may run on another thread.
 class StepRouter {
  public:
-  /// Called once, and never within send(). A reply without a StepReply is a failure, after which
-  /// the step may or may not have been executed. Its status is kRefused if the partition is
-  /// leaderless.
+  /// The completion callback. It is called exactly once, and never from within send(). If
+  /// `reply.step` is null, the request failed and may or may not have been executed. The status is
+  /// then kRefused if the partition has no leader.
   using Then = std::function<void(const ExecuteReply& reply, Now now)>;
 
   StepRouter(ShardCore& core, Forwarder& forwarder) : core_(core), forwarder_(forwarder) {}
 
-  /// `from` and `to` are partitions. `request` supplies the operation, replicas and synced. `then`
-  /// may be empty.
+  /// Sends `step` from partition `from` to the leader of partition `to`. `request` supplies the
+  /// operation, if any, and the write quorum. `then` may be empty.
   void send(uint16_t from, uint16_t to, TransactionStep step, ExecuteRequest request, Then then);
   void deliver(StepMail mail) { mail_.push_back(std::move(mail)); }
   bool has_mail() const { return !mail_.empty(); }

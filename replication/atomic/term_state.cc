@@ -16,11 +16,13 @@ TermState::TermState(LogContext& shared, PartitionLog& partition_log,
       resolve_(resolve_by(core.ports)),
       time_ms_(time_ms) {}
 
-/// The clock does not go backwards, unless it was further ahead than two correct clocks can differ.
+/// The returned time never decreases, except that it is capped at the cluster clock plus the
+/// maximum skew between two nodes.
 MutationTime TermState::advance_time(Now now, uint64_t at_least_ms) {
   time_ms_ = std::clamp<uint64_t>(std::max(time_ms_, at_least_ms), now.cluster_ms,
                                   now.cluster_ms + 2ULL * core.config.clock_error_ms);
-  // A lock is free only when it has expired by the clock of its holder's node too.
+  // Clients use SET NX with a TTL as a lock. Subtract the maximum clock skew, so that SET NX
+  // succeeds only after the key has also expired on the lock holder's node.
   const uint64_t skew_ms = std::min<uint64_t>(now.cluster_ms, 2ULL * core.clock_error_ms());
   return {time_ms_, KINDRED_BUG(lock_free_by_own_clock) ? time_ms_ : now.cluster_ms - skew_ms};
 }
@@ -38,8 +40,8 @@ StagingContext TermState::staging_for(const KeyRef& key, const MutationTime& tim
   return staging;
 }
 
-/// Requests are ordered by arrival. A retry counts from its first attempt, so that it keeps its
-/// position when the leader changes.
+/// Lock priority follows arrival time. A retry uses the time of its first attempt, so that it keeps
+/// its priority when the leader changes.
 LockAge TermState::age_for(const ExecuteRequest& request, Now now) {
   constexpr uint64_t kAgesPerMs = uint64_t{1} << 22;
   const uint64_t began_ms =

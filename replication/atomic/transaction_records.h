@@ -6,20 +6,21 @@
 
 namespace kindred {
 
-/// Indexes the decisions and the unresolved prepare records in the committed part of a log's tail.
+/// An index of the two-phase commit records in a log's committed entries: the commit decisions, and
+/// the prepare records of transactions that have not ended yet.
 class TransactionRecords {
  public:
-  /// The latest copy of a record.
+  /// The most recent occurrence of a record in the log, which may contain it more than once.
   template <typename Record>
   struct Logged {
     SharedEntry entry;
-    const Record* record = nullptr;  // in `entry`
+    const Record* record = nullptr;  // Points into `entry`, which keeps it alive.
 
     LogIndex index() const { return entry->position.index; }
   };
 
   void add(const SharedEntry& committed);
-  /// Forgets the records up to a new base.
+  /// Forgets the records in the entries up to `index`, which have been truncated.
   void drop_through(LogIndex index);
 
   const std::map<TransactionId, Logged<PrepareRecord>>& prepared() const { return prepared_; }

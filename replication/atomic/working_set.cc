@@ -10,13 +10,15 @@ namespace kindred {
 
 namespace {
 
-/// Up to this size, sending an unsure key with the entry costs less than checking it first.
+/// If a majority may lack a key that a command reads, a key up to this size is included in the log
+/// entry. A larger key is reconciled with the replicas beforehand.
 constexpr uint64_t kCarriedBytesMax = 4096;
 constexpr uint64_t kEvictionIntervalUs = 100'000;
 constexpr size_t kKeysPerQueuedRequest = 16;
 constexpr uint64_t kMergeRetryUs = 200'000;
 
-/// Whether a key of the open batch has changed, or has to be carried to a majority.
+/// Returns true if the log entry must include the key, because it has changed or a majority may
+/// lack the state that was read.
 bool needs_effect(const WorkingKey& key) {
   return key.is_unsure || key.base.head().context != key.current.head().context;
 }
@@ -65,7 +67,8 @@ bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
   }
   const bool may_reload = !key.is_open && !has_unapplied_effects(key);
   if (key.phase == WorkingKey::Phase::kReady && key.is_stale) {
-    // The store merges the outside write with this leader's effects, so it must have them first.
+    // A write has bypassed the log, so the key must be reloaded. Wait until this leader's own
+    // writes have reached storage, or reloading would lose them.
     if (!may_reload) {
       return false;
     }
@@ -120,7 +123,8 @@ void WorkingSet::load(WorkingKey& key, Now now) {
   context_.loads.load({&name, 1}, now, guard_(then));
 }
 
-/// If so, the entry that wrote it has brought to a majority all that it was computed from.
+/// Returns true if this replica made the key's latest write as the leader, through the log. That
+/// write's entry has already ensured that a majority holds the state.
 bool WorkingSet::is_last_written_here(const State& head) const {
   return head.context.stamp_of(actor_) == head.highest_stamp() &&
          std::ranges::none_of(head.siblings, [this](const Sibling& sibling) {
@@ -132,7 +136,9 @@ void WorkingSet::take_loaded(WorkingKey& key, LocalKeyState& held) const {
   const bool has_changed = std::exchange(key.is_stale, false);
   const bool is_foreign =
       !held.state.never_written() && (has_changed || !is_last_written_here(held.state));
-  // Only leaderless writes change a large collection outside the log, so one check is enough.
+  // A reconciled key is on a majority unless it has changed since. A large collection is not
+  // reconciled again even then, because only writes made without a leader can have changed it, and
+  // those have no atomicity guarantee.
   const bool is_at_majority = key.is_checked && (!has_changed || held.large != nullptr);
   key.is_unsure = is_foreign && !is_at_majority && !KINDRED_BUG(unsure_reads_not_carried);
   key.unobserved_set = is_foreign && held.state.floor.actor != actor_ ? held.state.floor : Dot{};
@@ -177,7 +183,8 @@ bool WorkingSet::has_observed(const Dot& set) const {
 OutcomeCode WorkingSet::size_error(size_t bytes) const {
   ShardCore& core = context_.core;
   const OutcomeCode error = core.size_error(bytes);
-  // The disk holds the value twice until the log is truncated.
+  // Require space for two copies, because the value is stored both in the log and under its key
+  // until the log is truncated.
   return error == OutcomeCode::kOk && bytes >= kLargeValueBytes &&
                  !core.large.has_room_for(2 * bytes)
              ? OutcomeCode::kNoRoomForRecord
@@ -248,7 +255,8 @@ void WorkingSet::tick(Now now, size_t queued) {
   const bool keeps_all = keys_.size() <= kKeysPerQueuedRequest * queued;
   for (auto one = keys_.begin(); one != keys_.end();) {
     WorkingKey& key = one->second;
-    // If a check has timed out in this tick, the requests that wait for it have yet to see that.
+    // Let failed keys be loaded again. Keep a failure from this very tick, because the waiting
+    // requests have not seen it yet.
     if (key.phase == WorkingKey::Phase::kFailed && key.checked_us != now.mono_us) {
       key.phase = WorkingKey::Phase::kUnloaded;
     }

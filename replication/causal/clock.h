@@ -21,9 +21,9 @@ class HybridClock {
   /// The furthest that another node's timestamp may push this clock ahead of the cluster clock.
   static constexpr uint64_t kJumpMsMax = 60'000;
 
-  /// Returns a timestamp that is greater than `above` and not earlier than `now_ms`, or 0 on
-  /// overflow. The result also exceeds all earlier results, except those more than kJumpMsMax in
-  /// the future.
+  /// Returns a new timestamp that is greater than `above` and not earlier than `now_ms`, or 0 on
+  /// overflow. Successive results increase, with one exception: a result more than kJumpMsMax in
+  /// the future does not advance the clock, so the next result may be lower.
   [[nodiscard]] Stamp next(uint64_t now_ms, Stamp above);
   /// Advances the clock to a timestamp received from a peer, unless that timestamp is more than
   /// kJumpMsMax in the future.

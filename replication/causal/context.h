@@ -72,10 +72,11 @@ class CausalContext {
     return highest;
   }
 
-  /// Raises the version vector's entry for `actor` to at least `stamp`, and drops the individual
-  /// dots that the vector now covers.
+  /// Records that all writes by `actor` up to `stamp` are known. Writes in that range that were
+  /// listed individually in dots() are removed from the list, because the version vector now covers
+  /// them.
   void raise(ActorId actor, Stamp stamp);
-  /// Adds an individual dot, unless the context already covers it.
+  /// Records that the single write identified by `dot` is known. Does nothing if it already is.
   void add_dot(const Dot& dot);
   /// Merges `other` into this context, forming the union of the two.
   void join(const CausalContext& other);
@@ -116,7 +117,7 @@ class CausalContext {
 
   /// The version vector, sorted by actor.
   boost::container::small_vector<Entry, kEntriesInside> vector_;
-  /// The dots that `vector_` does not cover, in sorted order.
+  /// The sorted ids (dots) of known writes that the version vector `vector_` does not cover.
   boost::container::small_vector<Dot, 1> dots_;
 };
 

@@ -49,8 +49,8 @@ void ExpiryTimes::find_expiry_markers(const State& state) {
     if (sibling.type != kTypeExpiryMarker || sibling.expire_at_ms == 0) {
       continue;
     }
-    // A marker without a dot is still being written, and must not cancel an expiry that has already
-    // happened.
+    // A marker that the current command is adding has no write timestamp yet. Use its expiry time
+    // instead, so that it does not cancel an expiry that has already happened.
     const uint64_t set_ms =
         sibling.dot.is_zero() ? sibling.expire_at_ms : stamp_unix_ms(sibling.dot.stamp);
     ends_.erase(std::remove_if(ends_.begin(), ends_.end(),
@@ -78,7 +78,7 @@ uint64_t ExpiryTimes::element_expiry_time_ms(const Sibling& sibling) const {
     return kLongAgoMs;
   }
   if (sibling.dot.is_zero()) {
-    return 0;  // The element is still being written.
+    return 0;  // The current command is adding this element, so it cannot have expired.
   }
   for (const End& end : ends_) {
     if (stamp_unix_ms(sibling.dot.stamp) < end.at_ms || KINDRED_BUG(end_takes_later_elements)) {
@@ -170,7 +170,8 @@ namespace {
   if (!includes_context(held.context, incoming.context)) {
     return false;
   }
-  // A merge would remove any sibling that `incoming` has seen but no longer holds.
+  // If `incoming` has seen a version but no longer holds it, the version was overwritten. A merge
+  // would then remove it and so change `held`.
   return std::all_of(held.siblings.begin(), held.siblings.end(), [&](const Sibling& sibling) {
     return !incoming.context.covers(sibling.dot) || incoming.find(sibling.dot) != nullptr;
   });

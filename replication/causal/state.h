@@ -13,8 +13,8 @@ namespace kindred {
 
 /// The values of Sibling::type. A node stores and replicates unknown types unchanged.
 inline constexpr uint8_t kTypeString = 0;
-/// Each element of a collection is a separate sibling of its key: a hash field with its value, a
-/// set member, a sorted set member with its score, or a list item.
+/// The collection types. Each element of a collection (a hash field, set member, sorted set member
+/// or list item) is stored as a separate Sibling of its key, tagged with one of these types.
 inline constexpr uint8_t kTypeHash = 1;
 inline constexpr uint8_t kTypeSet = 2;
 inline constexpr uint8_t kTypeSortedSet = 3;
@@ -32,8 +32,8 @@ struct Sibling {
   uint64_t expire_at_ms = 0;
   Value value;
   uint8_t type = kTypeString;
-  /// True for a last-write-wins version, such as SET writes. It is dropped if its dot is below
-  /// State::floor.
+  /// True for a last-write-wins version, such as one written by SET. Such a version is dropped once
+  /// a newer last-write-wins write of the key (State::floor) is known.
   bool is_register = false;
 
   bool expired(uint64_t now_ms) const { return expire_at_ms != 0 && expire_at_ms <= now_ms; }
@@ -42,14 +42,17 @@ struct Sibling {
 
 using Siblings = boost::container::small_vector<Sibling, 1>;
 
-/// The full replicated state of a key. Siblings are sorted by dot. A state with a context but no
-/// siblings is a tombstone, and a state without a context belongs to a key that was never written.
+/// The full replicated state of a key: its current versions (`siblings`, sorted by dot) and the set
+/// of all writes seen so far (`context`). A deleted key, or tombstone, has a context but no
+/// siblings. A key that was never written has neither.
 struct State {
   CausalContext context;
-  Dot floor;  // The dot of the newest known last-write-wins write, or zero if there is none.
-  /// In a hint, the latest reap round whose removed data the hint is known not to contain
-  /// (docs/design/reaping.md). It is 0 in a replica's records. merge() returns 0 here, and
-  /// includes() and digest() ignore the field.
+  /// The id of the key's newest last-write-wins write (SET or DEL), or zero if there is none.
+  /// Last-write-wins versions older than this have been overwritten and are dropped.
+  Dot floor;
+  /// Used only if the state is stored as a hint, and 0 otherwise. The hint is known to contain none
+  /// of the deleted data whose tombstones were removed up to this cleanup round
+  /// (docs/design/reaping.md). merge() sets the field to 0, and includes() and digest() ignore it.
   uint64_t round = 0;
   Siblings siblings;
 
@@ -61,9 +64,11 @@ struct State {
     const Stamp highest = std::max(context.highest_stamp(), floor.stamp);
     return siblings.empty() ? highest : std::max(highest, siblings.back().dot.stamp);
   }
-  /// Returns true if the key was written after `stamp` and has no sibling at or before `stamp`.
+  /// Returns true if the key was written after `stamp` and all of its current versions are newer
+  /// than `stamp`.
   bool is_newer_than(Stamp stamp) const;
-  /// Returns the highest dot among the siblings and the floor.
+  /// Returns the id of the newest write among the current versions and the last SET or DEL
+  /// (`floor`).
   Dot highest_dot() const {
     return siblings.empty() ? floor : std::max(floor, siblings.back().dot);
   }
@@ -90,10 +95,12 @@ inline bool has_elements(const State& state) {
   return false;
 }
 
-/// Computes when each sibling of a state expires. A string has its own expiry time. A collection
-/// element expires by an expiry marker (`kTypeExpiryMarker`), but only if it was written before the
-/// marker's expiry time; later elements belong to a recreated key. A marker is cancelled if a newer
-/// one was written before it expired. The object keeps no reference to the state.
+/// Computes when each version or element of a key expires. A string carries its own expiry time. A
+/// collection's expiry time is stored in a separate marker (`kTypeExpiryMarker`) and applies to the
+/// elements written before that time. Elements written afterwards belong to a recreated key.
+/// Changing the TTL before it runs out writes a newer marker, which cancels the older one.
+///
+/// The object keeps no reference to the state.
 class ExpiryTimes {
  public:
   explicit ExpiryTimes(const State& state) {
@@ -127,14 +134,15 @@ class ExpiryTimes {
   void find_expiry_markers(const State& state);
   uint64_t element_expiry_time_ms(const Sibling& sibling) const;
 
-  /// The expiry markers that have not been cancelled, oldest first.
+  /// The collection's expiry times, oldest first, without those that a later TTL change cancelled.
   boost::container::small_vector<End, 1> ends_;
 };
 
-/// Merges two states of one key. The operation is commutative, associative and idempotent. A
-/// sibling survives if the other state also has it or has never seen its dot. The result has the
-/// union of the contexts and the higher floor, and last-write-wins siblings below that floor are
-/// dropped (docs/design/versions.md).
+/// Merges two states of one key. The operation is commutative, associative and idempotent.
+///
+/// A version survives if both states have it, or if the state that lacks it has never seen that
+/// write. (A state that has seen it and lacks it has overwritten it.) Last-write-wins versions are
+/// also dropped if either state knows a newer last-write-wins write. See docs/design/versions.md.
 [[nodiscard]] State merge(const State& a, const State& b);
 
 /// Returns true if merge(held, incoming) == held, without computing the merge.
@@ -142,12 +150,14 @@ class ExpiryTimes {
 /// Returns true if `held` covers every write that `incoming` covers.
 [[nodiscard]] bool includes_context(const CausalContext& held, const CausalContext& incoming);
 
-/// A 64-bit hash of a state's context, floor and sibling dots. Equal states have equal digests.
+/// A 64-bit hash of a state's version metadata, used to compare replicas without sending values.
+/// Equal states have equal digests.
 using Digest = uint64_t;
 [[nodiscard]] Digest digest(const State& state);
 
-/// A state with at least this many siblings is hashed using the sum of digest_of() over its dots. A
-/// large collection can then update its digest incrementally.
+/// For a state with at least this many elements, the digest is based on the sum of the elements'
+/// digest_of() values. A large collection can then update its digest without rehashing every
+/// element.
 inline constexpr size_t kManyElements = 256;
 [[nodiscard]] uint64_t digest_of(const Dot& dot);
 [[nodiscard]] Digest digest_of_many(const CausalContext& context, const Dot& floor,
@@ -157,9 +167,9 @@ inline constexpr size_t kManyElements = 256;
 /// than a request should wait.
 inline constexpr size_t kHugeElements = 65'536;
 
-/// Shrinks the context by removing actors that wrote none of the siblings and are not in the sorted
-/// list `in_use`. This is safe only if all replicas agree on the state. Returns true if anything
-/// was removed.
+/// Shrinks the key's version vector by removing obsolete writers (actors). A writer is obsolete if
+/// it wrote none of the current versions and is not in the sorted list `in_use`. This is safe only
+/// if all replicas have the same state. Returns true if anything was removed.
 bool prune(State& state, std::span<const ActorId> in_use);
 
 /// Applies a FLUSHDB or FLUSHALL by removing the siblings with timestamps up to `flush_stamp`.

@@ -33,7 +33,7 @@ class ByteBlock {
   }
   /// Returns the large block that contains `bytes`, or null if there is none.
   static boost::intrusive_ptr<ByteBlock> holding(std::string_view bytes);
-  /// Takes over the string's memory.
+  /// Returns a block that takes ownership of the string's memory, without copying it.
   static boost::intrusive_ptr<ByteBlock> adopt(std::string&& bytes);
   /// Enlarges an unshared block that was created by make(). The contents are preserved, but their
   /// address may change.
@@ -98,7 +98,8 @@ class Value {
     return value;
   }
 
-  /// A slice of `owner`; `bytes` must lie inside it.
+  /// Returns a value that refers to `bytes` and keeps `owner` alive. `bytes` must lie inside
+  /// `owner`.
   static Value shared(boost::intrusive_ptr<ByteBlock> owner, std::string_view bytes) {
     Value value;
     value.bytes_ = bytes;
@@ -127,8 +128,9 @@ class Value {
                                            : shared(ByteBlock::holding(bytes), bytes);
   }
 
-  /// Returns an owned value, copying the bytes only if traced() finds no block. The result may keep
-  /// a much larger block alive, so hold it only for the duration of a request.
+  /// Returns an owned value. If `bytes` is large and already lies in a ByteBlock, the block is
+  /// shared; otherwise the bytes are copied. The result may keep a much larger block alive, so hold
+  /// it only for the duration of a request.
   static Value kept(std::string_view bytes);
 
   /// Returns an owned value. A large string is moved and a small one is copied.
@@ -169,7 +171,7 @@ class Value {
     return std::less_equal()(bytes_.data(), part.data()) &&
            std::less_equal()(part.data() + part.size(), bytes_.data() + bytes_.size());
   }
-  /// `part` must lie within these bytes.
+  /// Returns a value for `part`, which must lie within this value. No bytes are copied.
   Value slice(std::string_view part) const { return shared(owner_, part); }
 
   /// Returns true if widened() could currently prepend `size` bytes.

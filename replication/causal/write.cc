@@ -18,7 +18,7 @@ void erase_siblings(State& state, Predicate predicate) {
 
 void drop_registers_under_floor(State& state) {
   if (state.siblings.empty() || state.siblings.front().dot >= state.floor) [[likely]] {
-    return;  // Siblings are sorted by dot, so none is below the floor.
+    return;  // Siblings are sorted, so if the first is not older than `floor`, none is.
   }
   erase_siblings(state, [&state](const Sibling& sibling) {
     return sibling.is_register && sibling.dot < state.floor;
@@ -75,9 +75,10 @@ Stamp ClientContext::highest_stamp() const {
                                                const Dot& dot) {
   ClientContext result;
   result.floor = given.floor;
-  size_t room = kClientContextEntriesMax - 1;  // One entry is reserved for the write's own dot.
-  // Individual dots take priority. They identify the client's earlier writes since its last read,
-  // and without them its next write would not replace those versions.
+  size_t room = kClientContextEntriesMax - 1;  // Reserve one entry for the new write.
+  // The context has limited room, so add the individually listed writes first. They are the
+  // client's own writes since its last read, and without them its next write would not replace
+  // those versions.
   std::vector<Dot> singles;
   const auto& dots = given.covered.dots();
   for (auto single = dots.rbegin(); single != dots.rend() && room > 0; ++single) {
@@ -182,9 +183,10 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
     ++next.stamp;
     state.floor = std::max(state.floor, next);
   }
-  // Raise the floor, because expired elements may still arrive from other replicas.
+  // Expired elements may still arrive from other replicas. Merges drop elements older than `floor`,
+  // so raise it to the expiry time.
   if (write.is_expiry_confirmed && write.ended_ms != 0 && !KINDRED_BUG(ended_elements_return)) {
-    // This floor does not belong to a real write.
+    // No real write has this timestamp, so use a dummy writer id.
     constexpr ActorId kNobody = std::numeric_limits<ActorId>::max();
     state.floor = std::max(state.floor, Dot{stamp_at_ms(write.ended_ms) - 1, kNobody});
   }
@@ -192,7 +194,8 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
     ++next.stamp;
     fresh->dot = next;
     if (fresh->type == kTypeExpiryMarker && !KINDRED_BUG(end_below_its_stamp)) {
-      // Elements written with a fast clock must not survive the key's expiry.
+      // An expiry removes only elements written before it. If the clock runs fast, postpone the
+      // expiry so that it still applies to this write's elements.
       fresh->expire_at_ms = std::max(fresh->expire_at_ms, stamp_unix_ms(dot.stamp) + 1);
     }
   }
@@ -217,7 +220,8 @@ Dot apply_expiry(State& state, ActorId actor, Stamp first, uint64_t expire_at_ms
   const auto stays = [now_ms](const Sibling& sibling) {
     return sibling.type != kTypeString || sibling.expired(now_ms);
   };
-  // The rewritten siblings get the highest dots, so move them to the end.
+  // Siblings must stay sorted by timestamp. The rewritten ones get the newest timestamps, so move
+  // them to the end.
   const auto moved = std::stable_partition(state.siblings.begin(), state.siblings.end(), stays);
   if (moved == state.siblings.end()) {
     return Dot{};

@@ -7,8 +7,9 @@
 
 namespace kindred {
 
-/// The causal context that DGET and DPUT give to a client: the versions and the floor that the
-/// client has seen. protocol/context encodes and authenticates it.
+/// The causal context that DGET and DPUT return to a client. It records which writes the client has
+/// seen, so that its next DPUT replaces exactly those. protocol/context encodes and authenticates
+/// it.
 struct ClientContext {
   CausalContext covered;
   Dot floor;
@@ -18,16 +19,17 @@ struct ClientContext {
   friend bool operator==(const ClientContext&, const ClientContext&) = default;
 };
 
-/// The maximum number of entries in a client context. The client's next write does not replace
-/// siblings whose actors were left out.
+/// The maximum number of entries in a client context. Further entries are left out, so the client's
+/// next write does not replace the versions that they stand for.
 inline constexpr size_t kClientContextEntriesMax = 64;
 
-/// Returns the context for a DGET reply: the floor and an entry for each sibling's actor. For a
-/// tombstone, it contains the entries of the version vector.
+/// Returns the causal context for a DGET reply. To keep it small, it names only the writers of the
+/// key's current versions. For a deleted key, it contains the entries of the version vector.
 [[nodiscard]] ClientContext context_of_read(const State& state);
 
-/// Returns the context for a DPUT reply: `given` plus the write's own dot. Individual dots of
-/// `given` are omitted if the version vector of `written`, the state after the write, covers them.
+/// Returns the causal context for a DPUT reply: the context that the client sent (`given`) plus the
+/// new write (`dot`). To keep it small, individually listed writes of `given` are omitted if the
+/// version vector of `written`, the state after the write, already covers them.
 [[nodiscard]] ClientContext context_of_put(const ClientContext& given, const State& written,
                                            const Dot& dot);
 
@@ -43,18 +45,19 @@ struct NewVersion {
 void apply_put(State& state, const ClientContext& context, const Dot& dot,
                const NewVersion* version);
 
-/// Applies a last-write-wins SET, or a DEL if `version` is null. It replaces all siblings and
-/// raises the floor.
+/// Applies a last-write-wins SET, or a DEL if `version` is null. It replaces all current versions.
+/// It also raises State::floor, so that older SETs that arrive later are dropped.
 void apply_register(State& state, const Dot& dot, const NewVersion* version);
 
-/// Repeats a last-write-wins write with a higher dot. `first_try` is the state's context just after
-/// the first attempt, and determines which siblings are replaced.
+/// Repeats a last-write-wins write with a higher timestamp (`dot`). It replaces the versions that
+/// were known just after the first attempt, which `first_try` records.
 void apply_restamp(State& state, const CausalContext& first_try, const Dot& dot,
                    const NewVersion* version);
 
 /// The result of a command that creates or modifies a collection.
 struct ElementsWrite {
-  /// The siblings that remain after the write. New ones have no dot yet.
+  /// The elements that the collection has after the write. New elements have a zero dot until
+  /// apply_elements() assigns their timestamps.
   Siblings left;
   /// If true, the write replaces the key's older content on all replicas, as SET does. Otherwise it
   /// replaces only the siblings that were read.
@@ -74,14 +77,16 @@ struct ElementsWrite {
 /// Returns how many consecutive timestamps the write needs: one for each new element, and one more
 /// if it replaces the key.
 [[nodiscard]] Stamp stamps_of(const ElementsWrite& write);
-/// Returns the lowest timestamp that the write's dot may have, or 0 if there is no limit.
+/// Returns the lowest timestamp that the write may use, so that its new elements are newer than the
+/// key's last expiry. Returns 0 if the key has never expired.
 [[nodiscard]] Stamp lowest_stamp(const ElementsWrite& write);
-/// Moves the collection's future expiry time past `stamp` if necessary. Otherwise elements written
-/// with a fast clock would survive the expiry. This may increase stamps_of() by one.
+/// Postpones the collection's expiry to just after the write's timestamp `stamp`, if it would come
+/// earlier. An expiry removes only elements written before it, so elements timestamped by a fast
+/// clock would otherwise never expire. This may increase stamps_of() by one.
 void keep_expiry_after_write(ElementsWrite& write, Stamp stamp, uint64_t now_ms);
 
-/// Applies the write, using the stamps_of(write) timestamps that end at `dot`. All existing
-/// timestamps of the key must be lower than these.
+/// Applies a collection write to `state`. The write uses stamps_of(write) consecutive timestamps,
+/// of which `dot` has the last. All existing timestamps of the key must be lower than these.
 void apply_elements(State& state, const Dot& dot, ElementsWrite write);
 
 /// Returns the number of string siblings, including expired ones.
@@ -89,11 +94,12 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write);
 /// Returns the number of unexpired string siblings, which EXPIRE and PERSIST have to rewrite.
 [[nodiscard]] size_t living_strings(const State& state, uint64_t now_ms);
 
-/// Applies EXPIRE or PERSIST to a string by rewriting each unexpired sibling with `expire_at_ms`.
-/// The siblings keep their order and get consecutive timestamps from `first`, which must not
-/// overflow. Last-write-wins siblings also raise the floor. Expired siblings are left alone,
-/// because they may still be visible on a node with a slower clock. Returns the highest new dot, or
-/// a zero dot if nothing changed.
+/// Applies EXPIRE or PERSIST to a string. Versions are immutable, so each unexpired version is
+/// rewritten as a new one that expires at `expire_at_ms`. The new versions keep their order and get
+/// consecutive timestamps starting at `first`, which must not overflow. Expired versions are left
+/// alone, because they may still be visible on a node with a slower clock.
+///
+/// Returns the highest new dot, or a zero dot if nothing changed.
 Dot apply_expiry(State& state, ActorId actor, Stamp first, uint64_t expire_at_ms, uint64_t now_ms);
 
 }  // namespace kindred

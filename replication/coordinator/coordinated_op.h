@@ -32,7 +32,8 @@ struct Origin {
   ConnectionId connection = kNoConnection;
   NodeId forwarding_node = 0;  // The node that forwarded the request, or 0 for a local client.
   MessageId forwarded_id = 0;
-  /// True if the forwarding node cannot reach a fully bootstrapped replica.
+  /// True if the forwarding node cannot reach a usable replica and asks this node to run the
+  /// request as a fallback, storing any write as a hint.
   bool as_fallback = false;
 
   bool forwarded() const { return forwarding_node != 0; }
@@ -54,7 +55,8 @@ struct PipelinePosition {
 
   /// The client connection, or kNoConnection if the request is not in a queue.
   ConnectionId connection = kNoConnection;
-  uint16_t partition = 0;  // The first-layer partition, which depends only on the key's hash slot.
+  /// The partition of the key's hash slot, ignoring any separate partitions of its keyspace.
+  uint16_t partition = 0;
   CoordinatedOp* before = nullptr;
   CoordinatedOp* behind = nullptr;
   /// The next queue in the same hash bucket. Queues are chained through their last requests.
@@ -81,7 +83,7 @@ struct ReadState {
       kWaiting,
       kDone,
       kFailed,
-      kRefused,  // The node is in a different epoch and will be asked again.
+      kRefused,  // The node has a different cluster configuration and will be asked again.
     };
     NodeId node = 0;
     Status status = Status::kWaiting;
@@ -95,8 +97,10 @@ struct ReadState {
 
   Phase phase = Phase::kLoading;
   QuorumRule rule;
-  State merged;     // The merge of all states received so far. It owns its values.
-  Round clean = 0;  // The latest reap round whose removed data `merged` is known not to contain.
+  State merged;  // The merge of all states received so far. It owns its values.
+  /// The tombstone cleanup round that `merged` is up to date with: it contains none of the deleted
+  /// data whose tombstones were removed in that round or earlier.
+  Round clean = 0;
   Digest local_digest = 0;
   bool differs = false;   // True if another node's state differs from the local one.
   uint64_t asked_us = 0;  // The time at which the read was first sent to other nodes.
@@ -106,7 +110,8 @@ struct ReadState {
   /// For a large collection, the reply computed from the local replica when the read began. It is
   /// sent if the other replicas turn out to have the same state.
   std::unique_ptr<Outcome> answer;
-  /// True if the precomputed reply was unusable, so that full states must be merged.
+  /// True if the reply precomputed for a large collection (`answer`) was unusable, so that the read
+  /// must fetch and merge the replicas' full states.
   bool wants_full_states = false;
   /// The replicas whose states were merged into the local replica after the read arrived. They
   /// count towards the quorum without being asked again.
@@ -139,13 +144,16 @@ bool remove_node(Nodes& nodes, NodeId node) {
   return is_found;
 }
 
-/// Tracks whether the partition's leader has accepted a plain write (see WriteOrdering).
+/// Tracks whether the partition's leader has accepted a write that bypasses its log, such as SET
+/// (see WriteOrdering).
 struct WriteOrder {
   enum class Phase : uint8_t {
     kCollecting,
     kConfirming,  // The leader has been asked whether it has the write.
-    kOvertaken,   // The leader has a later write and has not read this one.
-    kRepeating,   // The leader has been asked to repeat the write.
+    /// The leader has a newer version that hides this write, and no atomic command has read this
+    /// write.
+    kOvertaken,
+    kRepeating,  // The leader has been asked to repeat the write.
     kOrdered,
     kLeaderless,
     kUnknown,
@@ -156,7 +164,7 @@ struct WriteOrder {
   bool has_leader = false;
   Term term = 0;  // The highest leader term reported by an acknowledgement.
   uint64_t ask_at_us = 0;
-  Dot dot;  // The write's final dot, valid in the phase kOrdered.
+  Dot dot;  // The write's final version id, valid in the phase kOrdered.
 
   void add(const ReplicateAck& ack) {
     has_mixed_terms |= has_acks && ack.term != term && !KINDRED_BUG(set_acks_of_any_term);
@@ -164,8 +172,8 @@ struct WriteOrder {
     has_leader |= ack.is_leader || KINDRED_BUG(set_without_leader);
     term = std::max(term, ack.term);
   }
-  /// Returns true if all acknowledgements report the same term and include that term's leader. Term
-  /// 0 has no leader.
+  /// Returns true if all acknowledgements report the same election term and one of them comes from
+  /// that term's leader. In term 0 no leader has been elected yet, so none is required.
   bool is_accepted() const { return !has_mixed_terms && (term == 0 || has_leader); }
   bool is_at_leader() const { return phase == Phase::kConfirming || phase == Phase::kRepeating; }
 };
@@ -192,23 +200,28 @@ struct WriteState {
   AckSet acks;
   /// The nodes that were sent the write and have not replied.
   boost::container::small_vector<NodeId, 3> waiting;
-  /// The nodes that refused because they are in a different epoch. They will be asked again.
+  /// The nodes that refused the write for a temporary reason, such as having a different version of
+  /// the cluster configuration. They will be asked again.
   boost::container::small_vector<NodeId, 3> refused;
   Dot dot;
-  Dot highest;  // The highest dot reported by an acknowledgement.
+  Dot highest;  // The newest version of the key that any replica has reported.
   WriteOrder order;
   NewVersion version;      // The version being written. Its value may point into `kept_value`.
   std::string kept_value;  // A buffer for the value, reused between requests.
   bool has_version = false;
   bool is_register = false;
-  /// True if the write reached its quorum before it needed a new timestamp.
+  /// True if the first attempt reached its quorum. It is set when the write has to be repeated with
+  /// a higher timestamp.
   bool had_quorum = false;
   bool is_replaced = false;  // True if a later write of the key on this node has already succeeded.
-  uint8_t effects = 0;       // The Outcome::effects of a SET or DPUT, based on the local state.
+  /// The flags for keyspace notifications (Outcome::effects), such as whether a SET or DPUT created
+  /// the key. They are based on the local state only.
+  uint8_t effects = 0;
   /// True for a SET in a keyspace without last-write-wins, which reads first and replaces the
   /// versions it read.
   bool covers_read = false;
-  /// The key's context just after the first attempt of a last-write-wins write.
+  /// The writes that were known just after the first attempt of a SET or DEL. If it is repeated
+  /// with a higher timestamp, it replaces these same versions.
   CausalContext first_cover;
   Outcome outcome;  // The reply to send when the write succeeds.
 
@@ -218,8 +231,10 @@ struct WriteState {
   /// The stored hint record. It is kept here because the hint may be delivered and erased during
   /// the write.
   Value hint_record;
-  Round hint_clean = 0;  // The Rounds::clean value to send with `hint_record`.
-  /// True if this node is a replica and `hint_record` is instead a delta to send to fallback nodes.
+  /// The tombstone cleanup round that `hint_record` is up to date with (see Rounds::clean).
+  Round hint_clean = 0;
+  /// True if `hint_record` holds only the changed elements of a large collection. A replica whose
+  /// peers are unreachable sends such a delta to fallback nodes.
   bool is_change = false;
 
   boost::container::small_vector<HintAssignment, 1> hints;
@@ -253,8 +268,8 @@ struct WriteState {
 struct CoordinatedOp {
   enum class Stage : uint8_t {
     kElsewhere,  // The request was forwarded and is waiting for the other node's reply.
-    /// The request has not run. It will be routed again after an epoch mismatch has had time to
-    /// resolve.
+    /// The request has not run, because the nodes have different cluster configurations. It will be
+    /// routed again after a short delay.
     kDelayed,
     kHeld,       // The request is waiting for others on its connection. Its timeout is paused.
     kAtLeader,   // The Forwarder is sending the request to the leader and enforces its deadline.
@@ -278,7 +293,9 @@ struct CoordinatedOp {
   uint64_t started_us = 0;
   uint64_t deadline_us = 0;
   QuorumSpec spec;
-  Epoch epoch = 0;  // The partition epoch for which `quorum` was computed and messages were sent.
+  /// The version of the partition's configuration for which `quorum` was computed and messages were
+  /// sent.
+  Epoch epoch = 0;
   ResolvedQuorum quorum;
   Operation operation;  // An owned copy of the client's operation, valid only after keep().
   /// The replica for which this node acts as a fallback, or 0 if this node is not a fallback.
@@ -289,7 +306,9 @@ struct CoordinatedOp {
   // The following fields belong to `RequestRouter`.
   /// The nodes to which the request has already been routed.
   boost::container::small_vector<NodeId, 3> tried;
-  bool was_refused_by_epoch = false;  // True if a node refused only because of an epoch mismatch.
+  /// True if a node refused the request only because its cluster configuration differs, so that a
+  /// retry may succeed.
+  bool was_refused_by_epoch = false;
   /// The time at which the request was last forwarded or the wait for the peer was extended.
   uint64_t forwarded_us = 0;
   uint64_t held_us = 0;  // The time at which the request entered the stage kHeld.
@@ -306,7 +325,8 @@ struct CoordinatedOp {
   /// True for an atomic command that may run without a leader, because its effect can be merged.
   bool may_run_leaderless = false;
 
-  /// The batch of leaderless writes that this request leads, until it is answered.
+  /// The other requests that were combined with this one into a single leaderless write. Releasing
+  /// the pointer lets the key's next queued write start (see LeaderlessQueues).
   std::shared_ptr<LeaderlessBatch> turn;
 
   ReadState read;

@@ -13,8 +13,9 @@ namespace {
 /// Nodes respond more slowly while they handle large values, so allow this many request timeouts
 /// between signs of progress.
 constexpr uint64_t kLargeTimeoutFactor = 2;
-/// A forwarded request may wait this multiple of kKeyWorkUsMax, because its coordinator also has to
-/// transfer the record.
+/// Work on a large record can extend a request's deadline by up to kKeyWorkUsMax. For a forwarded
+/// request the limit is multiplied by this factor, because the other node also has to transfer the
+/// record.
 constexpr uint64_t kKeyWorksOfRequest = 5;
 
 }  // namespace
@@ -105,8 +106,9 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
 [[gnu::noinline]] void Coordinator::wait_for_log(CoordinatedOp& op,
                                                  const PartitionLogs::Pending& entries,
                                                  Now arrival) {
-  // Prefer the leader, because only it is sure to learn a prepared transaction's outcome. A
-  // forwarded SET cannot go there, because its timestamp is limited by `fence`.
+  // If a prepared two-phase transaction holds the key, send the request to the leader, the only
+  // replica that is sure to learn the outcome. A forwarded SET must wait here instead, because the
+  // leader would not respect its timestamp limit (`fence`).
   const bool may_divert =
       op.kind == OpKind::kRead || (op.kind == OpKind::kSet && !op.origin.forwarded());
   if (entries.is_prepared && may_divert && op.home == 0 && asks_for_majority(core_, op) &&
@@ -128,8 +130,8 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   });
 }
 
-/// Routes a request again after the leader returned it unexecuted. The epoch may have changed in
-/// the meantime.
+/// Routes a request again after the leader returned it unexecuted. The partition's replicas may
+/// have changed in the meantime.
 void Coordinator::route_returned(CoordinatedOp& op, Now now) {
   requests_.renew(op);
   op.stage = CoordinatedOp::Stage::kDelayed;
@@ -230,8 +232,8 @@ void Coordinator::on_new_cluster(Now now) {
   leaderless_writes_.queues().route_again(now);
 }
 
-/// Continues the request in the partition's current epoch. Responses from the previous epoch are
-/// discarded, because the set of replicas may have changed.
+/// Continues the request under the partition's current configuration (epoch). Responses from the
+/// previous epoch are discarded, because the set of replicas may have changed.
 void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
   using Stage = CoordinatedOp::Stage;
   op.epoch = core_.epoch(op.key.partition());
@@ -239,7 +241,7 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
       (op.stage == Stage::kReading && op.read.phase == ReadState::Phase::kAnswered) ||
       WriteHints::is_settling(op);
   if (was_answered) {
-    return;  // Read repair and hints do not depend on the epoch.
+    return;  // Only read repair or hints remain, and they need no new quorum.
   }
   if (op.stage == Stage::kAtLeader || op.write.order.phase == WriteOrder::Phase::kRepeating) {
     return;  // The Forwarder retries the request at the next leader.
@@ -247,7 +249,7 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
   const uint8_t spread_wanted = op.quorum.write.needed;
   op.quorum = quorums_.of(op.spec, op.key.ref());
   if (op.stage == Stage::kElsewhere) {
-    return;  // The node that received the request checks the epoch itself.
+    return;  // The node to which the request was forwarded handles the configuration change.
   }
   if (op.kind == OpKind::kSpread) {
     op.quorum.write.needed = spread_wanted;
@@ -334,7 +336,9 @@ void Coordinator::on_due(uint64_t id, Now now) {
   const bool waits_for_coordinator = op->stage == Stage::kElsewhere;
   const uint64_t key_until_us =
       op->started_us + (waits_for_coordinator ? kKeyWorksOfRequest : 1) * ShardCore::kKeyWorkUsMax;
-  // Replicas delay a request while its key is in a large log entry.
+  // Extend the deadline while large data is still being transferred or stored. Progress on the
+  // partition's log counts too, because replicas delay a request until pending log entries for its
+  // key are applied.
   const uint64_t log_id = log_progress_id(core_.partitions().first_layer(op->key.partition()));
   if (const uint64_t extended_us =
           core_.deadline_after(std::max(core_.progress_us(op->id, op->key.hash(), key_until_us),

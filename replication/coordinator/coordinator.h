@@ -40,7 +40,8 @@ class Coordinator : private RequestRunner {
   /// Called when a slow load of a huge collection starts. Moves waiting reads to another replica if
   /// ShardCore::defers_while_loading() allows it.
   void on_long_load(Now now);
-  /// Restarts the requests whose partitions have a new epoch after a cluster configuration change.
+  /// Called after a cluster configuration change. Restarts the requests on the partitions that it
+  /// affects.
   void on_new_cluster(Now now);
   /// Recomputes each request's partition after partitions were split. Call it before
   /// on_new_cluster().

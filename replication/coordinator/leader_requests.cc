@@ -61,8 +61,9 @@ bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   if (op.kind == OpKind::kModify) {
     return node == core_.self;
   }
-  // SETs may overlap only if none can be handed to a leader, which could reorder them. The lack of
-  // a majority proves this only locally, because another coordinator may still reach one.
+  // Pipelined SETs may run concurrently only if none can end up at a leader, which could reorder
+  // them. Without a reachable majority there is no leader, but that argument holds only for SETs
+  // that run here: another node may still reach a majority.
   const bool is_lone =
       node == core_.self && core_.replica_count_of(partition) == 1 && !core_.is_moving(partition);
   return op.kind == OpKind::kSet && (is_lone || !asks_for_majority(core_, op) ||
@@ -90,7 +91,9 @@ bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& ope
     return false;
   }
   if (op.kind == OpKind::kRead && op.quorum.read.needed > 1 && !asks_for_majority(core_, op)) {
-    return false;  // The leader may lack a write that a minority has acknowledged.
+    // With a small quorum, an acknowledged write may not have reached the leader, so the read must
+    // ask R replicas.
+    return false;
   }
   if (op.line.before != nullptr ? op.line.before->line.runs_at == PipelinePosition::kLeader
                                 : starts_long_run(op)) {
@@ -114,8 +117,9 @@ bool LeaderRequests::is_available(const CoordinatedOp& op, Now now) {
   if (!has_replicas || op.is_leaderless || op.origin.as_fallback) {
     return false;
   }
-  // A request that cannot fall back waits for an election, unless there is a better error to
-  // report.
+  // A request that cannot run without a leader waits for an election as long as a majority is up.
+  // It does not wait if local storage refuses writes, because the storage error is more useful to
+  // the client than a timeout.
   const bool waits = op.kind == OpKind::kModify && !op.may_run_leaderless && core_.takes_writes();
   return waits ? is_majority_up(core_, partition)
                : !leadership_.locator().is_leaderless(partition, now);

@@ -13,7 +13,7 @@ namespace kindred {
 /// (docs/design/leader.md).
 class LeaderRequests {
  public:
-  /// Receives a request that no leader has executed.
+  /// A callback that routes a request again after the leader did not execute it.
   using RouteAgain = std::function<void(CoordinatedOp& op, Now now)>;
 
   LeaderRequests(ShardCore& core, Requests& requests, Leadership& leadership,
@@ -28,23 +28,27 @@ class LeaderRequests {
                           core_.large_keys.empty();
     return !is_plain && is_for_leader(op, operation, now) && is_available(op, now);
   }
-  /// Whether a leader can be expected to serve the request. If not, the request falls back or
-  /// fails.
+  /// Returns true if a leader can be expected to serve the request. If not, the request must run
+  /// without a leader or fail.
   bool is_available(const CoordinatedOp& op, Now now);
   void submit(CoordinatedOp& op, const Operation& operation, Now now);
 
-  /// Returns the fence for a forwarded SET, which is the highest timestamp that its coordinator may
-  /// use. Returns 0 if no leader could take the SET over.
+  /// Returns the highest timestamp that another node may give a SET that is forwarded to it. If
+  /// that node fails, the leader can repeat the SET above this limit and so override a delayed
+  /// first attempt. Returns 0, for no limit, if no leader could repeat the SET.
   Stamp fence_for(const CoordinatedOp& op, Now now);
-  /// Asks the leader to repeat a forwarded SET with a timestamp above `highest`, unless a log entry
-  /// has read the first attempt. `dot` identifies that attempt, or is zero if unknown.
+  /// Asks the leader to repeat a forwarded SET with a timestamp above `highest`. The leader does
+  /// not repeat it if an atomic command has read the first attempt, because the SET would take
+  /// effect twice. `dot` identifies the first attempt, or is zero if unknown.
   void take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now);
-  /// See PeerMonitor::watch().
+  /// Returns true if `node` still counts as reachable, and keeps checking it (see
+  /// PeerMonitor::watch()).
   bool watch(NodeId node) { return leadership_.monitor().watch(node); }
 
   /// Whether a pipelined write may go to `node` before the previous one is acknowledged.
   bool may_overlap(const CoordinatedOp& op, NodeId node) const;
-  /// How many replicas an atomic request needs.
+  /// Returns the number of replicas that an atomic request needs: a majority, or its write quorum
+  /// if that is larger.
   uint8_t replicas_needed(const CoordinatedOp& op) const;
 
  private:
@@ -58,7 +62,8 @@ class LeaderRequests {
   const RouteAgain route_again_;
 };
 
-/// Whether the request's quorum overlaps every majority, so that the leader's rules apply to it.
+/// Returns true if the request asks for strong consistency: W is a majority and, for a read, R + W
+/// > N. Only such requests are ordered with the commands that the leader executes.
 inline bool asks_for_majority(const ShardCore& core, const CoordinatedOp& op) {
   const size_t replicas = core.replica_count_of(op.key.partition());
   const bool serves_new_list =
@@ -69,11 +74,11 @@ inline bool asks_for_majority(const ShardCore& core, const CoordinatedOp& op) {
                                    : is_write(op.kind));
 }
 
-/// Lets the request go on without a leader and counts it. Returns false if `sloppy-quorum no`
-/// forbids that.
+/// Marks the request as running without a leader, and counts it in the metrics. Returns false if
+/// `sloppy-quorum no` forbids that.
 [[nodiscard]] bool fall_back(ShardCore& core, CoordinatedOp& op);
 
-/// The parts of a submission that follow from the request's quorum and deadline.
+/// Builds the message that sends `operation` to the leader, with the request's quorum and deadline.
 Forwarder::Submission submission_of(const ShardCore& core, const CoordinatedOp& op,
                                     const Operation& operation);
 

@@ -31,8 +31,8 @@ class LeaderlessQueues {
   CoordinatedOp* behind(const CoordinatedOp& op);
 
   void tick(Now now);
-  /// Routes all waiting requests again when replicas may have returned, so that new requests cannot
-  /// overtake them.
+  /// Routes all waiting requests again. Call it when a leader may have become available, because
+  /// new requests would go to the leader and overtake those queued here.
   void route_again(Now now);
   bool idle() const { return queues_.empty(); }
 

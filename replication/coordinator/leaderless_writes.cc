@@ -42,14 +42,15 @@ bool only_removes(const Operation& operation) {
           (write->what == ElementRequest::What::kRemove && write->type != kTypeSortedSet));
 }
 
-/// Returns false unless a planted bug is enabled.
+/// Used only by deliberately injected test bugs, which run INCR or SET NX without a leader. Returns
+/// false in normal builds.
 bool computes_leaderless(const Operation& operation) {
   return (operation.modification == Modification::kIncrement && KINDRED_BUG(counted_in_a_cut)) ||
          (operation.modification == Modification::kSet && KINDRED_BUG(locked_in_a_cut));
 }
 
-/// Returns true if the request can be combined with others into a single write with one quorum and
-/// one dot.
+/// Returns true if the request can be combined with others into a single write. It must use the
+/// default quorum and must not need its own version id.
 bool is_batchable(const CoordinatedOp& op) {
   const auto write = element_write_of(op.operation);
   return op.spec.as_configured() && !(write && write->needs_own_dot());
@@ -146,11 +147,13 @@ void LeaderlessWrites::write_over_read(CoordinatedOp& op, Now now) {
                   });
 }
 
-/// No leader orders this write, so it may hide a concurrent one, as a SET may.
+/// Applies the command to the merge of the local state and the quorum read, and stores the result.
+/// No leader orders this write, so it may overwrite a concurrent one.
 void LeaderlessWrites::apply(CoordinatedOp& op, const State& local, Now now) {
   if (op.read.clean < parts_.own.admitted(op)) {
     parts_.requests.renew(op);
-    // A reap round completed after the quorum read, so read again.
+    // Tombstones were removed after the quorum read, so its result could bring deleted data back.
+    // Read again.
     return parts_.reads.begin(op, now);
   }
   const KeyStats before = key_stats(local);
@@ -225,8 +228,8 @@ Mutation LeaderlessWrites::compute(CoordinatedOp& op, const State& state, Worksp
   return mutation;
 }
 
-/// Assigns the write's dot and applies the mutation to `state`. Returns false if the request has
-/// ended, because it changed nothing or failed.
+/// Gives the write its timestamp and applies the mutation to `state`. Returns false if the request
+/// has ended, because it changed nothing or failed.
 bool LeaderlessWrites::assign_dot(CoordinatedOp& op, Mutation mutation, State& state, Now now) {
   WriteState& write = op.write;
   const Keyspace* keyspace = core_.keyspace_of(op.key.ref().key);
@@ -239,12 +242,13 @@ bool LeaderlessWrites::assign_dot(CoordinatedOp& op, Mutation mutation, State& s
     parts_.repairs.send(plan, now);
     return false;
   }
-  // Reserve one extra timestamp in case the expiry marker must be rewritten.
+  // Each new element needs a timestamp. Reserve one more in case the collection's expiry time must
+  // be rewritten.
   const Stamp stamps = stamps_of(mutation.elements) + 1;
   const Stamp above = std::max({state.highest_stamp(), parts_.own.log_ack(op, 0).highest.stamp,
                                 lowest_stamp(mutation.elements)});
   const Stamp stamp = core_.stamp(now, op.key.partition(), state, above + stamps);
-  // EXPIRE needs one timestamp for each sibling.
+  // Fail if the timestamps would overflow. EXPIRE needs one for each version of the key.
   if (stamp == 0 || ~stamp < state.siblings.size()) {
     parts_.requests.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
     return false;

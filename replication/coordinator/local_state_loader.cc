@@ -48,8 +48,8 @@ LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, State* state) {
               });
 }
 
-/// Prepares loaded hints for the request. An empty state cannot contain reaped data, so it is
-/// labelled with the latest reap round that this node knows.
+/// Prepares loaded hints for use by the request. If there are none, the empty state cannot bring
+/// deleted data back, so it is marked as up to date with the latest known tombstone cleanup round.
 LoadStatus LocalStateLoader::take_hints(CoordinatedOp& op, HintsOfKey& hints) const {
   const RoundMark& mark = core_.copies.at(op.key.partition()).mark;
   op.write.hint_before = hints.mark_of(op.home);
@@ -57,8 +57,8 @@ LoadStatus LocalStateLoader::take_hints(CoordinatedOp& op, HintsOfKey& hints) co
   if (hints.state.never_written()) {
     hints.state.round = std::max(mark.bar, mark.begins);
   }
-  // Fail if the hints were erased during the load and this node has since told a reap round that it
-  // holds none.
+  // The hints may have been erased during the load, and a tombstone cleanup round may have relied
+  // on their absence. Using them could then bring deleted data back, so the load fails.
   return hints.state.round >= mark.bar ? LoadStatus::kLoaded : LoadStatus::kFailed;
 }
 

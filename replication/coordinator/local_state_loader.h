@@ -17,9 +17,9 @@ class LocalStateLoader {
   LocalStateLoader(ShardCore& core, Requests& requests, KeyLoads& loads)
       : core_(core), requests_(requests), loads_(loads) {}
 
-  /// Loads the key and calls `then(op, status, state, now)`, never with kPending. If the state is
-  /// available at once, it is loaded into `into`. Otherwise the callback runs later, provided the
-  /// request still has the same id.
+  /// Loads the key and calls `then(op, status, state, now)`. The status is never kPending. If the
+  /// state is available at once, it is loaded into `into`. Otherwise the callback runs later,
+  /// unless the request has ended or restarted by then.
   template <typename Then>
   void load(CoordinatedOp& op, State* into, Now now, Then then) {
     const LoadStatus status = try_load(op, into);
@@ -46,9 +46,9 @@ class LocalStateLoader {
 
   /// Loads the key without blocking. If the result is kPending, call wait().
   [[nodiscard]] LoadStatus try_load(CoordinatedOp& op, State* state);
-  /// wait() loads the key asynchronously and calls this function if the request still has the same
-  /// id. For a large collection, a read receives only the context and floor; the elements are in
-  /// ShardCore::large_keys.
+  /// wait() loads the key asynchronously and calls this function, unless the request has ended or
+  /// restarted. For a large collection, a read receives only the version metadata; the elements are
+  /// in ShardCore::large_keys.
   using Then = std::function<void(CoordinatedOp& op, LoadStatus status, State& state, Now now)>;
   void wait(const CoordinatedOp& op, Then then);
 
@@ -60,17 +60,18 @@ class LocalStateLoader {
   /// because a record was corrupt or the partition moved. The replica may then lack acknowledged
   /// writes.
   bool is_lost(const CoordinatedOp& op) const;
-  /// Records a committed reap round that a peer reported. Returns true if the local replica missed
-  /// that round and has therefore stopped serving.
+  /// Records that a peer has committed the tombstone cleanup round `committed`. Returns true if the
+  /// local replica missed that round. It may then hold deleted data, so it has stopped serving.
   [[nodiscard]] bool is_lost_by(const CoordinatedOp& op, Round committed);
 
-  /// Returns the actor for the request's dots: the local replica's or, on a fallback node, the
-  /// hint's.
+  /// Returns the writer id (actor) for the request's new versions. It belongs to the local replica
+  /// or, on a fallback node, to the key's hint.
   ActorId actor(const CoordinatedOp& op) const;
   /// Like actor(), but creates an actor for a hint that has none yet.
   ActorId actor_to_write(const CoordinatedOp& op);
-  /// Returns an acknowledgement that holds the local log's term and highest unapplied dot, for a
-  /// write with timestamps up to `written`.
+  /// Returns what the local replica's log contributes to the acknowledgement of a write: the
+  /// election term, and the key's newest version in unapplied log entries. `written` is the write's
+  /// highest timestamp.
   ReplicateAck log_ack(const CoordinatedOp& op, Stamp written) const {
     ReplicateAck ack;
     if (op.home == 0) {
@@ -78,13 +79,14 @@ class LocalStateLoader {
     }
     return ack;
   }
-  /// Returns the reap round numbers to send with the local state.
+  /// Returns the tombstone cleanup progress to send with the local state. Receivers use it to
+  /// reject states that could bring deleted data back.
   Rounds rounds(const CoordinatedOp& op) const {
     return op.home == 0 && !op.write.is_change ? core_.rounds(op.key.partition())
                                                : Rounds{0, op.write.hint_clean};
   }
-  /// Returns the lowest Rounds::clean that a state needs in order to be merged with the local
-  /// state.
+  /// Returns the tombstone cleanup round that another state must be up to date with (Rounds::clean)
+  /// before it may be merged with the local state.
   Round admitted(const CoordinatedOp& op) const { return core_.admitted(ref(op)); }
   /// Returns the key under which the local record or hint is stored.
   static KeyRef ref(const CoordinatedOp& op) {

@@ -32,8 +32,8 @@ class PendingRegisterWrites {
     op.pending_register_hook.unlink();
   }
 
-  /// Called when `op` gets a new dot. Makes the later writes of its key repeat with still higher
-  /// timestamps.
+  /// Called when `op` is repeated with a higher timestamp. Makes the later writes of its key repeat
+  /// with still higher timestamps, so that they keep their order.
   void push_followers(CoordinatedOp& op) {
     if (!op.pending_register_hook.is_linked()) {
       return;

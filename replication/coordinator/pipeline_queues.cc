@@ -22,8 +22,8 @@ bool may_follow_in_pipeline(const CoordinatedOp& before, const CoordinatedOp& op
          KINDRED_BUG(follower_goes_its_own_way);
 }
 
-/// Decides whether a write that was returned unexecuted may be retried. All later writes that were
-/// sent with it must have been returned too.
+/// Decides whether a write that came back unexecuted may be retried. A retry preserves the
+/// pipeline's order only if all later writes that were already sent have come back unexecuted too.
 PipelineQueues::Turn turn_by_followers(const CoordinatedOp& op) {
   for (const CoordinatedOp* one = &op; one != nullptr && one->line.left_us != 0;
        one = one->line.behind) {
@@ -54,8 +54,8 @@ PipelineQueues::Turn turn_by_followers(const CoordinatedOp& op) {
   return turn;
 }
 
-/// A plain read stays marked as running. Reads are not ordered among themselves, so retrying one
-/// need not delay the others.
+/// A read that did not go to the leader stays marked as running. Reads are not ordered among
+/// themselves, so retrying one need not delay the others.
 void PipelineQueues::take_back(CoordinatedOp& op) {
   if (op.line.is_under_way() &&
       (!is_read(op.kind) || op.line.runs_at == PipelinePosition::kLeader)) {

@@ -8,10 +8,10 @@
 
 namespace kindred {
 
-/// Keeps the order of a pipeline (docs/design/leader.md). A connection's unanswered requests on one
-/// partition form a queue. Requests for the leader overlap, because the leader keeps their order,
-/// and so do reads. Most others are held until their predecessors are answered. Requests without a
-/// connection are never held.
+/// Makes pipelined requests take effect in order (docs/design/leader.md). A connection's unanswered
+/// requests on one partition form a queue. Consecutive reads run concurrently. So do requests that
+/// go to the leader, which preserves their order itself. Most other requests are held until their
+/// predecessors are answered. Requests without a connection are never held.
 class PipelineQueues {
  public:
   enum class Turn : uint8_t {

@@ -6,8 +6,9 @@ namespace kindred {
 
 namespace {
 
-/// Keeps quorums overlapping while the replication factor is being lowered to `wanted`. The extra
-/// replicas still exist, so R and W are raised to overlap among the previous number of replicas.
+/// Raises R and W while the replication factor is being lowered to `wanted`. The surplus replicas
+/// still exist, so quorums sized for the new factor might not overlap, and a read could miss a
+/// write.
 void keep_overlapping(const QuorumSpec& asked, const QuorumDefaults& configured, uint32_t replicas,
                       size_t length, uint32_t wanted, ResolvedQuorum* resolved) {
   if (replicas <= wanted) {
@@ -92,8 +93,9 @@ bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
   requests_.refuse(origin);
 }
 
-/// Checks `rule`, given that `primaries` of the `owners` replicas are up. Unless the rule is
-/// strict, a fallback node may replace each replica that is down.
+/// Checks that enough nodes are up for the quorum `rule`, and ends the request if not. The
+/// partition has `owners` replicas, of which `primaries` are up. Unless the rule is strict, a
+/// fallback node may replace each replica that is down.
 bool Quorums::are_up(CoordinatedOp& op, const QuorumRule& rule, size_t primaries, size_t owners,
                      Now now) {
   const uint8_t needed = std::max(rule.needed, rule.durable);

@@ -19,7 +19,7 @@ namespace kindred {
 struct ReadRepair {
   KeyHolder key;
   Epoch epoch = 0;
-  Rounds rounds;      // The reap round numbers to send with the state.
+  Rounds rounds;      // The tombstone cleanup progress to send with the state.
   Value record;       // The encoded merged state, which owns its bytes.
   State state;        // The merged state, set instead of `record` if encoding it would be slow.
   Digest digest = 0;  // The digest of the merged state.

@@ -237,8 +237,8 @@ void Reads::on_wait(Op& op, Now now) {
   }
 }
 
-/// Sends a slow read to one more replica if the hedging allowance permits. After a long wait, it
-/// ignores the allowance and marks the pending replicas as unresponsive.
+/// Sends a slow read to one more replica, subject to a rate limit. After a long wait, it ignores
+/// the rate limit and marks the replicas that have not replied as unresponsive.
 void Reads::hedge(Op& op, Now now) {
   const auto p99_us = static_cast<uint64_t>(core_.copies.at(op.key.partition()).read_p99_us);
   const uint64_t extended_deadline_us =
@@ -296,7 +296,8 @@ void Reads::on_due(Op& op, Now now) {
   }
   if (reply.status == FetchStatus::kOk && (reply.rounds.clean < parts_.own.admitted(*op) ||
                                            (reply.is_undecided && !fall_back(core_, *op)))) {
-    // The answer may show data that has been reaped, or lack an acknowledged log entry.
+    // Ignore this reply and ask another replica. It may contain deleted data whose tombstone is
+    // gone, or lack a write that the leader has acknowledged.
     asked->status = Asked::Status::kFailed;
     ask_next(*op);
     return evaluate_quorum(*op, now);
@@ -322,8 +323,8 @@ void Reads::on_due(Op& op, Now now) {
   } else if (((reply.has_record || reply.digest != read.local_digest) &&
               catch_up(*op, *asked, reply, now)) ||
              (!reply.has_record && asked->full_state)) {
-    // Either the replica will count when its catch-up ends, or this is a late digest reply and the
-    // full state has since been requested.
+    // Keep waiting for this replica. Either its differences in a large collection are still being
+    // fetched, or this reply has only a digest and the full state has since been requested.
     return;
   } else if (reply.has_record && read.answer != nullptr) {
     if (!is_written_since(*op, reply)) {
@@ -477,7 +478,7 @@ void Reads::evaluate_quorum(Op& op, Now now) {
     if (op.flags != 0 || op.origin.forwarded()) {
       outcome.state = std::move(read.merged);
     } else {
-      // A plain GET needs only the siblings.
+      // A plain GET needs only the key's versions, not its causal context.
       outcome.state.siblings = std::move(read.merged.siblings);
     }
     tell(op, &outcome, now);
@@ -529,7 +530,9 @@ ReadRepair Reads::plan_repair(const Op& op) const {
   ReadRepair plan;
   const ReadState& read = op.read;
   if (!read.differs || read.clean < parts_.own.admitted(op)) {
-    return plan;  // The replicas agree, or a reap round has made the merged state obsolete.
+    // Either the replicas agree, or tombstones were removed during the read and a repair could
+    // bring deleted data back.
+    return plan;
   }
   plan.epoch = core_.epoch(op.key.partition());
   plan.rounds = {op.home == 0 ? core_.rounds(op.key.partition()).committed : 0, read.clean};

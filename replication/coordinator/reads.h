@@ -35,8 +35,9 @@ class Reads {
   /// changed.
   void begin_again(CoordinatedOp& op, Now now);
   void on_reply(NodeId from, const FetchReply& reply, Now now);
-  /// Handles a timer before the deadline. Retries replicas that were in a different epoch, or asks
-  /// one additional replica.
+  /// Handles a timer that fires before the read's deadline. Retries the replicas that refused
+  /// because their cluster configuration differed. If there are none, it may send the slow read to
+  /// one more replica.
   void on_wait(CoordinatedOp& op, Now now);
   void on_due(CoordinatedOp& op, Now now);
 

@@ -31,7 +31,8 @@ std::optional<Outcome> large_answer_of(const CoordinatedOp& op, const Collection
 /// Starts a read of a large in-memory collection by computing the reply without copying the state.
 /// Returns false if the key is not such a collection or the read needs the full state.
 [[gnu::noinline]] bool Reads::begin_on_large(Op& op, Now now) {
-  // A leaderless write collects only the fallback nodes' hints here. It merges them with the local
+  // If this node is the only reachable replica, the read that precedes a write need not copy the
+  // local collection. It collects only the fallback nodes' hints, which are merged with the
   // collection later.
   if (const Collection* lone =
           op.kind == OpKind::kModify ? parts_.own.lone_collection(op) : nullptr) {
@@ -108,9 +109,9 @@ bool Reads::is_as_answered(const Op& op) {
   return large != nullptr && large->digest() == op.read.local_digest;
 }
 
-/// Returns true if the precomputed reply is still valid although the peer's state differs. This
-/// holds if the peer is ahead only by this node's later writes, or is a fallback node whose deltas
-/// this node already has.
+/// Returns true if the reply computed at the start of the read is still valid although the peer's
+/// state differs. There are two such cases: the peer is ahead only by writes that this node made
+/// after the read began, or it is a fallback node whose changes this node already has.
 [[gnu::noinline]] bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
   State state;
   if (!core_.ports.decode(op.key.ref(), reply.record, &state)) {

@@ -49,12 +49,14 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
   if (!able && op.kind != OpKind::kReadLocal) {
     return false;
   }
-  // An atomic request gets here if this node has no leader. Another replica may still reach one.
+  // An atomic command reaches this line only if this node cannot reach a leader. Unless the command
+  // can run without one, it is forwarded, because another replica may still reach a leader.
   return op.kind != OpKind::kModify ||
          (op.may_run_leaderless && (op.origin.forwarded() || is_first_choice(op)));
 }
 
-/// Leaderless writes go to the first healthy replica, where they see each other.
+/// Returns true if this node is the first healthy replica in the preference list. Without a leader,
+/// collection writes all run on that replica, so that each sees the earlier ones.
 [[gnu::noinline]] bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
   for (const NodeId node : core_.owners(op.key.partition())) {
     if (node == core_.self) {
@@ -93,8 +95,9 @@ bool RequestRouter::may_use_fallback(const CoordinatedOp& op) const {
 /// Returns the first healthy fallback node that has not been tried, or 0 if there is none.
 NodeId RequestRouter::next_fallback(const CoordinatedOp& op) {
   for (const NodeId node : core_.fallbacks(op.key.partition())) {
-    // This node must know the partition's latest reap round, or the replicas would reject its
-    // hints.
+    // To act as a fallback, this node must be able to store hints. It must also know the
+    // partition's latest tombstone cleanup round, or the replicas would reject its hints as
+    // outdated.
     const bool is_able =
         node != core_.self || (!cannot_keep(op) && core_.copies.at(op.key.partition()).knows_round);
     if (core_.is_up(node) && is_able && !has_tried(op, node)) {
@@ -342,7 +345,8 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
       core_.ports.request_cluster_config(from);
       return delay(*op, now);
     case ForwardStatus::kBehind:
-      op->was_refused_by_epoch = true;  // Another replica may be in the same epoch as this node.
+      // The peer's cluster configuration is outdated. Try another replica, which may be up to date.
+      op->was_refused_by_epoch = true;
       [[fallthrough]];
     case ForwardStatus::kRefused:
       return place(*op, op->operation, now);

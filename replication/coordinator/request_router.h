@@ -30,11 +30,12 @@ class RequestRouter {
   void place(CoordinatedOp& op, const Operation& operation, Now now);
   /// Routes a request again under a new id. The request must not have written anything yet.
   void route_again(CoordinatedOp& op, Now now);
-  /// Routes the request to another node because the local state is unusable, or fails it if it
-  /// cannot move.
+  /// Routes the request to another node because the local state is unusable. Fails the request if
+  /// it must run here or has already written something.
   void leave(CoordinatedOp& op, Now now);
-  /// Sends a read or an unwritten SET through the leader after all. Returns false, having done
-  /// nothing, if its quorum is not a majority or there is no leader to be had.
+  /// Redirects a read, or a SET that has stored nothing yet, to the partition's leader. Returns
+  /// false, having done nothing, if the request does not use majority quorums or no leader is
+  /// available.
   [[nodiscard]] bool divert_to_leader(CoordinatedOp& op, Now now);
   /// Schedules the request to be routed again shortly. CoordinatedOp::keep() must have been called.
   void delay(CoordinatedOp& op, Now now);

@@ -90,7 +90,8 @@ void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
   return outcome;
 }
 
-/// Records in the outcome if the request missed its PR, PW or DW requirement rather than R or W.
+/// Records in the outcome which requirement failed, if it was the number of primaries (PR, PW) or
+/// of disk syncs (DW) rather than R or W.
 void Requests::name_unmet(const CoordinatedOp& op, Outcome* outcome) const {
   const bool none_asked = outcome->code == OutcomeCode::kNoReplicas;
   const bool is_write =
@@ -105,7 +106,7 @@ void Requests::name_unmet(const CoordinatedOp& op, Outcome* outcome) const {
     outcome->needed = unmet.needed;
     outcome->seen = unmet.seen;
   } else if (!none_asked) {
-    // Some responses may not count towards the quorum.
+    // Report only the responses that count towards the quorum.
     outcome->seen = std::min(outcome->seen, unmet.seen);
   }
 }

@@ -12,7 +12,7 @@ namespace {
 constexpr uint32_t kCountMax = 10'000;
 constexpr uint32_t kScanPageBytesMax = 4U << 20;
 constexpr uint64_t kBelowPosition = (uint64_t{1} << (64 - ScanRequest::kHashBits)) - 1;
-// The delay before retrying replicas that are in a different epoch.
+// The delay before retrying replicas that have a different version of the cluster configuration.
 constexpr uint64_t kRetryUs = 10'000;
 
 uint64_t position_of(const KeyRef& key) {
@@ -51,8 +51,9 @@ void Scanner::submit(ClientToken token, const ScanRequest& request, Now now) {
   begin(scan, now);
 }
 
-/// Returns the layer with the most keys in the partition's hash slots. Its page covers the
-/// narrowest cursor range, so reading it first limits how far the sparser layers must be scanned.
+/// Returns the layer with the most keys in the partition's hash slots. (A layer is a separate set
+/// of partitions for a keyspace with its own replication factor.) A page from that layer covers the
+/// narrowest cursor range, so reading it first limits how far the others must be scanned.
 uint16_t Scanner::densest_layer(uint16_t partition, Now now) {
   uint16_t densest = 0;
   uint64_t most = 0;
@@ -66,8 +67,8 @@ uint16_t Scanner::densest_layer(uint16_t partition, Now now) {
   return densest;
 }
 
-/// Advances to the next layer, or returns false after the last. The densest layer is followed by
-/// the others in numerical order.
+/// Advances to the partition with the same hash slots in the next set of partitions (layer).
+/// Returns false after the last one. `first_layer` is followed by the others in numerical order.
 bool Scanner::go_to_next_layer(Scan& scan) const {
   const KeyPartitions& partitions = core_.partitions();
   const uint32_t layer = partitions.layer_of_partition(scan.partition);
@@ -85,7 +86,8 @@ void Scanner::begin(Scan& scan, Now now) {
   const ResolvedQuorum quorum = resolve_quorum(QuorumSpec{}, core_.quorum_of_any(), replicas,
                                                core_.replica_count_of(scan.partition));
   scan.epoch = core_.epoch(scan.partition);
-  scan.needed = quorum.overlapping_read;  // This many replicas overlap every write quorum.
+  // Read enough replicas to overlap every write quorum, so that no acknowledged key is missed.
+  scan.needed = quorum.overlapping_read;
   if (core_.replicas_up(scan.partition) < scan.needed) {
     return fail(scan, /*no_replicas=*/true);
   }
@@ -235,8 +237,9 @@ uint64_t Scanner::end_of_partition(const Scan& scan) const {
   return next_slot == kSlotCount ? 0 : uint64_t{next_slot} << ScanRequest::kHashBits;
 }
 
-/// Finishes the current layer, then reads the next one or replies. The results are complete only up
-/// to the point where the shortest replica page ends.
+/// Called when enough replicas have returned a page. Continues with the next partition that covers
+/// the same hash slots, or replies to the client. The results are complete only up to the point
+/// where the shortest page ends.
 void Scanner::complete(Scan& scan, Now now) {
   uint64_t horizon = UINT64_MAX;
   for (const Source& source : scan.sources) {

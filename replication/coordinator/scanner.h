@@ -42,10 +42,12 @@ class Scanner {
   struct Scan {
     uint64_t id = 0;
     ClientToken client = 0;
-    /// The partition being read. The scan visits the partition for these hash slots in each layer.
+    /// The partition being read. Keyspaces with their own replication factor have separate sets of
+    /// partitions (layers), and the scan reads the same hash slots in each.
     uint16_t partition = 0;
-    uint16_t first_layer = 0;  // The layer that is read first, which is the one with the most keys.
-    uint64_t horizon = 0;  // The cursor position before which the results read so far are complete.
+    /// The set of partitions (layer) that is read first, which is the one with the most keys.
+    uint16_t first_layer = 0;
+    uint64_t horizon = 0;  // All keys before this SCAN cursor value have been read.
     uint64_t cursor = 0;
     uint32_t count = 0;
     uint32_t page_bytes = 0;

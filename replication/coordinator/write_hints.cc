@@ -102,7 +102,8 @@ void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state
   if (own.empty()) {
     return;
   }
-  // Storing a hint reuses the encoding buffer that `record` may point into.
+  // Keep a copy of `record`, because it may point into the encoding buffer, which storing a hint
+  // overwrites.
   const Value kept = Value::kept(record);
   hint.record = kept.bytes();
   hint.id = 0;

@@ -9,8 +9,9 @@
 
 namespace kindred {
 
-/// Orders a plain write with the atomic commands of its partition, once its quorum has answered.
-/// The leader must hold the write, and must write an overtaken SET again (docs/design/leader.md).
+/// Orders a quorum write, such as SET, with the atomic commands that the partition's leader
+/// executes. After the quorum has answered, it checks that the leader has the write too. If a newer
+/// version hides a SET, it asks the leader to repeat the SET (docs/design/leader.md).
 class WriteOrdering {
  public:
   enum class Next : uint8_t {
@@ -19,7 +20,7 @@ class WriteOrdering {
     kFail,
     kUnordered,  // The leader is not involved, so the quorum alone decides the result.
   };
-  /// Called when decide() may have a new answer.
+  /// Called when the leader has replied, so that the caller can call decide() again.
   using Resume = std::function<void(CoordinatedOp& op, Now now)>;
 
   WriteOrdering(ShardCore& core, Requests& requests, LeaderRequests& leader, Leadership& leadership,
@@ -31,7 +32,7 @@ class WriteOrdering {
         resume_(std::move(resume)) {}
 
   /// Decides what the write does next. `is_strict` means that the quorum was met without fallback
-  /// nodes, and `is_overtaken` that a replica holds a write with a higher dot.
+  /// nodes, and `is_overtaken` that a replica holds a version with a higher timestamp.
   [[nodiscard]] Next decide(CoordinatedOp& op, bool is_overtaken, bool is_strict, Now now) {
     const WriteOrder& order = op.write.order;
     if (order.phase == WriteOrder::Phase::kCollecting && order.is_accepted() && is_strict &&

@@ -11,8 +11,8 @@ namespace kindred {
 
 namespace {
 
-/// Builds the incorrect state that the planted bug `bare_write_shipped` sends: the full context
-/// with only the new version.
+/// Builds a deliberately wrong state for the injected test bug `bare_write_shipped`. It has the
+/// full causal context but only the new version.
 State bare_write(const State& state, const Dot& dot) {
   State bare;
   bare.context = state.context;
@@ -131,7 +131,8 @@ void Writes::apply(Op& op, const Operation& operation, const KeyStats& before, S
   }
 }
 
-/// Returns false if the key has too many siblings. The request has failed then.
+/// Applies the SET, DPUT or DDEL to `state`. Fails the request and returns false if the key would
+/// have too many concurrent versions (siblings).
 bool Writes::add_version(Op& op, const Operation& operation, const ClientContext& context,
                          State& state, Now now) {
   WriteState& write = op.write;
@@ -163,8 +164,8 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
 }
 
 /// Hands a SET to the leader, or returns false if there is none. This is needed if a script or
-/// transaction is using the key, or if the SET could remove only the older elements of a
-/// collection.
+/// transaction is using the key. It is also needed if the key is a collection, because the leader
+/// may have newer elements that a SET written here would leave behind.
 [[gnu::noinline]] bool Writes::leave_to_leader(Op& op, const Operation& operation, Now now) {
   if (op.fence != 0) {
     finish(op, Outcome{}, now);  // The node that forwarded the SET will send it to the leader.
@@ -188,7 +189,8 @@ void Writes::store(Op& op, const KeyStats& before, const State& state, Now now) 
   }
   if (write.has_version && write.version.value.size() >= kLargeValueBytes &&
       !state.siblings.empty() && state.siblings.back().dot == write.version.dot) {
-    // Share the value with the record, whose last bytes are the last sibling's value.
+    // Avoid keeping a second copy of a large value: the encoded record ends with the same bytes, so
+    // refer to those.
     write.version.value = Value::kept(record.substr(record.size() - write.version.value.size()));
   }
   const Durability durability = hints_.durability_of(op);
@@ -263,7 +265,8 @@ void Writes::on_stored(uint64_t id, bool ok, Now now) {
       core_.hints.end_actor(hint.mapped().ref());
     }
     if (!ok && op != nullptr && op->write.phase == Phase::kLoadingAgain) {
-      return fail_unknown(*op, now);  // The record is still being encoded in the background.
+      // Storing the hint failed while the record was still being encoded for the other nodes.
+      return fail_unknown(*op, now);
     }
     return waits ? note_stored(*op, ok, now) : void();
   }
@@ -345,8 +348,9 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
     core_.end_actor(op->key.partition());
   }
   note_answer(*op, from, ack, now);
-  // A changed actor means that the local replica may have lost the write. This does not apply to a
-  // hint, whose actor also ends on successful delivery.
+  // A replica takes a new writer id (actor) when it may have lost data, so fail the write if the id
+  // has changed. Fallback nodes skip this check, because a hint's actor is also dropped after
+  // successful delivery.
   const bool actor_ended = own_failure || (op->home == 0 && write.dot.actor != 0 &&
                                            write.dot.actor != parts_.own.actor(*op));
   if (actor_ended && op->kind != OpKind::kSpread) {
@@ -377,7 +381,8 @@ void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) 
   if (place != nullptr) {
     place->is_over = true;
   }
-  // A corrupt or flushed record would also be refused as a hint.
+  // Create a hint if the peer failed to store the write. kRefused needs none: it means that the
+  // record is corrupt or flushed, so a hint would be refused too.
   const bool is_refused = ack.status != AckStatus::kStored &&
                           ack.status != AckStatus::kBootstrapping &&
                           ack.status != AckStatus::kRefused;
@@ -467,7 +472,8 @@ void Writes::evaluate_quorum(Op& op, Now now) {
   }
   if (next == Next::kUnordered && op.fence != 0 &&
       (is_hidden || write.order.phase == WriteOrder::Phase::kOvertaken)) {
-    // Only the forwarding node may have the SET repeated with a timestamp above `fence`.
+    // A newer version hides this forwarded SET, and this node may not exceed the timestamp limit
+    // `fence`. Report that to the forwarding node, which asks the leader to repeat the SET.
     Outcome overtaken;
     overtaken.dot = write.dot;
     overtaken.integer = static_cast<int64_t>(write.highest.stamp);
@@ -509,8 +515,8 @@ bool Writes::is_strict(const Op& op) const {
   finish(op, std::move(outcome), now);
 }
 
-/// Repeats a last-write-wins write with a higher timestamp, because a replica reported a dot that
-/// would hide it. The repeat covers the same versions as the first attempt.
+/// Repeats a last-write-wins write with a higher timestamp, because a replica reported a newer
+/// version that would hide it. The repeat replaces the same versions as the first attempt.
 [[gnu::noinline]] void Writes::stamp_again(Op& op, Now now) {
   ++core_.metrics.restamped_writes;
   const AckSet first_acks = op.write.acks;
@@ -519,8 +525,8 @@ bool Writes::is_strict(const Op& op) const {
   State held;
   parts_.own.load(op, &held, now,
                   [this, first_acks](Op& loaded, LoadStatus status, State& state, Now later) {
-                    // A write that a later one has replaced is not sent again, and ends with the
-                    // quorum that it had.
+                    // If a later write of the key has already succeeded, this one is not repeated.
+                    // Its result depends on the first attempt's acknowledgements.
                     if (loaded.write.is_replaced || KINDRED_BUG(restamp_counts_old_acks)) {
                       loaded.write.acks = first_acks;
                     }
@@ -564,7 +570,8 @@ void Writes::on_due(Op& op, Now now) {
     return complete(op, now);
   }
   if (op.write.order.is_at_leader()) {
-    op.deadline_us = core_.deadline_after(now.mono_us);  // The Forwarder has the real deadline.
+    // Keep waiting. The Forwarder enforces the deadline of requests sent to the leader.
+    op.deadline_us = core_.deadline_after(now.mono_us);
     return parts_.requests.wake_at(op, op.deadline_us);
   }
   const uint64_t id = op.id;

@@ -18,7 +18,7 @@
 
 namespace kindred {
 
-/// Runs plain writes (SET, DPUT and DDEL) and WAIT. A write gets a timestamp above the local state
+/// Runs SET, DPUT, DDEL and WAIT. A write gets a higher timestamp than any in the key's local state
 /// and is stored locally. The key's full state is then sent to the other replicas, and the write
 /// succeeds when W replicas hold it (Dynamo paper, section 4.5). Atomic commands go to the
 /// partition's leader instead.
@@ -53,7 +53,8 @@ class Writes {
   void on_peer_down(CoordinatedOp& op, NodeId peer, Now now);
   /// Resends a stored write after the partition's replicas have changed, and collects a new quorum.
   void send_to_new_replicas(CoordinatedOp& op, Now now);
-  /// Handles a timer before the deadline by retrying the replicas that were in a different epoch.
+  /// Handles a timer that fires before the write's deadline. Resends the write to the replicas that
+  /// refused it temporarily, or checks the quorum again if there are none.
   void on_wait(CoordinatedOp& op, Now now);
   void on_due(CoordinatedOp& op, Now now);
   [[gnu::noinline]] void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen,
@@ -101,9 +102,9 @@ class Writes {
   WriteHints hints_;
   WriteOrdering ordering_;
   PendingRegisterWrites pending_registers_;
-  /// The partition of each pending local store, by request id.
+  /// The partition of each write that local storage has not completed yet, by request id.
   std::unordered_map<uint64_t, uint16_t> storing_;
-  /// The key of each pending local hint store, by request id.
+  /// The key of each hint that local storage has not finished writing, by request id.
   std::unordered_map<uint64_t, KeyHolder> storing_hints_;
 };
 

@@ -55,7 +55,8 @@ void Writes::encode_to_send(Op& op, State&& state) {
     if (Op* waited = parts_.requests.find(id); waited != nullptr) {
       core_.now_ms = later.cluster_ms;
       waited->write.hint_record = std::move(*record);
-      // A fallback node cannot continue after an epoch change; see send_to_new_replicas().
+      // If the partition's replicas changed meanwhile, fail the write, because a fallback node
+      // cannot resend it (see send_to_new_replicas()).
       return waited->epoch == epoch ? send_hinted(*waited, later) : fail_unknown(*waited, later);
     }
   };

@@ -23,7 +23,7 @@ void Writes::spread(Op& op, const Operation& operation, const State& state, Now 
   evaluate_quorum(op, now);
 }
 
-/// Merges a migrated key into its new location. The state keeps its dots, so repeating the
+/// Merges a migrated key into its new location. Its versions keep their ids, so repeating the
 /// migration is harmless.
 void Writes::carry(Op& op, const Operation& operation, const State& state, Now now) {
   State carried;
@@ -67,7 +67,8 @@ void Writes::store_change(Op& op, Collection& held, Collection after, const Stat
   evaluate_quorum(op, now);
 }
 
-/// This replica may have changed its term, or applied later entries, since it stored the write.
+/// Records the local replica's current election term and newest version of the key, as a peer's
+/// acknowledgement would. Both may have changed since the write was stored.
 void Writes::note_own_term(Op& op, const State& state) {
   const ReplicateAck logged = parts_.own.log_ack(op, op.write.dot.stamp);
   op.write.order.add(logged);
@@ -76,7 +77,7 @@ void Writes::note_own_term(Op& op, const State& state) {
   }
 }
 
-/// This also works if this node is no longer a replica of the partition. It then sends the write
+/// This node may no longer be a replica of the partition. In that case it still sends the write,
 /// but does not count towards the quorum.
 void Writes::send_to_new_replicas(Op& op, Now now) {
   // A fallback node cannot resend, because its hint may already have been delivered. It fails the

@@ -5,8 +5,8 @@
 namespace kindred {
 
 DeadRecords::DeadRecords(const ClusterConfig& cluster)
-    // After a key migration, the database list stays non-empty until a FLUSHALL. An empty list
-    // therefore means that one timestamp applies to all keys.
+    // If `databases` is empty, one flush timestamp applies to all keys. No key migration can have
+    // left records behind, because a migration keeps that list non-empty until the next FLUSHALL.
     : are_all_alike_(cluster.databases.empty() || KINDRED_BUG(flush_takes_all_databases)),
       groups_(cluster.keyspaces),
       other_groups_(cluster.key_migration.is_under_way() ? cluster.key_migration.other

@@ -44,7 +44,8 @@ class ExpiryIndex {
   void add_found(const KeyRef& key, uint64_t expiry_time_ms);
   void end_page() { changed_.reset(); }
 
-  /// Returns the position from which keys were omitted to save memory, or nullopt if none were.
+  /// Returns the expiry time and key hash from which keys were left out of the index to save
+  /// memory, or nullopt if the index is complete.
   const std::optional<Moment>& horizon() const { return horizon_; }
   bool has_room() const { return bytes_ <= bytes_max_ / 2; }
   /// Lets the index accept all keys again. Call this before scanning for the omitted keys.

@@ -26,7 +26,7 @@ LoadStatus KeyLoads::try_load(Keys keys, Held* held) {
       return status;
     }
     if (keys.size() > 1) {
-      held->back().state.own();  // The next load may reuse the buffer.
+      held->back().state.own();  // Copy the values, because the next load may reuse their buffer.
     }
   }
   return LoadStatus::kLoaded;

@@ -48,9 +48,9 @@ class LargeKeys {
   /// Drops the collections that have not been used since the previous call.
   void drop_unused();
 
-  /// Evicts the least recently used collections until the rest fit the limit or only one remains.
-  /// Huge collections (kHugeElements) are slow to reload, so they have a separate limit, from which
-  /// the largest one and those in `in_use` are exempt.
+  /// Evicts the least recently used collections until the rest fit `large_bytes_max` or only one
+  /// remains. Huge collections (kHugeElements) are slow to reload, so they count against
+  /// `huge_bytes_max` instead. The largest huge collection and those in `in_use` are never evicted.
   void keep_within(size_t large_bytes_max, size_t huge_bytes_max, const KeyChanges& in_use);
   /// Releases a collection. Freeing a huge one is slow, so that is left to the caller of
   /// take_discarded().

@@ -13,7 +13,8 @@ namespace kindred {
 
 /// The properties of a key's state that are needed to maintain the key counts and the Merkle tree.
 struct KeyStats {
-  /// The most actors that a key's siblings are assumed to have, however many elements there are.
+  /// When deciding whether a version vector needs pruning, a key's elements are assumed to come
+  /// from at most this many writers.
   static constexpr size_t kActorsMax = 16;
 
   bool live = false;
@@ -22,11 +23,11 @@ struct KeyStats {
   bool written = false;  // True for both live keys and tombstones.
   /// The number of stored versions, including expired ones. A collection counts as one.
   size_t siblings = 0;
-  /// True if the causal context has so many obsolete actors that it should be pruned.
+  /// True if the key's version vector has enough obsolete entries to be worth pruning.
   bool needs_pruning = false;
-  /// The number of version vector entries and individual dots in the causal context.
+  /// The number of entries in the key's causal context.
   size_t clock = 0;
-  Digest digest = 0;  // The result of tree_digest() for the state.
+  Digest digest = 0;  // The hash that represents the state in the Merkle tree.
 };
 [[nodiscard]] KeyStats key_stats_of_written(const State& state);
 [[nodiscard]] inline KeyStats key_stats(const State& state) {

@@ -19,8 +19,9 @@ KeyStats LocalKeyState::mark() const {
   return large != nullptr ? key_stats(*large) : key_stats(state);
 }
 
-/// The result equals that for the full state. A summary is sufficient, because all elements count
-/// as one version and newer elements never expire before older ones.
+/// Computes the statistics from a summary of the collection, without visiting every element. The
+/// result is exact, because all elements count as one version and newer elements never expire
+/// before older ones.
 KeyStats key_stats(const Collection& collection) {
   static_assert(Collection::kSummaryElements >= KeyStats::kActorsMax);
   const bool lives_on = collection.ends().empty() && collection.size() > 0;

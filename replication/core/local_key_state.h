@@ -9,7 +9,7 @@ namespace kindred {
 
 /// The local replica's state of a key.
 struct LocalKeyState {
-  State state;  // The key's state, or only its context and floor if `large` is set.
+  State state;  // The key's state, or only its version metadata if `large` is set.
   /// The large in-memory collection, or null. The pointer is valid until the key is stored or the
   /// current call into the shard returns.
   Collection* large = nullptr;

@@ -32,9 +32,9 @@ enum class ReplicaState : uint8_t {
   kHandingOff,
 };
 
-/// The progress of a sweep, which scans a replica to erase flushed records and recount keys. It
-/// also records the keys that were written ahead of the sweep's position, which the sweep must
-/// skip. Keys are identified by hash, so a collision may skip an unchanged key.
+/// The progress of a sweep, which scans a replica to erase flushed records and recount keys. A key
+/// that is written before the sweep reaches it has already been counted, so it is recorded here and
+/// skipped. Keys are identified by hash, so a collision may skip an unchanged key.
 struct SweepProgress {
   DatabaseSet recounted_databases =
       0;  // The databases whose key counts were reset when the sweep started.
@@ -50,16 +50,20 @@ struct SweepProgress {
   bool note_written(const KeyRef& other);
 };
 
-/// This node's progress in a partition's reap rounds, which remove tombstones
-/// (docs/design/reaping.md). Data is "clean for" a round if it contains nothing that rounds up to
-/// that one removed. The mark is stored with the records, and its numbers only increase unless the
-/// replica loses data.
+/// This node's progress in a partition's reap rounds, in which the replicas agree to remove
+/// tombstones (docs/design/reaping.md). Data is "clean for" a round if it contains no deleted
+/// version whose tombstone was removed in that round or earlier. The mark is stored with the
+/// records, and its numbers only increase unless the replica loses data.
 struct RoundMark {
-  /// The last committed reap round. The replica rejects states that are not clean for it.
+  /// The last committed tombstone cleanup round. The replica rejects incoming states that are not
+  /// up to date with it, because they could bring deleted data back.
   Round round = 0;
-  Round clean = 0;  // The latest reap round whose removed data the replica is known not to contain.
-  Round bar = 0;    // The reap round that an incoming hint must be clean for.
-  /// The reap round with which new local hints are labelled. At least one replica has voted for it.
+  /// The cleanup round that the replica's own data is up to date with: it holds no deleted version
+  /// whose tombstone that round or an earlier one removes.
+  Round clean = 0;
+  Round bar = 0;  // Incoming hints that are labelled with an earlier cleanup round are rejected.
+  /// The cleanup round with which hints created on this node are labelled. At least one replica has
+  /// voted for that round.
   Round begins = 0;
 };
 
@@ -80,14 +84,17 @@ struct alignas(64) LocalReplica {
   std::optional<SweepProgress> sweep;  // Set while a sweep of this replica is scheduled or running.
   ReplicaKeyCounts count;
   ReplicaTree tree;
-  RoundMark saved_mark;  // The mark that was last passed to the storage engine.
-  /// If false, the replica must learn the current reap round from a peer before it accepts data.
+  RoundMark saved_mark;  // The value of `mark` that was last passed to the storage engine.
+  /// If false, the replica must learn the current tombstone cleanup round from a peer before it
+  /// accepts data.
   bool knows_round = false;
-  Round empties_to = 0;  // If not 0, the replica missed this reap round and is being emptied.
-  /// The sorted key hashes and digests of the states that the last reap round removed.
+  /// The tombstone cleanup round that the replica missed, or 0. If set, the replica may hold
+  /// deleted data and is being emptied.
+  Round empties_to = 0;
+  /// The sorted key hashes and digests of the states that the last tombstone cleanup round removed.
   std::vector<std::pair<uint64_t, Digest>> reaped;
-  /// Until this time, a long catch-up of a large collection is running, which a reap round would
-  /// force to restart.
+  /// Tombstone cleanup is postponed until this time, because it would restart a long transfer of a
+  /// large collection that is in progress.
   uint64_t pulls_until_us = 0;
 };
 

@@ -9,7 +9,7 @@ namespace kindred {
 
 /// Identifies the component of a shard that issued an id, so that replies can be dispatched to it.
 enum class IdKind : uint8_t {
-  kReap = 0,  // These ids count up from 1, so none of them is 0.
+  kReap = 0,  // Tombstone cleanup. Its counter starts at 1, so that no id is 0.
   kCoordinated = 1,
   kReplica = 2,
   kBootstrap = 3,
@@ -166,7 +166,8 @@ class OpTable {
 
   const uint64_t prefix_;
   const uint32_t first_generation_;
-  /// Lookups in a vector of pointers are faster than in a deque.
+  /// The entries are allocated separately to keep their addresses stable. A deque would do that
+  /// too, but has slower lookups.
   std::vector<std::unique_ptr<Entry>> entries_;
   Entry* first_free_ = nullptr;
   size_t size_ = 0;

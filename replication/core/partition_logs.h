@@ -9,8 +9,9 @@
 
 namespace kindred {
 
-/// The actor of the entries that a replica writes as leader. If they used the replica's own actor,
-/// a plain write would cover the dots of entries that are not applied yet.
+/// Returns the writer id (actor) that a replica uses for log entries while it is leader. It must
+/// differ from the id used for SETs. A version vector implies that all earlier writes of an actor
+/// are known, so with a shared id, a SET would make unapplied log entries look already overwritten.
 inline ActorId log_actor_of(ActorId replica_actor) {
   return KINDRED_BUG(leader_shares_actor) ? replica_actor : ~replica_actor;
 }
@@ -19,12 +20,14 @@ inline ActorId log_actor_of(ActorId replica_actor) {
 /// replicated logs (docs/design/leader.md). All calls are made on the shard's thread.
 class PartitionLogs {
  public:
-  /// Entries that may have been acknowledged to a client but are not in this replica's store yet.
+  /// Identifies log entries that may have been acknowledged to a client but that this replica has
+  /// not applied yet. Reads must wait for them.
   struct Pending {
     uint16_t partition = 0;
     LogIndex through = 0;
 
-    /// True if a prepared transaction may already have committed in other partitions.
+    /// True if a two-phase transaction is prepared on the key. Reads must wait for it, because it
+    /// may already have committed in other partitions.
     bool is_prepared = false;
     uint64_t key_hash = 0;  // The hash of the key being read, or 0 for all keys.
 
@@ -33,8 +36,8 @@ class PartitionLogs {
       return {partition, through, is_prepared && !ignores, key_hash};
     }
   };
-  /// `is_decided` is false if the wait ended because no leader could decide the entries, or
-  /// because a transaction stayed prepared for too long.
+  /// The callback of wait(). `is_decided` is false if the wait was abandoned, because no leader
+  /// could commit or discard the entries, or because a transaction stayed prepared for too long.
   using Then = std::function<void(bool is_decided, Now now)>;
 
   virtual ~PartitionLogs() = default;
@@ -44,24 +47,27 @@ class PartitionLogs {
   /// Calls `then` asynchronously, once the entries have been applied or discarded.
   virtual void wait(const Pending& entries, Then then) = 0;
 
-  /// While the engine takes no writes, committed effects are stranded in the log and wait() does
-  /// not wait for them. This merges them into `state`, unless that is null, and returns whether any
-  /// exist.
+  /// Merges into `state` the key's committed log entries that cannot be applied because the storage
+  /// engine refuses writes. wait() does not wait for such entries. Returns true if there are any.
+  /// `state` may be null.
   virtual bool merge_stranded(const KeyRef& key, State* state) const = 0;
 
-  /// Sets the term in the acknowledgement of a plain write with timestamps up to `written`, and
-  /// raises its highest dot to that of unapplied entries. Call it before merging the write.
+  /// Adds log information to the acknowledgement of a write that bypasses the log: the election
+  /// term, and the key's newest version in unapplied entries. `written` is the write's highest
+  /// timestamp. Call this before merging the write.
   virtual void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const = 0;
-  /// The stored state of the key was changed by something other than a log entry.
+  /// Called when something other than a log entry has changed the key's stored state.
   virtual void on_key_changed(const KeyRef& key) = 0;
-  /// Whether an entry for the key may still be applied here, now or after a restart.
+  /// Returns true if this replica may still apply a log entry for the key, now or after a restart.
   virtual bool may_apply(const KeyRef& key) const = 0;
 
-  /// Gives the position that the log of a replica bootstrapped from this one must reach. Returns
-  /// false, and asks for a leader, if nothing is known to be committed in the current term.
+  /// Sets `position` to the log position that a replica must reach after copying its data from this
+  /// one. If no entry is known to be committed in the current term, requests a leader and returns
+  /// false.
   [[nodiscard]] virtual bool bootstrap_position(uint16_t partition, LogPosition* position,
                                                 Now now) = 0;
-  /// Whether this replica's durable log has reached `position`. If not, it asks the leader for it.
+  /// Returns true if this replica has durably stored the log up to `position`. If not, it requests
+  /// the missing entries from the leader.
   [[nodiscard]] virtual bool has_reached(uint16_t partition, const LogPosition& position,
                                          Now now) = 0;
 };

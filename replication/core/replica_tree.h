@@ -36,8 +36,8 @@ class ReplicaTree {
   /// change().
   void doubt();
   /// Records that anti-entropy found different trees but no differing key. If this happens twice
-  /// with the same root, one of the trees is wrong. This tree is then marked for a rebuild, unless
-  /// it is unchanged since its last one. Returns true if it was marked.
+  /// with the same root hash, one of the two trees is wrong. This tree is then marked for a
+  /// rebuild, unless it has not changed since it was last rebuilt. Returns true if it was marked.
   [[nodiscard]] bool note_fruitless_exchange();
   /// Empties the tree after the replica was emptied or removed.
   void reset();

@@ -11,20 +11,23 @@ namespace kindred {
 
 namespace {
 
-// The marks of all partitions that cover the same hash slots are stored as one State. Each number
-// is a version vector entry under one of the following pseudo-actors. A newly split partition's
-// mark is therefore as durable as its parent's.
+// A RoundMark (tombstone cleanup progress) is stored as a version vector, with each field under one
+// of the following dummy writer ids. All partitions that cover the same hash slots share one
+// record, so a newly split partition finds its parent's mark there after a crash.
 constexpr ActorId kMarkOfRound = 1;
 constexpr ActorId kMarkOfClean = 2;
 constexpr ActorId kMarkOfBar = 3;
 constexpr ActorId kMarkOfBegins = 4;
-// Present if a layer after the first has its own mark. Otherwise it inherits its parent's.
+// This entry is present if a keyspace's separate partition has its own mark. Otherwise that
+// partition inherits the mark of the one from which it was split.
 constexpr ActorId kIsMarked = 5;
-// Present if writes were not durable when the marks were stored. It applies to all layers.
+// This entry is present if writes were not durable when the record was stored. It applies to all
+// partitions in the record.
 constexpr ActorId kMarkIsUnsynced = 6;
 constexpr ActorId kLacksRecords = 7;  // Present if the replica's `lacks_records` flag is set.
 constexpr ActorId kPerLayer = 8;
-// Stored marks may have further entries, which earlier versions wrote. They are ignored.
+// Encodes `mark` into `state`. Records from earlier releases may have additional entries, which
+// read_mark() ignores.
 
 void write_mark(const RoundMark& mark, uint32_t layer, State* state) {
   const auto note = [state, layer](ActorId which, Round round) {
@@ -68,14 +71,14 @@ bool has_mark(const State& state, uint32_t layer) {
   }
   if (copy.state == ReplicaState::kArriving && !copy.knows_round &&
       !KINDRED_BUG(arriving_copy_falls_behind)) {
-    return;  // A new replica accepts no data until a peer has reported the current reap round.
+    return;  // A new replica has accepted no data yet, so it cannot have missed a cleanup round.
   }
   if (agreed > copy.mark.clean && !KINDRED_BUG(behind_copy_kept)) {
     return fall_behind(partition, agreed);
   }
   copy.mark.round = agreed;
   if (save_mark(partition, copy.mark, 0) == StoreStatus::kFailed) {
-    // This is safe: after a restart, the replica can adopt this round again.
+    // The failure is harmless: after a restart, the replica learns the round from its peers again.
     ++metrics.storage_failures;
   }
 }
@@ -96,8 +99,9 @@ void ShardCore::fall_behind(uint16_t partition, Round agreed) {
   }
 }
 
-// The node's metadata also records that replicas are bootstrapping, but a crash may come before it
-// is written. All layers share one stored mark, so every bootstrapping layer is flagged.
+// The node's metadata also records which replicas are bootstrapping, but the node may crash before
+// writing it, so the flag is stored with the data too. Partitions that cover the same hash slots
+// share that record, so all of them that are bootstrapping are flagged.
 [[gnu::noinline]] bool ShardCore::store_loss(uint16_t partition) {
   bool any_fills = false;
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
@@ -142,9 +146,11 @@ StoreStatus ShardCore::save_mark(uint16_t partition, const RoundMark& mark, Stor
 }
 
 void ShardCore::restore_mark(uint16_t partition, const State& state) {
-  // The durability at the time of writing matters here, not the current setting.
+  // Use the durability setting that applied when the mark was stored, not the current one.
   const bool is_unsynced = state.context.stamp_of(kMarkIsUnsynced) != 0;
-  uint32_t told_by[kLayersMax];  // For each layer, the layer whose stored mark applies to it.
+  // For each set of partitions (layer), the layer whose stored mark it uses: its own, or an
+  // inherited one.
+  uint32_t told_by[kLayersMax];
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
     told_by[layer] = has_mark(state, layer) ? layer : told_by[partitions_.around(layer)];
     const uint16_t layered = partitions_.in_layer(partition, layer);
@@ -163,12 +169,13 @@ void ShardCore::take_mark(uint16_t partition, const RoundMark& mark, bool is_uns
   LocalReplica& copy = copies.at(partition);
   copy.mark = mark;
   if (is_unsynced && copy.state == ReplicaState::kBootstrapping) {
-    // Without syncing, the storage engine may have lost tombstones that were written before the
-    // mark.
+    // Writes were not durable, so the storage engine may have kept the mark but lost earlier
+    // tombstones. Discard the recorded cleanup progress.
     copy.mark.round = 0;
     copy.mark.clean = 0;
   } else if (copy.state == ReplicaState::kBootstrapping) {
-    // The replica may have lost tombstones that it voted to reap.
+    // Withdraw any vote for an uncommitted cleanup round, because the replica may have lost the
+    // tombstones that it voted on.
     copy.mark.clean = copy.mark.round;
   }
   copy.saved_mark = copy.mark;
@@ -181,15 +188,15 @@ void ShardCore::reset_reap_progress(uint16_t partition) {
   }
 }
 
-/// Withdraws the replica's vote for an uncommitted reap round. It may have lost a tombstone that it
-/// voted for, so the deleted data could return.
+/// Withdraws the replica's vote for an uncommitted tombstone cleanup round. The vote promised that
+/// the replica holds the tombstones. If it has lost one, it could accept the deleted data again.
 [[gnu::noinline]] void ShardCore::withdraw_reap_vote(uint16_t partition) {
   LocalReplica& copy = copies.at(partition);
   const bool was_saved = copy.saved_mark.clean != copy.saved_mark.round;
   copy.mark.clean = copy.mark.round;
   copy.saved_mark.clean = copy.saved_mark.round;
   if (was_saved && put_mark(partition, 0) == StoreStatus::kFailed) {
-    // This is safe: a bootstrapping replica also withdraws its vote at startup.
+    // The failure is harmless: a bootstrapping replica also withdraws its vote at startup.
     ++metrics.storage_failures;
   }
 }
@@ -206,7 +213,8 @@ void ShardCore::forget_mark(uint16_t partition) {
   copy.saved_mark.round = 0;
   copy.saved_mark.clean = 0;
   if (put_mark(partition, 0) == StoreStatus::kFailed) {
-    // At worst, a future replica of this partition is emptied unnecessarily.
+    // The old mark stays stored. At worst, a future replica of this partition is emptied
+    // unnecessarily.
     ++metrics.storage_failures;
   }
 }

@@ -315,14 +315,16 @@ StoreStatus ShardCore::commit_by(const KeyRef& asked, const KeyStats& before, co
     key.partition = static_cast<uint16_t>(partitions_.first_layer(key.partition));
   }
   if (!takes_writes() || (bytes >= kLargeValueBytes && !large.has_room_for(bytes))) {
-    return StoreStatus::kFailed;  // Nothing was written or lost, so the replica keeps its actor.
+    // Nothing was written or lost, so the replica keeps its writer id (actor).
+    return StoreStatus::kFailed;
   }
   key_changes.note(key.hash);
   large_keys.drop(key);
   const StoreStatus status = store(key);
   if (status == StoreStatus::kFailed) {
     ++metrics.storage_failures;
-    // The write is lost, so the replica needs a new actor.
+    // Take a new writer id. Later writes under the old id would imply that this replica has the
+    // lost write.
     copies.at(key.partition).actor = ports.random();
     return status;
   }

@@ -39,8 +39,8 @@
 
 namespace kindred {
 
-/// The delay before retrying after an epoch mismatch. It gives the outdated node time to fetch the
-/// new cluster configuration.
+/// The delay before a retry when two nodes have different versions (epochs) of the cluster
+/// configuration. It gives the outdated node time to fetch the new one.
 inline constexpr uint64_t kEpochRetryUs = 10'000;
 
 struct ShardConfig {
@@ -68,7 +68,7 @@ struct ShardConfig {
   uint64_t background_p99_target_us = 0;
   /// The age after which a hint may be dropped without reaching its target.
   uint64_t hint_ttl_ms = 10'800'000;
-  uint64_t tombstone_grace_ms = 86'400'000;  // The minimum age of a tombstone before it is reaped.
+  uint64_t tombstone_grace_ms = 86'400'000;  // The minimum age at which a tombstone is removed.
   size_t tree_bytes_max = 64U << 20;  // The memory limit for Merkle trees, shared by all shards.
   /// The assumed maximum error of a node's cluster clock while clocks are synchronised.
   uint32_t clock_error_ms = 10;
@@ -130,19 +130,20 @@ struct ShardMetrics {
   /// The duration of the last anti-entropy cycle in which no exchange failed.
   uint64_t last_full_cycle_ms = 0;
   uint64_t departed_copies = 0;
-  uint64_t reap_rounds = 0;  // Committed reap rounds that this shard coordinated.
+  uint64_t reap_rounds = 0;  // Committed tombstone cleanup rounds that this shard coordinated.
   uint64_t reaped_keys = 0;  // Tombstones and expired keys removed from this shard's replicas.
-  uint64_t pruned_keys = 0;  // Keys from whose causal contexts obsolete actors were removed.
+  uint64_t pruned_keys = 0;  // Keys from whose version vectors obsolete entries were removed.
   /// Replicas whose Merkle trees and key counts were restored after a clean shutdown.
   uint64_t restored_copies = 0;
   uint64_t checked_copies = 0;  // Restored replicas that have since been verified against storage.
   uint64_t mended_copies = 0;  // Restored replicas whose verification found and corrected an error.
-  uint64_t emptied_copies = 0;  // Replicas that were emptied because they missed a reap round.
-  /// Reap rounds ignored because their timestamps were too far in the future.
+  /// Replicas that were emptied because they missed a tombstone cleanup round.
+  uint64_t emptied_copies = 0;
+  /// Tombstone cleanup rounds ignored because their timestamps were too far in the future.
   uint64_t rounds_disbelieved = 0;
-  /// Partitions that have tombstones to remove but could not complete a reap round.
+  /// Partitions that have tombstones to remove but could not complete a cleanup round.
   uint64_t reap_waiting = 0;
-  /// A node that is blocking a reap round. It is this node if the local replica is not fully
+  /// A node that is blocking tombstone cleanup. It is this node if the local replica is not fully
   /// bootstrapped.
   NodeId reap_held_up_by = 0;
   /// Hints that were not stored because of the size limit or a storage error.
@@ -187,7 +188,8 @@ class ShardCore {
   /// True if a replica has started to need a bootstrap since the last check.
   bool has_new_bootstrap = false;
   bool may_need_tree_rebuild = true;  // True if a replica's Merkle tree may need a rebuild.
-  bool has_to_empty = false;          // True if a replica missed a reap round and must be emptied.
+  /// True if a replica missed a tombstone cleanup round and must be emptied.
+  bool has_to_empty = false;
   KeyChanges key_changes;
   AwaitedKeys awaited;
   WokenRetries woken_retries;
@@ -204,17 +206,18 @@ class ShardCore {
   const ClusterConfig& cluster() const { return *cluster_; }
   bool has_cluster() const { return cluster_ != nullptr; }
   const KeyPartitions& partitions() const { return partitions_; }
-  /// The longest time that a node should need to read or change one record. Progress on a key
-  /// extends a request's deadline only this far, because the progress may belong to another
-  /// request.
+  /// The longest time that a node should need to read or change one record. Ongoing work on a large
+  /// key extends the deadlines of requests for that key, but by no more than this, because the work
+  /// may be for another request.
   static constexpr uint64_t kKeyWorkUsMax = 60'000'000;
-  /// Returns the time of the latest progress on the message `id` or on the key, or 0 if there was
-  /// none recently. Progress on the key counts only up to `key_until_us`.
+  /// Returns when work on a large record last made progress for the message `id` or for the key, or
+  /// 0 if not recently. Callers use this to extend deadlines. The time reported for the key is
+  /// capped at `key_until_us`.
   uint64_t progress_us(MessageId id, uint64_t key_hash, uint64_t key_until_us) const {
     return std::max(large.progress_us(id), std::min(large.progress_us(key_hash), key_until_us));
   }
-  /// Like progress_us(), for a range read. Progress on any key counts, because the page may contain
-  /// it.
+  /// Like progress_us(), for a range read. Work on any large key counts, because that key may be in
+  /// the requested range.
   uint64_t page_progress_us(MessageId id, uint64_t asked_us) const {
     return progress_us(id, LargeRecordPorts::kAnyKey, asked_us + kKeyWorkUsMax);
   }
@@ -229,8 +232,8 @@ class ShardCore {
   }
   /// Returns `key` with its partition recomputed from this shard's cluster configuration.
   KeyRef placed(const KeyRef& key) const;
-  /// Returns true if some keyspace has its own layer of partitions, so that the hash slot alone
-  /// does not determine a key's partition.
+  /// Returns true if some keyspace has its own replication factor and therefore its own set of
+  /// partitions (a layer). The hash slot alone then does not determine a key's partition.
   bool has_layers() const { return partitions_.layers() > 1; }
   /// Returns true if this node is handing off its data in order to leave the cluster.
   bool is_leaving() const { return is_leaving_; }
@@ -351,9 +354,9 @@ class ShardCore {
   [[nodiscard]] bool peek(const KeyRef& key, State* state);
   /// Caches a loaded state if it is a large collection. Returns the cached collection, or null.
   Collection* keep_if_large(const KeyRef& key, const State& state);
-  /// Returns true if other replicas should serve the key while this node loads it. Only the first
-  /// replica in the preference list defers like this, so a request still runs if all replicas are
-  /// loading.
+  /// Returns true if requests for a huge key should go to other replicas while this node loads it.
+  /// Only the first replica in the preference list does this, so that a request still runs
+  /// somewhere if all replicas are loading the key.
   bool defers_while_loading(const KeyRef& key) const {
     return !long_loads.empty() && owners(key.partition).front() == self &&
            replicas_up(key.partition) > 2 && std::ranges::count(long_loads, key.hash) > 0;
@@ -367,7 +370,8 @@ class ShardCore {
   [[nodiscard]] StoreStatus commit_hint(const KeyRef& hint, const HintMark& before,
                                         const State& after, std::string_view record,
                                         Durability durability, StoreToken token);
-  /// Erases a hint and counts the reason. Returns false if the storage engine refuses.
+  /// Erases a hint and records the reason `why` in the metrics. Returns false if the storage engine
+  /// refuses.
   bool erase_hint(const KeyRef& hint, const HintMark& before, HintRemoval why);
   /// Removes the versions that a flush or key migration has made obsolete. Returns true if the
   /// state changed.
@@ -408,7 +412,8 @@ class ShardCore {
   /// Returns false while the storage engine refuses writes. commit(), commit_hint() and
   /// erase_hint() then fail immediately.
   bool takes_writes() const { return storage == StorageFault::kNone; }
-  /// Whether a read of the key needs PartitionLogs::merge_stranded().
+  /// Returns true if committed log entries for the key cannot be applied because storage refuses
+  /// writes. A read must then add them with PartitionLogs::merge_stranded().
   bool is_stranded(const KeyRef& key) const {
     return !takes_writes() && logs->merge_stranded(key, nullptr);
   }
@@ -421,44 +426,47 @@ class ShardCore {
   }
   /// Returns the error for a client whose write could not be stored.
   OutcomeCode storage_error() const;
-  /// Returns the reap round numbers to send with states from the local replica.
+  /// Returns the tombstone cleanup progress to send with states from the local replica. Receivers
+  /// use it to reject states that could bring deleted data back.
   Rounds rounds(uint16_t partition) const {
     const RoundMark& mark = copies.at(partition).mark;
     return {mark.round, std::max(mark.clean, mark.round)};
   }
-  /// Returns the lowest Rounds::clean that an incoming state needs in order to be merged into the
-  /// local replica or hint.
+  /// Returns the tombstone cleanup round that an incoming state must be up to date with
+  /// (Rounds::clean) before it may be merged into the local replica or hint.
   Round admitted(const KeyRef& key) const {
     const RoundMark& mark = copies.at(key.partition).mark;
     return key.hint_for != 0 ? mark.bar : mark.round;
   }
-  /// Handles a committed reap round that a peer reported. The replica adopts the round if it holds
-  /// nothing that the round removed. Otherwise it is emptied and bootstrapped again.
+  /// Handles a peer's report that the tombstone cleanup round `agreed` was committed. If the local
+  /// data is up to date with that round, the replica records it as committed. Otherwise the replica
+  /// may hold deleted data, so it is emptied and bootstrapped again.
   void see_round(uint16_t partition, Round agreed) {
     if (agreed != copies.at(partition).mark.round) [[unlikely]] {
       see_other_round(partition, agreed);
     }
   }
-  /// Raises each field of the partition's stored RoundMark to at least its value in `mark`. Callers
-  /// must not rely on the new values until the store completes.
+  /// Persists the partition's tombstone cleanup progress, raising each stored field to at least its
+  /// value in `mark`. Callers must not rely on the new values until the write completes.
   [[nodiscard]] StoreStatus save_mark(uint16_t partition, const RoundMark& mark, StoreToken token);
   /// Restores at startup what save_mark() stored, for all partitions that cover the same hash slots
   /// as `partition`.
   void restore_mark(uint16_t partition, const State& state);
-  /// Resets the replica's reap progress after storage lost an acknowledged write, which may have
-  /// been a tombstone. The replica is emptied when it next learns of a committed round.
+  /// Resets the replica's tombstone cleanup progress after storage lost an acknowledged write,
+  /// which may have been a deletion. The replica is emptied when it next learns of a committed
+  /// cleanup round.
   void reset_reap_progress(uint16_t partition);
   void withdraw_reap_vote(uint16_t partition);
-  /// Returns false for a reap round whose timestamp is far in the future. Accepting such a round
-  /// would empty healthy replicas.
+  /// Returns false for a tombstone cleanup round whose timestamp is far in the future. Healthy
+  /// replicas that accepted it would conclude that they had missed a round and erase their data.
   bool is_credible(Round round) const {
     return KINDRED_BUG(any_round_believed) ||
            stamp_unix_ms(round) <= now_ms + HybridClock::kJumpMsMax;
   }
-  /// Resets the partition's reap progress, so that a future replica on this node does not inherit
-  /// it.
+  /// Resets the partition's tombstone cleanup progress, so that a future replica on this node does
+  /// not inherit it.
   void forget_mark(uint16_t partition);
-  /// Returns true if the last reap round agreed to remove exactly this state.
+  /// Returns true if the last tombstone cleanup round agreed to remove exactly this state.
   bool is_reaped(const KeyRef& key, const State& state) const {
     return !copies.at(key.partition).reaped.empty() && is_reaped(key, tree_digest(state));
   }
@@ -473,25 +481,25 @@ class ShardCore {
   /// on overflow.
   [[nodiscard]] Stamp stamp(Now now, uint16_t partition, const State& state, Stamp above);
 
-  /// Returns the timestamp that every new write must exceed: that of the partition's latest reap
-  /// round or the last flush.
+  /// Returns the timestamp of the partition's latest tombstone cleanup round or of the last flush,
+  /// whichever is higher. New writes must exceed it, or they could be discarded as old data.
   Stamp stamp_floor(uint16_t partition) const;
 
   /// Initialises the replica of a new partition from the partition `around`, from which it was
   /// split.
   void split_replica(uint16_t partition, uint16_t around);
 
-  /// Gives new actors to the local replicas of the partition's hash slots after a possible data
-  /// loss. Their writes in progress fail with an unknown outcome.
+  /// Called after a possible data loss. Gives new writer ids (actors) to all local replicas that
+  /// cover the partition's hash slots. Their writes in progress fail with an unknown outcome.
   void end_actor(uint16_t partition);
-  /// Handles the loss of acknowledged writes. The replica gets a new actor and, if it has peers, is
-  /// bootstrapped again.
+  /// Handles the loss of acknowledged writes. The replica gets a new writer id (actor) and, if it
+  /// has peers, copies its data from them again.
   void lose_writes(uint16_t partition);
   /// Persists that a bootstrapping replica lacks records, so that the bootstrap resumes after a
   /// crash. Call this before removing records. Returns false if the storage engine refuses.
   [[nodiscard]] bool store_loss(uint16_t partition);
-  /// Quarantines a corrupt record. Unless it is a hint, its replica gets a new actor and is
-  /// bootstrapped again.
+  /// Quarantines a corrupt record. Unless the record is a hint, its replica has lost data and
+  /// recovers as in lose_writes().
   void quarantine(const KeyRef& key);
 
  private:

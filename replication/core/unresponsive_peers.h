@@ -25,7 +25,8 @@ class UnresponsivePeers {
       until_us_.erase(node);
     }
   }
-  /// Forgets old entries, for which the failure detector has had time to decide.
+  /// Forgets peers that were marked long ago. By now the failure detector has declared them down if
+  /// they really failed.
   void expire(Now now) {
     if (!empty()) [[unlikely]] {
       std::erase_if(until_us_, [now](const auto& one) { return one.second <= now.mono_us; });

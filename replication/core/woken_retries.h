@@ -9,9 +9,10 @@
 
 namespace kindred {
 
-/// Restores the order of blocked clients that were woken together, whose retries come from
-/// different nodes and can arrive in any order (docs/design/waiting.md). The parameter `turn`
-/// identifies a client by its Await::since. Times are microseconds on the caller's clock.
+/// Serves blocked clients in the order in which they blocked (docs/design/waiting.md). Clients that
+/// are woken together retry from different nodes, so their retries can arrive in any order. The
+/// parameter `turn` identifies a client by the time at which it blocked (Await::since). Other times
+/// are microseconds on the caller's clock.
 class WokenRetries {
  public:
   /// How long later clients wait for an earlier client's retry. It is short enough that their nodes

@@ -7,13 +7,15 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kSecondUs = 1'000'000;
-// The refill interval spans two ticks, so all waiting work asks for tokens between two refills.
+// The interval between token refills. Waiting work asks for tokens on every timer tick, and the
+// interval spans two ticks, so each refill knows all the work that needs a share.
 constexpr uint64_t kRefillUs = 10'000;
 constexpr uint64_t kRefillMaxUs = 200'000;  // One refill credits at most this much time.
 // Each kind of work may save up this much time's worth of tokens.
 constexpr uint64_t kSavedUs = 50'000;
 constexpr double kSampleWeight = 0.25;  // The weight of a new sample in the baseline latency.
-// The lower weight of a sample that background work at the minimum rate may have inflated.
+// The weight of a latency sample taken while background work ran at its minimum rate. It is lower
+// because that work may have inflated the sample.
 constexpr double kSampleWeightAtFloor = 0.05;
 // A sample is capped at this multiple of the baseline, because it may include a stall.
 constexpr double kSampleRatioMax = 2;

@@ -60,8 +60,8 @@ class BackgroundBudget {
   static constexpr uint64_t kFloorBytesPerS = 1ULL << 20;
   /// The fixed cost of scanning a key, in addition to its size.
   static constexpr uint64_t kBytesPerKey = 128;
-  /// The cost of reaping a key: two small loads, two small stores and a share of the six RoundMark
-  /// writes of its reap round.
+  /// The cost charged for removing one tombstone. It covers two small reads, two small writes and a
+  /// share of the cleanup round's six progress records.
   static constexpr uint64_t kBytesPerReapedKey = 1024;
 
   explicit BackgroundBudget(const BudgetLimits& limits);

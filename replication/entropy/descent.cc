@@ -6,12 +6,15 @@ namespace kindred {
 
 namespace {
 
-// A subtree with at most this many keys is listed instead of expanded. A child hash costs 8 bytes
-// and a listed key about 30.
+// If a subtree has at most this many keys, its keys are compared directly instead of descending
+// further. A child hash costs 8 bytes on the wire and a listed key about 30.
 constexpr uint64_t kListedKeys = 16;
-constexpr uint8_t kLevelsDown = 4;         // Levels per request, giving 16 descendants per node.
-constexpr uint8_t kLevelsDownFromTop = 6;  // Levels in the first request below the root.
-// The number of nodes expanded per request until the first leaves show how much differs.
+// Each request descends this many tree levels, which gives 16 descendants per node.
+constexpr uint8_t kLevelsDown = 4;
+// The first request below the root descends this many levels.
+constexpr uint8_t kLevelsDownFromTop = 6;
+// The number of tree nodes expanded per request at the start. Requests stay small until a first
+// sample of leaves shows whether descending is worthwhile.
 constexpr size_t kSampleNodes = 16;
 constexpr size_t kBatchNodes = MerkleDescent::kNodesMax >> kLevelsDown;
 constexpr size_t kSampleLeavesMin = 64;

@@ -7,8 +7,8 @@
 
 namespace kindred {
 
-/// A histogram of durations whose buckets are an eighth of their value wide; those over an hour
-/// count as an hour.
+/// A histogram of durations with logarithmic buckets, accurate to 12.5 %. Durations above about an
+/// hour fall into the last bucket.
 class Latencies {
  public:
   void add(uint64_t us) {

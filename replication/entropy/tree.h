@@ -60,7 +60,7 @@ class MerkleTree {
   /// Shrinks the tree to 2^level leaves, but not below kLevelMin. It never grows the tree.
   void fold(uint8_t level);
 
-  /// The leaves' level.
+  /// Returns the depth of the tree, which has 2^level leaves.
   uint8_t level() const { return level_; }
   SlotRange slots() const { return slots_; }
   uint64_t keys() const { return keys_; }
@@ -68,9 +68,9 @@ class MerkleTree {
   /// Returns the hash of a node in time proportional to the leaves below it. `level` must not
   /// exceed level().
   uint64_t node(uint8_t level, uint32_t index) const;
-  /// The keys under a node.
+  /// Returns the range of keys that the given tree node covers.
   KeySpan span_of(uint8_t level, uint32_t index) const;
-  /// The keys under neighbouring nodes; `first` <= `last`.
+  /// Returns the range of keys that the tree nodes `first` to `last` of one level cover.
   KeySpan span_of(uint8_t level, uint32_t first, uint32_t last) const {
     return KeySpan{span_of(level, first).first, span_of(level, last).last};
   }
@@ -106,7 +106,9 @@ class MerkleTree {
   KeyPosition position_at(uint64_t order, bool is_end) const;
 
   SlotRange slots_{0, 0};
-  uint8_t slot_bits_ = 1;  // At least 1, to avoid an undefined shift by 64.
+  /// The number of bits needed for a hash slot's offset within the partition. It is at least 1, to
+  /// avoid an undefined shift by 64.
+  uint8_t slot_bits_ = 1;
   uint8_t level_ = 0;
   uint64_t keys_ = 0;
   uint64_t root_ = 0;

@@ -16,7 +16,8 @@ class TreeBuild {
   /// Records a concurrent write. The arguments are those of MerkleTree::update().
   void note(KeyPosition key, Digest before, Digest after);
 
-  /// Call this when requesting the next page, which may or may not reflect later writes.
+  /// Call this when requesting the next page of records. The page may or may not reflect writes
+  /// made after this call, so those are tracked separately.
   void begin_page();
   /// Adds an entry of the page, unless a write has replaced it since begin_page().
   void add(KeyPosition key, Digest digest);

@@ -33,7 +33,8 @@ void ExpiryWatch::turn(bool is_on, Now now) {
 void ExpiryWatch::on_flush(DatabaseSet databases, Now now) {
   if (core_.expiries.is_on()) {
     core_.expiries.drop(databases);
-    // For what has outlived it.
+    // Schedule a scan to re-index the keys that survived the flush because they were written after
+    // it.
     next_from_ = next_from_.value_or(ExpiryIndex::Moment(now.cluster_ms - 2 * kGraceMs, 0));
   }
 }
@@ -96,7 +97,7 @@ void ExpiryWatch::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry
   }
   request_ = 0;
   if (!ok) {
-    return core_.expiries.end_page();  // the next look reads the page again
+    return core_.expiries.end_page();  // The next call to look() retries the page.
   }
   for (const RangeEntry& entry : entries) {
     core_.budget.spend(BackgroundWork::kSweeps,
@@ -122,8 +123,9 @@ void ExpiryWatch::tell_replaced() {
   tell(std::exchange(core_.expiries.replaced(), {}));
 }
 
-/// One copy may have missed a PERSIST. So many have to agree as meet every acknowledged write, or
-/// all that are in reach.
+/// Queues expiry notifications. One replica alone may have missed a PERSIST, so each notification
+/// says how many replicas must report the expiry: enough to overlap every write quorum, or all that
+/// are up if there are fewer.
 void ExpiryWatch::tell(std::vector<ExpiryIndex::Entry> dead) {
   if (dead.empty()) {
     return;

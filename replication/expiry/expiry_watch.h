@@ -10,21 +10,25 @@
 
 namespace kindred {
 
-/// Finds the keys that die by time at a shard's copies, whether anybody touches them or not, and
-/// puts them among the ReplicaNotifications. It writes nothing, and costs nothing while it is off.
+/// Detects keys that expire in a shard's replicas, even if no client accesses them, and adds them
+/// to ReplicaNotifications. It does not delete or modify keys, and has no cost while disabled.
 class ExpiryWatch {
  public:
-  /// A key is told so long after its end: a write that found it alive has arrived by then.
+  /// A key is reported this long after it expires, so that a write made just before the expiry,
+  /// such as PERSIST, has time to arrive.
   static constexpr uint64_t kGraceMs = 100;
 
   explicit ExpiryWatch(ShardCore& core) : core_(core) {}
 
-  /// Of keys that die from now on.
+  /// Enables or disables detection. Keys that expired more than kGraceMs before it was enabled are
+  /// not reported.
   void turn(bool is_on, Now now);
   void on_flush(DatabaseSet databases, Now now);
-  /// Some twenty times a second while it is on.
+  /// Reports the keys that have expired, and continues any scan of storage. Call it about 20 times
+  /// per second while detection is enabled.
   void look(Now now);
-  /// Tells those that were written again after their end. Before that write is told.
+  /// Reports the keys that expired and were overwritten before look() found them. Call it before
+  /// publishing the events of those writes, so that the expiry comes first.
   void tell_replaced();
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
 
@@ -34,10 +38,12 @@ class ExpiryWatch {
   void tell(std::vector<ExpiryIndex::Entry> dead);
 
   ShardCore& core_;
-  // The search for keys that the index does not have.
-  std::vector<uint16_t> partitions_;  // to do; the last one is under way
+  // The state of the storage scan that finds keys with a TTL that are missing from the ExpiryIndex.
+  /// The partitions left to scan. The last one is being scanned now.
+  std::vector<uint16_t> partitions_;
   ExpiryIndex::Moment from_;
-  std::optional<ExpiryIndex::Moment> next_from_;  // of the search that follows this one
+  /// If another scan is scheduled, the earliest expiry time that it must look for.
+  std::optional<ExpiryIndex::Moment> next_from_;
   uint64_t told_behind_ms_ = 0;
   KeyCursor place_;
   uint64_t counter_ = 0;

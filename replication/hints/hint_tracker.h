@@ -51,14 +51,14 @@ struct HintsOfTarget {
 };
 
 /// Tracks the number, size and age of a shard's hints for each target node, without an in-memory
-/// entry for each hint. It also holds the actors with which this node writes as a fallback. The
-/// class is not thread-safe.
+/// entry for each hint. It also holds the writer ids (actors) that this node uses when it
+/// coordinates writes as a fallback. The class is not thread-safe.
 class HintTracker {
  public:
   static constexpr uint64_t kAgeTickMs = 1024;
 
-  /// Sets the number of partitions per layer. Hints are counted under the first-layer partition of
-  /// their hash slot.
+  /// Sets the number of partitions into which the hash slots are divided. Hints are counted by
+  /// these slot ranges, even for keyspaces that have separate partitions.
   void set_slot_partitions(uint32_t count) { slot_partitions_ = count; }
 
   /// Records that a hint was stored, replacing the one that `before` describes.
@@ -71,20 +71,21 @@ class HintTracker {
   /// again.
   void reverted(const KeyRef& hint, const HintMark& lost, const HintMark& shown);
 
-  /// Returns the actor for writes to this hint, or 0 if none has been assigned. The actor ends when
-  /// the hint is erased.
+  /// Returns the writer id (actor) for new versions in this hint, or 0 if none has been assigned.
+  /// The id is discarded when the hint is erased.
   ActorId actor(const KeyRef& hint) const;
-  /// Assigns an actor to a hint that is about to be stored.
+  /// Assigns a writer id (actor) to a hint that is about to be stored.
   void set_actor(const KeyRef& hint, ActorId actor);
-  /// Discards the hint's actor because its writes may be lost. The next write gets a new actor.
+  /// Discards the hint's writer id (actor), because writes made under it may be lost. The next
+  /// write gets a new id.
   void end_actor(const KeyRef& hint);
 
   /// Returns the nodes that have pending hints in the partition's hash slots.
   std::vector<NodeId> targets_in(uint16_t partition) const;
   /// Returns all nodes that have pending hints.
   std::vector<NodeId> targets() const;
-  /// Returns, in ascending order, the first-layer partitions whose hash slots have hints for
-  /// `target`.
+  /// Returns, in ascending order, the partitions whose hash slots have hints for `target`. A
+  /// keyspace's separate partition is reported as the default partition with the same slots.
   std::vector<uint16_t> partitions_of(NodeId target) const;
   std::vector<HintsOfTarget> pending() const;
   uint64_t pending_count() const { return count_; }

@@ -14,11 +14,12 @@ namespace kindred {
 // name hashes to, the name gets a prefix: a marker, the database id and a hash tag that selects the
 // slot. See docs/design/databases.md.
 
-/// The permanent id of a database. It equals the SELECT number until SWAPDB changes that number.
+/// The permanent id of a database. Initially it equals the index that clients pass to SELECT.
+/// SWAPDB changes a database's index but not its id.
 using DatabaseId = uint8_t;
 inline constexpr DatabaseId kDatabases = 16;
 
-/// A bit for each DatabaseId.
+/// A set of databases as a bit mask, in which bit i stands for the database with id i.
 using DatabaseSet = uint16_t;
 inline constexpr DatabaseSet kAllDatabases = 0xffff;
 constexpr DatabaseSet only_database(DatabaseId id) {
@@ -47,7 +48,8 @@ inline std::string_view key_name(std::string_view full_key) {
   return has_key_prefix(full_key) ? full_key.substr(kKeyPrefixBytes) : full_key;
 }
 
-/// Builds a full key that hashes to `slot`. Thread-safe.
+/// Returns the key under which `name` is stored in `database`. If necessary, it gets a prefix that
+/// identifies the database and makes the key hash to `slot`. Thread-safe.
 [[nodiscard]] std::string full_key(DatabaseId database, SlotIndex slot, std::string_view name);
 /// Qualifies a keyspace pattern with its database. database_of() and key_name() extract the parts.
 [[nodiscard]] std::string full_pattern(DatabaseId database, std::string_view pattern);

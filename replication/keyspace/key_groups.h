@@ -10,14 +10,16 @@
 
 namespace kindred {
 
-/// Maps key names to slots under the colocation rules of the keyspaces (Keyspace::together).
+/// Maps key names to hash slots, applying the rules from KEYSPACE ... TOGETHER that place related
+/// keys in the same slot (see Keyspace::together).
 class KeyGroups {
  public:
   KeyGroups() = default;
   explicit KeyGroups(const Keyspaces& keyspaces);
 
   bool empty() const { return rules_.empty(); }
-  /// Returns the slot of the key's colocation group, or key_slot(name) if no rule matches.
+  /// Returns the slot that the most specific matching TOGETHER rule assigns to the key, or the
+  /// key's ordinary hash slot if no rule matches.
   [[nodiscard]] SlotIndex slot_of(DatabaseId database, std::string_view name) const;
   /// Returns the databases in which `other` may map some key to a different slot.
   [[nodiscard]] DatabaseSet differences(const KeyGroups& other) const;

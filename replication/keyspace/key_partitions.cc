@@ -6,7 +6,8 @@ namespace kindred {
 
 namespace {
 
-/// Returns the layer with the most specific pattern that satisfies `fits`, or 0 if none does.
+/// Finds the most specific pattern in `layers` that satisfies `fits`, and returns its index plus
+/// one, which is its layer number. Returns 0 if no pattern satisfies `fits`.
 template <typename Fits>
 std::uint32_t closest(std::span<const std::string> layers, const Fits& fits) {
   std::uint32_t layer = 0;

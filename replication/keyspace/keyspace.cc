@@ -143,7 +143,8 @@ bool quorums_differ(const Keyspaces& a, const Keyspaces& b) {
   if (std::ranges::all_of(a, is_usual) && std::ranges::all_of(b, is_usual)) {
     return false;
   }
-  // Compare all keyspaces, because one with default quorums can shadow one that sets them.
+  // Keyspaces with default quorums must be compared too. Adding or removing one changes the quorums
+  // of its keys if a more general pattern sets custom quorums.
   return !std::ranges::equal(a, b, [](const Keyspace& one, const Keyspace& other) {
     return one.pattern == other.pattern && one.read == other.read && one.write == other.write &&
            one.has_registers == other.has_registers;

@@ -35,11 +35,12 @@ struct Keyspace {
 
 /// The last-write-wins resolver: reads return the newest version.
 inline constexpr std::string_view kResolverLww = "lww";
-/// Leaves conflicts to the application. Reads return the newest version, and commands that compute
-/// on a conflicted value are refused.
+/// The resolver that leaves conflicts to the application. If a key has concurrent versions, plain
+/// reads return the newest, and commands that compute a new value from the old one are refused.
 inline constexpr std::string_view kResolverSiblings = "siblings";
 
-/// The keyspace table, sorted by unique pattern. It is part of the cluster configuration.
+/// The table of settings per key pattern, which is part of the cluster configuration. It is sorted
+/// by pattern, and no pattern occurs twice.
 using Keyspaces = std::vector<Keyspace>;
 
 inline constexpr std::size_t kKeyspacesMax = 256;

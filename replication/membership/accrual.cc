@@ -8,8 +8,11 @@ namespace {
 
 constexpr float kMeanGain = 0.125F;
 constexpr float kDeviationGain = 0.25F;
-constexpr double kStandardOverMeanDeviation = 1.2533;  // The ratio for a normal distribution.
-constexpr double kDeviationsMax = 35;  // Much larger values underflow the probability.
+// The ratio of standard deviation to mean absolute deviation in a normal distribution.
+constexpr double kStandardOverMeanDeviation = 1.2533;
+// The cap on standard deviations when computing phi. Far above it, the probability would underflow
+// a double.
+constexpr double kDeviationsMax = 35;
 constexpr double kStandardDeviationUsMin = 1;
 
 double phi_at_deviations(double deviations) {

@@ -11,7 +11,8 @@ namespace kindred {
 class AccrualEstimator {
  public:
   void add(uint64_t answer_us);
-  /// Returns phi for a reply that has been outstanding for `elapsed_us`, or 0 without samples.
+  /// Returns the suspicion level (phi) for a reply that has been outstanding for `elapsed_us`, or 0
+  /// if no response time has been recorded yet.
   double phi(uint64_t elapsed_us) const;
   /// Returns the response time that lies `deviations` standard deviations above the mean.
   uint64_t elapsed_us_at(double deviations) const;
@@ -22,7 +23,8 @@ class AccrualEstimator {
   float mean_deviation_us_ = 0;
 };
 
-/// The standard deviations above the mean at which phi reaches `phi` (> 0.31).
+/// Returns how many standard deviations later than the mean a reply must be for the suspicion level
+/// to reach `phi`. `phi` must exceed 0.31, which is roughly its value at the mean.
 double deviations_at_phi(double phi);
 
 }  // namespace kindred

@@ -43,11 +43,12 @@ struct Member {
 /// The phase of a partition's move from its old replicas to new ones. In both phases a write needs
 /// a quorum of each set. See docs/design/ring-changes.md.
 enum class MovePhase : uint8_t {
-  kReadOld = 1,  // The old replicas serve requests while the new ones bootstrap.
-  kReadNew = 2,  // The new replicas are fully bootstrapped and serve requests.
+  kReadOld = 1,  // The old replicas serve requests while the new ones copy the data.
+  kReadNew = 2,  // The new replicas have copied all the data and serve requests.
 };
 
-/// A partition that is moving to a new preference list. The ring still holds the old list.
+/// A partition that is moving to a new list of replicas. ClusterConfig::ring keeps the old list
+/// until the move finishes.
 struct Move {
   PartitionIndex partition = 0;
   MovePhase phase = MovePhase::kReadOld;
@@ -65,16 +66,17 @@ struct StagedChange {
   friend bool operator==(const StagedChange&, const StagedChange&) = default;
 };
 
-/// A secret that authenticates the causal contexts given to clients. Several can be valid at once,
-/// which allows rotation.
+/// A secret key for signing the causal contexts (version tokens) that are given to clients, so that
+/// forged ones can be rejected. Several keys can be valid at once, which allows rotation.
 struct TagKey {
   uint8_t id = 0;
   std::array<uint8_t, 32> secret{};
   friend bool operator==(const TagKey&, const TagKey&) = default;
 };
 
-/// An earlier generation from which a cluster configuration descends, and the last epoch that it
-/// inherited from that generation.
+/// An entry in the history of a cluster configuration. RING REMOVE ... FORCE starts a new
+/// generation of the configuration, and this records the generation and epoch (version number) that
+/// the command started from.
 struct Ancestor {
   uint32_t generation = 0;
   uint64_t epoch = 0;
@@ -91,18 +93,21 @@ struct CommittedUser {
 /// A separate set of partitions for the keys of a pattern that has its own replication factor N.
 struct Layer {
   std::string pattern;
-  /// The largest N in effect since all replicas last caught up. It exceeds the configured N only
-  /// after N was lowered.
+  /// The largest replication factor that has applied since all replicas last caught up with each
+  /// other. It exceeds the configured factor only after an operator has lowered that setting.
   uint8_t max_replicas = 0;
-  /// The lower N that takes effect when the current moves finish, or 0 if N is not being lowered.
-  /// During those moves every remaining replica catches up with the others.
+  /// The lower replication factor that takes effect when the current partition moves finish, or 0
+  /// if the factor is not being lowered. During those moves, every remaining replica copies the
+  /// writes that it lacks from the others.
   uint8_t reducing_to = 0;
   friend bool operator==(const Layer&, const Layer&) = default;
 };
 
 struct Database {
-  uint8_t number = 0;     // The index that SELECT uses.
-  Stamp flush_stamp = 0;  // Versions at or below this timestamp have been flushed.
+  uint8_t number = 0;  // The index that SELECT uses.
+  /// The timestamp of the last FLUSHDB or FLUSHALL. Values written at or before it count as
+  /// deleted.
+  Stamp flush_stamp = 0;
   friend bool operator==(const Database&, const Database&) = default;
 };
 
@@ -111,13 +116,19 @@ struct Database {
 struct KeyMigration {
   enum class Phase : uint8_t {
     kNone = 0,
-    kClosing,    // New requests for the affected keys wait until those in flight have finished.
-    kMigrating,  // Requests use the new slots, after their keys have been migrated.
+    kClosing,  // New requests for the affected keys wait until those in flight have finished.
+    /// Keys are being copied to their new slots. A request runs once its own keys have been copied.
+    kMigrating,
   };
   Phase phase = Phase::kNone;
-  uint64_t since_epoch = 0;  // The epoch in which the migration began, which identifies it.
-  NodeId driver = 0;         // The node that drives the migration while it is up.
-  Keyspaces other;           // The new keyspaces during `kClosing`, and the old ones afterwards.
+  /// The version (epoch) of the cluster configuration in which the migration began. It serves as
+  /// the migration's id.
+  uint64_t since_epoch = 0;
+  /// The node that coordinates the migration. Other nodes take over if it is down.
+  NodeId driver = 0;
+  /// The keyspace table that is not in effect: the future one during `kClosing`, and the previous
+  /// one during `kMigrating`.
+  Keyspaces other;
 
   bool is_under_way() const { return phase != Phase::kNone; }
   friend bool operator==(const KeyMigration&, const KeyMigration&) = default;
@@ -128,27 +139,34 @@ struct ClusterConfig {
   ClusterId cluster_id = 0;
   uint32_t generation = 1;
   uint64_t epoch = 0;
-  /// The default replication factor N, fixed at cluster formation. Users of this field cap it at
-  /// the number of members.
+  /// The default replication factor N, fixed at cluster formation. A cluster with fewer than N
+  /// members keeps fewer replicas.
   uint32_t replicas = 3;
   std::vector<Member> members;
   Ring ring;
   std::vector<Move> moves;  // Sorted by partition, with at most one move for each.
-  /// For each partition, the epoch of its last change, such as new replicas or a new move phase.
+  /// For each partition, the configuration version (epoch) that last changed it, for example by
+  /// assigning new replicas.
   std::vector<uint64_t> epochs;
   std::vector<StagedChange> staged;
   /// Increases whenever a configuration change invalidates stored records, as FLUSHALL does. No
   /// database has a higher flush timestamp.
   Stamp flush_stamp = 0;
-  std::vector<TagKey> tag_keys;     // The first key signs contexts, and all keys verify them.
-  std::vector<Ancestor> ancestors;  // The generations that forced removals ended, oldest first.
+  /// The secret keys for the causal contexts (version tokens) given to clients. New contexts are
+  /// signed with the first key, and a signature by any key is accepted.
+  std::vector<TagKey> tag_keys;
+  /// The configuration versions at which RING REMOVE ... FORCE started a new generation, oldest
+  /// first.
+  std::vector<Ancestor> ancestors;
   Keyspaces keyspaces;
-  /// The ring's layers after layer 0, with unique patterns and at most layers_max() - 1 entries. A
-  /// layer outlives its keyspace, and then uses the replication factor of the enclosing pattern.
-  /// See docs/design/keyspaces.md.
+  /// The key patterns that have their own set of partitions (a layer) because they set a
+  /// replication factor. Patterns are unique, and there are at most layers_max() - 1. If a keyspace
+  /// is deleted, its layer remains and uses the replication factor of the next more general
+  /// pattern. See docs/design/keyspaces.md.
   std::vector<Layer> layers;
-  std::vector<CommittedUser> users;  // Sorted by unique name.
-  /// Indexed by DatabaseId. If empty, each database's number is its id and all use `flush_stamp`.
+  std::vector<CommittedUser> users;  // Sorted by name, without duplicates.
+  /// The state of each database, indexed by DatabaseId. An empty vector means that each database's
+  /// SELECT index equals its id and its flush timestamp equals `flush_stamp`.
   std::vector<Database> databases;
   KeyMigration key_migration;
   friend bool operator==(const ClusterConfig&, const ClusterConfig&) = default;
@@ -158,7 +176,8 @@ struct ClusterConfig {
   const Member* find_peer_address(const Address& address) const;
   /// Returns null if the partition is not moving.
   const Move* find_move(PartitionIndex partition) const;
-  /// Returns the partition's epoch. A replica refuses requests that carry a different one.
+  /// Returns the partition's epoch, which is the configuration version that last changed the
+  /// partition. A replica refuses requests that carry a different epoch.
   uint64_t epoch_of(PartitionIndex partition) const {
     return partition < epochs.size() ? epochs[partition] : 1;
   }
@@ -168,17 +187,19 @@ struct ClusterConfig {
   /// Returns the id of the database with this SELECT number, which must be below kDatabases.
   DatabaseId database_numbered(uint8_t number) const;
   KeyPartitions partitions() const;
-  /// Returns a layer's configured replication factor. The actual number of replicas can differ in a
-  /// small cluster or during a move.
+  /// Returns the configured replication factor of a layer (the set of partitions for a key
+  /// pattern). The actual number of replicas can differ in a small cluster or while partitions
+  /// move.
   uint32_t replicas_of_layer(uint32_t layer) const;
   uint32_t replicas_of(PartitionIndex partition) const {
     return layers.empty() ? replicas : replicas_of_layer(partition / ring.slot_partitions());
   }
-  /// Returns the N to use in quorum calculations. After N is lowered, this remains the old value
-  /// until the serving replicas have caught up, because an earlier write may be on fewer than W of
-  /// them.
+  /// Returns the replication factor to use in quorum calculations. After the factor is lowered,
+  /// this returns the old value until the remaining replicas have caught up. Until then, an
+  /// acknowledged write may be on so few of them that a smaller quorum would miss it.
   uint32_t replicas_for_quorum(PartitionIndex partition) const;
-  /// Returns the largest N under which a replica of the partition may have missed writes.
+  /// Returns the largest replication factor that has applied to the partition since its replicas
+  /// last caught up with each other. See Layer::max_replicas.
   uint32_t max_replicas_of(PartitionIndex partition) const;
   /// Returns the preference list of the replicas that serve reads and coordinate requests.
   std::span<const NodeId> serving_replicas(PartitionIndex partition) const;
@@ -198,11 +219,11 @@ inline constexpr std::size_t kUserRulesBytesMax = 1 << 16;
 std::string address_text(const Address& address);
 /// Formats an id as 16 hex digits for display.
 std::string id_text(uint64_t id);
-/// Whether names and addresses are present where they must be and within their bounds.
+/// Returns whether the member has ids and addresses, and all its fields are within their limits.
 bool is_valid(const Member& member);
 /// Validates a configuration received from a peer or read from disk: size limits, unique ids and
-/// addresses, and a ring that lists only members. Tag keys and users may be absent (see
-/// ConfigOffer).
+/// addresses, and a ring that lists only members. Signing keys and ACL users may be absent, because
+/// they are not sent to non-members.
 bool is_valid(const ClusterConfig& document);
 
 }  // namespace kindred

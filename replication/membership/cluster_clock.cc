@@ -8,7 +8,8 @@
 namespace kindred {
 namespace {
 
-/// For an even count, returns the mean of the two middle values. `values` must not be empty.
+/// Returns the median of `values`, which must not be empty. For an even count, that is the mean of
+/// the two middle values.
 int64_t median(std::vector<int64_t> values) {
   std::ranges::sort(values);
   const std::size_t middle = values.size() / 2;
@@ -26,8 +27,9 @@ bool ClusterClock::end_heartbeat(std::span<const ClockReading> readings, std::si
   const bool is_heard = move_offset(readings, member_count);
   const int64_t moved_ms = std::abs(setting_.offset_ms - before_ms);
   if (is_heard || member_count < kClocksMin) {
-    // A jump counts as error, because other members may not have jumped yet. The error shrinks only
-    // as fast as they can adjust their offsets.
+    // If our offset has just jumped, other members may not have made the same correction yet, so
+    // the estimated error must be at least the size of the jump. The estimate then shrinks by at
+    // most kSlewMsMax per heartbeat, the rate at which members adjust their offsets.
     const int64_t jumped_ms = was_in_use && moved_ms > kSlewMsMax ? moved_ms : 0;
     error_ms_ = std::min(kErrorMsMax, std::max({farthest_median_ms(readings, member_count),
                                                 jumped_ms, error_ms_ - kSlewMsMax}));
@@ -42,11 +44,14 @@ int64_t ClusterClock::farthest_median_ms(std::span<const ClockReading> readings,
   std::vector<int64_t> off_ms = {-setting_.offset_ms};
   for (const ClockReading& reading : readings) {
     const int64_t read_ms = reading.difference_ms - setting_.offset_ms;
-    // Discount the uncertainty, so that slow replies do not delay the expiry of locks.
+    // Ignore the part of the difference that network delay could explain. Otherwise slow replies
+    // would inflate the clock error, which delays the expiry of clients' SET NX locks.
     off_ms.push_back(read_ms -
                      std::clamp(read_ms, -reading.uncertainty_ms, reading.uncertainty_ms));
   }
-  if (member_count < kClocksMin) {  // Two members cannot correct each other's clocks.
+  // In a two-member cluster each node uses its own clock, so the error is the full difference
+  // between the two.
+  if (member_count < kClocksMin) {
     return readings.empty() ? 0 : std::abs(off_ms.back());
   }
   std::ranges::sort(off_ms);

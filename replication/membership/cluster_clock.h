@@ -11,12 +11,13 @@ namespace kindred {
 /// A reading of this machine's clocks, which the caller passes to each state machine call.
 struct LocalTime {
   uint64_t mono_us = 0;
-  uint64_t unix_ms = 0;  // The wall clock, without the cluster offset.
+  uint64_t unix_ms = 0;  // The wall clock in Unix milliseconds, not adjusted to cluster time.
 };
 
 /// The offsets that convert local clock readings to cluster time. Any thread may use a copy.
 struct ClockSetting {
-  /// If the wall clock shifts by more than this against the monotonic clock, it has been stepped.
+  /// If the wall clock shifts by more than this against the monotonic clock, we assume that an
+  /// operator or NTP has reset it.
   static constexpr int64_t kJumpThresholdMs = 100;
   /// Wall clock readings are capped at this value, because timestamps have 48 bits for
   /// milliseconds.
@@ -50,15 +51,18 @@ class ClusterClock {
  public:
   /// The largest gradual adjustment of the offset per heartbeat.
   static constexpr int64_t kSlewMsMax = 5;
-  /// A larger error is corrected at once, because network delay cannot explain it.
+  /// If the offset is wrong by more than this, it is corrected at once instead of gradually,
+  /// because network delay cannot explain so large a difference.
   static constexpr int64_t kJumpMs = 1'000;
-  /// Fewer clocks than this can't outvote a wrong one.
+  /// The minimum number of clocks for which the median is unaffected by one wrong clock.
   static constexpr std::size_t kClocksMin = 3;
-  /// The cap on error_ms(), so that a broken clock cannot delay the expiry of locks for long.
+  /// The upper limit of error_ms(). SET NX treats an expired key as present for twice the clock
+  /// error, so without a limit one broken clock could keep clients' locks held for a long time.
   static constexpr int64_t kErrorMsMax = 5'000;
   static constexpr uint64_t kUnixMsMax = ClockSetting::kUnixMsMax;
 
-  /// Restores the offset saved by the last run. The first measurement replaces it in one jump.
+  /// Restores the clock offset that was saved before the last shutdown. It is used until the other
+  /// members' clocks have been measured.
   void restore(int64_t offset_ms) { setting_ = {.offset_ms = offset_ms}; }
 
   /// Absorbs a jump of the wall clock into the offset, so that cluster time does not jump, and
@@ -66,18 +70,20 @@ class ClusterClock {
   /// measurement or with fewer than three members.
   int64_t follow(LocalTime now, std::size_t member_count);
 
-  /// Adjusts the offset at the end of a heartbeat interval, and returns whether it changed.
-  /// `readings` has one entry for each recently heard peer, and `member_count` includes this node.
-  /// An adjustment needs a majority and at least three clocks, or two clocks that agree in a
-  /// three-member cluster.
+  /// Moves the clock offset towards the median of the members' clocks, and returns whether it
+  /// changed. Call this once per heartbeat interval. `readings` has one entry for each peer that
+  /// replied recently, and `member_count` includes this node.
+  /// The offset changes only if the clocks of a majority, and of at least three members, are known.
+  /// As an exception, two clocks suffice in a three-member cluster if they agree.
   bool end_heartbeat(std::span<const ClockReading> readings, std::size_t member_count);
 
   /// Whether the offset has been measured since startup.
   bool is_set() const { return is_set_; }
   const ClockSetting& setting() const { return setting_; }
   int64_t offset_ms() const { return setting_.offset_ms; }
-  /// Returns how far another member's cluster time may be from this node's, as of the last
-  /// heartbeat. It is 0 if a majority of the clocks plus one agree. See docs/design/founding.md.
+  /// Returns an estimate of how far another member's cluster time may be from this node's, as of
+  /// the last heartbeat. The times can differ because each member takes the median of only the
+  /// clocks that it can reach. See docs/design/founding.md.
   uint32_t error_ms() const { return static_cast<uint32_t>(error_ms_); }
 
  private:

@@ -16,12 +16,12 @@ namespace kindred {
 
 using FlushId = uint64_t;
 
-/// Tracks the FLUSHALL and FLUSHDB commands that this node coordinates.
-///
-/// Each live member reports its highest timestamp, a flush timestamp above all of them is
+/// Tracks the FLUSHALL and FLUSHDB commands that this node coordinates. A flush works by committing
+/// a timestamp to the cluster configuration; values written up to that time count as deleted.
+/// First, each live member reports its highest write timestamp. Then a higher timestamp is
 /// committed, and each live member confirms that it has applied it. Members that are down learn of
-/// the flush from the cluster configuration later. Membership sends the messages and performs the
-/// commit. Not thread-safe.
+/// the flush when they return.
+/// The Membership class sends the messages and performs the commit. Not thread-safe.
 class Flushes {
  public:
   /// The maximum number of concurrent flushes.
@@ -35,7 +35,8 @@ class Flushes {
     std::string error;
   };
 
-  /// A flush timestamp that is ready to be committed.
+  /// A flush for which all live members have reported their highest write timestamps. The resulting
+  /// `flush_stamp` can now be committed to the cluster configuration.
   struct Collected {
     FlushId id = 0;
     Stamp flush_stamp = 0;

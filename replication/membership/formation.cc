@@ -211,7 +211,8 @@ FormationDecision Formation::decide_bound(const Closure& closure, const Promise&
   });
   if (held != closure.nodes.end()) {
     if (is_bound(*held->second)) {
-      // The holder has promised another node, so it will never form a cluster.
+      // The node that we promised to join has itself promised to join another node. It will
+      // therefore never form a cluster, and we may choose again.
       return move_promise(closure);
     }
     return FormationWait{node_text(held->second->member) +
@@ -230,7 +231,8 @@ FormationDecision Formation::decide_bound(const Closure& closure, const Promise&
                : FormationWait{node_text(at_its_place->member) +
                                ", which this node agreed to join, is no longer among the seeds"};
   }
-  return move_promise(closure);  // The holder's data directory has been replaced.
+  // The node that we promised to join has lost its data directory, so we may choose again.
+  return move_promise(closure);
 }
 
 FormationDecision Formation::move_promise(const Closure& closure) const {

@@ -15,7 +15,8 @@ namespace kindred {
 struct FormationWait {
   std::string reason;
 };
-/// The decision to let another node form the cluster. The promise must be synced before it is sent.
+/// The decision to let another node form the cluster, and to promise to join only that cluster. The
+/// promise must be synced to disk before it is sent.
 struct FormationPromise {
   Promise promise;
 };
@@ -23,18 +24,21 @@ struct FormationPromise {
 struct FormationReady {
   std::vector<Member> members;
 };
-/// The decision to take new node and directory ids. This breaks the deadlock in which every node
-/// has promised a node that will never form a cluster. It is safe because this node has no data.
+/// The decision to restart cluster formation with new node and directory ids, which releases this
+/// node from its promise. This breaks the deadlock in which every node has promised to join a node
+/// that will never form a cluster. It is safe because this node has no data yet.
 struct FormationRenewal {};
 
 using FormationDecision =
     std::variant<FormationWait, FormationPromise, FormationReady, FormationRenewal>;
 
-/// How a node's existing promise affects whether it may join a given cluster.
+/// During cluster formation, a node may promise to join only the cluster of one particular node.
+/// This says whether such a promise allows it to join a given cluster.
 enum class PromiseBinding : uint8_t {
-  kNone,       // There is no promise, or its holder will never form a cluster.
-  kToCluster,  // A member of this cluster holds the promise, so the node may join.
-  kElsewhere,  // The holder may form a different cluster, or has done so.
+  kNone,  // This node made no promise, or promised to join a node that will never form a cluster.
+  kToCluster,  // This node promised to join a member of the given cluster, so it may join.
+  /// This node promised to join a node that has formed, or may still form, a different cluster.
+  kElsewhere,
 };
 
 /// Decides how a node that has no cluster yet takes part in cluster formation. It tracks the seed
@@ -49,34 +53,37 @@ class Formation {
   /// `self` is this node's future member entry. `seeds` may include its own address.
   Formation(Member self, std::vector<Address> seeds);
 
-  /// `address` turned out to be this node's own.
+  /// Records that `address` leads to this node itself, so that it is not treated as a peer.
   void found_self_at(const Address& address);
-  /// Records a Hello from `address`. It is ignored if the address is outside the seed closure or
-  /// the sender's data directory has been replaced.
+  /// Records a Hello message from `address`. The message is ignored if this node has never had to
+  /// poll that address, or if the sender's data directory has since been replaced.
   void heard(const Address& address, const Hello& hello, uint64_t mono_us);
   /// Invalidates the last Hello from `address`, because the link to it broke.
   void lost(const Address& address);
-  /// Keeps polling the node that holds this node's promise.
+  /// Adds the node whose cluster this node has promised to join to the addresses that are polled.
   void watch(const Promise& promise);
   /// Switches to new node and directory ids.
   void renew(NodeId node, DirectoryId directory);
 
-  /// Returns the addresses to poll: the other nodes of the seed closure and the promise holder.
+  /// Returns the addresses to send Hello messages to: the seeds, their seeds and so on, and the
+  /// node whose cluster this node has promised to join.
   std::vector<Address> addresses_to_ask(uint64_t mono_us) const;
   /// This node's seeds without its own addresses.
   std::vector<Address> seeds() const;
   bool is_to_be_asked(const Address& address, uint64_t mono_us) const;
-  /// Returns whether the seed closure contains a node with this id.
+  /// Returns whether the node is one of this node's seeds, or of their seeds, and so on.
   bool is_node_of_closure(NodeId node, uint64_t mono_us) const;
-  /// Returns whether a newer directory has appeared at this directory's address. Late messages from
-  /// a superseded directory must be ignored.
+  /// Returns whether the node that used this data directory has since reported a different one, for
+  /// example after a wipe. Delayed messages that carry the old directory id must be ignored.
   bool is_superseded(DirectoryId directory) const { return superseded_.contains(directory); }
 
-  /// Returns how the promise, which may be empty, affects joining the cluster of `document`.
+  /// Returns whether this node may join the cluster that `document` describes, given its earlier
+  /// promise to join a particular node. `promised_to` is empty if it made no promise.
   PromiseBinding bond(const ClusterConfig& document, const Promise& promised_to,
                       uint64_t mono_us) const;
-  /// Returns the next action, given this node's synced promise, if any. Call it only while the node
-  /// has no cluster configuration and no unsynced state.
+  /// Returns this node's next action in cluster formation. `promised_to` names the node that it has
+  /// promised to join, if any. Call this only while the node has no cluster configuration and all
+  /// its state is synced to disk.
   FormationDecision decide(const Promise& promised_to, uint64_t mono_us) const;
 
  private:

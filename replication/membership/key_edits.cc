@@ -20,8 +20,8 @@ void list_databases(ClusterConfig* next) {
   next->databases = std::move(all);
 }
 
-/// Omits the list if all databases have their defaults, so that equal configurations have equal
-/// encodings.
+/// Clears `next->databases` if every database has its default index and flush timestamp, so that
+/// equivalent configurations are encoded identically.
 void drop_needless_list(ClusterConfig* next) {
   for (DatabaseId id = 0; id < kDatabases; ++id) {
     if (next->database(id) != Database{id, next->flush_stamp}) {
@@ -31,7 +31,8 @@ void drop_needless_list(ClusterConfig* next) {
   next->databases.clear();
 }
 
-/// Gives all partitions a new epoch, so that a node that missed the edit cannot reach a quorum.
+/// Gives all partitions a new epoch (version number). Replicas reject requests with an older epoch,
+/// so a node that missed this configuration change cannot reach a quorum.
 void renew_all_epochs(ClusterConfig* next) {
   next->epochs.assign(next->ring.partition_count(), next->epoch);
 }

@@ -14,13 +14,15 @@ namespace kindred {
 /// Implements FLUSHALL and FLUSHDB by invalidating all versions up to `stamp` in these databases.
 void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next);
 
-/// Implements SWAPDB by exchanging two database numbers. The swap is relative to `seen`, so
-/// retrying the edit does not undo it.
+/// Implements SWAPDB by exchanging the SELECT indexes of two databases. The indexes are looked up
+/// in `seen`, the configuration that the command started with, so that applying the edit twice does
+/// not swap them back.
 [[nodiscard]] std::string swap_databases(uint8_t one, uint8_t other, const ClusterConfig& seen,
                                          ClusterConfig* next);
 
-/// The following functions advance a key migration. Several nodes may drive it at once, so a call
-/// fails if the configuration has a different phase or `since_epoch` than expected.
+/// The following functions advance a key migration, which moves keys to new slots after a KEYSPACE
+/// ... TOGETHER change. Several nodes may try the same step at once, so a call fails unless the
+/// migration is in the expected phase. `since_epoch` identifies the migration.
 [[nodiscard]] std::string begin_key_migration(const Keyspaces& wanted, NodeId driver,
                                               ClusterConfig* next);
 [[nodiscard]] std::string abort_key_migration(uint64_t since_epoch, ClusterConfig* next);

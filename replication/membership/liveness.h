@@ -18,7 +18,8 @@ struct MemberView {
   NodeId id = 0;
   Address peer_address;
   bool is_up = false;
-  /// Whether the member last reported all its replicas as fully bootstrapped.
+  /// Whether the member last reported that all its replicas have finished copying their data from
+  /// peers.
   bool is_whole = false;
   uint64_t ping_sent_ms = 0;      // The Unix time of the oldest unanswered probe, or 0 for none.
   uint64_t pong_received_ms = 0;  // The Unix time of the last reply, or 0 for none.
@@ -32,25 +33,27 @@ struct MemberView {
 class Liveness {
  public:
   static constexpr uint64_t kNever = Swim::kNever;
-  /// A slower reply is too imprecise to use as a clock reading.
+  /// A reply with a round-trip time of this much or more is not used to measure the peer's clock,
+  /// because the result would be too imprecise.
   static constexpr uint64_t kReadingUsMax = 1'500'000;
 
   /// Monitors all members except `self`. New members start as down, and existing ones keep their
   /// state. Only the first call uses `prng_seed`.
   void set_members(const ClusterConfig& document, NodeId self, uint64_t prng_seed);
-  /// Sets the gossiped flag that says whether all local replicas are fully bootstrapped.
+  /// Sets whether all local replicas have finished copying their data from peers. Other members
+  /// learn this through gossip.
   void set_bootstrapped(bool is_whole);
 
   /// The following calls append outgoing messages and status changes to `effects`. They do nothing
   /// before set_members(). `gossip` must come from a monitored member.
   void receive(const Gossip& gossip, LocalTime now, SwimEffects* effects);
   void look_at(NodeId member, LocalTime now, SwimEffects* effects);
-  /// See Swim::expect().
+  /// Probes a member that has just joined, and assumes meanwhile that it is up. See Swim::expect().
   void expect(NodeId member, LocalTime now, SwimEffects* effects);
   void link_lost(NodeId member, LocalTime now, SwimEffects* effects);
   void tick(LocalTime now, SwimEffects* effects);
   uint64_t next_deadline_us() const;
-  /// See Swim::clear_gossip().
+  /// Discards all gossip about other members. See Swim::clear_gossip().
   void clear_gossip();
 
   /// Returns the clock difference of each live member that has replied since it came up.
@@ -66,7 +69,8 @@ class Liveness {
   std::string_view why_down(NodeId member) const;
   /// Returns the number of live members, including this node.
   std::size_t up_count() const;
-  /// This node's own incarnation; 0 before set_members().
+  /// Returns this node's SWIM incarnation number, which versions the gossip about it, or 0 before
+  /// set_members().
   uint64_t incarnation() const { return swim_ ? swim_->incarnation() : 0; }
   SwimMetrics metrics() const { return swim_ ? swim_->metrics() : SwimMetrics{}; }
 

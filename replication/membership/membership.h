@@ -34,7 +34,7 @@ struct MembershipConfig {
   /// The partition count and `replicas` apply only if this node forms the cluster.
   uint32_t partition_count = 256;
   uint32_t replicas = 3;
-  uint32_t read_quorum = 2;            // See Membership::set_read_quorum().
+  uint32_t read_quorum = 2;            // This node's default read quorum R.
   uint32_t request_timeout_ms = 1000;  // The timeout for flushes and ring changes.
   Keyspaces keyspaces;                 // The initial keyspaces, if this node forms the cluster.
   bool auto_join = true;  // Whether to join the seeds' cluster without waiting for RING JOIN.
@@ -48,8 +48,10 @@ struct RingChange {
   /// waiting node.
   std::string node;
   std::string replacement;  // For kReplace, the peer address of the new node.
-  bool now = false;         // Whether to commit this change by itself instead of staging it.
-  bool force = false;  // For kRemove, whether to bypass the majority by starting a new generation.
+  /// Whether to commit this change immediately instead of staging it for RING COMMIT.
+  bool now = false;
+  /// For kRemove, whether to remove the member without the agreement of a majority.
+  bool force = false;
 };
 
 struct MembershipMetrics {
@@ -66,32 +68,37 @@ struct MembershipMetrics {
 class Membership {
  public:
   static constexpr uint64_t kHeartbeatUs = 500'000;
-  /// How long a node that has started waits for the clocks of others; see knows_time().
+  /// How long a node waits after startup for other members to report their clocks, before it falls
+  /// back to its saved clock offset. See knows_time().
   static constexpr uint64_t kTimeAwaitedUs = 2'000'000;
-  /// A heartbeat may run this much early if the node is awake anyway.
+  /// If tick() runs at most this long before a heartbeat is due, it runs the heartbeat early, which
+  /// saves a separate wakeup.
   static constexpr uint64_t kHeartbeatEarlyUsMax = kHeartbeatUs / 2;
 
-  /// `ports` outlives the machine.
+  /// `ports` must outlive this object.
   Membership(MembershipConfig config, MembershipPorts& ports);
 
   /// Must be called first, with the record from the data directory or an empty one.
   void start(NodeRecord record, LocalTime now);
-  /// `from` is where answers to this message can be sent.
+  /// Handles a message from a peer. Replies are sent to `from`.
   void receive(const Address& from, const MembershipMessage& message, LocalTime now);
   /// These report that the TCP link to a peer connected, or was reset, refused or closed.
   void link_up(const Address& address, LocalTime now);
   void link_down(const Address& address, LocalTime now);
-  /// Reports that the node record written with `token`, and all earlier ones, are synced.
+  /// Call this when the MembershipPorts::persist() request with `token`, and all earlier ones, have
+  /// been synced to disk.
   void persisted(PersistToken token, LocalTime now);
   void stamp_collected(StampToken token, Stamp highest, LocalTime now);
-  /// Sets whether all local replicas are fully bootstrapped. The flag is gossiped and persisted. Do
-  /// not call this before the state of the replicas is known.
+  /// Sets whether all local replicas have finished copying their data from peers. The flag is
+  /// gossiped and saved to disk. Do not call this before the state of the replicas is known.
   void set_bootstrapped(bool is_whole, LocalTime now);
-  /// Reports how far the local shards have applied the configuration, for the member that drives
-  /// partition moves. If this is never called, the shards are assumed to be up to date.
+  /// Records which configuration version the local shards have applied and which replicas are still
+  /// copying data. This is sent to the member that coordinates partition moves. If this method is
+  /// never called, the shards are assumed to be up to date.
   void set_progress(MemberProgress progress, LocalTime now);
-  /// Sets this node's default read quorum. The member that drives partition moves uses it to decide
-  /// how many old replicas must know of a move before it can finish.
+  /// Sets this node's default read quorum, which is reported to the member that coordinates
+  /// partition moves. A move may finish only when the old replicas that have not heard of it are
+  /// too few to form a read quorum.
   void set_read_quorum(uint32_t read_quorum, LocalTime now);
   /// Requests a ring change. MembershipPorts::change_done() reports the outcome, possibly during
   /// this call, once the change is committed or staged. Partitions move afterwards.
@@ -99,10 +106,10 @@ class Membership {
   /// These commit or discard all staged changes, and report the outcome like request_change().
   void commit_staged(ChangeToken token, LocalTime now);
   void clear_staged(ChangeToken token, LocalTime now);
-  /// An edit of the cluster configuration other than a ring change, such as a keyspace or user. It
-  /// modifies its argument, or leaves it unchanged and returns an error reply without the '-'. It
-  /// may be retried on a newer configuration. request_edit() reports the outcome like
-  /// request_change().
+  /// A function that edits the cluster configuration, for example to change a keyspace or an ACL
+  /// user. It either modifies its argument and returns an empty string, or leaves it unchanged and
+  /// returns an error reply without the leading '-'. It may be called again on a newer
+  /// configuration. request_edit() reports the outcome through MembershipPorts::change_done().
   using ConfigEdit = std::function<std::string(ClusterConfig*)>;
   void request_edit(ChangeToken token, ConfigEdit edit, LocalTime now);
   /// Discards gossip about other members but keeps this node's own observations. Operators use it
@@ -113,7 +120,8 @@ class Membership {
   /// Starts a FLUSHALL or FLUSHDB. MembershipPorts::flush_done() reports the outcome, possibly
   /// during this call.
   void request_flush(FlushToken token, LocalTime now, DatabaseSet databases = kAllDatabases);
-  /// Call at next_deadline_us() or later; more calls do no harm.
+  /// Runs the timers that are due. Call it at next_deadline_us() or later. Extra calls are
+  /// harmless.
   void tick(LocalTime now);
   /// Returns the monotonic time at which tick() is due, or Liveness::kNever. A healthy cluster has
   /// two or three deadlines per heartbeat interval.
@@ -138,7 +146,7 @@ class Membership {
   bool knows_time() const { return knows_time_; }
   /// Returns the recently seen nodes that are waiting to join.
   std::vector<Member> waiting_nodes() const;
-  /// Returns the progress reports that this node has received from members.
+  /// Returns each member's latest report on the progress of its partition moves.
   const Progress& progress() const { return progress_; }
   /// Returns why this node is not a member yet, or empty. Valid until the next non-const call.
   std::string_view waiting_reason() const { return waiting_reason_; }
@@ -149,24 +157,27 @@ class Membership {
 
  private:
   enum class Phase {
-    kNew,              // start() has not been called.
-    kStoringIdentity,  // New ids are being synced and have not been announced.
+    kNew,  // start() has not been called.
+    /// New node and directory ids are being written to disk. Peers do not know them yet.
+    kStoringIdentity,
     kFormation,
     kStoringPromise,
     kStoringConfig,
     kMember,
-    kLeaving,  // The node has left the cluster and is syncing that fact.
+    kLeaving,  // The node has left the cluster and is recording that on disk.
     kFailed,
   };
   enum class Storing { kDetails, kIdentity, kPromise, kFirstConfig, kDocument, kVote, kGone };
   struct PendingRecord {
     Storing what = Storing::kDetails;
     std::shared_ptr<const ClusterConfig> document;
-    Address vote_to;  // The recipient of a vote. An empty host means this node.
+    /// Where to send the Paxos vote once it is on disk. An empty host means this node.
+    Address vote_to;
     std::optional<MembershipMessage> vote;
     std::string why;  // For kGone, the reason for leaving.
     bool restarts_empty = false;
-    bool should_broadcast = false;  // Whether to broadcast the configuration once it is synced.
+    /// Whether to send the configuration to all members once it is on disk.
+    bool should_broadcast = false;
   };
   /// A change that this node wants to include in the next cluster configuration.
   struct PendingConfigChange {
@@ -202,7 +213,8 @@ class Membership {
     uint64_t deadline_us = 0;
   };
   struct PendingStamp {
-    /// If true, the query only confirms that all shards have applied the flush timestamp.
+    /// If true, the timestamp that the shards return is ignored. Their replies only prove that they
+    /// have applied a FLUSHALL or FLUSHDB.
     bool is_barrier = false;
     Address from;  // The requester. An empty host means this node.
     FlushId flush_id = 0;
@@ -223,7 +235,7 @@ class Membership {
   void persist(PendingRecord pending);
   void fail(std::string_view text);
 
-  // membership_formation.cc
+  // Forming or joining a cluster, defined in membership_formation.cc.
   void begin_identity();
   void resume_member(LocalTime now);
   void begin_formation(LocalTime now);
@@ -240,7 +252,7 @@ class Membership {
   void adopt(const std::shared_ptr<const ClusterConfig>& document, const Member& listed);
   void become_member(LocalTime now);
 
-  // membership_member.cc
+  // Message handlers and the routine work of a member, mostly defined in membership_member.cc.
   void on(const Address& from, const Hello& hello, LocalTime now);
   void on(const Address& from, const ConfigOffer& offer, LocalTime now);
   void on(const Address& from, const ConfigRequest& request, LocalTime now);
@@ -285,14 +297,15 @@ class Membership {
   void on_member_up(NodeId member, LocalTime now);
   void on_member_down(NodeId member, std::string_view why, LocalTime now);
 
-  // membership_paxos.cc
+  // Paxos proposals and votes, defined in membership_paxos.cc.
   bool is_voter() const;
   bool is_listed_directory(const Sender& sender) const;
   bool may_vote(const Address& from, const Sender& sender, ConfigNumber instance, LocalTime now);
   void vote(const Address& to, MembershipMessage answer);
   void finish_later(LocalTime now);
-  /// Proposes the pending changes. If there are none and `finishes` is set, it proposes the
-  /// configuration that this node has accepted, to complete an abandoned proposal.
+  /// Starts a Paxos proposal for the pending configuration changes. If there are none and
+  /// `finishes` is set, it instead proposes the configuration that this node last voted for, in
+  /// case the original proposer has failed.
   void propose(LocalTime now, bool finishes = false);
   void send_proposal();
   void abandon_proposal();
@@ -300,7 +313,7 @@ class Membership {
   uint64_t next_proposal_us() const;
   void spread(const std::shared_ptr<const ClusterConfig>& document);
 
-  // membership_changes.cc
+  // Configuration changes that operators request, defined in membership_changes.cc.
   void wish(PendingConfigChange wish, LocalTime now);
   PendingConfigChange make_pending_change(const RingChange& change, Member joining,
                                           LocalTime now) const;
@@ -318,7 +331,7 @@ class Membership {
   void expire_changes(LocalTime now);
   uint64_t next_change_us() const;
 
-  // membership_driver.cc
+  // Admitting nodes and advancing partition moves, defined in membership_driver.cc.
   bool needs_advance() const;
   NodeId driver() const;
   void report_progress(LocalTime now);
@@ -332,7 +345,7 @@ class Membership {
   void tick_admissions(LocalTime now);
   uint64_t next_admission_us() const;
 
-  // membership_flush.cc
+  // FLUSHALL and FLUSHDB, defined in membership_flush.cc.
   void collect_stamp(PendingStamp pending);
   void take_stamp_answer(FlushId id, NodeId member, Stamp highest, uint64_t cluster_ms,
                          LocalTime now);
@@ -346,7 +359,7 @@ class Membership {
   MembershipPorts& ports_;
   MembershipMetrics metrics_;
   Phase phase_ = Phase::kNew;
-  NodeRecord record_;  // The latest node record, which may not be synced yet.
+  NodeRecord record_;  // This node's persistent state. The latest changes may not be on disk yet.
   Promise synced_promise_;
   std::shared_ptr<const ClusterConfig> document_;
   ConfigVersion version_;  // The version of `document_`.
@@ -366,15 +379,18 @@ class Membership {
 
   std::optional<Proposer> proposer_;
   std::shared_ptr<const ClusterConfig> own_proposal_;
-  /// Whether `own_proposal_` was sent for acceptance. If so, it may be chosen even if we give up.
+  /// Whether Paxos Accept messages were sent for `own_proposal_`. If so, the proposal may still be
+  /// committed even if this node abandons it.
   bool is_own_sent_ = false;
   uint64_t attempts_ = 0;  // The number of proposals made in the current Paxos instance.
-  uint64_t highest_ballot_number_ = 0;  // The highest seen in the current Paxos instance.
+  /// The highest ballot number seen in the Paxos vote on the next configuration.
+  uint64_t highest_ballot_number_ = 0;
   uint64_t resend_us_ = Liveness::kNever;
   uint64_t resend_pause_us_ = 0;
   uint64_t propose_from_us_ = 0;  // The earliest time for the next proposal.
   uint64_t advance_due_us_ = Liveness::kNever;
-  /// The time at which to re-propose a configuration that was accepted but not installed.
+  /// If this node has voted for a configuration and has not learned the outcome by this time, it
+  /// proposes that configuration itself.
   uint64_t finish_us_ = Liveness::kNever;
   std::vector<PendingConfigChange> pending_changes_;
   std::vector<Lookup> lookups_;
@@ -384,7 +400,7 @@ class Membership {
   MemberProgress own_progress_;
   bool has_local_progress_ = false;
   uint64_t progress_reported_us_ = 0;
-  /// The time at which to send a deferred progress report.
+  /// The time at which to send a report on partition moves that the rate limit has delayed.
   uint64_t progress_due_us_ = Liveness::kNever;
   Progress progress_;
 

@@ -115,7 +115,8 @@ void Membership::request_edit(ChangeToken token, ConfigEdit edit, LocalTime now)
       }
     }
     if (error.empty() && quorums_differ(before, next->keyspaces)) {
-      // New epochs keep nodes that still use the old settings out of all quorums.
+      // Give every partition a new epoch (version number), so that replicas reject requests from
+      // nodes that still use the old quorum settings.
       next->epochs.assign(next->ring.partition_count(), next->epoch);
     }
     return error;
@@ -160,8 +161,8 @@ void Membership::wish(PendingConfigChange wish, LocalTime now) {
   }
 }
 
-// Finds the waiting node that a change names. If it is unknown, this sends it a Hello and runs
-// again when it replies.
+// Finds the new node that a RING JOIN or RING REPLACE names, and proposes the change. If that node
+// has not contacted us yet, this sends it a Hello and is called again when the reply arrives.
 void Membership::look_up(const Lookup& lookup, LocalTime now) {
   const std::string& wanted = newcomer_of(lookup.change);
   if (const Newcomer* newcomer = find_newcomer(wanted);
@@ -270,9 +271,10 @@ uint64_t Membership::next_sent_join_us() const {
   return next;
 }
 
-// Removes a member without a vote by starting a new generation, which overrides anything that
-// others commit in the old one. The generation number grows by a random amount, so that concurrent
-// forced removals get different generations.
+// Implements RING REMOVE ... FORCE, which removes a member without a Paxos vote. It raises the
+// configuration's generation number, so the result overrides anything that other members commit
+// under the old generation. The increase is random, so that concurrent forced removals are unlikely
+// to choose the same generation.
 void Membership::force_removal(ChangeToken token, const RingChange& change, LocalTime now) {
   constexpr uint32_t kLeapMax = 1 << 16;
   StagedChange removal;

@@ -32,8 +32,8 @@ NodeId Membership::driver() const {
   return lowest;
 }
 
-// Reports are rate-limited, because thousands of replicas may finish bootstrapping in quick
-// succession. Each report holds the complete state.
+// Progress reports are rate-limited, because thousands of replicas may finish copying their data in
+// quick succession. Skipping a report loses nothing, because each one holds the complete state.
 void Membership::set_progress(MemberProgress progress, LocalTime now) {
   has_local_progress_ = true;
   progress.read_quorum = own_progress_.read_quorum;
@@ -93,7 +93,8 @@ void Membership::on(const Address& /*from*/, const ProgressReport& report, Local
   }
 }
 
-// Advances the moves that are ready, after a short delay that lets many of them share one commit.
+// Advances each partition move that is ready to its next phase. Unless all moves are ready, this
+// waits briefly so that many of them share one configuration change.
 void Membership::apply_advances(LocalTime now, ClusterConfig* next) const {
   if (!needs_advance() || driver() != record_.node_id) {
     return;
@@ -164,8 +165,9 @@ std::vector<Member> Membership::waiting_nodes() const {
   return members;
 }
 
-// Schedules a readmission if a member uses a different data directory than the configuration lists,
-// as happens after a wipe or restore. The member cannot vote until it is readmitted.
+// Checks whether a member uses a different data directory than the configuration lists, as happens
+// after a wipe or restore. If so, this schedules a configuration change that records the new
+// directory. The member cannot vote until that change commits.
 void Membership::note_directory(NodeId member, DirectoryId directory, LocalTime now) {
   const Member* listed = document_->find_member(member);
   if (listed == nullptr || listed->directory == directory) {

@@ -70,7 +70,8 @@ void Membership::on(const Address& /*from*/, const FlushAck& ack, LocalTime /*no
 
 void Membership::collect_stamp(PendingStamp pending) {
   if (pending_stamps_.size() >= kPendingStampsMax) {
-    pending_stamps_.erase(pending_stamps_.begin());  // The dropped query's requester times out.
+    // Drop the oldest query to bound memory use. The flush that sent it will time out.
+    pending_stamps_.erase(pending_stamps_.begin());
   }
   const StampToken token = ++last_stamp_token_;
   pending_stamps_.emplace(token, std::move(pending));
@@ -121,8 +122,9 @@ void Membership::take_stamp_answer(FlushId id, NodeId member, Stamp highest, uin
 void Membership::commit_flush(const Flushes::Collected& collected, LocalTime now) {
   PendingConfigChange flush;
   flush.deadline_us = now.mono_us + uint64_t{config_.request_timeout_ms} * 1000;
-  // The timestamp that members must reach. It can exceed this flush's own timestamp if a flush of
-  // another database commits first.
+  // Each member acknowledges the flush once its configuration's `flush_stamp` has reached this
+  // value. The value can exceed this flush's own timestamp if a flush of another database commits
+  // first.
   const auto awaited = std::make_shared<Stamp>(collected.flush_stamp);
   flush.apply = [collected, awaited](ClusterConfig* next) -> std::string {
     flush_databases(collected.databases, collected.flush_stamp, next);
@@ -149,8 +151,9 @@ void Membership::flush_committed(FlushId id, Stamp flush_stamp, std::string_view
   }
 }
 
-// Acknowledges a flush once all shards have applied it. The timestamp query serves as a barrier,
-// because it follows the new configuration in each shard's mailbox.
+// Acknowledges a flush once all local shards have applied it. To find out when, this sends each
+// shard a timestamp query. A shard handles messages in order, so its reply proves that it has
+// applied the configuration that contains the flush.
 void Membership::await_flush(const AwaitedFlush& awaited) {
   if (document_->flush_stamp >= awaited.flush_stamp) {
     collect_stamp({true, awaited.from, awaited.id});

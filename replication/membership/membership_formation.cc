@@ -106,7 +106,7 @@ void Membership::say_hello(const Address& to, const Address& dialed, bool is_rep
 
 void Membership::decide_formation(LocalTime now) {
   if (phase_ != Phase::kFormation) {
-    return;  // Decisions must be based on synced state, so wait for the pending write.
+    return;  // Decisions must be based on durable state, so wait for the pending disk write.
   }
   FormationDecision decision = formation_->decide(synced_promise_, now.mono_us);
   if (const auto* wait = std::get_if<FormationWait>(&decision)) {
@@ -168,7 +168,7 @@ void Membership::hear_while_formation(const Address& from, const Hello& hello, L
     say_hello(from, hello.dialed, true);
   }
   if (!is_formation()) {
-    return;  // The first cluster configuration is being stored.
+    return;  // This node has already found its cluster and is saving the configuration.
   }
   formation_->heard(hello.member.peer_address, hello, now.mono_us);
   if (hello.is_reply && hello.dialed != hello.member.peer_address) {
@@ -184,7 +184,9 @@ void Membership::offered_while_formation(const Address& from, const ConfigOffer&
   }
   const ClusterConfig& document = *offer.document;
   if (document.cluster_id == cluster_seen_ && number_of(document) < newest_seen_) {
-    return;  // An outdated configuration may list a former member at this node's address.
+    // Ignore an outdated configuration. It may list a former member at our address, and we would
+    // wrongly adopt that member's identity.
+    return;
   }
   if (const Member* listed = document.find_peer_address(config_.peer_address)) {
     if (document.tag_keys.empty()) {
@@ -200,8 +202,9 @@ void Membership::offered_while_formation(const Address& from, const ConfigOffer&
   }
 }
 
-// The node syncs a promise to one member before it offers to join. This prevents it from joining a
-// second cluster, even if its seeds change.
+// Prepares to join an existing cluster. Before the node asks to be admitted, it records on disk a
+// promise to join only this cluster. That prevents two clusters from admitting it, even if its
+// seeds change.
 void Membership::wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now) {
   const ClusterConfig& document = *offer.document;
   if (cluster_seen_ != 0 && cluster_seen_ != document.cluster_id) {
@@ -213,7 +216,7 @@ void Membership::wait_to_join(const Address& from, const ConfigOffer& offer, Loc
       cluster_seen_ == 0 ? number_of(document) : std::max(newest_seen_, number_of(document));
   cluster_seen_ = document.cluster_id;
   if (phase_ != Phase::kFormation) {
-    return;  // Another promise is being stored.
+    return;  // A disk write is pending. We try again when the next ConfigOffer arrives.
   }
   const PromiseBinding bond = formation_->bond(document, synced_promise_, now.mono_us);
   is_bound_elsewhere_ = bond == PromiseBinding::kElsewhere;
@@ -279,7 +282,7 @@ void Membership::become_member(LocalTime now) {
     offer_config(member.peer_address, true);
   }
   member_heartbeat(now);
-  // Nodes that started together should not probe in unison for ever.
+  // Add random jitter, so that nodes that started together do not run their heartbeats in lockstep.
   next_heartbeat_us_ = now.mono_us + kHeartbeatUs / 2 + ports_.random() % (kHeartbeatUs / 2);
 }
 

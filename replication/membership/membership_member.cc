@@ -24,7 +24,8 @@ ConfigNumber config_number_of(const ConfigVersion& version) {
   return {version.generation, version.epoch};
 }
 
-/// Returns whether `later`, from another generation, descends from `ours` or a successor of it.
+/// Returns whether the history of `later`, a configuration that follows a forced removal, includes
+/// `ours`. If it does not, the forced removal discarded changes that this node has applied.
 bool descends_from(const ClusterConfig& later, const ClusterConfig& ours) {
   return std::ranges::any_of(later.ancestors, [&](const Ancestor& ancestor) {
     return ancestor.generation == ours.generation && ancestor.epoch >= ours.epoch;
@@ -104,12 +105,13 @@ void Membership::on(const Address& from, const ConfigOffer& offer, LocalTime now
 void Membership::offered_as_member(const Address& from, const ConfigOffer& offer, LocalTime now) {
   const ClusterConfig& offered = *offer.document;
   if (offered.cluster_id == document_->cluster_id) {
-    // Accept configurations only from members. A sender that joined recently proves its membership
-    // with a tag key, which only members have.
+    // Accept configurations only from members. We may not know a sender that joined recently, so
+    // the proof of membership is that its configuration contains one of our secret signing keys.
     const bool lists_this = offered.find_member(record_.node_id) != nullptr;
     const bool has_key = lists_this && share_tag_key(offered, *document_);
-    // A node that cannot vote yet may hold an outdated configuration whose members have all been
-    // replaced, so it also trusts other nodes at their addresses.
+    // A configuration that removes this node carries no secret keys, so we must recognize the
+    // sender instead. A node that cannot vote yet may have a member list so old that all node ids
+    // have changed, so it also recognizes senders by address.
     const bool knows_sender = liveness_.find(offer.sender.node) != nullptr ||
                               (!is_voter() && document_->find_peer_address(from) != nullptr);
     if (lists_this ? !has_key : !knows_sender) {
@@ -140,7 +142,8 @@ void Membership::on(const Address& from, const ConfigRequest& request, LocalTime
 void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
   if (!is_member()) {
     if (gossip.message.kind == SwimKind::kPing) {
-      say_hello(from, from, false);  // The member responds with its cluster configuration.
+      // The sender considers us a member. A Hello makes it send us the cluster configuration.
+      say_hello(from, from, false);
     }
     return;
   }
@@ -156,7 +159,9 @@ void Membership::on(const Address& from, const Gossip& gossip, LocalTime now) {
     }
     return;
   }
-  // Ignore older gossip here, because it may come from a directory that was since replaced.
+  // Check whether the sender's data directory has changed, unless the message has an older
+  // configuration version than ours. Such a message may be delayed and name a directory that has
+  // since been replaced.
   if (config_number_of(gossip.version) >= kindred::number_of(*document_)) {
     note_directory(gossip.sender.node, gossip.sender.directory, now);
   }
@@ -192,7 +197,9 @@ void Membership::answer_foreign(const Address& from, LocalTime now) {
   foreign_answered_us_ = now.mono_us;
   ports_.log(LogLevel::kWarning,
              "Refused a message from a member of another cluster at " + address_text(from));
-  offer_config(from, false);  // The sender must find out if our cluster lists its address too.
+  // Send our configuration without its secrets, so that the sender can detect whether both clusters
+  // list its address.
+  offer_config(from, false);
 }
 
 void Membership::accept_config(std::shared_ptr<const ClusterConfig> offered) {
@@ -211,7 +218,9 @@ void Membership::accept_config(std::shared_ptr<const ClusterConfig> offered) {
               std::to_string(offered->epoch) +
               "; if restarted, it will erase its data and start as a new node");
   } else if (offered->generation != ours.generation && !descends_from(*offered, ours)) {
-    // Keep the directory id, which is safe because it has never voted in the new generation.
+    // A forced removal has discarded changes that we applied, so restart without data. Forgetting
+    // our Paxos votes while keeping the directory id is safe, because we have never voted in the
+    // generation that the removal started.
     NodeRecord empty = record_;
     empty.document = std::move(offered);
     empty.acceptor = {};
@@ -231,7 +240,8 @@ void Membership::store_config(std::shared_ptr<const ClusterConfig> document,
   abandon_proposal();
   const Member& listed = *document->find_member(record_.node_id);
   if (listed.directory != record_.directory_id && is_voter()) {
-    // Another directory has acted as this member and may have acknowledged writes that we lack.
+    // A process with a different data directory has acted as this member and may have acknowledged
+    // writes that we lack, so our replicas must copy their data from peers again.
     record_.replicas_bootstrapping = true;
   }
   record_.document = document;
@@ -243,7 +253,8 @@ void Membership::store_config(std::shared_ptr<const ClusterConfig> document,
   persist(std::move(pending));
 }
 
-// Syncs the new record before exiting, so that the node cannot restart with its old membership.
+// Ends this node's current membership. The node record is replaced with `empty` and synced to disk
+// before the process exits, so that a restart cannot resume the old membership.
 void Membership::leave(NodeRecord empty, bool restarts_empty, std::string why) {
   abandon_proposal();
   phase_ = Phase::kLeaving;
@@ -365,8 +376,9 @@ void Membership::member_heartbeat(LocalTime now) {
   check_seeds(now);
 }
 
-// Updates knows_time(). The clock is set without waiting for a heartbeat once all reachable members
-// have reported theirs.
+// Checks whether the cluster clock is ready for use after startup (see knows_time()). As soon as
+// all reachable members have reported their clocks, this computes the clock offset without waiting
+// for the next heartbeat.
 void Membership::await_time(LocalTime now) {
   if (knows_time_) {
     return;
@@ -392,7 +404,9 @@ void Membership::update_cluster_clock(LocalTime now) {
   if (clock_.end_heartbeat(liveness_.clock_readings(), document_->members.size())) {
     note_offset(now);
   }
-  follow_wall_clock(now);  // The offset may just have been set for the first time.
+  // Call this again because detection of wall clock jumps only starts once the offset has been
+  // measured, which may have just happened.
+  follow_wall_clock(now);
   if (const bool is_large = clock_.error_ms() > kErrorLargeMs; is_large != is_error_large_) {
     is_error_large_ = is_large;
     ports_.log(is_large ? LogLevel::kWarning : LogLevel::kNotice,
@@ -467,7 +481,8 @@ void Membership::on_member_down(NodeId member, std::string_view why, LocalTime n
   for (const Flushes::Collected& each : collected) {
     commit_flush(each, now);
   }
-  report_progress(now);  // A different member may drive partition moves now.
+  // If the failed member was coordinating partition moves, its successor needs our progress report.
+  report_progress(now);
 }
 
 }  // namespace kindred

@@ -13,8 +13,9 @@ constexpr uint64_t kResendUs = 100'000;
 constexpr uint64_t kResendUsMax = 1'000'000;
 constexpr uint64_t kPauseUs = 20'000;
 constexpr uint64_t kPauseUsMax = 2'000'000;
-/// An acceptor re-proposes an accepted configuration that is not installed within this time. Random
-/// jitter of up to the same length avoids competing proposals.
+/// If a node has voted for a configuration and does not learn the outcome within this time, it
+/// proposes that configuration itself. A random delay of up to the same length is added, so that
+/// voters do not all propose at once.
 constexpr uint64_t kFinishUs = 2'000'000;
 
 }  // namespace
@@ -43,11 +44,12 @@ bool Membership::may_vote(const Address& from, const Sender& sender, ConfigNumbe
     request_config(from, now);
     return false;
   }
-  // If a newer configuration is being stored, this instance has already been decided.
+  // If `record_` holds a newer configuration that is still being written to disk, this Paxos
+  // instance is already decided and we must not vote in it again.
   return is_voter() && is_listed_directory(sender) && record_.document == document_;
 }
 
-// The answer goes out once the record that holds the vote is synced.
+// Writes this node's Paxos state to disk, and sends `answer` once the write has been synced.
 void Membership::vote(const Address& to, MembershipMessage answer) {
   if (KINDRED_BUG(promise_not_synced) && !to.host.empty()) {
     ports_.send(to, answer);
@@ -77,8 +79,8 @@ void Membership::on(const Address& from, const Accept& accept, LocalTime now) {
     return;
   }
   const ClusterConfig& document = *accept.document;
-  // The members' clocks are compared before a flush is proposed, so a flush timestamp far in the
-  // future must be invalid.
+  // Reject a new FLUSHALL timestamp that lies far in the future. A correct proposer never sends
+  // one, because it refuses to flush if the members' clocks differ that much.
   const bool is_stamp_sound =
       document.flush_stamp == document_->flush_stamp ||
       stamp_unix_ms(document.flush_stamp) <= cluster_ms(now) + 2 * Flushes::kClockSkewMsMax;
@@ -95,8 +97,9 @@ void Membership::on(const Address& from, const Accept& accept, LocalTime now) {
   finish_later(now);
 }
 
-// Schedules a re-proposal of the accepted configuration, because its proposer may be gone. For
-// example, a leaving member proposes its own removal and exits once that is chosen.
+// Sets a timer after which this node proposes the configuration that it voted for, in case the
+// original proposer never announces the outcome. For example, a leaving member proposes its own
+// removal and exits as soon as that is committed.
 void Membership::finish_later(LocalTime now) {
   const Acceptor& acceptor = record_.acceptor;
   const bool is_open =
@@ -121,8 +124,8 @@ void Membership::on(const Address& /*from*/, const Prepared& prepared, LocalTime
       proposer_->prepared(voter, prepared.ballot, prepared.accepted, prepared.document);
   if (!has_majority) {
     if (voter.node == record_.node_id) {
-      // Announce the ballot only after our own promise is synced, so that a restart cannot reuse it
-      // for a different configuration.
+      // Send Prepare to the other members only now that our own promise is on disk. Otherwise we
+      // could restart, forget the ballot and reuse it for a different configuration.
       send_proposal();
     }
     return;

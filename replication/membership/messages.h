@@ -25,7 +25,8 @@ struct Sender {
   friend bool operator==(const Sender&, const Sender&) = default;
 };
 
-/// The version of a node's cluster configuration. Generation and then epoch determine the newer.
+/// The version of a node's cluster configuration. Versions are ordered by `generation`, which a
+/// forced removal raises, and then by `epoch`, which every change increments.
 struct ConfigVersion {
   uint32_t generation = 0;
   uint64_t epoch = 0;
@@ -36,7 +37,7 @@ struct ConfigVersion {
 
 /// Whether a node without a cluster is willing to join one.
 enum class Joining : uint8_t {
-  kBound = 0,      // The node has found no cluster yet, or is promised to a different one.
+  kBound = 0,      // The node has found no cluster yet, or has promised to join a different one.
   kOnRequest = 1,  // The node joins when an operator runs RING JOIN.
   kAtOnce = 2,
 };
@@ -45,8 +46,10 @@ enum class Joining : uint8_t {
 struct Hello {
   Sender sender;
   bool is_reply = false;
-  Address dialed;  // The address that the Hello was sent to. Replies echo it to reveal aliases.
-  Member member;   // The sender's proposed member entry.
+  /// The address that the original Hello was sent to. The reply repeats it, so that the caller can
+  /// match the reply to a seed even if the peer announces a different address.
+  Address dialed;
+  Member member;  // The sender's proposed member entry.
   std::vector<Address> seeds;
   Promise promised_to;
   Joining joining = Joining::kBound;
@@ -54,8 +57,8 @@ struct Hello {
   friend bool operator==(const Hello&, const Hello&) = default;
 };
 
-/// Carries a cluster configuration. Tag keys and users are omitted if the recipient is not a
-/// member.
+/// Carries a cluster configuration. The secret signing keys and the ACL users are omitted if the
+/// recipient is not a member.
 struct ConfigOffer {
   Sender sender;
   std::shared_ptr<const ClusterConfig> document;  // Never null.
@@ -69,13 +72,13 @@ struct ConfigRequest {
 /// A SWIM failure detection message, with the sender's clock and configuration version attached.
 struct Gossip {
   Sender sender;
-  uint64_t unix_ms = 0;  // The sender's wall clock, without the cluster offset.
+  uint64_t unix_ms = 0;  // The sender's wall clock, not adjusted to cluster time.
   ConfigVersion version;
   SwimMessage message;
   friend bool operator==(const Gossip&, const Gossip&) = default;
 };
 
-/// The first phase of a flush, which requests a member's highest timestamp.
+/// The first phase of FLUSHALL or FLUSHDB, which asks a member for its highest write timestamp.
 struct StampQuery {
   Sender sender;
   uint64_t flush_id = 0;
@@ -90,7 +93,8 @@ struct StampAnswer {
   friend bool operator==(const StampAnswer&, const StampAnswer&) = default;
 };
 
-/// The second phase of a flush, which asks a member to confirm the committed flush timestamp.
+/// The second phase of FLUSHALL or FLUSHDB, which asks a member to reply once it has applied the
+/// committed flush.
 struct Flush {
   Sender sender;
   uint64_t flush_id = 0;
@@ -98,8 +102,8 @@ struct Flush {
   friend bool operator==(const Flush&, const Flush&) = default;
 };
 
-/// Confirms that the sender has installed the flush timestamp and that all its shards now issue
-/// higher timestamps.
+/// Confirms that the sender has applied a FLUSHALL or FLUSHDB. Its shards now give new writes
+/// timestamps above that of the flush, so those writes are not deleted.
 struct FlushAck {
   Sender sender;
   uint64_t flush_id = 0;
@@ -114,7 +118,8 @@ struct Prepare {
   friend bool operator==(const Prepare&, const Prepare&) = default;
 };
 
-/// The reply to Prepare. The sender has synced its promise and reports any accepted proposal.
+/// The reply to a Paxos Prepare. The sender has recorded on disk its promise to reject lower
+/// ballots, and reports the proposal that it last accepted, if any.
 struct Prepared {
   Sender sender;
   ConfigNumber instance;
@@ -131,7 +136,7 @@ struct Accept {
   std::shared_ptr<const ClusterConfig> document;  // Never null.
 };
 
-/// The reply to Accept. The sender has accepted the proposal and synced it.
+/// The reply to a Paxos Accept. The sender has accepted the proposal and synced it to disk.
 struct Accepted {
   Sender sender;
   ConfigNumber instance;
@@ -139,7 +144,7 @@ struct Accepted {
   friend bool operator==(const Accepted&, const Accepted&) = default;
 };
 
-/// The sender has promised a higher ballot.
+/// Rejects a Paxos Prepare or Accept, because the sender has already promised a higher ballot.
 struct Refused {
   Sender sender;
   ConfigNumber instance;

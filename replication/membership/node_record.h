@@ -21,18 +21,19 @@ struct Promise {
   friend bool operator==(const Promise&, const Promise&) = default;
 };
 
-/// A node's persistent identity and membership state. It is written atomically and synced.
+/// A node's persistent identity and membership state. It is replaced atomically and synced to disk.
 struct NodeRecord {
   NodeId node_id = 0;  // The id is 0 in a new data directory.
   DirectoryId directory_id = 0;
   std::string name;
-  Promise promised_to;  // The promise given to another node, if any.
+  Promise promised_to;  // The node whose cluster this node has promised to join, if any.
   std::shared_ptr<const ClusterConfig> document;
   int64_t clock_offset_ms = 0;
   bool replicas_bootstrapping =
-      false;          // Whether the local replicas lost data and are still bootstrapping.
+      false;  // Whether the local replicas lost data and are still copying it back from peers.
   Acceptor acceptor;  // The Paxos state for the next configuration.
-  /// Whether the stored data belongs to a former membership and must be erased.
+  /// Whether the stored keys must be erased at the next start, because this node was removed from
+  /// the cluster or a forced removal overrode its configuration.
   bool must_erase_data = false;
 };
 

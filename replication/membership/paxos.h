@@ -14,7 +14,8 @@
 
 namespace kindred {
 
-/// Orders the proposals of one instance: unique to a proposer, who never uses one twice.
+/// A Paxos ballot, which orders competing proposals. Ballots are unique, because each includes the
+/// proposer's node id and a proposer never reuses a number within one Paxos instance.
 struct Ballot {
   uint64_t number = 0;
   NodeId node = 0;
@@ -32,18 +33,20 @@ struct ConfigNumber {
 };
 
 ConfigNumber number_of(const ClusterConfig& document);
-/// The instance that the members of `document` vote in.
+/// Returns the number of the configuration that follows `document`, which identifies the next Paxos
+/// instance.
 ConfigNumber number_after(const ClusterConfig& document);
 
-/// A member and its data directory. The voters listed in one configuration choose the next.
+/// Identifies a Paxos voter by member id and data directory, so that a member that lost its disk
+/// does not count as the same voter. The voters listed in one configuration choose the next.
 struct Voter {
   NodeId node = 0;
   DirectoryId directory = 0;
   friend auto operator<=>(const Voter&, const Voter&) = default;
 };
 
-/// What an acceptor has promised and accepted in one instance. Each change is synced before it is
-/// answered. (Source: Lamport, "Paxos Made Simple", section 2.2.)
+/// The state of a Paxos acceptor in one instance. Each change must be synced to disk before the
+/// acceptor replies to the proposer. (Source: Lamport, "Paxos Made Simple", section 2.2.)
 struct Acceptor {
   ConfigNumber instance;
   Ballot promised;
@@ -52,9 +55,10 @@ struct Acceptor {
 
   friend bool operator==(const Acceptor&, const Acceptor&) = default;
 
-  /// Promises to accept nothing below `ballot`. Returns false if a higher ballot was promised;
-  /// repeating a ballot is allowed. State from another instance is discarded, so call this only if
-  /// `asked` directly follows the installed configuration and the proposer is a member.
+  /// Promises to reject proposals below `ballot` in the Paxos instance `asked`. Returns false if a
+  /// higher ballot was already promised. Repeating a ballot is allowed.
+  /// This discards the state of any other instance. The caller must therefore check first that
+  /// `asked` directly follows the current configuration and that the proposer is a member.
   [[nodiscard]] bool prepare(ConfigNumber asked, Ballot ballot);
   /// Accepts `proposed`. Returns false without any change if a higher ballot was promised.
   [[nodiscard]] bool accept(ConfigNumber asked, Ballot ballot,

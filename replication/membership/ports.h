@@ -13,9 +13,9 @@ namespace kindred {
 
 enum class LogLevel : uint8_t { kDebug, kNotice, kWarning };
 
-/// Identifies a synced write of the node record.
+/// Identifies a request to write the node record to disk.
 using PersistToken = uint64_t;
-/// Identifies a timestamp query to all local shards.
+/// Identifies a query that asks all local shards for their highest write timestamp.
 using StampToken = uint64_t;
 /// The caller's id for a flush request.
 using FlushToken = uint64_t;
@@ -31,13 +31,13 @@ class MembershipPorts {
   /// Sends a message to a peer address, connecting first if necessary. Delivery is not guaranteed.
   /// The frame carries no cluster id, because Membership checks the cluster itself.
   virtual void send(const Address& to, const MembershipMessage& message) = 0;
-  /// Replaces and syncs the node record, in call order, and then calls Membership::persisted(). The
-  /// process must exit if the write fails.
+  /// Replaces the node record, syncs it to disk and then calls Membership::persisted(). Writes must
+  /// happen in call order. The process must exit if a write fails.
   virtual void persist(const NodeRecord& record, PersistToken token) = 0;
 
   /// Reports that the node became a member or installed a new configuration. If
-  /// `replicas_bootstrapping` is true, new local replicas must bootstrap from their peers before
-  /// they count in quorums. Otherwise there is no earlier data to fetch.
+  /// `replicas_bootstrapping` is true, this node has lost data, and its replicas must copy it from
+  /// their peers before they count in quorums.
   virtual void installed(std::shared_ptr<const ClusterConfig> document, NodeId self,
                          bool replicas_bootstrapping) = 0;
   /// Reports that a member went up or down. Members are initially down.
@@ -51,9 +51,9 @@ class MembershipPorts {
   /// Completes a ring change. On success, `error` is empty and `epoch` is the epoch that includes
   /// the change. Otherwise `error` is the error reply without the '-'.
   virtual void change_done(ChangeToken token, std::string_view error, uint64_t epoch) = 0;
-  /// Reports that this node was removed or must discard its data; `why` is log text. The synced
-  /// node record already marks the data as invalid, and Membership has stopped. The process should
-  /// exit successfully, or restart empty if `restarts_empty` is set.
+  /// Reports that this node was removed or must discard its data; `why` is log text. The node
+  /// record on disk already marks the data as invalid, and Membership has stopped. The process
+  /// should exit successfully, or restart without data if `restarts_empty` is set.
   virtual void left(std::string_view why, bool restarts_empty) = 0;
 
   virtual void log(LogLevel level, std::string_view text) = 0;

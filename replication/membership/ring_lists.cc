@@ -77,7 +77,8 @@ void Lists::assemble() {
     flat.insert(flat.end(), list.begin(), list.end());
     flat.resize(flat.size() + copies - list.size(), 0);
   }
-  // Preference lists can be longer than N while N is being lowered.
+  // While the replication factor is being lowered, a partition can still have more replicas than
+  // configured.
   replicas = std::max(replicas, static_cast<uint32_t>(copies));
   auto ring = Ring::make(count(), replicas, static_cast<uint32_t>(copies), std::move(flat),
                          count() / slot_partitions_);

@@ -12,8 +12,9 @@ using Owners = std::vector<NodeId>;
 
 bool contains(std::span<const NodeId> list, NodeId node);
 
-/// An editable form of a configuration's preference lists and moves. Each edited partition
-/// immediately gets the configuration's epoch. The configuration must outlive this object.
+/// An editable copy of each partition's replica list and pending move. Editing a partition also
+/// marks it as changed in this version of the configuration (see ClusterConfig::epochs). The
+/// configuration must outlive this object.
 class Lists {
  public:
   explicit Lists(ClusterConfig* document);
@@ -26,8 +27,9 @@ class Lists {
 
   void set_owners(PartitionIndex partition, Owners owners);
   void set_move(PartitionIndex partition, std::optional<Move> move);
-  /// Adds a layer of partitions with the same replicas and moves as layer `around`. The partitions
-  /// of both layers get a new epoch.
+  /// Adds a layer, which is a separate set of partitions for one key pattern. The new partitions
+  /// copy the replicas and moves of layer `around`, which has held those keys so far. The
+  /// partitions of both layers are marked as changed.
   void add_layer(uint32_t around);
   /// Writes the ring and moves back to the configuration. This must be the last call.
   void assemble();

@@ -28,7 +28,8 @@ bool has_same_nodes(std::span<const NodeId> a, std::span<const NodeId> b) {
          std::ranges::all_of(a, [&](NodeId node) { return contains(b, node); });
 }
 
-/// The first layer of a ring that has several.
+/// Returns a ring with only the default partitions (layer 0), without those of key patterns that
+/// have their own replication factor.
 Ring first_layer(const Ring& ring) {
   const auto flat = ring.flat_replicas().first(std::size_t{ring.slot_partitions()} * ring.copies());
   auto first = Ring::make(ring.slot_partitions(), ring.replicas(), ring.copies(),
@@ -37,9 +38,10 @@ Ring first_layer(const Ring& ring) {
   return *std::move(first);
 }
 
-/// Derives a preference list of `wanted` nodes from layer 0's list for the same slots, by
-/// truncating it or appending fallback nodes. The first node stays the same, so Redis Cluster
-/// clients still connect to a replica.
+/// Chooses `wanted` replicas for a partition of a key pattern with its own replication factor. It
+/// takes the replicas of the default partition for the same slots, and truncates that list or
+/// appends fallback nodes. The first node stays the same, so Redis Cluster clients that route by
+/// slot still reach a replica.
 Owners layer_list(const Ring& first, std::span<const ClaimMember> claims, PartitionIndex slots,
                   std::size_t wanted) {
   const auto owners = first.owners(slots);
@@ -78,7 +80,7 @@ Ring target_ring(const Ring& from, const ClusterConfig& document) {
   return target.ring;
 }
 
-/// The ring that the moves under way lead to.
+/// Returns the ring as it will be once all current partition moves have finished.
 Ring ring_after_moves(const ClusterConfig& document) {
   ClusterConfig after = document;
   Lists lists(&after);
@@ -166,8 +168,9 @@ std::size_t count_sole_replicas(const ClusterConfig& document, NodeId node) {
   return count;
 }
 
-/// Removes `node` from a partition's preference lists. A move to the node that is still in its
-/// first phase is rolled back, which is safe because every write reached W of the old replicas.
+/// Removes `node` from a partition's current and future replica lists. If the partition is moving
+/// to that node and the old replicas still serve reads, the move is cancelled. That is safe because
+/// every acknowledged write has reached a write quorum of the old replicas.
 void strike(NodeId node, PartitionIndex partition, Lists* lists) {
   Owners owners = lists->owners(partition);
   std::optional<Move> move = lists->move(partition);
@@ -189,7 +192,8 @@ void strike(NodeId node, PartitionIndex partition, Lists* lists) {
   lists->set_move(partition, std::move(move));
 }
 
-/// Assigns partitions that have lost all their replicas according to the ring claim.
+/// Assigns new replicas to the partitions that have lost all of theirs, using the normal placement
+/// algorithm.
 void give_away_orphans(ClusterConfig* document, Lists* lists) {
   std::optional<Ring> target;
   for (PartitionIndex partition = 0; partition < lists->count(); ++partition) {
@@ -204,7 +208,8 @@ void give_away_orphans(ClusterConfig* document, Lists* lists) {
   }
 }
 
-/// Starts moves that give `next` every replica assignment that `gone` has in `before`.
+/// Starts moving every replica that node `gone` has in the configuration `before` to its
+/// replacement, node `next`.
 void reassign_replicas(const ClusterConfig& before, NodeId gone, NodeId next, Lists* lists) {
   for (PartitionIndex partition = 0; partition < lists->count(); ++partition) {
     const Move* move = before.find_move(partition);
@@ -250,8 +255,9 @@ std::string remove_member(const StagedChange& change, bool may_lose, ClusterConf
   }
   give_away_orphans(&next, &lists);
   for (Layer& layer : next.layers) {
-    layer.reducing_to =
-        0;  // Moves were rolled back and a replica was lost, so all replicas must catch up again.
+    // Restart any lowering of a replication factor. It relies on moves that bring the remaining
+    // replicas up to date, and this removal may have cancelled some of them.
+    layer.reducing_to = 0;
   }
   if (change.kind == ChangeKind::kReplace) {
     reassign_replicas(*document, change.node, change.joining.id, &lists);
@@ -269,7 +275,8 @@ std::size_t zones_of(std::span<const NodeId> owners, const ClusterConfig& docume
   return zones.size();
 }
 
-/// Checks that layers were only appended, and never removed or reordered.
+/// Returns whether `document` keeps all layers (sets of partitions for key patterns) of `before` in
+/// the same order. Partition numbers depend on that order, so layers may only be appended.
 bool has_layers_of(const ClusterConfig& before, const ClusterConfig& document) {
   return document.layers.size() >= before.layers.size() &&
          std::ranges::equal(before.layers, std::span(document.layers).first(before.layers.size()),
@@ -384,7 +391,8 @@ std::string apply_staged(ClusterConfig* document) {
 std::string add_layers(ClusterConfig* given) {
   ClusterConfig changed = *given;
   ClusterConfig* document = &changed;
-  // Process general patterns first, because a pattern's enclosing layer must already exist.
+  // Process general patterns first. A specific pattern's partitions are split off from those of the
+  // more general pattern, which must therefore exist already.
   std::vector<const Keyspace*> rows;
   for (const Keyspace& row : document->keyspaces) {
     rows.push_back(&row);
@@ -428,8 +436,9 @@ std::string add_layers(ClusterConfig* given) {
 
 namespace {
 
-/// Updates the layers whose replication factor is being lowered; no moves may be in progress. It
-/// completes a reduction whose catch-up moves have finished, and starts the next one if needed.
+/// Advances the lowering of replication factors, which takes two calls. The first sets
+/// `reducing_to`, so that start_moves() makes the remaining replicas catch up. The second, after
+/// those moves, makes the lower factor final. Call this only while no partition is moving.
 void update_replica_reductions(ClusterConfig* document) {
   for (uint32_t i = 0; i < document->layers.size(); ++i) {
     Layer& layer = document->layers[i];

@@ -8,9 +8,9 @@
 
 #include "replication/membership/cluster.h"
 
-// Deterministic functions that plan ring changes. Those that modify a configuration expect its
-// epoch to be incremented already, and assign that epoch to the partitions that they change. See
-// docs/design/ring-changes.md.
+// Deterministic functions that plan ring changes. Before calling one that modifies a configuration,
+// increment the configuration's epoch (version number) with next_config(). Each changed partition
+// is marked with that epoch. See docs/design/ring-changes.md.
 
 namespace kindred {
 
@@ -38,22 +38,25 @@ std::string change_text(const StagedChange& change, const ClusterConfig& documen
 /// Applies and clears all staged changes. Returns errors like apply_change().
 [[nodiscard]] std::string apply_staged(ClusterConfig* document);
 
-/// Adds a layer of partitions for each keyspace whose replication factor differs from that of its
-/// enclosing layer. The new partitions start with that layer's replicas and moves. Call this after
-/// changing keyspaces. Returns errors like apply_change().
+/// Adds a layer (a separate set of partitions) for each keyspace whose replication factor differs
+/// from that of the partitions that currently hold its keys. The new partitions start with the same
+/// replicas and moves as those partitions. Call this after changing keyspaces. Returns errors like
+/// apply_change().
 [[nodiscard]] std::string add_layers(ClusterConfig* document);
 
-/// Recomputes the ring claim without the leaving members, and starts a move for each partition
-/// whose replicas change. Does nothing while moves are in progress. Call this last after any change
-/// to a configuration.
+/// Recomputes the assignment of partitions to members, excluding members that are leaving, and
+/// starts a move for each partition whose replicas change. Does nothing while earlier moves are in
+/// progress. Call this last after any change to a configuration.
 void start_moves(ClusterConfig* document);
 
-/// A member's latest progress report.
+/// A member's report on its data transfers, which is used to decide when partition moves can
+/// advance.
 struct MemberProgress {
   uint64_t epoch = 0;  // The configuration epoch that all of the member's shards have applied.
-  /// The sorted partitions whose replicas on the member are not fully bootstrapped.
+  /// The partitions whose data the member is still copying from other replicas, in ascending order.
   std::vector<PartitionIndex> not_bootstrapped;
-  /// Whether the member has replicas or hints to hand off, or does not yet know that it is leaving.
+  /// Whether it is too early to remove a leaving member. That is the case while it has replicas or
+  /// hints (writes kept for other nodes) to hand off, or does not yet know that it is leaving.
   bool is_departing = false;
   uint8_t read_quorum = 0;  // The member's lowest read quorum for any key, or 0 if unknown.
   friend bool operator==(const MemberProgress&, const MemberProgress&) = default;
@@ -73,7 +76,7 @@ struct RingPlan {
     std::vector<NodeId> from;
     std::vector<NodeId> to;
   };
-  /// A preference list with fewer than N distinct nodes or zones.
+  /// A partition whose replicas span fewer nodes or zones than its replication factor.
   struct Crowding {
     PartitionIndex partition = 0;
     std::size_t nodes = 0;
@@ -83,8 +86,10 @@ struct RingPlan {
   std::vector<Member> members;
   std::vector<PartitionMove> moves;  // The partitions whose replicas change, in ascending order.
   std::map<NodeId, uint32_t>
-      replicas_to_receive;        // The number of replicas that each node receives.
-  std::vector<Crowding> crowded;  // Zones are considered only if there are several.
+      replicas_to_receive;  // The number of replicas that each node receives.
+  /// The partitions that would span too few nodes or, in a cluster with several zones, too few
+  /// zones.
+  std::vector<Crowding> crowded;
 };
 RingPlan plan_staged(const ClusterConfig& document);
 

@@ -25,9 +25,10 @@ bool has_majority(std::span<const NodeId> list, uint64_t epoch, const Progress& 
   return count_stored(list, epoch, progress) >= list.size() / 2 + 1;
 }
 
-/// Returns whether the old replicas that may be on an earlier epoch are too few to form a read
-/// quorum. Otherwise they could serve reads that miss writes acknowledged only by the new replicas.
-/// Each node configures its own R, so the lowest one applies.
+/// Returns whether the old replicas that have not confirmed configuration `epoch` are too few to
+/// form a read quorum. A move must not finish before that, or they could serve reads that miss
+/// writes stored only on the new replicas. Each node configures its own read quorum, so the lowest
+/// one applies.
 bool old_replicas_cannot_serve(std::span<const NodeId> owners, uint64_t epoch, uint32_t read_quorum,
                                const Progress& progress) {
   std::size_t behind = 0;
@@ -62,8 +63,9 @@ bool may_advance(const Move& move, std::span<const NodeId> owners, uint64_t own_
               : all_whole(move.new_replicas, move.partition, own_epoch, progress));
 }
 
-/// Removes each leaving member that is in no preference list and has reported, at the latest
-/// partition epoch, that it has nothing left to hand off.
+/// Removes each leaving member that is no longer assigned any partition and has reported that all
+/// its data is handed off. The report counts only if the member had already applied the latest
+/// change to any partition.
 bool drop_departed(const Progress& progress, ClusterConfig* document) {
   const uint64_t last_epoch =
       document->epochs.empty() ? 1 : *std::ranges::max_element(document->epochs);
@@ -96,8 +98,8 @@ bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterConfig
       lists.set_move(partition, std::nullopt);
     }
   }
-  // Check this before assemble(): a member that has just lost its last partition must still hand
-  // off its data.
+  // Do this before assemble() writes the finished moves to `document`. A member that is only now
+  // losing its last partition must stay in the cluster until it has handed off that data.
   const bool has_dropped = drop_departed(progress, document);
   if (has_advanced) {
     lists.assemble();

@@ -8,16 +8,18 @@
 
 namespace kindred {
 
-/// A member's gossiped state. Within one incarnation, higher values override lower ones.
+/// A member's state according to gossip. If two rumours have the same incarnation (the member's own
+/// version counter), the state with the higher value wins.
 enum class SwimState : uint8_t { kUnknown = 0, kAlive = 1, kSuspect = 2, kDead = 3 };
 
-/// A piece of gossip about one member. The highest incarnation wins, and then the highest state,
-/// regardless of arrival order. Only the member itself increments its incarnation.
+/// A piece of gossip about one member. The incarnation is a version counter that only that member
+/// increments, for example to refute a rumour of its failure. Of two rumours, the higher
+/// incarnation wins, and then the higher state, regardless of arrival order.
 struct Rumour {
   NodeId node = 0;
   uint64_t incarnation = 0;
   SwimState state = SwimState::kUnknown;
-  uint8_t flags = 0;  // The flags that the member set for this incarnation.
+  uint8_t flags = 0;  // Status bits that the member publishes about itself.
   friend bool operator==(const Rumour&, const Rumour&) = default;
 
   /// Returns whether this rumour supersedes `other`, which must be about the same member.
@@ -40,7 +42,8 @@ class RumourQueue {
   struct Waiting {
     Rumour rumour;
     uint32_t told = 0;
-    uint64_t added = 0;  // The insertion order. Newer rumours win ties.
+    /// The insertion order. Among rumours that were sent equally often, the newest is sent first.
+    uint64_t added = 0;
   };
 
   std::vector<Waiting> waiting_;

@@ -102,7 +102,8 @@ void Swim::tick(uint64_t now_us, SwimEffects* effects) {
   if (!peers_.empty() && next_period_us_ <= now_us_) {
     begin_period();
     if (next_exchange_us_ < next_period_us_) {
-      begin_exchange();  // Starting the exchange early saves a separate wakeup.
+      // The gossip exchange is due before the next probe period, so run it now to save a wakeup.
+      begin_exchange();
     }
   }
   end_step();
@@ -144,8 +145,9 @@ std::size_t Swim::up_count() const {
   return 1 + static_cast<std::size_t>(std::ranges::count_if(peers_, &SwimPeer::is_up));
 }
 
-// Returns the current time, excluding this node's pauses. Otherwise a node that was paused would
-// time out all its outstanding probes.
+// Returns the current time minus the time for which this process was paused, which is detected from
+// missed deadlines. Without this correction, all outstanding probes would time out after a pause
+// and healthy peers would be marked down.
 uint64_t Swim::begin_step(uint64_t now_us) {
   const uint64_t awake_us = std::max(now_us - std::min(now_us, paused_us_), now_us_);
   if (now_us_ == 0) {
@@ -313,8 +315,8 @@ void Swim::expire_suspicions() {
   for (const NodeId id : due) {
     SwimPeer* peer = find_peer(id);
     if (answered_since_suspected(*peer)) {
-      // The member still replies and learns of the suspicion from our probes, so wait for its
-      // refutation.
+      // The suspected member still answers our probes, so do not declare it dead. Our probes tell
+      // it of the suspicion, and we give it more time to announce that it is alive.
       peer->suspicion_ends_us = now_us_ + suspicion_us();
       suspected_.push_back(id);
       probe_early(*peer);

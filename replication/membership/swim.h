@@ -16,8 +16,12 @@ enum class SwimKind : uint8_t {
   kPing = 1,     // A direct probe.
   kAck = 2,      // Confirms that `subject` is alive, directly or after an indirect probe.
   kPingRequest,  // Asks the recipient to probe `subject` on the sender's behalf.
-  kDigest,       // Hashes of the sender's rumours, one per bucket.
-  kExchange,     // The sender's rumours in the differing `buckets`. Expects a reply.
+  /// Starts a comparison of two nodes' gossip. Members are grouped into buckets, and the message
+  /// has one hash of the sender's rumours for each bucket.
+  kDigest,
+  /// Answers kDigest with the sender's rumours in the buckets whose hashes differ. The recipient
+  /// sends its own in a kExchangeReply.
+  kExchange,
   kExchangeReply,
 };
 
@@ -26,11 +30,14 @@ struct SwimMessage {
   SwimKind kind = SwimKind::kPing;
   uint64_t sequence = 0;  // The probe's sequence number, which the ack repeats.
   NodeId subject = 0;
-  uint64_t incarnation = 0;  // The sender's incarnation.
-  uint8_t flags = 0;         // The sender's flags.
-  uint32_t buckets = 0;      // A bit mask of buckets, for kExchange and kExchangeReply.
+  uint64_t incarnation = 0;  // The sender's version counter for gossip about itself.
+  uint8_t flags = 0;         // Status bits that the sender publishes about itself.
+  /// For kExchange and kExchangeReply, a bit mask of the buckets (groups of members) about which
+  /// the two nodes' gossip differs.
+  uint32_t buckets = 0;
   std::vector<Rumour> rumours;
-  std::vector<uint64_t> digests;  // The bucket hashes, for kDigest.
+  /// For kDigest, a hash of the sender's gossip about each bucket (group of members).
+  std::vector<uint64_t> digests;
   friend bool operator==(const SwimMessage&, const SwimMessage&) = default;
 };
 
@@ -62,11 +69,14 @@ struct SwimConfig {
   uint32_t fan_out = 6;  // The number of members probed in each period.
   uint32_t helpers = 3;
   uint32_t rumours_per_message = 48;  // This keeps a message at about one kilobyte.
-  uint64_t exchange_us = 2'000'000;   // The mean interval between digest exchanges.
-  // Indirect probes start when phi reaches 3, but the delay is clamped to these bounds.
+  /// The mean interval at which this node compares all its gossip with a random peer.
+  uint64_t exchange_us = 2'000'000;
+  // The bounds on how long to wait for a reply before asking other members to probe the peer.
+  // Within them, the wait adapts to the peer's past response times (a phi accrual threshold of 3).
   uint64_t late_us_min = 150'000;
   uint64_t late_us_max = 400'000;
-  // A link is down if no probe is answered until phi reaches 8, clamped to these bounds.
+  // The bounds on how long probes may go unanswered before the link counts as down. Within them,
+  // the timeout adapts to the peer's past response times (a phi accrual threshold of 8).
   uint64_t link_timeout_us_min = 1'200'000;
   uint64_t link_timeout_us_max = 2'000'000;
   // A suspected member is declared dead unless it refutes the suspicion within this time. The time
@@ -81,9 +91,9 @@ struct SwimMetrics {
   uint64_t bytes_received = 0;
   uint64_t rejected = 0;  // Malformed messages, and rumours with an implausible incarnation.
   uint64_t ping_requests = 0;
-  uint64_t suspicions = 0;  // Suspicions raised by this node.
+  uint64_t suspicions = 0;  // How often this node has reported a member as possibly failed.
   uint64_t refutations = 0;
-  uint64_t exchanges = 0;  // Digest exchanges that found a difference.
+  uint64_t exchanges = 0;  // How often a comparison of gossip with a peer found a difference.
 };
 
 enum class LinkState : uint8_t { kUnknown, kUp, kDown };
@@ -94,12 +104,14 @@ struct SwimPeer {
   LinkState link = LinkState::kUnknown;
   bool is_up = false;
   AccrualEstimator answers;
-  uint64_t answered_us = 0;          // The time of the last reply, excluding this node's pauses.
+  /// The time of the last reply, on a clock that stops while this process is paused.
+  uint64_t answered_us = 0;
   uint64_t unanswered_since_us = 0;  // The time of the oldest unanswered probe, or 0 for none.
   uint64_t probed_us = 0;
   uint64_t accepted_from = 0;  // Replies with a lower sequence number are ignored.
   uint64_t suspicion_ends_us = 0;
-  uint64_t suspicion_began_us = 0;  // Zero if the member is not suspected.
+  /// When the member was reported as possibly failed, or 0 if it is not suspected.
+  uint64_t suspicion_began_us = 0;
 };
 
 /// The SWIM failure detector (Das, Gupta and Motivala 2002). It decides which members are up, but
@@ -117,10 +129,13 @@ class Swim {
  public:
   static constexpr uint64_t kNever = UINT64_MAX;
   static constexpr std::size_t kBuckets = 32;
-  static constexpr std::size_t kRumoursMax = 64;      // The rumour limit for ordinary messages.
-  static constexpr std::size_t kExchangedMax = 1024;  // The rumour limit for exchanges.
-  /// The largest accepted increase of an incarnation. This keeps a corrupt or hostile rumour from
-  /// using a value so high that the member could never refute it.
+  /// The maximum number of rumours attached to an ordinary message.
+  static constexpr std::size_t kRumoursMax = 64;
+  /// The maximum number of rumours in a kExchange or kExchangeReply message.
+  static constexpr std::size_t kExchangedMax = 1024;
+  /// The largest accepted increase of a member's incarnation (its gossip version counter). A member
+  /// refutes a rumour by choosing a higher incarnation, so a corrupt or hostile rumour must not be
+  /// able to jump to the maximum.
   static constexpr uint64_t kIncarnationJumpMax = 1 << 20;
   /// Higher incarnations are rejected. A real cluster never reaches this value.
   static constexpr uint64_t kIncarnationMax = uint64_t{1} << 62;
@@ -134,13 +149,14 @@ class Swim {
     return kind == SwimKind::kDigest ? kBuckets : 0;
   }
 
-  /// `prng_seed` differs from node to node and run to run.
+  /// `prng_seed` should be different for each node and each run.
   Swim(NodeId self, SwimConfig config, uint64_t prng_seed);
 
   /// Sets the members to monitor, which must be distinct and exclude this node. New members start
   /// as down, existing ones keep their state, and removed ones are dropped without an event.
   void set_members(std::span<const NodeId> others);
-  /// Sets this node's flags and gossips them under a new incarnation.
+  /// Sets the status bits that this node publishes through gossip. A change increments the node's
+  /// incarnation number, so that it overrides older gossip.
   void set_flags(uint8_t flags);
   void receive(NodeId from, const SwimMessage& message, uint64_t now_us, SwimEffects* effects);
   /// Probes a member early unless its link is known to be up, for example after a new connection.
@@ -150,12 +166,12 @@ class Swim {
   void expect(NodeId member, uint64_t now_us, SwimEffects* effects);
   /// Reports that the TCP link to a member was reset, refused or closed.
   void link_lost(NodeId member, uint64_t now_us, SwimEffects* effects);
-  /// Call at next_deadline_us(); more calls do no harm.
+  /// Runs the timers that are due. Call it at next_deadline_us(). Extra calls are harmless.
   void tick(uint64_t now_us, SwimEffects* effects);
   /// Returns when tick() is due: 0 initially, and kNever if there are no other members.
   uint64_t next_deadline_us() const;
   /// Discards all rumours about other members but keeps the link states. Operators use this to
-  /// recover from bad gossip. Digest exchanges then restore the other members' view.
+  /// recover from bad gossip. The node then relearns the members' states from its peers.
   void clear_gossip();
 
   NodeId self() const { return self_.node; }
@@ -177,11 +193,13 @@ class Swim {
     uint64_t sent_us = 0;
     uint64_t slept_us = 0;  // The value of `paused_us_` when the probe was sent.
     bool helpers_asked = false;
-    bool is_evaluated = false;  // Whether this probe can no longer raise a suspicion.
-    NodeId asked_for = 0;       // The node that requested this indirect probe, or 0.
+    /// If true, the member will not be reported as suspect when this probe goes unanswered.
+    bool is_evaluated = false;
+    NodeId asked_for = 0;  // The node that requested this indirect probe, or 0.
     uint64_t their_sequence = 0;
   };
-  /// The origin of a rumour: the member that it describes, another member, or a digest exchange.
+  /// How a rumour reached this node: from the member that it describes, from another member, or
+  /// through the periodic comparison of all gossip with a peer.
   enum class Source { kItself, kOther, kExchange };
 
   // Timers and liveness decisions.
@@ -239,7 +257,7 @@ class Swim {
   std::size_t pass_next_ = 0;
   NodeId lost_last_ = 0;  // The down member that was probed most recently.
 
-  uint64_t now_us_ = 0;  // The current time, excluding this node's pauses.
+  uint64_t now_us_ = 0;  // The current time, on a clock that stops while this process is paused.
   uint64_t paused_us_ = 0;
   uint64_t deadline_us_ = 0;  // The next deadline, on the same clock as `now_us_`.
   uint64_t heard_us_ = 0;     // The time of the last reply from any member, or the start time.

@@ -11,8 +11,11 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kAskSoonerUs = 100'000;
-constexpr std::size_t kHelpedMax = 64;       // The limit on concurrent probes for other nodes.
-constexpr std::size_t kAskedMembersMax = 8;  // The limit on probes triggered by one exchange.
+// The maximum number of concurrent probes that this node runs on behalf of other nodes.
+constexpr std::size_t kHelpedMax = 64;
+// The maximum number of members that are probed because one gossip exchange reported them as
+// failed.
+constexpr std::size_t kAskedMembersMax = 8;
 constexpr uint32_t kTransmissionsPerDoubling =
     3;  // A rumour is sent this many times for each doubling of the cluster size.
 constexpr std::size_t kFixedBytes = 1 + 8 + 8 + 8 + 1 + 4;
@@ -168,7 +171,9 @@ void Swim::on_ping(SwimPeer& from, const SwimMessage& message) {
   ack.subject = self_.node;
   if (from.word.overrides(
           {from.word.node, message.incarnation, SwimState::kAlive, message.flags})) {
-    // A restarted member must learn its previous incarnation in order to exceed it.
+    // We know a rumour about the sender that overrides its own announcement, for example because a
+    // restart reset its incarnation number. Send it the rumour, so that it can choose a higher
+    // number.
     ack.rumours.push_back(from.word);
   }
   send(from.word.node, std::move(ack));
@@ -296,8 +301,9 @@ void Swim::on_digest(const SwimPeer& from, const SwimMessage& message) {
   }
 }
 
-// After a network partition, each side considers the other dead. If an exchange reports a live
-// member as failed, we therefore only probe the member, which lets it refute the rumour.
+// Merges the rumours that a peer sent in a gossip exchange. After a network partition, each side
+// considers the other dead, so such rumours are often wrong. If one reports the failure of a member
+// that we consider up, we do not apply it but send it to that member, which can then refute it.
 void Swim::on_exchange(const SwimPeer& from, const SwimMessage& message) {
   std::vector<Rumour> to_look_at;
   for (const Rumour& rumour : message.rumours) {
@@ -348,7 +354,8 @@ void Swim::hear_of_self(const Rumour& rumour) {
     ++metrics_.rejected;
     return;
   }
-  // Override a failure rumour, or one from before a restart, with a higher incarnation.
+  // If the rumour says that this node has failed, or dates from before a restart, override it by
+  // announcing a higher incarnation number.
   if (rumour.overrides(self_) && !(rumour.is_accusation() && KINDRED_BUG(accusation_not_refuted))) {
     self_.incarnation = rumour.incarnation + 1;
     metrics_.refutations += rumour.is_accusation() ? 1 : 0;
@@ -372,12 +379,14 @@ void Swim::apply_rumour(SwimPeer& peer, const Rumour& rumour, Source source) {
     const bool is_dead = rumour.state == SwimState::kDead;
     is_to_be_asked = is_dead ? answered_since_suspected(peer) : peer.link == LinkState::kDown;
     if (is_dead && peer.link == LinkState::kUp && !is_to_be_asked) {
-      peer.link = LinkState::kUnknown;  // Its last reply is too old to contradict the rumour.
+      // The member's last reply to us is too old to disprove the rumour that it is dead.
+      peer.link = LinkState::kUnknown;
     }
     peer.suspicion_began_us = 0;
   }
   if (source != Source::kItself) {
-    // This is skipped for a member's own message, which does not prove that we can reach it.
+    // Update the member's up or down status, unless the rumour came from the member itself.
+    // Receiving its message does not prove that our messages reach it.
     refresh(peer);
   }
   if (is_to_be_asked) {

@@ -10,7 +10,8 @@ namespace kindred {
 
 /// A delta to the stored record of a large collection.
 struct CollectionChange {
-  const State& head;  // The new context and floor. This state has no siblings.
+  /// The collection's new version metadata (`context` and `floor`), without any elements.
+  const State& head;
   std::span<const Dot> removed;
   std::span<const Sibling* const> added;  // The new elements, in any order.
 

@@ -70,8 +70,8 @@ class LargeRecordPorts {
   /// Returns true if storage holds collections without encoding them, which makes
   /// store_collection() cheaper than ShardPorts::amend().
   [[nodiscard]] virtual bool keeps_collections() const { return false; }
-  /// Announces that a record encoded in the background is about to be used, so that it is not
-  /// verified or encoded again.
+  /// Registers a record that was encoded in the background and is about to be used, so that the
+  /// server does not verify or encode it again.
   virtual void adopt_encoded(uint64_t /*key_hash*/, const Value& /*record*/) {}
 };
 

@@ -22,7 +22,8 @@ struct Heartbeat {
 /// Asks a replica for the partition's leader. The replica holds an election if there is none.
 struct FindLeader {
   Term failed_term = 0;  // The term whose leader the sender could not use.
-  /// True if all replicas have declined to lead, so an unsuitable one must.
+  /// True if every replica has declined to lead. The receiver should then stand for election even
+  /// if it is a poor choice, for example because it is shutting down.
   bool is_last_resort = false;
   bool is_transfer = false;  // True if the leader of `failed_term` asks the receiver to take over.
 };
@@ -48,9 +49,9 @@ struct VoteRequest {
 struct VoteReply {
   enum class Status : uint8_t {
     kGranted = 0,
-    kSuperseded,  // The voter has promised a later term.
+    kSuperseded,  // The voter has already accepted a later term, or another leader for this term.
     kHasLeader,   // The pre-vote is refused because the voter recently heard from `promise.leader`.
-    kIsLeader,    // The pre-vote is refused because the voter is the leader or a candidate.
+    kIsLeader,    // The pre-vote is refused because the voter is itself the leader.
     kUnable,      // The voter cannot store its vote.
   };
   Term term = 0;  // The term from the VoteRequest.
@@ -77,7 +78,9 @@ struct AppendRequest {
   LogPosition previous;   // The position of the entry that precedes `entries`.
   LogIndex committed = 0;
   std::vector<SharedEntry> entries;
-  bool can_execute = true;  // False if the sender leads only in order to decide earlier entries.
+  /// False if the sender cannot execute requests, and leads only to commit the entries of earlier
+  /// terms.
+  bool can_execute = true;
 };
 
 struct AppendReply {
@@ -114,14 +117,16 @@ struct OwnedOperation {
   Operation operation;
 };
 
-/// Asks the leader of `term` to execute an operation or a transaction step. A node other than
-/// `leader` relays it.
+/// Asks the leader of `term` to execute an operation or to handle a two-phase commit message. If
+/// the receiver is not `leader`, it relays the request to that node.
 struct ExecuteRequest {
   enum class Purpose : uint8_t {
     kExecute = 0,
-    /// Confirm the write `dot`, which W replicas hold. The outcome is `applied` if it took effect.
+    /// Confirm a write that bypassed the log and that W replicas hold. `dot` is its version. The
+    /// reply sets Outcome::applied if the write took effect.
     kConfirmWrite,
-    /// Repeat the SET `dot`, which a higher dot has hidden, unless a log entry has read it.
+    /// Repeat a SET through the log, because its version `dot` may have lost to one with a higher
+    /// timestamp. The leader does not repeat it if an atomic command has already read its value.
     kRepeatSet,
   };
   NodeId requester = 0;
@@ -133,13 +138,15 @@ struct ExecuteRequest {
   bool is_in_doubt = false;  // True if an earlier attempt may have been executed.
   /// The sequence number of a request from the same source that must execute first, or 0.
   Stamp after = 0;
-  /// The source will not retry requests on this partition with lower sequence numbers.
+  /// The requester will not retry its requests on this partition with lower sequence numbers, so
+  /// their saved replies can be dropped.
   Stamp finished_below = 0;
   /// The number of replicas (W) that must store the entry, if that exceeds a majority.
   uint8_t replicas = 0;
   uint8_t synced = 0;  // The number of replicas (DW) that must sync the entry to disk.
   Dot dot;
-  /// The operation to execute. Among transaction steps, only kRun has one.
+  /// The operation to execute. It is null in status queries, and in two-phase commit messages other
+  /// than kRun.
   std::shared_ptr<const OwnedOperation> operation;
   std::shared_ptr<const TransactionStep> step = {};
 
@@ -153,9 +160,11 @@ struct ExecuteReply {
     kDone = 0,
     /// This attempt was not executed, because the receiver does not lead in the requested term.
     kRefused,
-    kOutOfOrder,  // This attempt was not executed, because its predecessor has not arrived.
-    kDeposed,     // The receiver is no longer the leader, and may have logged the request.
-    kMissing,     // A status query found that the leader is not working on the request.
+    /// This attempt was not executed, because the request that must precede it has not arrived or
+    /// the leader's queue is full.
+    kOutOfOrder,
+    kDeposed,  // The receiver is no longer the leader, and may have logged the request.
+    kMissing,  // A status query found that the leader is not working on the request.
     /// A status query found that the request is waiting for work that is making progress.
     kInProgress,
     kUnknown,  // The leader cannot tell whether an earlier attempt was executed.
@@ -166,12 +175,12 @@ struct ExecuteReply {
   Status status = Status::kDone;
   /// The result, which owns its values. It is set if and only if the status is kDone.
   std::shared_ptr<const Outcome> outcome;
-  /// Set if the status is kDone and the request was a transaction step.
+  /// Set if the status is kDone and the request was a two-phase commit message.
   std::shared_ptr<const StepReply> step = {};
 };
 
-/// Carries a transaction step, or its result, between the shards of one node. Only the shard that a
-/// partition belongs to knows the way to its leader.
+/// Carries a two-phase commit message, or its reply, between two shards of the same node. This is
+/// needed because only the shard that handles a partition tracks that partition's leader.
 struct StepMail {
   uint16_t to = 0;  // `to` and `from` are partition numbers.
   uint16_t from = 0;
@@ -179,7 +188,8 @@ struct StepMail {
   std::variant<ExecuteRequest, ExecuteReply> content;
 };
 
-/// Answers a message of another epoch, so that whichever node is behind fetches the configuration.
+/// The reply to a message that was sent under an outdated cluster configuration. It makes that
+/// message's sender fetch the current one.
 struct EpochMismatch {};
 
 using LeaderMessageBody =

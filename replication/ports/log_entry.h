@@ -13,8 +13,8 @@
 // The contents of a partition's replicated log (docs/design/leader.md).
 namespace kindred {
 
-/// Numbers a period in which a partition has at most one leader. A partition that has never held an
-/// election is in term 0.
+/// A Raft term: the number of a period in which a partition has at most one leader. A partition
+/// that has never held an election is in term 0.
 using Term = uint64_t;
 /// The position of an entry in its log. The first entry has index 1.
 using LogIndex = uint64_t;
@@ -38,13 +38,15 @@ struct RequestId {
 /// The reply to an executed request. A later leader returns it instead of executing a retry.
 struct LoggedReply {
   RequestId request;
-  /// The source will not retry requests on this partition with lower sequence numbers.
+  /// The sender will not retry its requests on this partition with lower sequence numbers, so their
+  /// saved replies can be dropped.
   Stamp finished_below = 0;
   Value outcome;  // The result of encode_outcome(), or empty if the reply was too large to keep.
 };
 
-/// The limits of what a replica remembers. It cannot tell whether a request with a sequence up to
-/// `requests` was executed, or whether a SET with a timestamp up to `sets` was read by an entry.
+/// The point up to which a replica may have forgotten its request history. It cannot tell whether a
+/// request with a sequence number up to `requests` was executed, or whether an atomic command read
+/// a SET with a timestamp up to `sets`.
 struct HistoryHorizon {
   Stamp requests = 0;
   Stamp sets = 0;
@@ -56,15 +58,16 @@ struct HistoryHorizon {
   friend bool operator==(const HistoryHorizon&, const HistoryHorizon&) = default;
 };
 
-/// What an entry does to one key. Applying it is a merge, so it may be applied more than once.
+/// The change that a log entry makes to one key. It is merged into the stored state, so applying it
+/// twice is harmless.
 struct KeyEffect {
   /// The key, including its database prefix. Its partition is neither stored nor sent.
   KeyHolder key;
   Value record;  // The encoded full state or delta, which owns its bytes.
-  Dot highest;   // The key's highest dot after the entry is applied.
-  /// Zero if `record` is a full state. Otherwise it is a delta, whose context lists the dots that
-  /// were added or removed. The delta then holds all that `through.actor` did to the key after the
-  /// timestamp `after`, up to `through.stamp`.
+  Dot highest;   // The id of the key's newest version after the entry is applied.
+  /// If `record` is a full state, `through` is zero. Otherwise `record` is a delta with all changes
+  /// that the writer `through.actor` made to the key at timestamps in (`after`, `through.stamp`].
+  /// The delta's context lists the versions that were added or removed.
   Dot through;
   Stamp after = 0;
 };
@@ -92,7 +95,7 @@ struct PrepareRecord {
   std::vector<KeyEffect> effects;  // One effect for each key, sorted by key hash.
 };
 
-/// A coordinator's decision to commit. Aborts are not logged in the home partition.
+/// A coordinator's decision to commit a transaction. Coordinators do not log aborts.
 struct DecisionRecord {
   TransactionId transaction;
   RequestId request;
@@ -102,14 +105,17 @@ struct DecisionRecord {
 /// The effects and replies of a batch of requests. An entry does not change once it is in a log.
 struct LogEntry {
   LogPosition position;
-  Term previous_term = 0;          // The term of the preceding entry.
-  bool must_sync = false;          // True if a request in the batch asked for a synced write (DW).
+  Term previous_term = 0;  // The term of the preceding entry.
+  /// True if a request in the batch requires a sync to disk (its DW option).
+  bool must_sync = false;
   std::vector<KeyEffect> effects;  // One effect for each key, sorted by key hash.
   std::vector<LoggedReply> replies;
-  /// The plain SETs, written outside the log, whose values the requests read.
+  /// The versions of the SETs that bypassed the log and whose values this entry's requests read.
+  /// Such a SET has taken effect and must not be repeated.
   std::vector<Dot> observed_sets;
   std::vector<PrepareRecord> prepared;
-  /// The prepared transactions that end here. Those that commit have their effects in `effects`.
+  /// The prepared transactions that this entry commits or aborts. The writes of the committed ones
+  /// are in `effects`.
   std::vector<TransactionId> resolved;
   std::vector<DecisionRecord> decisions;
 
@@ -134,7 +140,7 @@ using SharedEntry = std::shared_ptr<const LogEntry>;
 /// The part of a log that has been dropped because a majority has durably applied it.
 struct LogBase {
   LogPosition position;  // The position of the last dropped entry.
-  /// The upper bound of the replies and observed SETs in all dropped entries.
+  /// The highest request sequence number and SET timestamp recorded in any dropped entry.
   HistoryHorizon horizon;
 
   friend bool operator==(const LogBase&, const LogBase&) = default;
@@ -144,7 +150,8 @@ struct LogBase {
 struct TermPromise {
   Term term = 0;
   NodeId leader = 0;  // The only node that may lead in this term.
-  /// The partition epoch in which the term began. The term ends when the epoch changes.
+  /// The partition's configuration version (Epoch) when the term began. The term ends when that
+  /// version changes.
   uint64_t epoch = 0;
 
   friend bool operator==(const TermPromise&, const TermPromise&) = default;

@@ -86,7 +86,8 @@ void fields(Io& io, Of<Io, DecisionRecord>& record) {
   io(record.transaction, record.request, record.participants);
 }
 
-/// The fields that precede the transaction records. A stored record of format 3 has only these.
+/// Visits a log entry's fields except its two-phase commit records. The older storage format 3 has
+/// only these fields.
 template <typename Io>
 void basic_fields(Io& io, Of<Io, LogEntry>& entry) {
   io(entry.position, entry.previous_term, entry.must_sync);

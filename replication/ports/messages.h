@@ -33,17 +33,19 @@ using Epoch = uint64_t;
 /// rounds have higher numbers, and 0 means that there has been none.
 using Round = uint64_t;
 
-/// The reap round numbers that accompany replicated states, so that deleted data cannot return
-/// after its tombstones are removed (docs/design/reaping.md).
+/// The tombstone cleanup rounds that a message's data is up to date with. Receivers check them so
+/// that deleted data cannot return after its tombstones are removed (docs/design/reaping.md).
 struct Rounds {
-  Round committed = 0;  // The last reap round that the sender knows to be committed.
-  Round clean = 0;  // The states contain nothing that was removed by reap rounds up to this one.
+  Round committed = 0;  // The last tombstone cleanup round that the sender knows to be committed.
+  /// The message contains no deleted data whose tombstones were removed in this cleanup round or an
+  /// earlier one.
+  Round clean = 0;
 
   friend bool operator==(const Rounds&, const Rounds&) = default;
 };
 
-/// A placeholder that is sent instead of a large collection's record. The receiver fetches the
-/// differences with DifferenceFetch. The placeholder cannot be decoded as a record.
+/// A marker that is sent instead of a large collection's encoded state, and is not itself a valid
+/// record. The receiver fetches the elements that it lacks with DifferenceFetch.
 inline constexpr std::string_view kRecordOmitted = "\x03";
 
 /// Asks a node to merge a state into its replica and to acknowledge once the result is stored.
@@ -66,20 +68,26 @@ enum class AckStatus : uint8_t {
   kFailed,    // The storage engine refused the write.
   kRefused,   // The record is corrupt, or the write is older than the last flush.
   kOverloaded,
-  kStale,    // The write was refused because the sender's epoch is older than the receiver's.
-  kBehind,   // The write was refused because the receiver's epoch is older than the sender's.
-  kUnclean,  // The write was refused because it may contain data that has since been reaped.
+  kStale,   // The write was refused because the sender's epoch is older than the receiver's.
+  kBehind,  // The write was refused because the receiver's epoch is older than the sender's.
+  /// The write was refused because it may contain deleted data whose tombstones have since been
+  /// removed.
+  kUnclean,
 };
 
 struct ReplicateAck {
   MessageId id = 0;
   AckStatus status = AckStatus::kStored;
   Durability durability = Durability::kMemory;
-  /// The replica's highest dot for the key before this write, including unapplied log entries.
+  /// The id of the key's newest version at this replica before the write, including versions in
+  /// unapplied log entries.
   Dot highest;
-  Round round = 0;  // With kUnclean, the last reap round that the replica knows to be committed.
-  Term term = 0;    // The replica's leader term when it merged the write.
-  bool is_leader = false;  // True if the replica was the established leader of that term.
+  /// With kUnclean, the last tombstone cleanup round that the replica knows to be committed.
+  Round round = 0;
+  /// The latest election term that the replica had accepted when it merged the write.
+  Term term = 0;
+  /// True if the replica was the leader of `term` and had applied all entries of earlier terms.
+  bool is_leader = false;
 };
 
 /// Asks for a key's digest, or its full state.
@@ -88,10 +96,13 @@ struct Fetch {
   Epoch epoch = 0;
   KeyRef key;
   bool full_state = false;
-  bool from_hints = false;  // If true, the receiver acts as a fallback node and reads its hints.
+  /// If true, the receiver reads the hints (writes held for unreachable replicas) that it has for
+  /// the key.
+  bool from_hints = false;
   /// If true, the receiver may send kRecordOmitted instead of a large collection's full state.
   bool unless_large = false;
-  /// The receiver sets this for FetchReply::is_undecided. It is never transmitted.
+  /// The receiver sets this locally if it stops waiting for a pending log entry on the key, and
+  /// copies it to FetchReply::is_undecided. It is never transmitted.
   bool is_undecided = false;
   /// True if the read is proceeding without a leader and must not wait for prepared transactions.
   bool is_leaderless = false;
@@ -124,8 +135,8 @@ struct FetchReply {
 struct RangeEntry {
   KeyRef key;
   std::string_view record;
-  /// The key's digest if `record` is only a summary of a collection, and otherwise 0. It is never
-  /// transmitted.
+  /// If `record` is only a summary of a large collection, the digest of the full collection.
+  /// Otherwise 0. It is never transmitted.
   Digest outlined = 0;
 
   bool is_omitted() const { return record == kRecordOmitted; }
@@ -176,13 +187,15 @@ struct FetchRange {
   uint32_t entries_max = 0;
   uint32_t bytes_max = 0;
   bool values_wanted = true;  // If false, siblings are returned with empty values, as SCAN needs.
-  /// If not 0, the hints for this node are read instead of the replica. It is never transmitted.
+  /// If not 0, the request reads the hints held for the node with this id, instead of the local
+  /// replica. It is never transmitted.
   NodeId hint_for = 0;
   /// `last_slot` and `last_hash` are the inclusive end of the range.
   uint16_t last_slot = kSlotCount - 1;
   uint64_t last_hash = ~uint64_t{0};
-  /// If true, storage may return kRecordOmitted for a huge collection, and the shard substitutes a
-  /// summary (see RangeEntry). The flag is never transmitted.
+  /// If true, a huge collection may be returned as a short summary instead of with all its
+  /// elements. Storage returns kRecordOmitted for it, and the shard substitutes the summary. The
+  /// flag is never transmitted.
   bool takes_outlines = false;
 };
 
@@ -193,7 +206,8 @@ struct FetchRangeReply {
   uint16_t partition = 0;
   bool done = false;  // True if the partition has no keys after the last entry.
   std::span<const RangeEntry> entries;
-  /// A bootstrapping replica may rely on the page only once its log has reached this position.
+  /// The last committed entry in the sender's log. A bootstrapping replica may rely on this page
+  /// only once its own log has caught up to that entry.
   LogPosition log = {};
 };
 
@@ -202,7 +216,8 @@ struct TreeFetch {
   MessageId id = 0;
   Epoch epoch = 0;
   uint16_t partition = 0;
-  /// The sender's last flush. Replicas compare trees only if they agree on it.
+  /// The timestamp of the last FLUSHALL or FLUSHDB that the sender knows of. Replicas compare trees
+  /// only if they agree on it.
   Stamp flush_stamp = 0;
   uint8_t level = 0;
   /// The indexes of the requested tree nodes at `level`, in strictly ascending order.
@@ -233,7 +248,8 @@ struct KeyDigestsFetch {
 
 struct StateDigest {
   KeyRef key;
-  Digest digest = 0;  // The state's digest, or 0 if the stored record has been flushed.
+  /// The state's digest, or 0 if FLUSHALL or FLUSHDB has made the stored record obsolete.
+  Digest digest = 0;
 };
 
 struct KeyDigestsReply {
@@ -243,23 +259,28 @@ struct KeyDigestsReply {
   std::span<const StateDigest> entries;
 };
 
-/// A key that a reap round will clean up, provided that its state still matches `digest`.
+/// A key that a tombstone cleanup round will erase or compact, provided that its state still
+/// matches `digest`.
 struct ReapItem {
   KeyRef key;
   Digest digest = 0;
-  /// If true, the key is erased. Otherwise obsolete actors are pruned from its context.
+  /// If true, the key is erased. Otherwise only obsolete writer ids are removed from its version
+  /// vector.
   bool is_drop = false;
 };
 
 enum class RoundPart : uint8_t {
-  kPrepare = 0,  // Asks each replica which of the items it holds durably with a matching digest.
-  /// Asks each member to confirm that it has no hint from before the round and will accept none.
+  /// Asks each replica which of the listed keys it stores durably with the given digest.
+  kPrepare = 0,
+  /// Asks each node to confirm that it holds no hints (undelivered writes) from before this round,
+  /// and will accept none. They could bring deleted data back.
   kBar,
   kCommit,  // Tells each replica that the round is committed.
-  kAsk,     // Asks a replica for the partition's current reap round.
+  kAsk,     // Asks a replica for the number of the partition's latest cleanup round.
 };
 
-/// A request in the reap round protocol, which removes tombstones (docs/design/reaping.md).
+/// A request in a reap round, the protocol in which a partition's replicas agree to remove
+/// tombstones (docs/design/reaping.md).
 struct RoundCall {
   MessageId id = 0;
   RoundPart part = RoundPart::kPrepare;
@@ -267,8 +288,9 @@ struct RoundCall {
   uint64_t document = 0;  // The sender's version of the cluster configuration.
   uint16_t partition = 0;
   Round round = 0;
-  Round base = 0;                   // The last round that was committed before `round`.
-  std::span<const ActorId> in_use;  // For kCommit, the replicas' current actors in ascending order.
+  Round base = 0;  // The last round that was committed before `round`.
+  /// For kCommit, the writer ids that the replicas still use, in ascending order.
+  std::span<const ActorId> in_use;
   std::span<const ReapItem> items;  // For kPrepare and kCommit, the keys to clean up.
 };
 
@@ -284,8 +306,9 @@ struct RoundReply {
   MessageId id = 0;
   RoundStatus status = RoundStatus::kOk;
   Rounds rounds;
-  ActorId actor = 0;  // In a reply to kPrepare, the replica's actor.
-  /// In a reply to kPrepare, one byte for each item, which is 1 if the item matches.
+  ActorId actor = 0;  // In a reply to kPrepare, the replica's current writer id.
+  /// In a reply to kPrepare, one byte for each element of RoundCall::items. It is 1 if the
+  /// replica's state of that key matches the digest.
   std::string_view agreed;
 };
 
@@ -316,7 +339,7 @@ struct Wake {
 };
 
 enum class DifferencePart : uint8_t {
-  kPage = 0,  // Asks for a page of differences from the snapshot that was taken for the first page.
+  kPage = 0,  // Asks for a page of differences. All pages come from one snapshot of the collection.
   kEnd,       // Releases the snapshot. There is no reply.
   /// Asks the receiver to fetch the sender's differences and to reply once they are stored.
   kInvite,
@@ -330,16 +353,21 @@ struct DifferenceFetch {
   KeyRef key;
   DifferencePart part = DifferencePart::kPage;
   uint32_t page = 0;
-  /// The key's last flush. Replicas compare collections only if they agree on it.
+  /// The timestamp of the last flush of the key's database. Replicas compare collections only if
+  /// they agree on it.
   Stamp dead_up_to = 0;
-  std::string_view known = {};     // The requester's encoded context and floor.
-  std::string_view question = {};  // The query that the requester's DifferenceWalk produced.
+  /// The requester's encoded version metadata for the key, which tells the receiver which writes it
+  /// has seen.
+  std::string_view known = {};
+  /// The encoded description of the parts of the collection to compare next (see DifferenceWalk).
+  std::string_view question = {};
 };
 
 struct DifferenceReply {
   MessageId id = 0;
   Rounds rounds = {};
-  /// In a reply to kInvite, `kBootstrapping` means that the catch-up is still running.
+  /// In a reply to kInvite, `kBootstrapping` means that the replica is still fetching the
+  /// differences.
   FetchStatus status = FetchStatus::kOk;
   uint32_t page = 0;
   /// The collection's type, or kTypeString if the key is not a large collection and `record` is its

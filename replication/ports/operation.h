@@ -14,7 +14,8 @@ namespace kindred {
 
 class Collection;
 
-/// The reserved value of KeyRef::hint_for under which a partition's RoundMark is stored.
+/// The reserved value of KeyRef::hint_for that identifies the stored record of a partition's
+/// tombstone cleanup progress (RoundMark).
 inline constexpr NodeId kRoundMarks = ~NodeId{0};
 /// The reserved value of KeyRef::hint_for under which a partition's log is stored
 /// (docs/design/leader.md).
@@ -33,12 +34,12 @@ struct KeyRef {
   /// True if the key still has to pass through the KeyRouter, because its stored key may differ
   /// from its name.
   bool is_routed = false;
-  /// The target node if this refers to a hint, or 0 for the local replica's record. Storage treats
-  /// each hint as a separate key.
+  /// If this refers to a hint (a write held for an unreachable node), the id of that node. It is 0
+  /// for the local replica's own record. Storage treats each hint as a separate key.
   NodeId hint_for = 0;
 
-  /// Returns the internal key that stores the RoundMark of every partition with the same hash slots
-  /// as `partition`.
+  /// Returns the internal key that stores the partition's tombstone cleanup progress (RoundMark).
+  /// Partitions that cover the same hash slots share this key.
   static KeyRef round_mark(PartitionIndex partition, const KeyPartitions& partitions) {
     KeyRef key;
     key.slot = partitions.slots_of(partition).first;
@@ -55,7 +56,8 @@ struct KeyRef {
     key.hint_for = kLogRecords;
     return key;
   }
-  /// Returns true if the key names a RoundMark or a log record rather than client data.
+  /// Returns true if the key names a log record or tombstone cleanup metadata rather than client
+  /// data.
   bool is_internal() const { return hint_for >= kLogRecords; }
 };
 
@@ -92,9 +94,10 @@ enum class Modification : uint8_t {
   kSetRange,          // SETRANGE
   kIncrement,         // INCR, DECR, INCRBY, DECRBY
   kIncrementByFloat,  // INCRBYFLOAT
-  kExpire,            // The EXPIRE commands and GETEX with a TTL. They keep all siblings.
-  kPersist,           // PERSIST, GETEX PERSIST
-  kBitfield,          // SETBIT and BITFIELD. The operation's value comes from encode_bitfield().
+  /// The EXPIRE commands and GETEX with a TTL. They keep all concurrent versions of the value.
+  kExpire,
+  kPersist,   // PERSIST, GETEX PERSIST
+  kBitfield,  // SETBIT and BITFIELD. The operation's value comes from encode_bitfield().
   /// A script, EXEC or multi-key command. ShardPorts::make_procedure() decodes the operation's
   /// value.
   kProcedure,
@@ -114,14 +117,15 @@ inline constexpr uint16_t kExpireIfNone = 16;      // EXPIRE NX
 inline constexpr uint16_t kExpireIfAny = 32;       // EXPIRE XX
 inline constexpr uint16_t kExpireIfLater = 64;     // EXPIRE GT
 inline constexpr uint16_t kExpireIfEarlier = 128;  // EXPIRE LT
-// Makes a read return all siblings, as DGET does, without applying the conflict resolver.
+// Makes a read return all concurrent versions of the key, as DGET does, without applying the
+// conflict resolver.
 inline constexpr uint16_t kWantState = 256;
 // With kWantState, also returns the conflict resolver's result, if any, in Outcome::value. COPY
 // uses this.
 inline constexpr uint16_t kWantResolved = 512;
-// WATCH combines this with kWantState and kWithoutValues. For a large collection, the outcome may
-// then be `is_answered`, with the key's version fingerprint in `integer`. The flag applies only to
-// reads, so it reuses a write flag's bit.
+// Lets a read of a large collection return only a hash of the key's version, in Outcome::integer
+// with Outcome::is_answered set. WATCH uses it together with kWantState and kWithoutValues. It
+// shares a bit with kKeepExpiry, which applies only to writes.
 inline constexpr uint16_t kWantFingerprint = 8;
 // Makes a read evaluate the query in Operation::value (see encode_string_query()) and return its
 // result instead of the key's values.
@@ -143,7 +147,7 @@ inline constexpr uint8_t kRemoved = 2;  // The write removed the key.
 /// XADD trimmed the stream, or a group read or claim created a consumer.
 inline constexpr uint8_t kSecondaryChange = 4;
 inline constexpr uint8_t kUnchanged = 8;  // A bit operation left the value unchanged.
-/// The position of these bits within an encoded outcome's flags.
+/// How far the bits above are shifted left in the flags of an encoded Outcome.
 inline constexpr unsigned kShift = 4;
 }  // namespace effect
 
@@ -177,7 +181,7 @@ struct Operation {
   /// types/string_change.h.
   int64_t integer = 0;
   QuorumSpec quorum;
-  /// The versions that DPUT or DDEL replaces, or the dots of the writes that WAIT waits for.
+  /// The versions that DPUT or DDEL replaces, or the versions whose replication WAIT waits for.
   ClientContext context;
 
   bool has_flag(uint16_t flag) const { return (flags & flag) != 0; }
@@ -186,13 +190,14 @@ struct Operation {
   int64_t replication_factor_for() const { return integer; }
   void set_copies_wanted(int64_t copies) { integer = copies; }
 
-  /// Returns the cluster time at which a read was forwarded, or 0 if it was not. Reads have no
-  /// expiry time, so that field is reused.
+  /// Returns the cluster time at which a read was forwarded, or 0 if it was not. The value is
+  /// stored in `expire_at_ms`, which reads do not otherwise use.
   uint64_t forwarded_ms() const { return expire_at_ms; }
   void set_forwarded_ms(uint64_t at_ms) { expire_at_ms = at_ms; }
 
-  /// Returns the Await::since of the blocked client that is retrying this operation, or 0 if the
-  /// client has not blocked. The value is stored negated in `integer`.
+  /// If this is a blocked client's retry, returns when the client first blocked (Await::since),
+  /// which determines its place in the queue. Otherwise returns 0. The value is stored negated in
+  /// `integer`.
   uint64_t turn() const {
     const bool may_take =
         modification == Modification::kElements || modification == Modification::kProcedure;
@@ -211,7 +216,8 @@ enum class OutcomeCode : uint8_t {
   kNotBootstrapped,  // The replica is still bootstrapping. No request currently returns this code.
   kQuorumTooLarge,   // The command asked for a quorum larger than the replication factor.
   kTooManySiblings,  // The key would exceed `max-siblings`. Nothing was applied.
-  /// The request asked for DW, but the storage engine cannot sync. Nothing was applied.
+  /// The request requires a sync to disk (DW), which the storage engine does not support. Nothing
+  /// was applied.
   kCannotSync,
   kStorageFailed,  // This node's storage engine failed. Nothing was applied on this node.
   kWrongType,
@@ -221,7 +227,8 @@ enum class OutcomeCode : uint8_t {
   kNanOrInfinity,  // INCRBYFLOAT would produce NaN or infinity.
   kTooLong,        // The value would exceed `proto-max-bulk-len`.
   kBadOffset,
-  /// The command needs a single value, but the keyspace's resolver could not resolve the siblings.
+  /// The command needs a single value, but the key has concurrent versions that the conflict
+  /// resolver could not merge.
   kConflict,
   kStorageFull,  // This node's disk is full and no other node took over. Nothing was applied.
   /// This node's disk is read-only and no other node took over. Nothing was applied.
@@ -239,8 +246,8 @@ enum class OutcomeCode : uint8_t {
   kLocksLost,  // A transaction lost its locks in every attempt. Nothing was applied.
 };
 
-/// The requirements of a quorum: any nodes (R or W), primary replicas (PR or PW), and synced writes
-/// (DW).
+/// The three counts that a quorum can require: responses from any nodes (R or W), responses from
+/// the key's own replicas (PR or PW), and writes synced to disk (DW).
 enum class QuorumPart : uint8_t { kCopies = 0, kPrimaries, kDurable };
 
 /// One replica's answer as DEXPLAIN shows it.
@@ -260,14 +267,16 @@ struct Outcome {
   uint8_t needed = 0;
   uint8_t seen = 0;
   QuorumPart unmet = QuorumPart::kCopies;
-  bool strict = true;      // True if the quorum was met without fallback nodes or leaderless mode.
+  /// True if the request did not have to count fallback nodes in place of replicas, or to proceed
+  /// without the partition's leader.
+  bool strict = true;
   bool has_value = false;  // False if the reply is nil and `value` is unused.
   bool applied = false;    // True if the write took effect. SETNX and EXPIRE report this as 1 or 0.
   /// True if `integer` or `value` holds the result of a kWantAnswer query.
   bool is_answered = false;
   uint8_t effects = 0;  // The write's side effects, if kWantEffects was set.
   int64_t integer = 0;  // The numeric result of a command such as DEL, INCR, APPEND or WAIT.
-  Dot dot;              // The write's dot, or zero if nothing was written.
+  Dot dot;              // The id of the version that was written, or zero if nothing was written.
   /// The string result, such as the old value for GETDEL or the new value for INCRBYFLOAT.
   Value value;
   uint64_t epoch = 0;

@@ -97,13 +97,14 @@ class ShardPorts {
   /// Reads a page of a partition's latest records in (slot, hash, key) order. The result is passed
   /// to Shard::range_read(), never during this call.
   virtual void read_range(const FetchRange& range, StoreToken token) = 0;
-  /// Quarantines a corrupt record, so that the key reads as never written. If this survives a
-  /// crash, so must any RoundMark stored during the same call into the shard.
+  /// Sets a corrupt record aside, so that the key reads as never written. A RoundMark stored during
+  /// the same call into the shard records this data loss, so it must survive any crash that the
+  /// quarantine survives.
   virtual void quarantine(const KeyRef& key) = 0;
 
   virtual void send(NodeId to, const Message& message) = 0;
-  /// Sends mail to Shard::deliver() on the other local shard that owns the partition `mail.to`.
-  /// Mail is neither lost nor reordered while the node runs.
+  /// Passes a two-phase commit message to Shard::deliver() on the local shard that handles the
+  /// partition `mail.to`. Messages are neither lost nor reordered while the node runs.
   virtual void post(StepMail mail) = 0;
   virtual void reply(ClientToken token, Outcome&& outcome) = 0;
   virtual void reply_scan(ClientToken token, ScanPage&& page) = 0;
@@ -112,14 +113,16 @@ class ShardPorts {
   /// Drivers without blocking commands need not override this.
   virtual void wake(MessageId /*wait*/) {}
 
-  /// Decodes an operation with Modification::kProcedure, which outlives the result. Returns null if
-  /// it is malformed. The leader calls this when it queues the request, so thousands may exist.
+  /// Creates the script, transaction or multi-key command that a Modification::kProcedure operation
+  /// encodes, or returns null if it is malformed. `operation` outlives the result. The leader calls
+  /// this for each queued request, so thousands of procedures may exist at once.
   [[nodiscard]] virtual std::unique_ptr<Procedure> make_procedure(const Operation& operation) = 0;
 
   virtual void reply_repair(RepairToken token, const RepairReport& report) = 0;
 
-  /// Asks the driver to fetch the cluster configuration from `holder`, which has a newer one. It is
-  /// called for every message that reveals this.
+  /// Requests the cluster configuration from the node `holder`, which has a newer one. The shard
+  /// calls this for every message with a newer configuration version, so implementations must
+  /// expect repeats.
   virtual void request_cluster_config(NodeId holder) = 0;
   /// Reports that a local replica changed its state or was removed (see Shard::transfers()). A
   /// configuration change that affects several replicas is reported once.
@@ -131,8 +134,8 @@ class ShardPorts {
                                      std::span<const std::string_view> values,
                                      std::string* resolved) = 0;
 
-  /// Returns a non-zero random number. It serves as an actor id, so it must not repeat after a
-  /// restart.
+  /// Returns a non-zero random number. These numbers are used as writer ids, so the sequence must
+  /// not repeat after a restart.
   virtual uint64_t random() = 0;
 };
 

@@ -9,27 +9,30 @@
 // (docs/design/leader.md). Everything here runs on the thread of the partition's shard.
 namespace kindred {
 
-/// The keys of all partitions as a running procedure sees them: the effects of all earlier requests
-/// and its own. Keys are full keys. Opening a key locks it until the procedure ends.
+/// Gives a running script or transaction access to keys in any partition. It sees the writes of all
+/// earlier requests as well as its own. Key names include their database prefix. Opening a key
+/// locks it until the procedure ends.
 class ProcedureKeys {
  public:
   virtual ~ProcedureKeys() = default;
 
-  /// Returns false while the key is being locked or loaded. The procedure may ask for further keys,
-  /// and must then return Status::kWaitsForKeys and open them again when it is resumed. If a key is
-  /// unavailable, the leader destroys the procedure and fails its request.
+  /// Locks and loads a key, and returns true if it is ready. After a false result the procedure may
+  /// open further keys, but must then return Status::kWaitsForKeys and open them all again when it
+  /// is resumed. If a key is unavailable, the leader destroys the procedure and fails its request.
   [[nodiscard]] virtual bool open(const KeyRef& key) = 0;
   /// Must be called before run(). It returns false while another thread or another leader computes
   /// the operation. The procedure must then return Status::kWaitsForKeys, and continue with the
   /// same operation when it is resumed.
   [[nodiscard]] virtual bool precompute(const Operation& operation) = 0;
-  /// Executes a kRead, kSet, kModify, kPut or kRemove on an open key. The outcome owns its values,
-  /// and its dots and contexts are final. An operation that fails changes nothing.
+  /// Executes a kRead, kSet, kModify, kPut or kRemove on an open key. The outcome owns its values.
+  /// The versions that it reports do not change at commit, so they can be used in the reply. An
+  /// operation that fails changes nothing.
   virtual Outcome run(const Operation& operation) = 0;
-  /// The version fingerprint of an open key that the procedure has not written, as
-  /// version_fingerprint() computes it for WATCH.
+  /// Returns a hash of the key's current version, which WATCH uses to detect changes (see
+  /// version_fingerprint()). The key must be open and not yet written by this procedure.
   virtual uint64_t fingerprint(const KeyRef& key) = 0;
-  /// The time by which keys expire, in Unix milliseconds. It is constant during a procedure.
+  /// Returns the time against which TTLs are checked, in Unix milliseconds. It does not advance
+  /// while the procedure runs.
   virtual uint64_t now_ms() const = 0;
   /// Whether the procedure spans partitions and has had to wait for a lock or to restart.
   virtual bool is_contended() const = 0;
@@ -53,8 +56,9 @@ class Procedure {
 
   virtual ~Procedure() = default;
 
-  /// The keys that are known in advance, of any partitions. They are open before the first
-  /// resume(). The views live as long as the procedure.
+  /// Returns the keys that are known before the procedure runs, which may be in any partition. The
+  /// leader locks and loads them before the first resume(). The views are valid as long as the
+  /// procedure.
   virtual std::span<const KeyRef> declared_keys() const = 0;
   /// Starts or continues the procedure. With kCommit and kRollback it sets `outcome`, which must
   /// own its values.

@@ -12,7 +12,8 @@ namespace kindred {
 struct ScanRequest {
   static constexpr unsigned kHashBits = 38;
   uint64_t cursor = 0;
-  /// The desired number of keys. Keys with the same cursor position are always returned together.
+  /// The desired number of keys. A page may have more, because keys whose hashes map to the same
+  /// cursor value are always returned together.
   uint32_t count = 10;
   uint32_t timeout_ms = 0;  // The request's timeout, or 0 to use `request-timeout-ms`.
 };

@@ -13,7 +13,8 @@
 // not sent.
 namespace kindred {
 
-/// Orders the requests that compete for a lock. The smaller one is older, and goes first.
+/// The priority of a request that competes for a lock. A smaller value means an older request,
+/// which gets the lock first.
 struct LockAge {
   uint64_t began = 0;
   uint16_t home = 0;
@@ -28,8 +29,12 @@ struct TransactionStep {
     kLock = 0,  // Lock `keys`.
     /// Execute the request's operation on a locked key that was not copied to the coordinator.
     kRun,
-    kPrepare,   // Log `effects` and the effects of the kRun steps, and unlock the other keys.
-    kValidate,  // Confirm the reads, discard the writes and unlock all keys.
+    /// Log the writes in `effects` and those of earlier kRun messages without applying them, and
+    /// unlock the keys that were only read.
+    kPrepare,
+    /// Confirm that the locks were held throughout, so the reads are valid. Then discard any writes
+    /// and unlock all keys.
+    kValidate,
     kCommit,
     kAbort,
     // From a participant to the coordinator:
@@ -40,10 +45,11 @@ struct TransactionStep {
   };
   Kind kind = Kind::kLock;
   TransactionId transaction;
-  /// The step's sequence number at this participant, from 1. Only the kinds up to kValidate are
-  /// numbered.
+  /// The sequence number of this message among those that the transaction sends to this
+  /// participant, starting at 1. It is set only for kLock, kRun, kPrepare and kValidate.
   uint64_t number = 0;
-  /// Identifies the participant's set of locks. It comes from the reply to the first step.
+  /// The id that the participant returned for the first kLock. A mismatch shows that the
+  /// participant has lost the transaction's locks since then.
   uint64_t incarnation = 0;
   LockAge age;
   /// `now_ms` and `earliest_now_ms` are the procedure's MutationTime, which decides whether keys
@@ -57,15 +63,20 @@ struct TransactionStep {
 /// A key that a participant has locked.
 struct LockedKey {
   bool is_copied = false;
-  /// The owned, encoded state, if the key is copied to the coordinator and was ever written.
+  /// The key's encoded state, which owns its bytes. It is empty if `is_copied` is false or the key
+  /// was never written.
   Value record;
-  uint64_t fingerprint = 0;  // The version fingerprint for WATCH, if the key is not copied.
-  uint64_t expired_ms = 0;  // The latest expiry time that had passed when the key was locked, or 0.
+  /// A hash of the key's version for WATCH. It is set only if `is_copied` is false.
+  uint64_t fingerprint = 0;
+  /// The key's latest expiry time that had already passed when it was locked, or 0. It keeps the
+  /// transaction from treating expired data as live.
+  uint64_t expired_ms = 0;
 };
 
-/// The reply to a TransactionStep. Errors and the result of kRun are in the accompanying Outcome.
-/// For an inquiry, the Outcome's code is the error that requests get instead of waiting for the
-/// transaction's locks.
+/// The reply to a two-phase commit message. Errors and the result of kRun are in
+/// ExecuteReply::outcome. If the outcome of an inquiry holds an error, such as BUSY, the
+/// participant returns that error to requests that would otherwise wait for the transaction's
+/// locks.
 struct StepReply {
   enum class Status : uint8_t {
     kOk = 0,     // The step succeeded or, for an inquiry, the transaction is still running.
@@ -76,7 +87,9 @@ struct StepReply {
   // The remaining fields answer kLock.
   bool has_waited = false;  // True if the step had to wait for a lock.
   uint64_t incarnation = 0;
-  Dot above;  // Writes to the copied keys must use this actor and higher timestamps.
+  /// When the coordinator writes to its copies of the keys, it must use this dot's actor (writer
+  /// id) and a higher timestamp.
+  Dot above;
   std::vector<LockedKey> keys;  // The locked keys, in the order of the request.
 };
 

@@ -18,7 +18,8 @@ struct Counted {
   size_t copies = 0;
   size_t durable = 0;
   size_t primary = 0;
-  // Fallback nodes without a hint, which count only once a replica has responded.
+  // The number of fallback nodes that had no data for the key. They count towards the quorum only
+  // once a replica has responded.
   size_t empty = 0;
 };
 
@@ -71,7 +72,8 @@ Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule)
     return Verdict::kMet;
   }
   const size_t all_left = outstanding.primaries + (rule.is_strict ? 0 : outstanding.fallbacks);
-  // A response from a replica would also make the fallback nodes without hints count.
+  // Fallback nodes that had no data for the key start to count once a replica responds, so include
+  // them if a replica still may.
   const size_t woken = outstanding.primaries > 0 ? counted.empty : 0;
   const bool possible = copies_missing <= all_left + woken && durable_missing <= all_left &&
                         primary_missing <= outstanding.primaries;
@@ -117,8 +119,8 @@ uint8_t overlap_size(uint8_t replicas, uint8_t write, uint8_t copies) {
   return std::min<uint8_t>(without + 1, copies);
 }
 
-/// Returns the number given in the command, or else the configured one capped at the number of
-/// replicas.
+/// Returns the quorum size given in the command, or else the configured size capped at the number
+/// of replicas.
 uint8_t choose(uint8_t given, uint8_t configured, uint8_t copies) {
   return given != QuorumSpec::kAsConfigured ? given : std::min(configured, copies);
 }
@@ -164,7 +166,8 @@ uint8_t bootstrap_sources_needed(const QuorumDefaults& defaults, uint8_t replica
   if (KINDRED_BUG(fill_from_one)) {
     return std::min<uint8_t>(1, sources);
   }
-  // Log entries commit on a majority even if W is larger.
+  // Cap W at a majority, because writes through the leader's log commit on a majority even if W is
+  // larger.
   const auto majority = static_cast<uint8_t>(replicas / 2 + 1);
   return overlap_size(replicas, std::clamp<uint8_t>(defaults.write, 1, majority), sources);
 }

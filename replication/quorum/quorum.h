@@ -16,9 +16,10 @@ namespace kindred {
 /// partition count differently.
 struct Ack {
   NodeId node = 0;
-  /// True for a replica of the key, and false for a fallback node that holds hints.
+  /// True for a replica of the key, and false for a fallback node, which temporarily holds writes
+  /// (hints) for an unreachable replica.
   bool is_primary = true;
-  /// True if a fallback node answered a read without having a hint for the key.
+  /// True if a fallback node answered a read but holds no data for the key.
   bool is_empty = false;
   /// These two flags say whether the node is a replica before and after the partition's move.
   bool is_old_replica = true;
@@ -69,8 +70,8 @@ enum class Verdict : uint8_t { kPending, kMet, kImpossible };
 [[nodiscard]] Verdict evaluate_quorum(const AckSet& acks, const QuorumRule& rule,
                                       Outstanding outstanding);
 
-/// A fast check for the common case: enough replicas and no fallback nodes have responded, and the
-/// rule has no DW. The quorum may still be met if this returns false.
+/// A fast check for the common case: enough nodes have responded, all of them are replicas of the
+/// key, and the rule requires no sync to disk. The quorum may still be met if this returns false.
 [[nodiscard]] inline bool is_plainly_met(const AckSet& acks, const QuorumRule& rule) {
   return acks.size() >= std::max(rule.needed, rule.primary) && rule.durable == 0 &&
          std::ranges::all_of(acks.all(), [](const Ack& ack) { return ack.is_primary; });
@@ -104,8 +105,8 @@ struct Shortfall {
   uint8_t seen = 0;
 };
 [[nodiscard]] Shortfall shortfall(const AckSet& acks, const QuorumRule& rule);
-/// Returns the shortfall before any message is sent, given `in_reach` reachable nodes of which
-/// `primaries` are replicas.
+/// Returns the unmet requirement for a request that is refused up front because only `in_reach`
+/// nodes are reachable, of which `primaries` are replicas of the key.
 [[nodiscard]] Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule);
 
 enum class RuleError : uint8_t { kNone, kAboveReplicas, kAboveMembers };
@@ -125,7 +126,7 @@ struct ResolvedQuorum {
   QuorumRule write_new;
   uint8_t overlapping_read = 1;  // The read quorum that overlaps every write quorum: max(R, N-W+1).
   RuleError error = RuleError::kNone;
-  uint8_t refused = 0;  // If `error` is set, the requested number that was too large.
+  uint8_t refused = 0;  // If `error` is set, the requested quorum size that was too large.
 };
 
 /// Combines a request's quorum with the defaults. `replicas` is the replication factor N, and

@@ -10,14 +10,15 @@ namespace kindred {
 
 namespace {
 
-// The maximum number of keys in a reap round. It is small so that rounds do not delay requests.
+// The maximum number of keys removed in one cleanup round. It is small so that rounds do not delay
+// client requests.
 constexpr size_t kItemsMax = 64;
 constexpr uint32_t kPageEntriesMax = 256;
 constexpr uint32_t kPageBytesMax = 1U << 20;
 constexpr uint64_t kAnswerWithinUs = 2'000'000;
 constexpr uint64_t kResendCommitUs = 200'000;
-// The longest grace period for expired keys, which is short because their values still use space.
-// The same period separates two full scans of a replica.
+// The upper limit on the grace period before an expired key is removed. It is short because the
+// key's value still uses space. The same period separates two full scans of a replica.
 constexpr uint64_t kExpiredGraceMsMax = 60'000;
 constexpr uint64_t kRestMsMax = 24ULL * 3600 * 1000;
 
@@ -40,8 +41,8 @@ void Reaper::start_cycle(Now now) {
   held_up_by_ = 0;
   for (uint32_t p = 0; p < core_.copies.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    // Forget the recently reaped tombstones. If one survived a crash on some replica, it may now
-    // spread again and be reaped in a later round.
+    // Stop ignoring incoming copies of recently removed tombstones. If one survived a crash on some
+    // replica, it may now spread again and be removed in a later round.
     core_.copies.at(partition).reaped.clear();
     if (core_.is_mine(partition) && is_due(partition, now)) {
       due_.push_back(partition);
@@ -51,7 +52,8 @@ void Reaper::start_cycle(Now now) {
   go_on(now);
 }
 
-/// Returns whether this node drives the partition's reap rounds and may have something to reap.
+/// Returns whether this node coordinates the partition's tombstone cleanup and may have something
+/// to remove.
 bool Reaper::is_due(uint16_t partition, Now now) {
   const auto owners = core_.owners(partition);
   if (owners.empty() || owners.front() != core_.self) {
@@ -67,8 +69,9 @@ bool Reaper::is_due(uint16_t partition, Now now) {
       return false;
     }
   }
-  // A quarantined record or failed write can make the counts wrong until the next restart. In that
-  // case, scan the replica once per grace period regardless of the counts.
+  // Normally the key counts show whether a scan is worthwhile. A quarantined record or failed write
+  // can make them wrong until the next restart, so in that case scan once per grace period
+  // regardless.
   const bool is_counted =
       core_.metrics.quarantined_records == 0 && core_.metrics.storage_failures == 0;
   return copy.state != ReplicaState::kNone &&
@@ -99,8 +102,8 @@ void Reaper::go_on(Now now) {
   while (active_round_.phase == Phase::kIdle && !due_.empty()) {
     const uint16_t partition = due_.front();
     due_.pop_front();
-    // Do not reap during a key migration. A tombstone in the new slot keeps a deleted key from
-    // being migrated again.
+    // Keep all tombstones during a key migration. A tombstone in the key's new slot stops the
+    // migration from restoring the deleted key from its old slot.
     if (!core_.cluster().key_migration.is_under_way()) {
       begin(partition, now);
     }
@@ -112,8 +115,8 @@ void Reaper::go_on(Now now) {
   }
 }
 
-/// Returns a node that blocks reaping, or 0. All replicas must vote, and every member must confirm
-/// that it holds no hints for the partition.
+/// Returns a node that blocks tombstone cleanup, or 0. Every cluster member must be up, because all
+/// replicas must vote and every member must confirm that it holds no hints for the partition.
 NodeId Reaper::find_blocking_node(uint16_t partition) const {
   if (core_.is_moving(partition) || !core_.serves(partition) ||
       core_.copies.at(partition).catches_up) {
@@ -210,12 +213,12 @@ uint64_t Reaper::expired_grace_ms() const {
   return std::min(core_.config.tombstone_grace_ms, kExpiredGraceMsMax);
 }
 
-/// Returns an item if the key should be in the round: it has been deleted or expired for the grace
-/// period, or its version vector has too many obsolete entries.
+/// Returns an item if the key needs cleanup: it has been deleted or expired for the grace period,
+/// or its version vector has too many obsolete entries.
 std::optional<Reaper::Item> Reaper::reap_candidate(const RangeEntry& entry, Now now) {
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return std::nullopt;  // The next read of the key quarantines the record.
+    return std::nullopt;  // Skip the corrupt record. The next read of the key quarantines it.
   }
   core_.filter(entry.key, state);
   const KeyStats mark = key_stats(entry, state);
@@ -253,7 +256,8 @@ void Reaper::prepare(Now now) {
   }
   const RoundMark& mark = core_.copies.at(active_round_.partition).mark;
   active_round_.base = mark.round;
-  // The round number exceeds every reaped timestamp, so newer versions are known to be unaffected.
+  // The round's number is a timestamp. Choose it above all earlier rounds and all data being
+  // removed, so that any version with a higher timestamp is known to be unaffected.
   Stamp above = std::max({mark.clean, mark.round, mark.bar, highest_seen_});
   for (const Item& item : active_round_.items) {
     above = std::max(above, item.highest);
@@ -287,9 +291,9 @@ void Reaper::call(Phase phase, std::span<const NodeId> nodes, Now now) {
   send_calls(now);
 }
 
-/// Resends the commit until the deadline, because a replica that misses it may spread the reaped
-/// tombstones again. Giving up is safe: the replica has voted, so it cannot resurrect data, and it
-/// learns of the round from the next message about the partition.
+/// Resends the commit until the deadline, because a replica that misses it keeps the tombstones and
+/// may spread them again. Giving up is safe. The replica's vote showed that it has the deletions,
+/// and it learns of the commit from the next message about the partition.
 void Reaper::resend_commit(Now now) {
   if (now.mono_us > active_round_.ends_us) {
     return finish_round(now);
@@ -424,7 +428,8 @@ void Reaper::phase_done(Now now) {
       return call(Phase::kBarring, members, now);
     }
     case Phase::kBarring: {
-      // The round commits when the local replica has stored its RoundMark.
+      // Commit locally first. The round counts as committed once this replica has stored its
+      // number.
       const NodeId own[] = {core_.self};
       return call(Phase::kCommitting, own, now);
     }
@@ -452,9 +457,10 @@ void Reaper::give_up(NodeId because_of) {
   ++waiting_;
   held_up_by_ = because_of;
   Pass& pass = passes_[active_round_.partition];
-  pass.next_due_ms = 0;  // The next pass retries these keys.
+  pass.next_due_ms = 0;  // The next scan of the partition retries this round's keys.
   pass.is_begun = !active_round_.is_last;
-  pass.place = active_round_.place;  // Skip them for now, so that they do not block later keys.
+  // Continue after those keys, so that they do not block the rest of the partition.
+  pass.place = active_round_.place;
   active_round_ = ActiveRound{};
 }
 

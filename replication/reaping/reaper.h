@@ -15,26 +15,27 @@
 
 namespace kindred {
 
-/// Permanently removes (reaps) tombstones, expired keys and obsolete version vector entries.
+/// Permanently removes (reaps) tombstones, expired keys and obsolete version vector entries. Each
+/// batch of keys is removed in a numbered cleanup round, or reap round, in which all replicas of
+/// the partition must agree. The partition's first replica coordinates the rounds, one at a time
+/// per shard.
 ///
-/// All replicas of a partition agree on each batch of keys in a reap round. The first node of the
-/// preference list drives the rounds, one at a time per shard. This class also empties stale
-/// replicas that could resurrect reaped data, and fetches the current round for new replicas. See
-/// docs/design/reaping.md.
+/// This class also empties replicas that missed a round, because they could bring deleted data
+/// back, and fetches the current round number for new replicas. See docs/design/reaping.md.
 class Reaper {
  public:
   explicit Reaper(ShardCore& core) : core_(core), voter_(core), counter_(core.config.id_seed) {}
 
-  /// Queues a reap round for each partition that this node drives and that has data to reap. Does
-  /// nothing if the previous cycle is still running.
+  /// Queues a tombstone cleanup round for each partition that has something to remove and whose
+  /// first replica is this node. Does nothing if the previous cycle is still running.
   void start_cycle(Now now);
   void tick(Now now);
   /// Returns whether tick() has work to do.
   bool active() const;
-  /// Asks peers for the current reap round of each partition for which it is unknown. Call this
-  /// when replicas are added or a peer comes up.
+  /// Asks peers for the number of the latest tombstone cleanup round, in each partition for which
+  /// this node does not know it. Call this when replicas are added or a peer comes up.
   void look_again(Now now);
-  /// Makes the next tick ask peers for the reap rounds that are unknown.
+  /// Makes the next tick ask peers for the cleanup round numbers that this node does not know.
   void note_unknown() {
     has_unknown_ = true;
     look_again_us_ = 0;
@@ -59,7 +60,7 @@ class Reaper {
     bool is_drop = false;
     bool is_agreed = true;
   };
-  /// The state of the reap round in progress.
+  /// The state of the tombstone cleanup round in progress.
   struct ActiveRound {
     Phase phase = Phase::kIdle;
     uint16_t partition = 0;
@@ -109,28 +110,31 @@ class Reaper {
 
   ShardCore& core_;
   RoundVoter voter_;
-  /// The request id counter. Each run starts at a different value, so stale replies do not match.
+  /// The request id counter. It starts at a different value after each restart, so that replies to
+  /// an earlier process match no request.
   uint64_t counter_;
   ActiveRound active_round_;
   std::deque<uint16_t> due_;
   struct Pass {
-    KeyCursor place;                    // The position at which the next scan resumes.
-    bool is_begun = false;              // If false, the next scan starts from the beginning.
-    bool is_dense = false;              // Whether the last scan found keys to reap.
-    uint64_t next_due_ms = UINT64_MAX;  // The earliest time at which a scanned key can be reaped.
-    uint64_t rests_until_us = 0;        // No scan starts before this time.
-    /// No scan starts before this time unless the number of dead keys changes.
+    KeyCursor place;        // The position at which the next scan resumes.
+    bool is_begun = false;  // If false, the next scan starts from the beginning.
+    bool is_dense = false;  // Whether the last page scanned had keys to remove.
+    /// The earliest time at which a scanned key's grace period ends, so that it can be removed.
+    uint64_t next_due_ms = UINT64_MAX;
+    uint64_t rests_until_us = 0;  // No scan starts before this time.
+    /// No scan starts before this time unless the number of deleted and expired keys changes.
     uint64_t idles_until_us = 0;
-    uint64_t dead_left = 0;  // The number of dead keys at the end of the last scan.
+    uint64_t dead_left = 0;  // The number of deleted and expired keys at the end of the last scan.
   };
   std::map<uint16_t, Pass> passes_;
   bool is_cycle_ = false;
-  uint64_t waiting_ = 0;  // The number of partitions that were blocked in this cycle.
+  uint64_t waiting_ = 0;  // The number of partitions whose cleanup was blocked in this cycle.
   NodeId held_up_by_ = 0;
   Stamp highest_seen_ = 0;
 
   uint64_t look_again_us_ = 0;
-  bool has_unknown_ = false;  // Whether a partition's reap round must be fetched from a peer.
+  /// Whether some partition's latest cleanup round number must be fetched from a peer.
+  bool has_unknown_ = false;
   std::map<uint64_t, uint16_t> asked_;  // Maps request ids to partitions.
   std::optional<uint16_t> emptying_;
   KeyCursor emptying_place_;

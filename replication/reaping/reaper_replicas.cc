@@ -1,4 +1,5 @@
-// Empties replicas that missed a reap round, and fetches the current round for new replicas.
+// Empties replicas that missed a tombstone cleanup round and may therefore hold deleted data. Also
+// fetches the latest round number for new replicas.
 #include <algorithm>
 
 #include "replication/core/local_key_state.h"
@@ -58,7 +59,7 @@ void Reaper::request_current_round(uint16_t partition) {
   core_.ports.send(others[message.id % others.size()], message);
 }
 
-/// Handles another replica's report of the partition's current reap round.
+/// Handles another replica's report of the partition's latest tombstone cleanup round.
 void Reaper::on_current_round(uint16_t partition, const RoundReply& reply) {
   LocalReplica& copy = core_.copies.at(partition);
   const bool is_credible =
@@ -70,11 +71,12 @@ void Reaper::on_current_round(uint16_t partition, const RoundReply& reply) {
   RoundMark mark;
   mark.bar = reply.rounds.committed;
   copy.mark.bar = std::max(copy.mark.bar, mark.bar);
-  // Use the highest round that the peer voted for, because it may have committed without the peer
-  // knowing yet.
+  // Label new hints with the highest round that the peer voted for. That round may have committed
+  // without the peer knowing yet, and replicas would then reject hints with a lower label.
   mark.begins = KINDRED_BUG(hints_begin_below_a_vote) ? 0 : reply.rounds.clean;
   copy.mark.begins = std::max(copy.mark.begins, mark.begins);
-  // The tree's key count is unreliable after a flush or a storage error.
+  // Only an empty replica may adopt the round unchecked. After a flush or a storage error, the
+  // Merkle tree's key count is unreliable, so assume that there are keys.
   const bool has_keys = copy.tree.tree().keys() != 0 || !copy.tree.is_exact();
   if (copy.state != ReplicaState::kNone && has_keys) {
     core_.see_round(partition, reply.rounds.committed);
@@ -84,7 +86,8 @@ void Reaper::on_current_round(uint16_t partition, const RoundReply& reply) {
     copy.mark.clean = std::max(copy.mark.clean, mark.round);
   }
   if (mark.begins != 0 && core_.save_mark(partition, mark, 0) == StoreStatus::kFailed) {
-    ++core_.metrics.storage_failures;  // The round is fetched again after a restart.
+    // The failure is harmless: the round number is fetched again after a restart.
+    ++core_.metrics.storage_failures;
   }
 }
 

@@ -10,9 +10,11 @@ namespace kindred {
 namespace {
 
 constexpr size_t kCallsMax = 1000;
-// The limit on reaped keys that a replica remembers until the next cycle.
+// The maximum number of removed keys that a replica remembers, in order to ignore late copies of
+// their tombstones.
 constexpr size_t kReapedMax = 8192;
-constexpr size_t kItemsAtOnce = 32;  // This bounds the memory used by loaded values.
+// The limit on keys processed concurrently, which bounds the memory used by loaded values.
+constexpr size_t kItemsAtOnce = 32;
 
 }  // namespace
 
@@ -34,7 +36,8 @@ void RoundVoter::answer(NodeId to, MessageId id, RoundStatus status, uint16_t pa
   reply.status = status;
   if (core_.has_cluster() && partition < core_.copies.size()) {
     reply.rounds = core_.rounds(partition);
-    // A round number used as a hint barrier cannot be reused, even if that round failed.
+    // Include the last round for which this node blocked old hints, so that the coordinator picks a
+    // higher number next. That number cannot be reused even if its round failed.
     reply.rounds.clean = std::max(reply.rounds.clean, core_.copies.at(partition).mark.bar);
   }
   answer(to, reply);
@@ -71,7 +74,8 @@ void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
   }
 }
 
-/// Reports the partition's current reap round, which a new replica needs before it accepts data.
+/// Replies with the number of the partition's latest cleanup round, which a new replica needs
+/// before it accepts data.
 void RoundVoter::ask(NodeId from, const RoundCall& call) {
   const LocalReplica& copy = core_.copies.at(call.partition);
   const bool knows = copy.state == ReplicaState::kBootstrapped && copy.empties_to == 0;
@@ -133,8 +137,8 @@ void RoundVoter::prepare(NodeId from, const RoundCall& call, Now now) {
   take_items(make_task(from, call), now);
 }
 
-/// Confirms that this node has no hints for the partition, and from now on rejects hints that could
-/// resurrect data reaped in this round.
+/// Confirms that this node has no hints for the partition. From then on, the node rejects hints
+/// from before this cleanup round, because they could bring deleted data back.
 void RoundVoter::bar(NodeId from, const RoundCall& call, Now now) {
   LocalReplica& copy = core_.copies.at(call.partition);
   const bool is_owner = core_.cluster().holds(call.partition, core_.self);
@@ -192,7 +196,8 @@ void RoundVoter::marked(Task& call, bool ok, Now now) {
   if (call.part == RoundPart::kCommit) {
     answer(call.from, call.request, RoundStatus::kOk, call.partition);
     if (copy.reaped.size() + call.items.size() > kReapedMax) {
-      copy.reaped.clear();  // Any tombstones that return are reaped in a later round.
+      // Forgetting is safe: any tombstones that return are removed in a later round.
+      copy.reaped.clear();
     }
     for (const Item& item : call.items) {
       if (item.is_drop && copy.mark.round == call.round) {
@@ -232,7 +237,7 @@ void RoundVoter::take_items(Task& call, Now now) {
     const size_t index = call.next++;
     const KeyRef key = call.items[index].key.ref();
     if (core_.has_layers() && core_.placed(key).partition != call.partition) {
-      continue;  // The key has since moved to a partition in another layer.
+      continue;  // The key's keyspace has since been given separate partitions.
     }
     if (const Collection* large = core_.large_keys.find(key); large != nullptr) {
       take_item(call, index, large->outline(), now);
@@ -251,7 +256,8 @@ void RoundVoter::take_items(Task& call, Now now) {
   item_done(call, now);
 }
 
-/// Votes on or reaps one key. For a cached large collection, `state` may be only its summary.
+/// Votes on removing one key or, after the commit, removes it. For a cached large collection,
+/// `state` may be only a summary.
 void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now) {
   const Item& item = call.items[index];
   const bool is_vote = call.part == RoundPart::kPrepare;
@@ -263,7 +269,8 @@ void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now
   if (!is_same || (is_vote && item.is_drop && state.has_live_sibling(now.cluster_ms))) {
     return;
   }
-  // A log entry that is applied later could bring back versions that this state has replaced.
+  // Skip a key that still has log entries. Applying one after the tombstone is gone could bring
+  // deleted versions back.
   if (core_.logs->may_apply(item.key.ref()) && !KINDRED_BUG(logged_key_reaped)) {
     return;
   }

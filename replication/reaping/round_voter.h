@@ -11,9 +11,9 @@
 
 namespace kindred {
 
-/// The participant side of reap rounds, including those that this node drives. A replica votes on
-/// the keys and removes them after the commit. Every member confirms that it holds no hints for the
-/// partition. See docs/design/reaping.md.
+/// The participant side of tombstone cleanup rounds, including those that this node coordinates. A
+/// replica votes on the keys and removes them after the commit. Every member confirms that it holds
+/// no hints for the partition. See docs/design/reaping.md.
 class RoundVoter {
  public:
   explicit RoundVoter(ShardCore& core);
@@ -40,7 +40,7 @@ class RoundVoter {
   struct Task {
     uint64_t id = 0;
     bool is_key = false;
-    // These fields describe a request.
+    // The following fields are used if the task is a request (`is_key` is false).
     NodeId from = 0;
     MessageId request = 0;
     RoundPart part = RoundPart::kPrepare;
@@ -53,10 +53,13 @@ class RoundVoter {
     std::vector<Item> items;
     std::string agreed;
     size_t next = 0;  // The index of the next item to start.
-    size_t open = 0;  // The number of items in progress, plus one while take_items() runs.
+    /// The number of items in progress. take_items() adds one while it runs, so that the request
+    /// cannot complete during its loop.
+    size_t open = 0;
     bool has_failed = false;
     bool is_marking = false;
-    // These fields identify a key by its request and item index.
+    // If the task is a single key, these are the id of its request and its index in that request's
+    // `items`.
     uint64_t call = 0;
     size_t index = 0;
     void reset() { *this = Task{}; }

@@ -6,7 +6,8 @@ namespace kindred {
 
 namespace {
 
-// The limit on concurrent exchanges per shard. Only a few of them may go beyond the root hash.
+// The limit on concurrent anti-entropy exchanges per shard. It is high because most only compare
+// root hashes; deeper comparisons have a separate limit.
 constexpr size_t kExchangesMax = 256;
 
 }  // namespace

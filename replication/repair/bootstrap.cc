@@ -61,9 +61,10 @@ void ReplicaBootstrap::on_new_cluster() {
   }
 }
 
-/// Returns the preference lists to merge from. A replica that lost data needs enough sources from
-/// each list in which it acknowledged writes. A new replica only needs the earlier writes, which
-/// the old replicas have.
+/// Returns the sets of replicas to copy from. A moving partition has two: its old and its new
+/// replicas. A replica that lost data needs enough sources from each set in which it acknowledged
+/// writes. A newly added replica needs only the writes from before the move, which the old replicas
+/// have.
 std::vector<ReplicaBootstrap::List> ReplicaBootstrap::lists(uint16_t partition) const {
   const auto list = [this, partition](std::span<const NodeId> owners) {
     const bool is_member = std::find(owners.begin(), owners.end(), core_.self) != owners.end();
@@ -151,7 +152,9 @@ void ReplicaBootstrap::tick(Now now) {
     PartitionBootstrap& fill = bootstraps_[partition];
     const LocalReplica& copy = core_.copies.at(partition);
     if (copy.empties_to != 0 || !copy.knows_round) {
-      rewind(fill);  // Wait until the replica is emptied and knows its reap round.
+      // Wait until the replica's outdated data is erased and it knows the latest tombstone cleanup
+      // round.
+      rewind(fill);
       continue;
     }
     if (fill.progress.source != 0 && fill.request != 0 &&
@@ -204,20 +207,24 @@ void ReplicaBootstrap::ask(uint16_t partition, PartitionBootstrap& fill, Now now
     rewind(fill);
     fill.actor = core_.copies.at(partition).actor;
   }
-  // With sloppy quorums a write may be on fewer than W replicas, so merge all reachable ones.
+  // With sloppy quorums, an acknowledged write may be on fewer than W replicas, so copy from every
+  // reachable replica.
   const bool wants_all = core_.config.quorum.is_sloppy &&
                          core_.copies.at(partition).state == ReplicaState::kBootstrapping &&
                          next_source(partition, fill, 0) != 0;
   if (is_complete(partition, fill) && !wants_all) {
     if (!core_.logs->has_reached(partition, fill.log, now)) {
-      return;  // With an older log, this replica could help to elect a leader that lacks entries.
+      // Wait for the log to catch up. Otherwise this replica could help to elect a leader that
+      // lacks committed entries.
+      return;
     }
     LocalReplica& copy = core_.copies.at(partition);
     copy.state = ReplicaState::kBootstrapped;
     copy.catches_up = false;
     const bool has_merged = !fill.merged.empty() || !fill.merged_bootstrapping.empty();
     if (has_merged) {
-      // The replica now holds all its sources' data, so it inherits their clean reap round.
+      // The replica now has all of its sources' deletions, so it is as up to date with tombstone
+      // cleanup as they are.
       copy.mark.clean = std::max(copy.mark.clean, fill.clean);
     }
     const bool has_lacked = std::exchange(copy.lacks_records, false);
@@ -263,8 +270,9 @@ void ReplicaBootstrap::on_range_reply(NodeId from, const FetchRangeReply& reply,
   }
   core_.see_round(reply.partition, reply.rounds.committed);
   const LocalReplica& copy = core_.copies.at(reply.partition);
-  // An empty source cannot resurrect reaped data. It must be accepted, because it may be a new
-  // replica that is waiting for this bootstrap to finish.
+  // Reject a source that missed a tombstone cleanup round, unless it is empty and so cannot bring
+  // deleted data back. An empty source may be a new replica that is itself waiting for this
+  // bootstrap, so rejecting it could deadlock.
   const bool is_clean =
       reply.rounds.clean >= copy.mark.round || (reply.entries.empty() && reply.done);
   const bool usable =
@@ -350,7 +358,8 @@ void ReplicaBootstrap::merge_into(uint16_t, PartitionBootstrap& fill, const KeyR
   State incoming;
   const LocalReplica& copy = core_.copies.at(key.partition);
   if (copy.empties_to != 0 || fill.page_clean < copy.mark.round) {
-    fill.failed = true;  // A newer reap round has made this page stale.
+    // Tombstones were removed after this page was read, so it could bring deleted data back.
+    fill.failed = true;
     return;
   }
   if (!core_.ports.decode(key, record, &incoming)) {
@@ -360,8 +369,8 @@ void ReplicaBootstrap::merge_into(uint16_t, PartitionBootstrap& fill, const KeyR
   }
   core_.filter(key, incoming);
   core_.clock.observe(now.cluster_ms, incoming.highest_stamp());
-  // If the local state comes from a pending write, that write may still fail. Store the state again
-  // in that case, so that the bootstrap waits until it is durable.
+  // Skip the key if nothing is new, unless the local state comes from a pending write, which may
+  // still fail. Storing it again makes the bootstrap wait until it is durable.
   if (includes(held, incoming) &&
       (!core_.ports.is_storing(key) || KINDRED_BUG(fill_trusts_unstored))) {
     return;

@@ -13,11 +13,11 @@
 
 namespace kindred {
 
-/// Bootstraps replicas that are new or have lost data, a few partitions at a time.
-///
-/// It merges all keys of the partition, page by page, from N-W+1 fully bootstrapped replicas or
-/// else from all other replicas. Only sources with the same partition epoch count. See
-/// docs/design/ring-changes.md for the sources used during a move.
+/// Copies a partition's data to a replica that is new or has lost data, a few partitions at a time.
+/// It merges all keys, page by page, from N-W+1 complete replicas, which together hold every
+/// acknowledged write. If there are not that many, it merges from all other replicas. A source
+/// counts only if it has the same configuration of the partition. See docs/design/ring-changes.md
+/// for the sources used during a move.
 class ReplicaBootstrap {
  public:
   ReplicaBootstrap(ShardCore& core, CatchUps& catch_ups)
@@ -49,7 +49,8 @@ class ReplicaBootstrap {
     boost::container::flat_set<NodeId> merged;
     /// The merged sources that were themselves bootstrapping, with the time at which to retry each.
     std::map<NodeId, uint64_t> merged_bootstrapping;
-    Epoch epoch = 0;  // The partition epoch in which the sources were read.
+    /// The version of the partition's configuration under which the sources were read.
+    Epoch epoch = 0;
     LogPosition log;  // The latest log position that any source had committed.
     /// Whether the source reported being fully bootstrapped with every page so far.
     bool is_source_bootstrapped = true;
@@ -62,7 +63,8 @@ class ReplicaBootstrap {
     uint32_t stores_waiting = 0;
     bool failed = false;  // Whether a key of the current page could not be merged.
     ActorId actor = 0;
-    Round page_clean = 0;     // The current page contains nothing reaped up to this round.
+    /// The tombstone cleanup round that the current page is up to date with (see Rounds::clean).
+    Round page_clean = 0;
     Round clean = ~Round{0};  // The lowest `page_clean` of all merged pages.
   };
   /// Identifies the bootstrap that issued a load or store. The operation can outlive the bootstrap
@@ -105,7 +107,8 @@ class ReplicaBootstrap {
   std::map<uint16_t, PartitionBootstrap> bootstraps_;
   std::map<uint64_t, Origin> stores_;  // Pending writes, keyed by token.
   std::map<uint64_t, WaitingLoad> loads_;
-  uint64_t counter_;  // The request id counter, which starts at a different value in each run.
+  /// The request id counter, which starts at a different value after each restart.
+  uint64_t counter_;
   uint64_t bootstraps_started_ = 0;
   bool pending_scan_ = true;
 };

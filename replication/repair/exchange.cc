@@ -13,11 +13,12 @@ namespace {
 constexpr uint32_t kDigestsPerPage = 1024;
 constexpr uint32_t kOwnEntriesMax = 256;
 constexpr uint32_t kOwnBytesMax = 1U << 20;
-constexpr size_t kFetchesMax = 32;      // The limit on concurrent key fetches per exchange.
-constexpr size_t kDeepMax = 4;          // The limit on exchanges that go beyond the root hash.
+constexpr size_t kFetchesMax = 32;  // The limit on concurrent key fetches per exchange.
+// The limit on concurrent exchanges that compare below the Merkle tree's root.
+constexpr size_t kDeepMax = 4;
 constexpr uint64_t kMessageBytes = 32;  // The approximate overhead of a message.
 
-// The order in which records are stored.
+// Returns true if `a` precedes `b` in the storage engine's key order.
 bool is_before(const KeyRef& a, const KeyRef& b) {
   return std::tuple(a.slot, a.hash, a.key.size(), a.key) <
          std::tuple(b.slot, b.hash, b.key.size(), b.key);

@@ -66,10 +66,11 @@ class Exchanges {
     Stamp flush_stamp = 0;
     uint64_t begun_us = 0;
     uint64_t heard_us = 0;    // The time of the last progress.
-    Rounds own_rounds;        // The reap rounds at the time the local page was requested.
+    Rounds own_rounds;        // The tombstone cleanup progress when the local page was requested.
     bool is_waiting = false;  // Whether a reply from the peer or the engine is outstanding.
     bool is_queued = false;   // Whether the concurrency limit has queued this exchange.
-    bool is_deep = false;     // Whether the exchange has gone beyond the root hash.
+    /// Whether the root hashes differed and the exchange is comparing lower levels.
+    bool is_deep = false;
     std::optional<MerkleDescent> descent;
     std::optional<KeySpan> span;  // The key range being compared, page by page.
     KeyCursor page_start;
@@ -90,7 +91,7 @@ class Exchanges {
     uint64_t exchange = 0;
     KeyHolder key;
     Value record;     // The peer's encoded state.
-    Round clean = 0;  // The record contains nothing that was reaped up to this round.
+    Round clean = 0;  // The tombstone cleanup round that `record` is up to date with.
     bool is_storing = false;
     bool is_sending = false;
     bool is_catching_up = false;
@@ -132,8 +133,8 @@ class Exchanges {
   CatchUps& catch_ups_;
   OpTable<Exchange> table_;
   OpTable<ExchangedKey> keys_;
-  std::deque<uint64_t> queued_;  // The ids of queued exchanges. Some may be stale.
-  size_t deep_ = 0;              // The number of exchanges that have gone beyond the root hash.
+  std::deque<uint64_t> queued_;  // The ids of queued exchanges. Some may have ended already.
+  size_t deep_ = 0;  // The number of exchanges that are comparing below the Merkle tree's root.
   std::vector<ExchangeResult> ended_;
 };
 

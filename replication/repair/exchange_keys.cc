@@ -86,7 +86,8 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& hel
   core_.filter(ref, incoming);
   core_.clock.observe(now.cluster_ms, incoming.highest_stamp());
   if (core_.is_reaped(ref, incoming)) {
-    incoming.clear();  // This state has been reaped, but the peer has not removed it yet.
+    // Ignore a tombstone that all replicas agreed to remove but that the peer still has.
+    incoming.clear();
   }
   const State merged = merge(held, incoming);
   const bool local_needs_update = !includes(held, incoming);
@@ -198,7 +199,8 @@ void Exchanges::tick(Now now) {
 }
 
 /// Extends the timeout while a large value is being transferred, because its reply arrives only at
-/// the end. A catch-up of a large collection has its own timeout.
+/// the end. The same applies while CatchUps synchronises a large collection, which has its own
+/// timeout.
 void Exchanges::note_moving_states(Exchange& exchange, Now now) {
   exchange.heard_us =
       std::max(exchange.heard_us, core_.page_progress_us(exchange.id, exchange.begun_us));

@@ -15,7 +15,7 @@ constexpr uint64_t kBackoffFirstUs = 100'000;
 constexpr uint64_t kBackoffMaxUs = 10'000'000;
 constexpr double kUsPerSecond = 1e6;
 constexpr double kBurstS = 0.1;               // The burst allowance, in seconds of the rate limit.
-constexpr double kMinBytesPerHint = 512;      // The minimum cost of a hint.
+constexpr double kMinBytesPerHint = 512;      // The minimum charged to the rate limit for a hint.
 constexpr uint64_t kLookAgainUs = 1'000'000;  // The interval between scans for expired hints.
 
 }  // namespace
@@ -95,7 +95,8 @@ HintedHandoff::Destination HintedHandoff::destination_of(NodeId target, uint16_t
   return is_old(core_.hints.oldest_ms(target), now) ? Destination::kExpiring : Destination::kNone;
 }
 
-/// Returns the first available destination among all layers' partitions that cover these slots.
+/// Like destination_of(), but also checks the separate partitions that keyspaces have for the same
+/// hash slots. Returns the first destination that is available.
 HintedHandoff::Destination HintedHandoff::destination_in_any_layer(NodeId target,
                                                                    uint16_t partition,
                                                                    Now now) const {
@@ -378,8 +379,9 @@ void HintedHandoff::verified(Item& item, const State& state, Now now) {
   if (item.voids != 0 && state.is_newer_than(item.voids) && !KINDRED_BUG(newer_hint_dropped)) {
     return relabel(item, state, now);
   }
-  // A rejected hint with versions older than the reap round can be deleted too. This node had no
-  // hints during that round, so the hint was delivered earlier and came from a restored directory.
+  // Delete the hint if it is unchanged. This includes a hint that was rejected for predating a
+  // tombstone cleanup round. That round required this node to have no hints, so the hint had
+  // already been delivered and has only reappeared from a restored backup.
   if (!state.never_written() && digest(state) == item.digest) {
     const HintRemoval why = item.voids != 0                      ? HintRemoval::kSuperseded
                             : item.way == Destination::kExpiring ? HintRemoval::kExpired
@@ -389,8 +391,8 @@ void HintedHandoff::verified(Item& item, const State& state, Now now) {
   item_over(item, /*has_failed=*/false, now);
 }
 
-/// Marks a rejected hint as clean for the recipient's reap round. This is safe because all its
-/// versions were written after that round.
+/// Labels a rejected hint with the recipient's tombstone cleanup round, so that the next delivery
+/// is accepted. This is safe because all of the hint's versions were written after that round.
 void HintedHandoff::relabel(Item& item, const State& state, Now now) {
   const KeyRef hint = item.hint.ref();
   State clean = state;
@@ -430,7 +432,7 @@ void HintedHandoff::page_over(Target& target, Now now) {
     target.next_us = std::max(target.next_us, now.mono_us + kLookAgainUs);
   }
   if (target.page_is_last) {
-    ++target.partition;  // Wrapping around is harmless.
+    ++target.partition;  // After the last partition, choose_partition() starts again at the first.
     target.is_at_begin = true;
     target.page_is_last = false;
     target.has_skipped = false;

@@ -17,10 +17,13 @@ namespace kindred {
 
 /// Hinted handoff (Dynamo paper, section 4.6): delivers writes stored for unreachable replicas.
 ///
-/// A hint goes to its target when the target is up, to all current replicas if the target no longer
-/// holds the partition, or to the other replicas once it is older than hint-ttl-ms. It is deleted
-/// when the recipients have stored that exact state. Delivery is paged and rate-limited, and backs
-/// off after failures. This class keeps no persistent state.
+/// A hint normally goes to its target once the target is up. If the target no longer holds the
+/// partition, the hint goes to all current replicas. If the target stays down for longer than
+/// hint-ttl-ms, it goes to the other replicas. A hint is deleted when the recipients have stored
+/// it, unless it changed in the meantime.
+///
+/// Delivery is paged and rate-limited, and backs off after failures. This class keeps no persistent
+/// state.
 class HintedHandoff {
  public:
   /// `core` and `replica` must outlive this object.
@@ -60,8 +63,10 @@ class HintedHandoff {
     uint64_t id = 0;
     KeyHolder hint;
     Digest digest = 0;  // The digest of the hint as stored.
-    Round clean = 0;    // The hint contains nothing that was reaped up to this round.
-    Round voids = 0;    // The newer reap round for which a recipient rejected the hint, or 0.
+    Round clean = 0;    // The tombstone cleanup round that the hint is up to date with.
+    /// If a recipient rejected the hint as outdated, that recipient's newer cleanup round.
+    /// Otherwise 0.
+    Round voids = 0;
     Destination way = Destination::kNone;
     uint8_t acks_missing = 0;
     boost::container::small_vector<NodeId, 3> waiting;
@@ -99,7 +104,8 @@ class HintedHandoff {
   std::map<NodeId, Target> targets_;
   std::map<uint64_t, NodeId> reads_;
   uint64_t last_read_;
-  /// The combined version of the hint index and the cluster state at the last tick.
+  /// The sum of the hints' and the configuration's change counters at the last tick. If it differs
+  /// now, there may be new hints to deliver.
   uint64_t seen_version_ = 0;
   bool has_work_ = false;
   bool must_look_ = false;

@@ -95,8 +95,9 @@ void OwnershipHandoff::go_on(uint16_t partition, Leaving& leaving, Now now) {
   if (leaving.has_page || now.mono_us < leaving.next_page_us) {
     return;
   }
-  // A replica that missed a reap round could resurrect deleted data, so erase it without a
-  // transfer. The round proves that the current replicas have every acknowledged write.
+  // A replica that missed a tombstone cleanup round could bring deleted data back, so erase it
+  // without a transfer. No acknowledged write is lost, because the round required all current
+  // replicas to be complete.
   if (!leaving.erases && core_.copies.at(partition).empties_to != 0) {
     rewind(partition, leaving);
     leaving.erases = true;
@@ -275,7 +276,7 @@ void OwnershipHandoff::holder_has(Item& item, NodeId holder) {
   }
 }
 
-/// The page is read again on a later tick.
+/// Abandons the current page. It is read again on a later tick.
 void OwnershipHandoff::fail_page(uint16_t partition) {
   drop_items(partition);
   leaving_[partition].page_failed = true;
@@ -306,8 +307,9 @@ void OwnershipHandoff::page_done(uint16_t partition, Leaving& leaving) {
   leaving.place.seek_to_first(partition, core_.partitions());
 }
 
-/// Erases a record, which is current because a departing replica accepts no writes. If a crash
-/// loses the delete, the record is handed off again after the restart.
+/// Erases a scanned record. It cannot have changed since the scan, because a replica being handed
+/// off accepts no writes. The delete need not be durable: after a crash, the record is handed off
+/// again.
 bool OwnershipHandoff::erase(const RangeEntry& entry, Now now) {
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {

@@ -16,14 +16,13 @@
 namespace kindred {
 
 /// Ownership handoff: transfers and then erases the local replicas of partitions that are no longer
-/// assigned to this node.
-///
-/// It scans a few partitions at a time in pages, compares each key's digest with every current
-/// replica, and sends the full state if they differ. A page is done when all replicas have it. A
-/// failed page is retried, and a change of the partition's epoch restarts the scan.
+/// assigned to this node. It scans a few partitions at a time in pages, compares each key's digest
+/// with every current replica, and sends the full state if they differ. A page is done when all
+/// replicas have it. A failed page is retried, and a change of the partition's replicas restarts
+/// the scan.
 class OwnershipHandoff {
  public:
-  /// `coordinator` outlives this.
+  /// `coordinator` must outlive this object.
   OwnershipHandoff(ShardCore& core, CatchUps& catch_ups, const Coordinator& coordinator);
 
   /// The progress of a handoff. progress() returns null if the partition has none running.
@@ -51,7 +50,7 @@ class OwnershipHandoff {
     bool erases = false;   // Whether the transfer is complete and local records are being erased.
     KeyCursor place;       // All keys up to this position are done.
     uint64_t request = 0;  // The id of the pending page read.
-    Rounds rounds;         // The reap rounds at the time the page was requested.
+    Rounds rounds;         // The tombstone cleanup progress when the page was requested.
     bool has_page = false;
     bool page_failed = false;
     bool page_is_last = false;
@@ -66,8 +65,8 @@ class OwnershipHandoff {
     uint64_t id = 0;
     uint16_t partition = 0;
     KeyHolder key;
-    Value record;   // The encoded state, which outlives the page.
-    Rounds rounds;  // The reap rounds at the time the page was requested.
+    Value record;   // The key's encoded state, kept after the page's buffer is released.
+    Rounds rounds;  // The tombstone cleanup progress when the key was read.
     Digest digest = 0;
     /// The replicas that have not confirmed the key yet.
     boost::container::small_vector<NodeId, 4> waiting;
@@ -96,7 +95,7 @@ class OwnershipHandoff {
   const Coordinator& coordinator_;
   OpTable<Item> items_;
   std::map<uint16_t, Leaving> leaving_;
-  std::map<uint64_t, uint16_t> reads_;  // id -> partition
+  std::map<uint64_t, uint16_t> reads_;  // The partition of each pending page read, by request id.
   uint64_t counter_;
   bool pending_scan_ = false;
 };

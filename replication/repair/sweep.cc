@@ -92,7 +92,7 @@ bool Sweep::take(const RangeEntry& entry, SweepProgress& track, Now now) {
   }
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    return true;  // The next read of the key quarantines the record.
+    return true;  // Skip the corrupt record. The next read of the key quarantines it.
   }
   core_.filter(entry.key, state);
   if (!state.never_written()) {

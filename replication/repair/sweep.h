@@ -8,8 +8,8 @@
 
 namespace kindred {
 
-/// Deletes flushed records in the background and recounts the remaining keys. Until then,
-/// ShardCore::load() hides flushed data from reads.
+/// Deletes records in the background after a FLUSHDB or FLUSHALL, and recounts the remaining keys.
+/// Until they are deleted, ShardCore::load() hides them from reads.
 class Sweep {
  public:
   explicit Sweep(ShardCore& core) : core_(core) {}

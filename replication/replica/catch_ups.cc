@@ -144,8 +144,8 @@ void CatchUps::release_snapshot(const Run& run) {
   }
 }
 
-/// Schedules a restart after a temporary problem, such as a different cluster configuration or reap
-/// round on the peer.
+/// Schedules a restart after a temporary problem, for example if the peer has a different cluster
+/// configuration or is behind in tombstone cleanup.
 void CatchUps::pause(Run& run, Now now) {
   if (++run.tries == kCatchUpTriesMax) {
     return end(run, /*ok=*/false, now);
@@ -205,7 +205,7 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
     core_.copies.at(key.partition).pulls_until_us = now.mono_us + 2 * kAskAgainUs;
   }
   if (run.kind == Kind::kPull && core_.is_reaped(key, reply.digest)) {
-    // Ignore the peer's state, which a reap round has already agreed to remove.
+    // Ignore the peer's state, which all replicas have already agreed to remove.
     return load(run, now, &CatchUps::store);
   }
   if (reply.type == kTypeString) {
@@ -229,8 +229,8 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   load(run, now, &CatchUps::store);
 }
 
-/// Stores all pages at once. After a partial store, the context would cover missing elements, which
-/// would then look deleted.
+/// Stores the differences from all pages in one write. If only some were stored, the version vector
+/// would claim to have seen the missing elements, which would then look deleted.
 void CatchUps::store(Run& run, LocalKeyState& held, Now now) {
   if (!may_merge(run)) {
     return pause(run, now);
@@ -246,8 +246,8 @@ void CatchUps::store(Run& run, LocalKeyState& held, Now now) {
   }
 }
 
-/// Stores the merged collection. If an earlier write of the key is still pending and could fail,
-/// the collection is stored even though nothing changed.
+/// Stores the merged collection if it has changed. An unchanged one is stored too if an earlier
+/// write of the key is still pending, because that write could fail.
 StoreStatus CatchUps::store_merged(Run& run, LocalKeyState& held, Now now) {
   const KeyRef key = key_of(run);
   const Durability durability = core_.config.durability;

@@ -23,7 +23,7 @@ struct CaughtUp {
   bool counts = false;
   bool has_new_data = false;  // True if the peer had data that the local replica lacked.
   bool is_ahead = false;      // True if the local replica has data that the peer lacked.
-  State head;                 // The peer's context and floor for the key.
+  State head;                 // The peer's version metadata for the key, without the elements.
   uint64_t bytes = 0;         // The number of bytes sent and received.
 };
 
@@ -60,8 +60,8 @@ class CatchUps {
   enum class Kind : uint8_t { kPull, kInvite };
   /// Identifies a catch-up by key, peer and direction.
   using Name = std::tuple<std::string, NodeId, Kind>;
-  /// The conditions under which a catch-up started. A change means that local data was lost, reaped
-  /// or flushed, and the catch-up must restart.
+  /// The local replica's status when a catch-up started. If it changes, data has been lost, flushed
+  /// or removed by tombstone cleanup, and the catch-up must restart.
   struct Preconditions {
     ActorId actor = 0;
     Round round = 0;

@@ -8,8 +8,8 @@
 
 namespace kindred {
 
-/// Serves the CatchUps of other nodes. It returns pages of differences from a snapshot of the
-/// collection, and pulls a key from a peer on request.
+/// Answers other nodes' requests to synchronise a large collection (see CatchUps). It returns pages
+/// of differences from a snapshot of the collection, and pulls a key from a peer on request.
 class DifferenceResponder {
  public:
   DifferenceResponder(ShardCore& core, Replica& replica, KeyLoads& loads, CatchUps& catch_ups)

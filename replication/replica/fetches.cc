@@ -12,8 +12,8 @@ namespace kindred {
   if (!core_.has_cluster()) {
     return fail_fetch(from, message.id, FetchStatus::kNotOwner);
   }
-  // Only client reads wait for pending log entries. Repairs copy the stored state, and a leader
-  // already has the entries.
+  // Only client reads wait for unapplied log entries. The other requesters need not: repairs copy
+  // only the stored state, and a leader already has the entries.
   if (TableId::kind_of(message.id) == IdKind::kCoordinated) {
     if (const auto entries =
             core_.logs->pending(message.key).ignoring_prepared_if(message.is_leaderless);
@@ -197,8 +197,8 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
     refusal.status = fetch_status(agreed);
     return core_.ports.send(from, refusal);
   }
-  // The first page of a bootstrap reports a log position. The new replica receives later entries
-  // through the log.
+  // The first page sent to a bootstrapping replica includes the current position in the partition's
+  // log. That replica receives later changes through the log.
   const bool is_bootstrap = TableId::kind_of(message.id) == IdKind::kBootstrap;
   const bool starts_bootstrap = is_bootstrap && message.from_hash == 0 && message.after_key.empty();
   LogPosition log;
@@ -222,11 +222,13 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
 
 void Replica::read_range(Task& task) {
   const uint16_t partition = task.range.partition;
-  // A new replica receives prepared transactions with the log.
+  // A bootstrap need not wait for prepared transactions, because the new replica receives them
+  // through the log.
   const auto entries = core_.logs->pending(partition).ignoring_prepared_if(
       TableId::kind_of(task.range.id) == IdKind::kBootstrap);
-  // Do not wait if the reap round is unknown. This replica cannot apply entries then, and may
-  // itself be waiting for the requester.
+  // Wait for unapplied log entries, unless this replica has yet to learn the latest tombstone
+  // cleanup round. It cannot apply entries until then and may need the requester to report that
+  // round, so waiting could deadlock.
   if (!entries || !core_.copies.at(partition).knows_round) {
     return core_.ports.read_range(task.range, task.id);
   }

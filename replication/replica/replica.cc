@@ -23,7 +23,8 @@ FetchStatus Replica::fetch_status(Agreement agreed) {
 Replica::Replica(ShardCore& core)
     : core_(core), table_(core.config.shard_index, IdKind::kReplica, core.config.id_seed) {}
 
-/// A new replica of a moving partition has never lost data, so its acknowledgements count.
+/// A replica that is being added to a partition (kArriving) lacks older data but has not lost any
+/// write that it acknowledged, so it counts towards write quorums.
 AckStatus Replica::held_status(uint16_t partition) const {
   const ReplicaState state = core_.copies.at(partition).state;
   return state == ReplicaState::kBootstrapped || state == ReplicaState::kArriving
@@ -31,8 +32,8 @@ AckStatus Replica::held_status(uint16_t partition) const {
              : AckStatus::kBootstrapping;
 }
 
-/// Two nodes agree on a partition's replicas only if they are in the same epoch. The check is made
-/// when a request arrives and again after it has waited.
+/// Two nodes agree on a partition's replicas only if they have the same version (epoch) of its
+/// configuration. The check is made when a request arrives and again after it has waited.
 Replica::Agreement Replica::agreement(NodeId from, uint16_t partition, Epoch theirs) const {
   const Epoch mine = core_.epoch(partition);
   if (mine != theirs && !KINDRED_BUG(step_not_checked)) {
@@ -69,7 +70,8 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
     return acknowledge(from, ack);
   }
   if (is_hint && from != core_.self && core_.is_leaving() && !KINDRED_BUG(leaver_takes_hints)) {
-    // A leaving node may already have reported that it holds no more data.
+    // A leaving node refuses new hints. It may already have reported that it holds no more data, so
+    // it could be removed before delivering them.
     ack.status = AckStatus::kNotOwner;
     return acknowledge(from, ack);
   }
@@ -81,15 +83,16 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
     }
     core_.copies.expect_change(message.key);
     core_.see_round(message.key.partition, message.rounds.committed);
-    // A replica accepts no writes while it is being emptied or does not know the current reap
-    // round.
+    // A replica accepts no writes while its outdated data is being erased. It also needs to know
+    // the latest tombstone cleanup round, in order to recognise outdated writes.
     const LocalReplica& copy = core_.copies.at(message.key.partition);
     if (copy.empties_to != 0) {
       ack.status = AckStatus::kNotOwner;
       return acknowledge(from, ack);
     }
     if (!copy.knows_round) {
-      // The sender should retry, because this replica will soon learn the round from a peer.
+      // The sender should retry, because this replica will soon learn the latest cleanup round from
+      // a peer.
       ack.status = AckStatus::kBehind;
       return acknowledge(from, ack);
     }
@@ -133,8 +136,8 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   core_.ports.load(message.key, task.id);
 }
 
-/// Refuses a state that may contain data removed by a later reap round, and returns true if it did.
-/// The sender then reloads the key and retries.
+/// Refuses a state that predates the latest tombstone cleanup round, because it could bring deleted
+/// data back. Returns true if the state was refused. The sender then reloads the key and retries.
 bool Replica::refuse_unclean(NodeId from, const Replicate& message) {
   if (message.rounds.clean >= core_.admitted(message.key) || KINDRED_BUG(old_round_merges)) {
     return false;
@@ -185,13 +188,15 @@ AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* in
   state.round = 0;
   core_.clock.observe(now.cluster_ms, incoming->is_changed ? state.highest_stamp() : highest);
   if (key.hint_for == 0 && core_.is_reaped(key, state)) {
-    state.clear();  // Ignore this state, which a reap round has already agreed to remove.
+    // Ignore this tombstone or expired key, which all replicas have already agreed to remove.
+    state.clear();
   }
   return AckStatus::kStored;
 }
 
-/// Decodes a received state, or sends a refusal and returns false. The refusal of a flushed write
-/// reports the flush timestamp, so that the coordinator can repeat a SET above it.
+/// Decodes a received state, or sends a refusal and returns false. If the write is older than the
+/// last flush, the refusal includes the flush's timestamp, so that the coordinator can repeat a SET
+/// with a higher one.
 bool Replica::take_in(NodeId from, const Replicate& message, Incoming* incoming, Now now) {
   ReplicateAck ack;
   ack.id = message.id;
@@ -350,7 +355,7 @@ void Replica::end_store(Task& task, StoreStatus status, const ReplicateAck& ack)
   acknowledge(from, told);
 }
 
-/// Retires the actor of the key's replica or hint, because a write may have been lost.
+/// Retires the writer id (actor) of the key's replica or hint, because a write may have been lost.
 void Replica::end_actor(const KeyRef& key) {
   if (key.hint_for != 0) {
     core_.hints.end_actor(key);
@@ -410,7 +415,8 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
     }
   } else if (status == LoadStatus::kLoaded && agreed == Agreement::kSame) {
     if (refuse_unclean(task->from, task->replicate)) {
-      // A reap round completed during the load, and the refusal has been sent.
+      // A tombstone cleanup round during the load made the write outdated. The refusal has been
+      // sent.
     } else if (is_hint) {
       apply_hint(task->from, task->replicate, held, now);
     } else {
@@ -450,7 +456,8 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
                          : FetchStatus::kBootstrapping;
   if (core_.rounds(task->range.partition).committed != task->rounds.committed &&
       !KINDRED_BUG(page_read_behind_a_commit)) {
-    // A reap round completed during the read, so the page no longer matches its round numbers.
+    // Tombstones were removed during the read, so the page may mix data from before and after that
+    // cleanup round.
     reply.status = FetchStatus::kFailed;
     reply.done = false;
     entries = {};

@@ -33,7 +33,8 @@ class Replica {
   // The following checks and merge functions are shared with other components of the shard.
 
   enum class Agreement : uint8_t { kSame, kStale, kBehind, kNotHeld };
-  /// Checks whether the local replica may serve a request that was sent in the epoch `theirs`.
+  /// Checks whether the local replica may serve a peer's request. `theirs` is the sender's version
+  /// of the partition's configuration, which must match this node's.
   Agreement agreement(NodeId from, uint16_t partition, Epoch theirs) const;
   static AckStatus ack_status(Agreement agreed);
   static FetchStatus fetch_status(Agreement agreed);
@@ -51,7 +52,8 @@ class Replica {
   /// for refusing it.
   [[nodiscard]] AckStatus read(const KeyRef& key, std::string_view record, Incoming* incoming,
                                Now now);
-  /// Returns a dot that is at least as high as every version removed by the last flush.
+  /// Returns a version id (dot) that is at least as high as every version removed by the last
+  /// flush.
   Dot flush_dot() const;
   /// Merges a received state with the local state `held` and stores the result. `record` is the
   /// encoding in which `incoming` arrived.
@@ -79,8 +81,8 @@ class Replica {
     Replicate replicate;
     Fetch fetch;
     FetchRange range;
-    Rounds rounds;    // For a range read, the reap rounds at the time of the request.
-    LogPosition log;  // For a range read, the position to return in FetchRangeReply::log.
+    Rounds rounds;    // For a range read, the tombstone cleanup progress when it was requested.
+    LogPosition log;  // For a range read, the log position to return in FetchRangeReply::log.
     ReplicateAck ack;
 
     void reset() {}

@@ -113,10 +113,12 @@ Ring BalancedPlan::make() {
   return *std::move(ring);
 }
 
-// Assigns replicas by a min-cost flow along source -> partition -> zone -> node -> sink, with one
-// unit per replica. Spreading each node's ideal share over all partitions is a feasible fractional
-// flow, so an integer flow exists. Lower bounds are modelled as free arcs in parallel with
-// expensive ones, because the cheapest flow saturates the free arcs.
+// Assigns replicas to nodes by solving a min-cost flow problem along source -> partition -> zone ->
+// node -> sink. One unit of flow is one replica.
+// A solution always exists: spreading each node's ideal share evenly over all partitions is a valid
+// fractional flow, and with integer capacities that implies an integer flow.
+// The solver has no lower bounds, so a node's minimum share is a zero-cost arc and the remainder is
+// an expensive parallel arc. The cheapest flow fills all the zero-cost arcs first.
 void BalancedPlan::choose_holders() {
   const std::uint32_t partitions = params_.partition_count;
   const auto first_node = partition_vertex(partitions);
@@ -146,8 +148,9 @@ void BalancedPlan::choose_holders() {
   }
 }
 
-// Each partition adds its arcs in a different pseudo-random order, so ties break differently. A
-// node then shares partitions with many others, which spreads its load if it fails.
+// Adds the flow graph's arcs from one partition to all nodes. Each partition uses a different
+// pseudo-random node order, so that the solver breaks ties differently. A node then shares
+// partitions with many other nodes, which spreads its load if it fails.
 void BalancedPlan::add_partition_arcs(MinCostFlow& graph, PartitionIndex partition,
                                       std::vector<Candidate>& candidates) const {
   const auto zone_count = static_cast<std::uint32_t>(zone_sizes_.size());
@@ -178,9 +181,9 @@ void BalancedPlan::add_partition_arcs(MinCostFlow& graph, PartitionIndex partiti
   }
 }
 
-// Chooses the first node of each preference list by a second flow, with one unit per partition.
-// Rounding can make the ideal shares infeasible, so deviations have a convex cost instead of a hard
-// bound.
+// Chooses which replica comes first in each partition's preference list, by solving a second
+// min-cost flow problem. Because of rounding, it may be impossible to give every node its ideal
+// share of first places. Deviations are therefore allowed, at a cost that rises with their size.
 void BalancedPlan::choose_first_places() {
   const std::uint32_t partitions = params_.partition_count;
   const auto first_node = partition_vertex(partitions);

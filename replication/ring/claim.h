@@ -9,14 +9,14 @@
 namespace kindred {
 
 struct PlacementParams {
-  std::uint32_t partition_count = 256;  // Q, from 1 to kSlotCount.
-  std::uint32_t replicas = 3;           // N, from 1 to kReplicasMax.
+  std::uint32_t partition_count = 256;  // From 1 to kSlotCount.
+  std::uint32_t replicas = 3;           // The replication factor, from 1 to kReplicasMax.
 };
 
 inline constexpr std::uint32_t kReplicasMax = 64;
 
-/// Decides which nodes hold which partitions. Implementations are pure: the same arguments give
-/// the same ring on every machine, whatever the order of `members`. Any thread.
+/// Decides which nodes hold which partitions. Implementations are pure and thread-safe: the same
+/// arguments give the same ring on every machine, whatever the order of `members`.
 class Placement {
  public:
   virtual ~Placement() = default;

@@ -25,7 +25,8 @@ class MinCostFlow {
   std::int32_t flow(Arc arc) const { return half_arcs_[arc ^ 1].residual; }
 
  private:
-  // Halves 2k and 2k+1 are an arc and its reverse.
+  // One direction of an arc in the residual graph. In `half_arcs_`, entry 2k is an arc and entry
+  // 2k+1 is its reverse.
   struct HalfArc {
     Vertex to;
     Arc next;  // The next half-arc that leaves the same vertex, or -1.

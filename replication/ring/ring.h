@@ -21,16 +21,19 @@ struct ClaimMember {
 
 inline constexpr std::uint32_t kWeightMax = 1'000'000;
 
-/// The maximum number of partition layers in a ring (see KeyPartitions).
+/// The maximum number of layers in a ring. A layer is a set of partitions that covers all hash
+/// slots. There is a default layer, and one for each key pattern with its own replication factor.
 inline constexpr std::uint32_t kLayersMax = 16;
 
-/// Returns the maximum number of layers of this size, given that partition numbers have 16 bits.
+/// Returns how many layers (sets of `slot_partitions` partitions) a ring can have, given that
+/// partition numbers must fit in 16 bits.
 constexpr std::uint32_t layers_max(std::uint32_t slot_partitions) {
   return std::min(kLayersMax, 65'536 / slot_partitions);
 }
 
 /// Maps each partition to its preference list, the ordered list of nodes that hold its replicas.
-/// List lengths can differ between layers and during membership changes. Immutable and thread-safe.
+/// The lists can differ in length during membership changes, or if key patterns have their own
+/// replication factors. Immutable and thread-safe.
 class Ring {
  public:
   Ring() = default;
@@ -42,17 +45,19 @@ class Ring {
                                   std::uint32_t copies, std::vector<NodeId> flat_replicas,
                                   std::uint32_t layers = 1);
 
-  /// Returns the number of partitions in all layers.
+  /// Returns the total number of partitions, including the additional ones for key patterns with
+  /// their own replication factor.
   std::uint32_t partition_count() const { return partition_count_; }
   std::uint32_t layers() const { return layers_; }
-  /// Returns Q, the number of partitions in each layer.
+  /// Returns Q, the number of partitions that the hash slots are divided into.
   std::uint32_t slot_partitions() const { return partition_count_ / layers_; }
   SlotRange slots_of(PartitionIndex partition) const {
     return slot_range(partition % slot_partitions(), slot_partitions());
   }
-  /// Returns the largest configured replication factor of any layer. owners() may be shorter.
+  /// Returns the largest replication factor of any partition. A given partition may have fewer
+  /// replicas.
   std::uint32_t replicas() const { return replicas_; }
-  /// The length of the longest list.
+  /// Returns the length of the longest preference list.
   std::uint32_t copies() const { return copies_; }
 
   /// Returns the preference list as a view into the ring. `partition` must be in range.
@@ -63,7 +68,8 @@ class Ring {
   /// All preference lists one after the other, as make() takes them.
   std::span<const NodeId> flat_replicas() const { return owners_; }
 
-  /// Returns the slot's partition in layer 0.
+  /// Returns the partition that holds the slot's keys, except keys whose pattern has its own
+  /// replication factor (see KeyPartitions).
   PartitionIndex partition_of(SlotIndex slot) const {
     return partition_of_slot(slot, slot_partitions());
   }
@@ -77,7 +83,8 @@ class Ring {
   std::uint32_t replicas_ = 0;
   std::uint32_t copies_ = 0;
   std::vector<NodeId> owners_;
-  std::vector<std::uint8_t> lengths_;  // The length of each list, or empty if all are full.
+  /// The length of each preference list, or empty if they all have `copies_` entries.
+  std::vector<std::uint8_t> lengths_;
 };
 
 /// Returns a portable, non-cryptographic hash that lets operators compare rings across nodes.

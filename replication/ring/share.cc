@@ -48,8 +48,9 @@ class Zone {
     }
   }
 
-  // Adds the zone's replica count just above `level` as a linear function of the level, with
-  // constant term `fixed` and slope `rising`.
+  // Adds this zone's replica count to a running total of the form `fixed + rising * level`, where
+  // the level is the number of replicas per unit of weight. A node or zone that is held at a limit
+  // adds to `fixed`, and every other node adds its weight to `rising`.
   void add_load(Level level, std::uint64_t& fixed, std::uint64_t& rising) const {
     if (level < lowest_) {
       fixed += least_;

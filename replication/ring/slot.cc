@@ -114,7 +114,7 @@ inline std::uint64_t brace_bits(std::uint64_t word) {
 
 #if defined(__x86_64__)
 
-// x^exponent mod the polynomial.
+// Returns x^exponent modulo the CRC polynomial.
 constexpr std::uint64_t power_modulo(unsigned exponent) {
   std::uint32_t rest = 1;
   for (unsigned i = 0; i < exponent; ++i) {

@@ -33,7 +33,8 @@ constexpr PartitionIndex partition_of_slot(SlotIndex slot, std::uint32_t partiti
   return static_cast<PartitionIndex>(std::uint32_t{slot} * partition_count / kSlotCount);
 }
 
-/// The inverse of partition_of_slot; `partition` < `partition_count`.
+/// Returns the range of slots that a partition holds. `partition` must be less than
+/// `partition_count`.
 constexpr SlotRange slot_range(PartitionIndex partition, std::uint32_t partition_count) {
   const auto begin_of = [partition_count](std::uint32_t p) {
     return (p * kSlotCount + partition_count - 1) / partition_count;

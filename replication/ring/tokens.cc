@@ -27,7 +27,8 @@ Stretch stretch_of(PartitionIndex partition, std::uint32_t partition_count) {
           slots.last * kPositionsPerSlot + (kPositionsPerSlot - 1)};
 }
 
-// Builds a ring that gives each partition the preference list at the position `point_of` picks.
+// Builds a ring by consistent hashing. `point_of` picks one position within each partition's hash
+// range, and the nodes clockwise from that position become the partition's replicas.
 template <typename Point>
 Ring place_by_tokens(std::span<const ClaimMember> members, std::uint32_t tokens_per_weight,
                      PlacementParams params, Point point_of) {

@@ -17,7 +17,8 @@ namespace {
 struct ZoneQueue {
   std::size_t places = 0;
   std::size_t next = 0;
-  std::vector<std::size_t> candidates;  // Ascending indexes into the walk order.
+  // The zone's members, as ascending indexes into the result of walk_order().
+  std::vector<std::size_t> candidates;
 };
 
 using MembersById = std::unordered_map<NodeId, const ClaimMember*>;

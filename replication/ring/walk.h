@@ -7,10 +7,12 @@
 
 namespace kindred {
 
-/// Returns the fallback nodes of a partition for sloppy quorums, best first (Dynamo paper, section
-/// 4.6). These are all members with a nonzero weight that are not its replicas; the caller skips
-/// those that are down. Zones used least so far come first. Within a zone, the replicas of the
-/// following partitions precede members without partitions. The order of `members` does not matter.
+/// Returns the nodes that can accept a partition's writes while its replicas are unreachable, best
+/// first (sloppy quorum; Dynamo paper, section 4.6). The result has every member with a nonzero
+/// weight that is not a replica of the partition. The caller skips those that are down.
+/// Each next node comes from the zone that has been used least so far. Within a zone, nodes are
+/// ordered by their first appearance in the following partitions, and nodes without partitions come
+/// last. The order of `members` does not matter.
 std::vector<NodeId> ring_walk(const Ring& ring, std::span<const ClaimMember> members,
                               PartitionIndex partition);
 

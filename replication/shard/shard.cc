@@ -160,8 +160,9 @@ bool Shard::update_replica_state(uint16_t partition, bool is_first, Epoch epoch_
     }
     if (is_new_epoch && cluster.key_migration.phase == KeyMigration::Phase::kMigrating &&
         !KINDRED_BUG(actor_kept_for_carried_keys)) {
-      // A migrated key may contain old dots of this replica's actor. Change the actor, so that a
-      // new write does not cover versions that it has never seen.
+      // A migrated key may contain versions that were written under this replica's actor (writer
+      // id). Switch to a new actor, or a new write would appear to supersede such versions without
+      // having seen them.
       copy.actor = successor_of(copy.actor);
     }
     const bool is_kept = was_held && !(arrives && is_new_epoch);
@@ -179,8 +180,8 @@ bool Shard::update_replica_state(uint16_t partition, bool is_first, Epoch epoch_
   return copy.state != before || copy.catches_up != did_catch_up;
 }
 
-/// Records whether the replica knows the partition's reap round. A replica that is newly created by
-/// a move does not, and must ask a peer.
+/// Records whether the replica knows the partition's latest tombstone cleanup round. A replica that
+/// a move has just created does not, and must ask a peer.
 void Shard::note_round_known(LocalReplica& copy, bool is_first, ReplicaState before) {
   core_.has_to_empty = core_.has_to_empty || copy.empties_to != 0;
   if (copy.state == ReplicaState::kNone || copy.state == before) {
@@ -237,8 +238,8 @@ void Shard::submit(ClientToken token, const Operation& operation, Now now,
   submit_placed(origin, operation, now);
 }
 
-/// Recomputes the key's partition, because the caller may have used a different cluster
-/// configuration.
+/// Submits the operation after recomputing its key's partition, because the caller may have used a
+/// different cluster configuration.
 void Shard::submit_placed(const Origin& origin, const Operation& operation, Now now) {
   const bool may_differ =
       core_.has_cluster() && (core_.has_layers() || operation.key.partition >= core_.copies.size());
@@ -396,8 +397,9 @@ void Shard::found_corrupt(const KeyRef& key) {
   if (!is_mark && key.hint_for != kLogRecords) {
     return core_.ports.quarantine(key);
   }
-  // The replicas must be bootstrapped again. After losing a RoundMark, they also have to learn the
-  // reap round from a peer. After losing a log record, they may have forgotten a vote.
+  // The partition's replicas on this node must be bootstrapped again. If the corrupt record tracked
+  // tombstone cleanup (a RoundMark), they must also learn the current cleanup round from a peer. If
+  // it was a log record, they may have forgotten a vote.
   bool any_fills = false;
   for (uint32_t layer = 0; layer < core_.partitions().layers(); ++layer) {
     const uint16_t partition = core_.partitions().in_layer(key.partition, layer);
@@ -409,7 +411,8 @@ void Shard::found_corrupt(const KeyRef& key) {
   if (is_mark) {
     reaper_.note_unknown();
   }
-  // In this case, store_loss() overwrites the corrupt mark.
+  // If a replica is bootstrapping, store_loss() overwrites the corrupt RoundMark with a new one,
+  // which must not be quarantined.
   const bool is_replaced = is_mark && any_fills;
   if (core_.store_loss(key.partition) && !is_replaced) {
     core_.ports.quarantine(key);

@@ -58,10 +58,12 @@ class Shard {
   Shard& operator=(const Shard&) = delete;
 
   /// Installs a committed cluster configuration. Call this before anything else, and again after
-  /// each change, including a flush. `initial_replica_state` (`kWhole` or `kBootstrapping`) is the
-  /// state of the replicas at startup and of those that the node gains without a move. Replicas
-  /// gained by a move become `kArriving`, and those no longer assigned to this node are handed off.
-  /// Each new replica gets a new actor.
+  /// each change, including a flush.
+  ///
+  /// Replicas that exist at startup, or that the node gains without a partition move, start in
+  /// `initial_replica_state` (`kBootstrapped` or `kBootstrapping`). Replicas gained by a move start
+  /// as `kArriving`, and those no longer assigned to this node are handed off. Each new replica
+  /// gets a new writer id.
   void set_cluster(std::shared_ptr<const ClusterConfig> cluster, ReplicaState initial_replica_state,
                    Now now);
   /// Reports whether the failure detector considers a peer alive. Work that waits for a dead peer
@@ -81,18 +83,18 @@ class Shard {
     core_.now_ms = now.cluster_ms;
     return leadership_.run(now);
   }
-  /// Lets the next run_leaders() resume the partition's suspended procedures. Unlike most methods,
-  /// this may be called from a port or a procedure.
+  /// Lets the next run_leaders() resume the partition's suspended scripts and transactions. Unlike
+  /// most methods, this may be called from within a ShardPorts or Procedure method.
   void wake_procedure(uint16_t partition) { leadership_.wake_procedure(partition); }
-  /// Queues mail that another local shard passed to ShardPorts::post(). The next run_leaders()
-  /// handles it.
+  /// Queues a two-phase commit message that another local shard passed to ShardPorts::post(). The
+  /// next run_leaders() handles it.
   void deliver(StepMail mail) { leadership_.deliver(std::move(mail)); }
   /// Starts a graceful shutdown. New requests are refused with kOverloaded, and running ones
   /// finish.
   void drain() { core_.draining = true; }
-  /// Returns true if a write could still take effect after its request has ended. This applies to
-  /// pending hints and, while a key migration is starting, to log entries and atomic requests on
-  /// the migrating keys.
+  /// Returns true if a write could still take effect after its request has ended. That is the case
+  /// if any hint is undelivered, or if a key that is about to be migrated has a pending log entry
+  /// or atomic command.
   bool has_late_writes() const;
   /// Prepares for a restart by leaving coordination to other replicas whenever possible, and by
   /// handing off hints.
@@ -105,7 +107,7 @@ class Shard {
   /// wrong, and the caller must not submit any.
   void set_knows_time(bool knows_time) { core_.knows_time = knows_time; }
   /// Sets the clock error that Membership::clock_error_ms() measured. SET NX treats a key as
-  /// expired only after twice this margin.
+  /// present until twice this time after its expiry, so that it has expired on every node's clock.
   void set_measured_clock_error(uint32_t error_ms) { core_.measured_clock_error_ms = error_ms; }
   /// Returns the larger of the measured and the configured clock error.
   uint32_t clock_error_ms() const { return core_.clock_error_ms(); }
@@ -155,7 +157,8 @@ class Shard {
     expiry_.tell_replaced();
     return core_.notifications;
   }
-  /// Returns true while flushed records are being erased and keys recounted.
+  /// Returns true while a background scan is erasing the records that FLUSHALL or FLUSHDB deleted,
+  /// or recounting keys.
   bool is_sweeping() const { return sweep_.active(); }
   /// Starts a cycle that removes old tombstones and expired keys on which all replicas agree,
   /// unless one is already running. Call it as often as start_anti_entropy(), or every few seconds
@@ -175,16 +178,16 @@ class Shard {
   }
   void receive(NodeId from, const Message& message, Now now);
   void stored(StoreToken token, bool ok, Now now);
-  /// Reports that the storage engine failed to write the state `lost`, which loads had been
-  /// returning. They now return `shown`, which is null if it is unknown or has been overwritten.
-  /// `was_promised` means that store() had returned kDone. Call this before stored() for the same
-  /// write.
+  /// Reports that the storage engine failed to persist a write that was already visible to loads.
+  /// `lost` is the state that was not written. `shown` is the state that loads return now, or null
+  /// if that is unknown or the key has been written again. `was_promised` is true if store() had
+  /// already reported success (kDone). Call this before stored() for the same write.
   void lost(const KeyRef& key, bool was_promised, const State& lost, const State* shown, Now now);
   void loaded(StoreToken token, LoadStatus status, const State& state, Now now);
   void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                   Now now);
-  /// Handles timeouts, hedges slow reads and advances background work. Call it every kTickMs while
-  /// needs_tick() is true.
+  /// Handles timeouts, sends slow reads to additional replicas and advances background work. Call
+  /// it every kTickMs while needs_tick() is true.
   void tick(Now now);
   bool needs_tick() const;
   static constexpr uint64_t kTickMs = 5;
@@ -219,14 +222,16 @@ class Shard {
   const BudgetMetrics& background() const { return core_.budget.metrics_snapshot(); }
   LocalReplicas& copies() { return core_.copies; }
   const HintTracker& hints() const { return core_.hints; }
-  /// Returns the origin of the request with this message id or storage token, or null if it has
-  /// ended. A port may call this. The pointer is valid until the shard handles its next event.
+  /// Returns the client or node that submitted the request with this message id or storage token,
+  /// or null if the request has ended. ShardPorts methods may call this. The pointer is valid until
+  /// the shard handles its next event.
   const Origin* origin_of(uint64_t id) { return coordinator_.origin_of(id); }
   size_t operations_in_flight() const { return coordinator_.in_flight() + replica_.in_flight(); }
   /// Reports that the storage engine has started or finished loading a huge collection.
   void set_long_load(uint64_t key_hash, bool is_under_way, Now now);
-  /// Caches a collection that a background thread has loaded, unless part of it has been flushed.
-  /// Returns false if all of it has, in which case loaded() needs only its context and floor.
+  /// Caches a collection that a background thread has loaded, unless FLUSHALL or FLUSHDB has
+  /// deleted some of its elements. Returns false if the flush deleted all of them, in which case
+  /// the caller may pass the key's state to loaded() without its elements.
   [[nodiscard]] bool keep_large(const KeyRef& key, const LargeKeys::Shared& collection);
   /// Completes a load from the cache of large collections, which may be newer than storage. Returns
   /// false if the key is not cached, in which case the caller must use loaded().

@@ -26,8 +26,9 @@ bool Shard::keep_large(const KeyRef& key, const LargeKeys::Shared& collection) {
   return collection->head().highest_stamp() > dead_up_to;
 }
 
-/// Drops flushed collections from the cache. Fully flushed ones are also erased from storage now,
-/// because erasing them later would require loading them.
+/// Drops the collections affected by FLUSHALL or FLUSHDB from the cache. Those that were deleted
+/// entirely are also erased from storage now, because erasing them later would require loading them
+/// again.
 void Shard::flush_large_keys(Now now) {
   std::vector<KeyHolder> dead;
   core_.large_keys.drop_if([&](const KeyRef& key, const State& outline) {
@@ -58,8 +59,9 @@ bool Shard::loaded_in_memory(StoreToken token, const KeyRef& key, Now now) {
   return true;
 }
 
-/// Replaces the first omitted record in a page with a summary of its collection, loading the key if
-/// necessary, and then passes the page to range_read() again.
+/// Handles a page in which storage has omitted a huge collection. Replaces the first such record
+/// with a summary of the collection, loading the key if necessary, and passes the page to
+/// range_read() again.
 void Shard::fill_in_outline(StoreToken token, std::span<const RangeEntry> entries, bool done,
                             Now now) {
   std::vector<RangeEntry> page(entries.begin(), entries.end());

@@ -57,7 +57,9 @@ void Shard::receive_one(NodeId from, const Forward& message, Now now) {
                           message.epoch < mine ? ForwardStatus::kStale : ForwardStatus::kBehind);
   }
   if (!core_.knows_time) {
-    // Without sloppy quorums, make the sender retry, because all replicas may have just started.
+    // This node's clock is not synchronised yet, so it cannot coordinate. The same may be true of
+    // all replicas after a restart. If the sender cannot use fallback nodes (sloppy quorums), reply
+    // kBehind so that it retries.
     return refuse_forward(
         from, message,
         core_.config.quorum.is_sloppy ? ForwardStatus::kRefused : ForwardStatus::kBehind);
@@ -66,7 +68,7 @@ void Shard::receive_one(NodeId from, const Forward& message, Now now) {
   origin.forwarding_node = from;
   origin.forwarded_id = message.id;
   origin.as_fallback = message.as_fallback;
-  // The epochs match, so the key's partition is already correct.
+  // The sender has the same configuration version, so the key's partition need not be recomputed.
   coordinator_.submit(origin, *message.operation, now);
 }
 

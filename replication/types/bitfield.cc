@@ -75,7 +75,8 @@ BitfieldResult run_one(const BitfieldOp& op, std::string& bytes) {
     return static_cast<int64_t>(old);
   }
   const bool adds = op.kind == BitfieldOp::Kind::kIncrement;
-  // As in Redis, setting an unsigned field to a negative number overflows upwards.
+  // As in Redis, a negative value for an unsigned field is treated as a very large unsigned number,
+  // so OVERFLOW SAT stores the maximum instead of 0.
   const Wide given = op.is_signed || adds ? Wide{op.value} : Wide{static_cast<uint64_t>(op.value)};
   const BitfieldResult now = fitted(adds ? old + given : given, op);
   if (!now) {

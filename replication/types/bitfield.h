@@ -9,8 +9,9 @@
 
 namespace kindred {
 
-/// One operation of BITFIELD on an integer within a string; SETBIT is one on an integer of one bit.
-/// Bits count from the highest of the first byte. Source: https://redis.io/commands/bitfield/.
+/// One BITFIELD operation on an integer within a string. SETBIT is represented as an operation on a
+/// one-bit integer. Bit 0 is the most significant bit of the first byte. Source:
+/// https://redis.io/commands/bitfield/.
 struct BitfieldOp {
   enum class Kind : uint8_t { kGet, kSet, kIncrement };
   enum class Overflow : uint8_t { kWrap, kSaturate, kFail };
@@ -25,7 +26,7 @@ struct BitfieldOp {
   friend bool operator==(const BitfieldOp&, const BitfieldOp&) = default;
 };
 
-/// No string is longer than 4 GiB.
+/// The highest valid bit offset, which is the last bit of a 4 GiB string.
 inline constexpr uint64_t kBitfieldOffsetMax = (uint64_t{1} << 35) - 1;
 
 /// The result of one operation, or nullopt if it overflowed under OVERFLOW FAIL.

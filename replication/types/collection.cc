@@ -23,7 +23,8 @@ uint64_t order_of(double score) {
   return (bits & kSign) != 0 ? ~bits : bits | kSign;
 }
 
-/// Maps the first eight bytes of a list position to an integer with the same sort order.
+/// Maps the first eight bytes of a list element's position (its sort key) to an integer with the
+/// same sort order.
 uint64_t order_of(std::string_view place) {
   uint64_t number = 0;
   std::memcpy(&number, place.data(), std::min(place.size(), sizeof number));
@@ -260,7 +261,8 @@ void Collection::remove(const Sibling* sibling) {
     }
     hidden_ -= hidden_ > 0 && has_other(*sibling) ? 1 : 0;
   }
-  by_dot_.erase(sibling);  // This must come last, because it may free the sibling.
+  // This must come last, because `by_dot_` owns the element and may free it.
+  by_dot_.erase(sibling);
 }
 
 void Collection::join_head(const State& other, std::vector<Dot>* removed) {
@@ -280,7 +282,8 @@ void Collection::join_head(const State& other, std::vector<Dot>* removed) {
 bool Collection::prune(std::span<const ActorId> in_use) {
   boost::container::flat_set<ActorId> kept;
   for (const ActorId actor : in_use) {
-    kept.insert(actor);  // The range constructor takes seconds to compile.
+    // This loop avoids flat_set's range constructor, which takes seconds to compile.
+    kept.insert(actor);
   }
   by_dot_.visit(0, [&kept](const Sibling& sibling) {
     kept.insert(sibling.dot.actor);
@@ -289,8 +292,9 @@ bool Collection::prune(std::span<const ActorId> in_use) {
   return kindred::prune(head_, std::vector<ActorId>(kept.begin(), kept.end()));
 }
 
-// Prefetches the memory that a delta will touch. Otherwise each element would incur three cache
-// misses in sequence: one leaf in each index, and the element that it replaces.
+// Prefetches the memory that applying `change` will touch. Otherwise each changed element would
+// incur three cache misses in sequence: a leaf in each of two indexes, and the element that it
+// replaces.
 void Collection::prefetch(const State& change) const {
   constexpr size_t kDotsMax = 256;  // More prefetches would evict each other from the cache.
   if (change.siblings.size() < 2 || change.context.dots().size() > kDotsMax || is_list()) {

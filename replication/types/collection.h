@@ -47,15 +47,17 @@ class Collection {
   explicit Collection(uint8_t type) : type_(type), by_position_(TypeOrder{type}) {}
 
   uint8_t type() const { return type_; }
-  /// Returns the version metadata (causal context and floor) as a State without siblings.
+  /// Returns a State that has no elements, only the record of which writes are known (`context`)
+  /// and the write id below which all versions are discarded (`floor`).
   const State& head() const { return head_; }
-  /// Returns the number of siblings, counting both elements and TTL markers.
+  /// Returns the number of stored versions, counting both elements and the markers that hold the
+  /// key's TTL.
   size_t size() const { return by_dot_.size(); }
   /// Returns the total size of the elements' values.
   uint64_t value_bytes() const { return value_bytes_; }
   /// Returns an estimate of the memory used.
   size_t memory_bytes() const { return size() * kBytesPerElement + value_bytes_; }
-  /// Returns the same digest as the equivalent State would have.
+  /// Returns the hash by which replicas compare this key. It equals the digest of full_state().
   [[nodiscard]] Digest digest() const;
   [[nodiscard]] Dot highest_dot() const;
   /// Converts the entire collection to a State.
@@ -65,51 +67,61 @@ class Collection {
   /// because the omitted elements would count as deleted.
   [[nodiscard]] State outline() const;
   static constexpr size_t kSummaryElements = 16;
-  /// Returns the TTL markers, which are the siblings that hold the key's expiry times.
+  /// Returns the TTL markers: special entries, stored alongside the elements, that hold the key's
+  /// expiry time.
   const std::vector<const Sibling*>& ends() const { return ends_; }
   /// Returns whether a TTL has elapsed, in which case some elements may be expired.
   bool has_ended(uint64_t now_ms) const;
   /// Returns whether all elements have expired.
   bool is_over(uint64_t now_ms) const;
 
-  /// Returns whether a state is a delta (see join()) instead of a full state.
+  /// Returns whether `state` is a delta, which describes only added and removed elements, instead
+  /// of a key's full state.
   [[nodiscard]] static bool is_change(const State& state) { return state.context.vector().empty(); }
   /// Returns whether merging this state or delta would leave a collection of a single type.
   [[nodiscard]] bool takes(const State& state) const;
-  /// Returns whether merging this state would remove all elements, as DEL and SET do. The check is
-  /// conservative: it returns false if it would have to examine each element.
+  /// Returns true if merging `state` is certain to remove all elements, as after DEL or SET. This
+  /// is a quick check that does not examine each element, so it can return false even though all
+  /// would be removed.
   [[nodiscard]] bool is_replaced_by(const State& state) const;
-  /// The siblings that a merge removed and added.
+  /// The element versions that a merge removed and added.
   struct Joined {
     std::vector<Dot> removed;
-    std::vector<const Sibling*> added;  // Sorted by dot, and valid until the next change.
+    /// Sorted by write id (dot). The pointers are valid until the collection changes.
+    std::vector<const Sibling*> added;
   };
-  /// Merges a delta, with the same result as merge(). A delta's context lists only the individual
-  /// dots of the siblings that it adds and removes.
+  /// Applies a delta, with the same result as merge() on the full state. A delta holds the elements
+  /// to add, and its context lists the dots (write ids) of both the added and the removed elements.
   Joined join(const State& change);
-  /// Extends the causal context to cover all of the actor's writes up to `stamp`.
+  /// Records that all writes by `actor` up to the timestamp `stamp` have been seen.
   void raise(ActorId actor, Stamp stamp) { head_.context.raise(actor, stamp); }
 
   // The following are building blocks for merges.
 
-  /// Returns the sibling with this dot, or null. The pointer is valid until it is removed.
+  /// Returns the element version with this dot (write id), or null. The pointer is valid until that
+  /// version is removed.
   const Sibling* find(const Dot& dot) const;
-  /// Returns whether a merge would add a sibling with this dot, instead of discarding it as known.
+  /// Returns whether the write with this id is new to the collection. A merge ignores writes that
+  /// were already seen or are older than the floor, the cutoff below which versions are discarded.
   bool is_unseen(const Dot& dot) const {
     return !head_.context.covers(dot) && !(dot < head_.floor);
   }
-  /// Adds a new element of the collection's type or a TTL marker, without updating the context.
+  /// Inserts an element of the collection's type, or a TTL marker. The caller must separately
+  /// record the write as seen, with join_head().
   const Sibling* add(const Sibling& sibling);
-  /// Removes a sibling that find() returned.
+  /// Removes an element version that find() returned.
   void remove(const Sibling* sibling);
   void prefetch(const State& change) const;
-  /// Merges the context and floor of `other`, and removes the siblings below the new floor. Their
-  /// dots are appended to `removed` unless it is null.
+  /// Merges the version metadata of `other`: its record of known writes, and its floor (the write
+  /// id below which all versions are discarded). Elements below the new floor are removed, and
+  /// their ids are appended to `removed` unless it is null.
   void join_head(const State& other, std::vector<Dot>* removed = nullptr);
-  /// Removes obsolete actors from the context, like kindred::prune(). It visits every element.
+  /// Removes the entries of obsolete writers (actors) from the version vector, like
+  /// kindred::prune(). It visits every element.
   bool prune(std::span<const ActorId> in_use);
 
-  // The following give the client's view. They are valid only while no TTL has elapsed.
+  // The following methods describe the collection as clients see it. They do not filter out expired
+  // elements, so use them only while has_ended() is false.
 
   /// Returns the number of visible elements. For a stream, only entries count.
   size_t count() const {
@@ -126,11 +138,11 @@ class Collection {
   /// Calls `visit(element)` for each version of the name, the newest first.
   template <typename Visit>
   void visit_versions(std::string_view name, Visit visit) const;
-  /// Returns the index of all siblings by dot.
+  /// Returns the index of all stored versions, ordered by dot (write id).
   const RankedElements<DotOrder>& by_dot() const { return by_dot_; }
 
  private:
-  /// The approximate size of a sibling and its index entries.
+  /// The approximate memory overhead of one element, including its index entries.
   static constexpr size_t kBytesPerElement = 144;
 
   bool is_list() const { return type_ == kTypeList; }
@@ -143,7 +155,7 @@ class Collection {
   uint64_t value_bytes_ = 0;
   size_t hidden_ = 0;  // The number of elements hidden by a newer concurrent version.
   std::vector<const Sibling*> ends_;
-  RankedElements<DotOrder> by_dot_;  // This index owns the siblings.
+  RankedElements<DotOrder> by_dot_;  // This index owns the elements. The others point to them.
   RankedElements<NameOrder> by_name_;
   RankedElements<TypeOrder> by_position_;
 };
@@ -151,8 +163,9 @@ class Collection {
 /// Returns the sorted union of two lists of dots.
 [[nodiscard]] std::vector<Dot> all_dots(const std::vector<Dot>& ascending, std::vector<Dot> more);
 
-/// Builds the delta that replicates a write to a large collection. `read` lists the sorted dots of
-/// the siblings that the write read, `after` is what it made of them, and `dot` identifies it.
+/// Builds the delta that replicates a write to a large collection. `read` lists the sorted dots
+/// (write ids) of the elements that were loaded for the command. `after` is that subset of the
+/// collection after the command has modified it, and `dot` is the id of the new write.
 [[nodiscard]] State change_of(const std::vector<Dot>& read, const State& after, const Dot& dot);
 
 }  // namespace kindred

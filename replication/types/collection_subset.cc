@@ -201,8 +201,9 @@ std::optional<Outcome> excerpt_for_request(const Collection& all, const ElementR
   return run_read(request, excerpt.state(), now_ms, limits);
 }
 
-/// Executes DGET; see read_collection(). The client's context is built from the version vector
-/// alone, so this gives up if the vector does not fit in a client context.
+/// Executes DGET on a large collection; see read_collection(). Without loading all elements, the
+/// context token for the client can be built only from the key's version vector. This therefore
+/// returns nullopt if the vector is too long for a token or does not cover all known writes.
 std::optional<Outcome> read_versions(const Collection& all, std::string_view question,
                                      uint64_t now_ms) {
   ElementRequest request;
@@ -238,7 +239,7 @@ std::optional<Outcome> read_versions(const Collection& all, std::string_view que
 
 bool CollectionSubset::add(const Operation& operation) {
   if (operation.modification != Modification::kElements) {
-    // Other operations depend only on the collection's existence and TTL.
+    // Operations such as DEL, SET and EXPIRE need no elements, only the key's existence and TTL.
     return true;
   }
   ElementRequest request;
@@ -304,7 +305,7 @@ bool CollectionSubset::add_for_list(const ElementRequest& request) {
   }
 }
 
-/// Selects the matches of LREM.
+/// Selects the list elements that an LREM request removes.
 bool CollectionSubset::add_equal(const ElementRequest& request) {
   if (request.arguments.empty()) {
     return false;
@@ -472,7 +473,9 @@ std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
   Outcome outcome;
   if (all.has_ended(now_ms)) {
     if (!all.is_over(now_ms)) {
-      return std::nullopt;  // Only some of the elements have expired.
+      // Some elements were written after the expiry time and are still live. The caller must use
+      // the full state to tell them apart.
+      return std::nullopt;
     }
     outcome.state = all.head();
     answer_read(flags, question, now_ms, &outcome);

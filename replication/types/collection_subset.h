@@ -19,7 +19,8 @@ namespace kindred {
 /// rest (`OmittedElements`), the request has the same result as on the full collection.
 class CollectionSubset {
  public:
-  /// The collection must have no elapsed TTL, and must outlive this object without changing.
+  /// The collection's expiry time must not have passed. The collection must outlive this object and
+  /// must not change meanwhile.
   explicit CollectionSubset(const Collection& all) : all_(all) {}
 
   /// Selects the elements that the request needs. Returns false if it needs the full collection. At
@@ -35,7 +36,8 @@ class CollectionSubset {
   [[nodiscard]] OmittedElements beside() const;
 
  private:
-  /// If a request needs more than 1/kPartMax of the elements, using all of them is just as cheap.
+  /// If a request needs more than 1/kPartMax of the elements, a subset saves little, so the request
+  /// runs on the full collection.
   static constexpr size_t kPartMax = 8;
 
   [[nodiscard]] bool add_names(const ElementRequest& request, size_t first, size_t stride);
@@ -57,15 +59,16 @@ class CollectionSubset {
 
   const Collection& all_;
   std::vector<const Sibling*> named_;  // Individually selected elements. May have duplicates.
-  size_t first_ = 0;  // The number of elements selected from the head; `last_` is for the tail.
+  /// `first_` and `last_` are the numbers of elements selected from the head and from the tail.
+  size_t first_ = 0;
   size_t last_ = 0;
 };
 
-/// Answers a read like answer_read(), or returns nullopt if it needs the collection's full state.
-///
-/// With kWantState, the query may ask only for the versions of some names (kFind) or of none
-/// (kCount). The returned state then also has the newest element, which shows the type. In that
-/// case `is_answered` is set and `integer` is the total number of elements.
+/// Answers a read of a large collection from its indexes, with the same result as answer_read().
+/// Returns nullopt if the read needs the collection's full state.
+/// If `flags` has kWantState (DGET), `question` must be a kFind or kCount request. The returned
+/// state then holds all versions of the named elements, plus the newest element so that the caller
+/// can tell the type. `is_answered` is set, and `integer` is the total number of elements.
 [[nodiscard]] std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
                                                      std::string_view question, uint64_t now_ms);
 

@@ -15,11 +15,11 @@ enum class RangeVerdict : char {
   kSame = 0,
   kDiffers,
   kEmpty,         // The range differs, and the responder has nothing in it.
-  kListed,        // The page lists all siblings in the range.
-  kListedInPart,  // The page lists the range up to the timestamp of its last sibling.
+  kListed,        // The reply lists all of the responder's elements in the range.
+  kListedInPart,  // The reply is full, so it lists only the oldest elements of the range.
 };
 
-/// The siblings that a collection has in a range.
+/// A view of the elements of a collection whose write timestamps lie in a given range.
 class Slice {
  public:
   Slice(const Collection& all, const StampRange& range)
@@ -34,7 +34,8 @@ class Slice {
   bool is_short(size_t size_max) const {
     return size() <= size_max || stamp_at(0) == stamp_at(size() - 1);
   }
-  /// Appends up to `parts` subranges with similar numbers of siblings. Requires !is_short().
+  /// Splits the range into at most `parts` subranges with similar numbers of elements, and appends
+  /// them to `ranges`. Requires !is_short().
   void split(size_t parts, std::vector<StampRange>* ranges) const {
     const Stamp top = stamp_at(size() - 1);
     Stamp first = range_.first;
@@ -69,7 +70,9 @@ class Slice {
   size_t end_;
 };
 
-/// Merges one range in which the peer has the siblings `listed`, without updating the context.
+/// Merges the peer's elements in one timestamp range (`listed`) into `into`. A local element is
+/// removed if the peer's metadata (`head`) shows that the peer has deleted it. The caller must
+/// merge that metadata afterwards.
 void merge_range(Collection* into, const StampRange& range, const State& head,
                  std::span<const Sibling> listed) {
   std::vector<const Sibling*> gone;
@@ -126,7 +129,8 @@ bool compare_range(const Collection& before, const Collection& after, const Stam
   return true;
 }
 
-/// Lists siblings until the page is full, but never splits those that share a timestamp.
+/// Appends the slice's elements to `listed` until the reply is full. Elements with the same
+/// timestamp are kept together, because the next query resumes at the following timestamp.
 RangeVerdict list_slice(const Slice& slice, const CausalContext& known,
                         const DifferenceLimits& limits, Siblings* listed, size_t* bytes) {
   size_t count = 0;
@@ -146,7 +150,7 @@ RangeVerdict list_slice(const Slice& slice, const CausalContext& known,
   return count == slice.size() ? RangeVerdict::kListed : RangeVerdict::kListedInPart;
 }
 
-/// Removes and returns the leading siblings that lie in the range.
+/// Removes the leading elements whose timestamps lie in `range` from `siblings`, and returns them.
 std::span<const Sibling> take_within(const StampRange& range, std::span<const Sibling>* siblings) {
   const auto behind = std::ranges::find_if(*siblings, [&range](const Sibling& sibling) {
     return sibling.dot.stamp < range.first || sibling.dot.stamp > range.last;
@@ -221,8 +225,8 @@ std::optional<DifferencePage> answer_difference(const Collection& all, const Cau
   return page;
 }
 
-/// A replica usually lacks only the newest elements, so they get a range of their own in the first
-/// query.
+/// A lagging replica usually lacks only the newest elements. The first query therefore has a
+/// separate range for everything after our newest element, which fetches them in one round trip.
 DifferenceWalk::DifferenceWalk(const Collection& own, const DifferenceLimits& limits)
     : own_(own), limits_(limits), merged_(own) {
   const StampRange held{0, std::min(own.highest_dot().stamp, StampRange().last - 1)};

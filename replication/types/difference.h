@@ -7,14 +7,16 @@
 
 #include "replication/types/collection.h"
 
-// Merges large collections at a cost proportional to their difference, by range-based set
-// reconciliation (Meyer 2023). Timestamp ranges are compared by checksums of their dots, and are
-// split if those differ. See docs/design/large-collections.md.
+// Merges two replicas of a large collection at a cost proportional to their difference, by
+// range-based set reconciliation (Meyer 2023). Elements are grouped into ranges by write timestamp.
+// The replicas compare a checksum of each range, and split the ranges that differ until they are
+// small enough to send. See docs/design/large-collections.md.
 
 namespace kindred {
 
-/// Returns the siblings removed and added between `before` and `after`. The `added` pointers refer
-/// into `after`. Gives up and returns nullopt on finding that more than `count_max` differ.
+/// Returns the element versions that were removed and added between `before` and `after`. The
+/// `added` pointers refer into `after`. Gives up and returns nullopt on finding that more than
+/// `count_max` differ.
 [[nodiscard]] std::optional<Collection::Joined> difference(const Collection& before,
                                                            const Collection& after,
                                                            size_t count_max = SIZE_MAX);
@@ -23,12 +25,16 @@ void merge_into(Collection* into, const Collection& other);
 /// Merges a state or delta into a collection. Requires `into->takes(other)`.
 void merge_into(Collection* into, const State& other);
 
-/// The size limits of one reconciliation page. The two nodes may use different limits.
+/// The size limits of one query or reply when two replicas compare a large collection. The two
+/// nodes may use different limits.
 struct DifferenceLimits {
   size_t ranges_max = 256;
-  size_t elements_max = 2048;            // The number of elements listed or removed.
-  size_t bytes_max = size_t{128} << 10;  // The total size of values. The last may exceed it.
-  /// If the requester has more elements in a range, it compares checksums before asking for a list.
+  /// The maximum number of elements that one reply lists or causes to be removed.
+  size_t elements_max = 2048;
+  /// A reply is full once its element values total this many bytes.
+  size_t bytes_max = size_t{128} << 10;
+  /// If the requester has at most this many elements in a differing range, it asks the peer to list
+  /// its elements. Larger ranges are split and compared by checksum again.
   size_t listed_max = 8;
   size_t parts = 8;  // The number of subranges that a differing range is split into, at least 2.
 };
@@ -41,13 +47,17 @@ struct StampRange {
 
 /// The reply to a query from a `DifferenceWalk`.
 struct DifferencePage {
-  std::string verdicts;  // One result byte per range, for a prefix of the queried ranges.
-  /// The version metadata and the siblings of the listed ranges. Values that the requester has
-  /// already seen are omitted.
+  /// One byte per queried range that says whether the range differs. If the reply is full, the last
+  /// ranges have no entry.
+  std::string verdicts;
+  /// The collection's version metadata, and its elements in the ranges that the requester asked to
+  /// have listed. The values of writes that the requester has already seen are omitted.
   State listed;
 };
 
-/// Answers a query from a requester whose context is `known`. Returns nullopt if it is malformed.
+/// Answers a query from DifferenceWalk::question() by comparing its range checksums with `all`.
+/// `known` is the set of writes that the requester has seen. Returns nullopt if the query is
+/// malformed.
 [[nodiscard]] std::optional<DifferencePage> answer_difference(const Collection& all,
                                                               const CausalContext& known,
                                                               std::string_view question,
@@ -71,7 +81,8 @@ class DifferenceWalk {
  private:
   const Collection own_;
   const DifferenceLimits limits_;
-  Collection merged_;            // Its context is updated only after the last page.
+  /// The result so far. The peer's writes are recorded as seen only after the last page.
+  Collection merged_;
   std::deque<StampRange> open_;  // The ranges left to compare, in ascending order.
 };
 

@@ -249,7 +249,9 @@ Outcome take_range(const ElementRequest& request, State* state, uint64_t now_ms,
   if (request.arguments.size() != 1 || !decode_range(request.arguments.front(), &range)) {
     return failure(OutcomeCode::kStorageFailed);
   }
-  if (beside.count > 0) {  // An `CollectionSubset` holds exactly the members in the range.
+  // `state` is a subset of a large collection that holds exactly the members in the requested range
+  // (see CollectionSubset), so remove all of them.
+  if (beside.count > 0) {
     range.by = SortedRange::By::kRank;
     range.first = 0;
     range.last = -1;
@@ -302,7 +304,9 @@ OutcomeCode check_size(const ElementRequest& request, const State& state, uint64
   if (count <= kElementsMax) {
     return OutcomeCode::kOk;
   }
-  State changed = state;  // The estimate exceeds the limit, so compute the exact count.
+  // The estimate assumed that every element is new and exceeds the limit, so apply the write to a
+  // copy to get the exact count.
+  State changed = state;
   if (request.what == What::kReplace) {
     changed.siblings.clear();
   }
@@ -312,7 +316,8 @@ OutcomeCode check_size(const ElementRequest& request, const State& state, uint64
     put_elements(&changed, request.type, elements_in(request), now_ms);
   }
   const size_t size = Elements(changed, request.type, now_ms).size() + beside;
-  // Merging after a network partition can exceed the limit. Allow writes that do not add elements.
+  // A collection can already be above the limit if both sides of a network partition added to it.
+  // Writes that do not make it larger are still allowed.
   const bool grows = size > Elements(state, request.type, now_ms).size() + beside;
   const size_t size_max = request.type == kTypeStream ? 2 * kElementsMax : kElementsMax;
   return size > size_max && grows ? OutcomeCode::kTooManyElements : OutcomeCode::kOk;
@@ -446,7 +451,8 @@ Outcome run_write(const ElementRequest& request, State* state, uint64_t now_ms,
 Outcome replace_versions(const ElementRequest& request, const ClientContext& context, State* state,
                          uint64_t now_ms, const MutationLimits& limits) {
   if (request.type == kTypeStream) {
-    return failure(OutcomeCode::kWrongType);  // A stream's element names are internal.
+    // Clients cannot address the parts of a stream by field name.
+    return failure(OutcomeCode::kWrongType);
   }
   if (request.type == kTypeList) {
     return failure(OutcomeCode::kWrongType);  // List elements have no names.
@@ -478,7 +484,8 @@ Outcome replace_versions(const ElementRequest& request, const ClientContext& con
   };
   auto& siblings = state->siblings;
   const bool replaces = std::any_of(siblings.begin(), siblings.end(), is_replaced);
-  // Merges can exceed the sibling limit, so only reject writes that increase the count.
+  // Merging replicas can leave a field with more concurrent versions than the limit, so reject only
+  // writes that would add yet another.
   const auto versions =
       static_cast<size_t>(std::count_if(siblings.begin(), siblings.end(), is_version));
   if (puts && !replaces && versions >= limits.siblings_max) {

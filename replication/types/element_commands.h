@@ -26,7 +26,7 @@ inline constexpr size_t kPackedElementsMax = 128;
                                const MutationLimits& limits);
 
 /// Executes a write request on a key that is missing or has the request's type. A rejected request
-/// changes nothing. The caller must assign dots to the new elements.
+/// changes nothing. The caller must then assign dots (unique write ids) to the new elements.
 [[nodiscard]] Outcome run_write(const ElementRequest& request, State* state, uint64_t now_ms,
                                 const MutationLimits& limits);
 

@@ -29,19 +29,21 @@ struct ElementRequest {
     kListRange,  // LRANGE. Returns the elements from index `integer` to index `cursor`.
     kListFind,   // LPOS. Takes the element, COUNT and MAXLEN, with RANK in `integer`.
     kListEnd,    // Returns the element at the ListEnd given by `cursor`.
-    // Stream reads (see stream_requests.h). Ids are encoded by bytes_of(), and a negative result is
-    // a `StreamError`. Group requests start with the key, which is used only in replies.
+    // Stream reads (see stream_requests.h). Entry ids are encoded by bytes_of(), and a negative
+    // result is a `StreamError`. Requests for a consumer group take the key's name as their first
+    // argument, only so that the reply can mention it.
     kEntries = 13,  // Returns the entries between two ids, at most `integer` unless that is 0.
     kExistence,     // Checks that the stream exists, and also the group if one is given.
-    /// XINFO. Returns the metadata, the groups, the first `integer` entries (all if 0) and the
-    /// last.
+    /// XINFO. Returns the stream's metadata, its consumer groups, its first `integer` entries (all
+    /// if `integer` is 0) and its last entry.
     kStreamParts,
     kPendingEntries,  // XPENDING. Takes the key, the group and an optional PendingRange.
     kGeoSearch = 24,  // Takes a GeoSearch. See `run_geo_search()`.
     // Writes.
     kPut = 32,     // Sets the given elements and returns how many are new.
     kPutIfAbsent,  // HSETNX. Takes a name and a value.
-    /// Removes the named elements and returns how many existed. `has_value` is set if none remain.
+    /// Removes the named elements and returns how many existed. The outcome's `has_value` is set if
+    /// the removal emptied the collection.
     kRemove,
     kIncrement,         // HINCRBY. Adds `integer` to the named field and returns the sum.
     kIncrementByFloat,  // HINCRBYFLOAT. Takes a name and an increment as text.
@@ -49,31 +51,37 @@ struct ElementRequest {
     kReplace,           // Replaces the key, whatever its type, with the given elements.
     kAddScored,         // ZADD. Takes score-member pairs. See add_scored().
     kTakeRange,         // Removes and returns the members in a SortedRange.
-    /// DPUT FIELD. Takes a name and a value, and replaces the versions that the context covers.
+    /// DPUT FIELD. Takes a field name and a value, and replaces the versions of the field that the
+    /// client has seen according to its context token.
     kPutVersion,
-    kRemoveVersion,  // DDEL FIELD. Removes the versions that the context covers.
+    kRemoveVersion,  // DDEL FIELD. Removes the versions of the field that the client has seen.
     // List writes. They return the new length unless noted otherwise.
     kPush,  // Pushes the arguments in order. `cursor` holds push_flag bits.
     kPop,  // Pops `integer` elements from the ListEnd in `cursor`, and also returns the old length.
-    kSetAt,  // LSET at index `integer`. `applied` is false if it is out of range.
-    /// LINSERT. Takes the pivot and the element. Bit 0 of `cursor` means AFTER, and the next 32
-    /// bits are random. Returns -1 if the pivot is not found.
+    /// LSET at index `integer`. The outcome's `applied` is false if the index is out of range.
+    kSetAt,
+    /// LINSERT. Takes the pivot and the element, and returns -1 if the pivot is not found. Bit 0 of
+    /// `cursor` means AFTER. The next 32 bits are a random number that keeps concurrent insertions
+    /// distinct.
     kInsertAt,
     kRemoveEqual,  // LREM with the count in `integer`. Returns the number removed.
     kTrim,         // LTRIM. Keeps the elements from index `integer` to index `cursor`.
     // Stream writes.
-    kAddEntry = 50,   // XADD. Takes an id, a StreamTrim and the fields. Returns the id.
-    kTrimEntries,     // XTRIM. Takes a StreamTrim and returns the number removed.
-    kRemoveEntries,   // XDEL. Takes ids and returns the number removed.
-    kSetLastId,       // XSETID. Takes a `StreamSetIdArgs`.
-    kCreateGroup,     // Takes the key, group and last id, with ENTRIESREAD in `integer`.
+    kAddEntry = 50,  // XADD. Takes an id, a StreamTrim and the fields. Returns the id.
+    kTrimEntries,    // XTRIM. Takes a StreamTrim and returns the number removed.
+    kRemoveEntries,  // XDEL. Takes ids and returns the number removed.
+    kSetLastId,      // XSETID. Takes a `StreamSetIdArgs`.
+    /// XGROUP CREATE. Takes the key, group and last id, with ENTRIESREAD in `integer`.
+    kCreateGroup,
     kSetGroupId,      // XGROUP SETID. Takes the same arguments as kCreateGroup.
-    kDestroyGroup,    // Takes the key and group.
-    kCreateConsumer,  // Takes the key, group and consumer.
-    kDeleteConsumer,  // Takes the key, group and consumer. Returns its pending count.
-    kReadGroup,       // XREADGROUP. Takes the key, group, consumer and an id unless it is ">".
-    kAcknowledge,     // XACK. Takes the key, group and ids. Returns how many were pending.
-    kClaim,           // XCLAIM. Takes the key, group, consumer, a StreamClaim and ids.
+    kDestroyGroup,    // XGROUP DESTROY. Takes the key and group.
+    kCreateConsumer,  // XGROUP CREATECONSUMER. Takes the key, group and consumer.
+    /// XGROUP DELCONSUMER. Takes the key, group and consumer, and returns how many pending entries
+    /// the consumer had.
+    kDeleteConsumer,
+    kReadGroup,    // XREADGROUP. Takes the key, group, consumer and an id unless it is ">".
+    kAcknowledge,  // XACK. Takes the key, group and ids. Returns how many were pending.
+    kClaim,        // XCLAIM. Takes the key, group, consumer, a StreamClaim and ids.
     /// XAUTOCLAIM. Takes kClaim's arguments without ids. Returns a cursor, entries and deleted ids.
     kClaimNext,
     // HyperLogLog writes. They return 1 if the key changed, 0 if not, or a `HyperLogLogError`.
@@ -100,7 +108,8 @@ struct ElementRequest {
 [[nodiscard]] bool decode_request(std::string_view bytes, ElementRequest* request);
 /// Returns whether the bytes encode an ElementRequest instead of a `StringQuery`.
 [[nodiscard]] bool is_element_request(std::string_view bytes);
-/// Returns the type that an encoded request expects, or kTypeString if it is no ElementRequest.
+/// Returns the key type that an encoded request expects, or kTypeString if `bytes` is not an
+/// ElementRequest.
 [[nodiscard]] uint8_t type_of_request(std::string_view bytes);
 
 /// The header fields of an encoded write request, which can be read without decoding its arguments.
@@ -110,7 +119,8 @@ struct ElementWriteHead {
   uint64_t cursor = 0;
   uint32_t arguments = 0;
 
-  /// Whether the write needs a dot of its own, because its reply contains a causal context.
+  /// Returns whether the write needs its own dot (write id) instead of being combined with other
+  /// writes. DPUT and DDEL do, because they return that id in the client's context token.
   bool needs_own_dot() const { return ElementRequest::is_versioned_write(what); }
 };
 /// Returns the request header, or nullopt if the operation is not a collection write.
@@ -119,8 +129,9 @@ struct ElementWriteHead {
 /// Returns whether the operation is a geospatial search.
 [[nodiscard]] bool is_geo_search(const Operation& operation);
 
-/// Sets the reply context of a DPUT or DDEL on a field: the client's context plus the dot of the
-/// write. Does nothing for other operations.
+/// For a DPUT or DDEL on a field, sets the context token that is returned to the client. It covers
+/// the versions that the client had already seen, plus this write. Does nothing for other
+/// operations.
 void set_field_reply_context(const Operation& operation, Outcome* outcome);
 
 /// Encodes a list of reply items, each of which is a byte string or missing (nil).

@@ -26,7 +26,7 @@ void erase_siblings(State& state, Predicate predicate) {
                        state.siblings.end());
 }
 
-/// An index of the names in a request.
+/// A lookup table for the field or member names that a request lists.
 class Names {
  public:
   static constexpr size_t kNone = SIZE_MAX;
@@ -127,7 +127,7 @@ Element element_of(const Sibling& sibling) {
 Sibling new_element(uint8_t type, const Element& element) {
   Sibling sibling;
   sibling.type = type;
-  sibling.is_register = true;  // A later SET replaces the element.
+  sibling.is_register = true;  // This flag lets a later SET overwrite the element.
   if (type == kTypeSet) {
     sibling.value = Value::copied(element.name);
     return sibling;
@@ -320,8 +320,8 @@ void set_collection_expiry(State* state, uint64_t end_ms, uint64_t now_ms) {
     end.type = kTypeExpiryMarker;
     end.is_register = true;
     end.expire_at_ms = end_ms;
-    // Insert at the front, because the last new sibling gets the dot that is returned to the
-    // client.
+    // Insert the TTL marker at the front. The last new entry gets the write id that DPUT returns to
+    // the client, and that entry must be the element.
     state->siblings.insert(state->siblings.begin(), end);
   }
 }

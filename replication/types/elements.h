@@ -16,7 +16,8 @@ namespace kindred {
 inline constexpr uint8_t kTypeHyperLogLog = 5;
 
 /// One element of a collection: a hash field and its value, a sorted set member and its score, or a
-/// set or list element with an empty value. The views point into the sibling that stores it.
+/// set or list element with an empty value. The views point into the Sibling object that stores the
+/// element.
 struct Element {
   std::string_view name;
   std::string_view value;
@@ -31,15 +32,15 @@ constexpr bool has_values(uint8_t type) {
 /// clients store cursors as doubles.
 [[nodiscard]] uint64_t scan_hash(std::string_view name);
 
-/// Decodes the element stored in a sibling.
+/// Decodes a stored collection element into its name and value.
 [[nodiscard]] Element element_of(const Sibling& sibling);
-/// Encodes an element as a new sibling, which has no dot yet.
+/// Encodes an element for storage. The caller assigns its dot (unique write id) later.
 [[nodiscard]] Sibling new_element(uint8_t type, const Element& element);
 
-/// Summarizes a collection as one sibling with its type, expiry time and newest dot, or returns
-/// nullopt if it has no live elements. Only a HyperLogLog has a value, and it appears as a string.
-/// If concurrent writes left several types in the key, the collection type with the lowest tag
-/// wins.
+/// Returns one Sibling that stands for the entire collection, with its type, expiry time and newest
+/// write id, or nullopt if the key has no live elements. The value is empty, except that a
+/// HyperLogLog is returned as a string with its encoded value. If concurrent writes left elements
+/// of several types in the key, the type with the lowest numeric tag wins.
 [[nodiscard]] std::optional<Sibling> collection_of(const State& state, uint64_t now_ms);
 /// Returns whether the key has any live collection elements.
 [[nodiscard]] bool is_collection(const State& state, uint64_t now_ms);
@@ -71,22 +72,25 @@ class Elements {
   ExpiryTimes lifetimes_;
 };
 
-// The following functions modify a state. The caller assigns dots to new elements afterwards.
+// The following functions modify a key's state. The caller assigns dots (unique write ids) to the
+// new elements afterwards.
 
 /// Writes the elements and returns how many are new. If a name is repeated, the last one wins.
 size_t put_elements(State* state, uint8_t type, std::span<const Element> elements, uint64_t now_ms);
 /// Removes the named elements and returns how many existed.
 size_t remove_elements(State* state, uint8_t type, std::span<const std::string_view> names,
                        uint64_t now_ms);
-/// Implements DEL by removing all live siblings. Expired elements and their TTL marker stay,
-/// because other replicas may hold more elements that the marker must expire.
+/// Implements DEL by removing all unexpired data. Expired elements stay, as does the TTL marker
+/// that records their expiry time. Other replicas may hold more expired elements, which would
+/// reappear without that marker.
 void remove_living(State* state, uint64_t now_ms);
-/// Removes expired elements and elapsed TTL markers. The state must reflect a quorum, so that the
-/// expiry is certain.
+/// Removes expired elements and the TTL markers that expired them. `state` must have been read from
+/// a quorum of replicas, or it could have missed a PERSIST or a later EXPIRE.
 void drop_dead_elements(State* state, uint64_t now_ms);
 /// Removes all collection elements and TTL markers, keeping only string versions.
 void drop_elements(State* state);
-/// Sets a collection's expiry time by replacing its pending TTL marker. 0 removes the TTL.
+/// Sets a collection's expiry time to `end_ms`, or removes its TTL if that is 0. The time is stored
+/// in a TTL marker, a special entry alongside the elements.
 void set_collection_expiry(State* state, uint64_t end_ms, uint64_t now_ms);
 
 }  // namespace kindred

@@ -11,7 +11,8 @@ uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
   State seen;
   seen.floor = state.floor;
   for (const Sibling& sibling : state.siblings) {
-    // A pending TTL counts too, because EXPIRE is a write.
+    // Include the marker that holds a collection's future expiry time, so that WATCH detects
+    // EXPIRE.
     if (lifetimes.is_alive(sibling, now_ms) ||
         (sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms)) {
       Sibling bare;

@@ -9,11 +9,12 @@ namespace kindred {
 
 class Collection;
 
-/// The version fingerprint that WATCH compares: a hash of the key's floor and the dots of its live
-/// siblings. It changes when the key is written or expires.
+/// Returns a hash that changes whenever the key is written or expires, which WATCH uses to detect
+/// changes. It covers the write ids of the key's live versions and of its last overwrite or
+/// deletion (State::floor).
 [[nodiscard]] uint64_t version_fingerprint(const State& state, uint64_t now_ms);
 [[nodiscard]] uint64_t version_fingerprint(const Collection& all, uint64_t now_ms);
-/// The fingerprint of the key that a read with kWantState returned.
+/// Returns the WATCH fingerprint of a key, given the outcome of a read with the kWantState flag.
 [[nodiscard]] uint64_t version_fingerprint(const Outcome& read, uint64_t now_ms);
 
 }  // namespace kindred

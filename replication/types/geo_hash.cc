@@ -84,8 +84,8 @@ GeoBounds bounds_of(const GeoCell& cell) {
 
 GeoCell neighbour_of(const GeoCell& cell, int north, int east) {
   const uint32_t mask = (uint32_t{1} << cell.bits) - 1;
-  // Points exactly on the north or east limit lie one cell beyond the grid, so a coordinate wraps
-  // only if it moves.
+  // A point exactly on the map's north or east edge has a cell index one beyond the grid. To
+  // preserve that index, wrap a coordinate around only if its offset is nonzero.
   const auto moved = [mask](uint32_t place, int by) {
     return by == 0 ? place : (place + static_cast<uint32_t>(by)) & mask;
   };

@@ -20,7 +20,7 @@ inline constexpr double kLatitudeMax = 85.05112878;
 inline constexpr double kRadiansPerDegree = std::numbers::pi / 180.0;
 inline constexpr double kEarthRadiusM = 6372797.560856;  // The value that Redis uses.
 
-/// Bits of each coordinate in a score.
+/// The number of bits that a geohash score has for each of longitude and latitude.
 inline constexpr unsigned kGeoBits = 26;
 
 [[nodiscard]] bool is_on_map(const GeoPoint& point);
@@ -37,7 +37,8 @@ inline constexpr unsigned kGeoBits = 26;
 /// Returns the north-south distance between two latitudes in metres.
 [[nodiscard]] double latitude_distance_m(double a, double b);
 
-/// A cell of a coarser grid, of 2^bits by 2^bits cells, counted from the south-west.
+/// A cell of a grid that divides the map into 2^bits by 2^bits cells. `north` and `east` count
+/// cells from the south-west corner.
 struct GeoCell {
   uint32_t north = 0;
   uint32_t east = 0;

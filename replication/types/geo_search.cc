@@ -23,7 +23,7 @@ unsigned bits_for(double radius_m, double latitude) {
   for (double reach_m = radius_m; reach_m < kMapHalfM; reach_m *= 2) {
     ++bits;
   }
-  // Towards the poles cells get narrow.
+  // Cells get narrower towards the poles, so use a coarser grid beyond these latitudes.
   constexpr double kNarrow = 66;
   constexpr double kNarrower = 80;
   bits -= (std::abs(latitude) > kNarrow ? 1 : 0) + (std::abs(latitude) > kNarrower ? 1 : 0);
@@ -35,7 +35,8 @@ GeoBounds bounds_around(const GeoSearch& search, const GeoPoint& center) {
   const double half_height_m = search.unit_m * search.radius.value_or(search.height / 2);
   const double half_width_m = search.unit_m * search.radius.value_or(search.width / 2);
   const double up = half_height_m / kEarthRadiusM / kRadiansPerDegree;
-  // A degree of longitude is shortest at the edge that lies nearer to a pole.
+  // Compute the width in degrees at the edge nearer to the pole, where the same distance spans the
+  // most longitude.
   const double edge = center.latitude < 0 ? center.latitude - up : center.latitude + up;
   const double across =
       half_width_m / kEarthRadiusM / std::cos(edge * kRadiansPerDegree) / kRadiansPerDegree;
@@ -66,7 +67,8 @@ class SearchedCells {
                        (east < 0 && held.low.longitude < wanted.low.longitude) ||
                        (east > 0 && held.high.longitude > wanted.high.longitude));
       const GeoCell cell = neighbour_of(middle, north, east);
-      // On the coarsest grid the neighbours on both sides are one cell.
+      // On the coarsest grid, opposite neighbours wrap around to the same cell, so skip the
+      // duplicate.
       if (!is_needless && (ranges_.empty() || cell != last)) {
         ranges_.push_back(scores_in(cell));
         last = cell;

@@ -38,7 +38,8 @@ constexpr uint8_t kValues = 0x80;
 constexpr size_t kZerosMax = 64;
 constexpr size_t kValuesMax = 4;
 constexpr uint8_t kSparseValueMax = 32;
-/// Larger values use the dense encoding (hll-sparse-max-bytes in Redis).
+/// A HyperLogLog whose sparse encoding would exceed this size uses the dense encoding
+/// (hll-sparse-max-bytes in Redis).
 constexpr size_t kSparseBytesMax = 3000;
 
 /// MurmurHash64A (Austin Appleby, public domain) with the seed that Redis uses.
@@ -118,7 +119,7 @@ double tau(double x) {
   return sum / 3;
 }
 
-/// A predicate that matches the live siblings that hold a HyperLogLog.
+/// A predicate that matches the unexpired versions of a key that hold a HyperLogLog.
 class Counted {
  public:
   Counted(const State& state, uint64_t now_ms) : lifetimes_(state), now_ms_(now_ms) {}
@@ -333,7 +334,7 @@ Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t 
   }
   Sibling& written = state->siblings.emplace_back();
   written.type = kTypeHyperLogLog;
-  written.is_register = true;  // A later SET replaces this version.
+  written.is_register = true;  // This flag lets a later SET overwrite the HyperLogLog.
   written.value = Value::copied(payload);
   outcome.integer = 1;
   outcome.applied = true;

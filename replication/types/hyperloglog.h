@@ -55,8 +55,8 @@ class HyperLogLog {
 /// Returns the estimated cardinality of an encoded HyperLogLog, or a `HyperLogLogError`.
 [[nodiscard]] int64_t count_of_hyperloglog(std::string_view payload);
 
-/// Returns the union of a key's live HyperLogLog versions, including strings in that format.
-/// `state` must have a live sibling of type kTypeHyperLogLog.
+/// Returns the union of a key's unexpired HyperLogLog versions, including strings in that format.
+/// `state` must have at least one unexpired version of type kTypeHyperLogLog.
 [[nodiscard]] Value merged_hyperloglog(const State& state, uint64_t now_ms);
 
 /// Executes PFADD or PFMERGE. The key must be missing or appear to clients as a string.

@@ -72,7 +72,8 @@ Outcome tell_end(const ElementRequest& request, const State& state, const Order&
   return list_elements_reply({&meant, 1}, state);
 }
 
-/// Removes the siblings at these indexes, and any concurrent versions that they hide.
+/// Removes the list elements at these indexes of `state->siblings`. Older versions that concurrent
+/// LSETs left behind are removed too, so that they do not reappear.
 void remove_from_list(State* state, Order places) {
   add_hidden(*state, &places);
   auto& siblings = state->siblings;
@@ -164,8 +165,10 @@ Outcome set_at(const ElementRequest& request, State* state, const Order& order) 
   return outcome;
 }
 
-/// Inserts an element between two neighbours. If a neighbour was just pushed and has no dot yet,
-/// the element joins that push. Returns false if the position string would be too long.
+/// Inserts an element between two neighbours by giving it a position (sort key) between theirs.
+/// Returns false if that key would be too long. A neighbour that was pushed earlier in the same
+/// batch has no final position yet, so in that case the element is stored as another push next to
+/// it.
 bool insert_between(State* state, uint32_t before, uint32_t behind, std::string_view element,
                     const ElementRequest& request) {
   const auto is_pushed_now = [state](uint32_t place, ListEnd end) {
@@ -185,7 +188,8 @@ bool insert_between(State* state, uint32_t before, uint32_t behind, std::string_
   const auto side = (request.cursor & 1U) == 0 ? ListEnd::kFirst : ListEnd::kLast;
   std::string place =
       position_between(place_of(state->siblings[before]), place_of(state->siblings[behind]), side);
-  // A random suffix gives concurrent insertions at the same spot distinct positions.
+  // A random suffix gives concurrent insertions at the same spot different sort keys, so that
+  // neither overwrites the other.
   put(&place, static_cast<uint32_t>(request.cursor >> 1U));
   if (place.size() > kPositionBytesMax) {
     return false;
@@ -239,7 +243,8 @@ Outcome remove_equal(const ElementRequest& request, State* state, const Order& o
   return outcome;
 }
 
-/// Executes LTRIM on a list of `length` elements. `order` may omit middle elements that are kept.
+/// Executes LTRIM on a list of `length` elements. For a large list, `order` needs to contain only
+/// the elements that are trimmed from the two ends.
 Outcome trim(const ElementRequest& request, State* state, const Order& order, size_t length) {
   const auto [first, last] = trimmed_off(request, length);
   const size_t left = length - std::min(length, first + last);

@@ -29,7 +29,8 @@ struct Trimmed {
 [[nodiscard]] Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
                                  const MutationLimits& limits);
 
-/// Rewrites all elements as if they had just been pushed in order, which resets their positions.
+/// Rewrites all elements as if they had just been pushed in order. This shortens their positions
+/// (sort keys), which grow with repeated LINSERTs at the same spot.
 void renew_list(State* state, uint64_t now_ms);
 
 /// Executes LPOS on a list of `length` elements.

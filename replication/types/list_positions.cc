@@ -13,16 +13,17 @@ namespace kindred {
 
 namespace {
 
-/// The first byte of a stored element gives its kind. It also starts a pushed element's position.
-constexpr uint8_t kPlaced = 0;  // Followed by a one-byte length and the position.
-/// Earlier versions wrote this kind during LMOVE. It is read like kPlaced, except that a deadline
-/// (8 bytes), which is ignored, precedes the length.
+/// The first byte of a stored list element is one of the following kinds. For a pushed element, it
+/// is also the first byte of the sort key, so LPUSH elements sort before RPUSH elements.
+constexpr uint8_t kPlaced = 0;  // Followed by a one-byte length and an explicit sort key.
+/// Earlier releases wrote this kind of element during LMOVE. It has the layout of kPlaced with an
+/// 8-byte deadline before the length. The deadline is now ignored.
 constexpr uint8_t kPlacedWithDeadline = 1;
 constexpr uint8_t kPushedFirst = 0x7f;
 constexpr uint8_t kPushedLast = 0x80;
 
-/// The position of a pushed element: the kind byte, the timestamp and the actor. The last two are
-/// inverted for LPUSH, so that the newest element sorts first.
+/// The sort key of a pushed element: the kind byte, the write's timestamp and the writer's id. For
+/// LPUSH, the bits of the timestamp and id are inverted, so that the newest element sorts first.
 using PushedPosition = std::array<char, 1 + sizeof(Stamp) + sizeof(ActorId)>;
 
 uint8_t kind_of(const Sibling& sibling) {
@@ -46,7 +47,7 @@ PushedPosition pushed_position(const Sibling& sibling) {
   return place;
 }
 
-/// Returns the size of the header that precedes an explicit position.
+/// Returns the size of the header that precedes an element's explicit sort key.
 size_t head_bytes(uint8_t kind) {
   return kind == kPlacedWithDeadline ? 2 + sizeof(uint64_t) : 2;
 }
@@ -71,7 +72,7 @@ Sibling pushed_element(ListEnd end, std::string_view bytes) {
   value.append(bytes);
   Sibling sibling;
   sibling.type = kTypeList;
-  sibling.is_register = true;  // A later SET replaces the element.
+  sibling.is_register = true;  // This flag lets a later SET overwrite the element.
   sibling.value = Value::copied(value);
   return sibling;
 }
@@ -202,7 +203,7 @@ std::vector<uint32_t> list_order(const State& state, uint64_t now_ms) {
   for (size_t i = 0; i < placed.size(); ++i) {
     const auto& [place, sibling] = placed[i];
     if (i + 1 < placed.size() && placed[i + 1].first == place) {
-      continue;  // Of two concurrent writes to one position, the newer wins.
+      continue;  // Of two concurrent writes to the same list element, the newer wins.
     }
     const auto to = std::upper_bound(
         from, pushed.end(), place, [&state](std::string_view wanted, uint32_t other) {

@@ -33,7 +33,7 @@ bool is_no_string(const Sibling* old) {
   return old != nullptr && old->type != kTypeString;
 }
 
-/// Replaces the value of `old` and keeps its TTL.
+/// Returns a mutation that sets the key to `bytes` and keeps the TTL of its previous value `old`.
 Mutation write_bytes(std::string&& bytes, const Sibling* old) {
   return write_string_value(Value::taken(std::move(bytes)), old != nullptr ? old->expire_at_ms : 0);
 }
@@ -189,7 +189,8 @@ bool expiry_allowed(const string_change::Expire& expire, uint64_t current) {
   return !expire.terms.if_earlier || current == 0 || expire.at_ms < current;
 }
 
-/// Builds the result of EXPIRE or PERSIST after its conditions have determined `change`.
+/// Builds the result of EXPIRE or PERSIST. The caller has already checked conditions such as NX,
+/// and passes the resulting effect as `change`.
 Mutation mutate_expiry(Mutation::Effect change, uint64_t at_ms, bool returns_old,
                        const Sibling* old) {
   if (returns_old && is_no_string(old)) {

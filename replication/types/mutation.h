@@ -10,19 +10,20 @@
 
 namespace kindred {
 
-/// Returns the last-write-wins version, which is the unexpired sibling with the highest dot, or
-/// null. The pointer refers into `state`. For a collection it only shows that the key exists; use
+/// Returns the key's newest unexpired version (last write wins), or null if there is none. The
+/// pointer refers into `state`. For a collection the result is just one element, so use
 /// collection_of() instead.
 [[nodiscard]] const Sibling* winner(const State& state, uint64_t now_ms);
 
 /// The computed result of a read-modify-write. The caller assigns its timestamp and stores it.
 struct Mutation {
   enum class Effect : uint8_t {
-    kNothing,       // Writes nothing.
-    kRegister,      // Replaces all versions that were read with `value`.
-    kDelete,        // Deletes the key.
-    kKeepSiblings,  // Rewrites every live sibling with a new dot and `expire_at_ms`.
-    kElements,      // Applies the collection update in `elements`.
+    kNothing,   // Writes nothing.
+    kRegister,  // Replaces all versions that were read with `value`.
+    kDelete,    // Deletes the key.
+    /// Changes only the TTL, by rewriting every unexpired version with `expire_at_ms`.
+    kKeepSiblings,
+    kElements,  // Applies the collection update in `elements`.
   };
   Effect effect = Effect::kNothing;
   Value value;
@@ -33,8 +34,10 @@ struct Mutation {
 
 /// A summary of the elements that were omitted from a state because the request does not need them.
 struct OmittedElements {
-  size_t count = 0;     // The number of omitted elements that a client would count.
-  size_t siblings = 0;  // Also counts hidden versions and stream metadata.
+  size_t count = 0;  // The number of omitted elements that a client would count.
+  /// The number of omitted stored versions. Unlike `count`, it includes hidden concurrent versions
+  /// and a stream's internal records.
+  size_t siblings = 0;
   uint64_t bytes = 0;
   uint8_t type = kTypeString;
 };
@@ -45,13 +48,15 @@ struct MutationLimits {
   OmittedElements beside = {};
 };
 
-/// Computes a kModify operation other than kElements. `old` is the value that a client sees in
-/// `state`, or null if the key does not exist. For a collection, Workspace interprets the result.
+/// Computes the effect and reply of a string command, DEL or TTL change, without modifying `state`.
+/// `old` is the key's value as a client sees it, or null if the key does not exist. If the key is a
+/// collection, Workspace translates the result into changes of its elements.
 [[nodiscard]] Mutation mutate(const Operation& operation, const State& state, const Sibling* old,
                               uint64_t now_ms, const MutationLimits& limits);
 
-/// Applies a mutation to `state` under `dot`. `keyspace` may be null. A TTL change needs an unused
-/// timestamp up to `dot` for each live sibling, and returns false if there are too few.
+/// Applies a mutation to `state` as the write with id `dot`. `keyspace` may be null. A TTL change
+/// rewrites each unexpired version with its own new timestamp, the last being `dot.stamp`. It
+/// returns false if `dot.stamp` is not far enough above the key's existing timestamps for that.
 [[nodiscard]] bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation,
                                   uint64_t now_ms, State* state);
 

@@ -7,10 +7,12 @@
 
 namespace kindred {
 
-/// Encodes every field of an outcome except `epoch` and `replicas`. The result is never
-/// empty. Log entries store it, so the format must stay readable (docs/design/formats.md).
+/// Encodes every field of an outcome except `epoch` and `replicas`. The result is never empty. It
+/// is stored on disk in log entries, so format changes must be backward compatible
+/// (docs/design/formats.md).
 [[nodiscard]] std::string encode_outcome(const Outcome& outcome);
-/// Returns false if the bytes are malformed. The outcome owns its values.
+/// Decodes the output of encode_outcome(), and returns false if it is malformed. Values are copied,
+/// so the outcome may outlive `bytes`.
 [[nodiscard]] bool decode_outcome(std::string_view bytes, Outcome* outcome);
 
 }  // namespace kindred

@@ -31,7 +31,8 @@ void Overlay::append_from(size_t rank, Siblings* siblings) const {
   siblings->reserve(siblings->size() + all_.size() - rank);
   all_.by_dot().visit(rank, [&](const Sibling& sibling) {
     const bool is_new = sibling.dot.stamp > last_read_;
-    // A new TTL marker goes first, as in `set_collection_expiry()`.
+    // A new TTL marker goes first, so that the last new entry is an element.
+    // `set_collection_expiry()` explains why.
     const bool stands_first = is_new && sibling.type == kTypeExpiryMarker;
     const auto added =
         siblings->insert(stands_first ? siblings->begin() : siblings->end(), sibling);

@@ -6,23 +6,27 @@
 
 namespace kindred {
 
-/// A snapshot of a large collection plus the changes that a batch of leaderless writes has made so
-/// far, so that each write sees the earlier ones. New elements get provisional dots above all
-/// others.
+/// A working copy of a large collection for a batch of writes that run without a partition leader.
+/// It lets each write see the earlier ones. The indexes need a dot (write id) for every element,
+/// but the real ids are assigned only after the batch. New elements therefore get temporary ids
+/// above all existing ones.
 class Overlay {
  public:
   explicit Overlay(const Collection& all)
       : all_(all), last_read_(all.head().highest_stamp()), last_made_up_(last_read_) {}
 
   const Collection& collection() const { return all_; }
-  /// Records that a write changed the subset `before` into `after`. Siblings without a dot are new.
+  /// Applies a write that changed a subset of the elements from `before` to `after`. Elements of
+  /// `after` that have no dot (write id) are new.
   void apply(const Siblings& before, const Siblings& after);
 
-  /// Returns the TTL markers and the new elements, without their provisional dots.
+  /// Returns the entries that hold the key's TTL, and the elements that were added. The temporary
+  /// write ids of new entries are reset to zero, so that the caller can assign real ones.
   [[nodiscard]] Siblings changed() const;
-  /// Returns all siblings, with the provisional dots cleared.
+  /// Returns the entire collection. The temporary write ids of new entries are reset to zero, so
+  /// that the caller can assign real ones.
   [[nodiscard]] Siblings all() const;
-  /// Returns the dots of the siblings that were removed from the snapshot.
+  /// Returns the write ids of the original elements that have been removed.
   const std::vector<Dot>& removed() const { return removed_; }
 
  private:

@@ -127,7 +127,8 @@ class RankedElements {
   /// Returns the last element, or null if the tree is empty.
   const Sibling* last() const { return root_.last.element; }
 
-  /// Returns the sum of the dot digests of the first `rank` elements. Requires `Order::kIsPrimary`.
+  /// Returns a checksum of the first `rank` elements: the sum of the hashes of their write ids.
+  /// Requires `Order::kIsPrimary`.
   uint64_t sum_before(size_t rank) const {
     if (rank >= size()) {
       return root_.sum;
@@ -177,7 +178,8 @@ class RankedElements {
     std::atomic<uint32_t> holders{0};
     const bool is_leaf;
   };
-  /// A node with the summary that its parent caches. Nodes are never empty between operations.
+  /// A pointer to a tree node, with the last entry, element count and checksum of the subtree below
+  /// it. Nodes are never empty between operations.
   struct Subtree {
     Entry last;
     size_t count = 0;
@@ -268,8 +270,9 @@ class RankedElements {
     return level;
   }
 
-  /// Splits a full node and returns its upper part, or returns an empty subtree if it is not full.
-  /// When appending, the lower part is left nearly full.
+  /// Splits a full node and returns its upper part, or returns an empty subtree if the node is not
+  /// full. When appending, the lower part is left nearly full, because further appends will not go
+  /// there.
   template <typename Kind>
   static Subtree split_if_full(Subtree& tree, bool is_appending) {
     Subtree upper;
@@ -301,8 +304,8 @@ class RankedElements {
     return child;
   }
 
-  /// Returns the new sibling node if `tree` was split. `is_last` marks the rightmost node of a
-  /// level.
+  /// Inserts `entry` into `tree`. If that splits the node, returns the new upper part; otherwise
+  /// returns an empty subtree. `is_last` says that `tree` is the rightmost node of its level.
   Subtree insert_into(Subtree& tree, const Entry& entry, bool is_last) const {
     tree.count += 1;
     tree.sum += sum_of(entry);
@@ -362,7 +365,7 @@ class RankedElements {
                               : items<Branch>(tree).size() < Branch::kItemsMax / 2;
   }
 
-  /// Requires `key <= tree.last.key`.
+  /// Calls `visit` for each element of `tree` with this sort key. Requires `key <= tree.last.key`.
   template <typename Visit>
   static void visit_key_in(const Subtree& tree, uint64_t key, Visit& visit) {
     prefetch_node(tree);
@@ -370,7 +373,8 @@ class RankedElements {
       const auto& entries = items<Leaf>(tree);
       for (auto entry = std::ranges::lower_bound(entries, key, {}, &Entry::key);
            entry != entries.end() && entry->key == key; ++entry) {
-        __builtin_prefetch(entry->element + 1);  // The value usually follows the element.
+        // Prefetch the value, which is usually stored directly after the element in memory.
+        __builtin_prefetch(entry->element + 1);
         visit(*entry->element);
       }
       return;

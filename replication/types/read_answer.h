@@ -8,9 +8,10 @@
 
 namespace kindred {
 
-/// Turns the state in `outcome` into the reply to a read. With kWantAnswer it evaluates the encoded
-/// query `question`, and with kWithoutValues it strips the values. A collection is reduced to its
-/// summary (see collection_of()). Do not use this with kWantState.
+/// Turns the key's state in `outcome` into the reply to a read. If `flags` has kWantAnswer, this
+/// evaluates the encoded query `question`, such as an HGET or STRLEN. If it has kWithoutValues, the
+/// values are stripped. A collection's elements are replaced by one entry with its type and expiry
+/// time. Do not call this for reads that want the raw state (kWantState).
 void answer_read(uint16_t flags, std::string_view question, uint64_t now_ms, Outcome* outcome);
 
 /// Answers an ElementRequest on an existing collection without copying or consuming `state`.

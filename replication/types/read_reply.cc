@@ -41,7 +41,7 @@ ReadConflict build_read_reply(const ReadQuery& question, const Resolve& resolver
                                     ? resolve_versions(question, resolvers, outcome)
                                     : ReadConflict::kNone;
   if (wants_state && (question.flags & op_flag::kWithoutValues) != 0) {
-    // WATCH needs every dot, but no string's bytes.
+    // WATCH compares only write ids, so the string values can be dropped.
     for (Sibling& sibling : outcome->state.siblings) {
       if (sibling.type == kTypeString) {
         sibling.value = Value{};
@@ -55,8 +55,9 @@ ReadConflict build_read_reply(const ReadQuery& question, const Resolve& resolver
 }
 
 bool is_slow_to_reply(const ReadQuery& question, const State& state) {
-  // The timeout for background work is based on its size in bytes, which would be too short for a
-  // state with very many elements.
+  // A key with more elements than this is not processed in the background. The timeout for
+  // background work depends only on the size in bytes, and would be too short for that many
+  // elements.
   constexpr size_t kMany = 4096;
   if (state.siblings.size() > kMany || value_bytes(state) < kBackgroundBytesMin) {
     return false;

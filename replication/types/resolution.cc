@@ -58,7 +58,8 @@ void Resolution::resolve(const State& state, const Keyspace& keyspace, const Key
     return;
   }
   made_.dot = shown_->dot;
-  made_.expire_at_ms = expire_at_ms;  // The merged value expires with its last input.
+  // The merged value has the latest expiry time of the versions that it was built from.
+  made_.expire_at_ms = expire_at_ms;
   made_.value = Value::copied(resolved);
   if (KINDRED_BUG(resolver_ignored)) {
     return;

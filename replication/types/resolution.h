@@ -38,11 +38,11 @@ class Resolution {
   Resolution(const Resolution&) = delete;
   Resolution& operator=(const Resolution&) = delete;
 
-  /// Returns the resolved value, the newest version if no resolver applied, or null if none is
-  /// live.
+  /// Returns the value that clients see: the resolver's output or, if no resolver ran, the newest
+  /// version. Returns null if the key has no unexpired version.
   const Sibling* shown() const { return shown_; }
-  /// Like shown(), but also returns a single expired string. SET NX needs it, because a lock stays
-  /// taken until it has expired by every node's clock.
+  /// Like shown(), but if the key holds exactly one string, returns it even if it has expired. SET
+  /// NX needs this, because it treats a key as present until it has expired by every node's clock.
   const Sibling* shown_or_expired(const State& state) const {
     return state.siblings.size() == 1 && !has_elements(state) ? &state.siblings.front() : shown_;
   }

@@ -147,7 +147,8 @@ Outcome add_scored(const ElementRequest& request, State* state, uint64_t now_ms)
   for (size_t i = 1; i < request.arguments.size(); i += 2) {
     names.push_back(request.arguments[i]);
   }
-  std::map<std::string_view, double> scores;  // Running scores, because a member may repeat.
+  // Each member's score so far, because one ZADD may name a member several times.
+  std::map<std::string_view, double> scores;
   const auto held = Elements(*state, kTypeSortedSet, now_ms).find(names);
   for (size_t i = 0; i < names.size(); ++i) {
     if (held[i]) {

@@ -61,8 +61,9 @@ inline constexpr uint64_t kIfGreater = 4;      // GT
 inline constexpr uint64_t kIfLess = 8;         // LT
 inline constexpr uint64_t kCountChanged = 16;  // CH
 inline constexpr uint64_t kIncrement = 32;     // INCR, which returns the new score.
-/// Rewrites members even if their score is unchanged. It is set for writes without a quorum, so
-/// that the member survives a removal on an unreachable replica.
+/// Rewrites members even if their score is unchanged. This is set for a ZADD without a quorum. An
+/// unreachable replica may have removed the member, and only a newly written version survives the
+/// later merge with that replica.
 inline constexpr uint64_t kUnchangedToo = 64;
 }  // namespace score_flag
 

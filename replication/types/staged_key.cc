@@ -67,10 +67,12 @@ Outcome read_staged_collection(const Operation& operation, const Collection& all
   return answer ? std::move(*answer) : read_staged_state(operation, all.full_state(), context);
 }
 
-/// The first rank in [low, high) for which `holds` is false. It must be true for a prefix.
+/// Returns the first index in [low, high) for which `holds` is false, or `high` if there is none.
+/// This is a binary search, so `holds` must be true up to some index and false from there on.
 template <typename Predicate>
 size_t end_of_prefix(size_t low, size_t high, Predicate holds) {
-  // Removed elements are often adjacent, so the first probe is at `low`.
+  // Try `low` first. The caller searches for one removed element after another, and they are often
+  // adjacent.
   for (size_t probe = low; low < high; probe = low + (high - low) / 2) {
     if (holds(probe)) {
       low = probe + 1;
@@ -81,8 +83,10 @@ size_t end_of_prefix(size_t low, size_t high, Predicate holds) {
   return low;
 }
 
-/// Whether a replica arrives at `after` by raising one entry of `before`. If `before` has single
-/// dots of the actor, the raise would also cover versions that the replica may never have received.
+/// Returns whether `after` is just `before` with one writer's version vector entry advanced to
+/// `through`, which is all that a delta can express. Returns false if advancing the entry would
+/// absorb writes that `before` lists individually. Such writes follow a gap, and the writes missing
+/// in that gap would wrongly be marked as seen.
 bool differs_by_raise(const CausalContext& before, const CausalContext& after, const Dot& through) {
   CausalContext raised = before;
   raised.raise(through.actor, through.stamp);
@@ -111,8 +115,9 @@ uint64_t StagedKey::fingerprint(uint64_t now_ms) const {
   return is_large() ? version_fingerprint(*large_, now_ms) : version_fingerprint(head(), now_ms);
 }
 
-// In dot order, this version consists of a subsequence of the base's siblings followed by the new
-// ones. Binary searches find the gaps, so the cost depends on the size of the delta.
+// Elements are sorted by write id, so this snapshot consists of the surviving elements of `base`
+// followed by the new ones. Each removed element is found by binary search, so the cost depends
+// mainly on the number of changes and not on the size of the collection.
 StagedEffect StagedKey::effect_since(const StagedKey& base, ActorId actor) const {
   const Dot newest_of_base = base.highest_dot();
   const size_t kept = end_of_prefix(

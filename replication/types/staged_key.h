@@ -18,56 +18,63 @@ struct StagingContext {
   MutationLimits limits;
   const Keyspace* keyspace = nullptr;  // The key's keyspace, or null.
   const Resolve* resolve = nullptr;    // Must not be null.
-  /// A key with at least this many elements is held as a Collection.
+  /// A key with at least this many elements is kept in the indexed form (see Collection).
   size_t large_elements_min = kManyElements;
-  /// New versions get dots of this actor, above `stamp_above` and above all that the key holds.
+  /// The writer id for new versions. Their timestamps are chosen above `stamp_above` and above
+  /// every timestamp already in the key.
   ActorId actor = 0;
   Stamp stamp_above = 0;
 };
 
-/// The difference between two versions of a key. The fields are those of KeyEffect.
+/// The update that the leader sends to replicas after changing a key. See KeyEffect for the meaning
+/// of the fields.
 struct StagedEffect {
   State state;
   Dot through;
   Stamp after = 0;
 };
 
-/// A key as its partition's leader sees it, including writes that are not committed yet. It owns
-/// its values. A copy is an independent snapshot that takes constant time.
+/// The state of a key as its partition's leader sees it, including writes that are not committed
+/// yet. The object owns its values. Copying it takes constant time and gives an independent
+/// snapshot.
 class StagedKey {
  public:
-  /// A key that was never written.
+  /// Creates the state of a key that was never written.
   StagedKey() = default;
   explicit StagedKey(State state);
   explicit StagedKey(const Collection& collection);
 
-  /// Executes a kRead, kSet, kModify (but no procedure), kPut or kRemove. The outcome is the one
-  /// that a coordinator gives for the same operation, and owns its values. Its dot is the highest
-  /// one that was issued, and is zero exactly if the key did not change.
+  /// Executes a kRead, kSet, kModify, kPut or kRemove operation on this key. Scripts, transactions
+  /// (Modification::kProcedure) and key migrations are not supported. The outcome is the same as
+  /// for an operation that runs without a leader, and owns its values. Its `dot` is the highest
+  /// write id that the operation used, or zero if the key did not change.
   Outcome run(const Operation& operation, const StagingContext& context);
   /// The version fingerprint for WATCH; see version_fingerprint().
   [[nodiscard]] uint64_t fingerprint(uint64_t now_ms) const;
 
-  /// Returns the update that brings a replica from `base` to this version. There must be at least
-  /// one write since `base`, all by `actor`. The result is a delta if the key is a collection that
-  /// keeps enough elements of `base` and a delta can express the new context. Otherwise it is the
-  /// full state.
+  /// Returns the update that brings a replica from the earlier snapshot `base` to this one. There
+  /// must have been at least one write since `base`, and all of them by `actor`.
+  /// For a collection, the update is usually a delta with only the added and removed elements. It
+  /// is the full state for a string, if few of the old elements remain, or if a delta cannot
+  /// express the change to the version metadata.
   [[nodiscard]] StagedEffect effect_since(const StagedKey& base, ActorId actor) const;
   [[nodiscard]] State full_state() const;
 
-  /// Returns the version metadata (context and floor), with the siblings unless is_large().
+  /// Returns the key's state. If is_large(), the state has only the version metadata and no
+  /// elements.
   const State& head() const;
   bool is_large() const { return large_ != nullptr; }
-  /// The latest expiry time of a version or a collection that is not after `now_ms`, or 0.
+  /// Returns the most recent expiry time stored in the key that has passed by `now_ms`, or 0 if
+  /// none has.
   uint64_t last_expiry_ms(uint64_t now_ms) const;
   Dot highest_dot() const;
   Digest digest() const;
-  /// The size of all values.
+  /// Returns the total size of the key's values in bytes.
   uint64_t value_bytes() const;
 
  private:
   size_t sibling_count() const;
-  /// Siblings are ranked by their dots.
+  /// Returns the stored version at index `rank`, counting from the oldest write.
   const Sibling& sibling_at(size_t rank) const;
 
   // The write operations, implemented in staged_write.cc.
@@ -78,7 +85,8 @@ class StagedKey {
   void assign(State state, const StagingContext& context);
   void promote_if_large(const StagingContext& context);
 
-  // At most one is set. Both are copied on write.
+  // The key's data, as a plain state or as an indexed large collection. At most one of the two is
+  // set. Snapshots share the data until one of them writes.
   std::shared_ptr<State> small_;
   std::shared_ptr<Collection> large_;
 };

@@ -60,7 +60,8 @@ Mutation compute_set(const Operation& operation, bool exists, const StagingConte
   return mutation;
 }
 
-/// Computes a string command on a key that has siblings or a version written by DPUT.
+/// Computes a string command on a key that has several concurrent versions, or a version written by
+/// DPUT.
 Mutation compute_on_siblings(const Operation& operation, const State& state,
                              const StagingContext& context) {
   const MutationTime& time = context.time;
@@ -95,7 +96,8 @@ Mutation compute_in_workspace(Workspace& workspace, const Operation& operation,
   return mutation;
 }
 
-/// Computes a kSet or kModify. `beside` describes the elements that `state` omits.
+/// Computes the effect and reply of a kSet or kModify operation without applying it. If `state` is
+/// a subset of a large collection, `beside` summarizes the remaining elements.
 Mutation compute_write(const Operation& operation, const State& state,
                        const OmittedElements& beside, const StagingContext& context) {
   const MutationTime& time = context.time;
@@ -112,7 +114,9 @@ Mutation compute_write(const Operation& operation, const State& state,
   }
   if (acquires_lock(operation) && operation.expire_at_ms != 0 &&
       operation.expire_at_ms <= time.now_ms) {
-    return {};  // The lock expired before its client could hold it.
+    // This SET NX has an expiry time that has already passed. Report failure, so that the client
+    // does not believe that it holds a lock.
+    return {};
   }
   Workspace workspace(state, is_one_string ? &state.siblings.front() : winner(state, time.now_ms),
                       time, default_ttl_ms(context), ReadCoverage::kQuorum, beside);
@@ -138,13 +142,15 @@ Mutation compute_by_moving(const Operation& operation, State* state, const Omitt
   return mutation;
 }
 
-/// Applies the mutation under new dots, and records the highest one in its outcome.
+/// Applies the mutation to `state`, giving each new version a dot (unique write id). The highest
+/// dot is recorded in the mutation's outcome.
 void stamp_mutation(Mutation& mutation, const StagingContext& context, State* state) {
   const uint64_t now_ms = context.time.now_ms;
   Dot dot{std::max(context.stamp_above, state->highest_stamp()) + 1, context.actor};
   if (mutation.effect == Mutation::Effect::kElements) {
     ElementsWrite& write = mutation.elements;
-    // keep_expiry_after_write() may rewrite each TTL, which then needs a timestamp too.
+    // Reserve one timestamp for each new element. Also reserve one for each TTL marker, because
+    // keep_expiry_after_write() may rewrite it.
     const auto needed = std::ranges::count_if(write.left, [](const Sibling& sibling) {
       return sibling.dot.is_zero() || sibling.type == kTypeExpiryMarker;
     });
@@ -159,7 +165,8 @@ void stamp_mutation(Mutation& mutation, const StagingContext& context, State* st
   state->own();
 }
 
-/// Replaces the siblings that have the dots `read` by the siblings of `after`.
+/// Copies the result of a command back into the large collection `all`. `read` lists the write ids
+/// of the elements that the command was given, and `after` is that subset as the command left it.
 void write_back_excerpt(std::span<const Dot> read, const State& after, Collection* all) {
   auto next = after.siblings.begin();
   for (const Dot& dot : read) {
@@ -202,7 +209,8 @@ Outcome StagedKey::write_small(const Operation& operation, const StagingContext&
     auto copy = std::make_shared<State>();
     copy->context = head().context;
     copy->floor = head().floor;
-    // A kElements mutation already contains all siblings, so they need not be copied.
+    // A kElements mutation brings its own copy of the elements, so only other mutations need the
+    // existing versions.
     if (mutation.effect != Mutation::Effect::kElements) {
       copy->siblings = head().siblings;
     }

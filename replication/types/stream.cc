@@ -15,10 +15,14 @@ namespace {
 /// The kind of a stream element, stored in the first byte of its name.
 enum class Kind : uint8_t {
   kMetadata = 1,  // Holds the last id, the number of entries added and the highest deleted id.
-  kEntry,         // Named by id. Holds the entry's fields.
-  kGroup,         // Named by group. Holds the last delivered id and the number of entries read.
-  kConsumer,      // Named by group and consumer. Holds the last-seen time.
-  kPending,       // Named by group and id. Holds the delivery time, delivery count and consumer.
+  kEntry,         // The name has the entry id, and the value has the entry's fields.
+  // The name identifies the group. The value has its last delivered id and number of entries read.
+  kGroup,
+  // The name identifies the group and consumer. The value is the time the consumer was last seen.
+  kConsumer,
+  // The name identifies the group and entry. The value has the delivery time, delivery count and
+  // consumer.
+  kPending,
 };
 
 std::string element_name_of(Kind kind) {
@@ -182,7 +186,8 @@ bool StreamReader::add(const Element& element) {
     return true;
   }
   if (kind == Kind::kMetadata) {
-    // Take the maximum of concurrent versions, so that no id is ever reused.
+    // If the metadata has concurrent versions, take the maximum of each field, so that XADD never
+    // reuses an entry id.
     StreamMetadata& metadata = stream_.metadata;
     metadata.last_id = std::max(metadata.last_id, value.take<StreamId>());
     metadata.entries_added = std::max(metadata.entries_added, value.take<uint64_t>());
@@ -232,7 +237,8 @@ Stream StreamReader::finish() {
     metadata.last_id = std::max(metadata.last_id, stream_.entries.back().id);
     metadata.entries_added = std::max(metadata.entries_added, stream_.length);
   }
-  // Ignore leftovers of destroyed groups, which a write that timed out can add later.
+  // Ignore consumers and pending entries whose group no longer exists. They can appear if a write
+  // that timed out takes effect after XGROUP DESTROY.
   std::erase_if(stream_.groups, [](const auto& group) { return !group.second.is_there; });
   for (auto& [name, group] : stream_.groups) {
     put_in_order(group.pending);
@@ -343,7 +349,8 @@ OutcomeCode StreamChange::apply(State* state, uint64_t now_ms, const MutationLim
            is_removed(element_of(sibling));
   };
   auto& siblings = state->siblings;
-  // Group operations get a higher limit, because consuming a full stream adds pending entries.
+  // Changes that add no entries get twice the element limit. Pending entries count as elements, so
+  // a consumer group could otherwise not read a stream that is at the limit.
   const bool adds_entries = std::any_of(put_.begin(), put_.end(), [](const Part& part) {
     return static_cast<Kind>(part.name.front()) == Kind::kEntry;
   });

@@ -72,8 +72,10 @@ struct PendingEntry {
 struct StreamGroup {
   static constexpr int64_t kUnknown = -1;
 
-  bool is_there = false;  // False if only orphaned consumers or pending entries remain.
-  StreamId last_id;       // The last delivered id.
+  /// Whether the group exists. It is false if only leftover consumers or pending entries of a
+  /// destroyed group were found.
+  bool is_there = false;
+  StreamId last_id;  // The last delivered id.
   int64_t entries_read = kUnknown;
   std::map<std::string_view, uint64_t> consumers;  // Maps names to last-seen times.
   std::vector<PendingEntry> pending;               // Sorted by id.
@@ -95,7 +97,7 @@ struct Stream {
   const StreamEntry* find_entry(const StreamId& id) const;
   /// Returns how many entries were ever added up to `id`, or kUnknown if that cannot be determined.
   int64_t entries_up_to(const StreamId& id) const;
-  /// Whether XDEL may have left a gap behind the id.
+  /// Returns whether XDEL may have deleted an entry at or after `id`.
   bool has_gap_after(const StreamId& id) const;
   /// Returns how many entries the group has yet to read, or nullopt if that is unknown.
   std::optional<int64_t> lag_of(const StreamGroup& group) const;
@@ -135,7 +137,8 @@ class StreamChange {
   void remove_entry(const StreamId& id);
   /// Removes the entries below `id`, or all entries if it is nullopt.
   void remove_entries_below(const std::optional<StreamId>& id);
-  /// Removes a group with its consumers and pending entries. Writes in this change still apply.
+  /// Removes a group with its stored consumers and pending entries. Records added by the put
+  /// methods are still written, so one change can remove a group and recreate it.
   void remove_group(std::string_view name) { removed_group_ = name; }
   void remove_consumer(std::string_view group, std::string_view name);
   void remove_pending(std::string_view group, const StreamId& id);

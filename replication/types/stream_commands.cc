@@ -17,8 +17,8 @@ using Parts = StreamReader::Parts;
 /// Approximate trimming removes entries in blocks of this size (stream-node-max-entries in Redis).
 constexpr size_t kEntriesPerNode = 100;
 
-/// Returns how many of the oldest entries a trim removes. `beside` counts newer entries that were
-/// omitted from `stream` and are all kept.
+/// Returns how many of the oldest entries a trim removes. For a large stream, only the oldest
+/// entries are loaded into `stream`, and `beside` is the number of the others.
 size_t entries_over(const StreamTrim& trim, const Stream& stream, size_t beside) {
   const size_t size = stream.entries.size() + beside;
   size_t over = 0;

@@ -16,7 +16,8 @@ namespace kindred {
                                       const MutationLimits& limits);
 
 struct StreamTrim;
-/// How many of a stream's `size` entries a trim removes if `over` of them exceed its threshold.
+/// Returns how many of a stream's `size` entries to remove, given that `over` of them are beyond
+/// the MAXLEN or MINID threshold. Approximate trimming ("~") may remove fewer than `over`.
 [[nodiscard]] size_t entries_to_trim(const StreamTrim& trim, size_t over, size_t size);
 
 }  // namespace kindred

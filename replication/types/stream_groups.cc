@@ -148,7 +148,8 @@ class GroupWrite {
       has_changed_ = true;
     }
     ItemWriter items;
-    std::map<StreamId, PendingEntry> claimed;  // The request may repeat an id.
+    // The entries claimed so far, which are tracked because the request may repeat an id.
+    std::map<StreamId, PendingEntry> claimed;
     for (const StreamId& id : *ids) {
       const PendingEntry* held = find_pending(id);
       const auto again = claimed.find(id);

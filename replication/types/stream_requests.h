@@ -38,14 +38,17 @@ inline constexpr uint64_t kOnlyIfPresent = 8;  // XADD NOMKSTREAM.
 inline constexpr uint64_t kMakesStream = 16;   // XGROUP CREATE MKSTREAM.
 inline constexpr uint64_t kNotPending = 32;    // XREADGROUP NOACK.
 inline constexpr uint64_t kOfLastEntry = 64;   // XGROUP CREATE or SETID with the id "$".
-inline constexpr uint64_t kFullGroups = 128;   // Includes consumers and pending entries.
+/// Makes XINFO include each group's consumers and pending entries.
+inline constexpr uint64_t kFullGroups = 128;
 }  // namespace stream_flag
 
 /// The trimming options of XADD and XTRIM.
 struct StreamTrim {
   enum class By : uint8_t { kNothing, kLength, kId };
   By by = By::kNothing;
-  bool is_approximate = false;  // The "~" option, which removes multiples of 100 entries or all.
+  /// The "~" option. Entries are then removed in multiples of 100, unless the stream is trimmed to
+  /// nothing.
+  bool is_approximate = false;
   uint64_t length = 0;
   StreamId id;
   uint64_t limit = 0;  // The LIMIT for "~", or 0 for none.

@@ -14,8 +14,8 @@ using What = ElementRequest::What;
 
 }  // namespace
 
-/// The metadata element is always selected, because it shows that the stream exists and entry
-/// writes update it.
+/// Selects the elements that a stream request needs. The stream's metadata record is always
+/// selected, because it shows that the stream exists and commands such as XADD update it.
 bool CollectionSubset::add_for_stream(const ElementRequest& request) {
   const auto& arguments = request.arguments;
   add_name(metadata_name());
@@ -54,7 +54,8 @@ bool CollectionSubset::add_for_stream(const ElementRequest& request) {
   }
 }
 
-/// Selects the oldest entries that a trim may remove, plus the next one.
+/// Selects the oldest entries that a trim may remove, plus the first entry that it keeps, whose id
+/// serves as the cutoff.
 bool CollectionSubset::add_trimmed(std::string_view trim, bool adds_entry) {
   StreamTrim what;
   if (!decode(trim, &what)) {
@@ -113,7 +114,9 @@ bool CollectionSubset::add_undelivered(const ElementRequest& request) {
   }
   named_.push_back(group);
   add_name(consumer_name(name, request.arguments[2]));
-  first_ = 1;  // The group's entries-read counter depends on the stream's first entry.
+  // Also select the stream's first entry, which is needed to compute the group's entries-read
+  // counter.
+  first_ = 1;
   const size_t size = all_.by_position().size();
   const size_t wanted = request.integer <= 0 ? size : static_cast<size_t>(request.integer);
   size_t rank = rank_of(last_delivered(element_of(*group)), /*is_behind=*/true);
@@ -123,7 +126,8 @@ bool CollectionSubset::add_undelivered(const ElementRequest& request) {
   }
   all_.by_position().visit(rank, [&](const Sibling& entry) {
     named_.push_back(&entry);
-    // The entry may already be pending if XGROUP SETID rewound the group.
+    // Select the entry's pending record too, so that it gets replaced. One can exist if XGROUP
+    // SETID moved the group back to entries that were already delivered.
     add_name(pending_name(name, entry_id(element_of(entry)).value_or(StreamId{})));
     return ++rank < end;
   });

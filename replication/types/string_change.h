@@ -31,7 +31,7 @@ struct ConditionalSet {
   SetConditions terms = {};
 };
 
-/// DEL, UNLINK, GETDEL.
+/// The arguments of DEL, UNLINK and GETDEL.
 struct Delete {
   bool returns_old = false;
 };
@@ -45,7 +45,7 @@ struct SetRange {
   std::string_view patch;
 };
 
-/// INCR, DECR, INCRBY, DECRBY.
+/// The arguments of INCR, DECR, INCRBY and DECRBY.
 struct Increment {
   int64_t by = 0;
 };
@@ -64,19 +64,19 @@ struct ExpireConditions {
   friend bool operator==(const ExpireConditions&, const ExpireConditions&) = default;
 };
 
-/// The EXPIRE family, GETEX with a time.
+/// The arguments of EXPIRE and its variants, and of GETEX with an expiry time.
 struct Expire {
   uint64_t at_ms = 0;  // The expiry time on the cluster clock. A past time deletes the key.
   ExpireConditions terms = {};
   bool returns_old = false;
 };
 
-/// PERSIST, GETEX PERSIST.
+/// The arguments of PERSIST and of GETEX with the PERSIST option.
 struct Persist {
   bool returns_old = false;
 };
 
-/// SETBIT, BITFIELD.
+/// The arguments of SETBIT and BITFIELD.
 struct EditBits {
   std::string_view program;  // The output of encode_bitfield().
 };
@@ -158,8 +158,8 @@ class Packing {
 
 }  // namespace string_change
 
-/// Stores `change`, a StringChange or one of its alternatives, in an operation that has none yet.
-/// The operation's key, quorum and general flags are preserved.
+/// Encodes `change`, a StringChange or one of its alternatives, into the fields of `operation`,
+/// which must not hold a change yet. The operation's key, quorum and existing flags are preserved.
 template <typename Change>
 void pack_change(Change change, Operation* operation) {
   if constexpr (std::is_same_v<Change, StringChange>) {

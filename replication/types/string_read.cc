@@ -19,7 +19,8 @@ constexpr size_t kReadHeadBytes = 2 + 2 * sizeof(int64_t);
 /// The longest string for which Redis uses the embstr encoding.
 constexpr size_t kEmbeddedBytesMax = 44;
 
-/// GETRANGE's rules: negative offsets count from the end, and both are clamped.
+/// Returns a substring by the rules of GETRANGE: negative offsets count from the end, and both
+/// offsets are clamped to the string.
 std::string_view slice(std::string_view value, int64_t first, int64_t last) {
   const auto size = static_cast<int64_t>(value.size());
   if (first < 0 && last < 0 && first > last) {
@@ -55,7 +56,7 @@ std::optional<BitSpan> span_of(const StringQuery& question, size_t bytes) {
   return question.is_in_bits ? BitSpan{first, last} : BitSpan{first * 8, last * 8 + 7};
 }
 
-/// The byte with the bits outside of the span cleared.
+/// Returns the byte of `value` at index `byte`, with the bits outside `span` cleared.
 uint8_t masked(std::string_view value, uint64_t byte, const BitSpan& span) {
   auto bits = static_cast<uint8_t>(value[byte]);
   if (byte == span.first / 8) {

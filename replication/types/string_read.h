@@ -17,7 +17,7 @@ struct StringQuery {
     kRange,        // GETRANGE: bytes `first` to `last`
     kBit,          // GETBIT: the bit at `first`
     kBitCount,     // BITCOUNT: bits set in the range
-    kBitPosition,  // BITPOS: the first bit of the range that is set, or clear
+    kBitPosition,  // BITPOS: the offset of the first 1 or 0 bit in the range
     kBitfield,     // A read-only BITFIELD, with the output of encode_bitfield() in `program`.
     kEncoding,     // OBJECT ENCODING, for a key of any type.
     kContents,     // DUMP. Returns the string or all elements, with the type in `integer`.

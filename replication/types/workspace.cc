@@ -116,7 +116,8 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
     begin_write();
   }
   const Sibling* old = value_at(is_lock ? time_.earliest_now_ms : time_.now_ms);
-  const bool is_collection = collection_.has_value();  // This includes a HyperLogLog.
+  // A HyperLogLog counts as a collection here, although clients see it as a string.
+  const bool is_collection = collection_.has_value();
   Mutation mutation = mutate(operation, state_, old, time_.now_ms, limits);
   if (mutation.effect == Mutation::Effect::kRegister && mutation.expire_at_ms == 0 &&
       ttl_ms_ != 0 && resets_ttl(operation, old)) {
@@ -133,7 +134,9 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
     return failure(OutcomeCode::kStorageFailed);
   }
   begin_write();
-  Sibling large;  // A placeholder that gives the type without scanning the elements.
+  // For a large collection the type is already known, so this dummy value supplies it to the checks
+  // below without a scan of the elements.
+  Sibling large;
   large.type = omitted_.type;
   const Sibling* old = omitted_.count > 0 ? &large : value();
   const bool is_there = old != nullptr;
@@ -188,7 +191,9 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   }
   const uint64_t given_ms = ttl_ms_ == 0 ? 0 : time_.now_ms + ttl_ms_;
   if (!is_left && !KINDRED_BUG(end_outlives_elements)) {
-    update_expiry(0);  // Otherwise the old TTL would apply to elements added later.
+    // The collection is now empty, so remove its TTL. Otherwise the TTL would apply to elements
+    // added later.
+    update_expiry(0);
   } else if (replaces) {
     update_expiry(action.expire_at_ms != 0 ? action.expire_at_ms : given_ms);
   } else if (!is_there && given_ms != 0) {
@@ -221,7 +226,8 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
     case Effect::kRegister: {
       drop_omitted();
       Sibling written;
-      // This dot is provisional. The combined write gets the real one.
+      // This write id is temporary and is never stored. The real id is assigned when the mutation
+      // from result() is applied.
       written.dot = {stamp_at_ms(time_.now_ms), 1};
       written.value = mutation.value;
       written.expire_at_ms = mutation.expire_at_ms;

@@ -28,41 +28,47 @@ struct MutationTime {
   uint64_t earliest_now_ms;
 };
 
-/// Whether a write is based on a quorum of replicas or only on the reachable ones, which may have
-/// missed a TTL change.
+/// Whether the state that a write starts from was read from a quorum of replicas (kQuorum) or from
+/// fewer (kPart). With fewer, the state may have missed a TTL change, so elements that look expired
+/// must not be removed.
 enum class ReadCoverage : uint8_t { kQuorum, kPart };
 
 /// Executes a sequence of requests on a private copy of a key and combines them into one Mutation.
 class Workspace {
  public:
-  /// Starts from the state that was read. `old` is its resolved string value, even if expired, or
-  /// null. `ttl_ms` is the keyspace's default TTL, or 0 for none. `beside` summarizes elements that
-  /// `state` omits, which the requests must not need.
+  /// Creates a workspace from a key's state. `old` is the key's string value after conflict
+  /// resolution, even if it has expired, or null if it has none. `ttl_ms` is the keyspace's default
+  /// TTL, or 0 for none. If `state` is a subset of a large collection, it must have every element
+  /// that the requests need, and `beside` summarizes the rest.
   Workspace(const State& state, const Sibling* old, const MutationTime& time, uint64_t ttl_ms,
             ReadCoverage sight = ReadCoverage::kQuorum,
             const OmittedElements& beside = OmittedElements());
-  /// Starts from a snapshot of a large collection that has no elapsed TTL. Requests copy only the
-  /// elements that they use, until one needs all. result() is relative to a state that holds only
-  /// the TTL markers.
+  /// Creates a workspace from a snapshot of a large collection whose expiry time has not passed.
+  /// Each request copies only the elements that it uses, unless it needs the entire collection. The
+  /// mutation from result() must be applied to a state that has the collection's TTL markers but
+  /// none of its elements.
   Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms,
             ReadCoverage sight = ReadCoverage::kQuorum);
-  /// Takes over the siblings of a live collection that has no expired TTL.
+  /// Creates a workspace by moving a collection's elements into it, which avoids a copy. The
+  /// collection must not be empty, and its expiry time must not have passed.
   Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms,
             const OmittedElements& beside);
   Workspace(Workspace&&) noexcept;
   Workspace& operator=(Workspace&&) noexcept;
   ~Workspace();
 
-  /// Executes a kRead, kSet or kModify operation. Procedures are not supported.
+  /// Executes a kRead, kSet or kModify operation. Scripts, transactions (Modification::kProcedure)
+  /// and key migrations are not supported.
   Outcome run(const Operation& action, const MutationLimits& limits);
 
   /// Returns the key's current value, or null if it does not exist. Valid until the next call.
   const Sibling* value() const { return value_at(time_.now_ms); }
-  /// Estimates how many bytes a partial update of the value would copy.
+  /// Estimates how many bytes a command that changes part of the value, such as APPEND, would copy.
   size_t copied_bytes() const;
   /// Returns the combined mutation of all requests. Call it once, after the last request.
   Mutation result();
-  /// Returns the siblings that the constructor took over, if result() has nothing to write.
+  /// Gives back the elements that were moved into the constructor. Call this only if result() had
+  /// nothing to write.
   Siblings release() { return std::move(state_.siblings); }
 
  private:
@@ -70,7 +76,8 @@ class Workspace {
   const Sibling* value_at(uint64_t now_ms) const;
   bool has_collection() const;
   void drop_omitted();
-  /// Removes expired elements if a quorum has confirmed their expiry.
+  /// Removes expired elements before a write, but only if the state was read from a quorum and so
+  /// cannot have missed a TTL change.
   void begin_write();
   void update_expiry(uint64_t end_ms);
   Outcome run_elements(const Operation& action, const MutationLimits& limits);
@@ -80,9 +87,13 @@ class Workspace {
   Outcome compute_on_overlay(const Operation& action, const MutationLimits& limits);
   void leave_overlay();
 
-  /// If set, this holds the collection, and `state_` has only the TTL markers between requests.
+  /// The working copy of a large collection, or null. While it is set, each request copies the
+  /// elements that it needs into `state_`. Between requests, `state_` has only the entries that
+  /// hold the key's TTL.
   std::unique_ptr<Overlay> overlay_;
-  std::vector<Dot> read_beside_;  // Copied to the resulting ElementsWrite.
+  /// The write ids of the elements that were taken out of `overlay_`. result() passes them on as
+  /// ElementsWrite::read_outside_subset.
+  std::vector<Dot> read_beside_;
   State state_;
   mutable std::optional<Sibling> collection_;  // The collection summary that value() returns.
   MutationTime time_;
@@ -90,8 +101,11 @@ class Workspace {
   ReadCoverage coverage_;
   OmittedElements omitted_;
   bool drops_omitted_ = false;
-  uint64_t ended_ms_ = 0;             // The latest elapsed expiry time. See ElementsWrite.
-  bool may_have_ttl_markers_ = true;  // If false, the check for elapsed TTL markers is skipped.
+  /// The collection's most recent expiry time that has already passed, or 0 if there is none.
+  uint64_t ended_ms_ = 0;
+  /// If false, the collection is known to have no expired elements, so writes skip the search for
+  /// them.
+  bool may_have_ttl_markers_ = true;
   bool has_changed_ = false;
   bool is_collection_update_ = false;  // Whether the last change was a collection update.
   bool replaces_ = false;              // Whether a request replaced the key's entire value.

@@ -8,7 +8,8 @@ namespace kindred {
 
 namespace {
 
-/// The overlay's dots are provisional, so it cannot run a request whose reply depends on dots.
+/// Returns whether the request is a DPUT or DDEL on a field. These depend on the real write ids of
+/// elements, so they cannot run on an Overlay, which gives new elements temporary ids.
 bool differs_on_overlay(const Operation& action) {
   const auto write = element_write_of(action);
   return write && write->needs_own_dot();

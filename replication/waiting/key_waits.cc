@@ -104,7 +104,8 @@ KeyWaits::Queues::iterator KeyWaits::change(Queues::iterator queue, Change chang
 
 void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
   if (!core_.has_cluster() || !core_.cluster().holds(wait.key.partition, core_.self)) {
-    return;  // The sender will learn the current replicas and repeat the message.
+    // This node does not store the key. The sender will repeat the message to the right replica.
+    return;
   }
   const WaitQueue::Waiter waiter{wait.since, from, wait.id};
   const uint64_t hash = wait.key.hash;

@@ -54,7 +54,7 @@ class WaitQueue {
   void drop_unresponsive(uint64_t now_us);
   void drop_all();
   /// Removes the clients that were woken at or before `woken_us` and have not responded. Returns
-  /// their number.
+  /// how many were removed.
   size_t drop_woken_until(uint64_t woken_us);
 
  private:

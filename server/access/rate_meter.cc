@@ -7,7 +7,9 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kSecondNs = 1'000'000'000;
-constexpr uint64_t kAmountMax = UINT64_MAX / kSecondNs;  // Larger than any message.
+// Amounts are capped at this value so that cost_ns() cannot overflow. No real message is this
+// large.
+constexpr uint64_t kAmountMax = UINT64_MAX / kSecondNs;
 
 uint64_t cost_ns(uint64_t limit, uint64_t amount) {
   return std::min(amount, kAmountMax) * kSecondNs / limit;
@@ -33,8 +35,9 @@ RateMeter::Over RateMeter::take(const RateLimits& limits, uint64_t bytes, uint64
   if (limits.requests != 0 && requests_paid_ns + cost_ns(limits.requests, 1) > horizon_ns) {
     return Over::kRequests;
   }
-  // A request may exceed one second's byte allowance. It is accepted, and later requests are over
-  // the limit until the allowance has caught up.
+  // This check ignores the size of the current request, so that a request larger than the
+  // per-second limit can still succeed. Later requests are then rejected until enough time has
+  // passed to make up for the excess.
   if (limits.bytes != 0 && bytes_paid_ns_.load(std::memory_order_relaxed) >= horizon_ns) {
     return Over::kBytes;
   }

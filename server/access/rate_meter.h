@@ -22,14 +22,15 @@ class RateMeter {
  public:
   enum class Over : uint8_t { kNothing, kRequests, kBytes };
 
-  /// Charges one request of size `bytes`. If the user is already over a limit, charges nothing and
-  /// returns that limit.
+  /// Counts one request of size `bytes` against the limits and returns `kNothing`. If the user has
+  /// already reached a limit, counts nothing and returns which limit it is.
   [[nodiscard]] Over take(const RateLimits& limits, uint64_t bytes, uint64_t now_us);
   /// Charges a reply against the byte limit.
   void add_reply(const RateLimits& limits, uint64_t bytes, uint64_t now_us);
 
  private:
-  /// The times at which the allowance will have caught up with the consumption so far.
+  /// The time at which each token bucket will be full again. Every request or byte moves this time
+  /// forward by 1/limit seconds.
   std::atomic<uint64_t> requests_paid_ns_ = 0;
   std::atomic<uint64_t> bytes_paid_ns_ = 0;
 };

@@ -27,7 +27,8 @@ enum class RuleDefect : uint8_t {
 /// Returns the error message for an invalid rule, in Redis's wording.
 std::string_view text_of(RuleDefect defect);
 
-/// The permission check that a request failed. A higher value means that it passed more checks.
+/// The permission check that a request failed. The values are listed in the order in which the
+/// checks run.
 enum class Denial : uint8_t { kNone, kCommand, kKey, kChannel };
 
 /// The reason for denying a request. For `kKey` and `kChannel`, `argument` is the index of the
@@ -90,8 +91,9 @@ class Selector {
 
   bool all_keys_ = false;
   bool all_channels_ = false;
-  bool all_commands_ = false;  // Includes commands that are added in the future.
-  bool base_allows_ = false;   // True if +@all was applied more recently than -@all.
+  /// True if all commands are allowed, including any that future versions add.
+  bool all_commands_ = false;
+  bool base_allows_ = false;  // True if +@all was applied more recently than -@all.
   std::bitset<static_cast<size_t>(CommandId::kCount)> commands_;
   /// The first arguments allowed by rules such as +select|0.
   std::map<CommandId, std::vector<std::string>> first_args_;

@@ -71,7 +71,8 @@ class User {
   std::string name_;
   bool is_enabled_ = false;
   bool needs_no_password_ = false;
-  /// Kept for display only, because RESTORE always validates payloads.
+  /// The sanitize-payload flag. It is only displayed and has no effect, because RESTORE always
+  /// validates payloads.
   Payloads payloads_ = Payloads::kUnspecified;
   std::vector<PasswordDigest> passwords_;
   std::vector<Selector> selectors_ = std::vector<Selector>(1);

@@ -67,11 +67,12 @@ struct UserChange {
 /// reloading users does not reset their consumption.
 void keep_meters(const Users& before, Users* users);
 
-/// Returns `users` overridden by the users in the cluster configuration. A user whose rules this
-/// version cannot parse gets no permissions.
+/// Returns `users` with the cluster-wide user definitions in `committed` applied on top. A user
+/// whose rules this version cannot parse gets no permissions.
 [[nodiscard]] Users with_committed(Users users, const std::vector<CommittedUser>& committed);
-/// Copies the named users from `users` into `committed`, recording missing ones as deleted. Returns
-/// false and changes nothing if there are too many users or a name or rule list is too long.
+/// Copies the users listed in `names` from `users` into `committed`, the user list of the cluster
+/// configuration. A name that is not in `users` is recorded as deleted. Returns false and changes
+/// nothing if there are too many users or a name or rule list is too long.
 [[nodiscard]] bool commit_users(const Users& users, std::span<const std::string> names,
                                 std::vector<CommittedUser>* committed);
 

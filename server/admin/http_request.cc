@@ -17,7 +17,9 @@ struct HttpRequestParser::Head {
 
   Head() {
     parser.header_limit(kHeadBytesMax);
-    parser.body_limit(UINT64_MAX);  // route_request() rejects requests that have a body.
+    // The parser needs no body limit, because route_request() rejects every request that has a
+    // body.
+    parser.body_limit(UINT64_MAX);
   }
 };
 

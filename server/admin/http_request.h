@@ -31,9 +31,10 @@ class HttpRequestParser {
   static constexpr size_t kHeadBytesMax = 8192;
 
   enum class Progress : uint8_t {
-    kMore,      // More input is needed.
-    kRequest,   // `*request` is complete. Call next() again for the following request.
-    kTooLarge,  // The header exceeds the limit. Parsing cannot continue after either error.
+    kMore,     // More input is needed.
+    kRequest,  // `*request` is complete. Call next() again for the following request.
+    /// The header exceeds kHeadBytesMax. Parsing cannot continue after kTooLarge or kMalformed.
+    kTooLarge,
     kMalformed,
   };
 

@@ -37,7 +37,7 @@ using AdminRoute = std::variant<AdminPage, HttpResponse>;
 /// Returns the error response for a malformed or oversized request.
 [[nodiscard]] HttpResponse bad_request_response(HttpRequestParser::Progress progress);
 
-/// These functions render the pages. All but the first two need a snapshot of the node's state.
+/// The functions below render the admin pages.
 [[nodiscard]] HttpResponse index_page();
 [[nodiscard]] HttpResponse health_page();
 /// `why_not` is the reason why the node is not ready for clients, or empty if it is ready.

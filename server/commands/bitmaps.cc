@@ -205,8 +205,8 @@ std::string_view take_bit_range(Call& call, size_t index, StringQuery* range) {
   return {};
 }
 
-/// Runs the query. If `wrong` holds a range error, replies with that error unless the key is
-/// missing.
+/// Runs a BITCOUNT or BITPOS query. `wrong` is the error from parsing the range, or empty. As in
+/// Redis, that error is reported only if the key exists.
 void submit_bit_query(Call& call, const StringQuery& question, std::string_view wrong) {
   if (wrong.empty()) {
     submit_string_query(call, question);

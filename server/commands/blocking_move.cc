@@ -32,7 +32,8 @@ class BlockingMove final : public ProcedureCall {
   }
 
   void operation_done(Call& call, uint32_t part, Outcome& outcome) override {
-    // The leader returns an empty outcome if other clients already wait for the list.
+    // The partition leader returns an empty outcome if other clients are already blocked on the
+    // list. They are served first, so this client must wait too.
     const bool is_behind_others =
         part == 0 && outcome.code == OutcomeCode::kOk && outcome.value.size() == 0;
     if (is_behind_others || wait_.should_keep_waiting(outcome)) {
@@ -47,7 +48,8 @@ class BlockingMove final : public ProcedureCall {
  private:
   static constexpr uint32_t kSourceCheckPart = kPartsMax - 1;
 
-  /// Redis sends a null array only if the command was allowed to block.
+  /// Writes the reply for an empty source list. As in Redis, it is a null array if the command was
+  /// allowed to block, and a null bulk string inside MULTI or a script.
   static void reply_timeout(Call& call) {
     const bool might_wait =
         !call.session().transaction().running() && !call.session().is_internal();
@@ -67,8 +69,9 @@ class BlockingMove final : public ProcedureCall {
     }
   }
 
-  /// A blocked client gets an error for the destination's type, but keeps waiting if the source has
-  /// become another type.
+  /// Reads the source key to find out which of the two keys caused a WRONGTYPE error. If it was the
+  /// destination, the blocked client gets the error. If it was the source, the client keeps
+  /// waiting.
   void check_source(Call& call) {
     const ElementRequest length{.what = ElementRequest::What::kCount, .type = kTypeList};
     const KeyRef source = call.session().key(input().queue.args_of(0)[1]);
@@ -89,7 +92,8 @@ void start_blocking_move(Call& call, uint64_t timeout_ms) {
       {&call.spec(), input->queue.args_of(0), session.database(), RespVersion::kResp2}};
   Footprint footprint;
   footprint.add(call.hub().layout(), session.database(), call.spec(), call.args());
-  // The leader of the source key keeps the queue of blocked clients.
+  // Run the command at the leader of the source key's partition, because that node keeps the queue
+  // of clients blocked on the key.
   footprint.home = session.key(call.arg(1));
   call.start(std::make_unique<BlockingMove>(session, std::move(input), footprint, timeout_ms));
 }

@@ -22,13 +22,15 @@ constexpr std::string_view kNoOverlap = "'. Prefixes for a single client must no
 constexpr std::string_view kNoSwitch =
     " before disabling tracking for this client, and then re-enabling it with a different mode.";
 
-/// Looks up the REDIRECT target on all workers and enables tracking. It then waits until all nodes
-/// know that they must send their key changes to this node.
+/// Implements CLIENT TRACKING ON. It looks for the REDIRECT client on all worker threads and
+/// enables tracking. Before it replies, it waits until the other nodes know that they must report
+/// changed keys to this node.
 class StartTracking final : public Task {
  public:
   explicit StartTracking(TrackingOptions options) : options_(std::move(options)) {}
 
-  // Later commands must wait, so that nothing is read before tracking is active.
+  // Returning true makes the connection's later commands wait, so that they read no key before
+  // tracking is active.
   bool holds_arguments() const override { return true; }
 
   void start(Call& call) override {

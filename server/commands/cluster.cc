@@ -31,8 +31,8 @@ View view_of(Call& call) {
   view.statuses = call.service().member_statuses();
   if (view.cluster != nullptr) {
     view.ranges = held_ranges(view.cluster->ring, call.service().first_live_holders());
-    // Skip unknown nodes, because the liveness data may be one change ahead of or behind this
-    // cluster configuration.
+    // Drop slot ranges whose node is not a member. That can happen because first_live_holders() may
+    // be based on a slightly older or newer cluster configuration than `view.cluster`.
     std::erase_if(view.ranges, [&](const HeldRange& range) {
       return view.cluster->find_member(range.holder) == nullptr;
     });

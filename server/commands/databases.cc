@@ -23,7 +23,8 @@ class NodeRequestTask final : public Task {
       : ask_(std::move(ask)) {}
 
   void start(Call& call) override { call.call_service(ask_); }
-  bool holds_arguments() const override { return true; }  // Later commands must wait for this one.
+  // Returning true makes the connection's later commands wait until this one has finished.
+  bool holds_arguments() const override { return true; }
   void number_done(Call& call, uint64_t number) override {
     if (const StoreOverlay* const overlay = call.session().store_overlay()) {
       number = overlay->corrected_count(call.database_id(), number);

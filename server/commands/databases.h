@@ -14,8 +14,8 @@ namespace kindred {
 [[nodiscard]] std::optional<uint8_t> database_argument(Call& call, size_t index,
                                                        std::string_view not_a_number = {});
 
-/// If keys of the session's database are being migrated, writes an error reply and returns true.
-/// Commands such as SCAN and DBSIZE could otherwise see a key twice.
+/// If keys of the selected database are being moved between partitions, writes an error reply and
+/// returns true. Commands such as SCAN and DBSIZE could otherwise see a key twice.
 [[nodiscard]] bool reject_during_migration(Call& call);
 
 }  // namespace kindred

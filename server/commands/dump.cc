@@ -179,8 +179,9 @@ Operation string_write(Call& call, bool replace, std::string_view value) {
   return write;
 }
 
-/// A payload that grows by more than this when decompressed waits for earlier commands to finish,
-/// which bounds the memory of a pipeline.
+/// If decompression enlarges a RESTORE payload by more than this many bytes, the command waits
+/// until the connection's earlier commands have finished. A pipeline therefore cannot hold many
+/// large decompressed values at once.
 constexpr size_t kUnpackedAheadMax = 64 << 10;
 
 /// Converts a RESTORE payload into a write. Decoded data is kept in the reply slot. Returns false
@@ -196,8 +197,8 @@ bool read_payload(Call& call, std::string_view payload, bool replace, Operation*
     call.error("ERR DUMP payload version or checksum are wrong");
     return false;
   } else {
-    // A stream may have twice the usual number of elements. The limit for other types is enforced
-    // when they are written.
+    // Allow twice the usual number of elements here, because streams have that higher limit. Other
+    // types are checked against the usual limit later, when the key is written.
     const rdb::ContentLimits limits{.bytes_max = call.hub().settings().value_bytes_max(),
                                     .elements_max = 2 * kElementsMax};
     const rdb::DecodeError defect = rdb::decode_payload(payload, limits, &contents);
@@ -265,8 +266,9 @@ void run_restore(Call& call) {
   }
   const uint64_t end_ms = *ttl_ms == 0 ? 0 : static_cast<uint64_t>(*at_ms);
   if (end_ms != 0 && end_ms <= call.now_ms()) {
-    // The key has already expired. Write an empty string instead, because the timestamps of
-    // collection elements could keep them alive for a few milliseconds.
+    // The requested expiry time has already passed, so the restored key must never be visible.
+    // Write an expired empty string instead of the payload. A collection could stay visible for a
+    // few milliseconds, because its expiry also depends on its elements' write timestamps.
     operation = string_write(call, options->replace, {});
   }
   operation.flags = options->replace ? uint16_t{0} : op_flag::kIfAbsent;

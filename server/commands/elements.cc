@@ -62,8 +62,9 @@ class PackThenWrite final : public Stages {
   size_t key_index_;
 };
 
-/// Returns whether to encode the request in the background. Consumer group commands are excluded,
-/// because their renderers read the encoded request from the reply slot.
+/// Returns whether the request is a write so large that a background thread should encode it.
+/// Stream commands other than XADD never qualify: some build their reply from the encoded request
+/// in ReplySlot::key, which the background path does not fill in.
 bool is_slow_to_pack(Call& call, const ElementRequest& request) {
   const auto is_large = [](std::string_view argument) {
     return argument.size() >= kBackgroundBytesMin;
@@ -302,7 +303,8 @@ void run_element_scan(Call& call, uint8_t type) {
   request.what = ElementRequest::What::kPage;
   request.cursor = *cursor;
   request.integer = options.count;
-  request.arguments = {options.pattern};  // Only the renderer uses the pattern.
+  // The pattern is stored in the request only so that render_page() can filter the results with it.
+  request.arguments = {options.pattern};
   submit_request(call, request, render_page);
 }
 

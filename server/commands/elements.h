@@ -31,7 +31,8 @@ void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer r
 /// Checks that the operation succeeded. On failure, writes an error reply and returns false.
 [[nodiscard]] bool check_outcome(Call& call, Outcome& outcome);
 
-// These renderers are shared by the collection commands.
+// The following functions turn an operation's outcome into a reply. The hash, set, sorted set, list
+// and stream commands share them.
 void render_count_of(Call& call, Outcome& outcome);  // Replies with the outcome's integer.
 void render_applied(Call& call, Outcome& outcome);   // Replies 1 if the write was applied, else 0.
 void render_exists(Call& call, Outcome& outcome);    // Replies 1 if the item exists, else 0.

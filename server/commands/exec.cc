@@ -1,5 +1,6 @@
-// EXEC runs the queued commands on keys as one procedure. The session then replays their results
-// and runs the other commands (session_transaction.cc).
+// Implements EXEC. The queued commands that access keys are sent to a partition leader, which runs
+// them atomically. The session then sends their replies to the client and runs the remaining
+// commands, such as PING, itself (session_transaction.cc).
 
 #include <algorithm>
 #include <memory>
@@ -18,7 +19,8 @@ namespace kindred {
 
 namespace {
 
-/// Writes the head of the reply; the session then runs the queue, whose replies follow.
+/// Writes the array header of EXEC's reply and makes the session step through the MULTI queue. The
+/// replies of the queued commands become the array's elements.
 void start_transaction(Call& call) {
   Transaction& transaction = call.session().transaction();
   call.reply().array(transaction.size());
@@ -26,12 +28,13 @@ void start_transaction(Call& call) {
   call.hub().note_stall_ended(call.session());
 }
 
-/// Takes the queue from the session, so that the connection can begin its next transaction. If
-/// commands remain to be run or shown at this node, the queue is handed back with the leader's
-/// replies.
+/// Runs a MULTI queue at a partition leader. The queue is moved out of the session, so that a
+/// pipelining client can begin its next transaction meanwhile. With `hands_back`, the queue is
+/// returned to the session together with the leader's replies. That is needed if this node still
+/// has to run some of the commands, or to report them to MONITOR or CLIENT TRACKING.
 class ExecCall final : public ProcedureCall {
  public:
-  /// `positions` has the queue position of each command of the request.
+  /// `positions[i]` is the index in the MULTI queue of the i-th command that is sent to the leader.
   ExecCall(Session& session, std::shared_ptr<Input> own, const Footprint& footprint,
            std::vector<size_t> positions, bool hands_back)
       : ProcedureCall(session, std::move(own), footprint, hands_back),
@@ -77,8 +80,10 @@ class ExecCall final : public ProcedureCall {
   bool hands_back_;
 };
 
-/// Runs a later segment of the session's queue, and stores the results in that queue. The reply to
-/// EXEC has already begun, so a failure becomes the result of each command of the segment.
+/// Commands such as FLUSHDB split a MULTI queue into segments, each of which runs atomically. This
+/// task runs a segment other than the first, and stores its replies in the queue. Part of EXEC's
+/// reply has already been written by then, so if the segment fails, each of its commands gets the
+/// error as its reply.
 class SegmentCall final : public ProcedureCall {
  public:
   SegmentCall(Session& session, std::shared_ptr<Input> own, const Footprint& footprint,
@@ -115,8 +120,8 @@ class SegmentCall final : public ProcedureCall {
   std::vector<size_t> positions_;
 };
 
-/// A transaction uses the largest quorum that one of its commands asks for (DPUT ... W 3), and
-/// never less than is configured.
+/// Raises the transaction's quorums and timeout in `overall` to those that `operation` asks for, as
+/// in DPUT ... W 3. A command cannot lower them below the configured values.
 void raise_quorum(SessionHub& hub, const Operation& operation, QuorumSpec* overall) {
   const auto given = [](uint8_t replicas) {
     return replicas == QuorumSpec::kAsConfigured ? uint8_t{0} : replicas;
@@ -138,8 +143,10 @@ void raise_quorum(SessionHub& hub, const Operation& operation, QuorumSpec* overa
   }
 }
 
-/// Runs a command such as DGET or DPUT up to its first operation, to learn its quorum. Returns
-/// false if the command inspects individual replicas, in which case it runs after the commit.
+/// Finds out which quorum a queued DGET, DPUT or similar command asks for, and raises the
+/// transaction's quorum to match. It does so by calling the handler without executing the resulting
+/// operation. Returns false if the leader cannot run the command, as with DEXPLAIN, which queries
+/// individual replicas. This node then runs it after the commit.
 bool inspect_versions_command(Session& client, const ProcedureCommand& command,
                               ProcedureCall::Input* input) {
   SessionHub& hub = client.hub();
@@ -150,7 +157,8 @@ bool inspect_versions_command(Session& client, const ProcedureCommand& command,
   ProcedureResult unused;
   KeyAccess no_keys(hub, input->request, unused);
   session->begin({.user = client.shared_user(), .keys = &no_keys});
-  // Marking the command as a Lua call keeps it off the background threads.
+  // Pretend that Lua called the command, so that its handler does not hand work to a background
+  // thread and the operation is available as soon as run() returns.
   session->select(command.database, /*is_lua_call=*/true);
   session->run(*command.spec, command.args, command.version, command.spec->run);
   const Operation* const operation = session->blocked_operation();
@@ -163,7 +171,8 @@ bool inspect_versions_command(Session& client, const ProcedureCommand& command,
   return is_for_leader;
 }
 
-/// Moves the plan's commands into the request, and returns their queue positions.
+/// Moves the planned commands into the request for the partition leader, and returns the index of
+/// each in the MULTI queue.
 std::vector<size_t> build_exec_request(Session& session, QueuePlan& plan,
                                        ProcedureCall::Input* input) {
   WorkerScripts& scripts = session.hub().scripts();
@@ -180,7 +189,9 @@ std::vector<size_t> build_exec_request(Session& session, QueuePlan& plan,
   for (auto& [position, command] : plan.commands) {
     if (is_script_call(*command.spec)) {
       std::string error;
-      // A SCRIPT LOAD runs, and reports its errors, after the commit. Its script is needed now.
+      // This command may be an EVALSHA of a script that an earlier SCRIPT LOAD in the same
+      // transaction provides. SCRIPT LOAD itself runs only after the commit, so cache its script
+      // now. Any error is reported when it runs.
       for (; loaded < position; ++loaded) {
         if (queue.spec_of(loaded).id == CommandId::kScriptLoad && !queue.is_refused(loaded)) {
           static_cast<void>(cache_script(scripts, queue.args_of(loaded)[2], &error));
@@ -236,7 +247,8 @@ void refuse_transaction(Call& call, std::string_view error) {
   call.error(error);
 }
 
-/// Session::route() has checked the queue against the user's rules.
+/// Handles EXEC. Session::route() has already checked the queued commands against the user's ACL
+/// rules.
 void run_exec(Call& call) {
   Session& session = call.session();
   Transaction& transaction = session.transaction();
@@ -262,7 +274,8 @@ void run_exec(Call& call) {
   }
   call.hub().stats().whole_store_not_isolated += plan.uses_whole_store ? 1 : 0;
   transaction.set_next_segment(plan.end, run_later_segment);
-  // A single command is atomic by itself, and keeps its own quorum.
+  // A lone script or single-key command is already atomic, so it can run as an ordinary command,
+  // with the quorum that it would have outside MULTI.
   const bool is_trivial =
       plan.commands.size() == 1 &&
       (plan.footprint.keys <= 1 || is_script_call(*plan.commands.front().second.spec)) &&

@@ -22,7 +22,8 @@ namespace {
 
 using Policy = LibraryStore::Policy;
 
-/// Replicating a larger library would delay other messages between nodes.
+/// The maximum size of a function library's source. Sending a larger one to the other nodes would
+/// delay other cluster messages.
 constexpr size_t kLibraryBytesMax = size_t{1} << 20;
 
 /// Parses a library's source. On failure, writes an error reply and returns null.

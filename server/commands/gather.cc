@@ -20,8 +20,8 @@ Operation Gather::operation(Call& call, size_t index) {
   return operation;
 }
 
-/// Submits the next batch of operations. A batch starts only after the previous one has completed,
-/// because part numbers are unique only within a batch.
+/// Submits the next batch of operations. A response identifies its operation only by its index
+/// within the batch, so a batch starts only after the previous one has completed.
 void Gather::ask_next(Call& call) {
   pump_.run([&] {
     if (asked_ == total_) {

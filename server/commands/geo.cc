@@ -51,7 +51,8 @@ void render_texts(Call& call, Outcome& outcome) {
       [&] { call.reply().null(); });
 }
 
-/// Replies with the distance between two members. The slot's `number` holds the metres per unit.
+/// Replies to GEODIST. run_geodist() has stored the length of the requested unit, in metres, in
+/// ReplySlot::number.
 void render_distance(Call& call, Outcome& outcome) {
   if (!check_outcome(call, outcome)) {
     return;

@@ -313,7 +313,9 @@ class StoreGeoMatches final : public StoreMembers {
   std::string search_;
   size_t source_at_;
   size_t store_at_;
-  size_t value_at_;  // Selects the item that becomes the score: 1 for geohash, 2 for distance.
+  // Selects what is stored as each member's score: 1 for its geohash, or 2 for its distance
+  // (STOREDIST).
+  size_t value_at_;
   Outcome found_;
 };
 

@@ -23,7 +23,8 @@ using What = ElementRequest::What;
 constexpr std::string_view kNotCounted = "WRONGTYPE Key is not a valid HyperLogLog string value.";
 constexpr std::string_view kCorruptedError = "INVALIDOBJ Corrupted HLL object detected";
 
-/// Replies with the count, or with the error that a negative count encodes.
+/// Replies with `count`. A negative `count` is an error code for a key that is corrupt or not a
+/// HyperLogLog, and produces the matching error reply.
 void write_count(Call& call, int64_t count) {
   if (count < 0) {
     call.error(count == kCorrupted ? kCorruptedError : kNotCounted);

@@ -13,8 +13,9 @@ namespace kindred {
 
 namespace {
 
-/// A blocked client renews its registration at this interval, plus jitter. Renewals are aligned to
-/// a common tick, because waking the thread costs more than sending the message.
+/// A blocked client periodically tells the nodes that serve its keys that it is still waiting.
+/// These are the interval and its random jitter. The time is rounded up to a multiple of the tick,
+/// so that one thread wake-up handles many clients.
 constexpr uint64_t kWaitRenewalMs = 1000;
 constexpr uint64_t kWaitRenewalJitterMs = 400;
 constexpr uint64_t kWaitRenewalTickMs = 100;
@@ -36,7 +37,8 @@ void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
     const uint64_t begins_ms = (call.service().mono_us() + 999) / 1000;
     ends_ms_ = terms_.timeout_ms == 0 ? 0 : begins_ms + terms_.timeout_ms;
     call.session().set_waiter(this);
-    // If the input has already ended, no later event will report that.
+    // Check now whether the client has already closed its sending side, because end_wait() will not
+    // be called for a close that happened earlier.
     end_ = call.session().is_ending() ? WaitEnd::kGone : WaitEnd::kNone;
   }
 }
@@ -78,7 +80,8 @@ void KeyWait::set_wait_position(Operation* operation) const {
 
 bool KeyWait::should_keep_waiting(const Outcome& outcome) {
   switch (outcome.code) {
-    case OutcomeCode::kWrongType:  // Another client may have changed the key's type.
+    // A client that is already blocked keeps waiting if the key is replaced by another type.
+    case OutcomeCode::kWrongType:
       return has_waited();
     case OutcomeCode::kNoReplicas:
     case OutcomeCode::kNoQuorumRead:
@@ -95,9 +98,11 @@ bool KeyWait::should_keep_waiting(const Outcome& outcome) {
 
 void KeyWait::woken(Call& call, uint32_t part) {
   if (call.hub().is_paused()) {
-    return;  // The client registers again when the pause ends.
+    // Ignore wake-ups during CLIENT PAUSE. The client registers for its keys again when the pause
+    // ends.
+    return;
   }
-  // If there are more than kPartsMax keys, several of them share a part number.
+  // `part` is the key's index modulo kPartsMax, so try every key that it could refer to.
   for (uint32_t key = part; key < terms_.keys; key += kPartsMax) {
     if (std::find(woken_.begin(), woken_.end(), key) == woken_.end()) {
       woken_.push_back(key);

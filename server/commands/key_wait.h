@@ -34,10 +34,12 @@ class KeyWait final : public Waiter {
     size_t first_key = 1;     // The argument index of the first key.
     size_t keys = 1;          // The number of keys.
     uint64_t timeout_ms = 0;  // The timeout, or 0 to wait forever.
-    bool checks = false;      // Whether to also call `again`, with no keys, about once a second.
+    /// Whether to also call the `again` callback about once a second with an empty key list.
+    /// XREADGROUP uses this to notice that its stream or group was deleted.
+    bool checks = false;
   };
-  /// Starts another attempt. `keys` holds the zero-based numbers of the keys that caused the
-  /// wake-up. Other keys may have data too.
+  /// The callback that retries the command after a wake-up. `keys` lists the keys that caused the
+  /// wake-up, as indexes into the command's keys. Other keys may have data too.
   using Again = std::function<void(Call& call, std::span<const uint32_t> keys)>;
   /// Writes the reply for a timeout.
   using TimeoutRenderer = void (*)(Call& call);
@@ -54,8 +56,9 @@ class KeyWait final : public Waiter {
   /// Records the highest timestamp that a reader has seen in a key (State::highest_stamp()), so
   /// that only later writes wake it. Call this before found_nothing().
   void saw(uint32_t key, Stamp stamp) { seen_[key] = stamp; }
-  /// Tags a consuming operation with the client's position among the blocked clients. A first
-  /// attempt finds nothing if other clients are already waiting, because they have priority.
+  /// Marks a pop with the client's place in the queue of blocked clients, so that clients are
+  /// served in arrival order. If the client has not blocked yet and others are waiting, the pop
+  /// returns nothing.
   void set_wait_position(Operation* operation) const;
   /// Returns whether a client that is already blocked should keep waiting after this error, because
   /// nothing was consumed and a later attempt may succeed.
@@ -82,12 +85,16 @@ class KeyWait final : public Waiter {
   TimeoutRenderer render_timeout_;
   std::span<const std::string_view> args_;
   SessionHub* hub_ = nullptr;  // Null if the command may not block.
-  ClientToken token_ = 0;      // The token of the first key.
-  uint64_t ends_ms_ = 0;       // The monotonic deadline, or 0 for none.
-  uint64_t turn_ = 0;  // The arrival ticket (Await::since), or 0 before the command first blocks.
+  /// The token that identifies wake-ups for the first key. Later keys add their index to it.
+  ClientToken token_ = 0;
+  uint64_t ends_ms_ = 0;  // The monotonic deadline, or 0 for none.
+  /// The client's place in the arrival order of blocked clients (Await::since), or 0 before the
+  /// command first blocks.
+  uint64_t turn_ = 0;
   uint8_t database_ = 0;
   bool is_trying_ = true;
-  bool retries_ = false;  // Whether an attempt failed, so that the timer retries all keys.
+  /// Whether an attempt failed with a temporary error. The next timer event then retries all keys.
+  bool retries_ = false;
   WaitEnd end_ = WaitEnd::kNone;
   std::vector<uint32_t> tried_;  // The keys tried since the command last blocked.
   std::vector<uint32_t> woken_;  // The keys whose wake-ups arrived during an attempt.

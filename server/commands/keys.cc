@@ -136,7 +136,8 @@ class Wait final : public Task {
     reached_ = std::max(reached_, outcome.code == OutcomeCode::kOk
                                       ? outcome.integer
                                       : std::max<int64_t>(int64_t{outcome.seen} - 1, 0));
-    // An attempt that ended early had no more replicas to wait for.
+    // Ask again only if this attempt used at least half of its timeout. A quicker answer means that
+    // no more replicas were left to wait for, so the count would not grow.
     const bool is_wanted = !call.session().is_closed() && !call.hub().is_stopping();
     const bool may_grow = is_wanted && now_ms - asked_at_ms_ >= ask_ms_ / 2;
     if (reached_ >= copies_ || now_ms >= until_ms_ || !may_grow) {

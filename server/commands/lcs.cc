@@ -18,8 +18,8 @@ namespace kindred {
 
 namespace {
 
-/// The table needs 4 bytes for each pair of input bytes. This limit also bounds how long the
-/// computation blocks the worker's event loop.
+/// The size limit of the dynamic programming table, which takes about 4 * len(a) * len(b) bytes. It
+/// also bounds how long LCS blocks the worker's event loop.
 constexpr uint64_t kTableBytesMax = uint64_t{64} << 20;
 
 struct LcsOptions {

@@ -10,8 +10,8 @@ namespace {
 
 using Pause = ScriptRunner::Pause;
 
-/// The load timeout, in time slices of one millisecond. A library only has to register its
-/// functions.
+/// FUNCTION LOAD fails if a library's code runs for this many time slices of one millisecond. That
+/// is ample, because the code only has to register its functions.
 constexpr int kLoadTimeSlicesMax = 500;
 
 class ReplicateLibraries final : public Task {

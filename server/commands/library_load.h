@@ -18,7 +18,8 @@ class LoadLibraries final : public Task {
  public:
   enum class From : uint8_t { kText, kDump };
 
-  /// The task fills in the functions of `libraries`.
+  /// `libraries` have no function lists yet. The task fills those in by running each library's
+  /// code.
   LoadLibraries(Call& call, std::vector<std::shared_ptr<Library>> libraries,
                 LibraryStore::Policy policy, From from);
   ~LoadLibraries() override;

@@ -107,8 +107,8 @@ void render_index_error(Call& call, Outcome& outcome) {
   }
 }
 
-/// Parses the index in argument 2. If it is invalid, submits a read that decides the reply, and
-/// returns nullopt.
+/// Parses the list index in argument 2. If it is not an integer, returns nullopt and takes care of
+/// the reply. That needs a read, because Redis reports the error only if the key exists.
 std::optional<int64_t> list_index_argument(Call& call) {
   const auto place = parse_int64(call.arg(2));
   if (!place) {

@@ -99,14 +99,15 @@ void render_memory(Call& call, Outcome& outcome) {
   call.reply().integer(static_cast<int64_t>(bytes) + (outcome.is_answered ? outcome.integer : 0));
 }
 
-/// Implements MEMORY USAGE. For a plain string it fetches only the length. It fetches the full
-/// state only for collections and keys with siblings.
+/// Implements MEMORY USAGE. For an ordinary string it fetches only the length. It fetches the full
+/// contents only for collections and for keys with several concurrent versions (siblings).
 class MemoryUsage final : public Stages {
  private:
   void begin(Call& call) override {
     question_ = encode_string_query({.what = StringQuery::What::kLength});
     Operation length = operation(call, OpKind::kRead, 2);
-    // Request the state too, so that the conflict resolver does not hide siblings.
+    // kWantState returns all concurrent versions of the key instead of one resolved value. Each of
+    // them uses memory.
     length.flags = op_flag::kWantAnswer | op_flag::kWantState;
     length.value = Value::borrowed(question_);
     submit_one(call, length, [this](Call& answered, std::vector<Outcome>& outcomes) {

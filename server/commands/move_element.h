@@ -12,8 +12,9 @@ namespace kindred {
 /// Parses LEFT or RIGHT. On failure, writes an error reply and returns nullopt.
 [[nodiscard]] std::optional<ListEnd> list_end_argument(Call& call, size_t index);
 
-/// Moves an element from the list at argument 1 to the list at argument 2, inside a procedure. It
-/// pushes before it pops, so a refused push changes nothing and a rotated list keeps its TTL.
+/// Moves an element from the list at argument 1 to the list at argument 2. The partition leader
+/// runs all its steps atomically. It pushes before it pops, so a failed push changes nothing. For
+/// the same reason, rotating a list never empties it, which would drop its TTL.
 class MoveElement final : public Stages {
  public:
   MoveElement(ListEnd from, ListEnd to) : from_(from), to_(to) {}

@@ -13,8 +13,9 @@
 #include "server/commands/read.h"
 #include "server/commands/stages.h"
 
-// Implements COPY, MOVE, RENAME, RENAMENX and MSETNX. These always run in a procedure. The only
-// write that can be refused comes first, so a command that fails changes nothing.
+// Implements COPY, MOVE, RENAME, RENAMENX and MSETNX, which always run atomically at a partition
+// leader. Each command first performs the step that can fail, such as writing RENAME's destination,
+// so a failed command changes nothing.
 
 namespace kindred {
 
@@ -189,8 +190,10 @@ class SetManyIfAbsent final : public Stages {
     });
   }
 
-  /// A conditional write waits until an expired key has expired by every node's clock. It finds a
-  /// value only if the command names the key twice, and then the last value counts.
+  /// Writes the key-value pairs from argument `index` onwards. Although the keys are known to be
+  /// absent, it writes them like SET NX, because such a write waits until a key that has just
+  /// expired has expired on every node's clock. The NX condition fails only if the command names a
+  /// key twice. The write is then repeated without it, so that the last value wins.
   void write_from(Call& call, size_t index, bool if_absent = true) {
     if (index == args().size()) {
       return call.reply().integer(1);

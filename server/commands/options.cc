@@ -263,7 +263,7 @@ bool take_quorum(Call& call, size_t index, QuorumSpec* quorum) {
     return false;
   }
   const ClusterConfig* cluster = call.hub().cluster();
-  constexpr size_t kKey = 1;  // Every command with quorum options has its key here.
+  constexpr size_t kKey = 1;  // The argument index of the key in DGET, DPUT and DDEL.
   const int64_t replicas =
       cluster == nullptr ? 1 : cluster->replicas_of(call.session().key(call.arg(kKey)).partition);
   if (*copies > replicas) {

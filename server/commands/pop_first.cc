@@ -77,8 +77,9 @@ void PopFirst::try_all(Call& call) {
   try_next(call);
 }
 
-/// Checks the sizes of many keys in parallel, since most are usually empty. A key that woke the
-/// client is tried even if it looks empty, because a plain read may not see the write yet.
+/// Reads the sizes of a batch of keys in parallel, so that no pop is attempted on the empty ones. A
+/// key that woke the blocked client is tried even if it looks empty, because this quorum read may
+/// not see the new element yet.
 void PopFirst::check_sizes(Call& call, size_t first) {
   ElementRequest count;
   count.type = request().type;
@@ -134,8 +135,9 @@ void PopFirst::took(Call& call, uint32_t key, Outcome& outcome) {
   const bool has_failed = outcome.code != OutcomeCode::kOk;
   const Items items = has_failed ? Items() : items_of(outcome);
   if (!has_failed && items.empty() && wait_ && wait_->is_behind_others()) {
-    // The key may only look empty because other clients have priority. Elements that they leave
-    // must be popped before those of later keys.
+    // The pop may have returned nothing only because other blocked clients are ahead of this one.
+    // Block instead of trying the next key: if those clients leave elements in this key, the
+    // command must return one of them.
     return wait_->found_nothing(call);
   }
   if (has_failed ? wait_ && wait_->should_keep_waiting(outcome) : items.empty()) {

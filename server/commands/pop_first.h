@@ -61,8 +61,9 @@ class PopFirst : public Stages {
   PopOptions options_;
   std::optional<uint64_t> timeout_ms_;
   std::optional<KeyWait> wait_;
-  std::vector<uint32_t> keys_;        // The zero-based numbers of the keys to try.
-  std::vector<uint32_t> woken_keys_;  // The keys that woke the client.
+  std::vector<uint32_t> keys_;  // The keys to try, as indexes into the command's key list.
+  /// The indexes of the keys whose changes woke the blocked client.
+  std::vector<uint32_t> woken_keys_;
   size_t next_ = 0;
   size_t checked_keys_ = 0;  // How many keys have had their size checked.
   std::string bytes_;        // The storage for the encoded request in flight.

@@ -103,7 +103,8 @@ class PubSubQuery final : public Task {
   }
 
  private:
-  PollQuery question_;  // After start(), this keeps only the parts that the reply needs.
+  // The query to send. start() moves out everything that is not needed to build the reply.
+  PollQuery question_;
 };
 
 void run_subscribe(Call& call) {

@@ -12,8 +12,8 @@
 
 namespace kindred {
 
-/// Returns the winning version of a plain read, or null if the key does not exist. The pointer is
-/// valid as long as `outcome`.
+/// Returns the version of the key that GET would show, chosen among the concurrent versions in a
+/// read's outcome, or null if the key does not exist. The pointer is valid as long as `outcome`.
 [[nodiscard]] inline const Sibling* found_sibling(const Outcome& outcome, uint64_t now_ms) {
   return winner(outcome.state, now_ms);
 }
@@ -28,7 +28,7 @@ enum class StringRead : uint8_t {
   kFound,
 };
 
-/// Extracts the string from a plain read. `value` is valid as long as `outcome`.
+/// Extracts the key's string value from a read's outcome. `value` is valid as long as `outcome`.
 StringRead read_string(Call& call, const Outcome& outcome, std::string_view* value);
 
 /// Extracts the string from a successful read into an owned value. Returns false if the key is

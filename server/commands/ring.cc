@@ -70,8 +70,8 @@ class Hints final : public Task {
   }
 };
 
-/// Implements RING TRANSFERS, which lists the moving partitions and this node's bootstrapping
-/// replicas.
+/// Implements RING TRANSFERS, which lists the partitions that are moving between nodes and the
+/// replicas on this node that are still copying their data.
 class RingTransfersTask final : public Task {
  public:
   void start(Call& call) override {

@@ -76,7 +76,8 @@ void change(Call& call, RingRequest::Kind kind, size_t nodes_min, size_t nodes_m
   }
 }
 
-/// Returns the number of new replicas that a partition move creates.
+/// Returns how many nodes must receive a copy of the partition: those in its new replica set that
+/// are not in the old one.
 size_t replicas_to_receive(const RingPlan::PartitionMove& move) {
   return static_cast<size_t>(std::count_if(move.to.begin(), move.to.end(), [&](NodeId node) {
     return std::find(move.from.begin(), move.from.end(), node) == move.from.end();

@@ -13,7 +13,8 @@ namespace kindred {
 
 namespace {
 
-/// How many partitions a member serves, is first in the preference list for, and is receiving.
+/// One member's partition counts: how many it serves, how many of those list it as their first
+/// replica, and how many are being transferred to it.
 struct Holding {
   uint64_t partitions = 0;
   uint64_t first_places = 0;
@@ -22,7 +23,7 @@ struct Holding {
 
 struct Holdings {
   std::map<NodeId, Holding> by_node;
-  uint64_t copies = 0;  // The total number of serving replicas.
+  uint64_t copies = 0;  // The number of replicas that serve requests, summed over all partitions.
 };
 
 Holdings holdings(const ClusterConfig& cluster) {

@@ -25,8 +25,9 @@ namespace {
 constexpr uint64_t kCursorEnd = uint64_t{kSlotCount} << ScanRequest::kHashBits;
 constexpr uint64_t kPassedAsOne = 1000;
 
-/// Selects what counts towards the request timeout: the whole scan, or only the time spent waiting
-/// for slow nodes. The latter lets commands such as KEYS scan a large store.
+/// Selects what counts towards the request timeout. kForAll counts the whole scan. kForWaiting
+/// counts only the excess time of unusually slow pages, so that a command such as KEYS can scan a
+/// large database without timing out.
 enum class TimeoutScope : uint8_t { kForAll, kForWaiting };
 
 /// Reads the cluster's keys page by page, starting at a cursor. Subclasses decide what to do with
@@ -41,7 +42,8 @@ class Walk : public Task {
     advance(call);
   }
 
-  /// Later commands must wait, so that the scan does not see their writes.
+  /// Returning true makes the connection's later commands wait, so that the scan does not see their
+  /// writes.
   bool holds_arguments() const final { return true; }
 
   void scan_done(Call& call, ScanPage& page) final {
@@ -79,8 +81,9 @@ class Walk : public Task {
 
  protected:
   uint64_t cursor() const { return cursor_; }
-  /// Returns the progress towards COUNT. Keys of other databases count only fractionally, so that
-  /// scanning a small database takes few calls.
+  /// Returns the number of keys that count towards SCAN's COUNT. The scan also passes over the keys
+  /// of other databases. Each kPassedAsOne of those count as one key, so that a small database next
+  /// to a large one can be scanned in few calls.
   uint64_t seen() const { return seen_ + passed_ / kPassedAsOne; }
   /// Returns how many times the scan has reached the end of the store and wrapped around.
   unsigned ends_met() const { return ends_met_; }
@@ -116,7 +119,8 @@ class Walk : public Task {
     }
   }
 
-  /// Returns how long a page may take before the excess counts as waiting.
+  /// Returns the time that one page may take free of charge under TimeoutScope::kForWaiting. Only
+  /// the time beyond this counts towards the request timeout.
   uint64_t work_ms_max() const { return timeout_ms_ / 4; }
   uint32_t page_timeout_ms() const {
     const uint64_t left_ms = timeout_ms_ - std::min<uint64_t>(spent_ms_, timeout_ms_);
@@ -214,7 +218,8 @@ class RandomKey final : public Walk {
 
   void take(ScannedKey& key) override { keys_.push_back(std::move(key.key)); }
   bool wants_more() const override {
-    // The keys before the starting cursor are scanned after the first wrap-around.
+    // The scan starts at a random cursor, so it has seen all keys only when it reaches the end for
+    // the second time.
     return keys_.empty() && ends_met() < 2;
   }
   void finish(Call& call) override {

@@ -19,7 +19,7 @@ namespace {
 /// change, because the client may connect to any of them next.
 class AwaitOtherNodes final : public Task {
  public:
-  /// `loaded` is null for SCRIPT FLUSH.
+  /// `loaded` is the script that SCRIPT LOAD added, or null for SCRIPT FLUSH.
   explicit AwaitOtherNodes(ScriptStore::Known loaded) : loaded_(std::move(loaded)) {}
 
   void start(Call& call) override {
@@ -44,7 +44,9 @@ class AwaitOtherNodes final : public Task {
     });
   }
 
-  /// A large script is sent in chunks, so a query can overtake it and has to be repeated.
+  /// Returns whether a node that reported the script missing may still be receiving it, and should
+  /// be asked again. A large script is sent in chunks, so the query can arrive before the last
+  /// chunk.
   bool may_be_on_its_way(Call& call) const {
     return loaded_->body.size() > kLargeValueBytes / 2 && call.service().mono_ms() < until_ms_ &&
            call.hub().scripts().store().keeps(loaded_->sha);

@@ -100,7 +100,9 @@ void run_sscan(Call& call) {
   run_element_scan(call, kTypeSet);
 }
 
-/// SMOVE runs in a procedure. It adds before it removes, because only the addition can be refused.
+/// Implements SMOVE, which runs atomically at a partition leader. It adds the member to the
+/// destination first, because only that step can fail. A failed SMOVE thus leaves the source
+/// unchanged.
 class MoveMember final : public Stages {
  private:
   ElementRequest on_member(What what) const {

@@ -107,7 +107,8 @@ void run_slowlog_get(Call& call) {
       call.error("ERR count should be greater than or equal to -1");
       return;
     }
-    count = static_cast<size_t>(*given);  // -1 wraps around to select all entries.
+    // A count of -1 becomes SIZE_MAX, which selects all entries.
+    count = static_cast<size_t>(*given);
   }
   call.start(std::make_unique<GetSlow>(count));
 }

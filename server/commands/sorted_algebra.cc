@@ -134,7 +134,8 @@ class CombineSorted final : public StoreMembers {
     order_.resize(options_.count);
     std::iota(order_.begin(), order_.end(), 0);
     question_ = encode_string_query({.what = StringQuery::What::kContents});
-    // Reading a missing key twice would emit two keymiss events.
+    // measure() reads each key an extra time. Skip it if keymiss notifications are enabled, because
+    // a missing key would be reported twice.
     const bool tells_misses = (call.hub().settings().notify_events & event_class::kKeyMiss) != 0;
     const bool may_skip =
         !tells_misses && !is_union_ && options_.count > 1 && options_.count <= kAtOnce;
@@ -171,7 +172,8 @@ class CombineSorted final : public StoreMembers {
     });
   }
 
-  /// Returns the number of the key at this position in the read order.
+  /// Returns the index, among the command's input keys, of the key that is read at position
+  /// `place`. The two differ because smaller keys are read first.
   size_t key_at(size_t place) const { return order_[place]; }
   bool is_asked_by_name(size_t place) const {
     return !sizes_.empty() && place > 0 && sizes_[key_at(place)] > members_.size() * kByNameRatio;
@@ -225,7 +227,8 @@ class CombineSorted final : public StoreMembers {
     });
   }
 
-  /// Sorts the next batch of keys by size. `reads` holds their outcomes in command order.
+  /// Reorders the keys that were just read, so that the smallest is combined first. `reads` holds
+  /// their contents in the order in which the command names them.
   void put_smallest_first(std::span<const Outcome> reads) {
     std::vector<size_t> sizes;
     for (const Outcome& read : reads) {
@@ -236,8 +239,9 @@ class CombineSorted final : public StoreMembers {
                              [&](size_t key) { return sizes[key - taken_]; });
   }
 
-  /// Applies the key's weight. As in Redis, infinity times 0 gives 0, but in an intersection only
-  /// for the first key.
+  /// Multiplies a score by the current key's WEIGHTS factor. Infinity times 0 is NaN. As in Redis,
+  /// a union replaces that NaN with 0 for every key, while an intersection does so only for its
+  /// first key.
   double weighted(double score) const {
     const double weight = options_.weights.empty() ? 1 : options_.weights[key_at(taken_)];
     return std::isnan(score * weight) && (taken_ == 0 || is_union_) ? 0 : score * weight;
@@ -317,7 +321,8 @@ class CombineSorted final : public StoreMembers {
     scores.reserve(sorted.size());
     for (const auto& [score, name] : sorted) {
       scores.push_back(score_bytes(score));
-      // A negative zero is preserved in replies, but never stored.
+      // score_bytes() turns -0 into 0 for storage. Restore the sign if the score goes into a reply
+      // instead.
       if (score == 0 && !call.spec().has(CommandFlag::kWrite)) {
         std::memcpy(scores.back().data(), &score, sizeof score);
       }

@@ -31,7 +31,8 @@ class PopMembers final : public PopFirst {
     return request;
   }
 
-  /// Restores only members that are still absent, so that a newer score is not overwritten.
+  /// Builds the request that puts popped members back after the client has disconnected. It works
+  /// like ZADD NX, so that a member added again meanwhile keeps its newer score.
   ElementRequest restore_request(const Items& items) const override {
     ElementRequest request;
     request.type = kTypeSortedSet;

@@ -32,7 +32,8 @@ void render_score(Call& call, Outcome& outcome) {
   if (!check_outcome(call, outcome)) {
     return;
   }
-  // ZINCRBY and ZADD INCR return a bare score rather than a list of items.
+  // For ZINCRBY and ZADD INCR, the outcome's value is the score itself. For ZSCORE, it is an
+  // encoded list of one item.
   if (call.spec().has(CommandFlag::kWrite)) {
     return outcome.has_value ? call.reply().number(score_of(outcome.value.bytes()))
                              : call.reply().null();

@@ -24,7 +24,8 @@ void Stages::submit_all(Call& call, std::span<const Operation> operations, Next 
   missing_ = operations.size();
   outcomes_.clear();
   outcomes_.resize(operations.size());
-  // Outcomes may arrive synchronously, before the loop has finished.
+  // An operation may complete inside call.ask(). This flag keeps operation_done() from starting the
+  // next stage before the loop has finished.
   asking_ = true;
   for (size_t i = 0; i < operations.size(); ++i) {
     call.ask(operations[i], static_cast<uint32_t>(i));

@@ -62,9 +62,12 @@ class Stages : public Task {
   std::vector<Outcome> outcomes_;
   size_t missing_ = 0;
   bool asking_ = false;
-  bool* is_over_ =
-      nullptr;           // Points to a flag in the running advance(), which the destructor sets.
-  bool is_due_ = false;  // Whether the running advance() must run another stage.
+  /// While advance() runs, this points to one of its local variables. The destructor sets that
+  /// variable, so that advance() stops using the destroyed object.
+  bool* is_over_ = nullptr;
+  /// Set if a stage completes while advance() is still on the stack, so that its loop runs the next
+  /// stage.
+  bool is_due_ = false;
   Next next_;
 };
 

@@ -27,7 +27,8 @@ void request_stream_parts(Call& call, int64_t entries, uint64_t flags, OutcomeRe
   request.what = ElementRequest::What::kStreamParts;
   request.integer = entries;
   request.cursor = flags;
-  // Only the renderer uses these arguments.
+  // The arguments are stored in the request only so that `render` can get the key and group names
+  // from it.
   request.arguments.assign(call.args().begin() + 2, call.args().end());
   submit_request(call, request, render, 2);
 }

@@ -42,7 +42,7 @@ class ReadStreams final : public Stages {
   explicit ReadStreams(const ReadOptions& options) : options_(options) {}
 
  private:
-  using Keys = std::span<const uint32_t>;  // Zero-based key numbers.
+  using Keys = std::span<const uint32_t>;  // Indexes into the command's list of stream keys.
 
   void begin(Call& call) override {
     prepare();
@@ -78,9 +78,9 @@ class ReadStreams final : public Stages {
     }
   }
 
-  /// Starts an attempt, after reading the streams' metadata if necessary. XREADGROUP must check
-  /// that all groups exist before it delivers entries. A blocking read must resolve "$" and learn
-  /// which writes count as new.
+  /// Tries to read from the given streams. In two cases it fetches their metadata first. XREADGROUP
+  /// must check that all groups exist before it delivers any entry. A blocking read must replace
+  /// "$" with the stream's last id, and note the latest write so that only newer writes wake it.
   void try_keys(Call& call, Keys keys) {
     keys_.assign(keys.begin(), keys.end());
     only_checks_ = keys.empty();
@@ -99,7 +99,8 @@ class ReadStreams final : public Stages {
   Operation operation_on(Call& call, uint32_t key, What what, std::string* bytes) {
     const size_t index = options_.first_key + key;
     const std::optional<StreamId>& id = ids_[key];
-    // Use an empty range for an unresolved "$" and for the maximum id, since no entry follows them.
+    // Read the entries after `id`. If the id is "$" (nullopt) or the highest possible id, there are
+    // none, so `from` and `to` form an empty range.
     const StreamId from = id ? id_after(*id).value_or(kHighestStreamId) : kHighestStreamId;
     const StreamId to = id && id != kHighestStreamId ? kHighestStreamId : StreamId{};
     ElementRequest request;
@@ -165,8 +166,9 @@ class ReadStreams final : public Stages {
         });
   }
 
-  /// Returns whether entries have been assigned to the consumer. No other consumer will receive
-  /// them, so they must be returned even if other streams fail.
+  /// Returns whether XREADGROUP has already assigned entries of any stream to the consumer. No
+  /// other consumer will receive those entries, so the reply must include them even if reading
+  /// another stream fails.
   bool has_handed_out(const std::vector<Outcome>& outcomes) const {
     const auto has_entries = [](const Outcome& outcome) {
       return outcome.code == OutcomeCode::kOk && outcome.has_value && outcome.value.size() > 0;
@@ -235,8 +237,8 @@ class ReadStreams final : public Stages {
     return false;
   }
 
-  /// Returns whether the stream appears in the reply. A read of pending entries appears even if it
-  /// is empty.
+  /// Returns whether a stream is included in the reply. Streams without entries are omitted, except
+  /// when XREADGROUP reads a consumer's pending entries.
   bool is_told(const Outcome& answer) const {
     return answer.has_value && (is_of_group() || answer.value.size() > 0);
   }
@@ -270,10 +272,10 @@ class ReadStreams final : public Stages {
   std::vector<uint32_t> keys_;    // The keys of the current attempt.
   std::vector<Outcome> answers_;  // The outcome for each key.
   static constexpr size_t kStreamReplyBytesMax = size_t{512} << 20;
-  size_t reply_bytes_ = 0;  // The total size of those outcomes.
+  size_t reply_bytes_ = 0;  // The total size of the values in `answers_`.
   std::optional<KeyWait> wait_;
-  // Whether this attempt only checks that the streams and groups still exist. Deleting them does
-  // not wake blocked clients.
+  // Whether this attempt only checks that the streams and groups still exist. A blocked XREADGROUP
+  // checks periodically, because deleting a stream or group does not wake it.
   bool only_checks_ = false;
 };
 

@@ -29,8 +29,9 @@ std::string dot_text(const Dot& dot) {
   return hex(dot.actor) + "@" + std::to_string(dot.stamp);
 }
 
-/// Returns the name that a causal context is bound to. It includes the database, but does not
-/// depend on the key's partition.
+/// Returns the key name, qualified by its database, that is signed into a causal context (the
+/// version token that DGET returns), so that the token cannot be used for another key. The name
+/// stays the same if the key moves to another partition.
 std::string bound_name(Call& call, std::string_view key) {
   return full_pattern(call.database_id(), key);
 }
@@ -84,7 +85,8 @@ bool context_argument(Call& call, std::string_view key, std::string_view text,
 
 // Bits of ReplySlot::flags.
 constexpr uint16_t kWithMeta = 1;
-// If set, the last ReplySlot::number bytes of ReplySlot::key are the field name.
+// Marks a DGET with the FIELD option. ReplySlot::key then holds the key followed by the field name,
+// and ReplySlot::number holds the field name's length.
 constexpr uint16_t kOfField = 2;
 
 void write_sibling(ReplyWriter& reply, const Sibling& sibling, bool with_meta, uint64_t now_ms) {
@@ -100,14 +102,16 @@ void write_sibling(ReplyWriter& reply, const Sibling& sibling, bool with_meta, u
                                           : static_cast<int64_t>(sibling.expire_at_ms - now_ms));
 }
 
-/// Returns the live versions of a string. A collection is shown as one version whose value is its
-/// element count.
+/// Returns the versions that DGET reports for a key. For a string, these are all concurrent values
+/// that have not expired. A collection is reported as one version whose value is its element count.
 std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
   const State& state = read.state;
   std::vector<Sibling> shown;
   if (const auto collection = collection_of(state, now_ms); collection) {
     shown.push_back(*collection);
-    if (collection->type != kTypeString) {  // A HyperLogLog shows its value instead of a count.
+    // Replace the value with the element count. A HyperLogLog has the string type, so it skips this
+    // and keeps its value.
+    if (collection->type != kTypeString) {
       const size_t count = read.is_answered ? static_cast<size_t>(read.integer)
                                             : count_elements(state, collection->type, now_ms);
       shown.back().value = Value::copied(std::to_string(count));
@@ -140,8 +144,9 @@ std::vector<Sibling> versions_of_field(const State& state, std::string_view fiel
   return shown;
 }
 
-/// Returns the key's causal context. If it is too large to include every writer, the versions in
-/// `of_field` take priority.
+/// Returns the causal context that DGET sends to the client, which records the writes that the read
+/// has seen. Its size is limited, so it may have to omit some writes. In that case it prefers to
+/// keep `of_field`, the versions of the requested field.
 ClientContext context_shown(const Outcome& read, std::span<const Sibling> of_field) {
   State part;
   if (!read.is_answered) {  // The read returned the full state, not just part of a collection.
@@ -158,7 +163,8 @@ ClientContext context_shown(const Outcome& read, std::span<const Sibling> of_fie
   return context_of_read(part);
 }
 
-/// Encodes which part of a large collection a read needs. See read_collection().
+/// Encodes a request that limits how much of a large collection DGET fetches: only the given field,
+/// or only the element count if there is none. See read_collection().
 std::string part_wanted(std::optional<std::string_view> field) {
   ElementRequest request;
   request.what = field ? ElementRequest::What::kFind : ElementRequest::What::kCount;
@@ -168,8 +174,9 @@ std::string part_wanted(std::optional<std::string_view> field) {
   return encode_request(request);
 }
 
-/// Writes a DGET reply: the context, the live siblings and, with WITHMETA, whether the quorum was
-/// strict or sloppy.
+/// Writes a DGET reply: the causal context and the key's concurrent values. WITHMETA adds "strict"
+/// if the key's own replicas met the quorum, or "sloppy" if the read needed fallback nodes or ran
+/// without a leader.
 void write_versions(Call& call, std::string_view key, const Outcome& outcome, bool with_meta,
                     std::optional<std::string_view> field = std::nullopt) {
   const uint64_t now_ms = call.now_ms();
@@ -255,7 +262,7 @@ void render_context(Call& call, Outcome& outcome) {
   }
 }
 
-// --- explaining ---
+// --- DEXPLAIN and DCONTEXT ---
 
 void write_replica(Call& call, ReplyWriter& reply, const ReplicaReport& report) {
   const std::string context = context_text(call, call.slot().key, context_of_read(report.state));
@@ -308,7 +315,8 @@ void render_explanation(Call& call, Outcome& outcome) {
   reply.integer(agree ? 1 : 0);
 }
 
-/// Implements DCONTEXT. It asks the cluster which node each actor in the context belongs to.
+/// Implements DCONTEXT, which decodes a causal context for display. A context identifies writers by
+/// actor id, so this task asks the cluster which node each id belongs to.
 class ExplainContext final : public Task {
  public:
   explicit ExplainContext(ContextDescription description) : description_(std::move(description)) {}
@@ -350,8 +358,8 @@ class ExplainContext final : public Task {
   }
 
  private:
-  /// Writes one context entry. `covers` says whether it covers all of the actor's writes up to the
-  /// counter, or only that one.
+  /// Writes one entry of DCONTEXT's reply. `covers` is "up to" if the entry stands for all writes
+  /// of its writer up to `last`, or "only" if it stands for that single write.
   static void write_entry(ReplyWriter& reply, const Dot& last, std::string_view node,
                           std::string_view covers) {
     reply.map(4);
@@ -390,7 +398,8 @@ void run_dmget(Call& call) {
   call.start(std::make_unique<ReadMany>());
 }
 
-/// Builds a versioned write of one field. `bytes` must stay valid until the operation is submitted.
+/// Builds the operation for DPUT or DDEL with the FIELD option. The request is encoded into
+/// `bytes`, which must stay valid until the operation is submitted.
 Operation on_field(const KeyRef& key, ElementRequest::What what,
                    std::vector<std::string_view> arguments, std::string* bytes) {
   ElementRequest request;

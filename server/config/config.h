@@ -49,7 +49,7 @@ struct SeedAddress {
 /// and documents them.
 struct Config {
   std::string config_file;  // The absolute path of the configuration file, or empty for none.
-  /// Numeric addresses. The first one is announced to other nodes by default.
+  /// The IP addresses to listen on. The first one is announced to other nodes by default.
   std::vector<std::string> bind = {"127.0.0.1"};
   uint16_t port = 6379;
   uint16_t peer_port = 0;  // 0 means the client port + 10000.
@@ -87,15 +87,17 @@ struct Config {
   uint32_t request_timeout_ms = 1000;
   uint32_t max_siblings = 100;
   std::vector<Keyspace> keyspaces;  // The initial keyspaces, used only when forming a new cluster.
-  uint32_t workers = 0;             // 0 derives the number from the CPU cores.
+  /// The number of worker threads, or 0 to derive it from the number of CPU cores.
+  uint32_t workers = 0;
   uint32_t maxclients = 10000;
   uint64_t proto_max_bulk_len_bytes = 512ULL << 20;
   uint64_t client_query_buffer_limit_bytes = 1ULL << 30;
   OutputLimits output_limits;
   ClientMemoryDirective client_memory;
   uint32_t timeout_s = 0;
-  uint32_t tcp_keepalive_s = 300;                // 0 disables keepalive probes.
-  uint32_t notify_events = 0;                    // A mask of `event_class` bits.
+  uint32_t tcp_keepalive_s = 300;  // 0 disables keepalive probes.
+  /// The notify-keyspace-events setting, as a mask of `event_class` bits.
+  uint32_t notify_events = 0;
   bool is_pubsub_of_cluster = true;              // True if pubsub-scope is `cluster`.
   uint64_t tracking_table_max_keys = 1'000'000;  // 0 means no limit.
   int64_t slowlog_log_slower_than_us = 10'000;   // A negative value disables the slow log.

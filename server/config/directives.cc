@@ -95,7 +95,8 @@ std::string print_plugins(const Config& config) {
 }
 
 std::string add_keyspace(Config& config, Words words) {
-  // Validate against the largest possible N, because the `replicas` directive may come later.
+  // Check the keyspace's quorums against the largest possible replica count. The actual count is
+  // not known yet, because the `replicas` directive may come later in the file.
   constexpr uint32_t kReplicasMax = 16;
   const std::vector<std::string_view> given(words.begin(), words.end());
   Keyspace keyspace;

@@ -29,7 +29,8 @@ std::string limit_text(const OutputLimitDirective& limit) {
 
 std::string set_bulk_limit(Config& config, Words words) {
   constexpr uint64_t kMebibyte = 1 << 20;
-  // Leave space in the record for the key and its causal context.
+  // A stored record needs space for metadata besides the value, so the value limit is 1 MB below
+  // the record limit.
   constexpr uint64_t kValueBytesMax = kRecordBytesMax - kMebibyte;
   if (words.size() == 1 && parse_memory_size(words[0]).value_or(0) > kValueBytesMax) {
     return must_be("at most " + std::to_string(kValueBytesMax / kMebibyte) +

@@ -18,8 +18,9 @@ uint64_t limit_in(const std::filesystem::path& file) {
   return stream >> bytes ? bytes : UINT64_MAX;
 }
 
-/// Returns the lowest limit of the cgroup and its ancestors. In a container, `group` may be a host
-/// path that is not visible. The top directory is then the container's own cgroup.
+/// Returns the lowest memory limit of the cgroup `group` and its ancestors, up to the mount point
+/// `top`. Inside a container, the directory of `group` may not exist, and `top` itself holds the
+/// container's limit.
 uint64_t least_limit(const std::filesystem::path& top, std::string_view group,
                      const char* file_name) {
   uint64_t least = limit_in(top / file_name);

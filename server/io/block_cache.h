@@ -57,7 +57,9 @@ class BlockCache {
       return false;
     }
     if (bytes_ + bytes_of(size) > kBytesMax) {
-      clear();  // Otherwise block sizes that are no longer used would fill the cache forever.
+      // The cache is full, so empty it. Otherwise blocks of sizes that are no longer requested
+      // would occupy it forever.
+      clear();
     }
     blocks.bytes += bytes_of(size);
     bytes_ += bytes_of(size);

@@ -23,7 +23,8 @@ void must(int result, const char* what) {
   }
 }
 
-// Closes a handle and frees it once libuv is done with it, which is after its owner is destroyed.
+// Closes a libuv handle and deletes it from the close callback. libuv closes handles
+// asynchronously, so the handle has to outlive the object that owned it.
 template <typename Handle, typename Raw>
 void close_and_delete(Handle* handle, Raw* raw) {
   handle->callback = nullptr;
@@ -32,7 +33,8 @@ void close_and_delete(Handle* handle, Raw* raw) {
            [](uv_handle_t* closed) { delete static_cast<Handle*>(closed->data); });
 }
 
-// Runs a handle's callback and keeps it alive meanwhile, because it may destroy the handle's owner.
+// Runs a handle's callback. A reference to the callback is held during the call, because the
+// callback may destroy the object that owns it.
 template <typename Handle>
 void call_back(void* handle) {
   const auto keep = static_cast<Handle*>(handle)->callback;
@@ -52,7 +54,8 @@ Loop::Loop() : loop_(std::make_unique<uv_loop_t>()) {
 }
 
 Loop::~Loop() {
-  // Wait for closing handles. A pending stop() can end the first run early, so repeat if necessary.
+  // Run the loop until libuv has finished closing all handles. An earlier stop() can make uv_run()
+  // return too soon, so repeat if necessary.
   while (uv_run(loop_.get(), UV_RUN_DEFAULT) != 0) {
   }
   must(uv_loop_close(loop_.get()), "uv_loop_close");

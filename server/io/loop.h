@@ -44,8 +44,9 @@ class IterationHook {
   IterationHook(const IterationHook&) = delete;
   IterationHook& operator=(const IterationHook&) = delete;
 
-  /// Replaces the loop's next wait with an uninterruptible sleep of about 60 microseconds. The loop
-  /// then handles pending events and runs the callback again. Call this only from the callback.
+  /// Makes the loop sleep for about 60 microseconds instead of waiting for the next event, so that
+  /// more input can accumulate. Events do not interrupt the sleep. The loop then handles pending
+  /// events and runs the callback again. Call this only from the callback.
   void nap();
 
  private:

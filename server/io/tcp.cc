@@ -138,7 +138,8 @@ struct TcpConnection::Handle {
   }
 
   void start_reading() {
-    // After the end of input, reading resumes only to report a broken connection.
+    // Once the peer has ended its input, there is nothing more to read. The exception is a broken
+    // connection, which needs one more read to trigger closed().
     if (!reading && connected && handler != nullptr && (!input_ended || broken)) {
       reading = uv_read_start(stream(), on_allocate, on_readable) == 0;
     }

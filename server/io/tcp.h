@@ -53,10 +53,11 @@ class Connection {
   virtual void start_reading() = 0;
   virtual void stop_reading() = 0;
 
-  /// Sends as much as possible, buffers a bounded part of the rest, and returns the number of bytes
-  /// accepted. After a partial result, continue from drained(). Accepts nothing while draining() or
-  /// before connected(). A broken connection discards all bytes and calls closed() in a later event
-  /// loop iteration.
+  /// Sends as much of `bytes` as possible, buffers a bounded part of the rest, and returns the
+  /// number of bytes accepted. If some were not accepted, send them again when
+  /// TcpHandler::drained() is called. Returns 0 while draining() is true or the connection is not
+  /// yet established. A broken connection discards all bytes and calls TcpHandler::closed() in a
+  /// later event loop iteration.
   [[nodiscard]] virtual size_t send(std::string_view bytes) = 0;
   virtual bool draining() const = 0;
   /// Returns the number of bytes that send() accepted but the peer has not acknowledged yet.

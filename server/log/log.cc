@@ -10,7 +10,7 @@ namespace {
 
 struct LevelStyle {
   spdlog::level::level_enum level;
-  char mark;  // as in Redis's log
+  char mark;  // The character that shows the level in a log line, as in Redis.
 };
 
 LevelStyle style_of(LogVerbosity level) {

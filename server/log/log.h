@@ -8,11 +8,12 @@
 
 namespace kindred {
 
-/// The server's log: lines as Redis writes them, each flushed. Any thread, but for set_level().
+/// The server's log. Lines have the same format as in Redis and are flushed immediately. All
+/// methods except set_level() may be called from any thread.
 class Log {
  public:
-  /// To standard output where `file` is empty. Null with `error` set where the file can't be
-  /// written.
+  /// Opens a log that writes to `file`, or to standard output if `file` is empty. Returns null and
+  /// sets `error` if the file cannot be opened for writing.
   static std::unique_ptr<Log> open(LogVerbosity level, const std::string& file, std::string* error);
   ~Log();
   Log(const Log&) = delete;

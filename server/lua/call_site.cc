@@ -16,7 +16,8 @@ std::string_view take_source_line(std::string_view* source) {
   return line.substr(std::min(line.find_first_not_of(" \t"), line.size()));
 }
 
-/// Whether a name that follows this line of code must begin a new statement.
+/// Returns true if this line of Lua cannot continue into an identifier on the next line, so that
+/// the identifier must start a new statement. Returns false if unsure.
 bool ends_lua_statement(std::string_view line) {
   if (line.find("--") != std::string_view::npos) {
     return false;

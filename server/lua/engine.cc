@@ -50,7 +50,8 @@ ScriptEngine& ScriptEngine::of(lua_State* lua) {
   return *static_cast<ScriptEngine*>(self);
 }
 
-/// Enforces the memory limit only while a script runs, because only then is the Lua error caught.
+/// Lua's allocator. It enforces the memory limit only while a script runs. At other times no
+/// lua_pcall() would catch the out-of-memory error, and Lua would terminate the process.
 void* ScriptEngine::allocate(void* self, void* bytes, size_t old_size, size_t new_size) {
   auto& engine = *static_cast<ScriptEngine*>(self);
   if (new_size == 0) {
@@ -103,10 +104,11 @@ bool ScriptEngine::compile(const Script& script, std::string* error) {
   return true;
 }
 
-/// Pushes the script's factory. On failure, pushes Lua's error message and returns false.
+/// Compiles the script, wrapped as "return function() ... end", and pushes the resulting chunk. On
+/// failure, pushes Lua's error message and returns false.
 bool ScriptEngine::load_factory(std::string_view code) {
-  // Compile the script unwrapped first. That gives accurate syntax errors, and ensures that the
-  // script cannot close the wrapper function.
+  // Compile the script on its own before wrapping it in a function. That gives accurate syntax
+  // errors, and rejects a script that would escape from the wrapper with an unmatched `end`.
   if (load(lua_, code) != 0) {
     return false;
   }
@@ -116,7 +118,8 @@ bool ScriptEngine::load_factory(std::string_view code) {
     return true;
   }
   lua_pop(lua_, 1);
-  return load(lua_, "return function(...) " + body) == 0;  // The script uses `...`.
+  // The first wrapper fails to compile if the script uses `...`, so retry with a variadic function.
+  return load(lua_, "return function(...) " + body) == 0;
 }
 
 void ScriptEngine::forget_compiled() {
@@ -127,7 +130,7 @@ void ScriptEngine::forget_compiled() {
   factory_bytes_ = 0;
 }
 
-/// Runners that are in use keep their libraries.
+/// Unloads the function libraries from every runner that is not executing a script.
 void ScriptEngine::forget_libraries() {
   for (const std::unique_ptr<ScriptRunner>& runner : runners_) {
     if (!runner->is_in_use_) {
@@ -156,8 +159,9 @@ void ScriptEngine::clean(ScriptRunner& runner) {
   collect_garbage();
 }
 
-/// A full collection takes time proportional to the live data, so it is limited to about a tenth of
-/// the worker's time.
+/// Runs Lua's garbage collector after a script. A full collection runs only if the heap is over
+/// half its limit. It is slow, so full collections are spaced out to take about a tenth of the
+/// worker's time at most.
 void ScriptEngine::collect_garbage() {
   const auto begin = std::chrono::steady_clock::now();
   if (memory_bytes_ > memory_bytes_max() / 2 && begin >= may_collect_) {

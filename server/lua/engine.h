@@ -18,7 +18,8 @@ namespace kindred {
 class Sandbox;
 class ScriptRunner;
 
-/// One worker's Lua state, with its compiled scripts and their runners. Not thread-safe.
+/// One worker thread's Lua interpreter, with its cache of compiled scripts and the coroutines
+/// (ScriptRunner) that execute them. Not thread-safe.
 class ScriptEngine {
  public:
   /// Receives redis.log() messages. `level` ranges from redis.LOG_DEBUG (0) to redis.LOG_WARNING
@@ -58,7 +59,8 @@ class ScriptEngine {
   static ScriptEngine& of(lua_State* lua);
   ScriptRunner& running() { return *running_; }
   Sandbox& sandbox() { return *sandbox_; }
-  /// Returns a shared buffer that does not leak if a Lua error is raised. Clear it before use.
+  /// Returns a scratch buffer for C functions that Lua calls. A local std::string would leak,
+  /// because Lua errors skip destructors. Clear the buffer before use.
   std::string& scratch() { return scratch_; }
   void log(int level, std::string_view text) const { log_(level, text); }
 
@@ -66,19 +68,20 @@ class ScriptEngine {
   friend class ScriptRunner;
 
   static void* allocate(void* self, void* bytes, size_t old_size, size_t new_size);
-  /// Pushes a factory that creates a closure of the script in the factory's current environment.
-  /// The script must have compiled before, and is recompiled if it was evicted.
+  /// Pushes the script's factory: a Lua function that returns the script as a new closure, which
+  /// inherits the factory's globals. The script must have compiled successfully before. It is
+  /// compiled again if it has been evicted from the cache.
   void push_factory(const Script& script);
   bool load_factory(std::string_view code);
   void collect_garbage();
 
   Log log_;
   size_t memory_bytes_ = 0;
-  ScriptRunner* running_ = nullptr;  // Null unless Lua code is executing.
+  ScriptRunner* running_ = nullptr;  // The runner whose Lua code is executing right now, or null.
   std::string scratch_;
   lua_State* lua_ = nullptr;
   std::unique_ptr<Sandbox> sandbox_;
-  /// Lua registry references, keyed by the script's SHA-1.
+  /// The compiled scripts, as Lua registry references keyed by SHA-1.
   std::unordered_map<std::string, int> factories_;
   size_t factory_bytes_ = 0;
   std::vector<std::unique_ptr<ScriptRunner>> runners_;

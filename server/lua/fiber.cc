@@ -31,8 +31,8 @@ namespace kindred {
 
 namespace {
 
-/// This is comparable to a thread's stack and enough for Lua's recursion limits. Only pages that
-/// are touched use memory.
+/// The stack size of a fiber. It is enough for the deepest recursion that Lua allows. Only pages
+/// that are touched use memory.
 constexpr size_t kStackBytes = size_t{4} << 20;
 
 }  // namespace

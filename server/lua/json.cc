@@ -67,8 +67,8 @@ class JsonSize {
     }
   }
 
-  /// Accounts for the nulls that fill a sparse array. With its default settings, cjson rejects very
-  /// sparse arrays.
+  /// Adds the size of the nulls that cjson writes for the missing indexes of a sparse array. With
+  /// its default settings cjson rejects very sparse arrays, which caps the number of nulls.
   void add_gaps(double highest, double count) {
     constexpr double kNullBytes = 5;
     constexpr double kGapsAtFirst = 10;

@@ -12,7 +12,8 @@ std::string encode_libraries(const LibraryUpdate& notifications);
 /// Decodes the output of encode_libraries(). Returns false if it is malformed.
 [[nodiscard]] bool decode_libraries(std::string_view bytes, LibraryUpdate* notifications);
 
-/// These handle the on-disk format, which adds a checksum.
+/// These encode and decode the file in which a node stores its function libraries. It holds the
+/// output of encode_libraries() followed by a checksum.
 std::string encode_libraries_file(const LibraryUpdate& notifications);
 [[nodiscard]] bool decode_libraries_file(std::string_view file, LibraryUpdate* notifications);
 

@@ -25,7 +25,8 @@ struct LibraryStamp {
 struct LibraryEntry {
   LibraryStamp stamp;
   bool is_deleted = false;
-  /// Null for a deleted library, or in a list that holds only timestamps.
+  /// The library itself. It is null if the library was deleted, and in the result of
+  /// LibraryStore::stamps().
   std::shared_ptr<const Library> library;
 
   bool is_above(const LibraryEntry& other) const {
@@ -35,7 +36,8 @@ struct LibraryEntry {
 
 /// The library state that nodes exchange, either in full or as a set of changes.
 struct LibraryUpdate {
-  LibraryStamp flushed;  // The timestamp of the last flush. Entries at or below it are void.
+  /// The timestamp of the last FUNCTION FLUSH. Entries that are not newer than this are discarded.
+  LibraryStamp flushed;
   std::map<std::string, LibraryEntry, std::less<>> entries;
 };
 
@@ -61,12 +63,14 @@ class LibraryStore {
  public:
   std::shared_ptr<const LibraryTable> table() const;
 
-  // Local changes. Each method returns the update to send to the other nodes.
+  // The following methods apply FUNCTION commands from this node's clients. Each change yields an
+  // update to send to the other nodes.
 
   enum class Policy : uint8_t { kAppend, kReplace, kFlush };
   struct Change {
-    std::string library;   // Set if this library name is already in use.
-    std::string function;  // Set if this function name is already in use.
+    std::string library;  // The library name that already exists, if add() failed for that reason.
+    /// The function name that already exists, if add() failed for that reason.
+    std::string function;
     bool has_room = true;
     LibraryUpdate notifications;
 
@@ -79,8 +83,9 @@ class LibraryStore {
                            Policy policy, LibraryStamp now);
   /// Returns whether an identical library was loaded through a node other than `node`.
   [[nodiscard]] bool has_from_others(const Library& library, uint64_t node) const;
-  /// Deletes a library. Returns nullopt if it does not exist, unless another node has just deleted
-  /// it.
+  /// Deletes a library, or returns nullopt if it does not exist. Deleting a library that was
+  /// deleted through another node in the last ten seconds succeeds, because Redis Cluster clients
+  /// send FUNCTION DELETE to every node.
   [[nodiscard]] std::optional<LibraryUpdate> remove(std::string_view name, LibraryStamp now);
   [[nodiscard]] LibraryUpdate flush(LibraryStamp now);
 

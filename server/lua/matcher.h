@@ -27,7 +27,8 @@ class Matcher {
   bool take_anchor();
   /// Matches the pattern at exactly `begin`, and returns the end of the match.
   End match(size_t begin);
-  /// Counts `bytes` as examined, and suspends the script if its time slice is over.
+  /// Records that matching has examined `bytes` more bytes. Every few kilobytes it checks the
+  /// clock, and suspends the script if its time slice is over.
   void spend(size_t bytes);
 
   // The following methods describe the last match.

@@ -15,8 +15,9 @@ namespace kindred {
 
 namespace {
 
-/// Copies a Lua string or number into `text`, truncated to one byte over the size limit. Returns
-/// null for other types.
+/// Copies a Lua string or number into `text`, or returns null for any other type. It copies at most
+/// one byte more than the size limit, which is enough for a later check to reject an oversized
+/// text.
 const char* read_lua_text(lua_State* lua, int index, std::string* text) {
   size_t size = 0;
   const char* bytes = lua_tolstring(lua, index, &size);

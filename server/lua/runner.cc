@@ -19,7 +19,8 @@ namespace {
 
 /// The time slice after which a script yields to the worker's other clients.
 constexpr uint64_t kTimeSliceNs = 1'000'000;
-// The time is checked this often, because any instruction may be a slow C call.
+// The number of Lua instructions between checks of the time slice. It is small because a single
+// instruction may call a slow C function.
 constexpr int kInstructionsPerCheck = 250;
 
 uint64_t now_ns() {
@@ -102,7 +103,8 @@ void ScriptRunner::start(const Script& script, std::span<const std::string_view>
   lua_xmove(engine_.lua_, lua_, 1);
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, globals_);
   lua_setfenv(lua_, -2);
-  // Disable the hook, which may only run inside resume().
+  // Disable the time slice hook during this call. The hook may suspend the script's fiber, which is
+  // only possible inside resume().
   lua_sethook(lua_, nullptr, 0, 0);
   lua_call(lua_, 0, 1);
   reset_hook();
@@ -110,8 +112,8 @@ void ScriptRunner::start(const Script& script, std::span<const std::string_view>
 
 ScriptRunner::Pause ScriptRunner::resume() {
   engine_.running_ = this;
-  // The time slice continues across redis.call(), because some scripts spend most of their time in
-  // commands.
+  // Do not start a new time slice when resuming from redis.call(). A script that calls commands in
+  // a loop would otherwise never yield to other clients.
   if (reason_ == Pause::kTimeSliceOver || reason_ == Pause::kEnd) {
     begin_turn();
   }
@@ -199,7 +201,8 @@ void ScriptRunner::check_time_slice(lua_State* lua) {
   }
 }
 
-/// The script may catch the error, but the next instruction raises it again.
+/// Raises a Lua error if the script has been aborted. The script could catch that error with
+/// pcall(), so the hook is set to raise it again at every instruction.
 void ScriptRunner::end_if_aborted(lua_State* lua) {
   if (!abort_text_.empty()) {
     lua_sethook(lua, kindred::check_time_slice, LUA_MASKCOUNT, 1);

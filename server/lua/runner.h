@@ -63,7 +63,8 @@ class ScriptRunner {
   /// Returns the source line of the pending call, or -1 if the script's own Lua code did not make
   /// it.
   int call_line() const;
-  /// Returns whether the script's time slice is over, even if it paused for another reason.
+  /// Returns whether the script has used up its time slice. This can also be true while it is
+  /// paused in a redis.call().
   bool is_time_slice_over() const;
   /// Starts a new time slice. resume() does this automatically after kTimeSliceOver.
   void begin_turn();
@@ -101,8 +102,9 @@ class ScriptRunner {
   ScriptRandom& random() { return random_; }
   /// The maximum length of a function's name or description.
   static constexpr size_t kTextBytesMax = size_t{1} << 20;
-  /// Returns a blank function to fill in. add_function() then registers it with the callback at
-  /// stack index 2, and returns an error message or null.
+  /// These two implement redis.register_function(). next_function() returns an empty record for the
+  /// function's name, description and flags. add_function() then registers that record with the
+  /// callback at stack index 2, and returns an error message, or null on success.
   LibraryFunction& next_function();
   const char* add_function(lua_State* lua);
   /// Yields if the time slice is over, and raises an error if the script is aborted. Lua's

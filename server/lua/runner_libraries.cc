@@ -115,7 +115,7 @@ LibraryFunction& ScriptRunner::next_function() {
   return next_function_;
 }
 
-/// Runs on the script's fiber.
+/// redis.register_function() calls this while the library's code is running.
 const char* ScriptRunner::add_function(lua_State* lua) {
   const std::string& name = next_function_.name;
   if (const char* defect = library_name_error(name); defect != nullptr) {

@@ -349,7 +349,8 @@ void Sandbox::renew_json(lua_State* lua) {
   lua_pushliteral(lua, "cjson");
   lua_rawget(lua, -2);
   const auto old = locked_.find(lua_topointer(lua, -1));
-  // Forget the old proxy, because a script's table may reuse its address.
+  // Remove the old cjson table from the set of read-only tables. That set is keyed by address, and
+  // a script's own table could get the same address after garbage collection.
   if (old != locked_.end()) {
     luaL_unref(lua, LUA_REGISTRYINDEX, old->second);
     locked_.erase(old);

@@ -15,8 +15,9 @@ namespace {
 constexpr size_t kBytesMax = size_t{64} << 20;
 constexpr size_t kScriptsMax = 10'000;
 constexpr size_t kShaDigits = 40;
-/// Reloading a script is not announced to other nodes. Its timestamp is therefore backdated by this
-/// much, so that a later flush from a node with a slower clock still removes it.
+/// How far the timestamp is backdated when SCRIPT LOAD loads a script that is already loaded. Other
+/// nodes are not told the new timestamp. Without backdating, a later SCRIPT FLUSH on a node with a
+/// slower clock could appear older than the load, and the script would survive it.
 constexpr uint64_t kLoadedAgainBackMs = 1000;
 
 size_t script_bytes_of(const Script& script) {

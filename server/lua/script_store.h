@@ -27,11 +27,13 @@ class ScriptStore {
   /// Looks up a script by its SHA-1, ignoring case. Returns null if it is unknown.
   [[nodiscard]] Known find(std::string_view sha);
   [[nodiscard]] bool has(std::string_view sha);
-  /// Returns the script's load timestamp, or 0 if it is not persistent.
+  /// Returns when SCRIPT LOAD added the script, or 0 if the script is unknown or was only cached by
+  /// EVAL.
   [[nodiscard]] uint64_t stamp_of(std::string_view sha);
   [[nodiscard]] bool keeps(std::string_view sha) { return stamp_of(sha) != 0; }
 
-  /// Caches a script for EVAL. Returns false if the persistent scripts leave no space for it.
+  /// Caches a script for EVAL. Returns false if the cache is full of scripts from SCRIPT LOAD,
+  /// which cannot be evicted.
   [[nodiscard]] bool add(Known script);
   /// Adds a persistent script for SCRIPT LOAD. Returns false if there is no space for it.
   [[nodiscard]] bool load(Known script, uint64_t now_ms);
@@ -56,7 +58,8 @@ class ScriptStore {
   [[nodiscard]] size_t room_bytes();
   /// Merges a script from another node or from disk. Returns whether it is now stored.
   bool hear(Stamped told);
-  /// Merges a flush from another node or from disk. Returns whether it was newer than the last one.
+  /// Applies a SCRIPT FLUSH that another node reported or that was read from disk. Returns false,
+  /// and does nothing, unless it is newer than the last known flush.
   bool merge_flush(uint64_t flushed_ms);
 
   size_t size();

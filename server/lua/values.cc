@@ -64,7 +64,8 @@ class ReplyPusher {
     return bytes;
   }
 
-  /// The CR that follows the line terminates the number.
+  /// Parses the integer in a RESP line. `line` is not NUL-terminated, but strtoll() stops at the CR
+  /// that follows it in the buffer.
   static int64_t number_in(std::string_view line) { return std::strtoll(line.data(), nullptr, 10); }
 
   void push_bytes(std::string_view bytes) { lua_pushlstring(lua_, bytes.data(), bytes.size()); }
@@ -127,7 +128,8 @@ class ReplyPusher {
 
   void push_verbatim(std::string_view line) {
     const std::string_view bytes = take_bytes(number_in(line));
-    constexpr size_t kFormatBytes = 3;  // A colon follows the format.
+    // A verbatim string starts with a format such as "txt" and a colon.
+    constexpr size_t kFormatBytes = 3;
     lua_createtable(lua_, 0, 1);
     push_field("string", bytes.substr(kFormatBytes + 1));
     push_bytes(bytes.substr(0, kFormatBytes));

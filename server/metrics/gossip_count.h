@@ -12,7 +12,8 @@ class GossipCount {
     uint64_t messages = 0;
     uint64_t bytes = 0;
   };
-  /// The window over which the rate is averaged. Single probes would distort a shorter window.
+  /// The window over which the send rate is averaged. Gossip messages are infrequent, so the rate
+  /// would fluctuate too much with a shorter window.
   static constexpr uint64_t kSpanUs = 5'000'000;
 
   void sent(uint64_t bytes) {

@@ -52,7 +52,9 @@ struct WorkerMetrics {
   Tracking::Metrics tracking;
   LiveCount::SiblingHistogram by_siblings{};
   LiveCount::SiblingHistogram by_clock{};
-  ActorId actor = 0;  // The actor ID of the first partition that this worker stores.
+  /// The actor ID (the writer identity used in version vectors) of this worker's first partition
+  /// replica.
+  ActorId actor = 0;
   uint64_t filling_copies = 0;
   uint64_t whole_copies = 0;
   uint64_t tree_bytes = 0;
@@ -80,8 +82,10 @@ struct WorkerMetrics {
 struct SaveMetrics {
   uint64_t begun_us = 0;     // The start time of the running save, or 0 if none is running.
   uint64_t last_save_s = 0;  // The Unix time of the last save, or of startup if there was none.
-  uint64_t last_took_s = 0;  // Valid only if `count` > 0 or `last_failed` is set.
-  uint64_t count = 0;        // The number of successful saves.
+  /// The duration of the last save in seconds. It is valid only if `count` > 0 or `last_failed` is
+  /// set.
+  uint64_t last_took_s = 0;
+  uint64_t count = 0;  // The number of successful saves.
   bool last_failed = false;
 };
 

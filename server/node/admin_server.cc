@@ -43,7 +43,9 @@ class AdminServer::Client final : public TcpHandler {
 
   void received(size_t bytes) override {
     if (state_ == State::kClosing) {
-      return;  // Discard the input. See begin_closing().
+      // The last response has been sent, so discard any input until the client closes the
+      // connection.
+      return;
     }
     if (state_ == State::kReading && !std::exchange(has_begun_, true)) {
       deadline_.start(kHeadMs);
@@ -51,7 +53,9 @@ class AdminServer::Client final : public TcpHandler {
     parser_.feed({room_.data(), bytes});
     pump();
     if (state_ != State::kReading && parser_.unread_bytes() > HttpRequestParser::kHeadBytesMax) {
-      connection_->stop_reading();  // Resume when the current request has been answered.
+      // Too much pipelined input is buffered. Reading resumes when the current request has been
+      // answered.
+      connection_->stop_reading();
     }
   }
 
@@ -142,8 +146,8 @@ class AdminServer::Client final : public TcpHandler {
     end_if_alone();
   }
 
-  /// Closes the connection if its input has ended. A timer does this, because the caller may still
-  /// be using this object.
+  /// Closes the connection if the client has stopped sending. Closing destroys this object, which
+  /// the caller may still be using, so it is deferred with a timer.
   void end_if_alone() {
     if (has_input_ended_) {
       deadline_.start(0);
@@ -241,7 +245,8 @@ void AdminServer::ask(uint64_t client, AdminPage page) {
   });
 }
 
-// This may run inside one of the client's callbacks, which must not touch the client afterwards.
+// Destroys a client and closes its connection. If one of the client's own callbacks calls this, it
+// must not access the client afterwards.
 void AdminServer::end(uint64_t client) {
   clients_.erase(client);
 }

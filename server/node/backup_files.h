@@ -23,8 +23,9 @@ inline constexpr char kSavesDirectory[] = "saves";
 /// engine.
 std::string engine_directory(const std::string& dir, const std::string& engine, unsigned index);
 
-/// Atomically creates the directory `target` with a synced backup of the engines' data and the
-/// node's files. This call blocks. Returns an error message, or an empty string on success.
+/// Atomically creates the directory `target` with a backup of the engines' data and the node's
+/// files. Blocks until the backup is on disk. Returns an error message, or an empty string on
+/// success.
 std::string write_backup(const std::string& target, const std::string& engine,
                          const std::vector<std::unique_ptr<plugins::Engine>>& engines,
                          std::string_view node_record, std::string_view libraries,

@@ -13,14 +13,17 @@ class BatchDelay {
  public:
   /// The state stored with each client connection.
   struct Client {
-    uint64_t busy_in = 0;  // The period in which the client counts as busy, or 0 for none.
+    /// The number of the counting period (of length kPeriodUs) in which this client was counted as
+    /// busy, or 0 if it has been answered since.
+    uint64_t busy_in = 0;
   };
 
   static constexpr uint32_t kBusyClientsMin = 12;
-  /// A larger batch would save little more.
+  /// A batch stops waiting after this many socket reads, because larger batches are hardly more
+  /// efficient.
   static constexpr uint32_t kReadsMax = 32;
-  /// The count of busy clients is reset at this interval, so that blocked clients soon stop
-  /// counting.
+  /// The count of busy clients (those waiting for a reply) is reset at this interval, so that
+  /// clients blocked in commands such as BLPOP do not inflate it.
   static constexpr uint64_t kPeriodUs = 10'000;
 
   /// Records input from a client. The client counts as busy until it is answered.
@@ -43,10 +46,14 @@ class BatchDelay {
 
   bool has_many_clients() const { return most_busy_before_ >= kBusyClientsMin; }
 
-  /// Decides at the end of an event loop iteration whether to keep the batch open. It closes when
-  /// an iteration brings no new input, when its oldest request has waited `delay_us_max`, or when
-  /// it covers half of the busy clients (so that the other half can be served meanwhile). Returning
-  /// false starts a new batch.
+  /// Returns true if the worker should wait for more requests before it sends the current batch.
+  /// Call this at the end of each event loop iteration. It returns false, and starts a new batch,
+  /// in any of these cases:
+  /// - Only a few clients are busy.
+  /// - The iteration brought no new input.
+  /// - The oldest request has waited for `delay_us_max`.
+  /// - The batch has kReadsMax reads, or input from half of the busy clients.
+  /// The limit of one half lets the worker serve the other half while this batch is in flight.
   bool waits_for_more(uint64_t now_us, uint64_t delay_us_max) {
     const bool waits = reads_ > reads_before_ && has_many_clients() &&
                        reads_ < std::min(most_busy_before_ / 2, kReadsMax) &&

@@ -12,7 +12,7 @@ namespace kindred {
 struct BootRecord {
   bool clean_stop = false;
   std::string machine_boot_id;  // The contents of /proc/sys/kernel/random/boot_id.
-  /// The weakest durability in effect during the run.
+  /// The weakest `durability` setting that was in effect at any time while the node ran.
   DurabilityDirective durability = DurabilityDirective::kNone;
   std::string engine;  // The name of the storage engine.
   friend bool operator==(const BootRecord&, const BootRecord&) = default;
@@ -38,7 +38,7 @@ inline constexpr char kBootFile[] = "boot";
                                                        const plugins::Capabilities& engine);
 
 /// Returns whether the local replicas may have lost acknowledged writes. If so, they must be
-/// bootstrapped from other nodes before they count towards quorums.
+/// bootstrapped (copy their data from other nodes) before they count towards quorums.
 [[nodiscard]] bool replicas_need_bootstrap(const BootSituation& situation);
 
 std::string encode_boot_record(const BootRecord& record);

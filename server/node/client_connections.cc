@@ -34,7 +34,9 @@ struct ClientConnections::Client final : TcpHandler {
       owner.gathered_.push_back(session->id());
     }
     if (gathered_bytes > kGatheredBytesMax) {
-      owner.process_gathered();  // Process earlier clients too, to keep arrival order.
+      // Process large input immediately. Input that other clients sent earlier is processed with
+      // it, to preserve the arrival order.
+      owner.process_gathered();
     }
   }
 
@@ -52,8 +54,9 @@ struct ClientConnections::Client final : TcpHandler {
     } else {
       owner.pace_.note_small_request(now_us);
     }
-    // A waiting session holds views into its input buffer, so reading must stop. Also stop after a
-    // long read, to be fair to other clients. update() resumes reading.
+    // Stop reading while the session wants no input: it may hold pointers into its input buffer,
+    // which another read could move. Also stop while a large value is throttled, and after a long
+    // read so that other clients are served. update() resumes reading.
     if (!session->wants_read() || is_paused || bytes >= LargeBulk::kReadBytesMax) {
       connection->stop_reading();
     }
@@ -76,7 +79,8 @@ struct ClientConnections::Client final : TcpHandler {
   Session* session = nullptr;
   std::unique_ptr<Connection> connection;
   size_t piece_bytes = 0;  // The bytes of a very large value transferred since the last pause.
-  // The bytes sent to an unauthenticated client since it last had no pending command.
+  // The reply bytes sent to an unauthenticated client since its input buffer was last empty.
+  // update() uses this as an estimate of the output that the client has not read.
   size_t ahead_bytes = 0;
   size_t gathered_bytes = 0;  // The bytes read in this loop iteration and not yet processed.
   bool is_paused = false;
@@ -99,7 +103,8 @@ ClientConnections::ClientConnections(Loop& loop, SessionHub& hub, LargeValueThro
       wait_check_(loop,
                   [this] {
                     before_commands_();
-                    // The timer may have fired early, so let it be set again.
+                    // Forget the scheduled time, so that watch_times() starts the timer again if it
+                    // fired before the deadline.
                     wait_check_ms_.reset();
                     hub_.fire_wait_timers();
                   }),
@@ -256,8 +261,9 @@ void ClientConnections::update(SessionId id) {
   Client& client = *clients_[id.index];
   const bool is_untrusted = session->login_needed();
   if (is_untrusted) {
-    // The server cannot see how much output lies unread in the client's socket buffer. While an
-    // unauthenticated client keeps pipelining commands, assume that it has read nothing.
+    // Estimate how much output this unauthenticated client has not read, so that the session can
+    // limit it. The client's receive buffer is not visible from here, so assume that the client
+    // reads nothing for as long as it keeps pipelining commands.
     client.ahead_bytes =
         session->buffered_input_bytes() == 0 ? 0 : client.ahead_bytes + session->output().size();
   }
@@ -285,8 +291,8 @@ void ClientConnections::update(SessionId id) {
 void ClientConnections::end(Client& client, std::string_view reason) {
   const std::string kept_reason(reason);
   const SessionId id = client.session->id();
-  // This destroys `client`, possibly inside one of its callbacks, which must not touch it
-  // afterwards.
+  // `client` is destroyed when this function returns. If the caller is one of the client's own
+  // callbacks, it must not access the client afterwards.
   const std::unique_ptr<Client> keep = std::move(clients_[id.index]);
   --open_count_;
   hub_.close(id);

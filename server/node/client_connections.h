@@ -32,12 +32,13 @@ class ClientConnections {
   /// Takes ownership of a connected socket, using TLS unless `tls` is null. TCP keepalive probes
   /// start after `keepalive_s` idle seconds, or never if that is 0.
   void serve(int socket, const TlsContext* tls, uint32_t keepalive_s);
-  /// Executes the short requests collected during this event loop iteration. Their keys are
-  /// prefetched together, like those of a pipeline. Call this first at the end of an iteration.
+  /// Executes the short requests that were read from different clients during this event loop
+  /// iteration. Their keys are prefetched together, like those of a pipeline. Call this at the end
+  /// of an iteration, before any other end-of-iteration work.
   void process_gathered();
   /// Sends pending replies, and pauses or closes connections as their sessions request. Call this
-  /// at the end of an event loop iteration. Returns true if any session had changed, in which case
-  /// sessions waiting for buffer space may be able to continue (SessionHub::resume()).
+  /// at the end of an event loop iteration. Returns true if any session needed attention. Sending
+  /// may have freed output buffer space, so the caller should then call SessionHub::resume() again.
   bool pump();
   /// Stops reading from all clients. Requests in flight are still answered.
   void stop_reading();
@@ -71,7 +72,7 @@ class ClientConnections {
   std::vector<SessionId> gathered_;  // The sessions with input for process_gathered().
   std::vector<KeyRef> gathered_keys_;
   Timer held_check_;  // Resumes sessions that were delayed, for example after a failed login.
-  Timer wait_check_;  // Checks clients that are blocked on keys.
+  Timer wait_check_;  // Fires the timeouts of clients that are blocked in commands such as BLPOP.
   std::optional<uint64_t> wait_check_ms_;  // The time at which `wait_check_` fires.
   Timer session_check_;                    // Runs the periodic checks on sessions that need them.
   Timer yield_timer_;              // Resumes sessions that yielded to let other clients run.

@@ -271,7 +271,8 @@ class PeerLinks::Incoming final : public TcpHandler {
   std::optional<LinkHandshake> handshake_;  // Present until the peer has authenticated.
   bool is_authenticated_ = false;
   bool greeted_ = false;
-  /// The number of checks since a frame ended or a frame of known length made progress.
+  /// The number of has_stalled() checks since the link last made progress. Progress means
+  /// completing a frame, or receiving more bytes of a frame whose length is already known.
   uint64_t stalled_checks_ = 0;
 };
 

@@ -71,8 +71,9 @@ void KeyCounts::answered(uint64_t question, uint64_t keys) {
   }
 }
 
-/// Redirects the queries of unresponsive nodes to other replicas. If there is no alternative, keeps
-/// waiting for a node that is up, and returns false for one that is down.
+/// Redirects the queries that were sent to the unresponsive nodes in `silent` to other replicas. A
+/// query for which no other replica is available stays with its original node. Returns false if
+/// that node is down, because the count can then never complete.
 bool KeyCounts::ask_others(Count& count, const std::set<NodeId>& silent) {
   count.silent.insert(silent.begin(), silent.end());
   std::vector<uint64_t> unanswered;

@@ -56,7 +56,8 @@ class KeyCounts {
     DatabaseId database = 0;
     uint64_t keys = 0;
     uint32_t timeout_ms = 0;
-    uint64_t retry_at_us = 0;  // When to give up on the nodes that were asked first.
+    /// The time at which unanswered queries are redirected to other replicas.
+    uint64_t retry_at_us = 0;
     uint64_t deadline_us = 0;
     std::map<uint64_t, PollQuery> open;
     std::set<NodeId> silent;

@@ -16,10 +16,12 @@ class LargeValueThrottle {
  public:
   /// Values below this size are never throttled.
   static constexpr size_t kValueBytesMin = size_t{16} << 20;
-  /// The chunk size between two pauses. It is small because the receiver touches fresh memory,
-  /// which can cost 50 microseconds per page in a virtual machine.
+  /// The number of bytes transferred between two pauses. It is small because the receiver writes
+  /// them to newly allocated memory, where each page fault can take 50 microseconds in a virtual
+  /// machine.
   static constexpr size_t kPieceBytes = size_t{32} << 10;
-  /// Checksumming this many bytes is charged like transferring one byte.
+  /// Computing a checksum is cheaper than sending, so this many checksummed bytes count as one byte
+  /// against the rate limit.
   static constexpr size_t kSummedPerMoved = 32;
   /// Throttling stays active for this long after a small request.
   static constexpr uint64_t kServedUs = 100'000;
@@ -47,12 +49,14 @@ class LargeValueThrottle {
   size_t piece_bytes(uint64_t now_us) const {
     return serves_others(now_us) ? kPieceBytes : kLonePieceBytes;
   }
-  /// Charges `bytes` of network traffic and returns how long to wait before the value's next chunk.
+  /// Counts `bytes` of network traffic against the rate limit, and returns the milliseconds to wait
+  /// before transferring the value's next chunk.
   [[nodiscard]] uint64_t pause_ms(size_t bytes, uint64_t now_us) {
     const std::lock_guard lock(mutex_);
     return book(bytes, now_us, &network_free_us_);
   }
-  /// Charges `bytes` of disk writes and returns how long to wait. The disk has its own budget.
+  /// Counts `bytes` of disk writes against the rate limit, and returns the milliseconds to wait
+  /// before the next chunk. Disk and network traffic are limited separately.
   [[nodiscard]] uint64_t disk_pause_ms(size_t bytes, uint64_t now_us) {
     const std::lock_guard lock(mutex_);
     disk_moved_us_ = now_us;
@@ -64,7 +68,8 @@ class LargeValueThrottle {
     const std::lock_guard lock(mutex_);
     return bytes_per_s_ != 0 && serves_others(now_us) ? 1 : 0;
   }
-  /// Suspends disk throttling briefly, because a smaller request is queued behind large writes.
+  /// Suspends disk throttling for one second. Call this when a smaller request is waiting for large
+  /// writes to finish.
   void suspend_disk_throttle(uint64_t now_us) {
     const std::lock_guard lock(mutex_);
     hurry_until_us_ = now_us + kHurryUs;
@@ -82,8 +87,8 @@ class LargeValueThrottle {
     return now_us <= served_us_.load(std::memory_order_relaxed) + kServedUs;
   }
 
-  /// Charges `bytes` and returns the pause in milliseconds. `*free_us` is the time at which the
-  /// budget catches up with the bytes charged so far.
+  /// Counts `bytes` against the rate limit and returns the pause in milliseconds. `*free_us` is the
+  /// time by which all bytes counted so far would have been transferred at the allowed rate.
   uint64_t book(size_t bytes, uint64_t now_us, uint64_t* free_us) const {
     if (bytes_per_s_ == 0 || !serves_others(now_us)) {
       return 0;

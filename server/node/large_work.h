@@ -10,20 +10,22 @@
 
 namespace kindred {
 
-/// Tracks the large records that this node is storing or coordinating. Their requesters would
-/// otherwise time out, so they receive progress reports for as long as a slow disk could need. This
-/// class is not thread-safe.
+/// Tracks the requests with large records that this node is working on. They can take longer than
+/// the request timeout, so the requesting node is sent regular progress reports, which extend its
+/// deadline. A request's reports end once even a slow disk (kSlowestBytesPerS) should have finished
+/// it. This class is not thread-safe.
 class LargeWork {
  public:
   /// The interval between progress reports.
   static constexpr uint64_t kReportIntervalUs = 50'000;
-  /// Replaces the waiting node's ID if progress is reported only by key, to all nodes.
+  /// Pass this as the node ID `waits` if no particular node is waiting for the work. Progress is
+  /// then reported only under the key's hash, to all nodes.
   static constexpr NodeId kAnybody = 0;
   static constexpr uint64_t kSlowestBytesPerS = 4 << 20;
 
   bool empty() const { return works_.empty(); }
-  /// Starts or restarts tracking the request `id` of the node `waits`. If `key_hash` is not 0,
-  /// progress on that key is also reported to all nodes.
+  /// Starts or restarts tracking the request `id`. `waits` is the ID of the node that is waiting
+  /// for it. If `key_hash` is not 0, progress on that key is also reported to all nodes.
   void begin(NodeId waits, MessageId id, size_t bytes, uint64_t now_us, uint64_t key_hash = 0) {
     end(waits, id);
     works_.push_back({waits, id, key_hash, bytes, now_us + bytes * 1'000'000 / kSlowestBytesPerS});
@@ -40,8 +42,9 @@ class LargeWork {
     return bytes;
   }
 
-  /// Whether the node waits for a record below this size, or for one that holds up a partition's
-  /// log.
+  /// Returns true if the node `waits` is waiting for a write that should not be throttled. That is
+  /// either a record smaller than `bytes`, or a write for a partition's replicated log, which would
+  /// delay the log's later entries.
   bool any_urgent(NodeId waits, size_t bytes) const {
     return std::ranges::any_of(works_, [&](const Work& work) {
       const IdKind kind = TableId::kind_of(work.id);

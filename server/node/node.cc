@@ -33,9 +33,10 @@ constexpr std::string_view kProtected =
     "Set up an authentication password for the default user. NOTE: You only need to do one of the "
     "above things in order for the server to start accepting connections from the outside.\r\n";
 
-/// Returns the number of workers. By default a quarter of the cores is left for the threads that
-/// write and sync. All cores are used if the engine never blocks, and so has no such threads, or if
-/// it is opened once per worker, and so needs the worker count to stay the same.
+/// Returns the number of worker threads. By default, workers get three quarters of the cores, which
+/// leaves the rest to the storage threads. Two kinds of engine get one worker per core. A
+/// non-blocking engine has no storage threads. An engine with one instance per worker divides its
+/// data by worker, so its default worker count must not change.
 uint8_t workers_wanted(const Config& config, const plugins::EngineFactory* engine) {
   const uint32_t cores = std::max(1U, std::thread::hardware_concurrency());
   const bool takes_all =
@@ -181,7 +182,8 @@ int Node::run() {
     }
   }
   membership_.emplace(membership_config(), *this);
-  // Until every worker has reported its progress, assume that no transfer or handoff is complete.
+  // Until a worker has reported its progress, assume that its partition transfers to and from other
+  // nodes are unfinished.
   worker_progress_.assign(workers_.size(), MemberProgress{0, {}, true});
   membership_->set_progress(worker_progress_.front(), local_time());
   membership_->start(std::move(loaded_record_), local_time());
@@ -189,8 +191,8 @@ int Node::run() {
   is_running_ = true;
   loop.run();
   is_running_ = false;
-  // Close the peer links first. Requests forwarded here while the engine closes would otherwise
-  // hang and end with an unknown outcome.
+  // Close the peer links before the engine, so that other nodes stop forwarding requests here. Such
+  // requests would get no answer, and their clients could not tell whether they had taken effect.
   links_.reset();
 
   for (const auto& worker : workers_) {
@@ -230,7 +232,8 @@ void Node::write_pidfile() {
   }
 }
 
-// Runs on the main thread once for each worker that has installed the first cluster configuration.
+// Handles the result of one worker's startup scan of its stored records. After the last worker's
+// result, the node starts processing data frames from peers. Runs on the main thread.
 void Node::finish_install(const Inventory& inventory) {
   inventory_damaged_ += inventory.damaged;
   if (inventory.status.code == plugins::StatusCode::kCorruption) {
@@ -254,8 +257,9 @@ void Node::finish_install(const Inventory& inventory) {
   }
 }
 
-// Starts serving once the startup scan is done and the cluster time is known. Any earlier, requests
-// would depend on the local clock, which may be wrong.
+// Starts serving clients. This is called once the stored records have been scanned and the clock
+// has been synchronized with the cluster. Before that, a wrong local clock could produce wrong
+// expiry times.
 void Node::begin_serving() {
   ready_ = true;
   ready_timer_->start(0, kReadyCheckMs);
@@ -291,8 +295,8 @@ void Node::stop() {
   notify_manager("STOPPING=1");
   ready_timer_->stop();
   listeners_.clear();
-  // Shards must accept requests until the clients of all workers have finished their current
-  // commands.
+  // Shut down in two phases. A command in progress on one worker may need keys that belong to
+  // another, so no worker may refuse requests until all workers have finished their commands.
   stop_workers(&Worker::finish_in_flight,
                [this] { stop_workers(&Worker::drain, [this] { workers_.front()->quit(); }); });
 }
@@ -315,7 +319,8 @@ void Node::stop_workers(void (Worker::*part)(uint64_t, std::function<void()>),
 // Syncs and closes the engines. A shutdown is recorded as clean only after all writes are on disk,
 // regardless of the durability setting.
 std::string Node::close_engines() {
-  // If writes were blocked throughout this run, the previous run's files are still accurate.
+  // If the disk has been unwritable since startup, nothing has changed. There is then nothing to
+  // sync, and the existing boot file is still accurate.
   const bool has_new_writes = !are_writes_held();
   for (const auto& engine : engines_) {
     plugins::Status status;
@@ -347,8 +352,9 @@ void Node::persist(const NodeRecord& record, PersistToken token) {
   }
 }
 
-// Writes the next node record. A failed write is not acknowledged and is retried, because the disk
-// may recover.
+// Saves the oldest queued NodeRecord (the node's identity and membership state) to disk, and then
+// notifies `membership_`. A failed write is retried until it succeeds, because the disk may
+// recover.
 void Node::persist_next() {
   background_->post([this, content = persisting_.front().bytes] {
     const std::string error = directory_->write(kNodeRecordFile, content);

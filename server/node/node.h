@@ -75,7 +75,9 @@ class Node final : public NodeControl,
   struct ActorQuery {
     Requester requester;
     std::vector<ActorId> actors;
-    std::vector<std::string> names;  // The node name for each actor, or empty if it is unknown.
+    /// For each writer ID in `actors`, the name of the node that uses it, or an empty string if
+    /// that is unknown.
+    std::vector<std::string> names;
     size_t answers_missing = 0;
     uint64_t deadline_us = 0;
   };
@@ -119,8 +121,8 @@ class Node final : public NodeControl,
   void write_pidfile();
 
   // Keyspace and database changes in the cluster configuration (node_keyspaces.cc).
-  /// Proposes a configuration change. `done` receives the outcome (see
-  /// MembershipPorts::change_done).
+  /// Proposes a change to the cluster configuration. `done` receives an error reply, or an empty
+  /// string and the epoch (version number) of the changed configuration.
   void edit_cluster_config(
       Membership::ConfigEdit edit,
       std::function<void(std::string_view error, uint64_t epoch)> done) override;
@@ -134,8 +136,9 @@ class Node final : public NodeControl,
   void log_notice(std::string_view text) override { log_.notice(text); }
   void after_all_workers(const std::function<void()>& done);
   void answer_count(Requester requester, const std::string& error, uint64_t count);
-  /// Warns about keyspaces that newly name an unknown resolver. For the first configuration, also
-  /// warns about `keyspace` directives that disagree with it.
+  /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
+  /// have. `is_first` is true for the first cluster configuration after startup. In that case, it
+  /// also warns about local `keyspace` directives that differ from the cluster's settings.
   void warn_about_keyspaces(const Keyspaces& before, bool is_first);
 
   // Notifications between nodes (node_notifications.cc).
@@ -163,7 +166,8 @@ class Node final : public NodeControl,
   Address announced(uint16_t announce_port, uint16_t port) const;
   MembershipConfig membership_config() const;
   void after_membership_step();
-  /// Requests a ring change. `done` receives the outcome (see MembershipPorts::change_done).
+  /// Requests a ring change, such as a node joining or leaving. `done` receives an error reply, or
+  /// an empty string and the epoch (version number) of the changed configuration.
   void change_ring(const RingChange& change,
                    std::function<void(std::string_view error, uint64_t epoch)> done);
   void commit_ring(std::function<void(std::string_view error, uint64_t epoch)> done);
@@ -330,8 +334,9 @@ class Node final : public NodeControl,
   std::shared_ptr<const Config> config_;
   uint8_t worker_count_ = 1;
   std::shared_ptr<const Users> own_users_;  // The users from the local directives and ACL file.
-  std::shared_ptr<const Users> users_;      // `own_users_` overridden by the cluster's users.
-  uint32_t acl_loads_ = 0;                  // The number of ACL LOAD commands in progress.
+  /// The users in effect: `own_users_` with the cluster-wide user definitions applied on top.
+  std::shared_ptr<const Users> users_;
+  uint32_t acl_loads_ = 0;                        // The number of ACL LOAD commands in progress.
   std::shared_ptr<const TlsContext> client_tls_;  // Null unless tls-port is set.
   std::shared_ptr<AccessLog> access_log_ = std::make_shared<AccessLog>();
   std::shared_ptr<ScriptStore> scripts_ = std::make_shared<ScriptStore>();
@@ -340,7 +345,8 @@ class Node final : public NodeControl,
   std::map<NodeId, uint64_t> scripts_travel_until_us_;
   std::shared_ptr<LibraryStore> libraries_ = std::make_shared<LibraryStore>();
   uint64_t libraries_compared_us_ = 0;
-  /// The digest of the libraries on disk. After startup, only `background_` accesses it.
+  /// The digest of the function libraries last saved to disk, used to skip redundant saves. After
+  /// startup, only the `background_` thread accesses it.
   uint64_t libraries_saved_ = 0;
   std::chrono::steady_clock::time_point started_ = std::chrono::steady_clock::now();
 
@@ -371,12 +377,15 @@ class Node final : public NodeControl,
 
   bool is_drained_ = false;  // Set by RING DRAIN.
   uint64_t drain_announced_us_ = 0;
-  /// Bounds the state kept for peers that are not in the cluster configuration.
+  /// Limits the size of the per-peer tables, because nodes that are not cluster members can add
+  /// entries to them too.
   static constexpr size_t kPeersKnownMax = 4096;
   std::set<NodeId> known_peers_;  // The peers that have sent a frame since this node started.
-  /// For each drained peer, the time at which its last drain announcement expires.
+  /// For each peer that announced RING DRAIN, the time at which it stops counting as drained unless
+  /// it repeats the announcement.
   std::map<NodeId, uint64_t> drained_until_us_;
-  /// Link up and down events, queued for delivery between membership steps.
+  /// Link up (true) and down (false) events that have not been passed to `membership_` yet. They
+  /// are queued because they can occur during a call into `membership_`.
   std::vector<std::pair<Address, bool>> link_changes_;
   std::map<NodeId, Address> peer_addresses_;
   struct EarlyFrame {
@@ -399,8 +408,8 @@ class Node final : public NodeControl,
   std::optional<LiveMembers> members_of_view_;  // The live members from which `view_` was built.
   GossipCount gossip_;
   uint64_t inventory_damaged_ = 0;
-  /// Identifies the Merkle trees saved at the last clean shutdown. It is reset once all workers
-  /// have started.
+  /// The marker written at the last clean shutdown, which identifies the Merkle trees saved then.
+  /// It is cleared once all workers have loaded their trees.
   std::optional<ShutdownMarker> save_;
   /// The number of replicas restored at startup without scanning their records.
   uint64_t known_copies_ = 0;
@@ -424,14 +433,17 @@ class Node final : public NodeControl,
     PersistToken token = 0;
     std::string bytes;
   };
-  std::deque<Persisting> persisting_;  // Node records to write. The first one is being written.
+  /// Successive versions of the node's identity and membership state that are waiting to be saved
+  /// to disk. The first one is being written.
+  std::deque<Persisting> persisting_;
   std::optional<Timer> persist_retry_;
   bool is_persist_failing_ = false;
-  std::vector<StorageFault> troubles_;  // Indexed by worker.
+  std::vector<StorageFault> troubles_;  // The current storage error of each worker.
   std::string fault_text_;
-  /// The weakest durability used since the node started.
+  /// The weakest `durability` setting in effect since the node started.
   DurabilityDirective least_durability_ = DurabilityDirective::kNone;
-  /// The durability to record in the boot file.
+  /// The weakest `durability` setting that has been, or is being, written to the boot file. The
+  /// next startup uses it to decide whether a crash lost writes.
   DurabilityDirective boot_durability_ = DurabilityDirective::kNone;
   std::optional<Timer> reopen_check_;
   uint64_t salvaged_ranges_lost_ = 0;

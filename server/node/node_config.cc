@@ -97,9 +97,9 @@ void Node::set_config(Requester requester,
   answer_status(requester, error);
 }
 
-// Records a weaker durability in the boot file and then retries the CONFIG SET. The record must
-// come first, because crash recovery needs to know the weakest durability with which writes were
-// acknowledged.
+// Handles a CONFIG SET that weakens `durability`: saves the new level in the boot file, and only
+// then applies the settings. After a crash, that file tells the node whether acknowledged writes
+// may have been lost, so it must be updated before any write uses the weaker level.
 void Node::record_durability(Requester requester,
                              std::vector<std::pair<std::string, std::string>> settings,
                              DurabilityDirective durability) {

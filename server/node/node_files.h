@@ -12,8 +12,8 @@ namespace kindred {
 /// The node metadata read from the data directory at startup.
 struct NodeFiles {
   NodeRecord record;  // Default-constructed if the directory has no node record.
-  /// Empty if the boot file is missing or damaged, in which case the replicas are bootstrapped
-  /// again.
+  /// How the previous run ended, or nullopt if the boot file is missing or damaged. In that case
+  /// the node assumes that it lost writes, and copies its data from other nodes.
   std::optional<BootRecord> boot;
   std::string warning;  // A message to log, if any.
 };

@@ -49,7 +49,8 @@ void Node::edit_cluster_config(Membership::ConfigEdit edit,
   after_membership_step();
 }
 
-// The client is answered once every worker uses the new cluster configuration.
+// Sets or deletes keyspaces. The client is answered once every worker uses the new cluster
+// configuration.
 void Node::change_keyspaces(Requester requester, const KeyspaceRequest& request) {
   const std::string& resolver = request.keyspace.resolver;
   if (request.kind == KeyspaceRequest::kSet && !resolvers_.knows(resolver)) {
@@ -132,8 +133,9 @@ void Node::swap_databases(Requester requester, uint8_t one, uint8_t other) {
       });
 }
 
-// Delays the reply until the other members have reached `epoch` or the deadline passes, so that
-// their clients see the change too.
+// Replies to the client once the other members have version `epoch` of the cluster configuration,
+// so that the change is visible on all nodes. If they are still behind at the deadline, it replies
+// anyway.
 void Node::answer_once_known(Requester requester, uint64_t epoch, uint64_t deadline_us) {
   ask_members(epoch, [this, requester, epoch, deadline_us](const MembersState& members) {
     if (members.any_behind && Loop::mono_us() < deadline_us) {

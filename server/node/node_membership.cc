@@ -45,8 +45,8 @@ MembershipConfig Node::membership_config() const {
   return config;
 }
 
-// Runs after every membership step. It delivers queued link events, publishes the new state to the
-// workers and schedules the next tick.
+// Runs after each call into the Membership state machine. It passes queued link events to
+// Membership, publishes the new state to the workers and schedules the next tick.
 void Node::after_membership_step() {
   while (!link_changes_.empty()) {
     const auto changes = std::move(link_changes_);
@@ -101,7 +101,8 @@ void Node::replicas_changed() {
   }
 }
 
-// The node's overall progress is that of its slowest worker.
+// Records one worker's progress in transferring partitions, and reports the combined progress to
+// Membership. The node has finished only when all of its workers have.
 void Node::report_replica_progress(uint8_t worker, MemberProgress progress) {
   worker_progress_[worker] = std::move(progress);
   MemberProgress sum = worker_progress_.front();
@@ -223,7 +224,8 @@ void Node::refresh_view() {
   }
   shared_.set_member_statuses(std::move(statuses));
 
-  // Most membership steps change nothing, so avoid iterating over all partitions unless necessary.
+  // Building the view iterates over all partitions, so skip it if its inputs are unchanged, as they
+  // usually are.
   LiveMembers members = live_members();
   if (members_of_view_ == members && view_->document == document_ && view_->ready == ready_) {
     return;
@@ -255,7 +257,9 @@ void Node::installed(std::shared_ptr<const ClusterConfig> document, NodeId self,
     migration_driver_.emplace(self_, static_cast<MigrationDriverPorts&>(*this));
     installs_missing_ = worker_count_;
     if (worker_count_ > 1) {
-      // The slot alone determines a key's worker, so routing can ignore ring layers.
+      // A key's worker depends only on its hash slot. The router therefore needs only the base
+      // partition count, without the extra partitions of keyspaces that have their own replica
+      // count.
       router_.emplace(document_->ring.slot_partitions());
       routed_.resize(worker_count_);
     }
@@ -305,8 +309,9 @@ void Node::alive_changed(NodeId member, bool is_up) {
   }
 }
 
-// Collects the highest timestamp of all shards. Using the mailboxes ensures that each worker has
-// first installed all earlier cluster configurations.
+// Finds the highest write timestamp on any worker and passes it to Membership. The query goes
+// through the workers' mailboxes, so each worker first installs any cluster configuration that was
+// sent to it earlier.
 void Node::collect_stamp(StampToken token) {
   struct Gathering {
     size_t missing;
@@ -373,7 +378,7 @@ void Node::link_down(const Address& address) {
 /// Buffers a data frame that arrives before the workers have installed a cluster configuration.
 void Node::buffer_early_frame(const LinkHello& from, const Frame& frame) {
   if (early_bytes_ + frame.payload.size() > kEarlyBytesMax) {
-    return;  // Drop the frame. Senders already tolerate lost frames.
+    return;  // The buffer is full, so drop the frame. Senders already tolerate lost frames.
   }
   early_bytes_ += frame.payload.size();
   early_frames_.push_back({from, frame.header, std::string(frame.payload)});
@@ -400,7 +405,8 @@ bool Node::frame_arrived(const LinkHello& from, const Frame& frame) {
     return true;
   }
   if (document_ == nullptr && frame.header.kind != FrameKind::kMembership) {
-    return true;  // Other frames are meaningless until this node has joined a cluster.
+    // Until this node has joined a cluster, it ignores everything except membership frames.
+    return true;
   }
   switch (frame.header.kind) {
     case FrameKind::kData:

@@ -60,8 +60,8 @@ void Node::send_progress_notice(NodeId waits, MessageId id) {
   send_frame(waits, control_frame(origin(), ProgressNotice{id}));
 }
 
-// Report progress to all peers, because any of them may be coordinating or forwarding a request for
-// the key.
+// Records that work on a key's large record is progressing, so that requests waiting for the key do
+// not time out. All peers are notified, because any of them may have such a request.
 void Node::note_key_progress(uint64_t key_hash) {
   if (key_hash == 0 || !shared_.transfers.key_moved(key_hash, Loop::mono_us()) || !is_running_) {
     return;
@@ -87,7 +87,9 @@ void Node::route_data(NodeId from, const Frame& frame) {
   };
   ShardDriver* own = workers_.front()->driver();
   if (own != nullptr && own->partitions().layers() > 1) {
-    // Worker 0 uses messages as they are decoded here, so decode them with its full partition map.
+    // Messages for worker 0 are not decoded a second time, so their keys need exact partition
+    // numbers here. That requires the full partition map if some keyspaces have partitions of their
+    // own.
     router_->set_partitions(own->partitions());
   }
   router_->start(frame);
@@ -164,7 +166,8 @@ void Node::count_keys(Requester requester, DatabaseId database) {
   key_counts_.begin(requester, database, partitions, config_->request_timeout_ms, Loop::mono_us());
 }
 
-// Fully bootstrapped replicas come first, because the key counts of the others may be incomplete.
+// Returns the live nodes that store the partition. Nodes that are still copying their data come
+// last, because their key counts may be incomplete. So do drained nodes.
 std::vector<NodeId> Node::reachable_replicas(uint16_t partition) {
   const LiveMembers members = live_members();
   const std::span<const NodeId> owners = document_->serving_replicas(partition);
@@ -270,7 +273,8 @@ void Node::name_actors(Requester requester, std::vector<ActorId> actors) {
                   [this, id](const std::vector<ActorId>& own) { add_actors(id, self_, own); });
 }
 
-// Finds the actors that belong to local replicas, then calls `done` asynchronously on this thread.
+// Finds which of the writer IDs in `actors` are used by this node's replicas, and passes them to
+// `done` asynchronously on this thread.
 void Node::find_own_actors(const std::vector<ActorId>& actors,
                            const std::function<void(const std::vector<ActorId>&)>& done) {
   struct Found {
@@ -313,7 +317,8 @@ void Node::add_actors(uint64_t id, NodeId node, const std::vector<ActorId>& own)
   stop_idle_timer();
 }
 
-// Completes timed-out actor queries. The actors of nodes that did not answer get empty names.
+// Completes the DCONTEXT queries that have timed out while mapping actors (writer IDs) to node
+// names. Actors that no node has claimed get empty names.
 void Node::expire_actor_queries(uint64_t now_us) {
   std::vector<uint64_t> late;
   for (auto& [id, question] : actor_queries_) {

@@ -7,7 +7,7 @@
 namespace kindred {
 
 namespace {
-// A drain announcement stays valid for this long.
+// A peer counts as drained (RING DRAIN) for this long after it last announced that state.
 constexpr uint64_t kDrainNoticeUs = 4 * Membership::kHeartbeatUs;
 }  // namespace
 
@@ -90,8 +90,8 @@ void Node::ask_ring_change(Requester requester, const RingRequest& request) {
   change_ring(change, done);
 }
 
-// Notify the peers immediately, so that cluster clients are directed elsewhere before this node
-// stops.
+// Implements RING DRAIN. The peers are notified immediately, so that they direct cluster clients to
+// other nodes before this node stops.
 void Node::drain_node(Requester requester) {
   is_drained_ = true;
   post_to_all([](Worker& worker) {
@@ -117,8 +117,8 @@ void Node::receive_drain_notice(NodeId member) {
   refresh_view();
 }
 
-// Announces that this node is drained. The announcement expires unless it is repeated, so a restart
-// clears it.
+// Tells the peers that RING DRAIN is in effect on this node. The announcement expires unless it is
+// repeated, so the peers use the node again after it restarts.
 void Node::announce_drain() {
   const uint64_t now_us = Loop::mono_us();
   if (!is_drained_ || now_us < drain_announced_us_ + kDrainNoticeUs / 4) {

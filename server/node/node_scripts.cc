@@ -15,8 +15,8 @@ namespace kindred {
 
 namespace {
 
-/// The assumed minimum transfer rate. A large script is not resent while it may still be in
-/// transit.
+/// The slowest expected network rate. It is used to estimate how long a large script may still be
+/// in transit, so that the script is not sent again too early.
 constexpr uint64_t kScriptBytesPerUs = 2;
 
 }  // namespace
@@ -164,7 +164,9 @@ bool Node::answer_scripts(const LinkHello& from, const ControlMessage& message) 
   } else if (const auto* known = std::get_if<ScriptsKnown>(&message)) {
     receive_script_flush(known->flushed_ms);
     if (known->flushed_ms < scripts_->flushed_ms()) {
-      compare_scripts(from.node);  // The peer will apply the missed flush and ask again.
+      // The peer has missed a SCRIPT FLUSH. Send it the flush time, so that it flushes its scripts
+      // before requesting the missing ones.
+      compare_scripts(from.node);
     } else {
       send_missing_scripts(from.node, from.peer_address, *known);
     }

@@ -32,14 +32,15 @@ struct ClusterView {
 
 /// The thread-safe state shared by all workers of a node.
 struct NodeShared {
-  // The two fields of a ClockSetting. They need no lock, because mixing an old and a new field
-  // yields the time of either the old or the new setting.
+  // The two offsets that convert local time to cluster time (see ClockSetting). They need no common
+  // lock: a reader that sees only one of them updated still computes either the old or the new
+  // cluster time.
   std::atomic<int64_t> clock_offset_ms{0};
   std::atomic<int64_t> clock_base_ms{0};
   std::atomic<uint32_t> clock_error_ms{0};  // The measured clock error between members.
   SharedCounters sessions;
   std::atomic<uint32_t> client_count{0};
-  std::atomic<uint64_t> last_save_s{0};  // See NodeService::last_save_s().
+  std::atomic<uint64_t> last_save_s{0};  // The Unix time in seconds that LASTSAVE returns.
   Transfers transfers;
   LargeValueThrottle large_value_throttle;
 
@@ -88,7 +89,8 @@ class NodeControl {
   virtual void set_config(Requester requester,
                           std::vector<std::pair<std::string, std::string>> settings) = 0;
   virtual void rewrite_config(Requester requester) = 0;
-  /// See NodeService.
+  /// The next five methods implement the NodeService methods of the same names, and are documented
+  /// there.
   virtual void poll(Requester requester, PollQuery question) = 0;
   virtual void publish_changes(Changes changes) = 0;
   virtual void keep_script(const Script& script) = 0;
@@ -99,7 +101,8 @@ class NodeControl {
   virtual void replicas_changed() = 0;
   /// Reports a change in the progress of a worker's partition transfers.
   virtual void report_replica_progress(uint8_t worker, MemberProgress progress) = 0;
-  /// Reports that the member `holder` has a newer cluster configuration than this node.
+  /// Requests the cluster configuration from the member `holder`, which has a newer version than
+  /// this node.
   virtual void fetch_config_from(NodeId holder) = 0;
   /// Reports that a worker's engine has started rejecting writes, fails for a new reason, or has
   /// recovered.
@@ -113,7 +116,8 @@ class NodeControl {
   /// Sends a worker's frame to a peer.
   virtual void send_frame(NodeId to, std::string_view frame) = 0;
   virtual void send_large(NodeId to, LargeFrame frame) = 0;
-  /// Notifies the peer `waits` that its large request `id` is still in progress.
+  /// Notifies a waiting peer, whose node ID is `waits`, that its large request `id` is still in
+  /// progress.
   virtual void send_progress_notice(NodeId waits, MessageId id) = 0;
   /// Reports progress in reading, computing, writing or sending a key's large record. May be called
   /// from any thread.

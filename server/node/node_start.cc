@@ -27,7 +27,8 @@ namespace {
 /// The version of the key and record layout that this server stores in engines.
 constexpr uint32_t kHostLayout = 1;
 
-/// Returns advice for the operator about the damaged files that a salvage has quarantined.
+/// Returns advice for the operator on whether to keep the damaged engine files, which were moved to
+/// another directory during recovery.
 std::string advice_on_damaged_files(const ClusterConfig* document) {
   const bool all_have_copies = document != nullptr && document->ring.copies() > 1 &&
                                std::ranges::count(document->keyspaces, 1, &Keyspace::copies) == 0;
@@ -40,7 +41,8 @@ std::string advice_on_damaged_files(const ClusterConfig* document) {
 
 std::shared_ptr<const void> keep_large_value(std::string_view bytes) {
   Value value = Value::traced(bytes);
-  // The engine accounts only for the value's size, so do not let it pin a much larger block.
+  // Share the value's buffer with the engine only if the buffer is not much larger than the value.
+  // The engine counts only the value's size, so it would otherwise hold more memory than it knows.
   const bool is_kept = value.is_owned() && value.block_bytes() <= bytes.size() + bytes.size() / 8;
   return is_kept ? std::make_shared<const Value>(std::move(value)) : nullptr;
 }
@@ -120,9 +122,9 @@ std::string Node::open_engines() {
   return error.empty() ? "" : start_read_only(error);
 }
 
-// Records the start of this run. The boot file must be written last, because overwriting it erases
-// how the previous run ended, which decides whether replicas need bootstrapping and whether the
-// saved Merkle trees are valid.
+// Records on disk that the node has started. The old boot file says how the previous run ended,
+// which determines whether writes were lost and whether the saved Merkle trees are valid. It is
+// overwritten last, so that a crash during this function does not lose that information.
 std::string Node::record_startup(const BootSituation& situation) {
   std::string error = record_bootstrap_needed(inherited_.replicas_bootstrapping ||
                                               replicas_need_bootstrap(situation));
@@ -138,17 +140,22 @@ std::string Node::record_startup(const BootSituation& situation) {
 // until the start of this run has been recorded on disk.
 std::string Node::start_read_only(const std::string& error) {
   if (loaded_record_.document == nullptr || engine_capabilities_.thread_bound) {
-    return error;  // There is no data to serve, or the data lives on an external server.
+    // Fail the startup. Read-only mode is not available if the node has no data yet, or keeps its
+    // data on an external server.
+    return error;
   }
   save_.reset();
   if (!engine_capabilities_.persistent) {
-    // An in-memory engine is always bootstrapped. Remove the boot file, so that a later start with
-    // a persistent engine bootstraps too instead of trusting its old data.
+    // An in-memory engine can accept writes without a disk, but the old boot file must be removed.
+    // Otherwise a later start with the previous persistent engine would trust data that lacks those
+    // writes.
     std::string unread;
     return directory_->remove(kBootFile) || !directory_->read(kBootFile, &unread) ? "" : error;
   }
   if (loaded_record_.replicas_bootstrapping) {
-    // Make the next startup bootstrap the replicas too.
+    // The replicas are incomplete, but it may not have been possible to record that on disk. With
+    // durability `none` in the boot file, a restart after a crash also copies their data from other
+    // nodes.
     boot_durability_ = DurabilityDirective::kNone;
   }
   has_written_ = false;
@@ -190,8 +197,9 @@ std::string Node::open_engine(unsigned index, const plugins::OpenOptions& option
     log_.warning("Damaged files of the storage engine '" + name +
                  "': " + (inherited_.salvages ? "detected at runtime" : opened.status.text()) +
                  "; salvaging the readable records");
-    // Record the need to bootstrap before the damaged files are moved, because even a truncated log
-    // can mean lost writes.
+    // Salvaging can lose writes, so the replicas must copy their data from other nodes afterwards.
+    // Record that first, because a restart would no longer detect the damage once the files have
+    // been replaced.
     error = record_bootstrap_needed(true);
     const Salvage salvage =
         error.empty() ? salvage_engine(registry_, name, options) : Salvage{error, "", 0, 0};
@@ -221,8 +229,9 @@ std::string Node::open_engine(unsigned index, const plugins::OpenOptions& option
   return "";
 }
 
-// Records in the node file that the replicas need bootstrapping. This must precede rewriting the
-// boot file, or a restart during the bootstrap would treat the replicas as complete.
+// If `is_needed` is true, records in the node file that the replicas must copy their data from
+// other nodes. Call this before overwriting the boot file, which may be the only evidence of lost
+// writes. Otherwise a restart during the copy would treat the replicas as complete.
 std::string Node::record_bootstrap_needed(bool is_needed) {
   // With only one replica, there is no other node to bootstrap from.
   const bool has_other_copies =

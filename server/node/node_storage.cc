@@ -42,8 +42,8 @@ void Node::schedule_reopen_if_unsynced() {
   }
 }
 
-// Restarts the node once the disk is writable again. Reopening the engine may lose unsynced writes
-// that were acknowledged, so the replicas are then bootstrapped again.
+// Restarts the node if the disk is writable again. Reopening the engine may lose writes that were
+// acknowledged but not synced to disk, so the restarted node copies its data from other replicas.
 void Node::reopen_when_writable() {
   if (stopping_ || !directory_->write(kProbeFile, std::string(1 << 16, '\0')).empty()) {
     return;
@@ -71,8 +71,9 @@ void Node::restart_node(const NextRun& next, const std::string& why) {
   stop();
 }
 
-// Decides whether the Merkle trees saved at shutdown can be used. Their validity marker is always
-// removed, because new writes will make them stale.
+// Decides whether the Merkle trees saved at the last shutdown can be used. The marker that declares
+// them valid is removed from the engine in either case, because new writes will make the saved
+// trees stale.
 std::string Node::adopt_saved_trees(const BootSituation& situation) {
   if (!can_save_replicas(engine_capabilities_)) {
     return "";

@@ -9,8 +9,9 @@ namespace kindred {
 namespace {
 
 constexpr uint64_t kNotificationsTickMs = 50;
-/// Tracking stays on for this long after the last tracking client leaves, because turning it on
-/// again makes all nodes scan for expiring keys.
+/// The node stays subscribed to cache invalidations for this long after its last CLIENT TRACKING
+/// client leaves. Subscribing again is expensive, because it makes all nodes scan for expiring
+/// keys.
 constexpr uint64_t kTracksOnUs = 10'000'000;
 
 }  // namespace
@@ -53,7 +54,9 @@ void NotificationService::poll(Requester requester, PollQuery question) {
   if (question.is_announcement()) {
     return poll(std::move(question), [](const Tally&, bool) {});
   }
-  // CLIENT TRACKING sends an empty barrier query to wait until all nodes know that tracking is on.
+  // Script queries and kNothing queries go to all nodes, regardless of pubsub-scope. CLIENT
+  // TRACKING uses a kNothing query without arguments to wait until all nodes know that this node
+  // needs invalidations.
   const bool awaits_all = question.kind == PollQuery::Kind::kNothing || question.is_about_scripts();
   const bool begins_tracking = question.kind == PollQuery::Kind::kNothing && question.words.empty();
   if (begins_tracking) {

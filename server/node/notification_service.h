@@ -13,8 +13,8 @@
 
 namespace kindred {
 
-/// Connects a node's Polls and ChangeFeed to the clock, the workers and the peer links. It runs on
-/// worker 0's thread.
+/// Runs cluster-wide queries (Polls) and key change notifications (ChangeFeed) for a node, by
+/// connecting them to the clock, the workers and the peer links. It runs on worker 0's thread.
 class NotificationService final : private PollPorts, private ChangeFeedPorts {
  public:
   struct Outlets {
@@ -22,7 +22,7 @@ class NotificationService final : private PollPorts, private ChangeFeedPorts {
     std::function<void(NodeId to, std::string_view payload)> send;
     /// Sends a kPublication frame whose payload is `begin` followed by the large value `rest`.
     std::function<void(NodeId to, std::string_view begin, const Value& rest)> send_large;
-    /// See ChangeFeedPorts.
+    /// Applies a notify-keyspace-events value that was set by CONFIG SET on another node.
     std::function<void(uint32_t classes)> adopt_classes;
   };
 
@@ -36,7 +36,7 @@ class NotificationService final : private PollPorts, private ChangeFeedPorts {
   void set_peers(std::vector<NotificationPeer> peers);
   /// Sends a query to all members.
   void poll(PollQuery question, Polls::Done done);
-  /// Implements NodeService::poll().
+  /// Sends a query on behalf of a client, and delivers the summed answers to the client's worker.
   void poll(Requester requester, PollQuery question);
   void publish_changes(Changes changes);
   /// Handles a peer's kPublication payload. Returns false if it is malformed.
@@ -67,7 +67,7 @@ class NotificationService final : private PollPorts, private ChangeFeedPorts {
   std::vector<NotificationPeer> peers_;
   Polls::Scope scope_ = Polls::Scope::kCluster;
   uint32_t timeout_ms_ = 0;
-  uint64_t tracked_us_ = 0;  // The last time at which any client had tracking enabled.
+  uint64_t tracked_us_ = 0;  // The last time at which any client had CLIENT TRACKING enabled.
   Polls polls_;
   ChangeFeed feed_;
   Timer tick_;

@@ -147,7 +147,8 @@ class PeerLinks::Outgoing final : public TcpHandler {
   static constexpr uint64_t kHandshakeMsMax = 3000;
   static constexpr uint64_t kRenewMsMax = 250;
   static constexpr uint64_t kRenewAgainUs = 1'000'000;
-  /// The number of parts sent before yielding to other work on the event loop.
+  /// The number of parts of a large frame that are sent before yielding to other work on the event
+  /// loop.
   static constexpr int kPartsPerIteration = 4;
 
   /// Returns true for small membership and control frames. They are rare and essential, so they are
@@ -240,9 +241,10 @@ class PeerLinks::Outgoing final : public TcpHandler {
     drained();
   }
 
-  /// Queues the next part of a large frame. Large frames are sent in order, so very large ones are
-  /// throttled only if no smaller one is waiting. Log entries are never throttled, because they
-  /// hold up their partition's other requests.
+  /// Queues the next part of a large frame, and pauses afterwards if the frame is throttled. A
+  /// pause also delays the large frames queued behind it, so throttling applies only if all of them
+  /// are very large. It never applies while a replicated log entry is queued, because the
+  /// partition's other requests wait for that entry.
   void append_part() {
     bool may_pause = true;
     for (const LargeFrame& frame : large_.frames()) {
@@ -292,9 +294,9 @@ class PeerLinks::Outgoing final : public TcpHandler {
     fail();
   }
 
-  /// Handles a connection failure. An established link is reconnected immediately, and is reported
-  /// as down only if that fails. It may have been closed for a corrupt frame while the peer is
-  /// healthy.
+  /// Handles a connection failure. A healthy peer also closes the link if it receives a corrupt
+  /// frame, so an established link is first reconnected immediately. It is reported as down only if
+  /// that attempt fails too, or if it breaks again within a second.
   void fail() {
     const uint64_t now_us = Loop::mono_us();
     const bool is_renewed = up_ && now_us > renewed_us_ + kRenewAgainUs;
@@ -344,15 +346,18 @@ class PeerLinks::Outgoing final : public TcpHandler {
   uint64_t used_us_ = Loop::mono_us();
   std::string queue_;
   size_t queue_sent_ = 0;
-  PartQueue large_;        // Large frames, which are sent only while `queue_` is empty.
-  bool is_paced_ = false;  // True if a pause followed the last part.
+  PartQueue large_;  // Large frames, which are sent only while `queue_` is empty.
+  /// True if the throttle required a pause after the most recently sent part of a large frame.
+  bool is_paced_ = false;
   uint64_t moved_us_ = 0;  // The last time at which bytes were sent or the queues were empty.
   char unexpected_[16];
   // The members below hold the state of the cluster-secret handshake.
   Timer connect_timer_;  // Limits the duration of the handshake or of an immediate reconnect.
   std::optional<LinkHandshake> handshake_;
   std::optional<FrameReader> reader_;
-  std::optional<FrameMac> mac_;  // Present once the peer has authenticated.
+  /// Computes the authentication tags of outgoing frames. It is present once the peer has
+  /// authenticated.
+  std::optional<FrameMac> mac_;
 };
 
 }  // namespace kindred

@@ -23,12 +23,14 @@ class PartQueue {
   /// Advances the checksum of the first frame by one chunk. Returns true once the checksum is
   /// complete and the frame can be sent. Requires !empty().
   [[nodiscard]] bool is_ready();
-  /// Stores the next part's frame in `*part`. Requires is_ready(). The first two parts ignore
-  /// `bytes_max`, because the receiver uses them to recognise a retransmitted frame.
+  /// Encodes the next part of the first frame into `*part`, with up to `bytes_max` bytes of
+  /// payload. Requires is_ready(). The first two parts ignore `bytes_max`: they must be the same in
+  /// every transmission, so that the receiver can recognise a frame that is being sent again.
   void next_part(std::string* part, size_t bytes_max = kPartBytes);
 
-  /// Resumes the first frame at `mark`, because the peer already has the preceding bytes. The next
-  /// part announces the skip. Does nothing if the mark belongs to another frame or has been passed.
+  /// Skips ahead to the offset `mark` in the first frame, because the peer kept the preceding bytes
+  /// from an interrupted transfer. The next part tells the peer about the skip. Does nothing if
+  /// `mark` refers to another frame, or if those bytes have already been sent again.
   void skip_to(const ResumeOffset& mark);
 
   /// Restarts the first frame after a connection loss. A frame that is interrupted twice is

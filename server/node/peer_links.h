@@ -27,12 +27,13 @@ class PeerLinkEvents {
   /// to connect.
   virtual void link_up(const Address& address) = 0;
   virtual void link_down(const Address& address) = 0;
-  /// Reports progress in sending or receiving the large frame of message `id`, or a frame queued
-  /// ahead of it. See LargeFrame.
+  /// Reports that the large frame of message `id` is making progress, so that its request does not
+  /// time out. This is also called while the frame is queued behind another one that is being sent.
   virtual void note_frame_progress(MessageId /*id*/) {}
   /// Reports progress on an outgoing large frame, identified by LargeFrame::key_hash.
   virtual void note_key_progress(uint64_t /*key_hash*/) {}
-  /// See LargeValueThrottle::pause_ms().
+  /// Returns the milliseconds to pause after sending `bytes` of a very large frame. See
+  /// LargeValueThrottle::pause_ms().
   virtual uint64_t large_pause_ms(size_t /*bytes*/) { return 0; }
   /// Delivers a verified frame other than kHello. The payload is valid only during the call. Return
   /// false if it is malformed, which closes the link.
@@ -60,8 +61,8 @@ class PeerLinks {
   static constexpr size_t kLargeBytesMax = size_t{1} << 30;
   /// A link with a full queue is closed if it makes no progress for this long.
   static constexpr uint64_t kStuckUsMax = 5'000'000;
-  /// An incoming link is closed if it stalls for this long in the middle of a frame. The peer then
-  /// reconnects well before it would be considered down.
+  /// An incoming link is closed if it stalls for this long in the middle of a frame. The limit is
+  /// short, so that the peer can reconnect before the failure detector marks it as down.
   static constexpr uint64_t kStallMsMax = 800;
 
   /// Outgoing connections originate from `local_host`. `events` must outlive this object.
@@ -80,13 +81,14 @@ class PeerLinks {
   void set_hello(const LinkHello& hello);
   /// Rejects data frames from any other cluster from now on.
   void set_cluster(ClusterId cluster_id);
-  /// Sends a sealed frame, connecting first if there is no link yet. Delivery is not guaranteed. In
-  /// particular, frames are dropped while a link is waiting to reconnect.
+  /// Sends a complete frame, including its header and checksum, connecting first if there is no
+  /// link yet. Delivery is not guaranteed. In particular, frames are dropped while a link is
+  /// waiting to reconnect.
   void send(const Address& to, std::string_view frame);
   /// Sends a frame larger than kPartBytes without copying it.
   void send_large(const Address& to, LargeFrame frame);
-  /// Drops the large frames queued for a node that is considered down. Hints replace the dropped
-  /// writes.
+  /// Drops the large frames queued for a node that is considered down. The node receives the
+  /// dropped writes later through hinted handoff.
   void drop_large(const Address& to);
   /// Takes ownership of a socket accepted on the peer port.
   void serve(int socket);

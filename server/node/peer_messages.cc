@@ -9,7 +9,8 @@ namespace {
 
 constexpr size_t kHostBytesMax = 255;
 
-constexpr size_t kActorsMax = 1024;  // More actors than any causal context contains.
+// The maximum number of writer IDs accepted in one message. Valid requests contain far fewer.
+constexpr size_t kActorsMax = 1024;
 
 enum class ControlKind : uint8_t {
   kCountKeys = 1,

@@ -33,7 +33,8 @@ struct CountKeysReply {
   friend bool operator==(const CountKeysReply&, const CountKeysReply&) = default;
 };
 
-/// Asks a peer which of `actors` belong to its replicas, for DCONTEXT.
+/// Asks a peer which of the writer IDs in `actors` its replicas use, so that DCONTEXT can show node
+/// names.
 struct ActorsRequest {
   uint64_t id = 0;
   std::vector<ActorId> actors;
@@ -52,8 +53,8 @@ struct ProgressNotice {
   friend bool operator==(const ProgressNotice&, const ProgressNotice&) = default;
 };
 
-/// Announces that the sender is drained (RING DRAIN) and should not coordinate requests. The
-/// announcement expires quickly, so the sender repeats it until it stops.
+/// Announces that RING DRAIN is in effect on the sender, so it should not coordinate requests. The
+/// announcement expires quickly, so the sender repeats it periodically until shutdown.
 struct DrainNotice {
   friend bool operator==(const DrainNotice&, const DrainNotice&) = default;
 };
@@ -98,8 +99,9 @@ struct LibrariesDigest {
   uint64_t digest = 0;
   friend bool operator==(const LibrariesDigest&, const LibrariesDigest&) = default;
 };
-/// Lists the sender's library versions and requests the missing ones. If the receiver lacks some
-/// itself, it sends its own list with `is_reply` set.
+/// Lists the versions of the sender's function libraries. The receiver replies with the libraries
+/// that the sender lacks. If the receiver lacks some itself, it also sends its own list with
+/// `is_reply` set.
 struct LibrariesKnown {
   bool is_reply = false;
   std::string stamps;  // library_bytes.h defines the encoding of this field and of LibrariesUpdate.

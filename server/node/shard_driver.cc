@@ -98,7 +98,8 @@ bool ShardDriver::deliver_storage() {
   return store_.deliver(*this);
 }
 
-// Send frames first, because the storage thread may preempt this thread once it is woken.
+// Frames are sent before the storage batch is submitted. Submitting wakes the storage thread, which
+// could preempt this thread and delay the frames.
 void ShardDriver::flush() {
   for (PeerOutput& output : outputs_) {
     if (output.builder.message_count() > 0) {
@@ -188,7 +189,9 @@ bool ShardDriver::is_storing(const KeyRef& key) {
 
 void ShardDriver::read_range(const FetchRange& range, StoreToken token) {
   if (TableId::kind_of(range.id) == IdKind::kScan && !large_work_.empty()) {
-    waiting_scans_.push_back(token);  // A range read waits for all earlier writes.
+    // The scan has to wait for the pending large writes. Remember it, so that those writes are not
+    // throttled meanwhile.
+    waiting_scans_.push_back(token);
   }
   store_.read_range(range, token);
 }
@@ -317,8 +320,9 @@ bool ShardDriver::is_held(uint32_t partition) {
   return shard_.copies().at(static_cast<uint16_t>(partition)).state != ReplicaState::kNone;
 }
 
-/// Moves the listing to the start of its slot in the next ring layer for which this node has a
-/// replica. Returns false if there is none.
+/// Moves the listing to the next local partition that covers the same slot, or returns false if
+/// there is none. A slot can have several partitions, because each keyspace with its own replica
+/// count has a separate set of them, called a layer.
 bool ShardDriver::go_to_next_layer(SlotListing& listing) {
   const uint32_t slot_partitions = shard_.cluster().ring.slot_partitions();
   listing.after_key.clear();

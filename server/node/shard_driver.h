@@ -23,34 +23,41 @@ namespace kindred {
 class ShardOutlet {
  public:
   virtual ~ShardOutlet() = default;
-  /// Delivers the result of the request submitted with `token`. This is called during a shard step,
-  /// so it must not call back into the shard.
+  /// Delivers the result of the request submitted with `token`. The shard calls this while it is
+  /// running, so the implementation must not call back into the shard.
   virtual void deliver_outcome(ClientToken token, Outcome&& outcome) = 0;
   virtual void deliver_page(ClientToken token, ScanPage&& page) = 0;
   virtual void deliver_wake(MessageId wait) = 0;
-  /// See ShardPorts::post().
+  /// Passes a request or reply of a cross-partition transaction to the local worker that owns the
+  /// partition `mail.to`.
   virtual void deliver_step(StepMail mail) = 0;
-  /// See ShardPorts::make_procedure().
+  /// Decodes an operation that the partition's leader executes, such as a script or transaction.
+  /// Returns null if it is malformed.
   virtual std::unique_ptr<Procedure> make_procedure(const Operation& operation) = 0;
-  /// Sends a sealed frame of batched messages to a peer. `frame` is valid only during the call.
+  /// Sends a complete frame of batched messages to a peer. `frame` is valid only during the call.
   virtual void deliver_frame(NodeId to, std::string_view frame) = 0;
   /// Sends a large frame, which holds a single message, to a peer.
   virtual void deliver_large(NodeId to, LargeFrame frame) = 0;
-  /// See LargeRecordPorts.
+  /// Returns the monotonic time at which the large transfer `id` last made progress, or 0 if it
+  /// made none recently.
   virtual uint64_t progress_us(MessageId id) const = 0;
   /// Records that the large transfer `id` has just made progress.
   virtual void note_progress(MessageId id) = 0;
-  /// See NodeControl.
+  /// Reports progress on a key's large record, so that requests waiting for the key do not time
+  /// out.
   virtual void note_key_progress(uint64_t key_hash) = 0;
   /// Returns the disk space available for large records.
   virtual uint64_t spare_disk_bytes() = 0;
-  /// Runs `job` on a background thread, and then runs `then` on this thread between shard steps.
+  /// Runs `job` on a background thread. Afterwards, the callback `then` runs from this worker's
+  /// event loop, where it may safely call the shard.
   virtual void run_in_background(std::function<void()> job, std::function<void()> then) = 0;
-  /// Reports that the member `holder` has a newer cluster configuration than this shard.
+  /// Requests the cluster configuration from the member `holder`, which has a newer version than
+  /// this shard.
   virtual void fetch_config_from(NodeId holder) = 0;
   /// Reports that a replica has started or finished bootstrapping, or has been removed.
   virtual void replicas_changed() = 0;
-  /// See StoreClient. The shard has already been notified.
+  /// Reports why the engine is rejecting writes, or kNone if it has recovered. The shard has
+  /// already been notified.
   virtual void storage_changed(StorageFault storage_fault, std::string_view text) = 0;
   virtual void engine_damaged(std::string_view text) = 0;
   virtual Now now() = 0;
@@ -83,18 +90,19 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
 
   /// Returns the large requests that need a progress report every LargeWork::kReportIntervalUs.
   LargeWork& large_work() { return large_work_; }
-  /// Whether a client waits behind the very large records that are being written.
+  /// Returns true if a scan or an urgent write may be waiting for very large records to reach the
+  /// disk. The worker then suspends disk throttling.
   bool is_disk_awaited() const {
     return !waiting_scans_.empty() ||
            large_work_.any_urgent(self_, LargeValueThrottle::kValueBytesMin);
   }
 
-  /// list_slot_keys() passes up to `limit` live keys of a slot in the local replica to this
-  /// callback, exactly once.
+  /// The callback of list_slot_keys(). It is called exactly once, with up to `limit` of the slot's
+  /// live keys that this node stores.
   using KeysAnswer = std::function<void(std::vector<std::string>&&)>;
   void list_slot_keys(uint16_t partition, uint16_t slot, uint32_t limit, KeysAnswer answer);
-  /// repair() runs Shard::repair() on one of this shard's partitions and calls this callback once.
-  /// The callback runs during a shard step, so it must not call back into the shard.
+  /// The callback of repair(), which receives the result of repairing one partition. It is called
+  /// once, from inside the shard, so it must not call back into the shard.
   using RepairAnswer = std::function<void(const RepairReport&)>;
   void repair(uint16_t partition, RepairAnswer answer);
   /// Calls `done` once all earlier writes have reached the engine. `done` runs inside
@@ -102,7 +110,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   void after_writes(std::function<void()> done);
   /// Counts the live keys in this shard's replicas of `partitions`.
   uint64_t count_live_keys(DatabaseId database, const std::vector<uint16_t>& partitions);
-  /// Returns the subset of `actors` that this shard's replicas currently use.
+  /// Returns those of the writer IDs in `actors` that this shard's replicas currently use.
   std::vector<ActorId> own_actors(const std::vector<ActorId>& actors);
 
   /// Returns the key-to-partition mapping of the shard's cluster configuration.

@@ -28,8 +28,8 @@ bool ShardDriver::receive_large(NodeId from, const Frame& frame,
     return !messages_.failed();
   }
   if (const auto* passed = std::get_if<Forward>(message); passed != nullptr) {
-    // The record header will overwrite the bytes before the value, including the key, so copy the
-    // key first.
+    // To avoid copying the large value, its storage record is built in place, by writing a header
+    // just before the value. That overwrites the key in the frame, so copy the key first.
     Operation operation = *passed->operation;
     const std::string key(operation.key.key);
     operation.key.key = key;
@@ -69,7 +69,8 @@ StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status,
   return status;
 }
 
-/// Starts progress reports if the message asks this node to store or coordinate a large value.
+/// If the message asks this node to store or coordinate a large value, starts sending progress
+/// reports to the sender so that its request does not time out.
 void ShardDriver::note_large(NodeId from, const Message& message) {
   const auto begin = [&](MessageId id, size_t bytes) {
     if (bytes > kPartBytes && id != 0) {

@@ -20,14 +20,17 @@ constexpr uint64_t kIdleCheckMs = 1000;
 constexpr uint32_t kLoginDelayMs = 100;
 /// The cached large collections of all workers may use at most 1/kLargeShare of the memory.
 constexpr uint64_t kLargeShare = 8;
-constexpr uint64_t kHugeShare = 4;  // Huge collections may use at most 1/kHugeShare.
+// Cached huge collections (kHugeElements or more) have a separate limit of 1/kHugeShare of the
+// memory.
+constexpr uint64_t kHugeShare = 4;
 
 bool syncs_all(const Config& config, const plugins::Capabilities& engine) {
   return effective_durability(config.durability, engine) == DurabilityDirective::kGroup;
 }
 
-/// Creates the worker's store. If all writes are synced, the store can resume after a storage
-/// error. Otherwise writes may have been lost, so the node must restart and bootstrap its replicas.
+/// Creates the worker's store. The store may recover from a storage error by itself only if every
+/// write is synced to disk before it is acknowledged. Otherwise the error may have lost
+/// acknowledged writes, so the node must restart and copy its data from other replicas.
 std::unique_ptr<StateStore> make_store(plugins::Engine& engine, const Config& config,
                                        HeldWrites* held, std::function<void()> wake,
                                        DirectStore::RunInBackground run_in_background) {
@@ -35,8 +38,9 @@ std::unique_ptr<StateStore> make_store(plugins::Engine& engine, const Config& co
   if (capabilities.nonblocking) {
     auto store =
         std::make_unique<DirectStore>(engine, std::move(wake), std::move(run_in_background));
-    // The memory engine's only setting is a size limit. If it is set, collections must be stored in
-    // the engine so that they count towards it.
+    // With the memory engine, large collections can stay outside the engine, which avoids
+    // serializing them. They would then escape the engine's size limit (its only setting), so do
+    // this only if no limit is set.
     if (config.storage_engine == "memory" && config.engine_settings.empty()) {
       store->keep_collections();
     }
@@ -58,13 +62,14 @@ Durability durability_of(const Config& config, const plugins::Capabilities& engi
   return Durability::kMemory;
 }
 
-/// Extracts the worker and session from a token that was tagged by with_origin().
+/// Returns the bits of a request token that identify the client connection: its worker and its
+/// session. The token must have been tagged by with_origin().
 ConnectionId connection_of(ClientToken token) {
   return token >> (TokenParts::kSlotBits + TokenParts::kPartBits);
 }
 
-/// Returns the interval of anti-entropy and tombstone reaping. Reaping runs even if anti-entropy is
-/// disabled.
+/// Returns the interval at which anti-entropy and tombstone cleanup run. Tombstone cleanup runs
+/// even if anti-entropy is disabled.
 uint64_t cycle_interval_ms(const Config& config) {
   const uint32_t asked_ms = config.anti_entropy_interval_ms;
   return asked_ms != 0 ? asked_ms : std::clamp<uint64_t>(config.tombstone_grace_ms, 1000, 10'000);
@@ -137,8 +142,9 @@ Worker::Worker(const Setup& setup, plugins::Engine& engine, NodeShared& shared,
   watch_idle_clients();
 }
 
-/// Throttle disk writes only if they are synced. Otherwise clients do not wait for the disk, and
-/// throttled writes would pile up in memory.
+/// Applies large-value-rate. Disk writes are throttled only if clients wait for them to be synced.
+/// Otherwise clients could write faster than the throttled rate, and their writes would pile up in
+/// memory.
 void Worker::update_throttle() {
   shared_.large_value_throttle.set_rate(config_->large_value_bytes_per_s, syncs_writes());
 }
@@ -155,7 +161,8 @@ void Worker::watch_idle_clients() {
   }
 }
 
-/// Schedules the anti-entropy and reaping cycles, which start once the shard exists.
+/// Starts or adjusts the timer for anti-entropy and tombstone cleanup. Does nothing until the shard
+/// has been created.
 void Worker::schedule_cycles() {
   const uint64_t interval_ms = driver_ ? cycle_interval_ms(*config_) : 0;
   if (interval_ms == cycle_interval_ms_) {
@@ -297,8 +304,9 @@ Inventory Worker::take_inventory(const std::optional<ShutdownMarker>& save,
   taker.progress = progress;
   Inventory inventory = kindred::take_inventory(engine_, view_->document->partitions(), taker);
   if (!inventory.status.ok()) {
-    // The scan is incomplete. Recording these losses would overwrite reap round markers that it has
-    // not read.
+    // The scan failed partway, so do not report the damaged records to the shard. The shard would
+    // respond by rewriting the partition's stored tombstone cleanup state, which it may not have
+    // read yet.
     damaged.clear();
   }
   for (auto& [bytes, key] : damaged) {
@@ -316,8 +324,9 @@ Inventory Worker::take_inventory(const std::optional<ShutdownMarker>& save,
   return inventory;
 }
 
-// Reports transfer progress to the node. This waits for the startup scan, which discovers the
-// replicas that still need an ownership handoff.
+// Reports the progress of this worker's partition transfers to the node. Nothing is reported until
+// the stored records have been scanned at startup, because the scan may find data that still has to
+// be handed to other nodes.
 void Worker::report_transfer_progress() {
   is_progress_due_ = false;
   if (!is_inventory_taken_) {
@@ -471,8 +480,8 @@ void Worker::run_at_hubs(const std::function<void(SessionHub&)>& run) {
   }
 }
 
-/// Prefetch only with a single worker. Otherwise most keys belong to other workers, which receive
-/// them in batches anyway.
+/// Prefetches keys only if the node has a single worker. With several workers, most of the keys
+/// belong to other workers, so prefetching them on this thread would not help.
 void Worker::prefetch(std::span<const KeyRef> keys) {
   if (setup_.worker_count == 1) {
     if (driver_) {
@@ -558,7 +567,8 @@ void Worker::deliver_page(ClientToken token, ScanPage&& page) {
   }
 }
 
-// The mail needs no copy, because its contents are immutable and have atomic reference counts.
+// Passes a transaction message to the worker that owns its partition. The message can cross threads
+// without a deep copy, because its contents are immutable and have atomic reference counts.
 void Worker::deliver_step(StepMail mail) {
   const uint8_t owner = worker_of(mail.to);
   send_to(owner, std::move(mail));

@@ -44,8 +44,10 @@ class Worker final : public ShardOutlet {
     std::function<void(std::string_view)> log_client_closed;  // Must be thread-safe.
     std::shared_ptr<ScriptStore> scripts;
     std::shared_ptr<LibraryStore> libraries;
-    ScriptEngine::Log log_script;       // Must be thread-safe.
-    HeldWrites* held_writes = nullptr;  // Must outlive the worker. See StorageThreads.
+    ScriptEngine::Log log_script;  // Must be thread-safe.
+    /// Blocks writes if the disk was unwritable at startup, and is null otherwise. It must outlive
+    /// the worker.
+    HeldWrites* held_writes = nullptr;
   };
 
   /// All reference arguments except `setup` must outlive the worker. `workers` must hold every
@@ -73,7 +75,8 @@ class Worker final : public ShardOutlet {
   void submit_scan(ClientToken token, const ScanRequest& request);
   void await(ClientToken token, const Await& wait);
   void list_slot_keys(ClientToken token, uint16_t slot, uint32_t limit);
-  /// Implements NodeService::visit_hubs().
+  /// Runs `visit` on every worker's SessionHub, and returns the results to the client request
+  /// `token`.
   void visit_hubs(ClientToken token, const NodeService::HubVisit& visit);
   void run_at_hubs(const std::function<void(SessionHub&)>& run);
   void end_pause_after(uint64_t ms) { pause_end_.start(ms); }
@@ -99,13 +102,15 @@ class Worker final : public ShardOutlet {
   }
 
   /// Counts and validates the stored records. Call this after the first set_cluster() and before
-  /// serving requests. Replicas whose Merkle trees were saved under `save` are not scanned.
+  /// serving requests. `save` is the marker of the last clean shutdown, if any. Replicas whose
+  /// Merkle trees were saved at that shutdown are not scanned.
   Inventory take_inventory(const std::optional<ShutdownMarker>& save,
                            const std::function<void(uint64_t)>& progress);
 
-  /// Runs the first shutdown phase, which stops accepting input and new key commands. Calls `done`
-  /// once all transactions and multi-stage writes have finished, or none has progressed for
-  /// `max_wait_ms`. The shards of all workers must keep running until then.
+  /// Runs the first shutdown phase, which stops reading from clients and starting new commands on
+  /// keys. Calls `done` once all transactions and multi-stage writes have finished, or after
+  /// `max_wait_ms` without progress. Those commands may need keys of other workers, so all workers
+  /// must keep serving requests until then.
   void finish_in_flight(uint64_t max_wait_ms, std::function<void()> done);
   /// Runs the second shutdown phase. Calls `done` once no requests are in flight or the timeout
   /// expires. Call close_storage() afterwards.
@@ -115,18 +120,21 @@ class Worker final : public ShardOutlet {
   /// (Shard::saved_copy()). Any thread may call this after close_storage().
   std::optional<SavedReplica> saved_copy(uint16_t partition);
 
-  /// Returns this worker's contribution to a poll.
+  /// Returns this worker's answer to a query that is sent to all workers, such as a count of
+  /// subscribers.
   Tally answer(const PollQuery& question);
-  /// Applies a change of SharedCounters::wanted_changes.
+  /// Tells the shard whether to report expired and changed keys. Call this when
+  /// SharedCounters::wanted_changes has changed.
   void refresh_notifications();
   /// Sends cache invalidations to the other workers. Call this before replying to the writes that
   /// caused them.
   void post_changed_keys(const Changes& changes);
 
   WorkerMetrics metrics_snapshot();
-  /// This worker's part of RING HINTS and RING TRANSFERS.
+  /// Returns this worker's statistics for RING HINTS and RING TRANSFERS.
   RingMetrics ring_metrics();
-  /// Implements NodeService::repair(). Calls `answer` once, possibly before returning.
+  /// Runs RING REPAIR on the partition `wanted`, or on all of this worker's partitions if none is
+  /// given. Calls `answer` once, possibly before returning.
   void repair(std::optional<PartitionIndex> wanted, const MetricsAnswer& answer);
   /// Returns the number of bootstrapping replicas, which may be slightly stale. May be called from
   /// any thread.
@@ -152,8 +160,8 @@ class Worker final : public ShardOutlet {
                ? static_cast<uint8_t>(partition % setup_.worker_count)
                : worker_of(partition, view_->document->ring, setup_.worker_count);
   }
-  /// Returns the worker that serves a partition. A slot maps to the same worker in every ring
-  /// layer.
+  /// Returns the worker that serves a partition. Keyspaces with their own replica count have extra
+  /// partitions over the same slots, and all partitions of a slot map to the same worker.
   static uint8_t worker_of(uint16_t partition, const Ring& ring, uint8_t worker_count) {
     const uint32_t slots = ring.slot_partitions();
     const uint32_t first = partition < slots ? partition : partition % slots;
@@ -234,7 +242,8 @@ class Worker final : public ShardOutlet {
   Mailbox<std::shared_ptr<const Changes>> changed_keys_;
   std::vector<WorkerMessage> arrived_;
   std::vector<std::vector<WorkerMessage>> outboxes_;  // Indexed by destination worker.
-  /// Transaction steps that arrived before the shard had read its logs.
+  /// Transaction messages from other workers that arrived during startup. They are delivered once
+  /// this worker has read its partition logs from disk.
   std::vector<StepMail> early_steps_;
 
   std::unique_ptr<StateStore> store_;
@@ -247,8 +256,9 @@ class Worker final : public ShardOutlet {
   Timer idle_check_;
   Timer cycle_time_;
   Timer pause_end_;
-  Timer
-      notifications_time_;  // Active while key expiry is being watched or keys are being migrated.
+  /// A periodic timer that runs while expired keys must be detected for notifications, or while
+  /// keys are being migrated.
+  Timer notifications_time_;
   bool wants_copy_notifications_ = false;
   Timer deferred_writes_time_;
   Timer large_work_time_;           // Active while large requests need progress reports.

@@ -10,8 +10,9 @@ std::unique_ptr<Procedure> Worker::make_procedure(const Operation& operation) {
   });
 }
 
-// Storage completions produce replies, replies resume sessions, and sessions issue new commands, so
-// repeat until nothing makes progress. Output is batched per connection.
+// Finishes an event loop iteration. Completed storage operations produce replies, which let waiting
+// sessions issue new commands, which may in turn complete immediately. The steps below therefore
+// repeat until none of them has work left.
 void Worker::end_turn() {
   clients_.process_gathered();
   const bool waits = clients_.batch_delay().waits_for_more(now_.mono_us, config_->batch_delay_us);

@@ -30,7 +30,9 @@ constexpr ClientToken without_origin(ClientToken token) {
 
 struct ForwardedOperation {
   ClientToken token = 0;
-  Operation operation;  // Owns its value. Its key points into `key_bytes` after settle().
+  /// The operation, with its own copy of the value. Call settle() before using it, which points its
+  /// key at `key_bytes`.
+  Operation operation;
   std::string key_bytes;
 
   ForwardedOperation(ClientToken asked_by, const Operation& asked)
@@ -56,7 +58,8 @@ struct ForwardedPage {
 };
 /// Registers a client that is blocked on a key. The top byte of `wait.id` is the client's worker.
 struct ForwardedWait {
-  Await wait;  // Its key points into `key_bytes` after settle().
+  /// The wait request. Call settle() before using it, which points its key at `key_bytes`.
+  Await wait;
   std::string key_bytes;
 
   explicit ForwardedWait(const Await& said) : wait(said), key_bytes(said.key.key) {}

@@ -56,7 +56,8 @@ WorkerMetrics Worker::metrics_snapshot() {
   metrics_snapshot.whole_copies = copies.count(ReplicaState::kBootstrapped);
   for (uint32_t partition = 0; partition < copies.size(); ++partition) {
     LocalReplica& copy = copies.at(static_cast<uint16_t>(partition));
-    // Include replicas that have been removed, because a counter must never decrease.
+    // Count expired keys even for partitions that this node no longer stores, because
+    // `expired_keys` must never decrease.
     copy.count.for_each([&](DatabaseId, LiveCount& count) {
       metrics_snapshot.expired_keys += count.expired(now_.cluster_ms);
     });

@@ -1,4 +1,4 @@
-// A worker's handling of polls, keyspace events and client-side cache invalidation.
+// A worker's handling of cluster-wide queries, keyspace events and client-side cache invalidation.
 #include <memory>
 #include <string>
 #include <utility>
@@ -26,8 +26,8 @@ void Worker::refresh_notifications() {
   wants_copy_notifications_ = (wanted & (event_class::kExpired | kWantChangedKeys)) != 0;
   driver_->shard().want_notifications(wants_copy_notifications_, (wanted & kWantChangedKeys) != 0,
                                       refresh_now());
-  // Keep the timer running during a key migration. It wakes the event loop, and the router advances
-  // at the end of each iteration.
+  // Keep the timer running during a key migration too. The migration advances only at the end of an
+  // event loop iteration, so an idle loop has to be woken regularly.
   if (!wants_copy_notifications_ && !hub_.router().is_migrating()) {
     notifications_time_.stop();
   } else if (!notifications_time_.active()) {
@@ -56,8 +56,9 @@ void Worker::take_changed_keys() {
   }
 }
 
-/// As in Redis, the invalidation for a write that this node has acknowledged is sent before any
-/// later reply.
+/// Delivers pending cache invalidations before commands run. As in Redis, once this node has
+/// acknowledged a write, a tracking client receives the invalidation before the reply to any later
+/// command.
 void Worker::before_commands() {
   refresh_now();
   if (hub_.tracking().metrics_snapshot().clients != 0) {

@@ -28,7 +28,8 @@ std::string_view copy_name(ReplicaState state) {
 RingMetrics Worker::ring_metrics() {
   RingMetrics metrics_snapshot;
   if (engine_capabilities_.thread_bound || setup_.index == 0) {
-    // An engine may not count unflushed writes as data, so fall back to its memory usage.
+    // Some engines report a data size of 0 until they first flush to disk. Use their memory usage
+    // in that case.
     plugins::EngineStats stats = engine_.stats();
     store_->add_own_metrics(&stats);
     metrics_snapshot.data_bytes = stats.data_bytes != 0 ? stats.data_bytes : stats.memory_bytes;

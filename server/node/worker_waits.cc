@@ -1,4 +1,5 @@
-// Routes blocked clients' waits and wakeups between sessions and the shards that own the keys.
+// Supports blocking commands such as BLPOP. It registers a blocked client with the worker that owns
+// the key, and sends the wakeup back to the client's worker.
 #include <utility>
 
 #include "server/node/worker.h"
@@ -22,8 +23,9 @@ void Worker::handle(ForwardedWait& said) {
   }
 }
 
-/// Use the mailbox even for this worker's own clients. A woken client retries immediately, which
-/// would otherwise re-enter the shard.
+/// Wakes a blocked client. The wakeup is queued even if the client belongs to this worker, because
+/// the client retries its command immediately, which would re-enter the shard that is calling this
+/// function.
 void Worker::deliver_wake(MessageId wait) {
   const uint8_t worker = origin_of(wait);
   if (worker < workers_.size()) {

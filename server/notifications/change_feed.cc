@@ -13,8 +13,8 @@ constexpr NodeId kLocalVoter = 0;
 constexpr uint64_t kIdleBeatMs = 1000;
 /// A peer's subscription is dropped if it sends no report for this long.
 constexpr uint64_t kInterestMsMax = 60'000;
-/// Reports stay well below the size at which links split frames, because later frames can overtake
-/// a split frame.
+/// The size at which a report is sent and a new one is started. Reports must arrive in order, so
+/// they stay well below the size of a large frame, which smaller frames can overtake.
 constexpr size_t kReportBytes = size_t{64} << 10;
 constexpr size_t kBytesAroundChange = 48;
 constexpr size_t kRepeatBytesMax = size_t{16} << 20;
@@ -160,7 +160,9 @@ void ChangeFeed::count_votes(NodeId voter, const std::vector<ExpiryVote>& votes,
 void ChangeFeed::receive(NodeId from, ChangeReport told, Now now) {
   const auto found = peers_.find(from);
   if (found == peers_.end()) {
-    return;  // Reports are exchanged once the sender appears in the cluster configuration.
+    // Ignore an unknown sender. The exchange of reports starts once it appears in this node's
+    // cluster configuration.
+    return;
   }
   Peer& peer = found->second;
   const bool follows = told.run == peer.run && told.sequence == peer.received + 1;
@@ -196,8 +198,9 @@ void ChangeFeed::receive(NodeId from, ChangeReport told, Now now) {
   }
 }
 
-/// Invalidates all client-side caches now and again shortly afterwards, because the missed changes
-/// may include writes that are not yet visible to all reads.
+/// Flushes all client-side caches because invalidations may have been lost. The flush is repeated
+/// after kRepeatMs, because a client could cache an old value again while a missed write is still
+/// being replicated.
 void ChangeFeed::drop_caches(Now now) {
   if (has_caches_) {
     drops_again_ms_ = ms_of(now) + kRepeatMs;
@@ -234,7 +237,9 @@ void ChangeFeed::tick(Now now) {
     if (now_ms >= peer.sent_ms + (peer.interest.tracks ? kBeatMs : kIdleBeatMs)) {
       report(peer, {}, now);
     }
-    // Ignore a peer that all nodes see as down. Replicas report its writes when they receive them.
+    // Missing reports from a peer matter only if it may still be accepting writes. A peer that the
+    // other nodes also see as down is ignored: if its writes arrive later, the replicas that
+    // receive them send the invalidations.
     const bool may_write = peer.member.is_up || now_ms < peer.up_for_others_until_ms || !hears_any;
     any_unheard = any_unheard || (may_write && (!peer.sends_invalidations || is_silent(peer)));
   }

@@ -19,9 +19,11 @@ class ChangeFeedPorts {
   virtual ~ChangeFeedPorts() = default;
   /// Sends a message produced by encode_notifications(). Delivery is not guaranteed.
   virtual void send_notifications(NodeId to, std::string_view message) = 0;
-  /// Delivers changes to this node's clients. `changes` contains no expiry votes.
+  /// Delivers keyspace events and cache invalidations to this node's clients. `changes.votes` is
+  /// always empty.
   virtual void deliver(Changes changes) = 0;
-  /// Sets the kinds of change that workers must collect, as a mask (see kWantChangedKeys).
+  /// Sets the kinds of change that workers must collect. `wanted` is a mask of `event_class` bits
+  /// and kWantChangedKeys.
   virtual void gather(uint32_t wanted) = 0;
   /// Applies a notify-keyspace-events value that was set by CONFIG SET on another node.
   virtual void adopt_classes(uint32_t classes) = 0;
@@ -34,11 +36,13 @@ class ChangeFeedPorts {
 /// class is not thread-safe. See docs/design/news.md.
 class ChangeFeed {
  public:
-  /// The maximum interval between reports to a node that has tracking clients.
+  /// A node with CLIENT TRACKING clients is sent a report at least this often, even if nothing has
+  /// changed. The reports serve as heartbeats.
   static constexpr uint64_t kBeatMs = 250;
   /// If a peer sends no report for this long, some of its changes may have been missed.
   static constexpr uint64_t kSilenceMs = 1000;
-  /// The delay before a key is invalidated again if its change was not yet visible to all reads.
+  /// If a write has not reached enough replicas when its key is invalidated, a client may read and
+  /// cache the old value again. Such a key is invalidated a second time after this delay.
   static constexpr uint64_t kRepeatMs = 1000;
 
   /// `ports` must outlive the feed. `run` must be different each time the process starts.
@@ -51,12 +55,13 @@ class ChangeFeed {
   void set_cluster_scope(bool hears) { has_cluster_scope_ = hears; }
   /// Records whether any local client has enabled CLIENT TRACKING or is about to.
   void set_tracks(bool tracks, Now now);
-  /// Records that peers have had time to learn that tracking is on, so clients may now cache
-  /// values.
+  /// Records that CLIENT TRACKING has taken effect, so local clients may hold cached values. From
+  /// now on, their caches are flushed whenever invalidations may have been lost.
   void mark_caches_active() { has_caches_ = own_.tracks; }
 
-  /// Sends local changes to interested peers, and calls deliver() for any expiries that the votes
-  /// in `changes` confirm. The caller delivers the other changes locally.
+  /// Sends local changes to the peers that subscribe to them. It also counts the local reports of
+  /// expired keys in `changes.votes`, and calls deliver() for each key that enough replicas have
+  /// now reported. The caller must deliver the remaining changes to local clients itself.
   void tell(const Changes& changes, Now now);
   void receive(NodeId from, ChangeReport told, Now now);
   /// Runs timed work. Call this several times per `kBeatMs` unless is_idle() is true.
@@ -72,7 +77,7 @@ class ChangeFeed {
     uint64_t run = 0;
     uint64_t received = 0;
     uint64_t heard_ms = 0;
-    /// True if the peer's last report showed that it knows this node has tracking clients.
+    /// True if the peer is sending cache invalidations to this node, according to its last report.
     bool sends_invalidations = false;
     uint64_t up_for_others_until_ms = 0;
   };
@@ -99,7 +104,8 @@ class ChangeFeed {
   ExpiryVotes votes_;
   std::deque<Repeat> repeats_;
   size_t repeat_bytes_ = 0;
-  /// If `repeats_` overflowed, all keys are invalidated until this time. Otherwise it is 0.
+  /// If too many keys are queued in `repeats_` for a second invalidation, entire client caches are
+  /// flushed instead, on every tick until this time. It is 0 otherwise.
   uint64_t repeats_all_until_ms_ = 0;
   uint64_t drops_again_ms_ = 0;  // When to repeat a full cache invalidation, or 0 if none is due.
 };

@@ -6,8 +6,8 @@
 
 namespace kindred {
 
-/// A mask of wanted changes consists of `event_class` bits and this bit, which requests the keys to
-/// invalidate in client-side caches.
+/// The bit that requests invalidations for client-side caches. It is combined with `event_class`
+/// bits in the mask that says which changes a node wants to receive.
 inline constexpr uint32_t kWantChangedKeys = 1U << 31;
 
 /// A keyspace event. In this file, keys and database numbers are the ones that clients see.
@@ -38,7 +38,8 @@ struct ExpiryVote {
   friend bool operator==(const ExpiryVote&, const ExpiryVote&) = default;
 };
 
-/// The changes from one event loop iteration of a worker. Votes are processed before events.
+/// The key changes that a worker collected in one event loop iteration. Receivers process the
+/// reports of expired keys (`votes`) before the keyspace events.
 struct Changes {
   std::vector<ExpiryVote> votes;
   std::vector<KeyEvent> events;

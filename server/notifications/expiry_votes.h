@@ -11,15 +11,18 @@
 
 namespace kindred {
 
-/// Counts the replicas that report a key as expired. This ensures that the event is published once,
-/// and not merely because one replica missed a later write. All times use the cluster clock.
+/// Counts the replicas that report a key as expired. Each report is a vote. The `expired` event is
+/// published once, when enough replicas agree, because a single replica may have missed a write
+/// that extended the TTL. All times use the cluster clock.
 class ExpiryVotes {
  public:
-  /// A vote is ignored if it arrives more than this long after the expiry time.
+  /// A replica's report of an expired key is ignored if it arrives more than this long after the
+  /// expiry time.
   static constexpr uint64_t kLateMsMax = 60'000;
   static constexpr size_t kKeysMax = 500'000;  // Beyond this many keys, the oldest are dropped.
 
-  /// Records a vote. Returns true only for the vote that confirms the expiry.
+  /// Records that `voter` has seen the key expire. Returns true only for the report that brings the
+  /// count to `vote.needed`.
   [[nodiscard]] bool add(NodeId voter, const ExpiryVote& vote, uint64_t now_ms);
   void forget_old(uint64_t now_ms);
 

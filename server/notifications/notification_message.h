@@ -26,17 +26,19 @@ struct NodeSubscription {
   uint64_t set_stamp = 0;
   bool tracks = false;  // True if the node has clients that use CLIENT TRACKING.
 
-  /// Returns the mask of wanted changes (see kWantChangedKeys).
+  /// Returns the changes that the node wants, as a mask of `event_class` bits and kWantChangedKeys.
   uint32_t wanted() const;
   friend bool operator==(const NodeSubscription&, const NodeSubscription&) = default;
 };
 
 /// A batch of changes sent from one node to another. Reports are numbered to detect losses.
 struct ChangeReport {
-  uint64_t run = 0;  // Changes each time the sender restarts.
+  /// A random ID of the sending process. A new value shows that the sender has restarted.
+  uint64_t run = 0;
   uint64_t sequence = 0;
   NodeSubscription own;
-  /// The receiver's subscription as known to the sender, who used it to filter `changes`.
+  /// The sender's latest copy of the receiver's subscription. `changes` contains only what this
+  /// subscription asks for.
   NodeSubscription known;
   Changes changes;
   /// The peers that the sender sees as up. Only nodes with tracking clients receive this list.
@@ -55,8 +57,9 @@ struct PollReply {
 };
 using NotificationMessage = std::variant<ChangeReport, PollRequest, PollReply>;
 
-/// Encodes a message for a kPublication frame. The first byte distinguishes it from a plain Pub/Sub
-/// message. A query's `large_message` is omitted, and the caller must send it after these bytes.
+/// Encodes a message as the payload of a kPublication frame. The first byte identifies the message
+/// type. PollQuery::large_message is not included, to avoid copying it, so the caller must send it
+/// directly after the returned bytes.
 [[nodiscard]] std::string encode_notifications(const NotificationMessage& message);
 /// Decodes a message. Returns nullopt if it is malformed or of another kind.
 [[nodiscard]] std::optional<NotificationMessage> decode_notifications(std::string_view bytes);

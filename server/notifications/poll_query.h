@@ -14,29 +14,36 @@ namespace kindred {
 /// and `number`.
 struct PollQuery {
   enum class Kind : uint8_t {
-    /// A barrier that is answered once all earlier messages have been processed. Given a script's
-    /// digest, it counts the workers that lack the script.
+    /// Does nothing, so its answer only confirms that all earlier messages have been processed. If
+    /// `words` holds a script's SHA1 digest, the answer also counts the workers that lack that
+    /// script.
     kNothing,
     kPublish,    // Takes a channel and a message, publishes the message and counts its receivers.
     kReceivers,  // Counts the clients that would receive a message on the given channel.
     kChannels,   // Counts the subscribers of each channel that matches the given pattern.
     kListeners,  // Counts the subscribers of each given channel.
     kPatterns,   // Counts the subscribers of each pattern.
-    kState,      // Counts the workers in each `worker_state`, relative to the epoch `number`.
-    /// Kills busy scripts, or functions if `number` is 1, and counts each `kill_result`.
+    /// Counts the workers whose cluster configuration is older than version `number`, those with
+    /// unfinished writes, and those still erasing obsolete records. `worker_state` names the three
+    /// counts.
+    kState,
+    /// Runs SCRIPT KILL, or FUNCTION KILL if `number` is 1. The answer counts the outcomes under
+    /// the names in `kill_result`.
     kKillScripts,
     kBusyFunctions,  // Maps each busy function's description to its running time in milliseconds.
-    /// Announces how many milliseconds a leader has run the script of request `number`.
+    /// Sent by the partition leader that is running a script, to tell the client's node how long it
+    /// has run. `number` is the request ID and `words[0]` is the time in milliseconds.
     kScriptRuns,
-    /// Gives the reason to abort the script of request `number`, or an empty string to let it
-    /// continue.
+    /// The response to kScriptRuns for the request ID `number`. `words[0]` is the reason to abort
+    /// the script, or an empty string to let it continue.
     kScriptVerdict,
   };
   Kind kind = Kind::kNothing;
   bool of_shard_channels = false;
   std::vector<std::string> words = {};
   uint64_t number = 0;
-  /// Owns a kPublish message that is too large for `words`, whose last element is then empty.
+  /// The message of a kPublish query, if it is too large to copy for each receiver. The last
+  /// element of `words`, which normally holds the message, is then empty.
   Value large_message = {};
 
   bool is_about_scripts() const { return kind >= Kind::kKillScripts; }

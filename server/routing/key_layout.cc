@@ -23,7 +23,9 @@ void KeyLayout::place(uint8_t database, KeyRef* key) const {
   key->database = database;
   key->is_routed = true;
   key->slot = groups_.slot_of(id, key->key);
-  // The full key is needed only to choose between ring layers.
+  // The slot alone determines the partition, unless some keyspaces have partitions of their own
+  // (extra layers). Only then is it necessary to build the key's stored name, which selects the
+  // keyspace.
   const std::string full = partitions_.layers() > 1 ? full_key(id, key->key) : std::string();
   key->partition = static_cast<uint16_t>(partitions_.of(full, key->slot));
 }

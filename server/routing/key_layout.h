@@ -21,17 +21,19 @@ class KeyLayout {
 
   const KeyPartitions& partitions() const { return partitions_; }
   DatabaseId id_of(uint8_t database) const { return ids_[database]; }
-  /// Returns a value that differs between two layouts if they number the databases differently or
-  /// only one of them is migrating keys.
+  /// Returns a fingerprint of the layout. It changes when SWAPDB renumbers the databases, and when
+  /// a key migration starts or ends.
   uint64_t digest() const {
     uint64_t order = 0;
     for (const DatabaseId id : ids_) {
       order = order * kDatabases + id;
     }
-    /// The IDs form a permutation, so flipping one bit cannot produce another valid order.
+    /// Flip the lowest bit during a migration. The result cannot equal the fingerprint of another
+    /// database order, because it would contain one database ID twice.
     return order ^ (moving_ != 0 ? 1 : 0);
   }
-  /// Returns true if key names in database 0 need no translation and no migration is in progress.
+  /// Returns true if keys in database 0 are stored under their own names in their usual hash slots,
+  /// and no key migration is in progress.
   bool is_plain() const { return is_plain_; }
   /// Returns whether the database is being migrated, so that some keys exist in two locations.
   bool is_being_migrated(uint8_t database) const {
@@ -48,7 +50,8 @@ class KeyLayout {
     return key;
   }
   [[nodiscard]] std::string full_key(DatabaseId id, std::string_view name) const;
-  /// Returns the full key under the migration's other set of keyspaces (KeyMigration::other).
+  /// Returns the stored name of a key at its other location during a migration. That is its future
+  /// location in the kClosing phase, and its former location afterwards.
   [[nodiscard]] std::string other_key(DatabaseId id, std::string_view name) const;
   /// Returns whether the current migration changes the key's location.
   [[nodiscard]] bool moves(DatabaseId id, std::string_view name) const;

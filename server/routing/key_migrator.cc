@@ -36,8 +36,9 @@ ClientToken KeyMigrator::next_token() {
   return kFirstRouterToken + ++counter_;
 }
 
-/// Chooses quorums without fallback nodes, so that the migration's read overlaps every earlier
-/// write and its write overlaps every later read.
+/// Returns the quorum for reading a key at its old location or writing it at its new one. The read
+/// must see every acknowledged write, and later reads must see the migrated key. Only the key's own
+/// replicas count, because fallback nodes would not guarantee that the quorums overlap.
 QuorumSpec KeyMigrator::quorum_for(const KeyRef& key, OpKind kind) {
   const Keyspace* keyspace = find_keyspace(
       kind == OpKind::kRead ? cluster_->key_migration.other : cluster_->keyspaces, key.key);
@@ -45,7 +46,9 @@ QuorumSpec KeyMigrator::quorum_for(const KeyRef& key, OpKind kind) {
   defaults.read = 1;
   defaults.write =
       keyspace != nullptr && keyspace->write != 0 ? keyspace->write : ports_.write_quorum();
-  // Log entries commit on a majority, and a leader is sure to see only what a majority holds.
+  // Atomic commands use majorities instead of the configured write quorum. The read must therefore
+  // also find writes that reached only a majority. The write must reach at least a majority, so
+  // that the partition's leader is sure to see it.
   const auto replicas = static_cast<uint8_t>(cluster_->replicas_for_quorum(key.partition));
   const auto majority = static_cast<uint8_t>(replicas / 2 + 1);
   defaults.write = kind == OpKind::kRead ? std::min(defaults.write, majority)
@@ -123,8 +126,9 @@ void KeyMigrator::go_on(const std::function<void(const std::string& key, bool ok
     const std::string key = std::move(carry.key);
     migrations_.erase(token);
     end(key, ok);
-    // A replica replies kOverloaded if it has already seen the migration end. Waiting operations
-    // then resume when the next cluster configuration arrives.
+    // kOverloaded means that the replica already knows that the migration has ended. Do not fail
+    // the operations that wait for this key: they resume when this node receives the new cluster
+    // configuration too.
     if (outcome.code != OutcomeCode::kOverloaded) {
       ended(key, ok);
     }

@@ -16,9 +16,10 @@
 
 namespace kindred {
 
-/// Migrates keys by reading each from a quorum of its old replicas and merging it into a quorum of
-/// its new ones. This is idempotent, so several nodes may migrate a key concurrently. Keys are
-/// identified by their new full keys. This class is not thread-safe.
+/// Migrates keys to new slots by reading each from a quorum of its old replicas and merging it into
+/// a quorum of its new ones. This is idempotent, so several nodes may migrate a key concurrently.
+/// Every `key` argument is the stored name at the new location (KeyLayout::full_key()). This class
+/// is not thread-safe.
 class KeyMigrator {
  public:
   /// Both arguments must outlive this object.
@@ -30,12 +31,13 @@ class KeyMigrator {
   /// Returns true if the key is known to be at its new location.
   bool is_key_migrated(const std::string& key) const { return migrated_.contains(key); }
   void carry(const std::string& key);
-  /// migrate_all() scans the whole store, migrates the remaining keys and then calls this callback.
-  /// After a failure, the next call resumes where the scan stopped.
+  /// The callback of migrate_all(), which scans the whole store and migrates all remaining keys.
+  /// After a failure, calling migrate_all() again resumes where the scan stopped.
   using WalkDone = std::function<void(bool ok, uint64_t keys)>;
   void migrate_all(WalkDone done);
 
-  /// These two functions only queue their results, because they may be called during a shard step.
+  /// These two functions receive the results of the migrator's requests. They may be called from
+  /// inside the shard, which must not be re-entered, so they only queue the results for go_on().
   void answered(ClientToken token, Outcome&& outcome);
   void scanned(ClientToken token, ScanPage&& page);
   /// Processes the queued results and calls `ended` for each key whose migration has finished.

@@ -13,9 +13,9 @@
 
 namespace kindred {
 
-/// Routes the operations of a worker's clients to the store. It translates key names to full keys,
-/// and during a key migration it delays operations until their keys have moved. This class is not
-/// thread-safe.
+/// Routes the operations of a worker's clients to the store. It translates key names to their
+/// stored form (full keys), which includes the database and slot. During a key migration, it delays
+/// operations until their keys have moved. This class is not thread-safe.
 class KeyRouter {
  public:
   /// `ports` must outlive the router.
@@ -25,7 +25,9 @@ class KeyRouter {
   const KeyLayout& layout() const { return layout_; }
   KeyMigrator& migrator() { return migrator_; }
 
-  /// Returns true if the operation needs no translation. The caller must then send it directly.
+  /// Returns true, and counts the operation as in flight, if its key is stored under the name that
+  /// the client gave. The caller must then send it to the store directly instead of calling
+  /// submit().
   bool try_bypass(const Operation& operation) {
     if (!layout_.is_plain() || operation.key.is_routed) {
       return false;
@@ -43,14 +45,16 @@ class KeyRouter {
       sent_since_closing_.erase(token);
     }
   }
-  /// Returns false if operations sent before the current kClosing phase are still in flight.
+  /// Returns false while a key migration is waiting for operations that this router sent before the
+  /// migration began.
   bool is_drained() const {
     return phase_ != KeyMigration::Phase::kClosing || in_flight_ == sent_since_closing_.size();
   }
 
   bool is_migrating() const { return phase_ != KeyMigration::Phase::kNone; }
   /// Advances a key migration. While one is in progress, call this once per event loop iteration
-  /// and at least about 20 times per second, but never during a shard step.
+  /// and at least about 20 times per second. It submits requests to the shard, so it must not be
+  /// called from a shard callback.
   void go_on(uint64_t now_ms);
 
  private:
@@ -58,8 +62,9 @@ class KeyRouter {
     ClientToken token = 0;
     uint64_t deadline_ms = 0;
     std::string name;
-    Operation operation;  // Its key points into `name`.
-    std::string awaited;  // The full key whose migration the operation is waiting for.
+    Operation operation;  // The delayed operation. Its key points into `name`.
+    /// The stored name of the key that must be migrated before the operation can run.
+    std::string awaited;
   };
 
   std::optional<std::string> awaited_by(const Operation& operation) const;

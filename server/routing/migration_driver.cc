@@ -9,14 +9,16 @@ namespace kindred {
 
 namespace {
 
-// How long to wait for members to be up and for hints and sweeps to finish. Other clients are not
+// How long a migration waits to start before it fails. It can start once all members are up, have
+// delivered their hinted writes and have erased their obsolete records. Other clients are not
 // blocked during this wait.
 constexpr uint64_t kQuietWaitMs = 10'000;
 constexpr uint64_t kClosingMsMax = 3000;
 constexpr uint64_t kRestMs = 250;
 constexpr uint64_t kWarningIntervalMs = 10'000;
-/// Two polls are needed, because a request that finishes during the first one may leave a hint on a
-/// member that has already answered.
+/// All members must report no pending writes this many times in a row before keys are copied. Once
+/// is not enough, because a request that finishes during the first poll may leave a hinted write on
+/// a member that has already answered.
 constexpr unsigned kQuietPasses = 2;
 
 constexpr std::string_view kNotQuiet =
@@ -67,8 +69,9 @@ void MigrationDriver::tick(uint64_t now_ms) {
                                                        : carry(key_migration);
 }
 
-/// Starts the migration once the cluster is quiescent. Sweeps must have finished, because stale
-/// records from an earlier migration may occupy the keys' new locations.
+/// Starts the migration if all members are up and have no pending writes. They must also have
+/// finished erasing obsolete records, because leftovers from an earlier migration may occupy the
+/// keys' new locations.
 void MigrationDriver::start_when_quiet() {
   const Stamp swept = ports_.document()->flush_stamp;
   ask_members([this, swept](const MembersState& members) {
@@ -127,8 +130,9 @@ void MigrationDriver::carry(const KeyMigration& key_migration) {
   });
 }
 
-/// Delays the reply until the old records have been swept, so that DBSIZE is accurate. On a large
-/// store, the deadline may pass first.
+/// Replies to the client once the records at the keys' old locations have been erased, so that
+/// DBSIZE is accurate. If that takes until the deadline, as it may on a large store, it replies
+/// anyway.
 void MigrationDriver::answer_when_swept() {
   if (ports_.document()->keyspaces == request_->before) {
     return answer(kNotQuiet);

@@ -15,13 +15,14 @@ namespace kindred {
 struct MembersState {
   bool all_answered = false;  // False if any member is down or did not answer.
   bool any_behind = false;    // Some member lacks the latest cluster configuration.
-  /// Some member has pending hints, or requests from before the closing phase.
+  /// True if some member still has undelivered writes for other replicas (hints), or unfinished
+  /// requests from before the migration began.
   bool any_writes = false;
   bool any_sweeps = false;
 };
 
-/// The interface through which a Regrouper reaches the cluster. Each `done` callback is called
-/// once, possibly synchronously.
+/// The interface through which a MigrationDriver reaches the cluster. Each `done` callback is
+/// called once, possibly synchronously.
 class MigrationDriverPorts {
  public:
   using Edit = std::function<std::string(ClusterConfig*)>;
@@ -34,7 +35,8 @@ class MigrationDriverPorts {
   virtual void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) = 0;
   virtual void edit_cluster_config(
       Edit edit, std::function<void(std::string_view error, uint64_t epoch)> done) = 0;
-  /// See KeyMigrator::migrate_all().
+  /// Scans the store and migrates all remaining keys. `done` receives whether that succeeded and
+  /// how many keys were moved.
   virtual void migrate_all(std::function<void(bool ok, uint64_t keys)> done) = 0;
   virtual void log_notice(std::string_view text) = 0;
 };
@@ -51,8 +53,8 @@ class MigrationDriver {
   /// Changes the keyspaces to `wanted`. `done` receives an empty string once all keys have been
   /// migrated, or an error reply without the leading '-'.
   void begin(Keyspaces wanted, std::function<void(std::string_view error)> done, uint64_t now_ms);
-  /// Advances the migration. Call this every kTickMs unless is_idle() is true. A new cluster
-  /// configuration can end the idle state.
+  /// Advances the migration. Call this every kTickMs unless is_idle() is true. Check is_idle()
+  /// again after each new cluster configuration, because another node may have started a migration.
   void tick(uint64_t now_ms);
   bool is_idle() { return !request_ && !ports_.document()->key_migration.is_under_way(); }
 
@@ -81,7 +83,8 @@ class MigrationDriver {
   uint64_t retry_at_ms_ = 0;
   uint64_t next_warning_ms_ = 0;
   // The state of the migration that this node is driving.
-  uint64_t driven_ = 0;  // The migration's `since_epoch`.
+  /// Identifies the migration by the configuration version in which it began (`since_epoch`).
+  uint64_t driven_ = 0;
   uint64_t closes_until_ms_ = 0;
   unsigned quiet_passes_ = 0;
   bool has_migrated_ = false;

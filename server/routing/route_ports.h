@@ -12,7 +12,8 @@ inline constexpr ClientToken kFirstRouterToken = (ClientToken{1} << 56) - (Clien
 class RoutePorts {
  public:
   virtual ~RoutePorts() = default;
-  /// Sends an operation with a full key to the store. The answer may arrive synchronously.
+  /// Sends an operation to the store. Its key must already be in stored form
+  /// (KeyLayout::full_key()). The answer may arrive synchronously.
   virtual void send(ClientToken token, const Operation& operation) = 0;
   virtual void send_scan(ClientToken token, const ScanRequest& request) = 0;
   /// Fails a client's operation without sending it.

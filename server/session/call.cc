@@ -29,7 +29,8 @@ ReplyWriter& Call::reply() {
 }
 
 [[gnu::noinline]] void Call::error(std::string_view text) {
-  // Errors of an internal session are counted by whichever session receives the reply.
+  // An internal session runs commands for a script or transaction. Its errors are counted when the
+  // result reaches the client's own session, so do not count them twice.
   if (!session_.is_internal()) {
     SessionStats& stats = hub().stats();
     stats.count_error(text);
@@ -75,7 +76,8 @@ void Call::note_lookup(const Outcome& outcome) {
   ask(operation, 0);
 }
 
-/// A large value shares the buffer that it was received into, so it is not copied.
+/// Submits the operation to the node. A large value keeps a reference to the receive buffer, so
+/// that it does not have to be copied.
 void Call::send(const Operation& operation, uint32_t part) {
   session_.count_request();
   if (operation.value.size() < kLargeValueBytes || operation.value.is_owned()) [[likely]] {

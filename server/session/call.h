@@ -15,10 +15,11 @@
 
 namespace kindred {
 
-/// The context that is passed to a command's handler, and later to its renderer or task. A Call
-/// lives on the stack for the duration of one such callback.
+/// The context in which a command's code runs. It gives access to the arguments, the session and
+/// the reply. A Call lives on the stack for the duration of one callback.
 ///
-/// A handler replies at once, submits one operation with a renderer, or starts a task. If
+/// A command handler does one of three things: it replies at once, it submits one operation
+/// together with a function that writes the reply (a renderer), or it starts a Task. If
 /// stall_until_first() returns true, the handler must return without side effects, because it is
 /// called again later.
 class Call {
@@ -35,8 +36,8 @@ class Call {
   NodeService& service() { return session_.hub_.service(); }
   ReplySlot& slot() { return session_.slots_.at(sequence_); }
   const CommandSpec& spec() { return *slot().spec; }
-  /// Returns the cluster time in Unix milliseconds. Inside a procedure, the time is frozen at the
-  /// procedure's start.
+  /// Returns the cluster time in Unix milliseconds. The time stands still while a script,
+  /// transaction or multi-key command runs atomically, so that no key expires halfway through.
   uint64_t now_ms() {
     return session_.script_began_ms_ != 0 ? session_.script_began_ms_ : service().cluster_now_ms();
   }
@@ -76,22 +77,24 @@ class Call {
   /// connection's operations within each partition.
   void submit(const Operation& operation, OutcomeRenderer render);
   void start(std::unique_ptr<Task> task);
-  /// Returns true, and stalls the command, while earlier commands are in flight. Commands that take
-  /// much more memory than their text use it, so that a pipeline of them takes no more than one.
+  /// Returns true if earlier commands of the connection are still in flight. The handler must then
+  /// return, and is called again later. Memory-hungry commands use this so that a pipeline runs
+  /// only one of them at a time.
   [[nodiscard]] bool stall_until_first();
   bool stalled() const { return stalled_; }
 
-  /// Submits an operation whose outcome is reported with the number `part`. If it is a write and
-  /// `is_last_write` is set, a later WAIT refers to it.
+  /// Submits one of the command's operations. `part` is passed back to Task::operation_done() to
+  /// identify it. If it is a write and `is_last_write` is set, it becomes the write that a later
+  /// WAIT waits for.
   void ask(const Operation& operation, uint32_t part, bool is_last_write = true);
-  /// Returns the token for one of this command's requests. `part` occupies the lowest bits.
+  /// Returns the token that routes a response back to this command. `part` tells the command's
+  /// requests apart, and occupies the lowest bits.
   ClientToken token(uint32_t part) const { return parts(part).pack(); }
   /// Yields to other clients. The task's number_done() is called in the next event loop iteration.
   void yield_task() { session_.wake_task(sequence_); }
   uint32_t sequence() const { return sequence_; }
-  /// Returns whether the command may wait for a background job. That is true for a client's own
-  /// commands, but false for commands that Lua calls or that run non-atomically in an internal
-  /// session.
+  /// Returns whether the command may hand work to a background thread and wait for it. It may not
+  /// if a Lua script called it, or if a CommandRunner is running it non-atomically.
   bool may_wait() {
     return !session_.is_internal() || (session_.is_in_procedure() && !session_.is_lua_call());
   }

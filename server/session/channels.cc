@@ -6,7 +6,8 @@
 namespace kindred {
 
 namespace {
-/// Each name is stored in two tree nodes, one of which also holds the subscriber list.
+/// Estimates the memory of one subscription. The name is stored twice, in the connection's
+/// Subscriptions and in the worker's Channels, and the constant covers the containers' overhead.
 size_t memory_of(std::string_view name) {
   constexpr size_t kAroundNames = 224;
   return 2 * name.size() + kAroundNames;

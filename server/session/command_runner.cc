@@ -22,7 +22,8 @@ constexpr auto kProcedureTimeSlice = std::chrono::milliseconds(1);
 /// busy-reply-threshold.
 constexpr uint64_t kLockWaitMsMin = 50;
 constexpr uint64_t kVerdictIntervalMs = 100;
-/// A script is aborted if its client's node does not answer for this long.
+/// The node that runs a script regularly asks the client's node whether to continue. It aborts the
+/// script if it gets no answer for this long.
 constexpr uint64_t kVerdictTimeoutMs = 5000;
 constexpr size_t kTraceBytesMax = size_t{16} << 20;
 constexpr size_t kScriptWriteBytesMax = size_t{256} << 20;
@@ -39,8 +40,9 @@ std::string_view denial_text(Denial denial) {
   }
 }
 
-/// Returns whether the script discards the result of this PUBLISH. Most scripts do, and counting
-/// the subscribers would keep the keys locked for a round trip.
+/// Returns whether the script ignores the result of the PUBLISH that it is calling, as most scripts
+/// do. The subscribers then need not be counted, which saves a round trip to all nodes while the
+/// script's keys are locked.
 bool ignores_receivers(const ScriptRequest& script, const ScriptRunner& lua) {
   return is_call_statement(
       script.script != nullptr ? script.script->code() : script.library->code(), lua.call_line(),
@@ -51,7 +53,8 @@ void skip_counting(Call& call) {
   call.reply().integer(0);
 }
 
-/// Replaces PUBLISH in an atomic script, whose messages are sent after the commit.
+/// Stands in for PUBLISH inside a script. It only counts the subscribers, to give the script its
+/// return value. The message itself is sent after the script's writes have committed.
 class CountReceivers final : public Task {
  public:
   static void run(Call& call) { call.start(std::make_unique<CountReceivers>()); }
@@ -147,7 +150,8 @@ CommandRunner::Progress CommandRunner::yield() {
   return Progress::kSuspended;
 }
 
-/// Returns false if the worker has no session or Lua runner left.
+/// Starts the request's next command or script. Returns false if the worker has no free internal
+/// session or Lua runner for it.
 bool CommandRunner::start_command() {
   WorkerScripts& scripts = hub_.scripts();
   if (session_ == nullptr) {
@@ -223,7 +227,8 @@ void CommandRunner::end_command(std::string_view reply) {
   result_.commands.push_back({Value::copied(reply), std::exchange(trace_, {}), std::move(bulks)});
 }
 
-/// An atomic run ends here. In any other run, only the current command fails.
+/// Fails the current command with `error`. If the commands run atomically, this aborts the whole
+/// request. Otherwise the remaining commands still run.
 void CommandRunner::abort(std::string_view error) {
   end_command(encode_error(error).bytes());
   result_.status = is_atomic() ? ProcedureResult::Status::kAborted : result_.status;
@@ -231,7 +236,8 @@ void CommandRunner::abort(std::string_view error) {
 
 // --- Lua ---
 
-/// A function's library is loaded first if this runner does not have it.
+/// Starts the current script or function. If the Lua runner has not loaded the function's library
+/// yet, this starts loading it instead, and end_lua() calls this method again afterwards.
 void CommandRunner::start_lua() {
   const ScriptRequest& script = *command().script;
   const auto keys = command().args.subspan(kFirstScriptKey, script.key_count);
@@ -247,7 +253,8 @@ void CommandRunner::start_lua() {
   }
 }
 
-/// Returns false if the script's time slice is over.
+/// Runs the script until it next pauses, and handles the reason for the pause. Returns false if its
+/// time slice is over.
 bool CommandRunner::resume_lua() {
   switch (lua_->is_time_slice_over() ? ScriptRunner::Pause::kTimeSliceOver : lua_->resume()) {
     case ScriptRunner::Pause::kCommand:
@@ -288,7 +295,8 @@ void CommandRunner::release_lua() {
   }
 }
 
-/// Returns the command of a redis.call(), or null if the script was given an error.
+/// Validates the script's pending redis.call() and returns the command to run. If the call is
+/// invalid or not permitted, passes an error to the script and returns null.
 const CommandSpec* CommandRunner::check_call() {
   const std::span<const std::string_view> args = lua_->arguments();
   const CommandSpec* const spec = find_requested(args);
@@ -341,8 +349,10 @@ void CommandRunner::start_call(const CommandSpec& spec) {
   run_pending(handler);
 }
 
-/// Commands such as KEYS read the committed store, so they have to follow all earlier commands of
-/// the connection. Those such as FLUSHDB cannot be rolled back.
+/// Handles a cluster-wide command without keys inside a script or transaction. FLUSHDB and similar
+/// commands cannot be rolled back, so they end the atomic attempt. KEYS and similar commands read
+/// only committed data, so they could miss the writes of the connection's unanswered commands. If
+/// there are any, the client's node is told to send the request again later.
 void CommandRunner::start_cluster_call(const CommandSpec& spec) {
   result_.is_confined = false;
   if (changes_whole_store(spec)) {
@@ -356,8 +366,9 @@ void CommandRunner::start_cluster_call(const CommandSpec& spec) {
   }
 }
 
-/// Defers the command to the next event loop iteration, because it may call into the shard. Returns
-/// false if the procedure has to wait for its keys first.
+/// Schedules a cluster-wide command such as KEYS for the next event loop iteration. Running it now
+/// could re-enter the shard, which is this code's caller. Returns false, without scheduling it, if
+/// the keys written so far cannot be read yet.
 bool CommandRunner::schedule_cluster_call() {
   if (!keys_.refresh_overlay()) {
     return false;
@@ -391,7 +402,7 @@ void CommandRunner::trace(const CommandSpec& spec, bool is_denied) {
   }
 }
 
-// --- long scripts ---
+// --- monitoring and stopping long-running scripts ---
 
 uint64_t CommandRunner::running_ms() const {
   return lua_ != nullptr ? (blocked_ms_ != 0 ? blocked_ms_ : hub_.service().mono_ms()) - began_ms_

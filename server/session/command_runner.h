@@ -15,19 +15,21 @@ class ScriptRunner;
 
 inline constexpr std::string_view kScriptClientGone = "the script's client has disconnected";
 
-/// Runs the commands and scripts of a ProcedureRequest in order and collects their replies. It runs
-/// atomically at a leader, or command by command at the client's node.
+/// Runs the commands of a script, transaction or multi-key command in order and collects their
+/// replies. Normally it runs at a partition leader, where the commands take effect atomically. As a
+/// fallback it runs on the client's node, where they take effect one by one.
 class CommandRunner {
  public:
   enum class Progress : uint8_t {
     kEnded,         // The run has ended, and result() is valid.
-    kWaitsForKeys,  // ProcedureKeys is loading a key.
+    kWaitsForKeys,  // A key that the current command needs is still being locked or loaded.
     kSuspended,     // The runner will call `wake` once when it can continue.
     kLacksRunner,   // All Lua runners or internal sessions of the worker are in use.
   };
 
-  /// Without a `client`, the commands work on keys(). With one, they are ordinary requests in that
-  /// client's name, and take effect one by one. `request` and `client` outlive the runner.
+  /// If `client` is null, the commands run atomically through keys(). Otherwise each is sent as an
+  /// ordinary request on behalf of that client, and takes effect on its own. `request` and `client`
+  /// must outlive the runner.
   CommandRunner(SessionHub& hub, const ProcedureRequest& request, Session* client,
                 std::function<void()> wake);
   ~CommandRunner();
@@ -37,12 +39,13 @@ class CommandRunner {
   [[nodiscard]] Progress resume();
   KeyAccess& keys() { return keys_; }
   ProcedureResult& result() { return result_; }
-  /// The session on which the commands ran. It is null if none did.
+  /// Returns the internal session that ran the commands, or null if no command has started.
   Session* session() { return session_ != nullptr ? &session_->session() : nullptr; }
 
-  // These methods concern the script that is running.
+  // The following methods inspect or stop the running script, for example for SCRIPT KILL and
+  // FUNCTION STATS.
   uint64_t request_id() const { return request_.id; }
-  /// Returns 0 if no script is running.
+  /// Returns how long the current script has been running, or 0 if no script is running.
   uint64_t running_ms() const;
   /// Returns whether the script has exceeded busy-reply-threshold.
   bool is_busy() const;
@@ -51,9 +54,11 @@ class CommandRunner {
   std::string describe() const;
   /// Aborts the script. Returns false instead if other clients may already have seen its writes.
   [[nodiscard]] bool kill();
-  /// Receives the result of ScriptCaller::abort_reason(), and aborts the script unless it is empty.
+  /// Handles the answer to request_verdict(). A non-empty `abort_reason` aborts the script with
+  /// that message, and an empty one lets it continue.
   void take_verdict(std::string_view abort_reason);
-  /// Asks the client's node whether to abort the script, at most ten times a second.
+  /// Asks the node that the client is connected to whether the script should be aborted, for
+  /// example because the client has disconnected. It asks at most ten times a second.
   void request_verdict();
 
  private:
@@ -88,7 +93,8 @@ class CommandRunner {
   const CommandSpec* pending_ = nullptr;  // The command that is running on `session_`.
   /// Deferred jobs hold a weak reference to this to detect that the runner was destroyed.
   std::shared_ptr<bool> alive_;
-  bool is_cluster_call_due_ = false;  // Whether `pending_` has yet to start.
+  /// Whether `pending_` is a cluster-wide command, such as KEYS, that has not been started yet.
+  bool is_cluster_call_due_ = false;
   bool is_yielding_ = false;
   size_t reply_bytes_ = 0;
   size_t trace_bytes_ = 0;

@@ -18,7 +18,9 @@ bool has_any_option(std::span<const std::string_view> args,
   });
 }
 
-/// The options of ZADD and GEOADD precede the first number, and only CH is unconditional.
+/// Returns whether a ZADD or GEOADD has none of the options NX, XX, GT, LT and INCR, which make the
+/// write depend on the current contents. The options directly follow the key, so it is enough to
+/// check the first argument that is not CH.
 bool adds_unconditionally(std::span<const std::string_view> args) {
   size_t first = 2;
   while (first + 1 < args.size() && equals_ignoring_case(args[first], "ch")) {

@@ -5,23 +5,27 @@
 
 #include "protocol/command/command_spec.h"
 
-// The properties of commands that decide how they run as procedures (docs/design/transactions.md).
+// Predicates that decide whether and how a command runs atomically at a partition leader
+// (docs/design/transactions.md).
 namespace kindred {
 
 /// Returns true for SCAN, KEYS, DBSIZE and RANDOMKEY.
 bool reads_whole_store(const CommandSpec& spec);
 /// Returns true for FLUSHALL, FLUSHDB and SWAPDB.
 bool changes_whole_store(const CommandSpec& spec);
-/// Whether the command may use keys that the command table does not find among its arguments.
+/// Returns whether the command may access keys other than those its arguments name in the selected
+/// database. Examples are SORT with a BY pattern and MOVE.
 bool computes_keys(const CommandSpec& spec);
 /// Whether the command consists of one independent operation for each key. That holds for most
 /// single-key commands, and for MGET, MSET, DEL, UNLINK, EXISTS and TOUCH.
 bool is_per_key(const CommandSpec& spec);
-/// Whether a command other than a script writes nothing with these arguments.
+/// Returns whether the command is read-only with these arguments, such as SORT without STORE. It is
+/// always false for scripts.
 bool is_pure_read(const CommandSpec& spec, std::span<const std::string_view> args);
-/// Whether the command may wait for other clients' writes.
+/// Returns whether the command may block with these arguments, such as BLPOP or XREAD with BLOCK.
 bool may_block(const CommandSpec& spec, std::span<const std::string_view> args);
-/// Whether the command is a write that proceeds without a majority. It must agree with
+/// Returns whether the command is a write that replicas can merge later, such as SET or SADD. Such
+/// a write may run while a majority of the replicas is unreachable. Keep this consistent with
 /// LeaderlessWrites::may_run_leaderless().
 bool is_mergeable_write(const CommandSpec& spec, std::span<const std::string_view> args);
 

@@ -9,7 +9,8 @@ namespace kindred {
 
 namespace {
 
-/// A stored pattern also contains its database and the final '*'.
+/// The longest usable prefix. It leaves room for the database marker and the trailing '*' that are
+/// added to make it a keyspace pattern.
 constexpr size_t kCommonPrefixBytesMax = kPatternBytesMax - kKeyPrefixBytes - 1;
 
 bool has_letter_at(std::string_view text, size_t index) {
@@ -20,11 +21,13 @@ bool has_letter_at(std::string_view text, size_t index) {
 
 void CommonPrefix::add(uint8_t database, std::string_view name) {
   if (name.empty()) {
-    return;  // Libraries pass an empty name to their scripts for an unused key.
+    // Ignore empty names, which some client libraries pass to their scripts for unused KEYS
+    // entries.
+    return;
   }
   if (!database_) {
     database_ = database;
-    // A pattern cannot match a literal '*'.
+    // Cut the name at its first '*', because a keyspace pattern cannot contain a literal '*'.
     shared_ = name.substr(0, std::min(name.find('*'), kCommonPrefixBytesMax));
     return;
   }

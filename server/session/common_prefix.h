@@ -7,7 +7,8 @@
 
 namespace kindred {
 
-/// Finds the prefix that the keys of one transaction share, for use in a keyspace pattern.
+/// Finds the common prefix of a transaction's key names. TogetherAdvisor uses it to suggest a key
+/// pattern whose keys should be stored in one partition.
 class CommonPrefix {
  public:
   void add(uint8_t database, std::string_view name);

@@ -14,7 +14,8 @@ namespace kindred {
 
 /// Describes which partitions the keys of one or more commands belong to.
 struct Footprint {
-  /// A key in the partition that has the most keys. The name points into the command's arguments.
+  /// A key of the home partition, whose leader will run the commands. That is normally the
+  /// partition with the most keys. The name points into the command's arguments.
   KeyRef home;
   size_t keys = 0;  // The number of keys, including duplicates.
   size_t home_keys = 0;
@@ -27,8 +28,9 @@ struct Footprint {
   void add(const KeyLayout& layout, uint8_t database, std::string_view name) {
     const KeyRef key = layout.client_key(database, name);
     ++keys;
-    // Prefer an ordinary partition as the home. A keyspace with its own replication factor may have
-    // a single replica, which is a poor place for the commit decision.
+    // Choose the home partition, which stores the transaction's commit decision. Prefer partitions
+    // with the default replication factor, because the others may have only one replica. Among
+    // those, prefer the one with the most keys.
     const auto rank = [&](const KeyRef& of, size_t count) {
       return std::pair(of.partition < layout.partitions().slot_partitions(), count);
     };

@@ -60,8 +60,9 @@ class SessionHub final : public ServiceClient, private RoutePorts {
                               int file_descriptor);
   /// Returns the session, or null if it has been closed.
   [[nodiscard]] Session* find(SessionId id);
-  /// Closes the session of a disconnected client. A transaction or multi-stage write that has
-  /// started still runs to completion. Responses to other commands are dropped when they arrive.
+  /// Closes the session of a disconnected client. A transaction, script or multi-step write that
+  /// has started still runs to completion. Responses to other commands are dropped when they
+  /// arrive.
   void close(SessionId id);
 
   /// Begins shutdown. Key commands and EXEC are rejected from now on.
@@ -91,15 +92,16 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   /// maintain_sessions() once a second.
   bool needs_maintenance() const { return !watched_.empty(); }
   void maintain_sessions();
-  /// Returns whether any session or job has yielded. If so, call begin_turn() after polling the
-  /// sockets again.
+  /// Returns whether any session or job has postponed work to the next event loop iteration. If so,
+  /// the worker must poll the sockets and then call begin_turn() to continue that work.
   bool any_yields() const { return !yielding_.empty() || !turns_.empty() || !jobs_.empty(); }
   void begin_turn();
   /// Updates the session's share of the node's client memory. Call this after sending its output.
   void count_memory(Session& session);
   /// Disconnects the largest clients if total client memory exceeds maxmemory-clients.
   void evict_clients();
-  /// Resumes sessions that are no longer stalled, and publishes the collected key changes.
+  /// Continues the sessions whose commands no longer have to wait, and then sends the pending
+  /// keyspace notifications and cache invalidations.
   void resume();
   /// Replaces `ids` with the sessions that have new output, or whose wants_read() or wants_close()
   /// may have changed, since the last call.
@@ -129,8 +131,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
 
   /// Delivers a message to this worker's subscribers and returns their number.
   size_t publish(const Publication& publication);
-  /// Returns this worker's contribution to a cluster-wide query. For kState, it covers only the
-  /// state of the sessions.
+  /// Returns this worker's part of the answer to a query that is sent to all workers of all nodes,
+  /// such as PUBSUB NUMSUB. For a kState query it fills in only the entries that the hub knows.
   Tally answer(const PollQuery& question);
   /// Publishes keyspace events for changes made on any node. If `with_keys` is set, it also
   /// invalidates the keys in client-side caches.
@@ -166,7 +168,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   /// is valid until the next refresh().
   const Keyspace* keyspace_of(const KeyRef& key) const;
   bool ready() const { return ready_; }
-  /// Returns the codec for causal contexts, or null if the node has not joined a cluster.
+  /// Returns the codec for causal contexts, the version tokens that DGET returns and DPUT accepts.
+  /// Returns null if the node has not joined a cluster.
   ContextCodec* contexts() { return contexts_ ? &*contexts_ : nullptr; }
   const Users& users() const { return *users_; }
   std::shared_ptr<const Users> shared_users() const { return users_; }
@@ -205,7 +208,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   /// the limit on operations in flight.
   void wake_next_iteration(ClientToken token) { turns_.push_back(token); }
   void run_next_iteration(std::function<void()> job) { jobs_.push_back(std::move(job)); }
-  /// Opens a session without a connection, for a ScriptSession. Returns null if no more fit.
+  /// Opens a session without a connection, on which a script or transaction runs its commands.
+  /// Returns null if the worker already has kSessionsMax sessions.
   [[nodiscard]] Session* open_internal() { return add_session({}); }
   void close_internal(Session& session);
   WorkerScripts& scripts() { return *scripts_; }
@@ -217,12 +221,12 @@ class SessionHub final : public ServiceClient, private RoutePorts {
       submit_noted(token, spec, operation);
     }
   }
-  /// Returns a bit mask of the key changes that any node needs to be notified of. See
-  /// kWantChangedKeys.
+  /// Returns a bit mask that says what writes must report: the keyspace event classes that any node
+  /// has enabled, and kWantChangedKeys if any node needs cache invalidations.
   uint32_t wanted_changes() const {
     return settings_.notify_events | counters_.wanted_changes.load(std::memory_order_relaxed);
   }
-  /// Whether every read quorum overlaps the write's quorum.
+  /// Returns whether R + W > N holds for this write, so that every later quorum read will see it.
   bool overlaps_read_quorum(const Operation& write) const;
   void count_call(CommandId id);
   SlowLog& slow_log() { return slow_log_; }
@@ -234,7 +238,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void add_monitor(SessionId id);
   void remove_monitor(SessionId id);
   void show_to_monitors(std::string line);
-  /// Divides `nanoseconds` evenly among the commands counted since the previous call.
+  /// Divides the execution time of a batch evenly among its commands, for INFO commandstats. The
+  /// batch consists of the commands passed to count_call() since this method last ran.
   void distribute_time(uint64_t nanoseconds);
 
  private:
@@ -282,7 +287,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   std::vector<SessionId> watched_;
   std::vector<SessionId> yielding_;
 
-  std::unique_ptr<WorkerScripts> scripts_;   // Sessions use this until they are destroyed.
+  /// The worker's Lua engine and script state. It must outlive the client sessions, which use it.
+  std::unique_ptr<WorkerScripts> scripts_;
   std::vector<ClientToken> turns_;           // Tasks to wake in the next event loop iteration.
   std::vector<std::function<void()>> jobs_;  // Jobs to run in the next event loop iteration.
   std::vector<SessionCell> sessions_;
@@ -320,7 +326,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   RecentRate received_rate_;
   RecentRate sent_rate_;
   std::vector<CommandId> untimed_calls_;
-  /// A scratch buffer that all sessions share, so that it stays in the CPU cache.
+  /// The keys that prefetch_keys_of() is prefetching. All sessions share this buffer, so that it
+  /// stays in the CPU cache.
   std::vector<KeyRef> prefetched_;
 };
 

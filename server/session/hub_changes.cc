@@ -131,8 +131,9 @@ bool SessionHub::overlaps_read_quorum(const Operation& write) const {
   return read + written > cluster_->serving_replicas(write.key.partition).size();
 }
 
-/// Local caches are invalidated first, so that a client receives the invalidation together with the
-/// reply to its own write, as in Redis.
+/// Sends the collected keyspace events and cache invalidations to the cluster. This worker's own
+/// tracking clients are notified directly, so that a client receives an invalidation together with
+/// the reply to its own write, as in Redis.
 void SessionHub::publish_changes() {
   Changes changes = std::exchange(notifications_.gathered(), {});
   tracking_.invalidate(changes);

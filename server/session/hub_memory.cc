@@ -14,7 +14,8 @@ namespace {
 constexpr size_t kWatchedBytes = 64 * 1024;
 }  // namespace
 
-/// A closed or killed session counts as zero, because its buffers are about to be freed.
+/// Updates the session's share of the node's client memory. A closed or killed session counts as
+/// zero bytes, because its buffers are about to be freed.
 void SessionHub::count_memory(Session& session) {
   const ClientMemory::Share now =
       session.closed_ || session.killed()

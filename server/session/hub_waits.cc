@@ -8,9 +8,11 @@
 namespace kindred {
 
 namespace {
-// These low bits distinguish tickets that are issued within the same millisecond.
+// A wait ticket orders blocked clients by arrival. It is the time in milliseconds followed by this
+// many counter bits, which order the clients that block within one millisecond.
 constexpr unsigned kWaitTicketBits = 10;
-constexpr uint64_t kNextTimeMs = 1000;  // The timer interval if a waiter does not set one.
+// The delay until a blocked client's timer fires again, unless Waiter::on_timer() sets another.
+constexpr uint64_t kNextTimeMs = 1000;
 }  // namespace
 
 void SessionHub::wake(ClientToken token) {

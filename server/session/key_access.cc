@@ -10,8 +10,9 @@ namespace kindred {
 
 namespace {
 
-/// An MGET or single-key read outside a transaction that exceeds this size is retried as quorum
-/// reads, which keeps large replies away from the leader.
+/// The most data that a read such as MGET may return through the partition leader, outside a script
+/// or transaction. A larger read is retried as one quorum read per key, so that it does not hold up
+/// the leader.
 constexpr size_t kAtomicReadBytesMax = size_t{16} << 20;
 constexpr size_t kWriteOverheadBytes = 128;
 
@@ -43,7 +44,10 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
   }
   if (result_.status == kDone && !request_.is_ordered &&
       !declared_partitions_.contains(key.partition)) {
-    result_.status = kResend;  // An earlier command on that partition may still be in flight.
+    // The key is in a partition that the request did not declare, where an earlier command of the
+    // same connection may still be in flight. To keep their order, have the request sent again
+    // later.
+    result_.status = kResend;
   }
   KeyRef full = key;
   if (const KeyLayout& layout = hub_.layout(); key.is_routed || !layout.is_plain()) {

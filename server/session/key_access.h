@@ -17,8 +17,9 @@ namespace kindred {
 
 class SessionHub;
 
-/// Executes the operations of a procedure's commands at the partition leader. It converts client
-/// key names to storage keys, and records events, changed keys and statistics in the result.
+/// Executes the reads and writes of a script, transaction or multi-key command at the partition
+/// leader. It converts the client's key names to storage keys, and records keyspace events, changed
+/// keys and statistics in the result.
 class KeyAccess {
  public:
   static constexpr size_t kKeysMax = size_t{1} << 20;
@@ -28,36 +29,45 @@ class KeyAccess {
   /// All three arguments outlive the object.
   KeyAccess(SessionHub& hub, const ProcedureRequest& request, ProcedureResult& result);
 
-  /// Until this is called, the first key stops the procedure with kNeedsLeader.
+  /// Provides access to the leader's keys. Without this call, as on the client's node, any key
+  /// access stops execution with the status kNeedsLeader.
   void attach(ProcedureKeys& keys);
   uint64_t now_ms() const { return now_ms_; }
 
-  /// Returns false if the key is loading, or if the result's status has changed.
+  /// Makes a key available to run(). Returns false if the key is still being locked or loaded, or
+  /// if execution must stop, in which case the result's status gives the reason.
   [[nodiscard]] bool open(const KeyRef& key) { return open_full_key(key).has_value(); }
-  /// Like open(), for a key that the request declares. All declarations must precede the first
-  /// run().
+  /// Like open(), for a key that is known in advance because it is watched or named in a command's
+  /// arguments. Call this for all such keys before the first run().
   [[nodiscard]] bool declare(const KeyRef& key);
-  /// Whether a declared key still has the fingerprint that WATCH saw.
+  /// Returns whether a watched key is unchanged since WATCH. The key must have been passed to
+  /// declare().
   [[nodiscard]] bool is_unchanged(const WatchedKey& watched);
-  /// Returns nothing if open() fails.
+  /// Executes one operation and returns its outcome. Returns nullopt if the operation must be
+  /// retried because its key is not ready, or if execution must stop (see the result's status).
   [[nodiscard]] std::optional<Outcome> run(const CommandSpec& spec, const Operation& operation);
-  /// Starts to maintain overlay(). Returns false if it has already missed a write.
+  /// Starts recording writes in overlay(), so that SCAN and DBSIZE can show them before they
+  /// commit. Returns false if it is too late, because a key has already been written without being
+  /// recorded.
   [[nodiscard]] bool start_overlay() { return has_overlay_ |= last_dot_.is_zero(); }
-  /// Returns false if the procedure has to wait for its keys.
+  /// Brings overlay() up to date with the writes made so far. Returns false if a key cannot be read
+  /// yet, in which case the caller must try again later.
   [[nodiscard]] bool refresh_overlay() { return keys_ == nullptr || overlay_.refresh(*keys_); }
   const StoreOverlay& overlay() const { return overlay_; }
   /// Adds the events and the changed keys to the result.
   void finish();
 
-  /// The prefix of the keys that were used without being declared.
+  /// Returns the common prefix of the keys that were accessed without being declared, such as names
+  /// that a script built itself.
   const CommonPrefix& computed_prefix() const { return computed_prefix_; }
-  /// The dot of the last write, or zero.
+  /// Returns the version id (dot) of the last write, or zero if nothing was written.
   const Dot& last_dot() const { return last_dot_; }
-  /// An estimate of the memory that the writes hold.
+  /// Returns an estimate of the memory that the uncommitted writes occupy.
   size_t written_bytes() const { return written_bytes_; }
 
  private:
-  /// The result is valid until the next call.
+  /// Like open(), but returns the storage form of the key, or nullopt on failure. The returned key
+  /// is valid until the next call.
   std::optional<KeyRef> open_full_key(const KeyRef& key);
   void count_key(const KeyRef& key);
   void note_outcome(const CommandSpec& spec, const Operation& operation, const Outcome& outcome);

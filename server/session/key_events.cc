@@ -141,7 +141,8 @@ Event of_modification(const Operation& operation, uint64_t now_ms) {
   return {};
 }
 
-/// Returns the operation's primary event. The name is empty if there is none.
+/// Returns the operation's main keyspace event, such as "set" or "lpush", as opposed to
+/// accompanying events such as "new". The name is empty if there is none.
 Event event_of(const CommandSpec& spec, const Operation& operation, uint64_t now_ms) {
   const bool deletes =
       operation.kind == OpKind::kRemove || operation.modification == Modification::kDelete;
@@ -215,7 +216,8 @@ bool looks_keys_up(const CommandSpec& spec) {
 }
 
 bool is_hit(const Outcome& outcome, uint64_t now_ms) {
-  // A collection request returns its result in `value` even if the key does not exist.
+  // `has_value` does not prove that the key exists if the outcome is a query result
+  // (`is_answered`). HMGET, for example, returns a list of nulls for a missing key.
   return (outcome.has_value && !outcome.is_answered) || winner(outcome.state, now_ms) != nullptr;
 }
 
@@ -240,8 +242,9 @@ bool KeyEvents::has_changed(const Outcome& outcome) const {
   if (name_ == "ltrim" && outcome.integer > 0) {
     return true;  // Redis emits ltrim even if nothing was removed.
   }
-  // SADD and PFADD rewrite existing elements so that those survive a concurrent removal. Only new
-  // elements count as a change.
+  // SADD and PFADD perform a write even for elements that already exist, so that the addition wins
+  // over a concurrent removal. Redis emits no event in that case, so require at least one new
+  // element.
   const bool counts_new_elements = name_ == "sadd" || name_ == "pfadd";
   return !reads_ && outcome.applied && (outcome.effects & effect::kUnchanged) == 0 &&
          (!counts_new_elements || outcome.integer > 0);

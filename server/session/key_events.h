@@ -19,8 +19,9 @@ class KeyEvents {
 
   /// Appends the events that the outcome caused. A write with an unknown outcome causes none.
   void add_to(std::vector<KeyEvent>* events, const Outcome& outcome) const;
-  /// Returns true if the operation writes the destination of RENAME or MOVE. Its event is deferred,
-  /// because the source is deleted afterwards but Redis reports the source first.
+  /// Returns true if the operation writes the destination of RENAME or MOVE. Its event must be held
+  /// back until the source has been deleted: Kindred writes the destination first, but Redis emits
+  /// the source's event first.
   bool is_deferred_event() const { return is_deferred_event_; }
 
  private:
@@ -29,7 +30,8 @@ class KeyEvents {
   uint8_t database_;
   std::string key_;
   uint64_t now_ms_;
-  std::string_view name_;  // The event name, or empty if the operation has no primary event.
+  /// The name of the operation's main event, such as "set", or empty if it has none.
+  std::string_view name_;
   uint32_t class_ = 0;
   bool reads_ = false;
   bool may_miss_ = false;

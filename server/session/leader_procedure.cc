@@ -32,7 +32,8 @@ class LeaderProcedure final : public Procedure {
       }
       full_keys_.push_back(key);
     });
-    // An earlier attempt with the same id may have completed.
+    // This may be a restart of a request that has already run once. Clear its completed mark, so
+    // that the connection's next request cannot run ahead of this attempt.
     hub_.scripts().set_completed(request_.id, false);
     return true;
   }
@@ -47,7 +48,8 @@ class LeaderProcedure final : public Procedure {
       }
     }
     if (request_.layout_digest != hub_.layout().digest()) {
-      // This node or the client's node has not yet seen a SWAPDB or a TOGETHER change.
+      // This node and the client's node map key names differently, because one of them has not yet
+      // seen a SWAPDB or a KEYSPACE ... TOGETHER change. Have the request sent again.
       runner_->result().status = Result::kResend;
     }
     runner_->keys().attach(keys);

@@ -9,8 +9,9 @@ namespace kindred {
 
 class SessionHub;
 
-/// Implements ShardPorts::make_procedure() with the hub's command handlers and Lua engine. The
-/// procedure calls `wake` to end a suspension. `hub` outlives it.
+/// Creates the object that runs a script, transaction or multi-key command at the partition leader,
+/// for ShardPorts::make_procedure(). Returns null if `operation` is malformed. After the object has
+/// suspended itself, it calls `wake` when it can continue. `hub` must outlive it.
 [[nodiscard]] std::unique_ptr<Procedure> make_leader_procedure(SessionHub& hub,
                                                                const Operation& operation,
                                                                std::function<void()> wake);

@@ -67,8 +67,9 @@ class NodeService {
   /// Lists up to `limit` live keys that this node stores in a hash slot. Completes with
   /// keys_done().
   virtual void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) = 0;
-  /// Looks up the node name of each actor, for DCONTEXT, and passes the names to keys_done() in the
-  /// same order. A name is empty if no reachable node knows the actor, as happens after a restart.
+  /// Looks up which node each actor (writer id) belongs to, for DCONTEXT, and passes the node names
+  /// to keys_done() in the same order. A name is empty if no reachable node knows the actor, as
+  /// happens after a restart.
   virtual void name_actors(ClientToken token, std::vector<ActorId> actors) = 0;
   /// Implements FLUSHALL and FLUSHDB. Completes with status_done().
   virtual void flush(ClientToken token, DatabaseSet databases) = 0;
@@ -86,12 +87,14 @@ class NodeService {
   /// Implements RING CLEAR GOSSIP, which discards the gossiped member states. Completes with
   /// status_done().
   virtual void clear_gossip(ClientToken token) = 0;
-  /// Collects this node's hint and transfer metrics. Completes with ring_metrics_done().
+  /// Collects metrics on this node's partition transfers and on its hints, the writes that it holds
+  /// for unreachable nodes. Completes with ring_metrics_done().
   virtual void ring_metrics(ClientToken token) = 0;
   /// Runs RING REPAIR on one partition or, if none is given, on all partitions of this node.
   /// Partitions without a local replica are skipped. Completes with ring_metrics_done().
   virtual void repair(ClientToken token, std::optional<PartitionIndex> partition) = 0;
-  /// Sets or deletes keyspaces. Completes in the same way as change_users().
+  /// Implements KEYSPACE SET and KEYSPACE DEL. Completes with number_done(), which for DEL receives
+  /// the number of keyspaces removed. Errors go to status_done().
   virtual void change_keyspaces(ClientToken token, KeyspaceRequest request) = 0;
   /// Backs up all acknowledged writes, on every member or only on this node. There is no timeout.
   /// Completes with ring_metrics_done().
@@ -124,8 +127,9 @@ class NodeService {
   virtual void poll(ClientToken token, PollQuery question) = 0;
   /// Like poll(), for a query that needs no response. See is_announcement().
   virtual void announce(PollQuery question) = 0;
-  /// Sends this worker's key changes to SessionHub::hear() on every interested worker in the
-  /// cluster. This worker receives only the events, because it has already invalidated the keys.
+  /// Sends this worker's keyspace events and cache invalidations to SessionHub::hear() on every
+  /// worker in the cluster that needs them. The calling worker gets back only the events, because
+  /// it has already sent the invalidations to its own clients.
   virtual void publish_changes(Changes changes) = 0;
   /// Persists a script from SCRIPT LOAD and replicates it to the other nodes.
   virtual void keep_script(std::shared_ptr<const Script> script) = 0;
@@ -142,7 +146,8 @@ class NodeService {
   virtual std::shared_ptr<const ClusterConfig> cluster() = 0;
   virtual NodeId self() = 0;
   virtual std::vector<MemberStatus> member_statuses() = 0;
-  /// Returns each partition's first live, fully bootstrapped replica, or 0 if it has none.
+  /// Returns, for each partition, the first of its replica nodes that is up and has a complete copy
+  /// of the data, or 0 if there is none.
   virtual std::vector<NodeId> first_live_holders() = 0;
 
   virtual uint64_t cluster_now_ms() = 0;

@@ -14,8 +14,9 @@ constexpr ClientToken kOfActions = ~ClientToken{0};
 
 void Notifications::asked(uint32_t wanted, ClientToken token, const CommandSpec& spec,
                           const Operation& operation, Writer writer, uint64_t now_ms) {
-  // WAIT's operation is recorded too, because its outcome would otherwise look like that of an
-  // unrecorded write.
+  // Record reads only if keymiss events are enabled, and all other operations always. That includes
+  // WAIT: answered() would otherwise mistake its outcome for a write to an unknown key, and
+  // invalidate all client caches.
   if (!is_read(operation.kind) || (wanted & event_class::kKeyMiss) != 0) {
     under_way_.insert_or_assign(
         token, Asked{{spec, operation, now_ms},
@@ -32,7 +33,8 @@ void Notifications::answered(uint32_t wanted, ClientToken token, const Outcome& 
       (wanted & kWantChangedKeys) != 0 && (is_unknown || !outcome.dot.is_zero());
   auto found = under_way_.extract(token);
   if (found.empty()) {
-    // The written key was not recorded, so all keys have to be invalidated.
+    // asked() did not record this operation, so its key is unknown. If it may have written, client
+    // caches must drop all their keys.
     gathered_.all_keys = gathered_.all_keys || tells_keys;
     deferred_events_.erase(token);
     return;

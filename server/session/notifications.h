@@ -25,10 +25,11 @@ class Notifications {
   /// Records that an operation was submitted with `token`.
   void asked(uint32_t wanted, ClientToken token, const CommandSpec& spec,
              const Operation& operation, Writer writer, uint64_t now_ms);
-  /// Records an operation's outcome. The operation may have been submitted before notifications
-  /// were enabled.
+  /// Collects the keyspace events and cache invalidations that a completed operation causes.
+  /// asked() may not have been called for it, if notifications were enabled while it was in flight.
   void answered(uint32_t wanted, ClientToken token, const Outcome& outcome);
-  /// Collects the events of one operation within a procedure.
+  /// Collects the keyspace events of one operation that a script, transaction or multi-key command
+  /// has executed at the partition leader.
   void note_action(uint32_t wanted, const CommandSpec& spec, const Operation& action,
                    const Outcome& outcome, uint64_t now_ms);
   bool any_in_flight() const { return !under_way_.empty() || !deferred_events_.empty(); }
@@ -40,14 +41,16 @@ class Notifications {
     KeyEvents events;
     std::optional<std::string> written;
     Writer writer;
-    bool is_procedure = false;  // A procedure reports its events and keys in its own result.
+    /// Whether the operation is a whole script, transaction or multi-key command. Its result
+    /// already lists its events and changed keys, so they are not derived here.
+    bool is_procedure = false;
   };
 
   void add_events(uint32_t wanted, ClientToken token, const KeyEvents& of, const Outcome& outcome);
 
   std::unordered_map<ClientToken, Asked> under_way_;
-  /// Events that are deferred until the command's next operation. See
-  /// KeyEvents::is_deferred_event().
+  /// The "rename_to" and "move_to" events that are held back until the command has deleted its
+  /// source key, so that events appear in Redis's order.
   std::unordered_map<ClientToken, KeyEvent> deferred_events_;
   Changes gathered_;
 };

@@ -37,7 +37,8 @@ std::shared_ptr<ClusterConfig> make_cluster() {
 
 }  // namespace
 
-/// A procedure's private copies of its keys.
+/// Private copies of the keys that a script or transaction uses. Its writes become visible only in
+/// commit().
 class OkService::Snapshot final : public ProcedureKeys {
  public:
   explicit Snapshot(OkService& service) : service_(service), now_ms_(service.now_ms_) {}

@@ -110,7 +110,8 @@ class OkService final : public NodeService {
   SessionHub& hub_;
   ServiceClient& client_;  // The same object as `hub_`.
   std::unordered_map<std::string, Record> records_;
-  /// A running procedure, and the operations that wait for it.
+  /// The script or transaction that is running, followed by the operations that wait for it to
+  /// finish.
   std::list<std::unique_ptr<Queued>> queue_;
   Resolve resolve_ = [](auto&&...) { return false; };
   Stamp last_stamp_ = 0;

@@ -9,8 +9,8 @@
 
 namespace kindred {
 
-/// Returns the error reply for a failed outcome, without the leading '-'. `is_write` says which
-/// quorum was missed if the outcome code does not.
+/// Returns the error reply for a failed outcome, without the leading '-'. `is_write` selects
+/// whether a NOREPLICAS error names the write quorum or the read quorum.
 [[nodiscard]] std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeout_ms);
 
 /// Returns the error reply for a multi-key command that may have written some of its keys.

@@ -9,40 +9,53 @@ namespace kindred {
 
 struct Footprint;
 
-/// Tracks a connection's procedures in flight. The shard orders only requests with the same home
-/// partition, and a procedure may be rolled back and sent again. This class keeps later commands
-/// from passing a procedure in either case (docs/design/transactions.md).
+/// Keeps a connection's pipelined commands in order while procedures (scripts, transactions and
+/// multi-key commands) are in flight. The replication layer orders only requests that are sent to
+/// the same partition. A later command could therefore overtake a procedure that uses several
+/// partitions, or one that is rolled back and sent again. This class decides when later commands
+/// must wait (docs/design/transactions.md).
 class PipelineOrder {
  public:
-  /// A procedure's part of the state. It lives in the reply slot.
+  /// The ordering state of one script, transaction or multi-key command in flight. It is stored in
+  /// the command's ReplySlot.
   struct Entry {
     uint64_t id = 0;
-    uint32_t bytes = 0;  // The procedure's memory use, or 0 if the slot has no procedure.
+    uint32_t bytes = 0;  // The memory that the request occupies, or 0 if this entry is unused.
     uint16_t home = 0;
     bool spans_partitions = false;
-    /// Whether later procedures must not name this one as their predecessor.
+    /// Whether later commands on the same partitions must wait for this request to finish, instead
+    /// of being pipelined behind it.
     bool ends_chain = false;
-    bool is_confined = false;  // Whether the procedure is expected to use only its declared keys.
-    bool is_barrier = false;   // Whether all later commands must wait for this procedure to end.
+    /// Whether the request is expected to access only the keys named in its arguments, and to
+    /// publish nothing.
+    bool is_confined = false;
+    /// Whether all later commands of the connection must wait for this request to finish.
+    bool is_barrier = false;
     /// Whether to wake the task once all earlier commands have been answered.
     bool awaits_head = false;
   };
 
   bool empty() const { return chains_.empty(); }
   size_t bytes() const { return bytes_; }
-  /// Whether commands on the partition have to be sent as procedures.
+  /// Returns whether a procedure (a script, transaction or multi-key command) in flight uses the
+  /// partition. Later commands on that partition must then be sent as procedures too, so that they
+  /// cannot overtake it.
   bool has_chain(uint16_t partition) const { return chains_.contains(partition); }
-  /// Whether the procedures in flight allow a command with these keys to start.
+  /// Returns whether a command on the partitions in `footprint` can start now without overtaking a
+  /// script, transaction or multi-key command in flight.
   bool admits(const Footprint& footprint) const;
 
-  /// Adds an admitted procedure, and returns its ProcedureRequest::predecessor.
+  /// Registers a request that admits() has allowed to start. Returns the id of the request in
+  /// flight that must run directly before it at the same leader, or 0 if there is none.
   uint64_t add(const Entry& entry, const Footprint& footprint);
   void make_barrier(Entry& entry) { barriers_ += std::exchange(entry.is_barrier, true) ? 0 : 1; }
-  /// Procedures are removed in the order in which they were added.
+  /// Unregisters a finished request. Requests must be removed in the order in which they were
+  /// added.
   void remove(Entry& entry);
 
  private:
-  /// The procedures that use one partition. They all have the same home.
+  /// The sequence of requests in flight that use one partition. All of them were sent to the leader
+  /// of the same partition, `home`, which runs them in order.
   struct Chain {
     uint64_t last_id = 0;
     uint16_t home = 0;

@@ -14,11 +14,12 @@ namespace {
 
 /// A script may continue for this long after its client has gone or its node has begun to stop.
 constexpr uint64_t kScriptGraceMs = 1000;
-/// The part number of a read that waits for a key's migration.
+/// Identifies, in operation_done(), the read that resend() uses to wait until a key has moved to
+/// its new partition.
 constexpr uint32_t kMigrationPart = 1;
 
-/// Returns whether a key also appears in ARGV. Such a call does not reveal whether the script takes
-/// its key names from KEYS or from ARGV.
+/// Returns whether one of the script's KEYS also appears in its ARGV. The script might then be
+/// taking the key name from ARGV, so this call is no evidence that it accesses only declared keys.
 bool repeats_key_as_argument(const ProcedureCommand& command) {
   const auto keys = command.args.subspan(kFirstScriptKey, command.script->key_count);
   const std::set<std::string_view> names(keys.begin(), keys.end());
@@ -79,7 +80,8 @@ ProcedureCall::ProcedureCall(Session& session, std::shared_ptr<Input> input,
 
 bool ProcedureCall::is_confined() const {
   if (input_->request.commands.size() != input_->queue.size()) {
-    return false;  // The transaction may publish a message.
+    // Some queued commands are not sent to the leader, and one of them may be a PUBLISH.
+    return false;
   }
   return std::ranges::all_of(input_->request.commands, [this](const ProcedureCommand& command) {
     return command.script ? hub_.scripts().is_confined(*command.script)
@@ -102,8 +104,9 @@ void ProcedureCall::start(Call& call) {
       });
   const size_t bytes =
       std::min<size_t>(sizeof(*this) + sizeof(Input) + input_->queue.queued_bytes(), UINT32_MAX);
-  // A procedure that may fall back to non-atomic execution ends its chain. The coordinator starts
-  // the next procedure even if the prepare phase fails, so that one would overtake the fallback.
+  // `ends_chain` keeps later commands from being pipelined behind a cross-partition request that
+  // may fall back to running key by key. The leader starts the next request before it knows whether
+  // this one commits, so that request could run before the fallback does.
   call.slot().procedure = {.id = request.id,
                            .bytes = static_cast<uint32_t>(bytes),
                            .home = footprint_.home.partition,
@@ -120,7 +123,9 @@ void ProcedureCall::start(Call& call) {
     hub_.scripts().add_caller(*this);
   }
   if (has_computed_keys && entry.spans_partitions && !entry.is_confined && !request.is_ordered) {
-    // Wait for the earlier commands, because the leader would probably roll this request back.
+    // The request is likely to access undeclared keys while earlier commands of the connection are
+    // in flight, which would make the leader roll it back. Send it only after those commands have
+    // been answered.
     continue_as_first(call, &ProcedureCall::resend);
   } else if (key_) {
     send(call);
@@ -131,7 +136,8 @@ void ProcedureCall::start(Call& call) {
 
 void ProcedureCall::send(Call& call) {
   encoded_ = std::make_shared<Value>();
-  // A large request includes the script sources, so that it does not have to be sent twice.
+  // Scripts are normally sent by SHA-1, and the request is repeated with their source if the leader
+  // lacks one. Repeating a large request is expensive, so it includes the source from the start.
   const size_t bytes = input_->queue.queued_bytes();
   const auto encode = [input = input_, encoded = encoded_,
                        with_texts = resend_deadline_ms_ != 0 || bytes >= kLargeValueBytes] {
@@ -156,11 +162,15 @@ void ProcedureCall::submit(Call& call) {
 
 void ProcedureCall::repeat(Call& call) {
   resend_deadline_ms_ = 0;
-  input_->request.migrated.clear();  // Another key migration may have begun.
+  // Forget which keys have moved to new partitions, because another key migration may have begun
+  // since the last attempt.
+  input_->request.migrated.clear();
   resend(call);
 }
 
-/// A read of a migrating key is answered only after the key has moved (see KeyRouter).
+/// Sends the request to the leader again. If some of its keys are moving to another partition, it
+/// first waits for each of them by reading it, because KeyRouter answers such a read only after the
+/// key has moved.
 void ProcedureCall::resend(Call& call) {
   const KeyLayout& layout = hub_.layout();
   ProcedureRequest& request = input_->request;
@@ -211,7 +221,8 @@ bool ProcedureCall::is_bare_per_key() const {
   return !request.is_transaction && is_per_key(*request.commands.front().spec);
 }
 
-/// Whether the commands may run key by key if a partition has no majority.
+/// Returns whether the commands may run non-atomically, key by key, if a majority of a partition's
+/// replicas is unreachable.
 bool ProcedureCall::works_without_majority() const {
   const ProcedureRequest& request = input_->request;
   if (!request.is_transaction) {
@@ -229,7 +240,8 @@ bool ProcedureCall::works_without_majority() const {
 bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
   const ProcedureRequest& request = input_->request;
   if (outcome.code == OutcomeCode::kRecordTooLarge) {
-    // A fallback is unsafe if later commands may already have run.
+    // The writes are too large for one log entry. A command such as MSET can be retried key by key,
+    // but only if no other command is in flight, because a later one may already have run.
     return is_bare_per_key() && session_.in_flight() == 1;
   }
   if (!works_without_majority()) {
@@ -239,7 +251,8 @@ bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
       is_pure_read(*request.commands.front().spec, request.commands.front().args)) {
     return outcome.code != OutcomeCode::kOverloaded;
   }
-  // A W above the majority can be missed although the partition has a majority.
+  // NOREPLICAS can also mean that a majority of the replicas is up but W asks for more. A
+  // transaction must then fail instead of giving up atomicity.
   const bool has_majority =
       outcome.needed <= hub_.settings().write_quorum && outcome.seen > hub_.cluster()->replicas / 2;
   return outcome.code == OutcomeCode::kKeyInDoubt ||
@@ -250,12 +263,15 @@ void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
   const bool is_busy =
       outcome.code == OutcomeCode::kBusyScript || outcome.code == OutcomeCode::kBusyFunction;
   if (is_busy && input_->request.predecessor != 0) {
-    // The busy script may be an earlier command of this client.
+    // The script that made the leader reply BUSY may be an earlier command in this client's own
+    // pipeline. Retry after the earlier commands have finished, instead of reporting the error.
     continue_as_first(call, &ProcedureCall::resend);
   } else if ((outcome.code == OutcomeCode::kLocksLost ||
               outcome.code == OutcomeCode::kNoQuorumWrite) &&
              resend_deadline_ms_ == 0 && !is_bare_per_key() && may_fall_back(outcome)) {
-    continue_as_first(call, &ProcedureCall::resend);  // The read may succeed at the next leader.
+    // This read-only command may have failed because the leader changed. Retry it once atomically
+    // before falling back to reading key by key.
+    continue_as_first(call, &ProcedureCall::resend);
   } else if (!is_busy && may_fall_back(outcome)) {
     hub_.stats().exec_not_isolated += !is_bare_per_key() && footprint_.keys > 1 ? 1 : 0;
     continue_as_first(call, &ProcedureCall::fall_back);
@@ -267,7 +283,8 @@ void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
   }
 }
 
-/// A procedure may run several times, so only its final result is counted.
+/// Adds the commands that scripts called to the INFO statistics. A request may be executed several
+/// times, so call this only for its final result.
 void ProcedureCall::count(const ProcedureResult& result) {
   SessionStats& stats = hub_.stats();
   if (result.uses_whole_store && !std::exchange(input_->is_whole_store_counted, true)) {
@@ -304,8 +321,9 @@ void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
     case kResend:
     case kKeysMigrate:
       if (result.uses_whole_store && !std::exchange(input_->request.needs_overlay, true)) {
-        // Restart the timeout: the script may have run for a long time, and this retry happens only
-        // once.
+        // The script must run again with its writes recorded, so that SCAN or DBSIZE can see them.
+        // Reset the retry deadline, which a long script may have used up. This happens at most once
+        // per request.
         resend_deadline_ms_ = 0;
       }
       migrating_ = std::move(result.keys);
@@ -357,7 +375,9 @@ void ProcedureCall::resume_locally(Call& call) {
   local_->take_verdict(abort_reason(local_->running_ms()));
   const CommandRunner::Progress progress = local_->resume();
   if (progress == CommandRunner::Progress::kLacksRunner) {
-    return call.yield_task();  // Waiting is safe because a local run holds no locks.
+    // No Lua runner or internal session is free, so try again in the next event loop iteration.
+    // This cannot deadlock, because a request that runs on the client's node holds no key locks.
+    return call.yield_task();
   }
   if (progress != CommandRunner::Progress::kEnded) {
     return;
@@ -373,7 +393,9 @@ void ProcedureCall::resume_locally(Call& call) {
   take_result(call, result);
 }
 
-/// An EXEC that has begun runs to its end, unless one of its scripts exceeds busy-reply-threshold.
+/// Returns why the running script should be aborted, or an empty string if it may continue. A
+/// script is aborted shortly after its client disconnects or the node begins to stop. Inside EXEC,
+/// that happens only once the script has also exceeded busy-reply-threshold.
 std::string_view ProcedureCall::abort_reason(uint64_t running_ms) {
   const bool is_in_exec = input_->request.is_transaction || session_.transaction().running();
   if (is_in_exec && running_ms < hub_.settings().busy_script_ms) {
@@ -383,7 +405,8 @@ std::string_view ProcedureCall::abort_reason(uint64_t running_ms) {
   if (is_long) {
     session_.read_on();
   }
-  // A client that has only closed its sending side may still wait for a short script.
+  // A client that has closed only its sending side may still be waiting for the reply, so it counts
+  // as disconnected only once the script has run for longer than kScriptGraceMs.
   const uint64_t now_ms = hub_.service().mono_ms();
   if (client_gone_ms_ == 0 && (session_.is_closed() || (is_long && session_.is_ending()))) {
     client_gone_ms_ = now_ms;

@@ -10,15 +10,17 @@
 
 namespace kindred {
 
-/// The handler of scripts, and of other commands that Session::route() sends to a leader.
+/// Sends the command to a partition leader, which runs it atomically. This is the handler of EVAL
+/// and FCALL, and Session::route() also selects it for multi-key commands.
 void run_as_procedure(Call& call);
-/// Returns whether commands are small enough to run as one procedure. `bytes` is their total
-/// Transaction::bytes_of().
+/// Returns whether a group of commands is within the key count and size limits for running
+/// atomically. `bytes` is the sum of their Transaction::bytes_of().
 [[nodiscard]] bool fits_procedure(const Footprint& footprint, size_t bytes);
 
-/// The client's side of a procedure. It sends the request to the leader, sends it again if the
-/// leader asks for that, and runs the commands one by one in the few cases that allow it. EXEC
-/// overrides how it ends.
+/// Drives a procedure (a script, transaction or multi-key command) from the node that the client is
+/// connected to. It sends the request to a partition leader, and sends it again if the leader asks
+/// for that. If atomic execution is impossible, some requests fall back to running command by
+/// command (docs/design/transactions.md). Subclasses override how the reply is written.
 class ProcedureCall : public ReplayTask, private ScriptCaller {
  public:
   /// The request and its arguments, shared with the background thread that encodes large requests.
@@ -40,16 +42,19 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
 
  protected:
   Input& input() { return *input_; }
-  /// May change the operation each time before it is submitted.
+  /// Lets a subclass adjust the operation before each attempt to send it to the leader.
   virtual void prepare(Operation* /*operation*/) const {}
-  /// Runs the request again after an attempt that changed nothing. The call must be exclusive.
+  /// Sends the request again after an attempt that changed nothing, such as a BLMOVE that found its
+  /// list empty. The object must have been constructed with `is_exclusive`.
   void repeat(Call& call);
-  /// Replies, given one result for each command of the request.
+  /// Writes the reply to the client. `results` has one entry for each command of the request.
   virtual void finish(Call& call, std::vector<CommandResult> results);
   virtual void fail(Call& call, std::string_view error) { call.error(error); }
   /// Runs the commands non-atomically. All earlier commands of the connection have been answered.
   virtual void fall_back(Call& call);
-  /// Runs the request at this node. An atomic run ends at the first key, which names the leader.
+  /// Runs the request on this node instead of at a partition leader. `is_atomic` is for requests
+  /// that declare no keys: if one accesses a key after all, it stops and is sent to that key's
+  /// leader. Without `is_atomic`, the commands take effect one by one.
   void run_locally(Call& call, bool is_atomic);
 
  private:
@@ -74,11 +79,15 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   Session& session_;
   SessionHub& hub_;
   std::shared_ptr<Input> input_;
-  std::optional<KeyName> key_;  // The key that determines the home partition.
-  Footprint footprint_;         // Its key name is valid only during construction.
+  /// The request is sent to the leader of this key's partition. It is empty while no key is known.
+  std::optional<KeyName> key_;
+  /// The partitions of the request's keys. The key name in `footprint_.home` may dangle after the
+  /// constructor returns, so use `key_` instead.
+  Footprint footprint_;
   bool is_exclusive_;
   uint64_t write_order_;
-  Continuation next_ = nullptr;  // The method that number_done() calls.
+  /// The method with which to continue when number_done() wakes this task.
+  Continuation next_ = nullptr;
   std::shared_ptr<Value> encoded_;
   std::vector<KeyName> migrating_;
   /// The monotonic deadline for retries, or 0 before the first retry.

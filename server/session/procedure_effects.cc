@@ -112,7 +112,9 @@ void ReplayTask::start(Call& call) {
 void ReplayTask::replay(Call& call, std::vector<CommandResult> results, bool as_array) {
   results_ = std::move(results);
   as_array_ = as_array;
-  unpublished_ = 1;  // The extra count prevents an early reply if responses arrive during the loop.
+  // Start at 1, so that the count cannot reach 0 and trigger the reply while the loop is still
+  // publishing. The call after the loop removes this extra 1.
+  unpublished_ = 1;
   for (const CommandResult& result : results_) {
     for (const TracedCommand& traced : result.trace) {
       const std::vector<std::string_view> args(traced.args.begin(), traced.args.end());
@@ -133,7 +135,9 @@ void ReplayTask::replay(Call& call, std::vector<CommandResult> results, bool as_
 }
 
 void ReplayTask::keys_done(Call& call, std::vector<std::string>& tally) {
-  // The nodes answer in the order in which they were asked.
+  // Messages complete in the order in which they were published, so this response belongs to the
+  // next entry of `publishers_`. If that command has no reply yet, it is a queued PUBLISH, and its
+  // reply is the number of receivers.
   if (Value& reply = results_[publishers_[published_++]].reply; reply.size() == 0) {
     ReplyWriter count;
     count.integer(static_cast<int64_t>(unpack_tally(tally)[""]));

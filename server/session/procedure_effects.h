@@ -7,40 +7,52 @@
 
 namespace kindred {
 
-// What the client's node does before it sends a procedure, and after the procedure has committed.
+// Helpers for the node that a client is connected to. They prepare a script, transaction or
+// multi-key command for the partition leader, and carry out its side effects, such as PUBLISH and
+// notifications, after it has committed.
 
-/// Sets the fields that describe the state of the client's node, including a new id.
+/// Gives the request a new id, and fills in the fields that depend on the current state of this
+/// node and the connection. Call this before each attempt.
 void stamp_request(Call& call, ProcedureRequest* request);
 [[nodiscard]] Operation procedure_operation(const KeyRef& key, Value encoded);
-/// Decodes a successful outcome, and reports its events, changed keys and last write. Returns false
-/// after writing an error reply. `write_order` comes from Session::next_write_order().
+/// Decodes the leader's response into `result`. If the request committed, this also queues its
+/// keyspace events and cache invalidations, and records its last write for WAIT. If the response is
+/// malformed, writes an error reply and returns false. `write_order` comes from
+/// Session::next_write_order().
 [[nodiscard]] bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_order,
                                  Outcome& outcome, ProcedureResult* result);
 
 [[nodiscard]] Value encode_error(std::string_view text);
-/// Writes a finished RESP reply, and counts it if it is an error.
+/// Sends the client a reply that the partition leader has already encoded. An error reply is also
+/// counted in the error statistics.
 void forward_reply(Call& call, const CommandResult& result);
-/// Counts a command that ran inside a script or a transaction.
+/// Adds a command that ran inside a script or transaction to INFO commandstats and errorstats.
 void count_nested_call(SessionStats& stats, const CommandSpec& spec, std::string_view reply);
 
-/// Replays the traces of finished commands, and replies when their messages have been published.
+/// Carries out the side effects of commands that have committed at the partition leader. It
+/// publishes their pub/sub messages and reports their scripts' calls to MONITOR, CLIENT TRACKING
+/// and ACL LOG. It replies once all messages have been published.
 class ReplayTask : public Task {
  public:
-  /// The handler of a queued command that has already run at the leader.
+  /// Replaces the handler of a command in a MULTI queue that the partition leader has already run.
+  /// It carries out the command's side effects and sends the stored reply.
   static void run_queued(Call& call);
 
   void start(Call& call) override;
   void keys_done(Call& call, std::vector<std::string>& tally) final;
 
  protected:
-  /// Unless `as_array`, there is exactly one result. A result without a reply is a queued PUBLISH.
+  /// Carries out the side effects of `results` and then sends their replies, as an array if
+  /// `as_array` is set. Otherwise there must be exactly one result. A result with an empty reply
+  /// stands for a PUBLISH queued in MULTI, whose reply becomes the number of receivers.
   void replay(Call& call, std::vector<CommandResult> results, bool as_array);
 
  private:
   void reply_if_published(Call& call);
 
   std::vector<CommandResult> results_;
-  std::vector<size_t> publishers_;  // For each published message, the index of its result.
+  /// For each published message, the index in `results_` of the command that published it.
+  std::vector<size_t> publishers_;
   size_t published_ = 0;
   size_t unpublished_ = 0;
   bool as_array_ = false;

@@ -10,7 +10,8 @@ namespace kindred {
 
 namespace {
 
-/// A script up to this size is cheaper to send every time than to send on demand.
+/// The source of a script up to this size is included in every request. That is cheaper than
+/// repeating the request if the leader does not have the script.
 constexpr size_t kInlineScriptBytesMax = 256;
 
 uint8_t read_database_number(ByteReader& reader) {
@@ -63,7 +64,8 @@ void write_procedure_command(ByteWriter& writer, const ProcedureCommand& command
   }
 }
 
-/// Stores the arguments at the front of `room`, and removes that part from it.
+/// Decodes one command. `room` is preallocated space for the arguments of all commands. This
+/// command uses the first entries, and `room` is advanced past them.
 ProcedureCommand read_procedure_command(ByteReader& reader, std::span<std::string_view>* room) {
   const std::span<std::string_view> args = room->first(reader.count(1, room->size()));
   *room = room->subspan(args.size());
@@ -144,7 +146,8 @@ void write_bulks(ByteWriter& writer, const std::vector<DetachedBulk>& bulks, Sta
   }
 }
 
-/// Takes the command's values from the front of `values`.
+/// Decodes where large strings belong in the command's reply, and pairs each offset with the next
+/// entry of `values`. Advances `values` past the entries used.
 void read_bulks(ByteReader& reader, std::span<const Sibling>* values, CommandResult* command) {
   const std::string_view reply = command->reply.bytes();
   size_t end = 0;

@@ -15,8 +15,10 @@
 
 namespace kindred {
 
-// The request that a client's node sends to a partition's leader, and the result that it receives
-// (docs/design/transactions.md). Keys are names and databases are numbers, as clients give them.
+// The messages for running a procedure (a script, transaction or multi-key command): the request
+// from the client's node to a partition leader, and the leader's result. They identify keys by the
+// name and database number that the client used, not by storage key. See
+// docs/design/transactions.md.
 
 struct KeyName {
   uint8_t database = 0;
@@ -35,28 +37,36 @@ struct ProcedureCommand {
 
 struct ProcedureRequest {
   uint64_t id = 0;
-  /// The request runs only if the leader has completed the one with this id. 0 means no condition.
+  /// The id of the connection's previous request to the same partition, or 0 if none is in flight.
+  /// To keep a pipeline in order, the leader runs this request only if it has completed that one.
   uint64_t predecessor = 0;
-  uint64_t layout_digest = 0;   // The KeyLayout::digest() of the client's node.
+  /// The sender's KeyLayout::digest(). The leader compares it with its own to check that both nodes
+  /// map key names in the same way.
+  uint64_t layout_digest = 0;
   uint32_t wanted_changes = 0;  // A bit mask of the changes to report; see kWantChangedKeys.
   uint32_t seed = 0;            // The seed for math.random.
   bool is_first = false;  // Whether all earlier commands of the connection have been answered.
-  /// Whether all unanswered commands of the connection are predecessors of this request. If so, it
-  /// may use partitions that it did not declare.
+  /// Whether every earlier unanswered command of the connection is certain to run before this
+  /// request, because it is linked to it through `predecessor`. Only then can the request access
+  /// keys in undeclared partitions without overtaking one of those commands.
   bool is_ordered = false;
-  /// Whether the procedure may call SCAN or DBSIZE after a write; see StoreOverlay.
+  /// Whether the leader must record the request's uncommitted writes in a StoreOverlay, so that a
+  /// SCAN or DBSIZE in the same request sees them.
   bool needs_overlay = false;
   bool is_transaction = false;
   /// Whether to report the commands that scripts call, for MONITOR or CLIENT TRACKING.
   bool traces = false;
   std::string user_rules;  // The user's ACL rules, or empty if no check is needed.
   std::vector<WatchedKey> watched;
-  /// The keys that a TOGETHER migration has already moved, in ascending order.
+  /// The keys of this request that are known to have reached their new partition during a key
+  /// migration (KEYSPACE ... TOGETHER). The list is sorted.
   std::vector<KeyName> migrated;
   std::vector<ProcedureCommand> commands;
 };
 
-/// A command that a script called, and that the client's node has to publish, show or log.
+/// A command that a script called at the leader, reported back to the client's node. That node
+/// publishes the message of a PUBLISH, and passes the command to MONITOR, CLIENT TRACKING or ACL
+/// LOG.
 struct TracedCommand {
   const CommandSpec* spec = nullptr;
   uint8_t database = 0;
@@ -64,10 +74,11 @@ struct TracedCommand {
   std::vector<std::string> args;
 };
 
-/// A large string in a reply. It travels beside the reply, so that it is not copied.
+/// A large bulk string that is kept separate from its encoded reply to avoid copying it. The reply
+/// contains an empty bulk string, kPlaceholder, in its place.
 struct DetachedBulk {
   static constexpr std::string_view kPlaceholder = "$0\r\n\r\n";
-  size_t offset = 0;  // The position of the placeholder in the reply.
+  size_t offset = 0;  // The byte offset in the reply of the empty string that `value` replaces.
   Value value;
 };
 
@@ -77,7 +88,8 @@ struct CommandResult {
   std::vector<DetachedBulk> bulks = {};
 };
 
-/// How often scripts called a command with the same result, for INFO commandstats and errorstats.
+/// How many times scripts called one command and either succeeded or got one kind of error, for
+/// INFO commandstats and errorstats.
 struct CallCount {
   CommandId command{};
   uint64_t count = 0;
@@ -96,26 +108,29 @@ struct ProcedureResult {
     kKeysMigrate,  // The request must be sent again after `keys` have been migrated.
     kRefused,      // The request cannot run atomically; see `error`.
     kFlushes,      // A script calls FLUSHDB or a similar command, which cannot be rolled back.
-    /// A run at the client's node has accessed `keys` and must move to their leader. This status is
-    /// never sent over the network.
+    /// A script that declared no keys was running on the client's node and tried to access the key
+    /// in `keys`. It must start again at that key's partition leader. This status is never sent
+    /// over the network.
     kNeedsLeader,
   };
 
   Status status = Status::kDone;
   std::vector<CommandResult> commands;
-  /// If the status is kDone, the changed keys. The key that was written last is always at the end,
-  /// and the others are included only on request.
+  /// If the status is kDone, the keys that were written. The last entry is the key written last,
+  /// which WAIT needs. The others are included only if the request set kWantChangedKeys.
   std::vector<KeyName> keys;
   std::vector<KeyEvent> events;
   uint64_t hits = 0;
   uint64_t misses = 0;
-  bool is_confined = true;  // Whether the procedure used only declared keys and published nothing.
+  /// Whether the commands accessed only the keys named in their arguments, and published nothing.
+  bool is_confined = true;
   bool is_trace_complete = true;
   bool uses_whole_store = false;
   std::string error;
   std::vector<CallCount> calls;
 
-  /// Has no effect if the procedure has already been stopped.
+  /// Stops execution with the error `reason`, unless it has already been stopped for another
+  /// reason.
   void refuse(std::string_view reason) {
     if (status == Status::kDone) {
       status = Status::kRefused;
@@ -124,14 +139,19 @@ struct ProcedureResult {
   }
 };
 
-/// Long script texts are included only `with_texts`.
+/// Encodes a request for the leader. The source of a long script or library that is called by
+/// EVALSHA or FCALL is included only if `with_texts` is set. Otherwise the leader looks it up by
+/// SHA-1.
 [[nodiscard]] std::string encode_procedure(const ProcedureRequest& request, bool with_texts);
-/// The request views `bytes` and `args`. Returns false if the bytes are malformed.
+/// Decodes a request, or returns false if it is malformed. `request` points into `bytes` and
+/// `args`, so both must outlive it.
 [[nodiscard]] bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
                                     std::vector<std::string_view>* args);
-/// Sets the outcome's value. Detached bulks become the siblings of its state.
+/// Encodes the result into `outcome->value`. To avoid copying large strings (DetachedBulk), each is
+/// attached separately as an entry of `outcome->state.siblings`.
 void encode_procedure_result(const ProcedureResult& result, Outcome* outcome);
-/// The replies are slices of the outcome's value. Returns false if it is malformed.
+/// Decodes the output of encode_procedure_result(), or returns false if it is malformed. The
+/// decoded replies share memory with `outcome.value`.
 [[nodiscard]] bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result);
 
 }  // namespace kindred

@@ -32,7 +32,8 @@ class SegmentPlanner {
         is_on_keys(*command.spec) ? add_on_keys(position, command) : add_other(position, command);
       }
     }
-    // A whole-store read that no write follows runs after the commit, when no key is locked.
+    // Do not send the leader a SCAN, KEYS, DBSIZE or RANDOMKEY that comes after the last write. It
+    // can run after the commit instead, so that no key stays locked while it scans.
     std::erase_if(plan_.commands, [this](const auto& entry) {
       return entry.first >= writes_end_ && reads_whole_store(*entry.second.spec);
     });
@@ -67,7 +68,8 @@ class SegmentPlanner {
       database_ = static_cast<uint8_t>(number);
     } else if (spec.id == CommandId::kHello && (number == 2 || number == 3)) {
       version_ = static_cast<RespVersion>(number);
-      // HELLO's options may fail, which leaves the protocol version unchanged.
+      // A HELLO with AUTH or SETNAME may fail, so the user and protocol version of the following
+      // commands are unknown until it has run.
       if (command.args.size() > 2) {
         affects_replies_ = version_ != command.version ? &spec : affects_replies_;
         add_prerequisite(spec);
@@ -78,7 +80,9 @@ class SegmentPlanner {
     }
   }
 
-  /// Later scripts depend on this command. It can run before them only if no key precedes it.
+  /// Records a command that later scripts depend on but that the leader cannot run, such as AUTH or
+  /// FUNCTION LOAD. If no key has been used or watched so far, the segment ends here, so that the
+  /// command runs before those scripts. Otherwise a later script makes EXEC fail.
   void add_prerequisite(const CommandSpec& spec) {
     affects_scripts_ = &spec;
     is_ended_ = plan_.footprint.keys == 0 && writes_end_ == 0;

@@ -10,15 +10,17 @@ namespace kindred {
 
 class Session;
 
-/// Describes a segment of a MULTI queue, which runs as one procedure. A queue without a flush or
-/// SWAPDB usually is a single segment.
+/// Describes a segment of a MULTI queue: a run of commands that a partition leader executes
+/// atomically. Most transactions are a single segment. Commands that cannot be rolled back, such as
+/// FLUSHDB and SWAPDB, end a segment.
 struct QueuePlan {
-  Footprint footprint;  // Includes the watched keys.
-  /// The commands that the leader runs, with their queue positions. The others run after the
-  /// commit.
+  Footprint footprint;  // The partitions of the commands' keys and of the watched keys.
+  /// The commands that the partition leader runs, each with its index in the MULTI queue. The
+  /// segment's other commands run on the client's node after the commit.
   std::vector<std::pair<size_t, ProcedureCommand>> commands;
   size_t end = 0;  // The queue position at which the next segment starts.
-  /// A command that would have to take effect in the middle of the procedure, or null.
+  /// A command that makes atomic execution impossible, or null. An example is an AUTH between a
+  /// write and a script: it could run only after the commit, but the script depends on it.
   const CommandSpec* obstacle = nullptr;
   bool uses_whole_store = false;
   bool needs_overlay = false;
@@ -26,7 +28,8 @@ struct QueuePlan {
   bool changes_tracking = false;
 };
 
-/// Plans the segment that starts at a position of the session's queue. The plan views the queue.
+/// Plans the next group of commands to run atomically, starting at index `start` of the session's
+/// MULTI queue. The plan points into the queue, which must outlive it.
 QueuePlan plan_segment(Session& session, size_t start);
 
 }  // namespace kindred

@@ -34,20 +34,24 @@ struct ReplySlot {
 
   const CommandSpec* spec = nullptr;
   OutcomeRenderer render = nullptr;  // Set for a command that submits a single operation.
-  /// The task of a procedure that fell back to non-atomic execution. It still owns the arguments.
+  /// The command's original task, if atomic execution failed and the command was restarted key by
+  /// key. It is kept alive because it owns the arguments.
   std::unique_ptr<Task> replaced_task;
   std::unique_ptr<Task> task;  // Set for a command that runs as a task.
-  int64_t number = 0;          // A value that the handler passes to its renderer.
+  int64_t number = 0;          // A number that the command's handler saves for use in `render`.
   uint32_t timeout_ms = 0;     // The timeout to report in errors, or 0 for the configured one.
-  uint16_t flags = 0;          // Flags that the handler passes to its renderer.
+  uint16_t flags = 0;          // Flags that the command's handler saves for use in `render`.
   bool ready = false;          // Whether the reply has been written.
   bool suppressed = false;     // Whether CLIENT REPLY OFF or SKIP discards the reply.
   PipelineOrder::Entry procedure;
   uint64_t started_us = 0;
   std::string shown;  // The arguments, saved for SLOWLOG while the command is in flight.
-  std::string key;    // The key, if the renderer needs it to encode a causal context.
+  /// Bytes that the handler saves until the reply is written, such as the key name or the encoded
+  /// request.
+  std::string key;
   ReplyBuffer early;  // Holds the reply while earlier replies are still pending.
-  std::unique_ptr<LargeReplies> early_large;  // The large values of `early`, or null.
+  /// The large values that belong to the reply in `early` but were not copied into it, or null.
+  std::unique_ptr<LargeReplies> early_large;
 };
 
 /// A growable ring buffer of a connection's reply slots, in command order.

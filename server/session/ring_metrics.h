@@ -9,7 +9,8 @@
 
 namespace kindred {
 
-/// The hints that a node stores for one target node, as shown by RING HINTS.
+/// Summarises the hints (writes awaiting delivery) that this node holds for one other node, as
+/// shown by RING HINTS.
 struct HintSummary {
   NodeId target = 0;
   uint64_t hints = 0;
@@ -17,7 +18,8 @@ struct HintSummary {
   uint64_t oldest_ms = 0;  // The age of the oldest hint.
 };
 
-/// A local replica that is bootstrapping or being handed off, as shown by RING TRANSFERS.
+/// A replica on this node that is still copying its data or is moving to another node, as shown by
+/// RING TRANSFERS.
 struct TransferSummary {
   uint16_t partition = 0;
   /// The replica's state, a string literal: "filling", "arriving" or "departing".

@@ -29,8 +29,9 @@ struct RingView {
 /// Returns the member's entry in `statuses`, or a default status if it has none.
 [[nodiscard]] MemberStatus status_of(std::span<const MemberStatus> statuses, NodeId id);
 
-/// Writes a partition's replicas and then its fallback nodes, as an array of maps. While the
-/// partition moves, the arriving or departing replicas follow the serving ones.
+/// Writes the nodes that store a partition, as an array of maps. The replicas that serve requests
+/// come first. If the partition is moving, the nodes that are gaining or losing it come next. The
+/// fallback nodes, which accept writes for unreachable replicas, come last.
 void write_preference_list(ReplyWriter& reply, const RingView& view, PartitionIndex partition);
 
 /// Writes the reply to RING MEMBERS, an array of maps.
@@ -41,7 +42,7 @@ struct RingStatusFacts {
   uint64_t read_quorum = 0;
   uint64_t write_quorum = 0;
   bool sloppy_quorum = false;
-  uint64_t hints = 0;  // The number of hints stored on this node.
+  uint64_t hints = 0;  // The number of writes that this node holds for delivery to other nodes.
 };
 /// Writes the reply to RING STATUS, an array that contains one map.
 void write_ring_status(ReplyWriter& reply, const RingView& view, const RingStatusFacts& facts);

@@ -11,7 +11,8 @@ namespace {
 
 constexpr std::string_view kNoScript = "NOSCRIPT No matching script. Please use EVAL.";
 
-// These functions return an error reply, or an empty string.
+// Parses the numkeys argument. Like the two parsers below, it returns the error reply, or an empty
+// string on success.
 
 std::string parse_key_count(std::span<const std::string_view> args, std::string_view not_a_number,
                             ScriptRequest* request) {

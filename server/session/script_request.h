@@ -16,8 +16,9 @@ class WorkerScripts;
 /// The position of the first key among the arguments of EVAL and FCALL.
 inline constexpr size_t kFirstScriptKey = 3;
 
-/// The code that an EVAL or FCALL runs. It may travel without its text, so the leader looks up
-/// `script` or `library` by the digest. The views point into these two or into the encoded request.
+/// Identifies the code that an EVAL or FCALL runs. The source may be omitted when this is sent to
+/// the partition leader, which then finds the code by its SHA-1. The string views point into
+/// `script`, `library` or the received message.
 struct ScriptRequest {
   std::string_view sha;       // The SHA-1 digest of the script or library.
   std::string_view body;      // The source code, or empty if it was not sent.
@@ -35,7 +36,8 @@ struct ScriptRequest {
 [[nodiscard]] std::optional<ScriptRequest> parse_script_request(
     WorkerScripts& scripts, const CommandSpec& spec, std::span<const std::string_view> args,
     std::string* error);
-/// Finds the code of a decoded request. Returns false if this node needs the text.
+/// Sets `script` or `library` in a request received from another node. Returns false if this node
+/// does not have the code, in which case the request must be sent again with the source.
 [[nodiscard]] bool find_script_code(WorkerScripts& scripts, ScriptRequest* request);
 
 inline constexpr std::string_view kScriptCacheFull =

@@ -9,7 +9,8 @@ namespace kindred {
 
 ScriptSession::ScriptSession(Session& session) : session_(session) {
   session_.script_ = this;
-  // Keeps the session off the hub's list of sessions with output to send.
+  // An internal session has no socket. Marking it as already listed keeps it from ever being added
+  // to the hub's list of sessions with output to send.
   session_.changed_ = true;
   ++session_.depth_;  // Prevents the session from freeing its reply slot before poll() does.
 }
@@ -22,7 +23,9 @@ ScriptSession::~ScriptSession() {
 void ScriptSession::begin(Setup setup) {
   setup_ = std::move(setup);
   session_.user_ = std::move(setup_.user);
-  session_.is_limited_ = false;  // Rate limits were applied to the request as a whole.
+  // The client's EVAL or EXEC has already passed the user's rate limits, so the commands inside it
+  // are not charged again.
+  session_.is_limited_ = false;
   session_.info_.id = setup_.client_id;
   session_.is_in_procedure_ = setup_.keys != nullptr;
   session_.script_began_ms_ = setup_.keys != nullptr ? setup_.keys->now_ms() : 0;
@@ -65,9 +68,12 @@ void ScriptSession::run(const CommandSpec& spec, std::span<const std::string_vie
 
 void ScriptSession::execute(const Operation& operation, uint32_t part) {
   if (is_awaited_) {
-    setup_.wake();  // The command is back from another thread, but only poll() may use the keys.
+    // The command is continuing after background work, outside run() and poll(), where the keys
+    // must not be accessed. Queue the operation below, and ask the owner to call poll().
+    setup_.wake();
   } else if (!blocked_.empty()) {
-    // Start loading this key in parallel with the ones that are already blocked.
+    // Earlier operations are still waiting for their keys, so this one must queue behind them.
+    // Start loading its key now, so that the loads overlap.
     static_cast<void>(setup_.keys->open(operation.key));
   } else if (auto outcome = setup_.keys->run(*slot().spec, operation)) {
     return deliver(part, *outcome);

@@ -14,14 +14,16 @@ namespace kindred {
 
 class KeyAccess;
 
-/// Runs the commands of a script or procedure one at a time through their ordinary handlers. It
-/// wraps an internal session, which has no connection. Not thread-safe.
+/// Runs the commands of a script or transaction one at a time through their ordinary handlers. It
+/// wraps an internal Session, which has no connection. Not thread-safe.
 class ScriptSession {
  public:
   struct Setup {
     std::shared_ptr<const User> user;
     uint64_t client_id = 0;
-    KeyAccess* keys = nullptr;  // Executes the operations. If null, they are submitted to the node.
+    /// Executes the commands' reads and writes atomically at the partition leader. If null, they
+    /// are submitted as ordinary, independent requests.
+    KeyAccess* keys = nullptr;
     std::function<void()> wake = {};  // Called when a reply arrives after run() has returned.
   };
 
@@ -32,26 +34,29 @@ class ScriptSession {
   ScriptSession& operator=(const ScriptSession&) = delete;
 
   void begin(Setup setup);
-  /// Drops an unfinished command. Returns false if the object cannot be reused, because the node
-  /// still owes it an answer.
+  /// Ends the current use of this object and discards any unfinished command. Returns false if the
+  /// object cannot be reused, because a response to one of its requests is still outstanding.
   [[nodiscard]] bool end();
 
-  /// Sets the database, and whether Lua calls the following commands.
+  /// Selects the database for the following commands, and records whether they come from a Lua
+  /// script.
   void select(uint8_t database, bool is_lua_call);
   Session& session() { return session_; }
 
   /// Starts a command with `handler`. The arguments must stay valid until poll() returns true.
   void run(const CommandSpec& spec, std::span<const std::string_view> args, RespVersion version,
            CommandHandler handler);
-  /// Retries the operations whose keys were loading. Returns true once, when the reply is complete.
+  /// Continues the current command by retrying the operations whose keys were not ready. Returns
+  /// true when the command has finished and reply() is available. It does so only once per command.
   [[nodiscard]] bool poll();
-  /// The first operation that waits for its key, or null.
+  /// Returns the first operation that is waiting for its key to be locked or loaded, or null.
   const Operation* blocked_operation() const {
     return blocked_.empty() ? nullptr : &blocked_.front().operation;
   }
   /// Returns the RESP reply, which is valid until the next run().
   std::string_view reply() const { return session_.writer_.view(); }
-  /// The large strings that reply() omits. Only commands of a procedure have any, and not for Lua.
+  /// Returns the large strings that were left out of reply() to avoid copying them. There are none
+  /// if Lua called the command or if it ran non-atomically.
   std::vector<DetachedBulk> take_bulks() { return std::exchange(bulks_, {}); }
 
   // The wrapped session calls these.
@@ -75,7 +80,9 @@ class ScriptSession {
   Setup setup_;
   std::list<Blocked> blocked_;
   std::vector<DetachedBulk> bulks_;
-  bool is_awaited_ = false;  // Whether poll() has found a response from the node outstanding.
+  /// Whether the last poll() found the command waiting for an asynchronous response. If so,
+  /// `setup_.wake` is called when that response arrives.
+  bool is_awaited_ = false;
 };
 
 }  // namespace kindred

@@ -223,13 +223,14 @@ bool Session::parse_batch() {
   return !batch_.empty();
 }
 
-/// Refills the batch and returns the parser's last status. The parser repeats an error on the next
-/// call.
+/// Parses the next requests into `batch_` and returns the parser's last status. Callers may ignore
+/// a parse error for now, because the parser reports it again on the next call.
 [[gnu::noinline, gnu::flatten]] ParseStatus Session::parse_requests() {
   batch_.clear();
   batch_args_.clear();
   batch_next_ = 0;
-  // Until a client has authenticated, limits may change with each request.
+  // Parse one request at a time until the client has authenticated. Unauthenticated clients have
+  // lower size limits, which must not be applied to the requests that follow an AUTH.
   const size_t batch_max = login_needed() ? 1 : kBatchMax;
   Request request;
   ParseStatus status = ParseStatus::kNeedMore;
@@ -263,8 +264,9 @@ bool Session::has_room() const {
   return slots_.size() < settings.in_flight_max && (is_little_unread || !output_is_full());
 }
 
-/// A reply's size is unknown until it arrives, so the sizes of recent replies determine how many
-/// commands with potentially large replies may be in flight.
+/// Returns whether the command may start without risking too much buffered output. A reply's size
+/// is not known in advance, so a command that may return a lot of data waits if `long_replies_`
+/// commands are in flight. That limit adapts to the sizes of recent replies.
 bool Session::has_reply_capacity(const CommandSpec& spec,
                                  std::span<const std::string_view> args) const {
   return slots_.size() < long_replies_ || !may_have_large_reply(spec, args);
@@ -475,7 +477,9 @@ void Session::answered(const TokenParts& token, Tell tell) {
 
 void Session::operation_done(const TokenParts& token, Outcome& outcome) {
   if (!outcome.strict && !watches_.empty()) [[unlikely]] {
-    // The client may have read an older value than WATCH saw. A wrong fingerprint makes EXEC fail.
+    // This result came from fallback nodes or was produced without a leader, so it may be older
+    // than the version that WATCH recorded. EXEC must not commit on the basis of such a read. Force
+    // it to fail by altering the recorded fingerprint of one watched key.
     const WatchedKey first = watches_.take().front();
     watches_.add(hub_.layout().client_key(first.database, first.name),
                  first.version_fingerprint + 1);
@@ -529,7 +533,7 @@ void Session::notify_waiter(const std::function<void(Waiter&, Call&)>& tell) {
 }
 
 void Session::woken(const TokenParts& token) {
-  // A late wake-up may belong to an earlier command.
+  // Ignore a late wake-up that was meant for an earlier blocking command.
   if (waiter_ != nullptr && slots_.sequence_of(token.slot) == slots_.head()) {
     answered(token, [&](Call& call, ReplySlot&) { waiter_->woken(call, token.part); });
   }

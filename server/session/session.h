@@ -95,16 +95,17 @@ class Session final : private LargeBulkSender {
   size_t arriving_value_bytes() const { return parser_.arriving_bytes(); }
   /// Records how many bytes were written to the socket but have not reached the client yet.
   void note_undelivered(size_t bytes);
-  /// Returns whether the worker should read from the socket. Reading stops while commands wait for
-  /// the node. It continues while they wait for the client to read replies, because a client may
-  /// send a whole pipeline first. SessionHub::take_changed() reports when the result may have
-  /// changed.
+  /// Returns whether the worker should read from the socket. Reading normally stops while execution
+  /// is stalled behind commands in flight. It continues if execution is stalled by unread replies,
+  /// because a client may send a whole pipeline before it reads anything.
+  /// SessionHub::take_changed() reports when the result may have changed.
   bool wants_read() const;
   /// Returns whether to close the connection now, because the final output has been sent or the
   /// session was killed. A killed connection is closed without waiting for data in transit.
   bool wants_close() const;
   bool killed() const { return killed_; }
-  /// Returns the reason to log, or an empty string if the client asked to close.
+  /// Returns why the connection is being closed, for the log, or an empty string if the client
+  /// closed it.
   std::string_view close_reason() const { return close_reason_; }
   /// Returns the number of unanswered commands.
   size_t in_flight() const { return slots_.size(); }
@@ -155,14 +156,16 @@ class Session final : private LargeBulkSender {
   /// Adds an entry to ACL LOG for a command that one of this client's scripts called.
   void log_script_refusal(const Refusal& refusal, const CommandSpec& spec,
                           std::span<const std::string_view> args);
-  /// Returns whether this is an internal session of a script or procedure. Its commands never block
-  /// on keys.
+  /// Returns whether this session has no connection and only runs commands for a script or
+  /// transaction. Commands such as BLPOP never block in such a session.
   bool is_internal() const { return script_ != nullptr; }
   /// Returns whether the current command was called by Lua rather than sent or queued by a client.
   bool is_lua_call() const { return is_lua_call_; }
-  /// Returns whether the session's commands are part of an atomic procedure.
+  /// Returns whether this is an internal session whose commands run atomically as one script,
+  /// transaction or multi-key command.
   bool is_in_procedure() const { return is_in_procedure_; }
-  /// The uncommitted changes that SCAN and DBSIZE have to show. It is null outside a procedure.
+  /// Returns the uncommitted writes of the running script or transaction, which SCAN and DBSIZE
+  /// must include in their results. Returns null if the commands are not running atomically.
   const StoreOverlay* store_overlay() const;
   Watches& watches() { return watches_; }
   /// Returns whether the client has disconnected.
@@ -187,8 +190,9 @@ class Session final : private LargeBulkSender {
   /// Returns the dot (version id) of the last write. It is zero if the write is pending or changed
   /// nothing.
   const Dot& last_written_dot() const { return last_written_dot_; }
-  /// Records a submitted write for WAIT. The key name must stay valid until the session returns to
-  /// the worker, because only the last name of a pipeline is copied.
+  /// Records a submitted write as the one that WAIT refers to. To avoid a copy for every write in a
+  /// pipeline, the key name is copied only later, so it must stay valid until control returns to
+  /// the event loop.
   void note_write(const KeyRef& key, const TokenParts& token) {
     last_write_order_ = next_write_order();
     newly_written_key_ = key.key;
@@ -196,9 +200,11 @@ class Session final : private LargeBulkSender {
     last_write_ = token;
     last_written_dot_ = Dot{};
   }
-  /// Numbers the commands that may write, in the order in which they start.
+  /// Returns the next sequence number for a command that may write. Commands can finish out of
+  /// order, so these numbers determine which write is the last one for WAIT.
   uint64_t next_write_order() { return ++write_order_; }
-  /// Records a procedure's last write, unless a later command has written.
+  /// Records the last write of a finished script, transaction or multi-key command for WAIT, unless
+  /// a later command has already written. `order` is the command's next_write_order().
   void note_finished_write(uint64_t order, const KeyName& key, const Dot& dot);
   void forget_last_write() {
     newly_written_key_ = {};
@@ -208,14 +214,17 @@ class Session final : private LargeBulkSender {
   }
 
   bool is_first(uint32_t sequence) const { return sequence == slots_.head(); }
-  /// Whether all unanswered commands are procedures, and have this home partition if one is given.
+  /// Returns whether every unanswered command was sent to a partition leader as a procedure (a
+  /// script, transaction or multi-key command). If `home` is given, they must all have been sent to
+  /// that partition.
   bool has_only_procedures(std::optional<uint16_t> home) const;
   PipelineOrder& order() { return order_; }
   /// Calls number_done() on the command's task in the next event loop iteration.
   void wake_task(uint32_t sequence);
   /// Returns whether MONITOR or CLIENT TRACKING needs to see each command of this session.
   bool is_observed() const;
-  /// Reports a command that one of its scripts called to monitors, tracking and the ACL log.
+  /// Reports a command that one of this client's scripts called. A denied command goes to ACL LOG,
+  /// and any other to MONITOR and CLIENT TRACKING.
   void note_script_call(const CommandSpec& spec, std::span<const std::string_view> args,
                         uint8_t database, bool is_denied);
 
@@ -242,8 +251,8 @@ class Session final : private LargeBulkSender {
   void set_tracker(Tracker* tracker) { tracker_ = tracker; }
   /// Returns the sequence number of the last command in flight that accesses keys.
   std::optional<uint32_t> last_reply_about_keys();
-  /// Returns whether the command's reply is still pending and may contain data that was already
-  /// read.
+  /// Returns whether the command's reply is still pending, so that a cache invalidation must wait
+  /// for it. A blocked command does not count, because it has not read any value yet.
   bool owes_reply(uint32_t sequence) const { return slots_.in_use(sequence) && !is_waiting(); }
   /// Sends push messages. `write(ReplyWriter&)` must write complete messages.
   template <typename Write>
@@ -405,16 +414,21 @@ class Session final : private LargeBulkSender {
   ClientMemory::Share counted_;  // This session's current share of the node's client memory.
   ReplySlots slots_;
   PipelineOrder order_;
-  /// The hub's count of configuration changes when keys were last mapped to partitions.
+  /// The value of SessionHub::config_changes() when this session last mapped its parsed keys to
+  /// partitions. If the hub's value differs, they must be mapped again.
   uint64_t config_changes_ = 0;
   /// Whether commands that were routed under an older configuration may be in flight.
   bool has_stale_routes_ = false;
   uint32_t asked_ = 0;  // The number of outstanding service requests.
   Waiter* waiter_ = nullptr;
-  uint64_t wait_timer_ms_ = 0;  // The timer set by SessionHub::await_time(), or 0 if not blocked.
+  /// When the blocked command's timer fires (see SessionHub::set_wait_timer()), or 0 if the client
+  /// is not blocked.
+  uint64_t wait_timer_ms_ = 0;
 
-  // These are set in an internal session, which runs the commands of scripts and procedures.
-  ScriptSession* script_ = nullptr;  // Invalid once the session is closed.
+  // The following fields are set only in an internal session, which has no connection and runs the
+  // commands of scripts and transactions.
+  /// The owner of this internal session. The pointer dangles once the session is closed.
+  ScriptSession* script_ = nullptr;
   bool is_in_procedure_ = false;
   bool is_lua_call_ = false;
   uint64_t script_began_ms_ = 0;
@@ -422,7 +436,8 @@ class Session final : private LargeBulkSender {
   std::unique_ptr<Subscriptions> subscriptions_;  // Null until the first subscription.
   ReplyBuffer pushed_;         // Push messages that wait for the current reply to be finished.
   LargeReplies pushed_large_;  // The large values of `pushed_`.
-  /// Receives large values while a push message is being written. It is null otherwise.
+  /// While a push message is being written, the list to which its large values are added instead of
+  /// being copied. It is null at other times.
   LargeReplies* pushes_large_to_ = nullptr;
   Tracker* tracker_ = nullptr;
   bool monitors_ = false;
@@ -448,15 +463,19 @@ class Session final : private LargeBulkSender {
   uint8_t wrong_passwords_ = 0;    // The number of consecutive failed logins.
   bool reply_open_ = false;
   uint32_t open_sequence_ = 0;
-  bool reads_on_ = false;  // Set by read_on() until the command replies.
-  bool stalled_ = false;   // Whether execution waits for a response or for output to drain.
-  bool yields_ = false;    // Whether the session has yielded to other clients.
+  /// Whether to keep reading the socket until the current command replies, so that a disconnect is
+  /// noticed.
+  bool reads_on_ = false;
+  bool stalled_ = false;  // Whether execution waits for a response or for output to drain.
+  bool yields_ = false;   // Whether the session has yielded to other clients.
   bool evictable_ = true;
   bool watched_ = false;      // Whether the hub checks this session once a second.
   bool input_ended_ = false;  // Whether the client has closed its sending side.
   bool closing_ = false;      // Whether the session has stopped executing commands.
   bool killed_ = false;
-  bool closed_ = false;        // Whether the client has disconnected. Responses may still be due.
+  /// Whether the client has disconnected. The session lives on until its outstanding requests have
+  /// completed.
+  bool closed_ = false;
   bool changed_ = false;       // Whether the session is in the hub's `changed_` list.
   bool resume_noted_ = false;  // Whether the session is in the hub's `to_resume_` list.
   bool waits_for_capacity_ = false;

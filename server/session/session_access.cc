@@ -86,7 +86,8 @@ void Session::update_user(const Users& users, bool end_changed) {
   set_user(std::move(now), authenticated_);
 }
 
-/// If this client made the ACL change itself, it receives the reply before it is disconnected.
+/// Disconnects the client because its ACL user was changed or deleted. If the client made that
+/// change itself, it receives the reply first.
 void Session::end_for_user(std::string_view reason) {
   const bool asked = slots_.size() == 1 && is_acl_change(slots_.at(slots_.head()).spec);
   return asked ? start_close(reason) : kill(reason);
@@ -186,8 +187,9 @@ void Session::note_wrong_password() {
       static_cast<uint8_t>(std::min<uint32_t>(wrong_passwords_ + 1U, kWrongPasswordsMax));
   is_login_delayed_ = true;
   hub_.schedule_login_delay(*this, uint64_t{hub_.settings().login_delay_ms} * wrong_passwords_);
-  // The socket is not used during the delay, so a disconnect would go unnoticed while the client's
-  // buffered attempts keep failing.
+  // Close the connection after too many wrong passwords. The socket is neither read nor written
+  // during a login delay, so a client that pipelined many attempts and then disconnected would
+  // otherwise keep its session for a long time.
   if (wrong_passwords_ == kWrongPasswordsMax && login_needed()) {
     start_close(described() + ": " + std::to_string(kWrongPasswordsMax) +
                 " wrong passwords in a row");

@@ -11,7 +11,8 @@
 
 namespace kindred {
 
-/// `args` is used if the command completed synchronously. Otherwise the slot holds a saved copy.
+/// Records a finished command's latency, and adds it to SLOWLOG if it was slow. `args` is empty if
+/// the command completed asynchronously, in which case the copy saved in `slot` is logged.
 void Session::note_latency(const ReplySlot& slot, std::span<const std::string_view> args) {
   const uint64_t now_us = hub_.service().mono_us();
   const uint64_t took_us = now_us - std::min(slot.started_us, now_us);

@@ -66,7 +66,8 @@ void Session::end_input() {
   start_close(described() + ": " + reason);
 }
 
-/// Yields to other clients and returns true if the session has used up its request budget.
+/// If the session has handled kRequestsPerYield requests and has more to do, pauses it until the
+/// next event loop iteration so that other clients can run, and returns true.
 bool Session::yield_if_over_budget() {
   const bool has_more = buffered_input_bytes() > 0 || transaction_.running();
   if (requests_since_yield_ < kRequestsPerYield || !has_more) {
@@ -89,7 +90,9 @@ bool Session::take_waiting_input() {
   std::copy_n(next.data(), size, room.data());
   parser_.commit(size);
   waiting_input_.consume(size);
-  ++requests_since_yield_;  // Each block counts as a request, so that one long request also yields.
+  // Count each block of input as a request, so that parsing one huge request also yields to other
+  // clients.
+  ++requests_since_yield_;
   return true;
 }
 

@@ -13,8 +13,9 @@ namespace {
 constexpr uint64_t kFinalOutputTimeoutMs = 60'000;
 /// Idle buffers are freed only if the session exceeds this size. Smaller ones are kept for reuse.
 constexpr size_t kLargeBytes = 64 * 1024;
-/// A hard limit of at least this size, such as the default, is treated as a last resort. Commands
-/// then still wait for a slow reader, which uses far less memory than buffering their replies.
+/// If the hard client-output-buffer-limit is at least this large, as it is by default, a client
+/// that reads slowly has its commands paused, which saves memory. With a smaller limit, its
+/// commands keep running and it is disconnected at the limit, as in Redis.
 constexpr size_t kLastResortBytes = size_t{1} << 30;
 
 std::string limit_text(const OutputLimit& limit) {
@@ -30,9 +31,9 @@ std::string Session::described() const {
          (info_.name.empty() ? "" : ", name " + info_.name) + ", user " + info_.user + ")";
 }
 
-/// Returns whether commands must wait for the client to read replies. If a client sends a whole
-/// pipeline before it reads, execution continues while the buffered input is larger than the
-/// buffered output.
+/// Returns whether execution must pause until the client has read some replies. It does not pause
+/// while more input than output is buffered: the client may be sending a whole pipeline before it
+/// reads, and pausing would only make the input pile up.
 bool Session::output_is_full() const {
   const SessionSettings& settings = hub_.settings();
   const size_t unread = pending_output_bytes() + early_bytes_;
@@ -47,8 +48,8 @@ bool Session::output_is_full() const {
 
 void Session::check_output_limit() {
   const OutputLimit& limit = hub_.settings().output_limit;
-  // This is a cheap upper bound on the unread bytes. Subtracting 1 below turns a limit of 0 into
-  // the largest number.
+  // `held` is a cheap upper bound on the unread output. A hard limit of 0 means no limit, and
+  // `hard_bytes - 1` handles that case by wrapping around to SIZE_MAX.
   const size_t held = writer_.size() + large_replies_.held_bytes() + early_bytes_;
   const bool is_within =
       held <= limit.hard_bytes - 1 && (limit.soft_bytes | over_soft_since_ms_) == 0;

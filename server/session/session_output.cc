@@ -26,8 +26,9 @@ ReplyWriter& Session::open_reply(uint32_t sequence) {
   return writer_;
 }
 
-/// Tries to send a large value without copying it. Returns false if it must be copied. A value that
-/// would keep a much larger block alive is copied, unless that would stall other clients.
+/// Tries to add a large value to the output by reference. Returns false if the caller must copy it
+/// instead. A value that is a small part of its memory block is copied so that the block can be
+/// freed, unless the value is so large that copying it would stall other clients.
 bool Session::take_bulk(std::string_view bytes) {
   const bool is_reply = reply_open_ && pushes_large_to_ == nullptr;
   if (is_internal()) {
@@ -86,7 +87,9 @@ void Session::flush_ready() {
   require(depth_ == 0, "no handler runs while its slot is freed");
   while (!slots_.empty() && slots_.at(slots_.head()).ready) {
     if (slots_.at(slots_.head()).task != nullptr) {
-      keep_last_written_key();  // The task may own the key name.
+      // Copy the last written key's name now, because it may point into the task that is about to
+      // be destroyed.
+      keep_last_written_key();
       end_waiter();
       reads_on_ = false;
     }

@@ -12,7 +12,8 @@ namespace kindred {
 
 namespace {
 
-/// Whether a command outside a transaction may be sent as a procedure.
+/// Returns whether a standalone command can be sent to a partition leader for atomic execution.
+/// Blocking commands and the versioned commands (DGET, DPUT and so on) cannot.
 bool suits_procedure(const CommandSpec& spec, std::span<const std::string_view> args) {
   return (spec.has(CommandFlag::kWrite) || spec.has(CommandFlag::kReadonly)) &&
          !may_block(spec, args) && !is_on_versions(spec);
@@ -34,7 +35,8 @@ bool Session::has_only_procedures(std::optional<uint16_t> home) const {
   return true;
 }
 
-/// Whether a procedure may start although earlier commands are in flight.
+/// Returns whether a command on the partitions in `footprint` can start while earlier commands of
+/// the connection are in flight, without the risk of overtaking them.
 bool Session::may_pipeline(const Footprint& footprint) const {
   const ReplySlot& head = slots_.at(slots_.head());
   const bool follows_barrier =
@@ -44,7 +46,9 @@ bool Session::may_pipeline(const Footprint& footprint) const {
          (footprint.is_one_partition() || has_only_procedures(std::nullopt));
 }
 
-/// Monitors and client caches rely on seeing the commands of scripts and transactions in order.
+/// Returns whether a script or EXEC can start while earlier commands are in flight. It never can
+/// while MONITOR or CLIENT TRACKING is active, because they must see the commands inside it in
+/// order.
 bool Session::may_pipeline_script_or_exec(const CommandSpec& spec,
                                           std::span<const std::string_view> args) const {
   Footprint footprint;
@@ -59,8 +63,9 @@ bool Session::may_pipeline_script_or_exec(const CommandSpec& spec,
   return !is_observed() && may_pipeline(footprint);
 }
 
-/// Chooses the handler of a command that may be a procedure, or that follows one. Returns null if
-/// the command has to wait.
+/// Decides how to run a command. Returns run_as_procedure to have a partition leader run it
+/// atomically, the command's own handler to run it directly, or null if it must wait for earlier
+/// commands of the connection.
 CommandHandler Session::route(const CommandSpec& spec, std::span<const std::string_view> args) {
   const bool is_idle = slots_.empty();
   has_stale_routes_ &= !is_idle;
@@ -102,7 +107,8 @@ void Session::wake_task(uint32_t sequence) {
   hub_.wake_next_iteration(token_of(sequence, 0).pack());
 }
 
-/// The cluster configuration has changed, and with it perhaps the partitions of keys.
+/// Recomputes the partitions of the keys in already parsed requests, after the cluster
+/// configuration has changed.
 void Session::refresh_routes() {
   config_changes_ = hub_.config_changes();
   select(database_);

@@ -13,8 +13,9 @@
 
 namespace kindred {
 
-/// Takes one step through the queue: it replays a result from the leader, or starts a command that
-/// has none. Commands without keys do not overlap with others. Returns false if it has to wait.
+/// Processes the next command of the MULTI queue during EXEC. If the partition leader has already
+/// run the command, this sends the stored reply. Otherwise it starts the command. A command without
+/// keys runs only while no other is in flight. Returns false if the session has to wait.
 bool Session::run_transaction() {
   if (transaction_.at_end()) {
     if (!slots_.empty()) {
@@ -44,8 +45,9 @@ bool Session::run_transaction() {
       return false;
     }
   }
-  // While writes remain, ignore the output backlog, so that a client that does not read cannot
-  // leave the transaction half applied. check_output_limit() still bounds the memory.
+  // Unread replies normally pause execution. Do not pause while the transaction has writes left, or
+  // a client that stops reading could leave it half applied. check_output_limit() still bounds the
+  // memory.
   if (transaction_.has_effects_left() ? slots_.size() >= hub_.settings().in_flight_max
                                       : !has_room()) {
     return false;
@@ -65,7 +67,9 @@ bool Session::run_transaction() {
   return true;
 }
 
-/// The segment occupies a reply slot while it runs, but has no reply of its own.
+/// Starts the next atomic part of a transaction that a command such as FLUSHDB has split. The task
+/// needs a reply slot to receive the leader's response, but it only stores the results in the MULTI
+/// queue, so its own reply is suppressed.
 void Session::start_segment() {
   const uint32_t sequence = push_slot(find_command("exec"));
   slots_.at(sequence).suppressed = true;

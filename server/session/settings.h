@@ -32,13 +32,15 @@ struct SessionSettings {
   size_t output_backlog_bytes = size_t{1} << 20;
   /// The value of maxmemory-clients for the whole node, or 0 for no limit.
   size_t client_bytes_max = 0;
-  /// The initial limit on a session's commands in flight if the next reply may be large. The limit
-  /// then adapts to how many recent replies would fill the backlog, up to `long_replies_max`.
+  /// A command whose reply may be large, such as GET, waits if its connection has too many commands
+  /// in flight. That limit starts at `long_replies_first`. It then adapts to the number of replies
+  /// of the recent size that fit in `output_backlog_bytes`, up to `long_replies_max`.
   uint32_t long_replies_first = 8;
   uint32_t long_replies_max = 128;
-  uint32_t notify_events = 0;             // The event_class bits of the keyspace events to publish.
-  uint64_t tracked_keys_max = 1'000'000;  // The node-wide limit, or 0 for no limit.
-  uint8_t workers = 1;                    // The number of workers that share `tracked_keys_max`.
+  uint32_t notify_events = 0;  // The event_class bits of the keyspace events to publish.
+  /// The most keys that CLIENT TRACKING remembers on the whole node, or 0 for no limit.
+  uint64_t tracked_keys_max = 1'000'000;
+  uint8_t workers = 1;  // The number of workers that share `tracked_keys_max`.
   uint8_t read_quorum = 2;
   uint8_t write_quorum = 2;
   uint8_t durable_quorum = 0;

@@ -14,8 +14,11 @@ struct SharedCounters {
   std::atomic<uint64_t> slow_commands{0};  // The id of the next slow log entry.
   std::atomic<uint32_t> monitors{0};       // The number of MONITOR connections.
   std::atomic<uint32_t> tracking_clients{0};
-  std::atomic<uint64_t> tracked_keys{0};  // A long key counts as several keys.
-  /// A bit mask of the key changes that any node needs; see kWantChangedKeys.
+  /// The number of keys that CLIENT TRACKING remembers on this node. A long key counts as several,
+  /// so that the limit also bounds memory.
+  std::atomic<uint64_t> tracked_keys{0};
+  /// A bit mask of the keyspace event classes that any node has enabled, plus kWantChangedKeys if
+  /// any node needs cache invalidations.
   std::atomic<uint32_t> wanted_changes{0};
   ClientMemory client_memory;
   TogetherAdvisor advisor;

@@ -21,8 +21,9 @@ struct SlowCommand {
   std::string client_name;
 };
 
-/// Truncates a request's arguments, redacts passwords, and replaces `packed` with the result.
-/// Packing them into one string keeps the cost low for commands in flight.
+/// Stores a command's arguments in `packed` for SLOWLOG, truncated and with passwords redacted.
+/// Every command in flight needs such a copy in case it turns out to be slow, so a single string is
+/// used to keep it cheap.
 void pack_slow_args(const CommandSpec& spec, std::span<const std::string_view> args,
                     std::string* packed);
 [[nodiscard]] std::vector<std::string> unpack_slow_args(std::string_view packed);

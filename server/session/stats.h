@@ -100,8 +100,11 @@ struct SessionStats {
   std::vector<Error> errors;
   uint64_t commands_processed = 0;
   uint64_t connections_received = 0;
-  uint64_t exec_not_isolated = 0;  // Transactions that ran key by key without a majority.
-  /// Scripts and transactions that used a command such as KEYS or FLUSHDB.
+  /// The number of transactions that ran non-atomically, key by key, because a majority of replicas
+  /// was unreachable.
+  uint64_t exec_not_isolated = 0;
+  /// The number of scripts and transactions that used a whole-database command such as KEYS or
+  /// FLUSHDB, which is not isolated from other clients.
   uint64_t whole_store_not_isolated = 0;
   uint64_t evicted_clients = 0;  // Clients disconnected because of maxmemory-clients.
   uint64_t bytes_received = 0;
@@ -113,7 +116,7 @@ struct SessionStats {
   uint64_t rejected_contexts = 0;
   uint64_t keyspace_hits = 0;  // Key lookups by read commands that found the key.
   uint64_t keyspace_misses = 0;
-  // The rates from the hub's most recent sample.
+  // Per-second rates, as last computed by SessionHub::sample_rates().
   uint64_t commands_per_s = 0;
   uint64_t received_bytes_per_s = 0;
   uint64_t sent_bytes_per_s = 0;

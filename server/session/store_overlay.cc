@@ -9,7 +9,8 @@ namespace kindred {
 
 namespace {
 
-/// Returns false if the procedure has to wait.
+/// Stores the key's data type in `type` if the key exists. Returns false if the key cannot be read
+/// yet, in which case the caller must try again later.
 bool read_key_type(ProcedureKeys& keys, const KeyRef& key, std::optional<uint8_t>* type) {
   Operation read;
   read.key = key;

@@ -13,17 +13,22 @@
 
 namespace kindred {
 
-/// The keys that a procedure has written but not committed. SCAN, KEYS, RANDOMKEY and DBSIZE read
-/// the committed store, and use this class to add the procedure's own changes. Keys are full keys.
+/// The keys that a running script or transaction has written but not yet committed. SCAN, KEYS,
+/// RANDOMKEY and DBSIZE read only committed data, and use this class to include those writes in
+/// their results. Key names are in their storage form (KeyLayout::full_key()).
 class StoreOverlay {
  public:
-  // These two return false if the procedure has to wait for its keys and then repeat the call.
-  /// Must be called before each write to an open key.
+  // note_write() and refresh() return false if a key cannot be read yet. The caller must then wait
+  // and repeat the call.
+  /// Records that `key` is about to be written. Call this before each write, after
+  /// ProcedureKeys::open() has succeeded for the key.
   [[nodiscard]] bool note_write(ProcedureKeys& keys, const KeyRef& key);
-  /// Reads the keys that were written since the last call. The methods below depend on it.
+  /// Looks up the existence and type of each key written since the last call. Call this before
+  /// correct_page() or corrected_count().
   [[nodiscard]] bool refresh(ProcedureKeys& keys);
 
-  /// Corrects a page that was read from `cursor`.
+  /// Applies the uncommitted writes to a page of scan results that starts at `cursor`, adding
+  /// created keys and removing deleted ones.
   void correct_page(uint64_t cursor, ScanPage* page) const;
   uint64_t corrected_count(DatabaseId database, uint64_t committed) const;
 

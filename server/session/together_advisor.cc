@@ -28,8 +28,10 @@ std::string pattern_argument(std::string_view pattern) {
   return text == name ? text : '"' + text + '"';
 }
 
-/// KEYSPACE SET replaces the pattern's settings and hides those of wider patterns, so the command
-/// has to repeat the settings that apply now. Only N is inherited.
+/// Builds the KEYSPACE SET command that stores all keys matching `pattern` in one partition.
+/// KEYSPACE SET resets omitted options to their defaults, so the command repeats the settings that
+/// apply to these keys now. The replica count N of a wider pattern is left out, because it is
+/// inherited.
 std::string together_command(const std::string& pattern, const Keyspaces& keyspaces) {
   Keyspace settings;
   for (const Keyspace& other : keyspaces) {
@@ -100,7 +102,9 @@ uint32_t TogetherAdvisor::count(const std::string& pattern, uint64_t mono_ms) {
   return 0;
 }
 
-// If some transactions stay within "rq:job:" and others span "rq:", only the latter helps both.
+// Returns the widest pattern that contains `pattern` and has a significant number of contended
+// transactions itself. For example, if some transactions use only "rq:job:*" and others use all of
+// "rq:*", colocating "rq:*" helps both groups.
 std::string TogetherAdvisor::widest_in_use(std::string pattern) const {
   constexpr uint32_t kInUseMin = kThreshold / 10;
   for (const auto& [other, transactions] : counts_) {

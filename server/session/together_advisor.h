@@ -14,14 +14,18 @@
 
 namespace kindred {
 
-/// Counts contended cross-partition transactions by key prefix. For a frequent prefix it logs,
-/// once, the KEYSPACE command that puts its keys in one partition. All workers of a node share it.
+/// Suggests to the operator which keys to store in one partition. It counts, by key prefix, the
+/// cross-partition transactions that competed for locks. When a prefix becomes frequent, it logs
+/// the KEYSPACE command that would colocate its keys, once per prefix. All workers of a node share
+/// one advisor.
 class TogetherAdvisor {
  public:
-  /// A prefix is frequent if it has this many transactions in one window.
+  /// Advice is logged for a key prefix once it has this many contended transactions within
+  /// kWindowMs.
   static constexpr uint32_t kThreshold = 100;
   static constexpr uint64_t kWindowMs = 60'000;
-  /// Limits both the patterns that are counted and those that are logged.
+  /// The maximum number of key patterns that are counted at a time, and also the maximum number for
+  /// which advice is ever logged.
   static constexpr size_t kPatternsMax = 128;
 
   using Log = std::function<void(std::string_view)>;
@@ -33,7 +37,8 @@ class TogetherAdvisor {
               uint64_t mono_ms);
 
  private:
-  /// Returns the pattern's new count.
+  /// Counts one transaction for the key pattern, and returns the pattern's count in the current
+  /// time window.
   uint32_t count(const std::string& pattern, uint64_t mono_ms);
   std::string widest_in_use(std::string pattern) const;
 

@@ -14,9 +14,9 @@ struct SessionId {
   friend bool operator==(const SessionId&, const SessionId&) = default;
 };
 
-/// The fields of a ClientToken: the requesting session, its reply slot, and the part of the
-/// command. The top 8 bits are reserved for the node, which must clear them before it returns the
-/// token.
+/// The fields of a ClientToken, which routes a response back to its request: the session, the
+/// command's reply slot, and `part`, which numbers the requests of one command. The node may use
+/// the top 8 bits, but must clear them before it returns the token.
 struct TokenParts {
   static constexpr unsigned kPartBits = 12;
   static constexpr unsigned kSlotBits = 10;
@@ -47,10 +47,10 @@ struct TokenParts {
   }
 };
 
-/// The maximum numbers of sessions per worker, replies in flight per session, and parts in flight
-/// per command.
-inline constexpr uint32_t kSessionsMax =
-    (1U << TokenParts::kIndexBits) - 1;  // The last index is reserved for KeyRouter.
+/// The maximum numbers of sessions per worker, commands in flight per session, and operations in
+/// flight per command. They follow from the widths of the token's fields.
+/// The highest session index marks KeyRouter's own requests.
+inline constexpr uint32_t kSessionsMax = (1U << TokenParts::kIndexBits) - 1;
 inline constexpr uint32_t kSlotsMax = 1U << TokenParts::kSlotBits;
 inline constexpr uint32_t kPartsMax = 1U << TokenParts::kPartBits;
 

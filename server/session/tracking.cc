@@ -33,7 +33,9 @@ size_t tracked_bytes_of(const std::vector<std::string>& keys) {
   return bytes;
 }
 
-/// RESP2 has no push type, so it gets a pub/sub message, and only on a subscribed REDIRECT target.
+/// Sends an invalidation message for `keys`, or for all keys if the list is empty. RESP2 has no
+/// push messages, so a RESP2 client gets a pub/sub message instead, and only if it is a REDIRECT
+/// target in subscriber mode.
 void push_invalidation(Session& session, const std::vector<std::string>& keys, bool is_target) {
   const bool has_pushes = session.resp_version() == RespVersion::kResp3;
   if (!has_pushes && (!is_target || session.subscriptions().empty())) {
@@ -210,8 +212,9 @@ void Tracking::invalidate(const Changes& changes) {
     return;
   }
   if (changes.all_keys) {
-    // Keep the tracking table. A client such as node-redis 5 may cache a value that arrived just
-    // before this message, and must still be notified of its next change.
+    // Tell clients to drop their caches, but keep the record of which keys they have read. A client
+    // such as node-redis 5 may still cache a value that arrived just before this message, and must
+    // be notified when that key next changes.
     drop_caches();
   }
   for (const ChangedKey& changed : changes.keys) {
@@ -251,7 +254,9 @@ void Tracking::forget(Readers::iterator at, uint64_t writer_id) {
       continue;
     }
     if (id == writer_id && found->second.options.no_loop) {
-      keeps_writer = true;  // The client may have read the key again after its own write.
+      // With NOLOOP, the client is not notified of its own write. Keep tracking the key for it,
+      // because it may have read the key again since that write.
+      keeps_writer = true;
     } else {
       queue(found->second, {at->first});
     }
@@ -285,8 +290,8 @@ void Tracking::drop_caches() {
   }
 }
 
-/// Evicts random tracked keys. A worker may exceed its share as long as the node is within the
-/// limit.
+/// Invalidates random tracked keys while the node tracks more keys than its limit allows. A worker
+/// evicts only while it holds more than an equal share of that limit.
 void Tracking::keep_within_bound(bool asks_others) {
   const uint64_t most = hub_.settings().tracked_keys_max;
   const auto is_over = [&] { return most != 0 && counters_.tracked_keys > most; };

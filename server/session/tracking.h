@@ -47,8 +47,11 @@ struct Tracker {
   bool caching = false;  // Whether CLIENT CACHING applies to the next command.
   bool is_target_gone = false;
   bool is_redirect_broken = false;
-  uint64_t reads_since = 0;  // Tracking's change count when the client's EXEC or script began.
-  /// The keys passed to the client's script, kept until the script first reads a key.
+  /// The value of the counter `Tracking::changes_` when the client's EXEC or script began. It
+  /// reveals which keys have changed since then.
+  uint64_t reads_since = 0;
+  /// The KEYS of the client's current script. They all become tracked when the script first reads
+  /// any key.
   std::vector<std::string> script_keys;
   std::deque<Invalidation> waiting;
   size_t waiting_bytes = 0;
@@ -70,12 +73,13 @@ class Tracking {
   void stop(Session& session);
   /// Registers a client as a REDIRECT target. Returns false if it does not belong to this worker.
   bool add_target(uint64_t client_id);
-  /// Unregisters a REDIRECT target that accepts no more commands, even if its connection is still
-  /// open.
+  /// Stops sending redirected invalidations to this client. Call this as soon as the client begins
+  /// to close, for example after QUIT.
   void note_closing(const Session& session);
   void note_closed(Session& session);
 
-  /// Tracks the keys that a starting command reads.
+  /// Records the keys that a command is about to read, so that the client is notified when they
+  /// change.
   void note_command(Tracker& tracker, const CommandSpec& spec,
                     std::span<const std::string_view> args);
   /// Tracks the keys that a command in the client's script has read.

@@ -33,7 +33,8 @@ void Transaction::give_up() {
   set_broken();
 }
 
-/// Small arguments share one block; large ones stay where they were received.
+/// Builds a queue entry that owns its arguments. Small arguments are copied into one allocation.
+/// Large ones keep a reference to their receive buffer if possible, which avoids a copy.
 Transaction::Queued Transaction::make_queued(const CommandSpec& spec,
                                              std::span<const std::string_view> args) {
   Queued queued;

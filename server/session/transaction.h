@@ -28,8 +28,8 @@ bool has_effect(const CommandSpec& spec);
 inline bool is_script_call(const CommandSpec& spec) {
   return spec.keys.count_at != 0 && spec.categories.has(AclCategory::kScripting);
 }
-/// Whether a command on keys is one of DGET, DPUT and their relatives, which take their own
-/// quorums.
+/// Returns whether the command is one of Kindred's versioned commands, such as DGET and DPUT, which
+/// can specify their own quorums.
 inline bool is_on_versions(const CommandSpec& spec) {
   return spec.group == "kindred";
 }
@@ -51,7 +51,7 @@ class Transaction {
   void begin() { state_ = State::kQueueing; }
   /// Records that a command was rejected while queueing, so that EXEC aborts.
   void set_broken() { broken_ = true; }
-  /// Marks the transaction as broken and frees the queued commands.
+  /// Frees the queued commands and makes the coming EXEC fail with EXECABORT.
   void give_up();
   /// Returns how much queue() would add to queued_bytes().
   static size_t bytes_of(std::span<const std::string_view> args);
@@ -75,9 +75,12 @@ class Transaction {
   /// Checks each queued command against the user's ACL rules. This is done when EXEC begins.
   void check_access(const User& user);
 
-  /// Whether a leader can run all of its commands, so that none is left for the client's node.
+  /// Returns whether EXEC can be answered without the session stepping through the queue. That
+  /// requires every command to be permitted by the ACL rules, and to be either PUBLISH or an
+  /// ordinary Redis command on keys.
   bool is_self_contained() const;
-  /// The reply is empty if the command has yet to run.
+  /// Returns the stored result of the queued command at this index. Its reply is empty if the
+  /// command has not run yet.
   CommandResult& result_of(size_t command) { return commands_[command].result; }
   CommandResult& next_result() { return result_of(next_); }
   const CommandSpec& spec_of(size_t command) const { return *commands_[command].spec; }
@@ -88,8 +91,9 @@ class Transaction {
     return commands_[command].refusal.denial != Denial::kNone;
   }
 
-  /// A flush divides the queue into segments. Before the command at `position` runs, the session
-  /// calls `handler`, which executes the next segment and stores its results in the queue.
+  /// Sets where the next segment starts. Commands such as FLUSHDB split the queue into segments,
+  /// each of which runs atomically. When EXEC reaches index `position`, the session calls
+  /// `handler`, which runs that segment and stores its results in the queue.
   void set_next_segment(size_t position, CommandHandler handler) {
     segment_start_ = position;
     segment_handler_ = handler;

@@ -25,9 +25,10 @@ enum class WaitEnd : uint8_t {
 class Waiter {
  public:
   virtual ~Waiter() = default;
-  /// Called when the key registered as `part` may have data. Wake-ups can be spurious or repeated.
+  /// Called when one of the awaited keys may have data. `part` is that key's index among the
+  /// command's keys, modulo kPartsMax. Wake-ups can be spurious or repeated.
   virtual void woken(Call& call, uint32_t part) = 0;
-  /// Called when the timer set by SessionHub::await_time() expires.
+  /// Called when the timer set by SessionHub::set_wait_timer() expires.
   virtual void on_timer(Call& call) = 0;
   /// Called when the keys may have moved to other nodes. The waiter must register again.
   virtual void owners_changed(Call& call) = 0;

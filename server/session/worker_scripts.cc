@@ -23,7 +23,8 @@ uint64_t script_identity(const ScriptRequest& script) {
   return hash(script.sha) ^ hash(script.function);
 }
 
-/// Many scripts publish only in some of their runs.
+/// Returns whether a script's source mentions PUBLISH. Observing its runs is not enough to rule out
+/// publishing, because many scripts publish only occasionally.
 bool mentions_publish(std::string_view text) {
   return text.find("publish") != std::string_view::npos ||
          text.find("PUBLISH") != std::string_view::npos;

@@ -25,7 +25,8 @@ inline std::string busy_error(bool is_function) {
          (is_function ? "FUNCTION" : "SCRIPT") + " KILL or SHUTDOWN NOSAVE.";
 }
 
-/// A client's command that waits for a script, which may run at another node.
+/// Represents a client that is waiting for its script to finish. The script may run on another
+/// node, which regularly asks through this interface whether to abort it.
 class ScriptCaller : public boost::intrusive::list_base_hook<
                          boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
  public:
@@ -35,7 +36,8 @@ class ScriptCaller : public boost::intrusive::list_base_hook<
   virtual std::string_view abort_reason(uint64_t running_ms) = 0;
 };
 
-/// The state that the scripts and procedures of one worker share. Not thread-safe.
+/// The state that all scripts and transactions on one worker thread share, such as the Lua engine
+/// and the pools of runners and internal sessions. Not thread-safe.
 class WorkerScripts {
  public:
   WorkerScripts(SessionHub& hub, std::shared_ptr<ScriptStore> store,
@@ -50,24 +52,29 @@ class WorkerScripts {
   /// Returns sha1_hex(body), and caches the last result. It is valid until the next call.
   const std::string& sha_of(std::string_view body);
 
-  /// These return null if the worker's limit is reached.
+  /// These take a Lua runner or an internal session from its pool, creating one if necessary. They
+  /// return null if the worker already has the maximum number.
   [[nodiscard]] ScriptRunner* take_runner();
   [[nodiscard]] std::unique_ptr<ScriptSession> take_session();
   /// These return an object to its pool, and abort whatever it is still running.
   void give_back(ScriptRunner* runner);
   void give_back(std::unique_ptr<ScriptSession> session);
 
-  /// Converts between a user and ProcedureRequest::user_rules. Malformed rules permit nothing.
+  /// These convert an ACL user to and from the rule text that is sent to the partition leader with
+  /// a script. Malformed text yields a user without any permissions.
   const std::string& rules_of(const std::shared_ptr<const User>& user);
   std::shared_ptr<const User> user_with(const std::string& rules);
 
-  /// Whether the script has run for this worker's clients, and ProcedureResult::is_confined always
-  /// held.
+  /// Returns true if this worker has seen the script run, and in every run it accessed only its
+  /// declared KEYS and published nothing. Pipelined commands on other partitions need not wait for
+  /// such a script.
   bool is_confined(const ScriptRequest& script) const;
   void note_confined(const ScriptRequest& script, bool is_confined);
 
   uint64_t next_request_id() { return last_request_id_ += 2; }
-  /// A leader remembers recent requests for ProcedureRequest::predecessor. Forgetting one is safe.
+  /// These record and look up which requests this worker has recently completed as a partition
+  /// leader, so that a pipelined request runs only after its predecessor. Entries may be
+  /// overwritten, which only causes the following request to be sent again.
   void set_completed(uint64_t id, bool is_completed);
   bool has_completed(uint64_t id) const;
 

@@ -7,9 +7,9 @@
 
 namespace kindred {
 
-/// A small cache of keys that are known to be absent from the engine. A miss is the engine's most
-/// expensive lookup, and a read-modify-write of a new key performs it twice. `hash` is
-/// KeyRef::hash. Not thread-safe.
+/// A small cache of keys that are known to be absent from the engine. Looking up a missing key is
+/// the engine's most expensive kind of read, and without this cache a read-modify-write of a new
+/// key would do so twice. The `hash` arguments are KeyRef::hash. This class is not thread-safe.
 class AbsentKeys {
  public:
   bool contains(uint64_t hash, std::string_view stored_key) const {
@@ -23,7 +23,7 @@ class AbsentKeys {
       keys_[hash % kPlaces].assign(stored_key);
     }
   }
-  /// Must be called whenever a key is written.
+  /// Removes a key from the cache. This must be called whenever a key is written.
   void forget(uint64_t hash) {
     if (hashes_[hash % kPlaces] == hash) {
       keys_[hash % kPlaces].clear();

@@ -12,12 +12,15 @@ using plugins::Status;
 using plugins::StatusCode;
 using plugins::WriteBatch;
 
-// The batch size for elements that are written before their head.
+// When an entire collection is written, its elements go to the engine in batches of about this
+// size.
 constexpr size_t kAheadBytes = size_t{1} << 20;
-/// If an overwrite changes more elements than this, the collection is written as a new generation.
+/// If an overwrite adds or removes more elements than this, the entire collection is rewritten
+/// instead of being updated in place.
 constexpr size_t kDifferingMax = 32'768;
-/// Collections with longer keys are not split, because the LMDB engine puts all keys with the same
-/// first 510 bytes in one record.
+/// Collections with longer keys are not split into one record per element. The LMDB engine combines
+/// all keys that share their first 510 bytes into one record, so the elements would end up together
+/// anyway.
 constexpr size_t kKeyBytesMax = 400;
 
 [[gnu::noinline]] bool has_many_elements(std::string_view key, std::string_view record) {
@@ -25,7 +28,8 @@ constexpr size_t kKeyBytesMax = 400;
          sibling_count(record) >= kManyElements;
 }
 
-/// Returns true if the record has enough elements to be split.
+/// Returns true if the record is a collection that is large enough to be stored as one record per
+/// element.
 bool is_many(std::string_view key, std::string_view record) {
   constexpr size_t kElementBytesMin = 2;
   return record.size() > kManyElements * kElementBytesMin && has_many_elements(key, record);
@@ -329,7 +333,9 @@ Status SplitRecords::BatchRewriter::change_unsplit(const std::string& key,
 void SplitRecords::BatchRewriter::keep_for_readers(const std::string& key, uint64_t change) {
   std::string value;
   if (!records_.engine_->get(element_key_, &value).ok()) {
-    return;  // A reader that needs this element will detect that it is missing.
+    // The element cannot be read. A reader that needs it will find too few elements and report the
+    // collection as corrupt.
+    return;
   }
   const auto [first, last] = records_.readers_.equal_range(key);
   for (auto reader = first; reader != last; ++reader) {

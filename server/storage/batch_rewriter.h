@@ -13,20 +13,22 @@
 
 namespace kindred {
 
-/// Returns true if the write is a collection change or a large collection, and must be expanded
-/// into element records.
+/// Returns true if the write holds a large collection or an incremental update to one. Such a write
+/// must be expanded into one engine record per element.
 bool needs_splitting(std::string_view key, std::string_view value);
 
-/// Expands a batch into writes of head and element records. Methods that access shared state
-/// require the SplitRecords mutex. The slow ones, the constructor and write_ahead(), run without
-/// it.
+/// Rewrites a batch so that each large collection is stored as a head record with its metadata,
+/// plus one record per element. Methods that access shared state require the SplitRecords mutex.
+/// The constructor and write_ahead() are slow, and run without the mutex.
 class SplitRecords::BatchRewriter {
  public:
   /// `batch` must outlive this object.
   BatchRewriter(SplitRecords& records, const plugins::WriteBatch& batch);
 
   plugins::Status prepare();
-  /// Writes the elements of new generations. They stay invisible until their head is written.
+  /// Writes the elements of the collections that this batch creates or rewrites entirely. Readers
+  /// do not see them until the collection's head (metadata) record is written with the rest of the
+  /// batch.
   plugins::Status write_ahead();
   const plugins::WriteBatch& rest() const { return out_; }
   std::vector<std::string> keys() const;
@@ -34,8 +36,8 @@ class SplitRecords::BatchRewriter {
   size_t size() const;
   /// Updates the index of split collections after the write has succeeded.
   void finish();
-  /// Marks the affected collections as uncertain after a failed write, which may still have been
-  /// applied.
+  /// Handles a failed write. The engine may have applied it anyway, so the affected collections are
+  /// marked to have their metadata read again before their next write.
   void give_up();
 
  private:
@@ -45,8 +47,8 @@ class SplitRecords::BatchRewriter {
     State state;
   };
 
-  /// Expands one operation. `many` is its decoded value if that has to be split, otherwise an empty
-  /// state.
+  /// Adds the engine writes for one operation of the batch. If the operation stores a large
+  /// collection, `many` is the decoded collection. Otherwise `many` is empty.
   plugins::Status add(const plugins::WriteBatch::Operation& operation, State many);
   std::optional<Split> find(const std::string& key) const;
   void retire_generation(const std::string& key);
@@ -55,21 +57,23 @@ class SplitRecords::BatchRewriter {
                    plugins::WriteBatch* to);
   void remove_element(const std::string& key, const Dot& dot, bool is_read, Split* split);
   plugins::Status put_many(const std::string& key, State state);
-  /// Lists the dots of the stored elements in ascending order.
+  /// Lists the dots (unique write IDs) of a collection's stored elements in ascending order.
   plugins::Status find_elements(const std::string& key, uint32_t generation,
                                 std::vector<Dot>* dots);
-  /// Overwrites a collection by writing only the elements that differ from the stored ones in
-  /// `there`.
+  /// Replaces a stored collection with `state` by adding and removing only the elements that
+  /// differ. The parameter `there` lists the IDs of the elements that are currently stored.
   void put_difference(const std::string& key, Split split, const std::vector<Dot>& there,
                       const State& state);
-  /// Reads an unsplit record, including the effect of earlier operations in this batch.
+  /// Reads a key that is stored as a single record, including the effect of earlier operations in
+  /// this batch.
   plugins::Status get_unsplit(const std::string& key, std::string* record) const;
   plugins::Status change(const std::string& key, std::string_view bytes);
-  /// Applies a change to a collection stored as one record, because its key is too long to split or
-  /// an older release wrote it.
+  /// Applies an incremental update to a collection that is stored as a single record. A large
+  /// collection is stored that way if its key is too long, or if an older release wrote it.
   plugins::Status change_unsplit(const std::string& key, const std::vector<Dot>& removed,
                                  const State& change);
-  /// Saves the element at element_key_ for concurrent readers before it is removed.
+  /// Copies the element at `element_key_`, which is about to be removed, to the reads of the
+  /// collection that are in progress. They then still see a consistent snapshot.
   void keep_for_readers(const std::string& key, uint64_t change);
 
   SplitRecords& records_;
@@ -78,7 +82,8 @@ class SplitRecords::BatchRewriter {
   plugins::WriteBatch out_;
   std::map<std::string, std::optional<Split>> staged_;
   std::deque<NewGeneration> begun_;
-  /// The engine key and number of each generation that this batch makes obsolete.
+  /// The collections that this batch deletes or rewrites, each with the generation number under
+  /// which its old elements are stored. Those elements are removed later.
   std::vector<std::pair<std::string, uint32_t>> ended_;
   std::string bytes_;
   std::string element_key_;

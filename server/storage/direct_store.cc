@@ -9,8 +9,8 @@
 
 namespace kindred {
 
-/// Decodes a record. A large record that is still in its original block skips checksum
-/// verification.
+/// Decodes a record. The checksum of a large record is not verified if the engine still shares the
+/// buffer that this node gave it, because those bytes are known to be valid.
 LoadStatus DirectStore::read(const KeyRef& key, std::string_view record, State* state) {
   if (record.size() < kLargeValueBytes) [[likely]] {
     return decode_record(key, record, state)    ? LoadStatus::kLoaded
@@ -110,8 +110,9 @@ void DirectStore::add_own_metrics(plugins::EngineStats* stats) const {
   }
 }
 
-/// If a record shares its block with others, as in a transaction, the engine would copy it on the
-/// worker thread. Large strings are therefore copied into their own block in the background.
+/// The engine can keep a record without copying it only if the record has a memory block to itself.
+/// A record from a transaction, for example, shares its block with others. Large strings of that
+/// kind are copied in the background, so that the copy does not stall the worker.
 StoreStatus DirectStore::store_owned(const KeyRef& key, Value record, Durability durability,
                                      StoreToken token) {
   State state;
@@ -173,7 +174,8 @@ void DirectStore::quarantine(const KeyRef& key) {
   }
 }
 
-/// Each event loop iteration also removes a few elements of deleted collections, until none remain.
+/// Writes are applied immediately, so there is nothing to submit. This call, made once per event
+/// loop iteration, is used to erase a few leftover elements of deleted collections.
 void DirectStore::flush() {
   constexpr size_t kSweptPerIteration = 256;
   large_records_.clear();
@@ -214,7 +216,8 @@ bool DirectStore::deliver_encoded(StoreClient& client) {
   return has_delivered;
 }
 
-/// Completes a load from `collections_`. Returns false if `stored_key_` is not there.
+/// Completes a load with a large collection that is kept in memory. Returns false if `collections_`
+/// has no entry for `stored_key_`.
 bool DirectStore::deliver_collection(const Load& load, StoreClient& client) {
   const auto kept = collections_.find(stored_key_);
   if (kept == collections_.end()) {
@@ -245,7 +248,9 @@ bool DirectStore::deliver_loads(StoreClient& client) {
     State state;
     LoadStatus result = try_load(load.key, &state);
     if (result != LoadStatus::kPending) {
-      state.own();  // The callback may write to the engine, which invalidates views.
+      // Copy the values out of the engine's memory, because the callback below may write to the
+      // engine and invalidate them.
+      state.own();
     } else if (const plugins::Status status = engine_.get(stored_key_, &record); status.ok()) {
       result = read(load.key, record, &state);
     } else {

@@ -21,7 +21,8 @@ namespace kindred {
 /// A StateStore for non-blocking engines. It calls the engine directly on the worker thread.
 class DirectStore final : public StateStore {
  public:
-  /// Runs `job` on a background thread, and then `then` on the worker thread between shard steps.
+  /// Runs `job` on a background thread. Afterwards, the callback `then` runs from the worker's
+  /// event loop.
   using RunInBackground =
       std::function<void(std::function<void()> job, std::function<void()> then)>;
 
@@ -50,8 +51,8 @@ class DirectStore final : public StateStore {
   void quarantine(const KeyRef& key) override;
   void prefetch(std::span<const KeyRef> keys) override { prefetcher_.prefetch(engine_, keys); }
   /// Makes the store keep large collections as objects shared with the shard, without serializing
-  /// them. The engine holds only the placeholder `kRecordOmitted`, so this is valid only for
-  /// in-memory engines.
+  /// them. The engine stores only a one-byte marker (`kRecordOmitted`) under each such key. The
+  /// data would not survive a restart, so use this only with in-memory engines.
   void keep_collections() { keeps_collections_ = true; }
   bool keeps_collections() const override { return keeps_collections_; }
   void add_own_metrics(plugins::EngineStats* stats) const override;
@@ -79,7 +80,9 @@ class DirectStore final : public StateStore {
   struct Range {
     StoreToken token;
     RangeRead read;
-    uint64_t last_encode;  // The number of the last background write that this read must see.
+    /// The sequence number of the last background write that began before this read. The read waits
+    /// for that write.
+    uint64_t last_encode;
   };
   struct PendingVerification {
     StoreToken token = 0;

@@ -24,14 +24,18 @@ class LargeWrites {
   void add(PendingRangeRead range);
   bool empty() const { return entries_.empty(); }
 
-  /// Like WriteGroup::cancel_changes(), for writes that have not been submitted yet.
+  /// Cancels the key's queued incremental updates after an earlier write that they build on has
+  /// failed. It stops at the next write of a full record, and skips writes that have already been
+  /// submitted.
   void cancel_changes(std::string_view stored_key);
   /// Returns the key's latest queued write, or null. The pointer is valid until that write leaves
   /// the queue.
   const GroupedWrite* find(std::string_view stored_key) const;
 
-  /// Moves unblocked small writes and range reads to `group`, and returns the large writes that can
-  /// now be submitted. `is_grouped` reports whether a key has an unfinished write in a group.
+  /// Moves the small writes and range reads that no longer wait for an earlier entry to `group`,
+  /// the next group commit. Returns the large writes that can now be submitted. `is_grouped` must
+  /// return true if a key has an unfinished write in a group commit, because a large write to that
+  /// key has to wait for it.
   std::vector<const GroupedWrite*> advance(const std::function<bool(std::string_view)>& is_grouped,
                                            WriteGroup* group);
   /// Moves all unsubmitted entries to `group`, in order.

@@ -13,9 +13,11 @@ namespace {
 
 constexpr char kQuarantinedRecord = '\x7f';
 constexpr char kQuarantinedHint = '\x7e';
-constexpr char kQuarantinedMark = '\x7d';  // Used for reap round markers and log records.
-// The size charged for a placeholder. It limits their number per page, because each may need a
-// load.
+// The key prefix for corrupt records of tombstone cleanup state and of partition logs.
+constexpr char kQuarantinedMark = '\x7d';
+// A collection that is returned only as the marker `kRecordOmitted` counts as this many bytes of
+// the page. This keeps the number of markers per page small, because the receiver may have to load
+// each of those collections.
 constexpr size_t kLeftOutBytes = 64 << 10;
 constexpr uint64_t kRecordsBetweenProgress = 100'000;
 
@@ -146,7 +148,9 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
                          const InventoryVisitor& visitor) {
   Inventory inventory;
   State state;
-  // For each ring layer, whether the current slot range can be skipped.
+  // Which partitions of the current slot range were restored from saved state and need no scan.
+  // There is one entry per layer: the default partitions, and those of each keyspace with its own
+  // replica count.
   std::vector<bool> known(partitions.layers());
   const auto look = [&](std::string_view stored_key, std::string_view record) {
     KeyRef key;

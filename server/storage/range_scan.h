@@ -17,8 +17,10 @@ struct RangeContent {
   plugins::Status status;
   bool done = false;
   uint16_t partition = 0;
-  bool is_of_all_layers = false;  // True for hint scans, which cover all ring layers.
-  std::string bytes;              // The concatenated engine keys and small records.
+  /// True if the page covers all partitions that share the slots of `partition`. Hints (writes kept
+  /// for unreachable replicas) are scanned this way.
+  bool is_of_all_layers = false;
+  std::string bytes;  // The concatenated engine keys and small records.
   struct Piece {
     size_t key_size;
     size_t record_size;
@@ -27,7 +29,8 @@ struct RangeContent {
   };
   std::vector<Piece> pieces;
   std::vector<CheckedRecord> unchecked;  // Owns the large records, which are not stored in `bytes`.
-  /// The large records whose checksums are valid, plus the deliverable form of each large hint.
+  /// The large records whose checksums are valid. For a hint (a write kept for another replica),
+  /// this also holds a copy without the hint's metadata, ready to be sent.
   std::vector<CheckedRecord> large;
 
   /// Verifies the large records and populates `large`. This is slow, so call it off the worker
@@ -35,22 +38,25 @@ struct RangeContent {
   void check_large();
 
   /// Sets `out` to views of the records that belong to the partition, and adds the large ones to
-  /// the cache `in_hand`. Corrupt engine keys are skipped and make it return false.
+  /// the cache `in_hand`. Returns false if any record was skipped because its engine key is
+  /// corrupt.
   bool entries(const KeyPartitions& partitions, LargeRecords* in_hand,
                std::vector<RangeEntry>* out) const;
 };
 
-/// A resumable read of one page of a partition. Keys of other ring layers are interleaved with the
-/// partition's own, so the read pauses after skipping many of them to let other work run. It is not
-/// a snapshot across pauses.
+/// A resumable read of one page of a partition. Keyspaces with their own replica count have
+/// separate partitions over the same slots, so the engine's key range can include keys of other
+/// partitions. The read pauses after skipping many such keys, to let other work run. Writes made
+/// during a pause may appear in the result.
 class RangeRead {
  public:
-  /// The number of keys from other ring layers to skip before pausing.
+  /// The number of keys of other partitions that the read skips before it pauses.
   static constexpr size_t kOthersAtOnceMax = 4096;
 
   explicit RangeRead(const FetchRange& asked) : range_(asked), after_key_(asked.after_key) {}
 
-  /// Builds the actual record for a key that holds the placeholder `kRecordOmitted`.
+  /// Serializes a large collection that is kept in memory outside the engine. It is called for keys
+  /// under which the engine stores only the marker `kRecordOmitted`.
   using RecordOf = std::function<void(std::string_view stored_key, std::string* record)>;
   /// Continues the read on any thread that may use the engine. Returns false if it paused and must
   /// be called again.
@@ -62,7 +68,9 @@ class RangeRead {
  private:
   void add(std::string_view stored_key, std::string_view record, const KeyPartitions& partitions);
 
-  FetchRange range_;       // Its after_key view may dangle; use after_key_.
+  /// The requested range. `range_.after_key` may point to freed memory, so use `after_key_`
+  /// instead.
+  FetchRange range_;
   std::string after_key_;  // An owned copy of the request's after_key.
   std::string next_;       // The engine key at which to resume after a pause.
   RangeContent content_;
@@ -74,7 +82,9 @@ struct Inventory {
   plugins::Status status;
   uint64_t records = 0;
   uint64_t damaged = 0;
-  uint64_t known_replicas = 0;  // The number of replicas skipped because they had a saved summary.
+  /// The number of replicas that needed no scan, because their Merkle trees and key counts were
+  /// saved at shutdown.
+  uint64_t known_replicas = 0;
 };
 
 /// Callbacks for the startup scan. `found` and `damaged` must not use the engine.
@@ -88,7 +98,8 @@ struct InventoryVisitor {
   std::function<void(uint64_t records)> progress;  // Called periodically.
 };
 
-/// Reads and verifies all records, reap round markers, log records and hints.
+/// Scans the engine at startup, verifies each record and passes it to `visitor`. The scan covers
+/// user data, tombstone cleanup state, partition logs and hinted writes.
 Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partitions,
                          const InventoryVisitor& visitor);
 

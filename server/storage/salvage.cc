@@ -113,7 +113,8 @@ Salvage salvage_engine(const plugins::Registry& registry, const std::string& eng
   plugins::OpenedEngine from = registry.find(engine)->open(source);
   if (from.status.ok()) {
     copy_everything(*from.engine, *to.engine, &salvage);
-    static_cast<void>(from.engine->close());  // The source is already known to be corrupt.
+    // Ignore errors from closing the source, which is already known to be corrupt.
+    static_cast<void>(from.engine->close());
     from.engine.reset();
   } else {
     ++salvage.ranges_lost;

@@ -15,10 +15,10 @@ struct Salvage {
   uint64_t ranges_lost = 0;  // The number of key ranges that could not be read completely.
 };
 
-/// Rebuilds a corrupt engine directory from its readable data and quarantines the old files. Each
-/// slot is copied only up to its first read error, so that overwritten values cannot reappear. The
-/// node must then bootstrap its replicas again.
-/// The engine must be closed. The call blocks until all data has been copied.
+/// Rebuilds a corrupt engine directory from its readable data, and moves the old files to another
+/// directory. Each slot is copied only up to its first read error, because reading past the damage
+/// could return old values that had been overwritten. The node must then fetch the missing data
+/// from other replicas. The engine must be closed. The call blocks until all data has been copied.
 Salvage salvage_engine(const plugins::Registry& registry, const std::string& engine,
                        const plugins::OpenOptions& options);
 

@@ -47,8 +47,8 @@ TakenShutdownMarker take_shutdown_marker(plugins::Engine& engine) {
   if (found.not_found()) {
     return taken;
   }
-  // Remove an unreadable marker too. Otherwise a later start might read it and trust stale
-  // summaries.
+  // Remove the marker even if reading it failed. Otherwise a later start might read it
+  // successfully, and trust Merkle trees that have become stale.
   if (!KINDRED_BUG(save_mark_kept)) {
     plugins::WriteBatch batch;
     batch.remove(shutdown_marker_key());

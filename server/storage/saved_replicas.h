@@ -14,12 +14,14 @@
 
 namespace kindred {
 
-/// Returns true if the engine can hold replica summaries. It must be persistent and able to sync,
-/// because removing the shutdown marker has to be durable before any new write.
+/// Returns true if Merkle trees and key counts can be saved in this engine across restarts. The
+/// engine must be persistent and able to sync to disk, because the saved state has to be durably
+/// invalidated before any new write makes it stale.
 [[nodiscard]] bool can_save_replicas(const plugins::Capabilities& engine);
 
-/// Writes the summaries and then the shutdown marker. Call it after the last data write. Partitions
-/// for which `saved` returns nullopt are skipped.
+/// Saves each replica's Merkle tree and key counts, followed by the clean-shutdown marker that
+/// declares them valid. Call it after the last data write. Partitions for which `saved` returns
+/// nullopt are skipped.
 [[nodiscard]] plugins::Status save_replicas(
     plugins::Engine& engine, const ShutdownMarker& mark,
     const std::function<std::optional<SavedReplica>(uint16_t partition)>& saved);
@@ -32,15 +34,16 @@ struct TakenShutdownMarker {
 /// Reads and removes the clean-shutdown marker. Call it at startup before the first write.
 [[nodiscard]] TakenShutdownMarker take_shutdown_marker(plugins::Engine& engine);
 
-/// Returns true if the marker matches the partition count and flush timestamp of the cluster
-/// configuration.
+/// Returns true if the state saved at shutdown still applies to the cluster configuration, which
+/// requires that the partition count and the time of the last database flush are unchanged.
 [[nodiscard]] bool fits(const ShutdownMarker& mark, const ClusterConfig& document);
 
-/// Loads a replica's summary. Returns false if it is missing or corrupt.
+/// Loads a replica's saved Merkle tree and key counts. Returns false if they are missing or
+/// corrupt.
 [[nodiscard]] bool load_saved_replica(plugins::Engine& engine, const ShutdownMarker& mark,
                                       uint16_t partition, SavedReplica* copy);
 
-/// Deletes all saved summaries and the marker.
+/// Deletes all saved Merkle trees and key counts, and the clean-shutdown marker.
 [[nodiscard]] plugins::Status drop_saved_replicas(plugins::Engine& engine);
 
 }  // namespace kindred

@@ -25,8 +25,8 @@ bool is_head_of(std::string_view key, std::string_view value) {
   return is_collection_head(value) && has_kind(key, StoredKind::kRecord);
 }
 
-/// Returns the element count if `value` is the head of a collection with kHugeElements or more,
-/// otherwise 0.
+/// Returns the element count if `value` is the metadata record of a collection with at least
+/// kHugeElements elements, otherwise 0.
 uint64_t huge_elements_of(std::string_view key, std::string_view value) {
   CollectionHead head;
   const bool is_head = is_head_of(key, value) && decode_collection_head(hash_in(key), value, &head);
@@ -62,7 +62,8 @@ plugins::OpenedEngine SplitRecords::open(std::unique_ptr<plugins::Engine> engine
   std::unique_ptr<SplitRecords> records(new SplitRecords(std::move(engine)));
   Status status = records->find_splits();
   if (!status.ok()) {
-    static_cast<void>(records->engine_->close());  // Report the original error instead.
+    // Ignore errors from close(), so that the caller sees the original error.
+    static_cast<void>(records->engine_->close());
     return {std::move(status), nullptr};
   }
   return {Status(), std::move(records)};
@@ -111,7 +112,8 @@ void SplitRecords::count() {
   has_garbage_.store(!garbage_.empty(), std::memory_order_relaxed);
 }
 
-/// Reads the head record to determine whether a failed write took effect.
+/// Reads a collection's metadata record to determine whether a failed write took effect, and
+/// schedules the elements that are no longer in use for removal.
 Status SplitRecords::settle(const std::string& record_key) {
   std::string record;
   CollectionHead head;
@@ -139,7 +141,8 @@ Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durabili
   while (status.code == StatusCode::kNoSpace && has_garbage() && sweep(kSweptAtOnceMax) > 0) {
     status = write(batch, durability, &written);
   }
-  // Sweep twice as many records as were written, so that garbage cannot accumulate.
+  // For each record written, remove two leftover elements of deleted collections, so that cleanup
+  // outpaces the writes.
   size_t owed = status.ok() ? 2 * written : 0;
   while (owed > 0 && has_garbage()) {
     const size_t swept = sweep(std::clamp(owed, kSweptMin, kSweptAtOnceMax));
@@ -187,8 +190,9 @@ Status SplitRecords::write(const WriteBatch& batch, plugins::Durability durabili
                                           : rewrite(batch, durability, written);
 }
 
-/// Applies a batch that involves split collections. It uses at least kAsync, so that a crash cannot
-/// separate a head from its elements.
+/// Applies a batch that involves collections stored as one record per element. The batch always
+/// goes through the engine's log (at least kAsync), so that a crash cannot leave a collection's
+/// metadata inconsistent with its elements.
 Status SplitRecords::rewrite(const WriteBatch& batch, plugins::Durability durability,
                              size_t* written) {
   BatchRewriter rewriting(*this, batch);
@@ -252,7 +256,7 @@ size_t SplitRecords::sweep(size_t count_max) {
   const std::lock_guard lock(mutex_);
   is_sweeping_ = false;
   if (!status.ok()) {
-    return 0;  // The next write retries the sweep.
+    return 0;  // The elements stay queued, and the next write tries to remove them again.
   }
   if (is_last) {
     garbage_.pop_front();
@@ -312,8 +316,8 @@ Status SplitRecords::get_state(std::string_view key, std::string* value, State* 
   {
     std::unique_lock lock(mutex_);
     readers_.emplace(record_key, &reader);
-    // Wait for any write already in progress, because it has not saved its removed elements for
-    // this reader.
+    // Writes give each registered reader a copy of the elements that they delete. A write that
+    // began before this reader was registered has not done so, so wait for it to finish.
     if (const auto writing = being_written_.find(record_key); writing != being_written_.end()) {
       const uint64_t write = writing->second;
       written_.wait(lock, [&] {
@@ -330,9 +334,10 @@ Status SplitRecords::get_state(std::string_view key, std::string* value, State* 
   return status;
 }
 
-/// Assembles the collection as of its head record, skipping elements added since and restoring
-/// those removed since. If the count or digest does not match, `value` keeps the head, which
-/// callers reject as corrupt.
+/// Reads a consistent snapshot of a collection into `*state`. It reads the head (metadata) record
+/// first, and then ignores elements that were added later and restores those that were removed
+/// later. If the elements do not match the head's count and digest, `*state` is left unchanged.
+/// `*value` then holds only the head, which callers reject as a corrupt record.
 Status SplitRecords::assemble_with(Reader& reader, std::string_view key, std::string* value,
                                    State* state) {
   Status status = engine_->get(key, value);
@@ -381,7 +386,8 @@ Status SplitRecords::assemble_with(Reader& reader, std::string_view key, std::st
     sum += digest_of(sibling.dot);
   }
   if (siblings.size() == head.count && sum == head.sum) {
-    // Drop register versions below the floor, which a database flush may have left on disk.
+    // Drop last-write-wins versions that are older than the key's newest such write (`floor`). They
+    // are obsolete, but a database flush may have left them on disk.
     const auto is_over = [&head](const Sibling& sibling) {
       return sibling.is_register && sibling.dot < head.state.floor;
     };

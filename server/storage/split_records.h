@@ -20,14 +20,15 @@
 
 namespace kindred {
 
-/// An engine wrapper that splits each large collection into a head record and one record per
-/// element. Readers still get a consistent, complete record. A put under a change_key() updates the
-/// collection incrementally.
-/// Elements of deleted collections are removed gradually, by later writes and by sweep(). The
-/// wrapped engine's capabilities are unchanged.
+/// An engine wrapper that splits each large collection into a head record, which holds its
+/// metadata, and one record per element. Readers still get a single consistent record. Writing to
+/// the special key from change_key() updates a collection incrementally. Elements of deleted
+/// collections are removed gradually, by later writes and by sweep(). The wrapped engine's
+/// capabilities are unchanged.
 class SplitRecords final : public plugins::Engine {
  public:
-  /// Wraps `engine` and indexes its split collections, reading the head of each.
+  /// Wraps `engine`, and reads the metadata of every collection that is stored as one record per
+  /// element.
   [[nodiscard]] static plugins::OpenedEngine open(std::unique_ptr<plugins::Engine> engine);
 
   plugins::Capabilities capabilities() const override { return engine_->capabilities(); }
@@ -49,15 +50,16 @@ class SplitRecords final : public plugins::Engine {
   plugins::Status checkpoint(const std::string& dir) override { return engine_->checkpoint(dir); }
   plugins::Status close() override { return engine_->close(); }
 
-  /// Like get(), but does not assemble a collection with kHugeElements or more. It sets
-  /// `*huge_elements` to the element count of such a collection, and to 0 otherwise.
+  /// Like get(), but does not read the elements of a collection that has at least kHugeElements of
+  /// them. It sets `*huge_elements` to the element count of such a collection, and to 0 otherwise.
   plugins::Status get_unless_huge(std::string_view key, std::string* value,
                                   uint64_t* huge_elements);
-  /// Like get(), but decodes a split collection into `*state`, which owns its values. `*state` is
-  /// left unchanged if the record is not split or is corrupt.
+  /// Like get(), but if the key is a collection stored as one record per element, decodes it into
+  /// `*state`, which owns its values. `*state` is left unchanged for any other record, and for a
+  /// corrupt collection.
   plugins::Status get_state(std::string_view key, std::string* value, State* state);
-  /// Like scan(), but returns the placeholder `kRecordOmitted` for collections with kHugeElements
-  /// or more.
+  /// Like scan(), but does not read collections with at least kHugeElements elements. The visitor
+  /// receives the marker `kRecordOmitted` as their value.
   plugins::Status scan_without_huge(std::string_view begin, std::string_view end,
                                     plugins::ScanVisitor visitor) {
     return scan(begin, end, /*wants_huge=*/false, visitor);
@@ -65,26 +67,28 @@ class SplitRecords final : public plugins::Engine {
 
   /// Returns true if elements of deleted collections still await removal.
   bool has_garbage() const { return has_garbage_.load(std::memory_order_relaxed); }
-  /// Removes up to `count_max` elements of one obsolete generation and returns their number, which
-  /// is 0 if none can be removed now.
+  /// Removes up to `count_max` leftover elements of one deleted or rewritten collection. Returns
+  /// the number removed, which is 0 if none can be removed now.
   size_t sweep(size_t count_max);
 
-  /// Returns the number of records that are, or may be, split.
+  /// Returns the number of collections stored as one record per element, including those whose
+  /// state is unknown after a failed write.
   size_t split_count() const { return split_count_.load(std::memory_order_relaxed); }
 
  private:
-  /// The cached counters of a CollectionHead.
+  /// An in-memory copy of a large collection's stored metadata. See CollectionHead for the fields.
   struct Split {
     uint32_t generation = 0;
     uint64_t change = 0;
     uint64_t count = 0;
     uint64_t sum = 0;
   };
-  /// A read that is assembling a collection. Concurrent writes save the elements that they remove
-  /// here, which gives the read a snapshot.
+  /// A read that is collecting the elements of a collection. Concurrent writes copy the elements
+  /// that they delete into `removed`, so that the read sees a consistent snapshot.
   struct Reader {
     struct Removed {
-      uint64_t change = 0;  // The number of the update that removed the element.
+      // The sequence number of the collection update that removed the element.
+      uint64_t change = 0;
       std::string key;
       std::string value;
     };
@@ -93,7 +97,7 @@ class SplitRecords final : public plugins::Engine {
   /// The leftover elements of a collection that was deleted or rewritten.
   struct Garbage {
     std::string record_key;
-    StoredKeyRange range;  // The part of the key range that has not been swept yet.
+    StoredKeyRange range;  // The engine keys of the elements that still have to be removed.
   };
   class BatchRewriter;
 
@@ -127,9 +131,10 @@ class SplitRecords final : public plugins::Engine {
 
   mutable std::mutex mutex_;  // Guards the members below. It is not held during engine writes.
   std::condition_variable written_;
-  std::map<std::string, Split, std::less<>> splits_;  // The split collections, by engine key.
-  /// Collections whose last write has an unknown outcome, with the generations that may exist on
-  /// disk.
+  /// The collections that are stored as one record per element, by engine key.
+  std::map<std::string, Split, std::less<>> splits_;
+  /// Collections whose last write failed but may have been applied anyway. Each is listed with the
+  /// generation numbers under which its old or new elements may be stored.
   std::map<std::string, std::vector<uint32_t>, std::less<>> uncertain_;
   uint32_t last_generation_ = 0;
   std::unordered_multimap<std::string, Reader*> readers_;  // The reads in progress, by engine key.
@@ -137,7 +142,7 @@ class SplitRecords final : public plugins::Engine {
   std::unordered_map<std::string, uint64_t> being_written_;
   uint64_t writes_ = 0;
   std::deque<Garbage> garbage_;
-  bool is_sweeping_ = false;  // True while a thread is sweeping garbage_.front().
+  bool is_sweeping_ = false;  // True while a thread is removing the elements of garbage_.front().
 };
 
 }  // namespace kindred

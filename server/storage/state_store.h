@@ -19,9 +19,10 @@ class StoreClient {
  public:
   virtual ~StoreClient() = default;
   virtual void stored(StoreToken token, bool ok) = 0;
-  /// Reports that the engine rejected a write, so loads no longer see it. `was_promised` is true if
-  /// store() had returned kDone. `shown` is the state that loads now see, or null if it is unknown
-  /// or a later write is pending. This is called before stored() for the same write.
+  /// Reports that the engine rejected a write that loads could already see while it was pending.
+  /// `was_promised` is true if store() had already reported success (kDone). `shown` is the state
+  /// that loads see from now on, or null if that is unknown or a later write is pending. This is
+  /// called before stored() for the same write.
   virtual void lost(const KeyRef& key, bool was_promised, const State& lost,
                     const State* shown) = 0;
   virtual void loaded(StoreToken token, LoadStatus status, const State& state) = 0;
@@ -75,7 +76,8 @@ class StateStore {
                                                     Durability durability, StoreToken token) {
     return store_owned(key, Value::kept(large_records_.encode(key, state)), durability, token);
   }
-  /// See LargeRecordPorts for this method and keeps_collections().
+  /// Like store(), but takes a large collection as an in-memory object. See
+  /// LargeRecordPorts::store_collection().
   [[nodiscard]] virtual StoreStatus store_collection(const KeyRef& key,
                                                      const std::shared_ptr<const Collection>& all,
                                                      Durability durability, StoreToken token) = 0;
@@ -95,18 +97,20 @@ class StateStore {
   /// Submits the operations queued since the last call as one batch. Called once per event loop
   /// iteration.
   virtual void flush() = 0;
-  /// Whether flush() has held back writes that no client waits for: applied log entries and erased
-  /// log records. They share the sync of the next batch instead of causing one.
+  /// Returns true if flush() has postponed writes that no client is waiting for, namely those that
+  /// apply or erase committed log entries. They are submitted with the next batch, so that they
+  /// need no disk sync of their own.
   virtual bool has_deferred_writes() const { return false; }
   /// Lets flush() submit the deferred writes. The worker calls this if no other batch has been
   /// submitted for kDeferMs.
   virtual void release_deferred_writes() {}
   static constexpr uint64_t kDeferMs = 10;
-  /// Runs the callbacks of completed operations, and returns true if there were any. Must not be
-  /// called during a shard step.
+  /// Runs the callbacks of completed operations, and returns true if there were any. The callbacks
+  /// call into the shard, so this must not be called from inside the shard.
   virtual bool deliver(StoreClient& client) = 0;
-  /// Declares that writes may be acknowledged without a sync from now on. This permanently disables
-  /// automatic recovery from storage errors, because the engine may have lost such writes.
+  /// Declares that from now on, writes may be acknowledged before they are synced to disk. This
+  /// permanently disables automatic recovery from storage errors, because an error may lose such
+  /// writes.
   virtual void expect_unsynced() {}
   /// Waits until all writes have reached the engine and drops undelivered results. No operations
   /// may follow.

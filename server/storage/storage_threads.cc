@@ -13,7 +13,8 @@ namespace kindred {
 
 namespace {
 
-/// The temporary key that probes write. It sorts after all live data.
+/// The temporary key that is written to test whether the engine has recovered from an error. It
+/// sorts after all live data.
 constexpr std::string_view kProbeKey = "\x7d probe";
 constexpr size_t kProbeBytes = 64 << 10;
 // A batch buffer larger than this is freed instead of reused.
@@ -177,7 +178,8 @@ void StorageThreads::finish_groups() {
   write_idle_.wait(lock, [this] { return groups_.empty() && large_done_.empty() && !is_writing_; });
 }
 
-// Applies batch_ to the engine, unless writes are still held since startup.
+// Applies `batch_` to the engine. If the disk was unwritable at startup, the node's startup
+// metadata must be saved first, and the write fails if that is still impossible.
 plugins::Status StorageThreads::write(plugins::Durability durability) {
   plugins::Status status = held_ != nullptr ? held_->try_release() : plugins::Status();
   return status.ok() ? engine_.apply(batch_, durability) : status;
@@ -205,7 +207,8 @@ void StorageThreads::note_refusal(const plugins::Status& status) {
   }
 }
 
-// Tests whether the engine has recovered by writing a key, synced if possible, and deleting it.
+// Tests whether the engine has recovered from an error. It writes a temporary key, syncs it to disk
+// if the engine supports that, and deletes it again.
 void StorageThreads::probe() {
   if (!may_probe()) {
     probe_at_.reset();
@@ -258,8 +261,8 @@ void StorageThreads::apply(WriteGroup* group) {
       result.shown.push_back(refused.is_change ? CurrentRecord() : look_up(refused.stored_key));
     }
   }
-  // Take the ranges first, because the worker may reuse the group as soon as the result is
-  // published.
+  // Move the range reads out of the group first, because the worker may reuse the group as soon as
+  // the result is published.
   std::vector<PendingRangeRead> ranges = std::move(group->ranges);
   publish(&results);
   queue_range_reads(&ranges);
@@ -425,8 +428,8 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
   return result;
 }
 
-// Loads a huge collection and builds its indexes here, because that would block the worker for
-// seconds.
+// Loads a huge collection and builds its in-memory indexes on this reader thread. Building them on
+// the worker thread would block it for seconds.
 void StorageThreads::read_huge(uint64_t elements, StorageResult* result) {
   std::vector<StorageResult> notifications(1);
   notifications.front().kind = StorageResult::Kind::kLongLoad;

@@ -43,15 +43,19 @@ struct StorageResult {
   Kind kind = Kind::kWrites;
   bool ok = false;
   plugins::Status status;  // The status of a read, or for kProbe the engine's current write status.
-  std::vector<CurrentRecord> shown;  // After a failure, the current record for each rejected write.
+  /// If writes were rejected, the record that the engine still holds for each of their keys.
+  std::vector<CurrentRecord> shown;
   const GroupedWrite* large = nullptr;  // The completed write, for kLarge.
   bool found = false;                   // True if a kLoad found its key.
   StoreToken token = 0;
   std::string stored_key;  // The engine key, for kLoad and kLongLoad.
   std::string record;      // The record that was read.
-  CheckedRecord checked;   // Replaces `record` if it is large and its checksum is valid.
-  std::shared_ptr<const Collection> huge;  // Replaces `record` if it is a huge collection.
-  /// The element count of a huge collection. kLongLoad announces the start of its load.
+  /// Used instead of `record` for a large record whose checksum has been verified.
+  CheckedRecord checked;
+  /// Used instead of `record` for a collection with at least kHugeElements elements.
+  std::shared_ptr<const Collection> huge;
+  /// The element count if the key is a huge collection, otherwise 0. It is set both in the
+  /// kLongLoad result that announces the slow load and in the final kLoad result.
   uint64_t elements = 0;
   RangeContent content;  // The page of records, for kRange.
 };
@@ -65,8 +69,9 @@ struct StorageResult {
 class StorageThreads {
  public:
   /// `engine` must outlive this object. The threads call `wake` when results are ready. `probes`
-  /// must be false if a recovered engine may have lost acknowledged writes. `held` is non-null if
-  /// the node started with an unwritable disk, in which case probing starts immediately.
+  /// enables test writes that detect recovery from a storage error. It must be false if such an
+  /// error could lose acknowledged writes. `held` is non-null if the node started with an
+  /// unwritable disk, in which case the test writes start immediately.
   StorageThreads(plugins::Engine& engine, unsigned readers, std::function<void()> wake, bool probes,
                  HeldWrites* held = nullptr);
   ~StorageThreads();
@@ -76,8 +81,8 @@ class StorageThreads {
   void set_partitions(const KeyPartitions& partitions);
   /// Queues the reads and empties `loads`.
   void submit(std::vector<StorageRead>* loads);
-  /// Queues a group, which must not change until its result arrives. Groups complete in submission
-  /// order.
+  /// Queues a group of writes, which must not be modified until its result arrives. Groups complete
+  /// in submission order.
   void submit(WriteGroup* group);
   /// Queues large records to be written individually. Each must not change until its result
   /// arrives.
@@ -89,9 +94,10 @@ class StorageThreads {
   void finish_groups();
   /// Replaces `results` with the available results, in completion order.
   void take_results(std::vector<StorageResult>* results);
-  /// Permanently disables probing. Storage errors are still reported, but recovery is not.
+  /// Permanently disables the test writes that detect recovery from a storage error. Errors are
+  /// still reported.
   void stop_probing() { probes_.store(false, std::memory_order_relaxed); }
-  /// Finishes all that was submitted and ends the threads.
+  /// Completes all submitted reads and writes, and then stops the threads.
   void stop();
 
  private:
@@ -143,8 +149,8 @@ class StorageThreads {
   using Clock = std::chrono::steady_clock;
   std::atomic<bool> probes_;
   HeldWrites* const held_;
-  /// True while the disk has been unwritable since startup. No writes can have been lost, so
-  /// probing is safe.
+  /// True while the disk has been unwritable since startup. No write has been accepted, so none can
+  /// have been lost, and automatic recovery is allowed even if `probes_` is false.
   bool is_waited_for_;
   plugins::WriteBatch batch_;  // Only the writer thread uses this batch and the probe state below.
   plugins::StatusCode fault_ = plugins::StatusCode::kOk;

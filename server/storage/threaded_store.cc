@@ -58,7 +58,9 @@ LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
     case plugins::TryGet::kFound:
       if (pinned_.view().size() >= kBackgroundBytesMin) [[unlikely]] {
         pinned_.reset();
-        break;  // Verify and copy the large record on a reader thread.
+        // The record is too large to verify and copy on the worker thread. Return kPending, so that
+        // a reader thread loads it.
+        break;
       }
       return read_record(key, pinned_.view(), state);
     case plugins::TryGet::kNotFound:
@@ -95,7 +97,8 @@ LoadStatus ThreadedStore::read_pending_write(const KeyRef& key, const GroupedWri
 void ThreadedStore::queue_engine_read(std::string stored_key) {
   Loading& loading = loading_.at(stored_key);
   if (const GroupedWrite* write = find_pending_write(stored_key); write != nullptr) {
-    // Remember the pending write, because the read may run before it but be delivered after it.
+    // Keep a copy of the pending write as the result of this load. The engine read may return the
+    // older record, and the write may have left the queue by the time that result arrives.
     loading.overtaken = true;
     loading.record = write->encoded();
     loading.record.own();
@@ -165,7 +168,8 @@ StoreStatus ThreadedStore::add_unencoded(const KeyRef& key, UnencodedRecord unen
   unencoded.key.hash = key.hash;
   GroupedWrite write;
   write.unencoded = &unencoded;
-  // Delay loads until the record is encoded, because a reader may need to send it to a peer.
+  // Make loads of the key wait until the writer thread has encoded and stored the record. A reader
+  // that sends the state to a peer would otherwise have to encode it on the worker thread.
   write.holds_loads = key.hint_for == 0;
   return enqueue_write(key, &write, durability, token);
 }
@@ -231,7 +235,8 @@ void ThreadedStore::read_range(const FetchRange& range, StoreToken token) {
 
 void ThreadedStore::flush() {
   large_records_.clear();
-  // Range reads, held loads and large writes may all be waiting for a deferred write.
+  // Stop postponing the queued writes if there are range reads, blocked loads or large writes,
+  // because any of those may be waiting for them.
   is_awaited_ =
       is_awaited_ || !open_group_->ranges.empty() || !behind_changes_.empty() || !large_.empty();
   if (!large_.empty()) [[unlikely]] {
@@ -300,7 +305,9 @@ bool ThreadedStore::deliver(StoreClient& client) {
 }
 
 void ThreadedStore::report_storage_status(const plugins::Status& status, StoreClient& client) {
-  absent_ = {};  // A write that reported failure may have been applied after all.
+  // Clear the cache of missing keys, because a write that reported failure may have created its key
+  // after all.
+  absent_ = {};
   client.storage_changed(fault_of(status.code), status.text());
   if (status.code == plugins::StatusCode::kCorruption) {
     client.engine_damaged(status.text());
@@ -346,7 +353,8 @@ void ThreadedStore::finish_write(const GroupedWrite& write, bool is_last,
   }
 }
 
-// Reports a rejected write. If `is_last` is false, a later pending write determines what loads see.
+// Notifies the client that the engine rejected a write. `is_last` is true if the key has no later
+// pending write, in which case loads revert to `shown`, the record that the engine still holds.
 void ThreadedStore::report_lost_write(const GroupedWrite& write, bool is_last,
                                       const CurrentRecord& shown, StoreClient& client) {
   const std::string_view shown_record = shown.found ? std::string_view(shown.record) : "";
@@ -375,8 +383,8 @@ void ThreadedStore::report_lost_write(const GroupedWrite& write, bool is_last,
   }
 }
 
-// Completes the loads waiting on one key. The state is looked up again for each, because the
-// previous callback may have written the key.
+// Completes all loads that were waiting for one key. Pending writes are checked again for each
+// load, because the previous load's callback may have written the key.
 void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client) {
   if (result.elements != 0) {
     client.loads_huge(loading_.at(result.stored_key).hash, 0);
@@ -447,8 +455,9 @@ void ThreadedStore::load_behind_changes(StoreClient& client) {
   }
 }
 
-/// Cancels the incremental changes that depend on a rejected write. `open_group_` is searched
-/// first, because its writes to a key precede those in `large_`.
+/// Cancels the key's incremental updates that build on a rejected write, up to the next write of a
+/// full record. `open_group_` is searched first, because its writes to a key are older than those
+/// in `large_`.
 void ThreadedStore::cancel_changes(std::string_view stored_key) {
   if (!open_group_->cancel_changes(stored_key)) {
     large_.cancel_changes(stored_key);

@@ -17,8 +17,9 @@
 namespace kindred {
 
 /// A StateStore for engines that may block, with all blocking calls on storage threads. Pending
-/// writes stay in memory and are visible to loads. Writes that arrive while one group is being
-/// written form the next group, so more of them share each sync as load increases.
+/// writes stay in memory and are visible to loads. It uses group commit: writes that arrive while
+/// one batch is being written form the next batch, so more writes share each disk sync as traffic
+/// increases.
 class ThreadedStore final : public StateStore {
  public:
   /// `engine` must outlive the store. Storage threads call `wake` when deliver() has work. See
@@ -63,8 +64,8 @@ class ThreadedStore final : public StateStore {
     // record.
     bool overtaken = false;
     Value record;
-    /// True if the read was superseded by a write whose full record is not available, so it must be
-    /// repeated.
+    /// True if the engine read must be repeated. This happens if the key is modified during the
+    /// read by a write that does not provide the full new record, such as an incremental update.
     bool is_changed = false;
   };
 
@@ -104,7 +105,9 @@ class ThreadedStore final : public StateStore {
   std::unique_ptr<WriteGroup> open_group_ = std::make_unique<WriteGroup>();
   std::unique_ptr<WriteGroup> writing_group_ = std::make_unique<WriteGroup>();
   bool is_group_writing_ = false;  // True while the writer thread is writing `writing_group_`.
-  bool is_awaited_ = false;        // True if `open_group_` must not be deferred.
+  /// True if something is waiting for the writes in `open_group_`, so that flush() must submit them
+  /// as soon as possible.
+  bool is_awaited_ = false;
   LargeWrites large_;
   std::unordered_map<std::string, Loading> loading_;  // The loads in progress, by engine key.
   std::vector<StorageRead> loads_;                    // The reads to submit on the next flush().

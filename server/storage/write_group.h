@@ -18,7 +18,8 @@ namespace kindred {
 struct UnencodedRecord {
   KeyRef key;  // Only the hash is set.
   State state;
-  std::shared_ptr<const Collection> collection = nullptr;  // If set, this replaces `state`.
+  /// If this is set, the collection is encoded instead of `state`.
+  std::shared_ptr<const Collection> collection = nullptr;
 };
 
 /// A pending write to the engine.
@@ -33,14 +34,15 @@ struct GroupedWrite {
   bool is_cancelled = false;  // True if this change was cancelled because an earlier write failed.
   bool wants_answer = false;
   StoreToken token = 0;
-  /// If set, this replaces `record`. It is always null inside a WriteGroup.
+  /// If this is set, it holds the state to encode and write, and `record` is unused. It is always
+  /// null for writes in a WriteGroup.
   const UnencodedRecord* unencoded = nullptr;
 
   /// Returns `record`, or encodes `unencoded` if it is set.
   Value encoded() const;
 };
 
-/// A range read that runs after a group's writes.
+/// A range read that starts only after the writes in the same WriteGroup have been applied.
 struct PendingRangeRead {
   StoreToken token = 0;
   RangeRead read;
@@ -55,7 +57,7 @@ class WriteGroup {
   WriteGroup(const WriteGroup&) = delete;
   WriteGroup& operator=(const WriteGroup&) = delete;
 
-  /// Adds a write, copying its key and, unless it owns its bytes, its record.
+  /// Adds a write. The key is always copied, and the record is copied if it only borrows its bytes.
   void add(const GroupedWrite& write);
   /// Returns the key's latest unfinished write, or null. The pointer is valid until the next add(),
   /// and the bytes until clear().
@@ -64,8 +66,9 @@ class WriteGroup {
   size_t size() const { return writes_.size(); }
   const GroupedWrite& operator[](size_t index) const { return writes_[index].write; }
   bool empty() const { return writes_.empty() && ranges.empty(); }
-  /// Cancels the key's incremental changes up to its next full record. Returns true if there is
-  /// such a record.
+  /// Cancels the key's incremental updates after an earlier write that they build on has failed. It
+  /// stops at the next write of a full record, which does not depend on earlier writes, and returns
+  /// true if it found one.
   bool cancel_changes(std::string_view stored_key);
   /// Marks the first `count` writes as finished, so that find() ignores them.
   void settle(size_t count) { settled_ = count; }

@@ -107,7 +107,8 @@ size_t TlsConnection::send(std::string_view bytes) {
   ERR_clear_error();
   const int written = SSL_write(state_.get(), taken.data(), static_cast<int>(taken.size()));
   flush();
-  // A broken connection discards all bytes. The next read reports the failure.
+  // If the write failed, report all bytes as accepted and discard them, as TcpConnection does. The
+  // next read reports the failure.
   return written > 0 ? static_cast<size_t>(written) : bytes.size();
 }
 
@@ -145,8 +146,8 @@ void TlsConnection::drained() {
   }
 }
 
-/// Some clients shut down TCP without sending close_notify. The records received so far are still
-/// valid.
+/// Some clients shut down TCP without sending the TLS close_notify alert. Treat that as a normal
+/// end of input, and deliver the data received so far.
 bool TlsConnection::input_ended() {
   if (!established_) {
     return false;

@@ -12,7 +12,8 @@ namespace kindred::transfer {
 class Bookmark {
  public:
   struct ResumePoint {
-    uint64_t position = 0;         // Keys before this file offset are done, except those below.
+    /// All keys before this file offset have been imported, except those in `left_over`.
+    uint64_t position = 0;
     std::set<uint64_t> left_over;  // The offsets of keys that failed or are unacknowledged.
   };
 

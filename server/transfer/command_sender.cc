@@ -36,7 +36,8 @@ uint64_t max_bulk_length(Connection& target) {
   return told != 0 ? told : kUsual;
 }
 
-/// Returns true if the payload of a RESTORE command is a string.
+/// Returns true if the RESTORE command creates a key of type string, according to the type byte of
+/// its payload.
 bool makes_string(const std::vector<std::string>& words) {
   constexpr size_t kPayloadAt = 3;
   return words.size() > kPayloadAt && words[kPayloadAt].starts_with('\0');
@@ -95,7 +96,8 @@ bool CommandSender::send(std::vector<std::string> words, uint64_t position) {
   return !is_enough || (send_gathered() && (!is_busy || finish()));
 }
 
-/// If the connection fails, unsent commands stay queued so that place() includes them.
+/// Sends the queued commands. If the connection fails, the unsent ones stay queued, so that the
+/// saved progress lists them as not yet imported.
 bool CommandSender::send_gathered() {
   for (std::deque<Command>& kind : gathered_) {
     while (!kind.empty()) {

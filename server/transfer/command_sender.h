@@ -15,10 +15,9 @@
 
 namespace kindred::transfer {
 
-/// Pipelines commands to the target, with limits on the commands and bytes in flight. Results are
-/// reported to Progress under each command's key.
-/// Strings and collections are batched separately, because alternating between them can stall a
-/// node's pipeline.
+/// Pipelines commands to the target server, with limits on the commands and bytes in flight. Each
+/// success or failure is reported to Progress. Commands that restore strings and collections are
+/// batched separately, because alternating between the two can stall a Kindred node's pipeline.
 class CommandSender {
  public:
   /// Whether commands may be reordered, and retried after transient errors such as TRYAGAIN or
@@ -29,8 +28,9 @@ class CommandSender {
   CommandSender(Connection& target, Progress& progress, Retries repeats,
                 Bookmark::ResumePoint place = {});
 
-  /// Queues a command that came from file offset `position`. After a rejected SELECT, commands fail
-  /// without being sent. Returns false if the connection fails.
+  /// Queues a command that came from file offset `position`. If the target rejected the last
+  /// SELECT, the command is recorded as failed and is not sent. Returns false if the connection
+  /// fails.
   [[nodiscard]] bool send(std::vector<std::string> words, uint64_t position = 0);
   /// Sends all queued commands and waits for their replies, including retries.
   [[nodiscard]] bool finish();

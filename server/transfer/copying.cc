@@ -20,8 +20,8 @@ struct FreeReader {
 /// Sends each complete command in the reader's buffer. Returns false on invalid input or a
 /// connection failure.
 bool send_commands(redisReader& reader, CommandSender& sender, Progress& progress) {
-  // Stop at the end of the buffer. Another call would make hiredis appear to be in the middle of a
-  // command.
+  // Do not call hiredis once the buffer is empty. It would begin parsing a new command, and
+  // import_keys() would then wrongly report the input as truncated.
   while (reader.pos < reader.len) {
     void* object = nullptr;
     if (redisReaderGetReply(&reader, &object) != REDIS_OK) {

@@ -118,8 +118,9 @@ SourceDatabases list_source_databases(Connection& source, const Selection& selec
   for (uint64_t database = selection.database.value_or(0);
        database <= selection.database.value_or(kLastDatabase); ++database) {
     if (const std::string error = select_database(source, database, &chosen); !error.empty()) {
-      // ERR means that there are no more databases or SELECT is unsupported. Other errors are
-      // reported later, when the database is read.
+      // An error that starts with ERR means that there are no more databases, or that SELECT is
+      // unsupported. After any other error, keep the database in the list, so that read_keys()
+      // reports the failure.
       if (!error.starts_with("ERR")) {
         holdings.databases.push_back(database);
       }
@@ -127,14 +128,14 @@ SourceDatabases list_source_databases(Connection& source, const Selection& selec
     }
     const Reply size = source.ask({"DBSIZE"});
     const bool is_told = size != nullptr && size->type == REDIS_REPLY_INTEGER;
-    // Scan the database even if DBSIZE is 0, because a node that is recounting its keys reports too
-    // few.
+    // Include the database even if DBSIZE is 0, because a Kindred node reports too few keys while
+    // it is rebuilding its key counts.
     holdings.databases.push_back(database);
     holdings.keys += is_told ? static_cast<uint64_t>(size->integer) : 0;
   }
   select_database(source, 0, &chosen);
   if (selection.database) {
-    // If it does not exist, read_keys() reports the error.
+    // List the requested database even if SELECT failed, so that read_keys() reports the error.
     holdings.databases = {*selection.database};
   }
   return holdings;

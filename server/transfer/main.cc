@@ -136,8 +136,8 @@ struct CloseFile {
   void operator()(std::FILE* file) const { std::fclose(file); }
 };
 
-/// Detects the input format. An RDB file starts with "REDIS" or "VALKEY", and a command stream with
-/// '*'.
+/// Imports a file or standard input, detecting the format from the first byte. An RDB file starts
+/// with "REDIS" or "VALKEY", and a command stream with '*'.
 bool import(const Arguments& arguments, Connection& target) {
   std::unique_ptr<std::FILE, CloseFile> opened;
   if (!arguments.file.empty()) {

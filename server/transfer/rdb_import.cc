@@ -28,7 +28,8 @@ rdb::FileReader reader_of(std::FILE* file, uint64_t payload_bytes_max) {
                          payload_bytes_max);
 }
 
-/// Returns true, and resets `*since` to now, if a second has passed since then.
+/// Returns true if at least one second has passed since `*since`, and in that case sets `*since` to
+/// the current time.
 bool is_over_a_second(Clock::time_point* since) {
   const Clock::time_point now = Clock::now();
   if (now < *since + std::chrono::seconds(1)) {
