@@ -23,7 +23,7 @@ Status status_of(int error, const std::string& where);
 class Gate {
  public:
   void lock_shared() {
-    const std::lock_guard write_dummy(turnstile_);
+    const std::lock_guard turnstile_lock(turnstile_);
     inside_.lock_shared();
   }
   void unlock_shared() { inside_.unlock_shared(); }

@@ -225,8 +225,8 @@ void FileReader::skip_stream(ValueType type) {
   for (uint64_t left = length(); left > 0 && ok(); --left) {
     skip_strings(2);
   }
-  const int metrics_snapshot = type == ValueType::kStream1 ? 3 : 8;
-  for (int i = 0; i < metrics_snapshot; ++i) {
+  const int metadata_fields = type == ValueType::kStream1 ? 3 : 8;
+  for (int i = 0; i < metadata_fields; ++i) {
     length();
   }
   for (uint64_t left = length(); left > 0 && ok(); --left) {
@@ -256,8 +256,8 @@ void FileReader::skip_group(ValueType type) {
   constexpr size_t kIdBytes = sizeof(StreamId);
   constexpr size_t kTimeBytes = sizeof(uint64_t);
   skip_string();
-  const int metrics_snapshot = type == ValueType::kStream1 ? 2 : 3;
-  for (int i = 0; i < metrics_snapshot; ++i) {
+  const int metadata_fields = type == ValueType::kStream1 ? 2 : 3;
+  for (int i = 0; i < metadata_fields; ++i) {
     length();
   }
   for (uint64_t left = length(); left > 0 && ok(); --left) {

@@ -39,10 +39,4 @@ struct Dot {
   friend constexpr auto operator<=>(const Dot&, const Dot&) = default;
 };
 
-/// Returns true if another write, `known`, is not ordered before a write that uses `dot` and the
-/// `gap` timestamps just below it.
-constexpr bool is_in_the_way(const Dot& known, const Dot& dot, Stamp gap) {
-  return gap == 0 ? known > dot : known != dot && known.stamp + gap >= dot.stamp;
-}
-
 }  // namespace kindred

@@ -149,10 +149,8 @@ void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) 
   }
   switch (operation.kind) {
     case OpKind::kSpread:
-      op.quorum.write.needed =
-          static_cast<uint8_t>(std::clamp<int64_t>(operation.replication_factor_for(), 0,
-                                                   core_.cluster().ring.copies()) +
-                               1);
+      op.quorum.write.needed = static_cast<uint8_t>(
+          std::clamp<int64_t>(operation.copies_wanted(), 0, core_.cluster().ring.copies()) + 1);
       return writes_.begin(op, operation, now);
     case OpKind::kRemove:
       if (operation.context.empty()) {

@@ -146,32 +146,32 @@ void LiveCount::reset() {
   dying_sum_ = 0;
 }
 
-SavedKeyCounts LiveCount::metrics_snapshot() const {
-  SavedKeyCounts metrics_snapshot;
-  metrics_snapshot.by_siblings = by_siblings_;
-  metrics_snapshot.by_clock = by_clock_;
-  metrics_snapshot.live = static_cast<uint64_t>(live_);
-  metrics_snapshot.written = static_cast<uint64_t>(written_);
-  metrics_snapshot.crowded = static_cast<uint64_t>(crowded_);
-  metrics_snapshot.expiring = static_cast<uint64_t>(expiring_);
-  metrics_snapshot.passed_tick = passed_tick_;
+SavedKeyCounts LiveCount::saved_counts() const {
+  SavedKeyCounts counts;
+  counts.by_siblings = by_siblings_;
+  counts.by_clock = by_clock_;
+  counts.live = static_cast<uint64_t>(live_);
+  counts.written = static_cast<uint64_t>(written_);
+  counts.crowded = static_cast<uint64_t>(crowded_);
+  counts.expiring = static_cast<uint64_t>(expiring_);
+  counts.passed_tick = passed_tick_;
   for (const auto& [tick, keys] : dying_) {
-    metrics_snapshot.dying.emplace_back(tick, static_cast<uint64_t>(keys));
+    counts.dying.emplace_back(tick, static_cast<uint64_t>(keys));
   }
-  return metrics_snapshot;
+  return counts;
 }
 
-void LiveCount::restore(const SavedKeyCounts& metrics_snapshot) {
-  by_siblings_ = metrics_snapshot.by_siblings;
-  by_clock_ = metrics_snapshot.by_clock;
-  live_ = static_cast<int64_t>(metrics_snapshot.live);
-  written_ = static_cast<int64_t>(metrics_snapshot.written);
-  crowded_ = static_cast<int64_t>(metrics_snapshot.crowded);
-  expiring_ = static_cast<int64_t>(metrics_snapshot.expiring);
-  passed_tick_ = metrics_snapshot.passed_tick;
+void LiveCount::restore(const SavedKeyCounts& counts) {
+  by_siblings_ = counts.by_siblings;
+  by_clock_ = counts.by_clock;
+  live_ = static_cast<int64_t>(counts.live);
+  written_ = static_cast<int64_t>(counts.written);
+  crowded_ = static_cast<int64_t>(counts.crowded);
+  expiring_ = static_cast<int64_t>(counts.expiring);
+  passed_tick_ = counts.passed_tick;
   dying_.clear();
   dying_sum_ = 0;
-  for (const auto& [tick, keys] : metrics_snapshot.dying) {
+  for (const auto& [tick, keys] : counts.dying) {
     dying_.emplace_hint(dying_.end(), tick, static_cast<int64_t>(keys));
     dying_sum_ += tick * keys;
   }
@@ -217,16 +217,16 @@ void ReplicaKeyCounts::reset(DatabaseSet databases) {
 }
 
 void ReplicaKeyCounts::save(SavedReplica* saved) const {
-  saved->count = first_.metrics_snapshot();
+  saved->count = first_.saved_counts();
   for (const auto& [database, count] : others_) {
-    saved->other_counts[database] = count.metrics_snapshot();
+    saved->other_counts[database] = count.saved_counts();
   }
 }
 
 void ReplicaKeyCounts::restore(const SavedReplica& saved) {
   first_.restore(saved.count);
-  for (const auto& [database, metrics_snapshot] : saved.other_counts) {
-    others_[database].restore(metrics_snapshot);
+  for (const auto& [database, counts] : saved.other_counts) {
+    others_[database].restore(counts);
   }
 }
 

@@ -68,8 +68,8 @@ class LiveCount {
   const SiblingHistogram& by_clock() const { return by_clock_; }
   void reset();
   /// These functions export and restore the counters across a clean restart.
-  SavedKeyCounts metrics_snapshot() const;
-  void restore(const SavedKeyCounts& metrics_snapshot);
+  SavedKeyCounts saved_counts() const;
+  void restore(const SavedKeyCounts& counts);
 
  private:
   void add_dying(uint64_t expiry_time_ms, int64_t by);

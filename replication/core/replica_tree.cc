@@ -64,9 +64,9 @@ bool ReplicaTree::fit(uint8_t level_max) {
   if (tree_.level() > suits) {
     tree_.fold(suits);
   }
-  const bool needs_pruning =
+  const bool has_overfull_leaves =
       tree_.level() < level_max && tree_.keys() >> tree_.level() > kKeysPerLeafMax;
-  return build_ == nullptr && (!is_exact_ || needs_pruning);
+  return build_ == nullptr && (!is_exact_ || has_overfull_leaves);
 }
 
 void ReplicaTree::begin_build(uint8_t level_max) {

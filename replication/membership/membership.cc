@@ -47,7 +47,7 @@ void Membership::receive(const Address& from, const MembershipMessage& message, 
 }
 
 void Membership::link_up(const Address& address, LocalTime now) {
-  if (is_formation()) {
+  if (is_forming()) {
     if (formation_->is_to_be_asked(address, now.mono_us)) {
       say_hello(address, address, false);
     }
@@ -63,7 +63,7 @@ void Membership::link_up(const Address& address, LocalTime now) {
 }
 
 void Membership::link_down(const Address& address, LocalTime now) {
-  if (is_formation()) {
+  if (is_forming()) {
     formation_->lost(address);
     return;
   }
@@ -139,7 +139,7 @@ void Membership::tick(LocalTime now) {
     return;
   }
   expire_sent_joins(now);  // A node can become a member without receiving the JoinReply.
-  if (is_formation()) {
+  if (is_forming()) {
     if (next_heartbeat_us_ <= now.mono_us) {
       formation_heartbeat(now);
       decide_formation(now);
@@ -167,7 +167,7 @@ void Membership::tick(LocalTime now) {
 }
 
 uint64_t Membership::next_deadline_us() const {
-  if (is_formation()) {
+  if (is_forming()) {
     return std::min(next_heartbeat_us_, next_sent_join_us());
   }
   if (!is_running() || !is_member()) {

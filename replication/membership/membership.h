@@ -226,7 +226,7 @@ class Membership {
   bool is_running() const {
     return phase_ != Phase::kNew && phase_ != Phase::kFailed && phase_ != Phase::kLeaving;
   }
-  bool is_formation() const {
+  bool is_forming() const {
     return phase_ == Phase::kFormation || phase_ == Phase::kStoringPromise;
   }
   bool is_member() const { return document_ != nullptr; }
@@ -245,8 +245,8 @@ class Membership {
   void store_promise(const Promise& promise);
   void note_waiting(const std::string& reason, LocalTime now);
   void found(std::vector<Member> members);
-  void hear_while_formation(const Address& from, const Hello& hello, LocalTime now);
-  void offered_while_formation(const Address& from, const ConfigOffer& offer, LocalTime now);
+  void hear_during_formation(const Address& from, const Hello& hello, LocalTime now);
+  void offered_during_formation(const Address& from, const ConfigOffer& offer, LocalTime now);
   void wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now);
   std::string joining_reason() const;
   void adopt(const std::shared_ptr<const ClusterConfig>& document, const Member& listed);

@@ -208,7 +208,7 @@ void Membership::ask_to_join(ChangeToken token, const RingChange& change, LocalT
     ports_.change_done(
         token,
         "ERR '" + change.node + "' is not a valid address; expected a member's host:peerport", 0);
-  } else if (!is_formation() || !may_join_) {
+  } else if (!is_forming() || !may_join_) {
     ports_.change_done(
         token,
         "ERR this node has not found a cluster to join through its seeds: " + waiting_reason_, 0);

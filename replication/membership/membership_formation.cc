@@ -97,7 +97,7 @@ void Membership::say_hello(const Address& to, const Address& dialed, bool is_rep
   hello.member = self_as_member();
   hello.seeds = formation_ ? formation_->seeds() : config_.seeds;
   hello.promised_to = synced_promise_;
-  if (is_formation() && may_join_) {
+  if (is_forming() && may_join_) {
     hello.joining = config_.auto_join ? Joining::kAtOnce : Joining::kOnRequest;
     hello.joining_cluster = cluster_seen_;
   }
@@ -163,11 +163,11 @@ void Membership::found(std::vector<Member> members) {
   adopt(document, listed);
 }
 
-void Membership::hear_while_formation(const Address& from, const Hello& hello, LocalTime now) {
+void Membership::hear_during_formation(const Address& from, const Hello& hello, LocalTime now) {
   if (!hello.is_reply) {
     say_hello(from, hello.dialed, true);
   }
-  if (!is_formation()) {
+  if (!is_forming()) {
     return;  // This node has already found its cluster and is saving the configuration.
   }
   formation_->heard(hello.member.peer_address, hello, now.mono_us);
@@ -177,9 +177,9 @@ void Membership::hear_while_formation(const Address& from, const Hello& hello, L
   decide_formation(now);
 }
 
-void Membership::offered_while_formation(const Address& from, const ConfigOffer& offer,
-                                         LocalTime now) {
-  if (!is_formation() || formation_->is_superseded(offer.sender.directory)) {
+void Membership::offered_during_formation(const Address& from, const ConfigOffer& offer,
+                                          LocalTime now) {
+  if (!is_forming() || formation_->is_superseded(offer.sender.directory)) {
     return;
   }
   const ClusterConfig& document = *offer.document;

@@ -58,7 +58,7 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
            " runs on a copy of this node's data directory; a directory belongs to one node");
     } else if (hello.is_reply) {
       ++metrics_.rejected_messages;  // Ignore a reflection of our own reply.
-    } else if (is_formation()) {
+    } else if (is_forming()) {
       formation_->found_self_at(hello.dialed);
       decide_formation(now);
     } else {
@@ -69,7 +69,7 @@ void Membership::on(const Address& from, const Hello& hello, LocalTime now) {
   if (is_member()) {
     hear_as_member(from, hello, now);
   } else {
-    hear_while_formation(from, hello, now);
+    hear_during_formation(from, hello, now);
   }
 }
 
@@ -98,7 +98,7 @@ void Membership::on(const Address& from, const ConfigOffer& offer, LocalTime now
   } else if (is_member()) {
     offered_as_member(from, offer, now);
   } else {
-    offered_while_formation(from, offer, now);
+    offered_during_formation(from, offer, now);
   }
 }
 

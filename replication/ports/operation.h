@@ -187,7 +187,7 @@ struct Operation {
   bool has_flag(uint16_t flag) const { return (flags & flag) != 0; }
 
   /// Returns how many other replicas a WAIT operation waits for.
-  int64_t replication_factor_for() const { return integer; }
+  int64_t copies_wanted() const { return integer; }
   void set_copies_wanted(int64_t copies) { integer = copies; }
 
   /// Returns the cluster time at which a read was forwarded, or 0 if it was not. The value is

@@ -64,9 +64,9 @@ void run_function_load(Call& call) {
 }
 
 void run_function_delete(Call& call) {
-  auto notifications = call.hub().scripts().libraries().remove(call.arg(2), stamp_of(call));
-  if (notifications) {
-    replicate_libraries(call, std::move(*notifications));
+  auto update = call.hub().scripts().libraries().remove(call.arg(2), stamp_of(call));
+  if (update) {
+    replicate_libraries(call, std::move(*update));
   } else {
     call.error("ERR Library not found");
   }

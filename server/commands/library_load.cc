@@ -16,12 +16,12 @@ constexpr int kLoadTimeSlicesMax = 500;
 
 class ReplicateLibraries final : public Task {
  public:
-  explicit ReplicateLibraries(LibraryUpdate notifications)
-      : notifications_(std::make_shared<LibraryUpdate>(std::move(notifications))) {}
+  explicit ReplicateLibraries(LibraryUpdate update)
+      : update_(std::make_shared<LibraryUpdate>(std::move(update))) {}
 
   void start(Call& call) override {
     call.call_service([this](NodeService& service, ClientToken token) {
-      service.replicate_libraries(token, std::move(notifications_));
+      service.replicate_libraries(token, std::move(update_));
     });
   }
   void status_done(Call& call, std::string& error) override {
@@ -33,13 +33,13 @@ class ReplicateLibraries final : public Task {
   }
 
  private:
-  std::shared_ptr<const LibraryUpdate> notifications_;
+  std::shared_ptr<const LibraryUpdate> update_;
 };
 
 }  // namespace
 
-void replicate_libraries(Call& call, LibraryUpdate notifications) {
-  call.start(std::make_unique<ReplicateLibraries>(std::move(notifications)));
+void replicate_libraries(Call& call, LibraryUpdate update) {
+  call.start(std::make_unique<ReplicateLibraries>(std::move(update)));
 }
 
 LibraryStamp stamp_of(Call& call) {
@@ -138,8 +138,7 @@ void LoadLibraries::add(Call& call) {
         "OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");
   } else {
     call.call_service([&](NodeService& service, ClientToken token) {
-      service.replicate_libraries(token,
-                                  std::make_shared<LibraryUpdate>(std::move(change.notifications)));
+      service.replicate_libraries(token, std::make_shared<LibraryUpdate>(std::move(change.update)));
     });
   }
 }

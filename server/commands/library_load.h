@@ -45,7 +45,7 @@ class LoadLibraries final : public Task {
 };
 
 /// Persists and replicates a change of the libraries, and then replies OK.
-void replicate_libraries(Call& call, LibraryUpdate notifications);
+void replicate_libraries(Call& call, LibraryUpdate update);
 
 /// Returns the timestamp for a library change that this node makes now.
 [[nodiscard]] LibraryStamp stamp_of(Call& call);

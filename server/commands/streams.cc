@@ -282,11 +282,11 @@ void run_xsetid(Call& call) {
       return;
     }
   }
-  const std::string metrics_snapshot = encode(given);
+  const std::string metadata = encode(given);
   ElementRequest request;
   request.type = kTypeStream;
   request.what = What::kSetLastId;
-  request.arguments = {metrics_snapshot};
+  request.arguments = {metadata};
   submit_request(call, request, render_last_id_set);
 }
 

@@ -86,13 +86,13 @@ std::shared_ptr<const Library> decode_library(ByteReader& reader, std::string_vi
 
 }  // namespace
 
-std::string encode_libraries(const LibraryUpdate& notifications) {
+std::string encode_libraries(const LibraryUpdate& update) {
   std::string bytes;
   ByteWriter writer(&bytes);
   writer.u8(kFormat);
-  write_stamp(writer, notifications.flushed);
-  writer.varint(notifications.entries.size());
-  for (const auto& [name, entry] : notifications.entries) {
+  write_stamp(writer, update.flushed);
+  writer.varint(update.entries.size());
+  for (const auto& [name, entry] : update.entries) {
     writer.sized(name);
     write_stamp(writer, entry.stamp);
     const LibraryEntryKind told = entry.is_deleted           ? LibraryEntryKind::kDeleted
@@ -106,12 +106,12 @@ std::string encode_libraries(const LibraryUpdate& notifications) {
   return bytes;
 }
 
-bool decode_libraries(std::string_view bytes, LibraryUpdate* notifications) {
+bool decode_libraries(std::string_view bytes, LibraryUpdate* update) {
   ByteReader reader(bytes);
   if (reader.u8() != kFormat) {
     return false;
   }
-  notifications->flushed = read_stamp(reader);
+  update->flushed = read_stamp(reader);
   const size_t count = reader.count(kStampBytes);
   for (size_t i = 0; i < count && reader.ok(); ++i) {
     std::string name(reader.sized());
@@ -126,25 +126,25 @@ bool decode_libraries(std::string_view bytes, LibraryUpdate* notifications) {
         (told == static_cast<uint8_t>(LibraryEntryKind::kLibrary) && entry.library == nullptr)) {
       return false;
     }
-    notifications->entries.insert_or_assign(std::move(name), std::move(entry));
+    update->entries.insert_or_assign(std::move(name), std::move(entry));
   }
   return reader.complete();
 }
 
-std::string encode_libraries_file(const LibraryUpdate& notifications) {
-  std::string file = encode_libraries(notifications);
+std::string encode_libraries_file(const LibraryUpdate& update) {
+  std::string file = encode_libraries(update);
   const uint64_t checksum = hash64(file);
   ByteWriter(&file).u64(checksum);
   return file;
 }
 
-bool decode_libraries_file(std::string_view file, LibraryUpdate* notifications) {
+bool decode_libraries_file(std::string_view file, LibraryUpdate* update) {
   if (file.size() < sizeof(uint64_t)) {
     return false;
   }
   const std::string_view bytes = file.substr(0, file.size() - sizeof(uint64_t));
   return load_le<uint64_t>(bytes.data() + bytes.size()) == hash64(bytes) &&
-         decode_libraries(bytes, notifications);
+         decode_libraries(bytes, update);
 }
 
 }  // namespace kindred

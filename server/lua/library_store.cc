@@ -67,8 +67,8 @@ LibraryStamp LibraryStore::next_stamp(LibraryStamp now) {
   return {highest_ms_, now.node};
 }
 
-void LibraryStore::set(const std::string& name, LibraryEntry entry, LibraryUpdate* notifications) {
-  notifications->entries.insert_or_assign(name, entry);
+void LibraryStore::set(const std::string& name, LibraryEntry entry, LibraryUpdate* update) {
+  update->entries.insert_or_assign(name, entry);
   known_.entries.insert_or_assign(name, std::move(entry));
 }
 
@@ -133,9 +133,9 @@ LibraryStore::Change LibraryStore::add(const std::vector<std::shared_ptr<const L
   }
   const LibraryStamp stamp = next_stamp(now);
   for (const std::shared_ptr<const Library>& library : added) {
-    set(library->name, {stamp, false, library}, &change.notifications);
+    set(library->name, {stamp, false, library}, &change.update);
   }
-  change.notifications.flushed = known_.flushed;
+  change.update.flushed = known_.flushed;
   table_ = std::move(table);
   return change;
 }
@@ -143,23 +143,23 @@ LibraryStore::Change LibraryStore::add(const std::vector<std::shared_ptr<const L
 std::optional<LibraryUpdate> LibraryStore::remove(std::string_view name, LibraryStamp now) {
   constexpr uint64_t kAtAllNodesMs = 10'000;
   const std::scoped_lock lock(mutex_);
-  LibraryUpdate notifications;
+  LibraryUpdate update;
   if (!table_->libraries.contains(name)) {
     const auto known = known_.entries.find(name);
     const bool is_done = known != known_.entries.end() && known->second.is_deleted &&
                          known->second.stamp.node != now.node &&
                          known->second.stamp.ms + kAtAllNodesMs > now.ms;
-    return is_done ? std::optional(notifications) : std::nullopt;
+    return is_done ? std::optional(update) : std::nullopt;
   }
   auto table = std::make_shared<LibraryTable>(*table_);
   remove_from(table.get(), std::string(name));
-  set(std::string(name), {next_stamp(now), true, nullptr}, &notifications);
+  set(std::string(name), {next_stamp(now), true, nullptr}, &update);
   if (KINDRED_SCRIPT_BUG(deleted_library_forgotten)) {
     known_.entries.erase(std::string(name));
   }
-  notifications.flushed = known_.flushed;
+  update.flushed = known_.flushed;
   table_ = std::move(table);
-  return notifications;
+  return update;
 }
 
 LibraryUpdate LibraryStore::flush(LibraryStamp now) {
@@ -203,8 +203,8 @@ LibraryUpdate LibraryStore::missing_in(const LibraryUpdate& known) const {
   missing.flushed = known_.flushed;
   for (const auto& [name, entry] : known_.entries) {
     const auto told = known.entries.find(name);
-    const bool is_notifications = told == known.entries.end() || entry.is_above(told->second);
-    if (is_notifications && entry.stamp > known.flushed) {
+    const bool is_newer = told == known.entries.end() || entry.is_above(told->second);
+    if (is_newer && entry.stamp > known.flushed) {
       missing.entries.emplace(name, entry);
     }
   }
@@ -221,15 +221,15 @@ bool LibraryStore::lacks(const LibraryUpdate& known) const {
          });
 }
 
-LibraryStore::Heard LibraryStore::hear(const LibraryUpdate& notifications) {
+LibraryStore::Heard LibraryStore::hear(const LibraryUpdate& update) {
   const std::scoped_lock lock(mutex_);
   Heard heard;
-  highest_ms_ = std::max(highest_ms_, notifications.flushed.ms);
-  if (notifications.flushed > known_.flushed) {
-    flush_up_to(notifications.flushed);
+  highest_ms_ = std::max(highest_ms_, update.flushed.ms);
+  if (update.flushed > known_.flushed) {
+    flush_up_to(update.flushed);
     heard.has_changed = true;
   }
-  for (const auto& [name, entry] : notifications.entries) {
+  for (const auto& [name, entry] : update.entries) {
     highest_ms_ = std::max(highest_ms_, entry.stamp.ms);
     const auto own = known_.entries.find(name);
     const bool is_told = entry.is_deleted != (entry.library != nullptr);

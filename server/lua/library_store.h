@@ -72,7 +72,7 @@ class LibraryStore {
     /// The function name that already exists, if add() failed for that reason.
     std::string function;
     bool has_room = true;
-    LibraryUpdate notifications;
+    LibraryUpdate update;
 
     bool is_done() const { return library.empty() && function.empty() && has_room; }
   };
@@ -105,7 +105,7 @@ class LibraryStore {
     /// The libraries that were deleted because a newer library defines one of their functions.
     std::vector<std::string> superseded;
   };
-  Heard hear(const LibraryUpdate& notifications);
+  Heard hear(const LibraryUpdate& update);
 
   /// The limit on library names. It includes deleted libraries, whose tombstones must be kept.
   static constexpr size_t kNamesMax = 10'000;
@@ -113,7 +113,7 @@ class LibraryStore {
 
  private:
   LibraryStamp next_stamp(LibraryStamp now);
-  void set(const std::string& name, LibraryEntry entry, LibraryUpdate* notifications);
+  void set(const std::string& name, LibraryEntry entry, LibraryUpdate* update);
   void flush_up_to(LibraryStamp stamp);
   std::vector<std::string> renew_table();
   bool is_from_others(const Library& library, uint64_t node) const;

@@ -162,11 +162,11 @@ void ScriptStore::flush(uint64_t now_ms) {
 
 bool ScriptStore::merge_flush(uint64_t flushed_ms) {
   const std::scoped_lock lock(mutex_);
-  const bool is_notifications = flushed_ms > flushed_ms_;
-  if (is_notifications) {
+  const bool is_newer = flushed_ms > flushed_ms_;
+  if (is_newer) {
     flush_up_to(flushed_ms);
   }
-  return is_notifications;
+  return is_newer;
 }
 
 void ScriptStore::flush_up_to(uint64_t stamp_ms) {

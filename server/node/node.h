@@ -273,7 +273,7 @@ class Node final : public NodeControl,
   }
   void keep_script(const Script& script) override;
   void replicate_script_flush() override;
-  void replicate_libraries(Requester requester, const LibraryUpdate& notifications) override;
+  void replicate_libraries(Requester requester, const LibraryUpdate& update) override;
   void stop() override;
   void replicas_changed() override;
   void report_replica_progress(uint8_t worker, MemberProgress progress) override;

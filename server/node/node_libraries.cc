@@ -19,16 +19,16 @@ constexpr uint64_t kCompareUs = 1'000'000;
 constexpr size_t kLibraryMessageBytes = size_t{1} << 20;
 
 /// Splits a library update into frames that are small enough not to monopolise a link.
-std::vector<std::string> frames_of(const FrameOrigin& origin, const LibraryUpdate& notifications) {
+std::vector<std::string> frames_of(const FrameOrigin& origin, const LibraryUpdate& update) {
   std::vector<std::string> frames;
-  LibraryUpdate part{notifications.flushed, {}};
+  LibraryUpdate part{update.flushed, {}};
   size_t bytes = 0;
   const auto end_part = [&] {
     frames.push_back(control_frame(origin, LibrariesUpdate{encode_libraries(part)}));
     part.entries.clear();
     bytes = 0;
   };
-  for (const auto& [name, entry] : notifications.entries) {
+  for (const auto& [name, entry] : update.entries) {
     part.entries.emplace(name, entry);
     bytes += entry.library == nullptr ? name.size() : entry.library->bytes();
     if (bytes > kLibraryMessageBytes) {
@@ -53,15 +53,15 @@ void Node::load_libraries() {
   if (!file) {
     return;
   }
-  LibraryUpdate notifications;
-  if (!decode_libraries_file(*file, &notifications)) {
+  LibraryUpdate update;
+  if (!decode_libraries_file(*file, &update)) {
     log_.warning(
         "'" + directory_->path_of(kLibrariesFile) +
         "' is damaged: functions will be fetched from other nodes; if there are none, load "
         "the libraries again or restore the file from a backup");
     return;
   }
-  libraries_->hear(notifications);
+  libraries_->hear(update);
   libraries_saved_ = libraries_->digest();
 }
 
@@ -88,8 +88,8 @@ void Node::save_libraries(std::function<void(const std::string& error)> done) {
   });
 }
 
-void Node::replicate_libraries(Requester requester, const LibraryUpdate& notifications) {
-  const std::vector<std::string> frames = frames_of(origin(), notifications);
+void Node::replicate_libraries(Requester requester, const LibraryUpdate& update) {
+  const std::vector<std::string> frames = frames_of(origin(), update);
   for (const MemberStatus& status : shared_.member_statuses()) {
     for (const std::string& frame : frames) {
       if (status.id != self_ && status.up) {
@@ -145,7 +145,7 @@ bool Node::answer_libraries(const LinkHello& from, const ControlMessage& message
     return true;
   }
   if (const auto* told = std::get_if<LibrariesUpdate>(&message)) {
-    receive_libraries(told->notifications);
+    receive_libraries(told->update);
     return true;
   }
   return false;
@@ -167,12 +167,12 @@ void Node::answer_known(const Address& from, const LibrariesKnown& known) {
 }
 
 void Node::receive_libraries(const std::string& bytes) {
-  LibraryUpdate notifications;
-  if (!decode_libraries(bytes, &notifications)) {
+  LibraryUpdate update;
+  if (!decode_libraries(bytes, &update)) {
     log_.warning("Could not decode a function library update from another node");
     return;
   }
-  const LibraryStore::Heard heard = libraries_->hear(notifications);
+  const LibraryStore::Heard heard = libraries_->hear(update);
   for (const std::string& name : heard.superseded) {
     log_.warning("The library '" + name +
                  "' was deleted because a library loaded concurrently on another node defines a "

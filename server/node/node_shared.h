@@ -95,7 +95,7 @@ class NodeControl {
   virtual void publish_changes(Changes changes) = 0;
   virtual void keep_script(const Script& script) = 0;
   virtual void replicate_script_flush() = 0;
-  virtual void replicate_libraries(Requester requester, const LibraryUpdate& notifications) = 0;
+  virtual void replicate_libraries(Requester requester, const LibraryUpdate& update) = 0;
   virtual void stop() = 0;
   /// Reports that a worker has started or finished bootstrapping its replicas.
   virtual void replicas_changed() = 0;

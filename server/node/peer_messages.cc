@@ -136,7 +136,7 @@ std::string encode_control(const ControlMessage& message) {
     writer.sized(heard->stamps);
   } else if (const auto* told = std::get_if<LibrariesUpdate>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kLibrariesUpdate));
-    writer.sized(told->notifications);
+    writer.sized(told->update);
   } else if (std::holds_alternative<DrainNotice>(message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kDrainNotice));
   } else {

@@ -108,7 +108,7 @@ struct LibrariesKnown {
   friend bool operator==(const LibrariesKnown&, const LibrariesKnown&) = default;
 };
 struct LibrariesUpdate {
-  std::string notifications;
+  std::string update;
   friend bool operator==(const LibrariesUpdate&, const LibrariesUpdate&) = default;
 };
 

@@ -368,10 +368,10 @@ std::optional<SavedReplica> Worker::saved_copy(uint16_t partition) {
 
 void Worker::check_rebuilt_trees() {
   const uint64_t mended = driver_->shard().metrics().mended_copies;
-  if (const uint64_t notifications = mended - std::exchange(rebuilt_trees_reported_, mended);
-      notifications != 0) {
+  if (const uint64_t newly_rebuilt = mended - std::exchange(rebuilt_trees_reported_, mended);
+      newly_rebuilt != 0) {
     workers_.front()->post_job(
-        [&control = control_, notifications] { control.report_rebuilt_trees(notifications); });
+        [&control = control_, newly_rebuilt] { control.report_rebuilt_trees(newly_rebuilt); });
   }
 }
 

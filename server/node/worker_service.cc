@@ -142,9 +142,9 @@ void WorkerService::replicate_script_flush() {
 }
 
 void WorkerService::replicate_libraries(ClientToken token,
-                                        std::shared_ptr<const LibraryUpdate> notifications) {
+                                        std::shared_ptr<const LibraryUpdate> update) {
   at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           told = std::move(notifications)] { node.replicate_libraries(requester, *told); });
+           told = std::move(update)] { node.replicate_libraries(requester, *told); });
 }
 
 void WorkerService::poll(ClientToken token, PollQuery question) {

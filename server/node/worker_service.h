@@ -43,8 +43,7 @@ class WorkerService final : public NodeService {
   void publish_changes(Changes changes) override;
   void keep_script(std::shared_ptr<const Script> script) override;
   void replicate_script_flush() override;
-  void replicate_libraries(ClientToken token,
-                           std::shared_ptr<const LibraryUpdate> notifications) override;
+  void replicate_libraries(ClientToken token, std::shared_ptr<const LibraryUpdate> update) override;
   void shut_down() override;
 
   std::shared_ptr<const ClusterConfig> cluster() override;

@@ -138,7 +138,7 @@ class NodeService {
   /// Replicates a local change of the function libraries to the other nodes. status_done() is
   /// called once this node has persisted the change.
   virtual void replicate_libraries(ClientToken token,
-                                   std::shared_ptr<const LibraryUpdate> notifications) = 0;
+                                   std::shared_ptr<const LibraryUpdate> update) = 0;
   /// SHUTDOWN: starts an orderly stop of the process.
   virtual void shut_down() = 0;
 

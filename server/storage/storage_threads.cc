@@ -200,10 +200,10 @@ void StorageThreads::note_refusal(const plugins::Status& status) {
   }
   if (status.code != fault_) {
     fault_ = status.code;
-    std::vector<StorageResult> notifications(1);
-    notifications.front().kind = StorageResult::Kind::kProbe;
-    notifications.front().status = status;
-    publish(&notifications);
+    std::vector<StorageResult> results(1);
+    results.front().kind = StorageResult::Kind::kProbe;
+    results.front().status = status;
+    publish(&results);
   }
 }
 
@@ -233,10 +233,10 @@ void StorageThreads::probe() {
   is_waited_for_ = false;
   probe_at_.reset();
   fault_ = plugins::StatusCode::kOk;
-  std::vector<StorageResult> notifications(1);
-  notifications.front().kind = StorageResult::Kind::kProbe;
-  notifications.front().ok = true;
-  publish(&notifications);
+  std::vector<StorageResult> results(1);
+  results.front().kind = StorageResult::Kind::kProbe;
+  results.front().ok = true;
+  publish(&results);
 }
 
 // Writes the group as one batch, with the highest durability that any of its writes requests.
@@ -431,11 +431,11 @@ std::optional<StorageResult> StorageThreads::read(StorageRead& asked) {
 // Loads a huge collection and builds its in-memory indexes on this reader thread. Building them on
 // the worker thread would block it for seconds.
 void StorageThreads::read_huge(uint64_t elements, StorageResult* result) {
-  std::vector<StorageResult> notifications(1);
-  notifications.front().kind = StorageResult::Kind::kLongLoad;
-  notifications.front().stored_key = result->stored_key;
-  notifications.front().elements = result->elements = elements;
-  publish(&notifications);
+  std::vector<StorageResult> results(1);
+  results.front().kind = StorageResult::Kind::kLongLoad;
+  results.front().stored_key = result->stored_key;
+  results.front().elements = result->elements = elements;
+  publish(&results);
   State state;
   result->status = split_->get_state(result->stored_key, &result->record, &state);
   if (Collection::suits(state, kManyElements)) {

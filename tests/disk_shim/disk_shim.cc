@@ -41,7 +41,7 @@ bool is_ours(int file) {
 }
 
 /// Returns the errno with which writes currently fail, or 0 if the disk works.
-int storage_fault() {
+int injected_errno() {
   static const char* const control = std::getenv("KINDRED_SHIM_CONTROL");
   if (control == nullptr) {
     return 0;
@@ -60,7 +60,7 @@ int storage_fault() {
 }
 
 bool refused(bool ours) {
-  const int error = ours ? storage_fault() : 0;
+  const int error = ours ? injected_errno() : 0;
   if (error != 0) {
     errno = error;
   }

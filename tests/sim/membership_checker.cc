@@ -42,8 +42,8 @@ void MembershipChecker::installed(Number number, const ClusterConfig* before,
 
 void MembershipChecker::alive_changed(Number observer, Number subject, NodeId id, bool is_up) {
   std::set<NodeId>& believed = believed_up_[observer];
-  const bool is_notifications = is_up ? believed.insert(id).second : believed.erase(id) != 0;
-  if (!is_notifications) {
+  const bool has_changed = is_up ? believed.insert(id).second : believed.erase(id) != 0;
+  if (!has_changed) {
     cluster_.oracle().fail("node " + std::to_string(observer) + " says twice that node " +
                            std::to_string(subject) + (is_up ? " is up" : " is down"));
   }

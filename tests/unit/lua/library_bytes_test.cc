@@ -9,7 +9,7 @@
 namespace kindred {
 namespace {
 
-LibraryUpdate some_notifications() {
+LibraryUpdate sample_update() {
   std::string defect;
   const std::shared_ptr<Library> library = make_library("#!lua name=lib\ncode", &defect);
   LibraryFunction function;
@@ -20,21 +20,21 @@ LibraryUpdate some_notifications() {
   function.name = "g";
   function.description = "";
   library->functions.push_back(function);
-  LibraryUpdate notifications;
-  notifications.flushed = {7, 8};
-  notifications.entries["lib"] = {{9, 10}, false, library};
-  notifications.entries["gone"] = {{11, 12}, true, nullptr};
-  notifications.entries["told"] = {{13, 14}, false, nullptr};
-  return notifications;
+  LibraryUpdate update;
+  update.flushed = {7, 8};
+  update.entries["lib"] = {{9, 10}, false, library};
+  update.entries["gone"] = {{11, 12}, true, nullptr};
+  update.entries["told"] = {{13, 14}, false, nullptr};
+  return update;
 }
 
 TEST(LibraryBytes, RoundTrip) {
-  const LibraryUpdate notifications = some_notifications();
+  const LibraryUpdate update = sample_update();
   LibraryUpdate read;
-  ASSERT_TRUE(decode_libraries(encode_libraries(notifications), &read));
-  EXPECT_EQ(read.flushed, notifications.flushed);
+  ASSERT_TRUE(decode_libraries(encode_libraries(update), &read));
+  EXPECT_EQ(read.flushed, update.flushed);
   ASSERT_EQ(read.entries.size(), 3U);
-  EXPECT_EQ(read.entries["gone"].stamp, notifications.entries.at("gone").stamp);
+  EXPECT_EQ(read.entries["gone"].stamp, update.entries.at("gone").stamp);
   EXPECT_TRUE(read.entries["gone"].is_deleted);
   EXPECT_FALSE(read.entries["told"].is_deleted);
   const Library& library = *read.entries["lib"].library;
@@ -47,8 +47,8 @@ TEST(LibraryBytes, RoundTrip) {
 }
 
 TEST(LibraryBytes, DamagedOnesAreRefused) {
-  const std::string bytes = encode_libraries(some_notifications());
-  const std::string file = encode_libraries_file(some_notifications());
+  const std::string bytes = encode_libraries(sample_update());
+  const std::string file = encode_libraries_file(sample_update());
   LibraryUpdate read;
   EXPECT_TRUE(decode_libraries_file(file, &read));
   for (size_t size = 0; size < file.size(); ++size) {

@@ -62,7 +62,7 @@ TEST(LibraryStore, RepeatingAnotherNodesChangeSucceeds) {
   const auto loaded = library("a", {"f"});
   LibraryStore first;
   LibraryStore second;
-  second.hear(first.add({loaded}, Policy::kAppend, {10, 1}).notifications);
+  second.hear(first.add({loaded}, Policy::kAppend, {10, 1}).update);
   EXPECT_TRUE(second.has_from_others(*loaded, 2));
   EXPECT_TRUE(second.add({loaded}, Policy::kAppend, {11, 2}).is_done());
   EXPECT_EQ(first.add({loaded}, Policy::kAppend, {11, 1}).library, "a") << "by itself";
@@ -75,8 +75,7 @@ TEST(LibraryStore, RepeatingAnotherNodesChangeSucceeds) {
 TEST(LibraryStore, WhatIsDeletedDoesNotComeBack) {
   LibraryStore store;
   LibraryStore away;
-  away.hear(store.add({library("a", {"f"}), library("b", {"g"})}, Policy::kAppend, {10, 1})
-                .notifications);
+  away.hear(store.add({library("a", {"f"}), library("b", {"g"})}, Policy::kAppend, {10, 1}).update);
   EXPECT_TRUE(store.remove("a", {5, 1}));  // by a clock that was set back
   EXPECT_FALSE(store.remove("a", {5, 1}));
   EXPECT_FALSE(store.hear(away.all()).has_changed);
@@ -131,8 +130,7 @@ TEST(LibraryStore, AllNodesConverge) {
           std::string(1, static_cast<char>('f' + below(4)))};
       const unsigned what = below(10);
       if (what < 6) {
-        told.push_back(
-            nodes[node].add({library(name, functions)}, Policy::kReplace, now).notifications);
+        told.push_back(nodes[node].add({library(name, functions)}, Policy::kReplace, now).update);
       } else if (what < 8) {
         told.push_back(nodes[node].remove(name, now).value_or(LibraryUpdate{}));
       } else if (what == 8) {
@@ -182,7 +180,7 @@ TEST(LibraryStore, SizeLimitCoversAllRetainedData) {
 TEST(LibraryStore, TheDigestShowsEveryChangeThatWasMissed) {
   LibraryStore store;
   LibraryStore away;
-  away.hear(store.add({library("a", {"f"})}, Policy::kAppend, {10, 1}).notifications);
+  away.hear(store.add({library("a", {"f"})}, Policy::kAppend, {10, 1}).update);
   EXPECT_EQ(store.digest(), away.digest());
   EXPECT_TRUE(store.add({library("a", {"g"})}, Policy::kReplace, {11, 1}).is_done());
   EXPECT_NE(store.digest(), away.digest());

@@ -56,7 +56,7 @@ TEST(Shortfall, CountsReachableNodes) {
   EXPECT_EQ(shortfall(0, 0, rule).part, QuorumPart::kCopies);
 }
 
-struct CheckerCase {
+struct QuorumCase {
   const char* name;
   std::vector<Ack> acks;
   QuorumRule rule;  // needed, durable, primary
@@ -64,10 +64,10 @@ struct CheckerCase {
   Verdict verdict;
 };
 
-class Checker : public ::testing::TestWithParam<CheckerCase> {};
+class EvaluateQuorum : public ::testing::TestWithParam<QuorumCase> {};
 
-TEST_P(Checker, LooksAtTheSetOfAcks) {
-  const CheckerCase& one = GetParam();
+TEST_P(EvaluateQuorum, LooksAtTheSetOfAcks) {
+  const QuorumCase& one = GetParam();
   AckSet acks;
   for (const Ack& ack : one.acks) {
     ASSERT_TRUE(acks.add(ack));
@@ -82,22 +82,22 @@ const Ack kLoggedThree = ack_of(3, true, Durability::kLogged);
 const Ack kFallback = ack_of(9, false);
 
 INSTANTIATE_TEST_SUITE_P(
-    Table, Checker,
+    Table, EvaluateQuorum,
     ::testing::Values(
-        CheckerCase{"none_yet", {}, {2, 0, 0}, 3, Verdict::kPending},
-        CheckerCase{"none_left", {}, {1, 0, 0}, 0, Verdict::kImpossible},
-        CheckerCase{"met", {kOne, kTwo}, {2, 0, 0}, 1, Verdict::kMet},
-        CheckerCase{"met_with_none_left", {kOne, kTwo}, {2, 0, 0}, 0, Verdict::kMet},
-        CheckerCase{"one_short", {kOne}, {2, 0, 0}, 1, Verdict::kPending},
-        CheckerCase{"one_short_for_good", {kOne}, {2, 0, 0}, 0, Verdict::kImpossible},
-        CheckerCase{"two_short", {kOne}, {3, 0, 0}, 1, Verdict::kImpossible},
-        CheckerCase{"not_synced", {kOne, kTwo}, {2, 1, 0}, 1, Verdict::kPending},
-        CheckerCase{
+        QuorumCase{"none_yet", {}, {2, 0, 0}, 3, Verdict::kPending},
+        QuorumCase{"none_left", {}, {1, 0, 0}, 0, Verdict::kImpossible},
+        QuorumCase{"met", {kOne, kTwo}, {2, 0, 0}, 1, Verdict::kMet},
+        QuorumCase{"met_with_none_left", {kOne, kTwo}, {2, 0, 0}, 0, Verdict::kMet},
+        QuorumCase{"one_short", {kOne}, {2, 0, 0}, 1, Verdict::kPending},
+        QuorumCase{"one_short_for_good", {kOne}, {2, 0, 0}, 0, Verdict::kImpossible},
+        QuorumCase{"two_short", {kOne}, {3, 0, 0}, 1, Verdict::kImpossible},
+        QuorumCase{"not_synced", {kOne, kTwo}, {2, 1, 0}, 1, Verdict::kPending},
+        QuorumCase{
             "logged_is_not_synced", {kOne, kLoggedThree}, {2, 1, 0}, 0, Verdict::kImpossible},
-        CheckerCase{"synced", {kOne, kSyncedTwo}, {2, 1, 0}, 0, Verdict::kMet},
-        CheckerCase{"fallback_counts_for_w", {kOne, kFallback}, {2, 0, 1}, 0, Verdict::kMet},
-        CheckerCase{"fallback_is_no_primary", {kOne, kFallback}, {2, 0, 2}, 1, Verdict::kPending},
-        CheckerCase{"no_primary_left", {kOne, kFallback}, {2, 0, 2}, 0, Verdict::kImpossible}),
+        QuorumCase{"synced", {kOne, kSyncedTwo}, {2, 1, 0}, 0, Verdict::kMet},
+        QuorumCase{"fallback_counts_for_w", {kOne, kFallback}, {2, 0, 1}, 0, Verdict::kMet},
+        QuorumCase{"fallback_is_no_primary", {kOne, kFallback}, {2, 0, 2}, 1, Verdict::kPending},
+        QuorumCase{"no_primary_left", {kOne, kFallback}, {2, 0, 2}, 0, Verdict::kImpossible}),
     [](const auto& one) { return std::string(one.param.name); });
 
 Ack on_move(NodeId node, bool is_old, bool is_new, Durability durability = Durability::kMemory) {
@@ -107,7 +107,7 @@ Ack on_move(NodeId node, bool is_old, bool is_new, Durability durability = Durab
   return ack;
 }
 
-TEST(CheckerBoth, EachListMeetsItsOwnRule) {
+TEST(EvaluateJointQuorum, EachListMeetsItsOwnRule) {
   AckSet acks;
   const QuorumRule two{2, 0, 0};
   EXPECT_EQ(evaluate_joint_quorum(acks, two, two, {{3, 0}, {3, 0}}), Verdict::kPending);

@@ -238,9 +238,9 @@ TEST_F(PeerLinksTest, APeerThatStopsReadingIsDisconnected) {
     impatient.send(b_.address, frame);
   }
   // The queued frames were dropped with the old link, and a new link works.
-  std::string notifications;
-  encode_frame(FrameKind::kControl, {kCluster, 1}, "news", &notifications);
-  Timer again(loop_, [&] { impatient.send(b_.address, notifications); });
+  std::string control_frame;
+  encode_frame(FrameKind::kControl, {kCluster, 1}, "news", &control_frame);
+  Timer again(loop_, [&] { impatient.send(b_.address, control_frame); });
   again.start(0, 20);
   run_until([&] { return b_.frames.back().second == "news"; });
   EXPECT_LT(b_.frames.size(), sent);
