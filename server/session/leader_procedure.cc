@@ -23,6 +23,7 @@ class LeaderProcedure final : public Procedure {
       return false;
     }
     const KeyLayout& layout = hub_.layout();
+    decoded_layout_digest_ = layout.digest();
     full_keys_.reserve(std::min<size_t>(args_.size(), 16));
     for_each_declared([&](KeyRef key) {
       if (key.is_routed) {
@@ -47,7 +48,8 @@ class LeaderProcedure final : public Procedure {
         runner_->result().status = Result::kResend;
       }
     }
-    if (request_.layout_digest != hub_.layout().digest()) {
+    if (request_.layout_digest != hub_.layout().digest() ||
+        request_.layout_digest != decoded_layout_digest_) {
       // This node and the client's node map key names differently, because one of them has not yet
       // seen a SWAPDB or a KEYSPACE ... TOGETHER change. Have the request sent again.
       runner_->result().status = Result::kResend;
@@ -148,6 +150,9 @@ class LeaderProcedure final : public Procedure {
   std::forward_list<std::string> full_names_;
   std::vector<KeyRef> full_keys_;
   std::optional<CommandRunner> runner_;
+  /// The leader reads the declared keys before the first resume(). If a migration was in progress
+  /// then, it may have read a key that had not arrived yet.
+  uint64_t decoded_layout_digest_ = 0;
   bool are_keys_open_ = false;
 };
 

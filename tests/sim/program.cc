@@ -31,6 +31,7 @@ ProgramRun::ProgramRun(SimNode& node, const Operation& request)
       routed_hash_(request.key.hash) {
   for (const Program::Step& step : program_.steps) {
     if (!step.compute) {
+      declares_migrating_key_ = declares_migrating_key_ || is_migrating(step.operation.key);
       declared_.push_back(full_key(step.operation.key));
       if (declared_.back().partition != partition_) {
         node.cluster().note_cross_partition();
@@ -67,7 +68,7 @@ Procedure::Status ProgramRun::resume(ProcedureKeys& keys, Outcome* outcome) {
     if (step.compute && !step.compute(outcomes_, &operation)) {
       break;
     }
-    if (is_migrating(operation.key)) {
+    if (declares_migrating_key_ || is_migrating(operation.key)) {
       return finish(Status::kRollback, outcome);
     }
     operation.key = full_key(operation.key);

@@ -52,6 +52,8 @@ class ProgramRun final : public Procedure {
   const uint16_t partition_;
   const uint64_t routed_hash_;  // The hash of the key that the router has migrated.
   std::vector<KeyRef> declared_;
+  /// The leader reads the declared keys before resume(), so they must have migrated beforehand.
+  bool declares_migrating_key_ = false;
   std::vector<Outcome> outcomes_;
   uint64_t suspended_until_us_ = 0;
 };
