@@ -211,8 +211,7 @@ class CopiesTest(unittest.TestCase):
                 transaction.watch("one:{t}")
                 transaction.multi()
                 transaction.set("usual:{t}", "v")
-                with self.assertRaisesRegex(redis.ResponseError, "n of its own"):
-                    transaction.execute()
+                self.assertEqual(transaction.execute(), [True])
             status = fields(node.execute_command("RING", "STATUS")[0])
             self.assertEqual((status["partitions"], status["layers"]), (16, 4))
             self.assertEqual(len(node.execute_command("RING", "OWNERS")), 16 * 4)
