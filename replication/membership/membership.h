@@ -11,12 +11,20 @@
 #include <string_view>
 #include <vector>
 
+#include "replication/membership/admissions.h"
+#include "replication/membership/change_queue.h"
+#include "replication/membership/clock_sync.h"
 #include "replication/membership/cluster.h"
 #include "replication/membership/cluster_clock.h"
+#include "replication/membership/config_proposer.h"
+#include "replication/membership/flush_coordinator.h"
 #include "replication/membership/flushes.h"
 #include "replication/membership/formation.h"
+#include "replication/membership/joiner.h"
 #include "replication/membership/liveness.h"
+#include "replication/membership/local_member.h"
 #include "replication/membership/messages.h"
+#include "replication/membership/move_driver.h"
 #include "replication/membership/node_record.h"
 #include "replication/membership/paxos.h"
 #include "replication/membership/ports.h"
@@ -77,6 +85,8 @@ class Membership {
 
   /// `ports` must outlive this object.
   Membership(MembershipConfig config, MembershipPorts& ports);
+  Membership(const Membership&) = delete;
+  Membership& operator=(const Membership&) = delete;
 
   /// Must be called first, with the record from the data directory or an empty one.
   void start(NodeRecord record, LocalTime now);
@@ -135,19 +145,19 @@ class Membership {
   /// Returns the other members in configuration order. Valid until the next non-const call.
   std::span<const MemberView> others() const { return liveness_.views(); }
   std::size_t members_up() const { return document_ ? liveness_.up_count() : 0; }
-  uint64_t cluster_ms(LocalTime now) const { return clock_.setting().cluster_ms(now); }
-  const ClockSetting& clock_setting() const { return clock_.setting(); }
-  uint32_t clock_error_ms() const { return clock_.error_ms(); }
-  int64_t clock_offset_ms() const { return clock_.offset_ms(); }
+  uint64_t cluster_ms(LocalTime now) const { return clock_sync_.clock().setting().cluster_ms(now); }
+  const ClockSetting& clock_setting() const { return clock_sync_.clock().setting(); }
+  uint32_t clock_error_ms() const { return clock_sync_.clock().error_ms(); }
+  int64_t clock_offset_ms() const { return clock_sync_.clock().offset_ms(); }
   /// Returns whether the cluster clock is synchronized. The node must not serve clients earlier,
   /// because it could compute wrong expiry times. This becomes true permanently once a majority has
   /// reported its clocks. The node falls back to its saved offset after kTimeAwaitedUs, or
   /// immediately if there are fewer than three members.
-  bool knows_time() const { return knows_time_; }
+  bool knows_time() const { return clock_sync_.knows_time(); }
   /// Returns the recently seen nodes that are waiting to join.
-  std::vector<Member> waiting_nodes() const;
+  std::vector<Member> waiting_nodes() const { return admissions_.waiting_nodes(); }
   /// Returns each member's latest report on the progress of its partition moves.
-  const Progress& progress() const { return progress_; }
+  const Progress& progress() const { return moves_.progress(); }
   /// Returns why this node is not a member yet, or empty. Valid until the next non-const call.
   std::string_view waiting_reason() const { return waiting_reason_; }
   const MembershipMetrics& metrics() const { return metrics_; }
@@ -179,49 +189,12 @@ class Membership {
     /// Whether to send the configuration to all members once it is on disk.
     bool should_broadcast = false;
   };
-  /// A change that this node wants to include in the next cluster configuration.
-  struct PendingConfigChange {
-    /// Applies the change and returns an empty string, or changes nothing and returns an error.
-    std::function<std::string(ClusterConfig*)> apply;
-    std::function<void(std::string_view error, uint64_t epoch)> done;
-    uint64_t deadline_us = 0;
-    bool is_proposed = false;
-  };
   /// A join or replacement that is waiting for the new node's Hello.
   struct Lookup {
     ChangeToken token = 0;
     RingChange change;
     uint64_t deadline_us = 0;
   };
-  struct Newcomer {
-    Member member;
-    Joining joining = Joining::kBound;
-    uint64_t heard_us = 0;
-    uint64_t due_us = 0;  // The time at which to admit the node, if it uses auto-join.
-  };
-  struct Readmission {
-    DirectoryId directory = 0;
-    uint64_t due_us = 0;
-  };
-  struct AwaitedFlush {
-    Address from;
-    FlushId id = 0;
-    Stamp flush_stamp = 0;
-  };
-  struct SentJoin {
-    ChangeToken token = 0;
-    uint64_t deadline_us = 0;
-  };
-  struct PendingStamp {
-    /// If true, the timestamp that the shards return is ignored. Their replies only prove that they
-    /// have applied a FLUSHALL or FLUSHDB.
-    bool is_barrier = false;
-    Address from;  // The requester. An empty host means this node.
-    FlushId flush_id = 0;
-  };
-  static constexpr std::size_t kPendingStampsMax = 1024;
-  static constexpr std::size_t kNewcomersMax = 256;
-  static constexpr std::size_t kPendingChangesMax = 256;
 
   bool is_running() const {
     return phase_ != Phase::kNew && phase_ != Phase::kFailed && phase_ != Phase::kLeaving;
@@ -230,29 +203,27 @@ class Membership {
     return phase_ == Phase::kFormation || phase_ == Phase::kStoringPromise;
   }
   bool is_member() const { return document_ != nullptr; }
-  Sender sender() const;
   Member self_as_member() const;
   void persist(PendingRecord pending);
   void fail(std::string_view text);
 
-  // Forming or joining a cluster, defined in membership_formation.cc.
+  // Forming or joining a cluster.
   void begin_identity();
   void resume_member(LocalTime now);
   void begin_formation(LocalTime now);
   void formation_heartbeat(LocalTime now);
-  void say_hello(const Address& to, const Address& dialed, bool is_reply);
+  void send_hello(const Address& to, const Address& dialed, bool is_reply);
   void decide_formation(LocalTime now);
   void store_promise(const Promise& promise);
   void note_waiting(const std::string& reason, LocalTime now);
-  void found(std::vector<Member> members);
+  void form_cluster(std::vector<Member> members);
   void hear_during_formation(const Address& from, const Hello& hello, LocalTime now);
   void offered_during_formation(const Address& from, const ConfigOffer& offer, LocalTime now);
   void wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now);
-  std::string joining_reason() const;
   void adopt(const std::shared_ptr<const ClusterConfig>& document, const Member& listed);
   void become_member(LocalTime now);
 
-  // Message handlers and the routine work of a member, mostly defined in membership_member.cc.
+  // Message handlers and the routine work of a member.
   void on(const Address& from, const Hello& hello, LocalTime now);
   void on(const Address& from, const ConfigOffer& offer, LocalTime now);
   void on(const Address& from, const ConfigRequest& request, LocalTime now);
@@ -285,75 +256,39 @@ class Membership {
   void compare_version(const Address& from, const ConfigVersion& theirs, LocalTime now);
   void member_heartbeat(LocalTime now);
   void check_seeds(LocalTime now);
-  void follow_wall_clock(LocalTime now);
-  void update_cluster_clock(LocalTime now);
-  void note_offset(LocalTime now);
-  void await_time(LocalTime now);
   /// Sends the failure detector's messages and handles its status changes. A non-empty `why_down`
   /// overrides the logged reason for a member going down.
-  void follow(const SwimEffects& effects, LocalTime now, std::string_view why_down = {});
+  void apply_swim_effects(const SwimEffects& effects, LocalTime now,
+                          std::string_view why_down = {});
   /// Formats a monitored member's name and address for the log.
   std::string label_of(NodeId member) const;
   void on_member_up(NodeId member, LocalTime now);
   void on_member_down(NodeId member, std::string_view why, LocalTime now);
 
-  // Paxos proposals and votes, defined in membership_paxos.cc.
-  bool is_voter() const;
+  // Paxos votes.
+  ConfigProposer::Callbacks proposer_callbacks();
   bool is_listed_directory(const Sender& sender) const;
   bool may_vote(const Address& from, const Sender& sender, ConfigNumber instance, LocalTime now);
   void vote(const Address& to, MembershipMessage answer);
-  void finish_later(LocalTime now);
-  /// Starts a Paxos proposal for the pending configuration changes. If there are none and
-  /// `finishes` is set, it instead proposes the configuration that this node last voted for, in
-  /// case the original proposer has failed.
-  void propose(LocalTime now, bool finishes = false);
-  void send_proposal();
-  void abandon_proposal();
-  void tick_proposal(LocalTime now);
-  uint64_t next_proposal_us() const;
-  void spread(const std::shared_ptr<const ClusterConfig>& document);
+  void broadcast_config(const std::shared_ptr<const ClusterConfig>& document);
 
-  // Configuration changes that operators request, defined in membership_changes.cc.
-  void wish(PendingConfigChange wish, LocalTime now);
+  // Configuration changes that operators request.
+  void submit_change(PendingConfigChange pending, LocalTime now);
   PendingConfigChange make_pending_change(const RingChange& change, Member joining,
                                           LocalTime now) const;
-  PendingConfigChange with_token(ChangeToken token, PendingConfigChange wish);
+  PendingConfigChange with_token(ChangeToken token, PendingConfigChange pending);
   void look_up(const Lookup& lookup, LocalTime now);
   void retry_lookups(LocalTime now);
-  void expire_sent_joins(LocalTime now);
-  uint64_t next_sent_join_us() const;
   void ask_to_join(ChangeToken token, const RingChange& change, LocalTime now);
   void force_removal(ChangeToken token, const RingChange& change, LocalTime now);
   std::string no_majority(bool is_unknown) const;
   std::shared_ptr<const ClusterConfig> compose(LocalTime now);
-  void apply_pending_changes(ClusterConfig* next);
-  void finish_pending_changes(const ClusterConfig& installed);
   void expire_changes(LocalTime now);
   uint64_t next_change_us() const;
 
-  // Admitting nodes and advancing partition moves, defined in membership_driver.cc.
-  bool needs_advance() const;
-  NodeId driver() const;
-  void report_progress(LocalTime now);
-  uint8_t least_read_quorum() const;
-  void apply_advances(LocalTime now, ClusterConfig* next) const;
+  // Automatic configuration changes.
   void refresh_self(ClusterConfig* next) const;
   void greet_newcomer(const Address& from, const Hello& hello, LocalTime now);
-  const Newcomer* find_newcomer(std::string_view text) const;
-  void note_directory(NodeId member, DirectoryId directory, LocalTime now);
-  void admit(LocalTime now, ClusterConfig* next) const;
-  void tick_admissions(LocalTime now);
-  uint64_t next_admission_us() const;
-
-  // FLUSHALL and FLUSHDB, defined in membership_flush.cc.
-  void collect_stamp(PendingStamp pending);
-  void take_stamp_answer(FlushId id, NodeId member, Stamp highest, uint64_t cluster_ms,
-                         LocalTime now);
-  void commit_flush(const Flushes::Collected& collected, LocalTime now);
-  void flush_committed(FlushId id, Stamp flush_stamp, std::string_view error);
-  void await_flush(const AwaitedFlush& awaited);
-  void answer_collected(const PendingStamp& pending, Stamp highest, LocalTime now);
-  void report(const std::vector<Flushes::Finished>& finished);
 
   MembershipConfig config_;
   MembershipPorts& ports_;
@@ -371,57 +306,23 @@ class Membership {
   std::string waiting_reason_;
   uint64_t waiting_logged_us_ = 0;
 
-  ClusterId cluster_seen_ = 0;  // The seeds' cluster, while this node waits to join it.
-  ConfigNumber newest_seen_;    // The newest configuration seen from that cluster.
-  bool may_join_ = false;
-  bool is_bound_elsewhere_ = false;
-  std::map<uint64_t, SentJoin> sent_joins_;  // Keyed by request id.
-
-  std::optional<Proposer> proposer_;
-  std::shared_ptr<const ClusterConfig> own_proposal_;
-  /// Whether Paxos Accept messages were sent for `own_proposal_`. If so, the proposal may still be
-  /// committed even if this node abandons it.
-  bool is_own_sent_ = false;
-  uint64_t attempts_ = 0;  // The number of proposals made in the current Paxos instance.
-  /// The highest ballot number seen in the Paxos vote on the next configuration.
-  uint64_t highest_ballot_number_ = 0;
-  uint64_t resend_us_ = Liveness::kNever;
-  uint64_t resend_pause_us_ = 0;
-  uint64_t propose_from_us_ = 0;  // The earliest time for the next proposal.
-  uint64_t advance_due_us_ = Liveness::kNever;
-  /// If this node has voted for a configuration and has not learned the outcome by this time, it
-  /// proposes that configuration itself.
-  uint64_t finish_us_ = Liveness::kNever;
-  std::vector<PendingConfigChange> pending_changes_;
   std::vector<Lookup> lookups_;
-  std::map<NodeId, Newcomer> newcomers_;
-  std::map<NodeId, Readmission> readmissions_;
-  uint64_t admit_again_us_ = 0;  // The earliest time for the next attempt to admit nodes.
-  MemberProgress own_progress_;
-  bool has_local_progress_ = false;
-  uint64_t progress_reported_us_ = 0;
-  /// The time at which to send a report on partition moves that the rate limit has delayed.
-  uint64_t progress_due_us_ = Liveness::kNever;
-  Progress progress_;
 
-  Liveness liveness_;
-  ClusterClock clock_;
-  int64_t stored_offset_ms_ = 0;
-  uint64_t offset_stored_us_ = 0;
-  bool is_offset_large_ = false;
-  bool is_error_large_ = false;
-  bool knows_time_ = false;
-  uint64_t time_awaited_until_us_ = 0;
   /// Seeds that are not members and may belong to a different cluster.
   std::set<Address> unchecked_seeds_;
   uint64_t seeds_checked_until_us_ = 0;
   uint64_t foreign_answered_us_ = 0;
   uint64_t config_requested_us_ = 0;
 
-  Flushes flushes_;
-  StampToken last_stamp_token_ = 0;
-  std::map<StampToken, PendingStamp> pending_stamps_;
-  std::vector<AwaitedFlush> awaited_flushes_;
+  LocalMember self_;
+  Liveness liveness_;
+  Joiner joiner_;
+  ClockSync clock_sync_;
+  ChangeQueue changes_;
+  ConfigProposer proposer_;
+  Admissions admissions_;
+  MoveDriver moves_;
+  FlushCoordinator flusher_;
 };
 
 }  // namespace kindred

@@ -1,0 +1,126 @@
+// Tests the components of Membership in isolation.
+
+#include <gtest/gtest.h>
+
+#include "replication/membership/admissions.h"
+#include "replication/membership/change_queue.h"
+#include "replication/membership/clock_sync.h"
+#include "replication/membership/config_proposer.h"
+#include "replication/membership/flush_coordinator.h"
+#include "replication/membership/joiner.h"
+#include "replication/membership/move_driver.h"
+#include "tests/unit/membership/samples.h"
+
+namespace kindred::membership_test {
+namespace {
+
+struct ComponentPorts final : MembershipPorts {
+  void send(const Address&, const MembershipMessage& message) override { sent.push_back(message); }
+  void persist(const NodeRecord&, PersistToken) override {}
+  void installed(std::shared_ptr<const ClusterConfig>, NodeId, bool) override {}
+  void alive_changed(NodeId, bool) override {}
+  void collect_stamp(StampToken) override {}
+  void flush_done(FlushToken, std::string_view error) override { last_error = error; }
+  void change_done(ChangeToken, std::string_view error, uint64_t) override { last_error = error; }
+  void left(std::string_view, bool) override {}
+  void log(LogLevel, std::string_view) override {}
+  void fatal(std::string_view) override {}
+  uint64_t random() override { return 1; }
+
+  std::vector<MembershipMessage> sent;
+  std::string last_error;
+};
+
+/// Provides the state of member 1 of three. It has not heard from the other two.
+class MembershipComponents : public testing::Test {
+ protected:
+  NodeRecord record_ = sample_record();
+  LocalMember self_{&record_, &record_.document};
+  Liveness liveness_;
+  ComponentPorts ports_;
+};
+
+TEST_F(MembershipComponents, ChangeQueueCompletesAChangeOnlyWhenItsOwnProposalWins) {
+  uint64_t committed_epoch = 0;
+  PendingConfigChange change;
+  change.apply = [](ClusterConfig* config) {
+    ++config->flush_stamp;
+    return std::string();
+  };
+  change.done = [&](std::string_view, uint64_t epoch) { committed_epoch = epoch; };
+  ChangeQueue queue;
+  queue.push(change);
+  ClusterConfig next = self_.config();
+  queue.apply(1, &next);
+  queue.config_installed(2, false);
+  EXPECT_EQ(committed_epoch, 0U);
+  queue.apply(2, &next);
+  queue.config_installed(3, true);
+  EXPECT_EQ(committed_epoch, 3U);
+}
+
+TEST_F(MembershipComponents, ProposerSendsPrepareOnlyAfterItsOwnPromiseIsSynced) {
+  std::vector<MembershipMessage> votes;
+  ConfigProposer::Callbacks callbacks;
+  callbacks.is_running = [] { return true; };
+  callbacks.compose = [this](LocalTime) {
+    return std::make_shared<ClusterConfig>(next_config(self_.config()));
+  };
+  callbacks.persist_vote = [&](MembershipMessage vote) { votes.push_back(std::move(vote)); };
+  Acceptor acceptor;
+  ConfigProposer proposer(self_, acceptor, ports_, callbacks);
+  proposer.propose({});
+  EXPECT_TRUE(ports_.sent.empty());
+  ASSERT_EQ(votes.size(), 1U);
+  proposer.receive(std::get<Prepared>(votes[0]));
+  EXPECT_EQ(ports_.sent.size(), 2U);
+}
+
+TEST_F(MembershipComponents, JoinerFailsAnUnansweredRequestAtItsDeadline) {
+  Joiner joiner(self_, ports_);
+  joiner.request_join(7, sample_member(2).peer_address, sample_member(1), true, 100);
+  joiner.tick({99, 0});
+  EXPECT_TRUE(ports_.last_error.empty());
+  joiner.tick({100, 0});
+  EXPECT_TRUE(ports_.last_error.starts_with("NOMAJORITY"));
+}
+
+TEST_F(MembershipComponents, AdmissionsRecordsANewDataDirectoryAfterADelay) {
+  Admissions admissions(self_, ports_);
+  admissions.note_directory(2, 5000, {});
+  ClusterConfig next = self_.config();
+  admissions.admit({}, &next);
+  EXPECT_EQ(next.members[1].directory, 1002U);
+  admissions.admit({admissions.next_deadline_us(), 0}, &next);
+  EXPECT_EQ(next.members[1].directory, 5000U);
+}
+
+TEST_F(MembershipComponents, MoveDriverIgnoresARepeatedReport) {
+  int proposals = 0;
+  MoveDriver driver(self_, liveness_, ports_, 2, [&](LocalTime) { ++proposals; });
+  ProgressReport report;
+  report.sender.node = 2;
+  report.progress.epoch = 5;
+  driver.receive(report, {});
+  driver.receive(report, {});
+  EXPECT_EQ(proposals, 1);
+}
+
+TEST_F(MembershipComponents, ClockSyncStopsWaitingAtTheStartupDeadline) {
+  ClockSync clock_sync(self_, liveness_, ports_, [] {});
+  clock_sync.set_startup_deadline(100);
+  EXPECT_FALSE(clock_sync.knows_time());
+  EXPECT_EQ(clock_sync.next_deadline_us(), 100U);
+  clock_sync.await_time({100, 0});
+  EXPECT_TRUE(clock_sync.knows_time());
+}
+
+TEST_F(MembershipComponents, FlushCoordinatorRefusesToFlushWithoutAMajority) {
+  ClusterClock cluster_clock;
+  FlushCoordinator flusher(self_, liveness_, cluster_clock, ports_, 1000, nullptr);
+  flusher.begin(7, kAllDatabases, {});
+  EXPECT_TRUE(ports_.last_error.starts_with("NOMAJORITY"));
+}
+
+}  // namespace
+}  // namespace kindred::membership_test
