@@ -5,11 +5,10 @@ kindred_room(kindred_server_node
   HOT client_connections.cc shard_driver.cc
   WARM part_queue.cc peer_links.cc shard_driver_large.cc worker.cc worker_frames.cc worker_notifications.cc worker_iteration.cc
        worker_waits.cc
-  COLD admin_server.cc backup_files.cc key_counts.cc notification_service.cc node.cc node_admin.cc node_backup.cc
-       node_config.cc node_directory.cc node_files.cc node_keyspaces.cc node_libraries.cc node_membership.cc
-       node_notifications.cc node_queries.cc node_ring.cc node_save.cc node_scripts.cc node_start.cc node_storage.cc
-       node_tls.cc node_users.cc peer_messages.cc random_number.cc serve.cc service_manager.cc worker_metrics.cc
-       worker_ring.cc worker_service.cc worker_stop.cc
+  COLD actor_names.cc admin_server.cc backup_files.cc backups.cc checkpoints.cc key_counts.cc
+       library_sync.cc node.cc node_directory.cc node_files.cc notification_service.cc peer_messages.cc
+       random_number.cc script_sync.cc serve.cc service_manager.cc storage_lifecycle.cc user_directory.cc
+       worker_metrics.cc worker_ring.cc worker_service.cc worker_stop.cc
   DEPENDS kindred_access kindred_admin kindred_boot kindred_config kindred_metrics kindred_io kindred_log kindred_membership
           kindred_membership_codec kindred_shard kindred_peer kindred_plugin_api kindred_record kindred_session
           kindred_storage kindred_tls Threads::Threads)

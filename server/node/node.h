@@ -22,31 +22,34 @@
 #include "server/lua/library_store.h"
 #include "server/metrics/gossip_count.h"
 #include "server/metrics/metrics.h"
+#include "server/node/actor_names.h"
 #include "server/node/admin_server.h"
 #include "server/node/background_thread.h"
-#include "server/node/boot.h"
+#include "server/node/backups.h"
+#include "server/node/checkpoints.h"
+#include "server/node/control_channel.h"
 #include "server/node/key_counts.h"
-#include "server/node/node_directory.h"
+#include "server/node/library_sync.h"
 #include "server/node/node_shared.h"
 #include "server/node/notification_service.h"
 #include "server/node/peer_links.h"
+#include "server/node/script_sync.h"
+#include "server/node/storage_lifecycle.h"
+#include "server/node/task_runner.h"
+#include "server/node/user_directory.h"
 #include "server/node/worker.h"
 #include "server/routing/migration_driver.h"
-#include "server/storage/held_writes.h"
 
 namespace kindred {
 
-/// The state passed to the next Node when the node restarts within the same process.
-struct NextRun {
-  bool replicas_bootstrapping = false;  // The replicas may have lost acknowledged writes.
-  bool salvages = false;  // The engine's files are damaged, so readable records must be salvaged.
-};
-
-/// A cluster node. It owns the data directory, storage engine, workers, peer links and membership.
+/// A cluster node. It owns the storage, workers, peer links and membership, and connects them.
 /// Each process has one, which runs on the main thread together with worker 0.
 class Node final : public NodeControl,
                    public MembershipPorts,
                    public PeerLinkEvents,
+                   private ControlChannel,
+                   private TaskRunner,
+                   private UserDirectoryPorts,
                    private KeyCountPorts,
                    private MigrationDriverPorts {
  public:
@@ -72,36 +75,11 @@ class Node final : public NodeControl,
   const std::optional<NextRun>& next_run() const { return next_run_; }
 
  private:
-  struct ActorQuery {
-    Requester requester;
-    std::vector<ActorId> actors;
-    /// For each writer ID in `actors`, the name of the node that uses it, or an empty string if
-    /// that is unknown.
-    std::vector<std::string> names;
-    size_t answers_missing = 0;
-    uint64_t deadline_us = 0;
-  };
-  struct BackupQuery {
-    Requester requester;
-    std::string name;
-    std::vector<NodeId> missing;  // The members that have not answered yet.
-    RingMetrics metrics_snapshot;
-    uint64_t deadline_us = 0;
-  };
-
   explicit Node(Setup setup);
 
-  // Opening storage at startup (node_start.cc).
-  std::string open_engines();
-  std::string open_engine(unsigned index, const plugins::OpenOptions& options);
-  std::string record_startup(const BootSituation& situation);
-  std::string start_read_only(const std::string& error);
-  std::string record_bootstrap_needed(bool is_needed);
-  std::string erase_former_cluster_data();
-  bool are_writes_held() const { return held_writes_ && held_writes_->is_held(); }
-
-  // Starting and stopping (node.cc).
+  // Starting and stopping.
   std::string listen();
+  void make_components();
   void make_workers();
   void accept(int socket, bool with_tls);
   std::string load_tls(const Config& config);
@@ -111,22 +89,19 @@ class Node final : public NodeControl,
   void begin_serving();
   void announce_when_ready();
   void notify_manager(std::string_view state);
-  std::string adopt_saved_trees(const BootSituation& situation);
   void save_replicas();
-  void delete_saved_trees();
-  std::string close_engines();
   void post_to_all(const std::function<void(Worker&)>& run);
   void stop_workers(void (Worker::*part)(uint64_t, std::function<void()>),
                     std::function<void()> next);
   void write_pidfile();
 
-  // Keyspace and database changes in the cluster configuration (node_keyspaces.cc).
+  // Keyspace and database changes in the cluster configuration.
   /// Proposes a change to the cluster configuration. `done` receives an error reply, or an empty
   /// string and the epoch (version number) of the changed configuration.
   void edit_cluster_config(
       Membership::ConfigEdit edit,
       std::function<void(std::string_view error, uint64_t epoch)> done) override;
-  void regroup(Requester requester, Keyspaces wanted, uint64_t count);
+  void begin_key_migration(Requester requester, Keyspaces wanted, uint64_t count);
   void tick_key_migration();
   void answer_once_known(Requester requester, uint64_t epoch, uint64_t deadline_us);
   std::shared_ptr<const ClusterConfig> document() override { return document_; }
@@ -134,34 +109,40 @@ class Node final : public NodeControl,
   void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) override;
   void migrate_all(std::function<void(bool ok, uint64_t keys)> done) override;
   void log_notice(std::string_view text) override { log_.notice(text); }
-  void after_all_workers(const std::function<void()>& done);
+  void after_all_workers(const std::function<void()>& done) override;
   void answer_count(Requester requester, const std::string& error, uint64_t count);
   /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
   /// have. `is_first` is true for the first cluster configuration after startup. In that case, it
   /// also warns about local `keyspace` directives that differ from the cluster's settings.
   void warn_about_keyspaces(const Keyspaces& before, bool is_first);
 
-  // Notifications between nodes (node_notifications.cc).
+  // Notifications between nodes.
   void open_notifications();
   void refresh_notifications_peers();
 
-  // Users (node_users.cc).
-  std::string make_users();
-  std::shared_ptr<const Users> effective_users(const ClusterConfig* document) const;
-  void apply_users();
-  std::string load_acl_file(Users* users);
-  void load_users_for_all(Requester requester);
-  void save_acl_file(const std::function<void(const std::string& error, uint64_t)>& answer);
-  void set_users(std::shared_ptr<const Users> users, bool end_changed,
-                 const std::function<void()>& done);
+  // Services for the node's components.
+  NodeId self_id() const override { return self_; }
+  std::vector<MemberStatus> member_statuses() const override { return shared_.member_statuses(); }
+  const Address* peer_address_of(NodeId peer) const override;
+  FrameOrigin origin() const override;
+  void send_to(const Address& to, std::string_view frame) override { links_->send(to, frame); }
+  bool has_background_thread() const override { return background_.has_value(); }
+  void run_in_background(std::function<void()> task) override {
+    background_->post(std::move(task));
+  }
+  void run_on_main(std::function<void()> task) override {
+    workers_.front()->post_job(std::move(task));
+  }
+  void publish_users(std::shared_ptr<const Users> users, bool disconnect_changed) override;
+  void after_pending_writes(const std::function<void()>& done);
 
-  // The admin pages (node_admin.cc).
+  // The admin pages.
   std::string open_admin();
   void answer_admin(AdminPage page, const AdminServer::Respond& respond);
   std::string why_not_ready() const;
   std::string ring_status(const RingMetrics& sum) const;
 
-  // Driving the membership state machine (node_membership.cc).
+  // Driving the membership state machine.
   static LocalTime local_time();
   Address announced(uint16_t announce_port, uint16_t port) const;
   MembershipConfig membership_config() const;
@@ -190,7 +171,7 @@ class Node final : public NodeControl,
   void sum_worker_metrics(const std::function<void(const WorkerMetrics&)>& done);
   void receive_drain_notice(NodeId member);
 
-  // Queries that span workers or nodes (node_queries.cc).
+  // Queries that span workers or nodes.
   std::vector<NodeId> reachable_replicas(uint16_t partition) override;
   bool is_node_reachable(NodeId node) override;
   void ask_count(NodeId holder, uint64_t question, DatabaseId database,
@@ -201,51 +182,11 @@ class Node final : public NodeControl,
                       const std::function<void(uint64_t)>& done);
   void find_own_actors(const std::vector<ActorId>& actors,
                        const std::function<void(const std::vector<ActorId>&)>& done);
-  void add_actors(uint64_t id, NodeId node, const std::vector<ActorId>& own);
-  void expire_actor_queries(uint64_t now_us);
-
-  // Backups (node_backup.cc) and checkpoints (node_save.cc).
-  using BackupDone = std::function<void(const std::string& error)>;
-  std::string why_no_checkpoint() const;
-  void make_backup(const std::string& name, const BackupDone& done);
-  /// Creates the directory `target` with a checkpoint of all writes acknowledged so far.
-  void make_checkpoint(const std::string& target, const BackupDone& done);
-  void write_checkpoint(const std::string& target, const BackupDone& done);
-  void note_saved();
-  void save_done(const std::string& target, const std::string& error);
   void answer_status(Requester requester, const std::string& error);
-  void add_backup(uint64_t id, NodeId member, const std::string& error,
-                  const std::string& directory);
-  void expire_backups(uint64_t now_us);
-  void answer_backup(const LinkHello& from, const MakeBackup& asked);
   void stop_idle_timer();
-  FrameOrigin origin() const;
   void expire_queries();
   void answer_control(const LinkHello& from, const ControlMessage& message);
-
-  // Replication of scripts loaded with SCRIPT LOAD (node_scripts.cc).
-  void load_scripts();
-  void save_scripts();
-  std::string scripts_file() const;
-  void send_script(NodeId peer, const Address& to, const Script& script, uint64_t stamp_ms);
-  void send_missing_scripts(NodeId peer, const Address& to, const ScriptsKnown& known);
-  void resync_scripts(NodeId peer);
-  void compare_scripts(NodeId peer);
-  void request_scripts(const LinkHello& peer);
-  void receive_script(std::string_view body, uint64_t stamp_ms);
-  void receive_script_flush(uint64_t flushed_ms);
-  /// Handles a script replication message. Returns false for any other message.
-  bool answer_scripts(const LinkHello& from, const ControlMessage& message);
-
-  // Replication of function libraries (node_libraries.cc).
-  void load_libraries();
-  void save_libraries(std::function<void(const std::string& error)> done);
-  void compare_libraries();
-  void send_library_digest(const Address& to);
-  /// Handles a library replication message. Returns false for any other message.
-  bool answer_libraries(const LinkHello& from, const ControlMessage& message);
-  void answer_known(const Address& from, const LibrariesKnown& known);
-  void receive_libraries(const std::string& bytes);
+  void compare_catalogs();
   NodeMetrics metrics_snapshot(const WorkerMetrics& sum) const;
 
   void flush(Requester requester, DatabaseSet databases) override;
@@ -283,10 +224,8 @@ class Node final : public NodeControl,
   void engine_damaged(const std::string& text) override;
   void report_rebuilt_trees(uint64_t copies) override;
   void restart_node(const NextRun& next, const std::string& why);
-  bool takes_writes() const;
   void schedule_reopen_if_unsynced();
   void reopen_when_writable();
-  BootRecord boot_record(DurabilityDirective durability) const;
   void record_durability(Requester requester,
                          std::vector<std::pair<std::string, std::string>> settings,
                          DurabilityDirective durability);
@@ -321,42 +260,26 @@ class Node final : public NodeControl,
   void buffer_early_frame(const LinkHello& from, const Frame& frame);
   void replay_early_frames();
   void frame_rejected(const std::string& from, std::string_view why) override;
-  void between_pieces(const plugins::Progress& progress);
+  void between_chunks(const plugins::Progress& progress);
   void route_data(NodeId from, const Frame& frame);
   uint8_t worker_of(uint16_t partition) const {
     return Worker::worker_of(partition, document_->ring, worker_count_);
   }
 
   const std::string version_;
-  const plugins::Registry& registry_;
   const plugins::ResolverRegistry& resolvers_;
   Log& log_;
   std::shared_ptr<const Config> config_;
   uint8_t worker_count_ = 1;
-  std::shared_ptr<const Users> own_users_;  // The users from the local directives and ACL file.
-  /// The users in effect: `own_users_` with the cluster-wide user definitions applied on top.
-  std::shared_ptr<const Users> users_;
-  uint32_t acl_loads_ = 0;                        // The number of ACL LOAD commands in progress.
+  UserDirectory users_;
   std::shared_ptr<const TlsContext> client_tls_;  // Null unless tls-port is set.
   std::shared_ptr<AccessLog> access_log_ = std::make_shared<AccessLog>();
-  std::shared_ptr<ScriptStore> scripts_ = std::make_shared<ScriptStore>();
-  std::atomic<bool> is_scripts_save_due_ = false;
-  /// For each peer, the estimated time at which the large scripts sent to it will have arrived.
-  std::map<NodeId, uint64_t> scripts_travel_until_us_;
-  std::shared_ptr<LibraryStore> libraries_ = std::make_shared<LibraryStore>();
-  uint64_t libraries_compared_us_ = 0;
-  /// The digest of the function libraries last saved to disk, used to skip redundant saves. After
-  /// startup, only the `background_` thread accesses it.
-  uint64_t libraries_saved_ = 0;
+  std::optional<ScriptSync> scripts_;
+  std::optional<LibrarySync> libraries_;
+  uint64_t catalogs_compared_us_ = 0;
   std::chrono::steady_clock::time_point started_ = std::chrono::steady_clock::now();
 
-  std::unique_ptr<NodeDirectory> directory_;
-  NodeRecord loaded_record_;
-  std::vector<std::unique_ptr<plugins::Engine>> engines_;  // One shared engine, or one per worker.
-  plugins::Capabilities engine_capabilities_;
-  std::optional<HeldWrites> held_writes_;  // Present if the disk was not writable at startup.
-  /// After starting on an unwritable disk, this is false until the first successful write.
-  bool has_written_ = true;
+  StorageLifecycle storage_;
   NodeShared shared_;
   std::atomic<bool> is_running_{false};  // True while worker 0 accepts tasks.
   std::vector<std::unique_ptr<Worker>> workers_;
@@ -408,16 +331,11 @@ class Node final : public NodeControl,
   std::optional<LiveMembers> members_of_view_;  // The live members from which `view_` was built.
   GossipCount gossip_;
   uint64_t inventory_damaged_ = 0;
-  /// The marker written at the last clean shutdown, which identifies the Merkle trees saved then.
-  /// It is cleared once all workers have loaded their trees.
-  std::optional<ShutdownMarker> save_;
   /// The number of replicas restored at startup without scanning their records.
-  uint64_t known_copies_ = 0;
+  uint64_t restored_replicas_ = 0;
 
   KeyCounts key_counts_{*this};
-  std::map<uint64_t, ActorQuery> actor_queries_;
-  std::map<uint64_t, BackupQuery> backup_queries_;
-  SaveMetrics saves_;
+  ActorNames actor_names_{*this};
   std::map<FlushToken, Requester> flushes_;
   std::map<ChangeToken, std::function<void(std::string_view, uint64_t)>> ring_changes_;
   std::vector<MemberProgress> worker_progress_;
@@ -438,25 +356,16 @@ class Node final : public NodeControl,
   std::deque<Persisting> persisting_;
   std::optional<Timer> persist_retry_;
   bool is_persist_failing_ = false;
-  std::vector<StorageFault> troubles_;  // The current storage error of each worker.
-  std::string fault_text_;
-  /// The weakest `durability` setting in effect since the node started.
-  DurabilityDirective least_durability_ = DurabilityDirective::kNone;
-  /// The weakest `durability` setting that has been, or is being, written to the boot file. The
-  /// next startup uses it to decide whether a crash lost writes.
-  DurabilityDirective boot_durability_ = DurabilityDirective::kNone;
   std::optional<Timer> reopen_check_;
-  uint64_t salvaged_ranges_lost_ = 0;
 
-  const NextRun inherited_;
   std::optional<NextRun> next_run_;
   bool stopping_ = false;
   /// The number of workers that have not finished the current shutdown phase.
   size_t stops_missing_ = 0;
   int exit_code_ = 0;
   std::optional<BackgroundThread> background_;
-  /// Checkpoints are slow, so they have their own thread.
-  std::optional<BackgroundThread> backup_thread_;
+  std::optional<Checkpoints> checkpoints_;
+  std::optional<Backups> backups_;
 };
 
 }  // namespace kindred

@@ -1,21 +1,25 @@
-// Manages ACL users. They come from the local directives and ACL file, and are overridden by the
-// users that ACL commands store in the cluster configuration.
+#include "server/node/user_directory.h"
+
 #include <cerrno>
 #include <cstring>
 #include <fstream>
 #include <sstream>
+#include <utility>
+#include <vector>
 
-#include "server/node/node.h"
+#include "server/node/node_directory.h"
 
 namespace kindred {
 
 namespace {
+
 constexpr std::string_view kTooManyUsers =
     "ERR ACL limit exceeded: at most 4096 users, with 255 bytes per name and 65536 "
     "bytes of rules per user";
-}
 
-std::string Node::make_users() {
+}  // namespace
+
+std::string UserDirectory::load() {
   auto users = std::make_shared<Users>();
   if (!config_->requirepass.empty()) {
     User user = users->default_user();
@@ -34,28 +38,26 @@ std::string Node::make_users() {
       return "directive 'aclfile': " + wrong;
     }
   }
-  own_users_ = std::move(users);
+  local_users_ = std::move(users);
   return "";
 }
 
-std::shared_ptr<const Users> Node::effective_users(const ClusterConfig* document) const {
+std::shared_ptr<const Users> UserDirectory::effective_users(const ClusterConfig* document) const {
   if (document == nullptr || document->users.empty()) {
-    return own_users_;
+    return local_users_;
   }
-  Users users = with_committed(*own_users_, document->users);
+  Users users = with_committed(*local_users_, document->users);
   if (users_ != nullptr) {
     keep_meters(*users_, &users);
   }
   return std::make_shared<const Users>(std::move(users));
 }
 
-// Applies the current users. Authenticated clients continue under the new rules, except that ACL
-// LOAD disconnects the clients of changed users.
-void Node::apply_users() {
-  set_users(effective_users(document_.get()), acl_loads_ > 0, [] {});
+void UserDirectory::refresh() {
+  set_users(effective_users(ports_.document().get()), acl_loads_ > 0, [] {});
 }
 
-std::string Node::load_acl_file(Users* users) {
+std::string UserDirectory::load_acl_file(Users* users) {
   const std::string& path = config_->aclfile;
   std::ifstream stream(path, std::ios::binary);
   std::ostringstream text;
@@ -73,30 +75,28 @@ std::string Node::load_acl_file(Users* users) {
 
 // Calls `done` once every worker uses the new users, so that an acknowledged change applies to all
 // connections.
-void Node::set_users(std::shared_ptr<const Users> users, bool end_changed,
-                     const std::function<void()>& done) {
+void UserDirectory::set_users(std::shared_ptr<const Users> users, bool disconnect_changed,
+                              const std::function<void()>& done) {
   users_ = std::move(users);
-  post_to_all([set = users_, end_changed](Worker& worker) { worker.set_users(set, end_changed); });
-  after_all_workers(done);
+  ports_.publish_users(users_, disconnect_changed);
+  ports_.after_all_workers(done);
 }
 
-void Node::change_users(Requester requester, const UserChange& change) {
+void UserDirectory::execute(const UserChange& change, const Done& answer) {
   const bool is_about_file =
       change.kind == UserChange::Kind::kLoad || change.kind == UserChange::Kind::kSave;
   if (is_about_file && config_->aclfile.empty()) {
-    return answer_count(requester, std::string(kNoAclFile), 0);
+    return answer(std::string(kNoAclFile), 0);
   }
   if (change.kind == UserChange::Kind::kSave) {
-    return save_acl_file([this, requester](const std::string& error, uint64_t count) {
-      answer_count(requester, error, count);
-    });
+    return save_acl_file(answer);
   }
   if (change.kind == UserChange::Kind::kLoad) {
-    return load_users_for_all(requester);
+    return load_users_for_all(answer);
   }
   const auto count = std::make_shared<uint64_t>(0);
-  edit_cluster_config(
-      [own = own_users_, change, count](ClusterConfig* next) -> std::string {
+  ports_.edit_cluster_config(
+      [own = local_users_, change, count](ClusterConfig* next) -> std::string {
         Users users = with_committed(*own, next->users);
         std::string error = apply_change(change, users, count.get());
         if (!error.empty()) {
@@ -106,23 +106,22 @@ void Node::change_users(Requester requester, const UserChange& change) {
             change.kind == UserChange::Kind::kSet ? std::vector{change.name} : change.words;
         return commit_users(users, names, &next->users) ? "" : std::string(kTooManyUsers);
       },
-      [this, requester, count](std::string_view error, uint64_t /*epoch*/) {
-        after_all_workers([this, requester, count, text = std::string(error)] {
-          answer_count(requester, text, *count);
-        });
+      [this, answer, count](std::string_view error, uint64_t /*epoch*/) {
+        ports_.after_all_workers(
+            [answer, count, text = std::string(error)] { answer(text, *count); });
       });
 }
 
 // Implements ACL LOAD, which replaces the users of the whole cluster with those in the file.
-void Node::load_users_for_all(Requester requester) {
+void UserDirectory::load_users_for_all(const Done& answer) {
   auto loaded = std::make_shared<Users>();
   const std::string error = load_acl_file(loaded.get());
   if (!error.empty()) {
-    return answer_count(requester, "ERR " + error, 0);
+    return answer("ERR " + error, 0);
   }
-  own_users_ = loaded;
+  local_users_ = loaded;
   ++acl_loads_;
-  edit_cluster_config(
+  ports_.edit_cluster_config(
       [loaded](ClusterConfig* next) -> std::string {
         std::vector<std::string> names = loaded->names();
         for (const CommittedUser& user : next->users) {
@@ -132,18 +131,17 @@ void Node::load_users_for_all(Requester requester) {
         }
         return commit_users(*loaded, names, &next->users) ? "" : std::string(kTooManyUsers);
       },
-      [this, requester](std::string_view failure, uint64_t /*epoch*/) {
-        set_users(
-            effective_users(document_.get()), true,
-            [this, requester, text = std::string(failure)] { answer_count(requester, text, 0); });
+      [this, answer](std::string_view failure, uint64_t /*epoch*/) {
+        set_users(effective_users(ports_.document().get()), true,
+                  [answer, text = std::string(failure)] { answer(text, 0); });
         --acl_loads_;
       });
 }
 
-void Node::save_acl_file(const std::function<void(const std::string& error, uint64_t)>& answer) {
-  background_->post([this, answer, path = config_->aclfile, text = file_text(*users_)] {
+void UserDirectory::save_acl_file(const Done& answer) {
+  tasks_.run_in_background([this, answer, path = config_->aclfile, text = file_text(*users_)] {
     const std::string error = replace_file(path, text);
-    workers_.front()->post_job([this, answer, error] {
+    tasks_.run_on_main([this, answer, error] {
       if (error.empty()) {
         answer("", 0);
         return;
@@ -155,6 +153,15 @@ void Node::save_acl_file(const std::function<void(const std::string& error, uint
           0);
     });
   });
+}
+
+void UserDirectory::apply_requirepass() {
+  User changed_user = local_users_->default_user();
+  changed_user.set_only_password(config_->requirepass);
+  auto users = std::make_shared<Users>(*local_users_);
+  users->put(std::move(changed_user));
+  local_users_ = std::move(users);
+  refresh();
 }
 
 }  // namespace kindred

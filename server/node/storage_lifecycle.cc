@@ -1,23 +1,18 @@
-// Startup work that precedes listening: reading the data directory, opening the storage engine and
-// writing the boot record.
+#include "server/node/storage_lifecycle.h"
+
 #include <sys/stat.h>
 
 #include <algorithm>
 #include <cerrno>
-#include <chrono>
-#include <thread>
-#include <utility>
 
 #include "plugins/api/errno_status.h"
 #include "protocol/membership/node_record_codec.h"
-#include "protocol/record/key.h"
-#include "replication/atomic/progress_ids.h"
+#include "replication/causal/value.h"
 #include "server/lua/library_bytes.h"
 #include "server/node/backup_files.h"
-#include "server/node/boot.h"
-#include "server/node/node.h"
 #include "server/node/node_files.h"
 #include "server/storage/salvage.h"
+#include "server/storage/saved_replicas.h"
 #include "server/storage/split_records.h"
 
 namespace kindred {
@@ -49,25 +44,8 @@ std::shared_ptr<const void> keep_large_value(std::string_view bytes) {
 
 }  // namespace
 
-// Runs on a storage thread between the chunks of a large value. It reports progress and yields the
-// CPU to the workers.
-void Node::between_pieces(const plugins::Progress& progress) {
-  note_key_progress(hash_in_stored_key(progress.key));
-  if (progress.value_bytes >= LargeValueThrottle::kValueBytesMin) {
-    note_key_progress(kVeryLargeProgressId);
-  }
-  uint64_t pause_ms = 0;
-  if (!progress.is_awaited && progress.value_bytes >= LargeValueThrottle::kValueBytesMin) {
-    pause_ms =
-        progress.written_bytes == 0
-            ? shared_.large_value_throttle.read_pause_ms(Loop::mono_us())
-            : shared_.large_value_throttle.disk_pause_ms(progress.written_bytes, Loop::mono_us());
-  }
-  pause_ms != 0 ? std::this_thread::sleep_for(std::chrono::milliseconds(pause_ms))
-                : std::this_thread::yield();
-}
-
-std::string Node::open_engines() {
+std::string StorageLifecycle::open(
+    const std::function<void(const plugins::Progress&)>& on_progress) {
   std::string error;
   directory_ = NodeDirectory::open(config_->dir, &error);
   if (directory_ != nullptr && !config_->restore.empty()) {
@@ -101,7 +79,7 @@ std::string Node::open_engines() {
     options.dir = engine_directory(config_->dir, config_->storage_engine, i);
     options.settings = config_->engine_settings;
     options.host_layout = kHostLayout;
-    options.on_progress = [this](const plugins::Progress& progress) { between_pieces(progress); };
+    options.on_progress = on_progress;
     options.keep_value = keep_large_value;
     struct stat found {};
     situation.engine_had_data &= ::stat(options.dir.c_str(), &found) == 0;
@@ -125,7 +103,7 @@ std::string Node::open_engines() {
 // Records on disk that the node has started. The old boot file says how the previous run ended,
 // which determines whether writes were lost and whether the saved Merkle trees are valid. It is
 // overwritten last, so that a crash during this function does not lose that information.
-std::string Node::record_startup(const BootSituation& situation) {
+std::string StorageLifecycle::record_startup(const BootSituation& situation) {
   std::string error = record_bootstrap_needed(inherited_.replicas_bootstrapping ||
                                               replicas_need_bootstrap(situation));
   if (error.empty()) {
@@ -138,13 +116,13 @@ std::string Node::record_startup(const BootSituation& situation) {
 
 // Continues startup although the disk is not writable. Reads can be served, but writes are blocked
 // until the start of this run has been recorded on disk.
-std::string Node::start_read_only(const std::string& error) {
+std::string StorageLifecycle::start_read_only(const std::string& error) {
   if (loaded_record_.document == nullptr || engine_capabilities_.thread_bound) {
     // Fail the startup. Read-only mode is not available if the node has no data yet, or keeps its
     // data on an external server.
     return error;
   }
-  save_.reset();
+  shutdown_marker_.reset();
   if (!engine_capabilities_.persistent) {
     // An in-memory engine can accept writes without a disk, but the old boot file must be removed.
     // Otherwise a later start with the previous persistent engine would trust data that lacks those
@@ -172,19 +150,20 @@ std::string Node::start_read_only(const std::string& error) {
     if (!status.ok()) {
       return status;
     }
-    const std::string wrong = directory_->write(kBootFile, boot);
-    return wrong.empty() ? status : plugins::Status(plugins::status_code_of_errno(errno), wrong);
+    const std::string failure = directory_->write(kBootFile, boot);
+    return failure.empty() ? status
+                           : plugins::Status(plugins::status_code_of_errno(errno), failure);
   });
   return "";
 }
 
-BootRecord Node::boot_record(DurabilityDirective durability) const {
+BootRecord StorageLifecycle::boot_record(DurabilityDirective durability) const {
   return {false, machine_boot_id(), durability, config_->storage_engine};
 }
 
 // Opens one engine. If its files are damaged, quarantines them and copies the readable records into
 // new files.
-std::string Node::open_engine(unsigned index, const plugins::OpenOptions& options) {
+std::string StorageLifecycle::open_engine(unsigned index, const plugins::OpenOptions& options) {
   const std::string& name = config_->storage_engine;
   std::string error = finish_salvage(options.dir);
   plugins::OpenedEngine opened;
@@ -232,7 +211,7 @@ std::string Node::open_engine(unsigned index, const plugins::OpenOptions& option
 // If `is_needed` is true, records in the node file that the replicas must copy their data from
 // other nodes. Call this before overwriting the boot file, which may be the only evidence of lost
 // writes. Otherwise a restart during the copy would treat the replicas as complete.
-std::string Node::record_bootstrap_needed(bool is_needed) {
+std::string StorageLifecycle::record_bootstrap_needed(bool is_needed) {
   // With only one replica, there is no other node to bootstrap from.
   const bool has_other_copies =
       loaded_record_.document != nullptr && loaded_record_.document->ring.copies() > 1;
@@ -247,7 +226,7 @@ std::string Node::record_bootstrap_needed(bool is_needed) {
 
 // Erases the data of a cluster that this node has left, so that it cannot leak into another
 // cluster.
-std::string Node::erase_former_cluster_data() {
+std::string StorageLifecycle::erase_former_cluster_data() {
   if (!loaded_record_.must_erase_data) {
     return "";
   }
@@ -268,6 +247,101 @@ std::string Node::erase_former_cluster_data() {
   std::string bytes;
   encode_node_record(loaded_record_, &bytes);
   return directory_->write(kNodeRecordFile, bytes);
+}
+
+// Decides whether the Merkle trees saved at the last shutdown can be used. The marker that declares
+// them valid is removed from the engine in either case, because new writes will make the saved
+// trees stale.
+std::string StorageLifecycle::adopt_saved_trees(const BootSituation& situation) {
+  if (!can_save_replicas(engine_capabilities_)) {
+    return "";
+  }
+  const TakenShutdownMarker taken = take_shutdown_marker(*engines_.front());
+  if (!taken.status.ok()) {
+    return "storage engine '" + config_->storage_engine + "': " + taken.status.text();
+  }
+  const bool is_trusted = !inherited_.replicas_bootstrapping && !inherited_.salvages &&
+                          situation.before.clean_stop && !replicas_need_bootstrap(situation);
+  shutdown_marker_ = is_trusted ? taken.mark : std::nullopt;
+  return "";
+}
+
+void StorageLifecycle::delete_saved_trees(uint64_t restored_replicas) {
+  if (!shutdown_marker_) {
+    return;
+  }
+  shutdown_marker_.reset();
+  log_.notice("Restored the Merkle trees and key counts of " + std::to_string(restored_replicas) +
+              " partitions; verifying them in the background");
+  if (const plugins::Status status = drop_saved_replicas(*engines_.front()); !status.ok()) {
+    log_.warning("Could not delete the saved Merkle trees: " + status.text());
+  }
+}
+
+void StorageLifecycle::set_fault(uint8_t worker, StorageFault storage_fault,
+                                 const std::string& text) {
+  const bool was_healthy = accepts_writes();
+  faults_[worker] = storage_fault;
+  if (storage_fault != StorageFault::kNone) {
+    if (was_healthy || fault_text_ != text) {
+      log_.warning("The storage engine is rejecting writes: " + text);
+    }
+    fault_text_ = text;
+    return;
+  }
+  if (accepts_writes()) {
+    log_.notice("The storage engine accepts writes again");
+    fault_text_.clear();
+    has_written_ = true;
+  }
+}
+
+bool StorageLifecycle::accepts_writes() const {
+  return std::all_of(faults_.begin(), faults_.end(),
+                     [](StorageFault each) { return each == StorageFault::kNone; });
+}
+
+// Syncs and closes the engines. A shutdown is recorded as clean only after all writes are on disk,
+// regardless of the durability setting.
+std::string StorageLifecycle::close(bool is_clean) {
+  // If the disk has been unwritable since startup, nothing has changed. There is then nothing to
+  // sync, and the existing boot file is still accurate.
+  const bool has_new_writes = !are_writes_held();
+  for (const auto& engine : engines_) {
+    plugins::Status status;
+    if (engine_capabilities_.can_sync && has_new_writes) {
+      status = engine->apply(plugins::WriteBatch(), plugins::Durability::kGroup);
+    }
+    if (status.ok()) {
+      status = engine->close();
+    }
+    if (!status.ok()) {
+      return "closing the storage engine: " + status.text();
+    }
+  }
+  if (!is_clean || !has_new_writes) {
+    return "";
+  }
+  BootRecord clean = boot_record(least_durability_);
+  clean.clean_stop = true;
+  return directory_->write(kBootFile, encode_boot_record(clean));
+}
+
+StorageFault StorageLifecycle::worst_fault() const {
+  return *std::max_element(faults_.begin(), faults_.end());
+}
+
+bool StorageLifecycle::needs_reopen() const {
+  return least_durability_ != DurabilityDirective::kGroup && !accepts_writes() && has_written_;
+}
+
+std::string StorageLifecycle::prepare_durability(DurabilityDirective durability) {
+  boot_durability_ = std::min(boot_durability_, durability);
+  return encode_boot_record(boot_record(boot_durability_));
+}
+
+void StorageLifecycle::commit_durability(DurabilityDirective durability) {
+  least_durability_ = std::min(least_durability_, durability);
 }
 
 }  // namespace kindred

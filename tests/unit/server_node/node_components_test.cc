@@ -1,0 +1,141 @@
+// Tests the components of a node without sockets, threads or workers.
+#include <gtest/gtest.h>
+#include <stdlib.h>
+
+#include <filesystem>
+
+#include "server/node/actor_names.h"
+#include "server/node/backups.h"
+#include "server/node/library_sync.h"
+#include "server/node/script_sync.h"
+#include "server/node/storage_lifecycle.h"
+#include "server/node/user_directory.h"
+
+namespace kindred {
+namespace {
+
+/// Acts as node 1 of a two-node cluster. Tasks run immediately, and frames are only counted.
+struct FakeComponentHost final : ControlChannel, TaskRunner, UserDirectoryPorts {
+  FakeComponentHost() {
+    for (NodeId id = 1; id <= 2; ++id) {
+      Member& member = cluster->members.emplace_back();
+      member.id = id;
+      member.name = std::to_string(id);
+      MemberStatus& status = statuses.emplace_back();
+      status.id = id;
+      status.up = true;
+    }
+  }
+  NodeId self_id() const override { return 1; }
+  std::shared_ptr<const ClusterConfig> document() override { return cluster; }
+  std::vector<MemberStatus> member_statuses() const override { return statuses; }
+  bool is_node_reachable(NodeId) override { return true; }
+  const Address* peer_address_of(NodeId) const override { return nullptr; }
+  FrameOrigin origin() const override { return {}; }
+  void send_frame(NodeId, std::string_view) override { ++frames; }
+  void send_to(const Address&, std::string_view) override { ++frames; }
+  bool has_background_thread() const override { return true; }
+  void run_in_background(std::function<void()> task) override { task(); }
+  void run_on_main(std::function<void()> task) override { task(); }
+  void edit_cluster_config(std::function<std::string(ClusterConfig*)> edit,
+                           std::function<void(std::string_view, uint64_t)> done) override {
+    done(edit(cluster.get()), 1);
+  }
+  void publish_users(std::shared_ptr<const Users>, bool) override {}
+  void after_all_workers(const std::function<void()>& done) override { done(); }
+
+  std::shared_ptr<ClusterConfig> cluster = std::make_shared<ClusterConfig>();
+  std::vector<MemberStatus> statuses;
+  int frames = 0;
+};
+
+class NodeComponentsTest : public testing::Test {
+ protected:
+  void SetUp() override {
+    ASSERT_NE(::mkdtemp(base_.data()), nullptr);
+    std::string error;
+    directory_ = NodeDirectory::open(base_ + "/node", &error);
+    ASSERT_NE(directory_, nullptr) << error;
+    log_ = Log::open(LogVerbosity::kWarning, base_ + "/log", &error);
+    ASSERT_NE(log_, nullptr) << error;
+  }
+  void TearDown() override { std::filesystem::remove_all(base_); }
+
+  std::string base_ = testing::TempDir() + "kindred-components-XXXXXX";
+  std::shared_ptr<const Config> config_ = std::make_shared<Config>();
+  std::unique_ptr<NodeDirectory> directory_;
+  std::unique_ptr<Log> log_;
+  plugins::Registry registry_;
+  FakeComponentHost host_;
+};
+
+TEST_F(NodeComponentsTest, ActorNamesReturnsPartialResultsAtTheDeadline) {
+  ActorNames actors(host_);
+  std::vector<std::string> result;
+  actors.begin(7, {10, 20}, 100, [&](const std::vector<std::string>& names) { result = names; });
+  actors.add_result(7, 1, {20});
+  actors.expire(99);
+  EXPECT_FALSE(actors.idle());
+  actors.expire(100);
+  EXPECT_TRUE(actors.idle());
+  EXPECT_EQ(result, (std::vector<std::string>{"", "1"}));
+}
+
+TEST_F(NodeComponentsTest, ScriptSyncAppliesARemoteFlushOnceAndSavesIt) {
+  int flushes = 0;
+  ScriptSync scripts(*directory_, host_, host_, *log_, [&] { ++flushes; });
+  EXPECT_TRUE(scripts.receive(LinkHello(), ScriptsDigest{50, 0}));
+  EXPECT_TRUE(scripts.receive(LinkHello(), ScriptsDigest{50, 0}));
+  EXPECT_EQ(flushes, 1);
+  ScriptSync restarted(*directory_, host_, host_, *log_, [] {});
+  restarted.load();
+  EXPECT_EQ(restarted.store()->flushed_ms(), 50U);
+}
+
+TEST_F(NodeComponentsTest, LibrarySyncRepliesOnlyToADifferentDigest) {
+  LibrarySync libraries(*directory_, host_, host_, *log_);
+  EXPECT_TRUE(libraries.receive(LinkHello(), LibrariesDigest{libraries.store()->digest()}));
+  EXPECT_EQ(host_.frames, 0);
+  EXPECT_TRUE(libraries.receive(LinkHello(), LibrariesDigest{libraries.store()->digest() + 1}));
+  EXPECT_EQ(host_.frames, 1);
+}
+
+TEST_F(NodeComponentsTest, UserDirectoryStoresUsersInTheClusterConfiguration) {
+  UserDirectory users(config_, host_, host_, *log_);
+  ASSERT_EQ(users.load(), "");
+  users.start(nullptr);
+  std::string result = "no reply";
+  users.execute({UserChange::Kind::kSet, "alice", {"on"}},
+                [&](const std::string& error, uint64_t) { result = error; });
+  EXPECT_EQ(result, "");
+  EXPECT_EQ(users.current()->find("alice"), nullptr);
+  users.refresh();
+  EXPECT_NE(users.current()->find("alice"), nullptr);
+}
+
+TEST_F(NodeComponentsTest, StorageRecoversOnlyWhenEveryWorkerHas) {
+  StorageLifecycle storage(config_, registry_, 2, NextRun(), *log_);
+  storage.set_fault(0, StorageFault::kFull, "disk full");
+  storage.set_fault(1, StorageFault::kNone, "");
+  EXPECT_TRUE(storage.needs_reopen());
+  storage.set_fault(0, StorageFault::kNone, "");
+  EXPECT_FALSE(storage.needs_reopen());
+  EXPECT_EQ(storage.fault_text(), "");
+}
+
+TEST_F(NodeComponentsTest, BackupsReportsInvalidNamesAndUnresponsivePeers) {
+  StorageLifecycle storage(config_, registry_, 1, NextRun(), *log_);
+  std::atomic<uint64_t> last_save_s{0};
+  Checkpoints checkpoints(storage, Checkpoints::Sources(), last_save_s, host_, *log_);
+  Backups backups(*directory_, checkpoints, host_);
+  RingMetrics result;
+  backups.begin(7, {"../outside", true}, [&](RingMetrics&& all) { result = std::move(all); });
+  EXPECT_FALSE(backups.idle());
+  backups.expire(UINT64_MAX);
+  ASSERT_EQ(result.backups.size(), 2U);
+  EXPECT_EQ(result.backups[0].error, "invalid backup name");
+  EXPECT_EQ(result.backups[1].error, "the node did not answer");
+}
+
+}  // namespace
+}  // namespace kindred
