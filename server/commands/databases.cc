@@ -63,7 +63,7 @@ void run_flush(Call& call) {
     return call.error(error_text::kSyntax);
   }
   const bool of_all = call.spec().id == CommandId::kFlushall;
-  call.session().forget_last_write();
+  call.session().last_write().clear();
   const DatabaseSet databases = of_all ? kAllDatabases : only_database(call.database_id());
   call.start(std::make_unique<NodeRequestTask>(
       [databases](NodeService& service, ClientToken token) { service.flush(token, databases); }));

@@ -1,6 +1,6 @@
 // Implements EXEC. The queued commands that access keys are sent to a partition leader, which runs
 // them atomically. The session then sends their replies to the client and runs the remaining
-// commands, such as PING, itself (session_transaction.cc).
+// commands, such as PING, itself (Session::run_transaction()).
 
 #include <algorithm>
 #include <memory>

@@ -55,7 +55,7 @@ void KeyWait::found_nothing(Call& call) {
   }
   is_trying_ = false;
   if (!has_waited()) {
-    turn_ = call.hub().next_wait_ticket();
+    turn_ = call.hub().blocked_clients().next_ticket(call.service().cluster_now_ms());
     send_wait_for_all_keys(AwaitPart::kBegin);
   } else {
     for (const uint32_t key : tried_) {
@@ -180,7 +180,7 @@ void KeyWait::set_time(Call& call) {
   const uint64_t due_ms = now_ms + kWaitRenewalMs + call.hub().random() % kWaitRenewalJitterMs;
   const uint64_t next_ms = (due_ms / kWaitRenewalTickMs + 1) * kWaitRenewalTickMs;
   const uint64_t end_ms = ends_ms_ > now_ms ? ends_ms_ : next_ms;
-  call.hub().set_wait_timer(call.session(), std::min(next_ms, end_ms));
+  call.hub().blocked_clients().set_timer(call.session().id(), std::min(next_ms, end_ms));
 }
 
 bool KeyWait::is_over(Call& call) const {

@@ -156,10 +156,10 @@ class Wait final : public Task {
     ask_ms_ = std::min(left_ms, kAskMs);
     Operation operation;
     operation.kind = OpKind::kSpread;
-    operation.key = call.hub().layout().client_key(call.session().last_written_database(),
-                                                   call.session().last_written_key());
+    operation.key = call.hub().layout().client_key(call.session().last_write().database(),
+                                                   call.session().last_write().key());
     operation.set_copies_wanted(copies_);
-    if (const Dot& dot = call.session().last_written_dot(); !dot.is_zero()) {
+    if (const Dot& dot = call.session().last_write().dot(); !dot.is_zero()) {
       operation.context.covered.add_dot(dot);
     }
     operation.quorum.timeout_ms = static_cast<uint32_t>(ask_ms_);
@@ -249,7 +249,7 @@ void run_wait(Call& call) {
     call.error("ERR timeout is out of range");
     return;
   }
-  if (call.session().last_written_key().empty()) {
+  if (call.session().last_write().key().empty()) {
     call.reply().integer(0);
     return;
   }

@@ -23,9 +23,9 @@ KeyRef Call::key(size_t index) {
 ReplyWriter& Call::reply() {
   if (!open_) {
     open_ = true;
-    return session_.open_reply(sequence_);
+    return session_.replies_.open(sequence_);
   }
-  return session_.writer_;
+  return session_.replies_.writer();
 }
 
 [[gnu::noinline]] void Call::error(std::string_view text) {
@@ -104,7 +104,7 @@ void Call::ask(const Operation& operation, uint32_t part, bool is_last_write) {
     return session_.script_->execute(operation, part);
   }
   if (is_write(operation.kind) && is_last_write) {
-    session_.note_write(operation.key, parts(part));
+    session_.last_write().note_submitted(operation.key, parts(part));
   }
   send(operation, part);
 }

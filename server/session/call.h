@@ -34,7 +34,7 @@ class Call {
   Session& session() { return session_; }
   SessionHub& hub() { return session_.hub_; }
   NodeService& service() { return session_.hub_.service(); }
-  ReplySlot& slot() { return session_.slots_.at(sequence_); }
+  ReplySlot& slot() { return session_.slots().at(sequence_); }
   const CommandSpec& spec() { return *slot().spec; }
   /// Returns the cluster time in Unix milliseconds. The time stands still while a script,
   /// transaction or multi-key command runs atomically, so that no key expires halfway through.

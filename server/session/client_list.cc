@@ -61,7 +61,7 @@ std::string client_line(const Session& session, uint64_t now_ms) {
   field(line, "ssub", subscriptions.of(SubscriptionKind::kShardChannel).size());
   field(line, "multi", transaction.queueing() ? std::to_string(transaction.size()) : "-1");
   field(line, "qbuf", session.buffered_input_bytes());
-  field(line, "qbuf-free", session.free_input_bytes());
+  field(line, "qbuf-free", session.reader().free_bytes());
   field(line, "argv-mem", 0);
   field(line, "multi-mem", transaction.queued_bytes());
   field(line, "rbs", 0);

@@ -10,16 +10,20 @@
 namespace kindred {
 
 SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint64_t prng_seed)
-    : settings_(settings), counters_(counters), random_(prng_seed) {
+    : settings_(settings),
+      counters_(counters),
+      random_(prng_seed),
+      blocked_(std::bind_front(&SessionHub::notify_waiter, this)),
+      pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this)) {
   share_scripts(std::make_shared<ScriptStore>(), std::make_shared<LibraryStore>(),
                 [](int, std::string_view) {});
 }
 
 /// Destruction order matters: client sessions use `scripts_`, which uses the internal sessions.
 SessionHub::~SessionHub() {
-  for (SessionCell& place : sessions_) {
-    if (place.session != nullptr && !place.session->is_internal()) {
-      place.session.reset();
+  for (SessionCell& cell : sessions_) {
+    if (cell.session != nullptr && !cell.session->is_internal()) {
+      cell.session.reset();
     }
   }
   scripts_.reset();
@@ -41,10 +45,10 @@ Session* SessionHub::add_session(ClientInfo info) {
   }
   const uint32_t index = free_indexes_.front();
   free_indexes_.pop_front();
-  SessionCell& place = sessions_[index];
-  place.session =
-      std::make_unique<Session>(*this, SessionId{index, place.generation}, std::move(info));
-  return place.session.get();
+  SessionCell& cell = sessions_[index];
+  cell.session =
+      std::make_unique<Session>(*this, SessionId{index, cell.generation}, std::move(info));
+  return cell.session.get();
 }
 
 void SessionHub::close_internal(Session& session) {
@@ -65,7 +69,7 @@ Session* SessionHub::open(std::string peer_address, std::string local_address,
   Session* const session = add_session(std::move(info));
   if (session != nullptr) {
     ++open_count_;
-    ++stats_.connections_received;
+    ++stats().connections_received;
   }
   return session;
 }
@@ -74,10 +78,10 @@ Session* SessionHub::find(SessionId id) {
   if (id.index >= sessions_.size()) {
     return nullptr;
   }
-  SessionCell& place = sessions_[id.index];
+  SessionCell& cell = sessions_[id.index];
   const bool open =
-      place.session != nullptr && place.generation == id.generation && !place.session->closed_;
-  return open ? place.session.get() : nullptr;
+      cell.session != nullptr && cell.generation == id.generation && !cell.session->closed_;
+  return open ? cell.session.get() : nullptr;
 }
 
 void SessionHub::close(SessionId id) {
@@ -92,10 +96,10 @@ void SessionHub::close(SessionId id) {
   session->closed_ = true;
   count_memory(*session);
   session->closing_ = true;
-  session->is_login_delayed_ = false;
-  session->drop_output();
+  session->auth_.end_login_delay();
+  session->replies_.drop_output();
   session->notify_waiter([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kGone); });
-  set_wait_timer(*session, 0);
+  blocked_.set_timer(id, 0);
   if (session->transaction_.running()) {
     note_stall_ended(*session);
   }
@@ -104,20 +108,21 @@ void SessionHub::close(SessionId id) {
 
 /// Unlike find(), this also returns a closed session that still has work to finish.
 Session* SessionHub::find_running(SessionId id) {
-  SessionCell& place = sessions_[id.index];
-  const bool runs = place.session != nullptr && place.generation == id.generation &&
-                    (!place.session->closed_ || place.session->must_finish());
-  return runs ? place.session.get() : nullptr;
+  SessionCell& cell = sessions_[id.index];
+  const bool runs = cell.session != nullptr && cell.generation == id.generation &&
+                    (!cell.session->closed_ || cell.session->must_finish());
+  return runs ? cell.session.get() : nullptr;
 }
 
 bool SessionHub::any_unfinished() {
-  return std::ranges::any_of(sessions_, [](const SessionCell& place) {
-    return place.session != nullptr && place.session->must_finish();
+  return std::ranges::any_of(sessions_, [](const SessionCell& cell) {
+    return cell.session != nullptr && cell.session->must_finish();
   });
 }
 
 void SessionHub::release_if_finished(Session& session) {
-  if (session.closed_ && session.depth_ == 0 && session.asked_ == 0 && !session.must_finish()) {
+  if (session.closed_ && session.depth_ == 0 && session.outstanding_ == 0 &&
+      !session.must_finish()) {
     release(session.id());
   }
 }
@@ -125,20 +130,20 @@ void SessionHub::release_if_finished(Session& session) {
 /// Destroys a session. It must have no outstanding requests, or a late response could reach the
 /// session that reuses its index.
 [[gnu::noinline]] void SessionHub::release(SessionId id) {
-  SessionCell& place = sessions_[id.index];
-  place.session.reset();
-  ++place.generation;
+  SessionCell& cell = sessions_[id.index];
+  cell.session.reset();
+  ++cell.generation;
   free_indexes_.push_back(id.index);
 }
 
 Session* SessionHub::awaiting(const TokenParts& token) {
   require(token.session.index < sessions_.size(), "a response must carry a token that was issued");
-  SessionCell& place = sessions_[token.session.index];
-  require(place.session != nullptr && place.generation == token.session.generation,
+  SessionCell& cell = sessions_[token.session.index];
+  require(cell.session != nullptr && cell.generation == token.session.generation,
           "a session must outlive its outstanding requests");
-  Session& session = *place.session;
-  --session.asked_;
-  --asked_;
+  Session& session = *cell.session;
+  --session.outstanding_;
+  --outstanding_;
   ++answers_;
   if (!session.closed_ || session.must_finish()) {
     return &session;
@@ -147,11 +152,11 @@ Session* SessionHub::awaiting(const TokenParts& token) {
   return nullptr;
 }
 
-template <typename Tell>
-void SessionHub::dispatch_to_session(ClientToken token, Tell tell) {
+template <typename Deliver>
+void SessionHub::dispatch_to_session(ClientToken token, Deliver deliver) {
   const TokenParts parts = TokenParts::unpack(token);
   if (Session* session = awaiting(parts)) {
-    tell(*session, parts);
+    deliver(*session, parts);
     release_if_finished(*session);
   }
 }
@@ -185,26 +190,9 @@ void SessionHub::end_pause() {
   renew_waits();
 }
 
-void SessionHub::add_monitor(SessionId id) {
-  monitors_.push_back(id);
-  counters_.monitors.fetch_add(1, std::memory_order_relaxed);
-}
-
-void SessionHub::remove_monitor(SessionId id) {
-  std::erase(monitors_, id);
-  counters_.monitors.fetch_sub(1, std::memory_order_relaxed);
-}
-
 void SessionHub::show_to_monitors(std::string line) {
-  service_->run_at_hubs([shown = std::move(line)](SessionHub& hub) { hub.show(shown); });
-}
-
-void SessionHub::show(std::string_view line) {
-  for (const SessionId id : monitors_) {
-    Session* const session = find(id);
-    require(session != nullptr, "a closed session must not be registered as a monitor");
-    session->push([&](ReplyWriter& writer) { writer.simple_string(line); });
-  }
+  service_->run_at_hubs(
+      [shown = std::move(line)](SessionHub& hub) { hub.pubsub().send_to_monitors(shown); });
 }
 
 static_assert(TokenParts{{kSessionsMax, 0}, 0, 0}.pack() == kFirstRouterToken);
@@ -230,7 +218,7 @@ void SessionHub::finish(ClientToken token, Outcome& outcome) {
 
 void SessionHub::prefetch_keys_of(const Session& session) {
   prefetched_.clear();
-  session.list_keys(&prefetched_);
+  session.reader().list_keys(&prefetched_);
   if (!prefetched_.empty()) {
     service_->prefetch(prefetched_);
   }
@@ -283,7 +271,7 @@ void SessionHub::wait_for_capacity(Session& session) {
 
 /// Resumes queued sessions in arrival order until the limit on operations in flight is reached.
 void SessionHub::admit_waiting() {
-  while (!waiting_.empty() && asked_ < settings_.operations_max) {
+  while (!waiting_.empty() && outstanding_ < settings_.operations_max) {
     Session* session = find_running(waiting_.front());
     waiting_.pop_front();
     if (session != nullptr) {
@@ -302,24 +290,24 @@ void SessionHub::set_users(std::shared_ptr<const Users> users, bool end_changed)
 }
 
 void SessionHub::schedule_login_delay(Session& session, uint64_t delay_ms) {
-  held_.emplace(service_->mono_ms() + delay_ms, session.id());
+  login_delays_.emplace(service_->mono_ms() + delay_ms, session.id());
 }
 
 uint64_t SessionHub::next_login_delay_ms() {
-  if (held_.empty()) {
+  if (login_delays_.empty()) {
     return 0;
   }
   const uint64_t now_ms = service_->mono_ms();
-  return held_.begin()->first > now_ms ? held_.begin()->first - now_ms : 1;
+  return login_delays_.begin()->first > now_ms ? login_delays_.begin()->first - now_ms : 1;
 }
 
 void SessionHub::end_login_delays() {
   const uint64_t now_ms = service_->mono_ms();
-  while (!held_.empty() && held_.begin()->first <= now_ms) {
-    if (Session* session = find(held_.begin()->second)) {
+  while (!login_delays_.empty() && login_delays_.begin()->first <= now_ms) {
+    if (Session* session = find(login_delays_.begin()->second)) {
       session->end_login_delay();
     }
-    held_.erase(held_.begin());
+    login_delays_.erase(login_delays_.begin());
   }
 }
 
@@ -334,8 +322,8 @@ void SessionHub::begin_turn() {
   for (const auto& job : std::exchange(jobs_, {})) {
     job();
   }
-  for (const ClientToken token : std::exchange(turns_, {})) {
-    ++asked_;
+  for (const ClientToken token : std::exchange(tasks_to_wake_, {})) {
+    ++outstanding_;
     number_done(token, 0);
   }
   for (const SessionId id : std::exchange(yielding_, {})) {
@@ -418,33 +406,6 @@ void SessionHub::refresh() {
     return nullptr;
   }
   return find_keyspace(cluster_->keyspaces, full_pattern(layout().id_of(key.database), key.key));
-}
-
-void SessionHub::sample_rates() {
-  const uint64_t now_ms = service_->mono_ms();
-  commands_rate_.sample(stats_.commands_processed, now_ms);
-  received_rate_.sample(stats_.bytes_received, now_ms);
-  sent_rate_.sample(stats_.bytes_sent, now_ms);
-  stats_.commands_per_s = commands_rate_.per_s();
-  stats_.received_bytes_per_s = received_rate_.per_s();
-  stats_.sent_bytes_per_s = sent_rate_.per_s();
-}
-
-void SessionHub::count_call(CommandId id) {
-  ++stats_.of(id).calls;
-  ++stats_.commands_processed;
-  untimed_calls_.push_back(id);
-}
-
-void SessionHub::distribute_time(uint64_t nanoseconds) {
-  if (untimed_calls_.empty()) {
-    return;
-  }
-  const uint64_t share = nanoseconds / untimed_calls_.size();
-  for (const CommandId id : untimed_calls_) {
-    stats_.of(id).nanoseconds += share;
-  }
-  untimed_calls_.clear();
 }
 
 }  // namespace kindred

@@ -15,9 +15,11 @@
 #include "server/access/access_log.h"
 #include "server/access/users.h"
 #include "server/routing/key_router.h"
-#include "server/session/channels.h"
+#include "server/session/blocked_clients.h"
+#include "server/session/command_metrics.h"
 #include "server/session/node_service.h"
 #include "server/session/notifications.h"
+#include "server/session/pubsub.h"
 #include "server/session/session.h"
 #include "server/session/settings.h"
 #include "server/session/shared_counters.h"
@@ -80,12 +82,12 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void end_login_delays();
   /// Returns the earliest timer of any blocked client, in monotonic milliseconds. Call
   /// fire_wait_timers() at that time.
-  std::optional<uint64_t> next_wait_ms() const;
-  void fire_wait_timers();
+  std::optional<uint64_t> next_wait_ms() const { return blocked_.next_timer_ms(); }
+  void fire_wait_timers() { blocked_.fire_timers(service_->mono_ms()); }
   /// Makes blocked clients register again with the nodes that now serve their keys. Call this after
   /// membership or partition ownership changes.
   void renew_waits();
-  size_t waiting_clients() const { return wait_times_.size(); }
+  size_t waiting_clients() const { return blocked_.size(); }
   /// Unblocks a client. Returns false if it belongs to another hub or is not blocked.
   bool unblock_client(uint64_t client_id, WaitEnd end);
   /// Returns whether any session has a time limit to check or memory to release. If so, call
@@ -94,7 +96,9 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void maintain_sessions();
   /// Returns whether any session or job has postponed work to the next event loop iteration. If so,
   /// the worker must poll the sockets and then call begin_turn() to continue that work.
-  bool any_yields() const { return !yielding_.empty() || !turns_.empty() || !jobs_.empty(); }
+  bool any_yields() const {
+    return !yielding_.empty() || !tasks_to_wake_.empty() || !jobs_.empty();
+  }
   void begin_turn();
   /// Updates the session's share of the node's client memory. Call this after sending its output.
   void count_memory(Session& session);
@@ -108,15 +112,15 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void take_changed(std::vector<SessionId>* ids);
 
   size_t session_count() const { return open_count_; }
-  SessionStats& stats() { return stats_; }
-  const SessionStats& stats() const { return stats_; }
+  SessionStats& stats() { return metrics_.stats(); }
+  const SessionStats& stats() const { return metrics_.stats(); }
   SessionSettings& settings() { return settings_; }
   /// Calls visit(Session&) for every open session.
   template <typename Visit>
   void for_each(Visit visit) {
-    for (auto& place : sessions_) {
-      if (place.session != nullptr && !place.session->closed_ && !place.session->is_internal()) {
-        visit(*place.session);
+    for (auto& cell : sessions_) {
+      if (cell.session != nullptr && !cell.session->closed_ && !cell.session->is_internal()) {
+        visit(*cell.session);
       }
     }
   }
@@ -129,18 +133,14 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   /// Registers the session to be resumed when the pause ends.
   void wait_for_pause_end(Session& session);
 
-  /// Delivers a message to this worker's subscribers and returns their number.
-  size_t publish(const Publication& publication);
   /// Returns this worker's part of the answer to a query that is sent to all workers of all nodes,
   /// such as PUBSUB NUMSUB. For a kState query it fills in only the entries that the hub knows.
-  Tally answer(const PollQuery& question);
+  Tally answer(const PollQuery& query);
   /// Publishes keyspace events for changes made on any node. If `with_keys` is set, it also
   /// invalidates the keys in client-side caches.
   void hear(const Changes& changes, bool with_keys);
   /// Returns the key changes that the next resume() will publish.
   Changes& gathered_changes() { return notifications_.gathered(); }
-  /// Sends a line, which may come from any worker, to this worker's MONITOR clients.
-  void show(std::string_view line);
 
   void operation_done(ClientToken token, Outcome&& outcome) override;
   void scan_done(ClientToken token, ScanPage&& page) override;
@@ -179,17 +179,12 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   void schedule_maintenance(Session& session) { watched_.push_back(session.id()); }
   void note_yields(Session& session) { yielding_.push_back(session.id()); }
   uint64_t random() { return random_(); }
-  /// Sets a blocked session's timer to the monotonic time `at_ms`. A value of 0 marks the session
-  /// as no longer blocked.
-  void set_wait_timer(Session& session, uint64_t at_ms);
-  /// Returns a ticket that orders blocked clients by arrival. Tickets follow the cluster clock and
-  /// strictly increase on this worker.
-  uint64_t next_wait_ticket();
+  BlockedClients& blocked_clients() { return blocked_; }
   /// Reloads the cluster configuration, readiness and time from the service. Sessions call this
   /// before each batch of commands.
   void refresh();
   /// Updates the per-second rates in the statistics.
-  void sample_rates();
+  void sample_rates() { metrics_.sample_rates(service_->mono_ms()); }
   /// The service's cluster clock at the last refresh().
   uint64_t now_ms() const { return now_ms_; }
   void note_changed(Session& session);
@@ -198,15 +193,15 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   /// operations in flight is reached or other sessions are queued already. Time in this queue does
   /// not count towards the request timeout.
   bool is_full_for(const Session& session) const {
-    return asked_ >= settings_.operations_max || (!waiting_.empty() && admitted_ != &session);
+    return outstanding_ >= settings_.operations_max || (!waiting_.empty() && admitted_ != &session);
   }
   void wait_for_capacity(Session& session);
   /// Prefetches the keys of the session's parsed requests into the CPU cache.
   void prefetch_keys_of(const Session& session);
-  void count_request() { ++asked_; }
+  void count_request() { ++outstanding_; }
   /// Calls number_done() for `token` in the next event loop iteration. This does not count towards
   /// the limit on operations in flight.
-  void wake_next_iteration(ClientToken token) { turns_.push_back(token); }
+  void wake_next_iteration(ClientToken token) { tasks_to_wake_.push_back(token); }
   void run_next_iteration(std::function<void()> job) { jobs_.push_back(std::move(job)); }
   /// Opens a session without a connection, on which a script or transaction runs its commands.
   /// Returns null if the worker already has kSessionsMax sessions.
@@ -228,19 +223,15 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   }
   /// Returns whether R + W > N holds for this write, so that every later quorum read will see it.
   bool overlaps_read_quorum(const Operation& write) const;
-  void count_call(CommandId id);
+  CommandMetrics& metrics() { return metrics_; }
   SlowLog& slow_log() { return slow_log_; }
   /// Assigns an id to the command and adds it to the slow log.
   void note_slow(SlowCommand command);
-  Channels& channels() { return channels_; }
+  PubSub& pubsub() { return pubsub_; }
+  Channels& channels() { return pubsub_.channels(); }
   /// Returns whether any client of this node is running MONITOR.
   bool is_monitored() const { return counters_.monitors.load(std::memory_order_relaxed) != 0; }
-  void add_monitor(SessionId id);
-  void remove_monitor(SessionId id);
   void show_to_monitors(std::string line);
-  /// Divides the execution time of a batch evenly among its commands, for INFO commandstats. The
-  /// batch consists of the commands passed to count_call() since this method last ran.
-  void distribute_time(uint64_t nanoseconds);
 
  private:
   struct SessionCell {
@@ -248,8 +239,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
     uint16_t generation = 0;
   };
 
-  template <typename Tell>
-  void dispatch_to_session(ClientToken token, Tell tell);
+  template <typename Deliver>
+  void dispatch_to_session(ClientToken token, Deliver deliver);
   Session* add_session(ClientInfo info);
   Session* awaiting(const TokenParts& token);
   Session* find_running(SessionId id);
@@ -270,7 +261,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   uint8_t write_quorum() override { return settings_.write_quorum; }
   void admit_waiting();
   void evict_own_clients();
-  void notify_waiters(const std::function<void(Waiter&, Call&)>& tell);
+  bool notify_waiter(SessionId id, const BlockedClients::Event& event);
+  void push_to(SessionId id, const PubSub::Write& write);
   void release(SessionId id);
 
   SessionSettings& settings_;
@@ -281,20 +273,19 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   std::shared_ptr<const Users> users_ = std::make_shared<const Users>();
   std::shared_ptr<AccessLog> access_log_ = std::make_shared<AccessLog>();
   /// Sessions delayed after a failed login, ordered by the end of the delay.
-  std::multimap<uint64_t, SessionId> held_;
-  WaitTimes wait_times_;
-  uint64_t last_wait_ticket_ = 0;
+  std::multimap<uint64_t, SessionId> login_delays_;
+  BlockedClients blocked_;
   std::vector<SessionId> watched_;
   std::vector<SessionId> yielding_;
 
   /// The worker's Lua engine and script state. It must outlive the client sessions, which use it.
   std::unique_ptr<WorkerScripts> scripts_;
-  std::vector<ClientToken> turns_;           // Tasks to wake in the next event loop iteration.
+  std::vector<ClientToken> tasks_to_wake_;   // Tasks to wake in the next event loop iteration.
   std::vector<std::function<void()>> jobs_;  // Jobs to run in the next event loop iteration.
   std::vector<SessionCell> sessions_;
   std::deque<uint32_t> free_indexes_;  // Unused session indexes, reused oldest first.
   size_t open_count_ = 0;
-  size_t asked_ = 0;  // The number of outstanding service requests of all sessions.
+  size_t outstanding_ = 0;  // The number of outstanding service requests of all sessions.
   uint64_t answers_ = 0;
   bool is_stopping_ = false;
   /// The FIFO queue of sessions that wait for the number of operations in flight to drop.
@@ -306,10 +297,9 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   uint64_t pause_ends_ms_ = 0;
   bool pauses_only_writes_ = false;
   std::vector<SessionId> paused_;
-  Channels channels_;
+  PubSub pubsub_;
   Notifications notifications_;
   Tracking tracking_{*this, counters_};
-  std::vector<SessionId> monitors_;
   std::vector<SessionId> changed_;
   std::vector<SessionId> to_resume_;
   std::vector<SessionId> resuming_;
@@ -320,12 +310,8 @@ class SessionHub final : public ServiceClient, private RoutePorts {
   uint64_t now_ms_ = 0;
   bool ready_ = false;
   std::optional<ContextCodec> contexts_;
-  SessionStats stats_;
+  CommandMetrics metrics_;
   uint64_t rates_due_ms_ = 0;  // The cluster time at which the rates are sampled next.
-  RecentRate commands_rate_;
-  RecentRate received_rate_;
-  RecentRate sent_rate_;
-  std::vector<CommandId> untimed_calls_;
   /// The keys that prefetch_keys_of() is prefetching. All sessions share this buffer, so that it
   /// stays in the CPU cache.
   std::vector<KeyRef> prefetched_;

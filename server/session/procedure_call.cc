@@ -72,7 +72,7 @@ ProcedureCall::ProcedureCall(Session& session, std::shared_ptr<Input> input,
       footprint_(footprint),
       is_exclusive_(is_exclusive || footprint.keys == 0 ||
                     input_->queue.queued_bytes() >= kLargeValueBytes),
-      write_order_(session.next_write_order()) {
+      write_order_(session.last_write().next_order()) {
   if (footprint.keys != 0) {
     key_ = {footprint.home.database, std::string(footprint.home.key)};
   }
@@ -197,7 +197,7 @@ void ProcedureCall::resend(Call& call) {
   }
   stamp_request(call, &request);
   request.predecessor = 0;
-  write_order_ = session_.next_write_order();
+  write_order_ = session_.last_write().next_order();
   send(call);
 }
 
@@ -383,10 +383,10 @@ void ProcedureCall::resume_locally(Call& call) {
     return;
   }
   if (Session* const used = local_->session();
-      used != nullptr && !used->last_written_key().empty()) {
-    session_.note_finished_write(write_order_,
-                                 {used->last_written_database(), used->last_written_key()},
-                                 used->last_written_dot());
+      used != nullptr && !used->last_write().key().empty()) {
+    session_.last_write().note_finished(write_order_,
+                                        {used->last_write().database(), used->last_write().key()},
+                                        used->last_write().dot());
   }
   ProcedureResult result = std::move(local_->result());
   local_.reset();

@@ -50,7 +50,7 @@ bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_o
   if (result->keys.empty()) {
     return true;
   }
-  call.session().note_finished_write(write_order, result->keys.back(), outcome.dot);
+  call.session().last_write().note_finished(write_order, result->keys.back(), outcome.dot);
   if ((hub.wanted_changes() & kWantChangedKeys) != 0) {
     changes.all_keys |= (request.wanted_changes & kWantChangedKeys) == 0;
     for (KeyName& key : result->keys) {

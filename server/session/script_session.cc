@@ -22,25 +22,25 @@ ScriptSession::~ScriptSession() {
 
 void ScriptSession::begin(Setup setup) {
   setup_ = std::move(setup);
-  session_.user_ = std::move(setup_.user);
+  session_.auth_.act_as(std::move(setup_.user));
   // The client's EVAL or EXEC has already passed the user's rate limits, so the commands inside it
   // are not charged again.
-  session_.is_limited_ = false;
+  session_.auth_.set_limited(false);
   session_.info_.id = setup_.client_id;
   session_.is_in_procedure_ = setup_.keys != nullptr;
   session_.script_began_ms_ = setup_.keys != nullptr ? setup_.keys->now_ms() : 0;
-  session_.forget_last_write();
+  session_.last_write().clear();
 }
 
 bool ScriptSession::end() {
   blocked_.clear();
   bulks_.clear();
   is_awaited_ = false;
-  if (!session_.slots_.empty()) {
+  if (!session_.slots().empty()) {
     pop_slot();
   }
-  session_.writer_.buffer().reset(size_t{16} << 10);
-  return session_.asked_ == 0;
+  session_.replies_.writer().buffer().reset(size_t{16} << 10);
+  return session_.outstanding_ == 0;
 }
 
 void ScriptSession::pop_slot() {
@@ -49,7 +49,7 @@ void ScriptSession::pop_slot() {
     slot().task.reset();
     slot().replaced_task.reset();
   }
-  session_.slots_.pop();
+  session_.slots().pop();
 }
 
 void ScriptSession::select(uint8_t database, bool is_lua_call) {
@@ -59,7 +59,7 @@ void ScriptSession::select(uint8_t database, bool is_lua_call) {
 
 void ScriptSession::run(const CommandSpec& spec, std::span<const std::string_view> args,
                         RespVersion version, CommandHandler handler) {
-  session_.writer_.buffer().clear();
+  session_.replies_.writer().buffer().clear();
   session_.set_resp_version(version);
   is_awaited_ = false;
   Call call(session_, session_.push_slot(&spec), args, nullptr);
@@ -87,7 +87,7 @@ void ScriptSession::execute(const Operation& operation, uint32_t part) {
 }
 
 void ScriptSession::deliver(uint32_t part, Outcome& outcome) {
-  Call call(session_, session_.slots_.head(), {}, nullptr);
+  Call call(session_, session_.slots().head(), {}, nullptr);
   slot().task != nullptr ? slot().task->operation_done(call, part, outcome)
                          : slot().render(call, outcome);
 }
@@ -103,9 +103,9 @@ bool ScriptSession::poll() {
     blocked_.pop_front();
     deliver(part, *outcome);
   }
-  is_awaited_ = session_.slots_.empty() || !slot().ready;
+  is_awaited_ = session_.slots().empty() || !slot().ready;
   if (!is_awaited_) {
-    session_.keep_last_written_key();
+    session_.last_write().copy_key();
     pop_slot();
   }
   return !is_awaited_;
@@ -115,8 +115,8 @@ bool ScriptSession::detach_bulk(std::string_view bytes) {
   if (!session_.is_in_procedure_ || session_.is_lua_call_) {
     return false;
   }
-  bulks_.push_back({session_.writer_.size(), Value::kept(bytes)});
-  session_.writer_.raw(DetachedBulk::kPlaceholder);
+  bulks_.push_back({session_.replies_.writer().size(), Value::kept(bytes)});
+  session_.replies_.writer().raw(DetachedBulk::kPlaceholder);
   return true;
 }
 

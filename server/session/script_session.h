@@ -54,7 +54,7 @@ class ScriptSession {
     return blocked_.empty() ? nullptr : &blocked_.front().operation;
   }
   /// Returns the RESP reply, which is valid until the next run().
-  std::string_view reply() const { return session_.writer_.view(); }
+  std::string_view reply() const { return session_.replies_.writer().view(); }
   /// Returns the large strings that were left out of reply() to avoid copying them. There are none
   /// if Lua called the command or if it ran non-atomically.
   std::vector<DetachedBulk> take_bulks() { return std::exchange(bulks_, {}); }
@@ -72,7 +72,7 @@ class ScriptSession {
     uint32_t part = 0;
   };
 
-  ReplySlot& slot() { return session_.slots_.at(session_.slots_.head()); }
+  ReplySlot& slot() { return session_.slots().at(session_.slots().head()); }
   void pop_slot();
   void deliver(uint32_t part, Outcome& outcome);
 

@@ -2,7 +2,10 @@
 
 #include <algorithm>
 #include <chrono>
+#include <string>
+#include <string_view>
 #include <utility>
+#include <vector>
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
@@ -11,23 +14,11 @@
 #include "server/session/call.h"
 #include "server/session/hub.h"
 #include "server/session/script_session.h"
+#include "server/session/task.h"
 
 namespace kindred {
 
 namespace {
-
-/// Up to this many requests are parsed at once, so that their keys can be prefetched together.
-constexpr size_t kBatchMax = 32;
-/// Returns the command or subcommand that a request names. Returns the parent command if the
-/// subcommand is unknown, and null if the command is unknown.
-const CommandSpec* find_spec(std::span<const std::string_view> args) {
-  const CommandSpec* spec = find_command(args[0]);
-  if (spec != nullptr && spec->is_container() && args.size() > 1) {
-    const CommandSpec* subcommand = find_subcommand(*spec, args[1]);
-    return subcommand != nullptr ? subcommand : spec;
-  }
-  return spec;
-}
 
 /// Returns whether the command runs immediately inside MULTI instead of being queued.
 bool bypasses_queue(CommandId id) {
@@ -104,9 +95,9 @@ Session::Session(SessionHub& hub, SessionId id, ClientInfo info)
     : hub_(hub),
       id_(id),
       info_(std::move(info)),
-      parser_(hub.settings().request_limits),
+      reader_(hub.settings().request_limits),
       long_replies_(hub.settings().long_replies_first) {
-  writer_.set_large_sender(this);
+  replies_.writer().set_large_sender(this);
   set_user(hub.users().find(kDefaultUser), !hub.users().login_needed());
 }
 
@@ -122,17 +113,13 @@ void Session::reset() {
   info_.name.clear();
   reply_mode_ = ReplyMode::kOn;
   skip_reply_ = false;
-  forget_last_write();
+  last_write_.clear();
   set_user(hub_.users().find(kDefaultUser), !hub_.users().login_needed());
 }
 
 void Session::select(uint8_t database) {
   database_ = database;
-  for (size_t i = batch_next_; i < batch_.size(); ++i) {
-    if (batch_[i].has_key) {
-      batch_[i].key = key(batch_[i].key.key);
-    }
-  }
+  reader_.remap_keys(hub_.layout(), database_);
 }
 
 KeyRef Session::key(std::string_view name) const {
@@ -156,9 +143,9 @@ void Session::process() {
   if (input_ended_ && !stalled_) {
     start_close("");
   }
-  keep_last_written_key();
+  last_write_.copy_key();
   const auto spent = std::chrono::steady_clock::now() - begin;
-  hub_.distribute_time(
+  hub_.metrics().distribute_time(
       static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::nanoseconds>(spent).count()));
   changed();
 }
@@ -166,7 +153,7 @@ void Session::process() {
 /// Executes commands. Returns false if the session stalled with commands left to execute.
 bool Session::run() {
   while (!closing_ || transaction_.running()) {
-    if (is_login_delayed_ || yields_) {
+    if (auth_.is_login_delayed() || yields_) {
       return false;
     }
     if (arguments_are_held()) {
@@ -176,11 +163,11 @@ bool Session::run() {
       if (is_behind_barrier() || !run_transaction()) {
         return false;
       }
-    } else if (batch_next_ == batch_.size()) {
+    } else if (reader_.is_batch_done()) {
       if (yield_if_over_budget()) {
         return false;
       }
-      if (!parse_batch() && !take_waiting_input()) {
+      if (!parse_batch() && (closing_ || !reader_.take_waiting_input())) {
         return true;
       }
     } else if (is_behind_barrier() || !execute_next()) {
@@ -193,75 +180,40 @@ bool Session::run() {
 /// Returns whether a task still reads its arguments from the receive buffer. Parsing must wait
 /// until it has finished.
 bool Session::arguments_are_held() {
-  if (slots_.empty()) {
+  if (slots().empty()) {
     return false;
   }
-  const ReplySlot& last = slots_.at(slots_.head() + slots_.size() - 1);
+  const ReplySlot& last = replies_.last();
   return last.task != nullptr && last.task->holds_arguments();
 }
 
 /// Returns whether a barrier command such as FLUSHALL or CONFIG SET is in flight. Later commands
 /// must wait for it.
 bool Session::is_behind_barrier() {
-  if (slots_.empty()) {
+  if (slots().empty()) {
     return false;
   }
-  const ReplySlot& last = slots_.at(slots_.head() + slots_.size() - 1);
+  const ReplySlot& last = replies_.last();
   return last.task != nullptr && last.spec->waits_for_all && has_effect(*last.spec) &&
          last.procedure.bytes == 0;
 }
 
 /// Parses the next batch of requests. Returns false if no complete request is available.
 bool Session::parse_batch() {
-  if (const ParseStatus status = parse_requests();
-      batch_.empty() && status != ParseStatus::kNeedMore) {
+  if (const ParseStatus status = reader_.parse(hub_.layout(), database_, login_needed());
+      reader_.batch().empty() && status != ParseStatus::kNeedMore) {
     refuse_protocol(status);
   }
-  if (batch_.size() > 1) {
+  if (reader_.batch().size() > 1) {
     hub_.prefetch_keys_of(*this);
   }
-  return !batch_.empty();
-}
-
-/// Parses the next requests into `batch_` and returns the parser's last status. Callers may ignore
-/// a parse error for now, because the parser reports it again on the next call.
-[[gnu::noinline, gnu::flatten]] ParseStatus Session::parse_requests() {
-  batch_.clear();
-  batch_args_.clear();
-  batch_next_ = 0;
-  // Parse one request at a time until the client has authenticated. Unauthenticated clients have
-  // lower size limits, which must not be applied to the requests that follow an AUTH.
-  const size_t batch_max = login_needed() ? 1 : kBatchMax;
-  Request request;
-  ParseStatus status = ParseStatus::kNeedMore;
-  while (batch_.size() < batch_max && (status = parser_.next(request)) == ParseStatus::kRequest) {
-    add_to_batch(request.args);
-  }
-  requests_since_yield_ += batch_.size();
-  return status;
-}
-
-void Session::add_to_batch(std::span<const std::string_view> args) {
-  ParsedRequest& parsed = batch_.emplace_back();
-  parsed.spec = find_spec(args);
-  parsed.first_arg = static_cast<uint32_t>(batch_args_.size());
-  parsed.arg_count = static_cast<uint32_t>(args.size());
-  batch_args_.insert(batch_args_.end(), args.begin(), args.end());
-  if (parsed.spec != nullptr) {
-    const auto first = static_cast<size_t>(parsed.spec->keys.first);
-    if (first != 0 && first < args.size()) {
-      parsed.has_key = true;
-      // Construct the key in place, because copying it would cause a store-forwarding stall.
-      new (&parsed.key) KeyRef(hub_.layout().client_key(database_, args[first]));
-    }
-  }
+  return !reader_.batch().empty();
 }
 
 bool Session::has_room() const {
   const SessionSettings& settings = hub_.settings();
-  const bool is_little_unread =
-      pending_output_bytes() + early_bytes_ <= settings.output_backlog_bytes;
-  return slots_.size() < settings.in_flight_max && (is_little_unread || !output_is_full());
+  const bool is_little_unread = replies_.unread_bytes() <= settings.output_backlog_bytes;
+  return slots().size() < settings.in_flight_max && (is_little_unread || !output_is_full());
 }
 
 /// Returns whether the command may start without risking too much buffered output. A reply's size
@@ -269,7 +221,7 @@ bool Session::has_room() const {
 /// commands are in flight. That limit adapts to the sizes of recent replies.
 bool Session::has_reply_capacity(const CommandSpec& spec,
                                  std::span<const std::string_view> args) const {
-  return slots_.size() < long_replies_ || !may_have_large_reply(spec, args);
+  return slots().size() < long_replies_ || !may_have_large_reply(spec, args);
 }
 
 /// Executes the next parsed request. Returns false if it has to be retried later.
@@ -277,9 +229,8 @@ bool Session::has_reply_capacity(const CommandSpec& spec,
   if (!has_room()) {
     return false;
   }
-  const ParsedRequest& parsed = batch_[batch_next_];
-  const std::span<const std::string_view> args(batch_args_.data() + parsed.first_arg,
-                                               parsed.arg_count);
+  const ParsedRequest& parsed = reader_.current();
+  const std::span<const std::string_view> args = reader_.args_of(parsed);
   const CommandSpec* spec = parsed.spec;
   if (hub_.is_paused() && (!hub_.pauses_only_writes() || may_write(spec, transaction_))) {
     hub_.wait_for_pause_end(*this);
@@ -292,7 +243,7 @@ bool Session::has_reply_capacity(const CommandSpec& spec,
       return false;
     }
   }
-  ++batch_next_;
+  reader_.advance();
   return true;
 }
 
@@ -304,12 +255,12 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
     reject(spec, unknown_subcommand_error(*spec, args[1]));
   } else if (!spec->accepts_arg_count(args.size())) {
     reject(spec, arity_error(*spec));
-  } else if (!authenticated_ && login_needed() && !spec->has(CommandFlag::kNoAuth)) {
+  } else if (!auth_.is_authenticated() && login_needed() && !spec->has(CommandFlag::kNoAuth)) {
     reject(spec, error_text::kNoAuth);
   } else if (transaction_.queueing() && spec->has(CommandFlag::kNoMulti)) {
     reject(spec, error_text::kNotInMulti);
-  } else if ((!may_do_everything_ && refuse_access(*spec, args)) ||
-             (is_limited_ && refuse_over_limit(*spec, args))) {
+  } else if ((!auth_.may_do_everything() && refuse_access(*spec, args)) ||
+             (auth_.is_limited() && refuse_over_limit(*spec, args))) {
     return true;
   } else if (is_in_subscriber_mode() && !is_allowed_while_subscribed(spec->id)) {
     reject(spec, "ERR Can't execute '" + std::string(spec->name) +
@@ -342,12 +293,13 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
   if (spec != nullptr) {
     ++hub_.stats().of(spec->id).rejected;
   }
-  open_reply(sequence).error(text);
+  replies_.open(sequence).error(text);
   // Rejections do not count towards the user's rate limit. Otherwise a client that retries too
   // quickly would never get through.
-  const bool is_limited = std::exchange(is_limited_, false);
+  const bool is_limited = auth_.is_limited();
+  auth_.set_limited(false);
   close_reply(sequence);
-  is_limited_ = is_limited;
+  auth_.set_limited(is_limited);
   flush_ready();
 }
 
@@ -362,7 +314,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
   }
   transaction_.queue(spec, args);
   const uint32_t sequence = push_slot(&spec);
-  open_reply(sequence).simple_string("QUEUED");
+  replies_.open(sequence).simple_string("QUEUED");
   close_reply(sequence);
   flush_ready();
 }
@@ -371,7 +323,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
 bool Session::execute(const CommandSpec& spec, std::span<const std::string_view> args,
                       const KeyRef* key, CommandHandler handler) {
   if (!has_reply_capacity(spec, args) ||
-      (hub_.settings().strict_pipeline_order && !slots_.empty())) {
+      (hub_.settings().strict_pipeline_order && !slots().empty())) {
     return false;
   }
   if (handler == spec.run &&
@@ -388,7 +340,7 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
   const bool skipped = skip_reply_;
   const bool was_monitored = hub_.is_monitored() && !spec.has(CommandFlag::kAdmin);
   const uint32_t sequence = push_slot(&spec);
-  slots_.at(sequence).started_us = hub_.service().mono_us();
+  slots().at(sequence).started_us = hub_.service().mono_us();
   if (tracker_ != nullptr) [[unlikely]] {
     hub_.tracking().note_command(*tracker_, spec, args);
   }
@@ -405,19 +357,19 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
     stalled = call.stalled();
   }
   if (stalled) {
-    slots_.unpush();
+    slots().unpush();
     skip_reply_ = skipped;
     return false;
   }
   // MONITOR shows EXEC after the queued commands, as in Redis.
   const bool shown_later =
-      spec.id == CommandId::kExec && (transaction_.running() || !slots_.at(sequence).ready);
+      spec.id == CommandId::kExec && (transaction_.running() || !slots().at(sequence).ready);
   if (was_monitored && !is_shown_first && !shown_later) {
     show_to_monitors(spec, args);
   }
   info_.last_command = &spec;
-  hub_.count_call(spec.id);
-  if (ReplySlot& slot = slots_.at(sequence); slot.ready) {
+  hub_.metrics().count_call(spec.id);
+  if (ReplySlot& slot = slots().at(sequence); slot.ready) {
     note_latency(slot, args);
   } else if (hub_.settings().slow_log_us >= 0) {
     pack_slow_args(spec, args, &slot.shown);
@@ -427,8 +379,8 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
 }
 
 uint32_t Session::push_slot(const CommandSpec* spec) {
-  const uint32_t sequence = slots_.push();
-  ReplySlot& slot = slots_.at(sequence);
+  const uint32_t sequence = slots().push();
+  ReplySlot& slot = slots().at(sequence);
   slot.spec = spec;
   slot.suppressed = reply_mode_ == ReplyMode::kOff || skip_reply_ ||
                     (transaction_.running() && transaction_.silent());
@@ -445,28 +397,28 @@ void Session::skip_next_reply() {
 // --- responses from the service ---
 
 void Session::count_request() {
-  ++asked_;
+  ++outstanding_;
   hub_.count_request();
 }
 
-template <typename Tell>
-void Session::answered(const TokenParts& token, Tell tell) {
-  const uint32_t sequence = slots_.sequence_of(token.slot);
-  require(slots_.in_use(sequence) && !slots_.at(sequence).ready,
+template <typename Deliver>
+void Session::answered(const TokenParts& token, Deliver deliver) {
+  const uint32_t sequence = slots().sequence_of(token.slot);
+  require(slots().in_use(sequence) && !slots().at(sequence).ready,
           "a response must belong to a pending reply slot");
   {
     const SessionEntry entry(depth_);
     Call call(*this, sequence, {}, nullptr);
-    tell(call, slots_.at(sequence));
+    deliver(call, slots().at(sequence));
   }
-  if (script_ != nullptr && depth_ == 1 && slots_.at(sequence).ready) [[unlikely]] {
+  if (script_ != nullptr && depth_ == 1 && slots().at(sequence).ready) [[unlikely]] {
     script_->note_replied();
   }
-  if (depth_ == 0 && slots_.at(sequence).ready) {
-    note_latency(slots_.at(sequence), {});
+  if (depth_ == 0 && slots().at(sequence).ready) {
+    note_latency(slots().at(sequence), {});
   }
   if (depth_ == 0) {
-    keep_last_written_key();
+    last_write_.copy_key();
     flush_ready();
     if (stalled_) {
       hub_.note_stall_ended(*this);
@@ -484,9 +436,7 @@ void Session::operation_done(const TokenParts& token, Outcome& outcome) {
     watches_.add(hub_.layout().client_key(first.database, first.name),
                  first.version_fingerprint + 1);
   }
-  if (last_write_ == token && !outcome.dot.is_zero()) {
-    last_written_dot_ = outcome.dot;
-  }
+  last_write_.note_outcome(token, outcome.dot);
   answered(token, [&](Call& call, ReplySlot& slot) {
     if (slot.procedure.bytes == 0 || slot.replaced_task != nullptr) {
       call.note_lookup(outcome);
@@ -525,16 +475,16 @@ void Session::ring_metrics_done(const TokenParts& token, RingMetrics& metrics_sn
   });
 }
 
-void Session::notify_waiter(const std::function<void(Waiter&, Call&)>& tell) {
+void Session::notify_waiter(const std::function<void(Waiter&, Call&)>& deliver) {
   if (waiter_ != nullptr) {
-    const TokenParts own{id_, slots_.head() & (kSlotsMax - 1), 0};
-    answered(own, [&](Call& call, ReplySlot&) { tell(*waiter_, call); });
+    const TokenParts own{id_, slots().head() & (kSlotsMax - 1), 0};
+    answered(own, [&](Call& call, ReplySlot&) { deliver(*waiter_, call); });
   }
 }
 
 void Session::woken(const TokenParts& token) {
   // Ignore a late wake-up that was meant for an earlier blocking command.
-  if (waiter_ != nullptr && slots_.sequence_of(token.slot) == slots_.head()) {
+  if (waiter_ != nullptr && slots().sequence_of(token.slot) == slots().head()) {
     answered(token, [&](Call& call, ReplySlot&) { waiter_->woken(call, token.part); });
   }
 }
@@ -547,7 +497,7 @@ bool Session::wants_read() const {
 
 bool Session::wants_close() const {
   return killed_ ||
-         (closing_ && !transaction_.running() && slots_.empty() && pending_output_bytes() == 0);
+         (closing_ && !transaction_.running() && slots().empty() && pending_output_bytes() == 0);
 }
 
 void Session::start_close(std::string_view reason) {
@@ -566,24 +516,16 @@ void Session::kill(std::string_view reason) {
 }
 
 void Session::shrink_idle() {
-  if (slots_.empty() && !reads_ahead() && batch_next_ == batch_.size() &&
+  if (slots().empty() && !reader_.queues_input(stalled_) && reader_.is_batch_done() &&
       pending_output_bytes() == 0) {
-    batch_ = {};
-    batch_args_ = {};
-    batch_next_ = 0;
-    parser_.shrink_idle();
-    writer_.buffer().reset(0);
-    slots_ = ReplySlots();
+    reader_.shrink();
+    replies_.shrink();
   }
 }
 
 size_t Session::memory_bytes() const {
-  return sizeof(*this) + parser_.capacity_bytes() + waiting_input_.capacity_bytes() +
-         writer_.buffer().capacity_bytes() + large_replies_.memory_bytes() + early_bytes_ +
-         pushed_.capacity_bytes() + pushed_large_.memory_bytes() + undelivered_bytes_ +
-         slots_.capacity_bytes() + order_.bytes() + batch_.capacity() * sizeof(ParsedRequest) +
-         batch_args_.capacity() * sizeof(std::string_view) + transaction_.queued_bytes() +
-         subscriptions().memory_bytes() +
+  return sizeof(*this) + reader_.memory_bytes() + replies_.memory_bytes() + undelivered_bytes_ +
+         order_.bytes() + transaction_.queued_bytes() + subscriptions().memory_bytes() +
          (tracker_ != nullptr ? tracker_->prefix_bytes + tracker_->waiting_bytes : 0);
 }
 
@@ -592,6 +534,218 @@ void Session::changed() {
     changed_ = true;
     hub_.note_changed(*this);
   }
+}
+
+// --- replies ---
+
+bool Session::take_bulk(std::string_view bytes) {
+  return is_internal() ? script_->detach_bulk(bytes)
+                       : replies_.take_bulk(bytes, killed_ || closed_);
+}
+
+void Session::close_reply(uint32_t sequence) {
+  const size_t bytes = replies_.close(sequence, killed_ || closed_);
+  if (auth_.is_limited()) {
+    auth_.user()->meter().add_reply(auth_.user()->limits(), bytes, hub_.service().mono_us());
+  }
+  const SessionSettings& settings = hub_.settings();
+  const auto fitting = static_cast<uint32_t>(std::min<size_t>(
+      settings.output_backlog_bytes / std::max<size_t>(bytes, 1), settings.long_replies_max));
+  long_replies_ = std::clamp(long_replies_ + 1, 1U, std::max(fitting, 1U));
+}
+
+void Session::flush_ready() {
+  require(depth_ == 0, "no handler runs while its slot is freed");
+  while (!slots().empty() && replies_.first().ready) {
+    if (replies_.first().task != nullptr) {
+      // Copy the last written key's name now, because it may point into the task that is about to
+      // be destroyed.
+      last_write_.copy_key();
+      end_waiter();
+      reads_on_ = false;
+    }
+    if (ReplySlot& slot = replies_.first(); slot.procedure.bytes != 0) [[unlikely]] {
+      last_write_.copy_key();
+      order_.remove(slot.procedure);
+      slot.task.reset();
+      slot.replaced_task.reset();
+    }
+    replies_.flush_first();
+  }
+  if (!order_.empty() && std::exchange(replies_.first().procedure.awaits_head, false)) {
+    wake_task(slots().head());
+  }
+  flush_pushed();
+  check_output_limit();
+}
+
+[[gnu::noinline]] void Session::end_waiter() {
+  if (waiter_ != nullptr) {
+    std::exchange(waiter_, nullptr)->replied();
+    hub_.blocked_clients().set_timer(id_, 0);
+  }
+}
+
+void Session::flush_pushed() {
+  if (replies_.has_deferred_messages() && !transaction_.running()) {
+    replies_.flush_deferred_messages();
+  }
+}
+
+void Session::consumed(size_t size) {
+  replies_.consume(size);
+  ++hub_.stats().writes;
+  hub_.stats().bytes_sent += size;
+  info_.last_active_ms = hub_.service().cluster_now_ms();
+  if (stalled_ && has_room()) {
+    hub_.note_stall_ended(*this);
+  }
+}
+
+// --- limits on unread output ---
+
+namespace {
+
+/// How long a closing connection may leave its final replies unread.
+constexpr uint64_t kFinalOutputTimeoutMs = 60'000;
+/// Idle buffers are freed only if the session exceeds this size. Smaller ones are kept for reuse.
+constexpr size_t kLargeBytes = 64 * 1024;
+/// If the hard client-output-buffer-limit is at least this large, as it is by default, a client
+/// that reads slowly has its commands paused, which saves memory. With a smaller limit, its
+/// commands keep running and it is disconnected at the limit, as in Redis.
+constexpr size_t kLastResortBytes = size_t{1} << 30;
+
+std::string limit_text(const OutputLimit& limit) {
+  return std::to_string(limit.hard_bytes) + " " + std::to_string(limit.soft_bytes) + " " +
+         std::to_string(limit.soft_s);
+}
+
+}  // namespace
+
+/// Identifies the client in log messages.
+std::string Session::described() const {
+  return info_.peer_address + " (id " + std::to_string(info_.id) +
+         (info_.name.empty() ? "" : ", name " + info_.name) + ", user " + info_.user + ")";
+}
+
+/// Returns whether execution must pause until the client has read some replies. It does not pause
+/// while more input than output is buffered: the client may be sending a whole pipeline before it
+/// reads, and pausing would only make the input pile up.
+bool Session::output_is_full() const {
+  const SessionSettings& settings = hub_.settings();
+  const size_t unread = replies_.unread_bytes();
+  if (unread <= settings.output_backlog_bytes || unread <= reader_.waiting_bytes()) {
+    return false;
+  }
+  const OutputLimit& limit = settings.output_limit;
+  const bool is_tight =
+      limit.soft_bytes != 0 || (limit.hard_bytes != 0 && limit.hard_bytes < kLastResortBytes);
+  return !is_tight || listens();
+}
+
+void Session::check_output_limit() {
+  const OutputLimit& limit = hub_.settings().output_limit;
+  // `held` is a cheap upper bound on the unread output. A hard limit of 0 means no limit, and
+  // `hard_bytes - 1` handles that case by wrapping around to SIZE_MAX.
+  const size_t held = replies_.held_bytes();
+  const bool is_within =
+      held <= limit.hard_bytes - 1 && (limit.soft_bytes | over_soft_since_ms_) == 0;
+  if (is_within && auth_.is_authenticated() && !monitors_ && subscriptions_ == nullptr) {
+    return;  // This is the fast path, which nearly every reply takes.
+  }
+  enforce_output_limit();
+}
+
+void Session::enforce_output_limit() {
+  const SessionSettings& settings = hub_.settings();
+  const size_t unread = replies_.unread_bytes() + replies_.deferred_bytes();
+  if (!auth_.is_authenticated() && login_needed()) {
+    const size_t all = unread + undelivered_bytes_;
+    if (all > settings.unauthenticated_output_bytes_max && !killed_) {
+      kill(described() + ": " + std::to_string(all) +
+           " bytes of replies unread; a client that has not logged in may leave " +
+           std::to_string(settings.unauthenticated_output_bytes_max));
+    }
+    return;
+  }
+  const OutputLimit& limit = listens() ? settings.pubsub_output_limit : settings.output_limit;
+  if (limit.soft_bytes == 0 || unread <= limit.soft_bytes) {
+    over_soft_since_ms_ = 0;
+  } else if (over_soft_since_ms_ == 0) {
+    over_soft_since_ms_ = hub_.service().mono_ms();
+    watch();
+  }
+  const bool too_much = limit.hard_bytes != 0 && unread > limit.hard_bytes;
+  const bool too_long = over_soft_since_ms_ != 0 && hub_.service().mono_ms() - over_soft_since_ms_ >
+                                                        uint64_t{limit.soft_s} * 1000;
+  if ((too_much || too_long) && !killed_) {
+    kill(described() + ": " + std::to_string(unread) +
+         " bytes of replies unread; client-output-buffer-limit is " +
+         (listens() ? "pubsub " : "normal ") + limit_text(limit));
+  }
+}
+
+void Session::note_undelivered(size_t bytes) {
+  undelivered_bytes_ = bytes;
+  if (!auth_.is_authenticated()) {
+    check_output_limit();
+  }
+}
+
+void Session::watch() {
+  if (!watched_) {
+    watched_ = true;
+    hub_.schedule_maintenance(*this);
+  }
+}
+
+bool Session::run_maintenance() {
+  check_output_limit();
+  if (memory_bytes() > kLargeBytes) {
+    shrink_idle();
+    hub_.count_memory(*this);
+  }
+  const uint64_t now_ms = hub_.service().cluster_now_ms();
+  const bool takes_nothing = pending_output_bytes() + undelivered_bytes_ > 0 &&
+                             info_.last_active_ms + kFinalOutputTimeoutMs < now_ms;
+  if (is_ending() && takes_nothing && !killed_) {
+    kill(described() + ": did not read its final replies for " +
+         std::to_string(kFinalOutputTimeoutMs / 1000) + " s");
+  }
+  watched_ = !killed_ && (over_soft_since_ms_ != 0 || is_ending() || memory_bytes() > kLargeBytes);
+  return watched_;
+}
+
+// --- latency and slow log ---
+
+/// Records a finished command's latency, and adds it to SLOWLOG if it was slow. `args` is empty if
+/// the command completed asynchronously, in which case the copy saved in `slot` is logged.
+void Session::note_latency(const ReplySlot& slot, std::span<const std::string_view> args) {
+  const uint64_t now_us = hub_.service().mono_us();
+  const uint64_t took_us = now_us - std::min(slot.started_us, now_us);
+  hub_.stats().of(slot.spec->id).latency.note(took_us);
+  const int64_t slow_us = hub_.settings().slow_log_us;
+  if (slow_us < 0 || took_us < static_cast<uint64_t>(slow_us) ||
+      slot.spec->has(CommandFlag::kSkipSlowlog)) {
+    return;
+  }
+  note_slow(slot, args, took_us);
+}
+
+[[gnu::noinline]] void Session::note_slow(const ReplySlot& slot,
+                                          std::span<const std::string_view> args,
+                                          uint64_t took_us) {
+  std::string packed;
+  if (slot.shown.empty()) {
+    pack_slow_args(*slot.spec, args, &packed);
+  }
+  SlowCommand command;
+  command.at_ms = hub_.service().cluster_now_ms();
+  command.took_us = took_us;
+  command.args = unpack_slow_args(slot.shown.empty() ? packed : slot.shown);
+  command.client_address = info_.peer_address;
+  command.client_name = info_.name;
+  hub_.note_slow(std::move(command));
 }
 
 }  // namespace kindred

@@ -15,11 +15,12 @@
 #include "replication/ports/operation.h"
 #include "replication/ports/scan.h"
 #include "server/access/user.h"
+#include "server/session/authentication.h"
 #include "server/session/channels.h"
 #include "server/session/client_memory.h"
-#include "server/session/input_queue.h"
-#include "server/session/large_replies.h"
-#include "server/session/reply_slot.h"
+#include "server/session/last_write.h"
+#include "server/session/reply_queue.h"
+#include "server/session/request_reader.h"
 #include "server/session/token.h"
 #include "server/session/transaction.h"
 #include "server/session/waiter.h"
@@ -69,7 +70,7 @@ class Session final : private LargeBulkSender {
 
   /// Returns the buffer for the next socket read, valid until process(). Requires wants_read().
   [[nodiscard]] std::span<char> writable(size_t min_bytes) {
-    return reads_ahead() ? waiting_input_.writable() : parser_.writable(min_bytes);
+    return reader_.writable(min_bytes, stalled_);
   }
   /// Records that `size` bytes were read into the buffer from writable().
   void commit(size_t size);
@@ -85,14 +86,13 @@ class Session final : private LargeBulkSender {
   /// Returns the next chunk of bytes to send. The view is valid until process(), consumed() or any
   /// response from the service.
   std::string_view output() const {
-    return killed_ || is_login_delayed_ ? std::string_view()
-                                        : large_replies_.next(writer_.view(), sent_bytes_);
+    return killed_ || auth_.is_login_delayed() ? std::string_view() : replies_.output();
   }
   void consumed(size_t size);
   /// These return the size of the large value that is being sent or received, or 0 if there is
   /// none.
-  size_t leaving_value_bytes() const { return large_replies_.next_value_bytes(sent_bytes_); }
-  size_t arriving_value_bytes() const { return parser_.arriving_bytes(); }
+  size_t leaving_value_bytes() const { return replies_.leaving_value_bytes(); }
+  size_t arriving_value_bytes() const { return reader_.parser().arriving_bytes(); }
   /// Records how many bytes were written to the socket but have not reached the client yet.
   void note_undelivered(size_t bytes);
   /// Returns whether the worker should read from the socket. Reading normally stops while execution
@@ -108,7 +108,7 @@ class Session final : private LargeBulkSender {
   /// closed it.
   std::string_view close_reason() const { return close_reason_; }
   /// Returns the number of unanswered commands.
-  size_t in_flight() const { return slots_.size(); }
+  size_t in_flight() const { return slots().size(); }
   size_t memory_bytes() const;
   /// Frees the session's buffers if it is idle.
   void shrink_idle();
@@ -129,8 +129,8 @@ class Session final : private LargeBulkSender {
   SessionHub& hub() { return hub_; }
   ClientInfo& info() { return info_; }
   const ClientInfo& info() const { return info_; }
-  RespVersion resp_version() const { return writer_.version(); }
-  void set_resp_version(RespVersion version) { writer_.set_version(version); }
+  RespVersion resp_version() const { return replies_.writer().version(); }
+  void set_resp_version(RespVersion version) { replies_.writer().set_version(version); }
   /// Returns the number of the selected database.
   uint8_t database() const { return database_; }
   void select(uint8_t database);
@@ -138,8 +138,8 @@ class Session final : private LargeBulkSender {
   KeyRef key(std::string_view name) const;
   Transaction& transaction() { return transaction_; }
   const Transaction& transaction() const { return transaction_; }
-  const User& user() const { return *user_; }
-  const std::shared_ptr<const User>& shared_user() const { return user_; }
+  const User& user() const { return *auth_.user(); }
+  const std::shared_ptr<const User>& shared_user() const { return auth_.user(); }
   /// Returns whether the client must authenticate before it runs other commands.
   bool login_needed() const;
   void log_in(std::shared_ptr<const User> user);
@@ -181,39 +181,9 @@ class Session final : private LargeBulkSender {
   void set_reply_mode(ReplyMode mode) { reply_mode_ = mode; }
   /// Suppresses the reply to the next command.
   void skip_next_reply();
-  /// Returns the key that this connection wrote last, for WAIT, or an empty string.
-  const std::string& last_written_key() {
-    keep_last_written_key();
-    return last_written_key_;
-  }
-  uint8_t last_written_database() const { return last_written_database_; }
-  /// Returns the dot (version id) of the last write. It is zero if the write is pending or changed
-  /// nothing.
-  const Dot& last_written_dot() const { return last_written_dot_; }
-  /// Records a submitted write as the one that WAIT refers to. To avoid a copy for every write in a
-  /// pipeline, the key name is copied only later, so it must stay valid until control returns to
-  /// the event loop.
-  void note_write(const KeyRef& key, const TokenParts& token) {
-    last_write_order_ = next_write_order();
-    newly_written_key_ = key.key;
-    last_written_database_ = key.database;
-    last_write_ = token;
-    last_written_dot_ = Dot{};
-  }
-  /// Returns the next sequence number for a command that may write. Commands can finish out of
-  /// order, so these numbers determine which write is the last one for WAIT.
-  uint64_t next_write_order() { return ++write_order_; }
-  /// Records the last write of a finished script, transaction or multi-key command for WAIT, unless
-  /// a later command has already written. `order` is the command's next_write_order().
-  void note_finished_write(uint64_t order, const KeyName& key, const Dot& dot);
-  void forget_last_write() {
-    newly_written_key_ = {};
-    last_written_key_.clear();
-    last_write_.reset();
-    last_written_dot_ = Dot{};
-  }
+  LastWrite& last_write() { return last_write_; }
 
-  bool is_first(uint32_t sequence) const { return sequence == slots_.head(); }
+  bool is_first(uint32_t sequence) const { return sequence == slots().head(); }
   /// Returns whether every unanswered command was sent to a partition leader as a procedure (a
   /// script, transaction or multi-key command). If `home` is given, they must all have been sent to
   /// that partition.
@@ -232,13 +202,13 @@ class Session final : private LargeBulkSender {
   /// The command's task owns the waiter.
   void set_waiter(Waiter* waiter) { waiter_ = waiter; }
   /// Returns whether the client is blocked on keys.
-  bool is_waiting() const { return wait_timer_ms_ != 0; }
+  bool is_waiting() const;
   /// Returns whether the client closed its input while blocked. It then counts as disconnected, and
   /// its remaining blocking commands must not pop any elements.
   bool has_abandoned_wait() const { return has_abandoned_wait_; }
   void mark_wait_abandoned() { has_abandoned_wait_ = true; }
   /// Calls the function with the current waiter. Does nothing if no command is blocked.
-  void notify_waiter(const std::function<void(Waiter&, Call&)>& tell);
+  void notify_waiter(const std::function<void(Waiter&, Call&)>& deliver);
   // These methods manage pub/sub and MONITOR. Push messages are sent between replies, never inside
   // one.
   const Subscriptions& subscriptions() const;
@@ -253,36 +223,23 @@ class Session final : private LargeBulkSender {
   std::optional<uint32_t> last_reply_about_keys();
   /// Returns whether the command's reply is still pending, so that a cache invalidation must wait
   /// for it. A blocked command does not count, because it has not read any value yet.
-  bool owes_reply(uint32_t sequence) const { return slots_.in_use(sequence) && !is_waiting(); }
+  bool owes_reply(uint32_t sequence) const { return slots().in_use(sequence) && !is_waiting(); }
   /// Sends push messages. `write(ReplyWriter&)` must write complete messages.
   template <typename Write>
   void push(Write write) {
     if (closing_) {
       return;
     }
-    const bool waits = reply_open_ || transaction_.running();
-    if (waits) {
-      std::swap(writer_.buffer(), pushed_);
-    }
-    pushes_large_to_ = waits ? &pushed_large_ : &large_replies_;
-    write(writer_);
-    pushes_large_to_ = nullptr;
-    if (waits) {
-      std::swap(writer_.buffer(), pushed_);
-    }
+    replies_.push_message(write, transaction_.running());
     check_output_limit();
     changed();
   }
 
   /// Implements RESET, which restores the state of a new connection except for the address and id.
   void reset();
-  size_t buffered_input_bytes() const { return parser_.buffered_bytes() + waiting_input_.size(); }
-  size_t free_input_bytes() const {
-    return std::max(parser_.capacity_bytes(), parser_.buffered_bytes()) - parser_.buffered_bytes();
-  }
-  size_t pending_output_bytes() const {
-    return writer_.size() - sent_bytes_ + large_replies_.unsent_bytes();
-  }
+  size_t buffered_input_bytes() const { return reader_.buffered_bytes(); }
+  const RequestReader& reader() const { return reader_; }
+  size_t pending_output_bytes() const { return replies_.pending_bytes(); }
   /// Closes the connection if its unread output exceeds the limit.
   void check_output_limit();
   [[gnu::noinline]] void enforce_output_limit();
@@ -295,14 +252,8 @@ class Session final : private LargeBulkSender {
   friend class ScriptSession;
   friend class SessionHub;
 
-  struct ParsedRequest {
-    const CommandSpec* spec = nullptr;  // Null for an unknown command.
-    uint32_t first_arg = 0;
-    uint32_t arg_count = 0;
-    bool has_key = false;
-    KeyRef key;  // The command's first key.
-  };
-
+  ReplySlots& slots() { return replies_.slots(); }
+  const ReplySlots& slots() const { return replies_.slots(); }
   TokenParts token_of(uint32_t sequence, uint32_t part) const {
     return {id_, sequence & (kSlotsMax - 1), part};
   }
@@ -319,15 +270,9 @@ class Session final : private LargeBulkSender {
   void end_transaction();
   void start_segment();
   bool must_finish();
-  void drop_output();
   bool parse_batch();
-  ParseStatus parse_requests();
-  void list_keys(std::vector<KeyRef>* keys) const;
-  void add_to_batch(std::span<const std::string_view> args);
   void refuse_protocol(ParseStatus status);
-  bool take_waiting_input();
   bool yield_if_over_budget();
-  bool reads_ahead() const { return stalled_ || !waiting_input_.empty(); }
   bool output_is_full() const;
   bool has_room() const;
   bool listens() const { return monitors_ || !subscriptions().empty(); }
@@ -351,7 +296,6 @@ class Session final : private LargeBulkSender {
                CommandHandler handler);
   uint32_t push_slot(const CommandSpec* spec);
 
-  ReplyWriter& open_reply(uint32_t sequence);
   [[nodiscard]] bool take_bulk(std::string_view bytes) override;
   void close_reply(uint32_t sequence);
   void flush_ready();
@@ -366,15 +310,9 @@ class Session final : private LargeBulkSender {
            resp_version() == RespVersion::kResp2;
   }
   void changed();
-  void keep_last_written_key() {
-    if (newly_written_key_.data() != nullptr) {
-      last_written_key_.assign(newly_written_key_);
-      newly_written_key_ = {};
-    }
-  }
 
-  template <typename Tell>
-  void answered(const TokenParts& token, Tell tell);
+  template <typename Deliver>
+  void answered(const TokenParts& token, Deliver deliver);
   void operation_done(const TokenParts& token, Outcome& outcome);
   void scan_done(const TokenParts& token, ScanPage& page);
   void number_done(const TokenParts& token, uint64_t number);
@@ -387,24 +325,12 @@ class Session final : private LargeBulkSender {
   SessionHub& hub_;
   SessionId id_;
   ClientInfo info_;
-  std::shared_ptr<const User> user_;  // Never null.
+  Authentication auth_;
 
-  RequestParser parser_;
-  /// The parsed requests. Their arguments point into the parser's buffer.
-  std::vector<ParsedRequest> batch_;
-  std::vector<std::string_view> batch_args_;
-  size_t batch_next_ = 0;
-  size_t requests_since_yield_ =
-      0;                      // The number of requests handled since the session last yielded.
-  InputQueue waiting_input_;  // Input that has not been passed to the parser yet.
+  RequestReader reader_;
   Transaction transaction_;
   Watches watches_;
 
-  ReplyWriter writer_;          // Holds the output buffer.
-  size_t sent_bytes_ = 0;       // How much of the output buffer has been sent.
-  LargeReplies large_replies_;  // The large values to interleave with the output buffer.
-  size_t reply_mark_ = 0;       // The buffer offset of the reply that is being written.
-  size_t early_bytes_ = 0;      // The size of finished replies that wait for earlier ones.
   /// The current limit on commands in flight that may have large replies. See
   /// SessionSettings::long_replies_first.
   uint32_t long_replies_ = 0;
@@ -412,18 +338,15 @@ class Session final : private LargeBulkSender {
   uint64_t over_soft_since_ms_ = 0;
   size_t undelivered_bytes_ = 0;
   ClientMemory::Share counted_;  // This session's current share of the node's client memory.
-  ReplySlots slots_;
+  ReplyQueue replies_;
   PipelineOrder order_;
   /// The value of SessionHub::config_changes() when this session last mapped its parsed keys to
   /// partitions. If the hub's value differs, they must be mapped again.
   uint64_t config_changes_ = 0;
   /// Whether commands that were routed under an older configuration may be in flight.
   bool has_stale_routes_ = false;
-  uint32_t asked_ = 0;  // The number of outstanding service requests.
+  uint32_t outstanding_ = 0;  // The number of outstanding service requests.
   Waiter* waiter_ = nullptr;
-  /// When the blocked command's timer fires (see SessionHub::set_wait_timer()), or 0 if the client
-  /// is not blocked.
-  uint64_t wait_timer_ms_ = 0;
 
   // The following fields are set only in an internal session, which has no connection and runs the
   // commands of scripts and transactions.
@@ -434,35 +357,16 @@ class Session final : private LargeBulkSender {
   uint64_t script_began_ms_ = 0;
 
   std::unique_ptr<Subscriptions> subscriptions_;  // Null until the first subscription.
-  ReplyBuffer pushed_;         // Push messages that wait for the current reply to be finished.
-  LargeReplies pushed_large_;  // The large values of `pushed_`.
-  /// While a push message is being written, the list to which its large values are added instead of
-  /// being copied. It is null at other times.
-  LargeReplies* pushes_large_to_ = nullptr;
   Tracker* tracker_ = nullptr;
   bool monitors_ = false;
   uint8_t database_ = 0;
-  uint8_t last_written_database_ = 0;
 
-  std::string last_written_key_;
-  /// A key name that has yet to be copied to `last_written_key_`.
-  std::string_view newly_written_key_;
-  std::optional<TokenParts> last_write_;
-  Dot last_written_dot_;
-  uint64_t write_order_ = 0;
-  uint64_t last_write_order_ = 0;
+  LastWrite last_write_;
   std::string close_reason_;
   /// The nesting depth of handler calls. Replies move to the output only at depth 0.
   uint16_t depth_ = 0;
   ReplyMode reply_mode_ = ReplyMode::kOn;
   bool skip_reply_ = false;
-  bool authenticated_ = true;
-  bool may_do_everything_ = true;  // Lets unrestricted users skip the ACL check.
-  bool is_limited_ = false;        // Whether the user has rate limits.
-  bool is_login_delayed_ = false;  // Whether the session is delayed after a wrong password.
-  uint8_t wrong_passwords_ = 0;    // The number of consecutive failed logins.
-  bool reply_open_ = false;
-  uint32_t open_sequence_ = 0;
   /// Whether to keep reading the socket until the current command replies, so that a disconnect is
   /// noticed.
   bool reads_on_ = false;

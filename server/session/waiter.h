@@ -2,8 +2,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <set>
-#include <utility>
 
 #include "server/session/token.h"
 
@@ -28,38 +26,13 @@ class Waiter {
   /// Called when one of the awaited keys may have data. `part` is that key's index among the
   /// command's keys, modulo kPartsMax. Wake-ups can be spurious or repeated.
   virtual void woken(Call& call, uint32_t part) = 0;
-  /// Called when the timer set by SessionHub::set_wait_timer() expires.
+  /// Called when the timer set by BlockedClients::set_timer() expires.
   virtual void on_timer(Call& call) = 0;
   /// Called when the keys may have moved to other nodes. The waiter must register again.
   virtual void owners_changed(Call& call) = 0;
   virtual void end_wait(Call& call, WaitEnd why) = 0;
   /// Called after the command has written its reply, including an error reply.
   virtual void replied() = 0;
-};
-
-/// The blocked clients of one worker, ordered by their next timer.
-class WaitTimes {
- public:
-  void add(uint64_t at_ms, SessionId id) { times_.emplace(at_ms, pack(id)); }
-  void remove(uint64_t at_ms, SessionId id) { times_.erase({at_ms, pack(id)}); }
-  size_t size() const { return times_.size(); }
-  bool empty() const { return times_.empty(); }
-  uint64_t first_ms() const { return times_.begin()->first; }
-  SessionId first() const { return unpack(times_.begin()->second); }
-  template <typename Visit>
-  void for_each(Visit visit) const {
-    for (const auto& [at_ms, id] : times_) {
-      visit(unpack(id));
-    }
-  }
-
- private:
-  static uint64_t pack(SessionId id) { return uint64_t{id.index} << 16 | id.generation; }
-  static SessionId unpack(uint64_t id) {
-    return {static_cast<uint32_t>(id >> 16), static_cast<uint16_t>(id)};
-  }
-
-  std::set<std::pair<uint64_t, uint64_t>> times_;
 };
 
 }  // namespace kindred

@@ -1,0 +1,44 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <utility>
+
+#include "server/access/user.h"
+
+namespace kindred {
+
+/// The login state of one connection: its ACL user and its failed login attempts.
+class Authentication {
+ public:
+  /// After this many consecutive wrong passwords, the delay stops growing and an unauthenticated
+  /// client is disconnected.
+  static constexpr uint32_t kWrongPasswordsMax = 10;
+
+  /// Must be called before user() is used.
+  void set_user(std::shared_ptr<const User> user, bool authenticated);
+  /// Replaces only the user. This is for internal sessions, whose callers check permissions.
+  void act_as(std::shared_ptr<const User> user) { user_ = std::move(user); }
+  const std::shared_ptr<const User>& user() const { return user_; }
+  bool is_authenticated() const { return authenticated_; }
+  bool may_do_everything() const { return may_do_everything_; }
+  bool is_limited() const { return is_limited_; }
+  /// Turns rate limiting on or off until the next set_user().
+  void set_limited(bool limited) { is_limited_ = limited; }
+
+  /// Starts a login delay. Returns the number of consecutive failures, up to kWrongPasswordsMax.
+  uint32_t note_wrong_password();
+  void reset_wrong_passwords() { wrong_passwords_ = 0; }
+  bool is_login_delayed() const { return is_login_delayed_; }
+  void end_login_delay() { is_login_delayed_ = false; }
+
+ private:
+  std::shared_ptr<const User> user_;
+  bool authenticated_ = true;
+  bool may_do_everything_ = true;  // Lets unrestricted users skip the ACL check.
+  bool is_limited_ = false;        // Whether the user has rate limits.
+  bool is_login_delayed_ = false;  // Whether the session is delayed after a wrong password.
+  uint8_t wrong_passwords_ = 0;    // The number of consecutive failed logins.
+};
+
+}  // namespace kindred
