@@ -1,6 +1,7 @@
 """Scripts, transactions and multi-key commands are atomic over keys without hash tags."""
 
 import collections
+import concurrent.futures
 import functools
 import itertools
 import random
@@ -250,6 +251,28 @@ class Limits(ClusterCase):
         self.assertEqual(client.pipeline().incr(keys[0]).flushdb().incr(keys[1]).execute(), [3, True, 1])
         self.assertEqual(client.mget("present", *keys), [None, None, "1"])
         self.assertEqual(metric(self.cluster.nodes, "whole_store_not_isolated") - before, 3)
+
+
+class Migration(ClusterCase):
+    def test_transfers_lose_nothing_while_their_declared_keys_migrate(self):
+        accounts = [f"moving:{number}" for number in range(40)]
+        self.client.mset(dict.fromkeys(accounts, 100))
+        expected = collections.Counter(dict.fromkeys(accounts, 100))
+
+        def migrate():
+            for change in (["SET", "moving:*", "TOGETHER", 0], ["DEL", "moving:*"]) * 2:
+                connect(self.cluster.nodes[0]).execute_command("KEYSPACE", *change)
+
+        def transfer(client):
+            source, target = random.sample(accounts, 2)
+            client.eval(ADD + "add(KEYS[1], -1) add(KEYS[2], 1)", 2, source, target)
+            return source, target
+
+        with concurrent.futures.ThreadPoolExecutor(len(self.clients)) as pool:
+            batches = repeat_during(migrate, lambda: list(pool.map(transfer, self.clients)))
+        for source, target in itertools.chain(*batches):
+            expected.update({source: -1, target: 1})
+        self.assertEqual([int(value) for value in self.client.mget(accounts)], [expected[key] for key in accounts])
 
 
 class Quorums(unittest.TestCase):
