@@ -267,6 +267,30 @@ TEST(MigratingCounters, NoRequestFailsWithoutFaults) {
   }
 }
 
+TEST(MigratingCounters, StaleReplicaMigratesCurrentValues) {
+  RoutedCluster cluster(3);
+  increment_all(cluster);
+  for (int step = 0; step < 400; ++step) {
+    cluster.step();
+  }
+  cluster.world.drops = [](NodeId, NodeId to, const Message& message) {
+    const auto* led = std::get_if<LeaderMessage>(&message);
+    return to == 3 && led != nullptr && std::holds_alternative<AppendRequest>(*led->body);
+  };
+  increment_all(cluster);
+  std::optional<std::string> answer;
+  cluster.want(3, 0, &answer);
+  for (int step = 0; step < 20'000 && !answer; ++step) {
+    cluster.step();
+  }
+  ASSERT_EQ(answer, "");
+  cluster.world.drops = nullptr;
+  increment_all(cluster);
+  for (const auto& [key, counter] : cluster.counters) {
+    EXPECT_EQ(counter.answers, (std::set<int64_t>{1, 2, 3})) << key;
+  }
+}
+
 TEST(MigratingCounters, CountersStayExactWhileANodeIsIsolated) {
   uint64_t done = 0;
   for (uint64_t seed = 1; seed <= key_migration_seeds() && !HasFailure(); ++seed) {
