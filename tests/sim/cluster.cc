@@ -29,6 +29,13 @@ SimCluster::SimCluster(const Plan& plan, Trace& trace, Probes& probes)
     for (uint32_t key = workload.first_key; key < workload.first_key + workload.keys; ++key) {
       key_names_[key] +=
           workload.keys > 1 && workload.kind != Workload::Kind::kBank ? "{together}" : "";
+      // The checkers need a distinct stored name for each location. A key keeps its plain name if
+      // its own hash slot happens to be that of its group.
+      while (plan_.places > 1 && key_names_[key].back() != '}' &&
+             (key_after_migrations(key_names_[key], 1) == key_names_[key] ||
+              key_after_migrations(key_names_[key], 2) == key_names_[key])) {
+        key_names_[key] += "0";
+      }
       for (uint32_t place = 1; place < plan_.places; ++place) {
         key_names_[plan_.key_after_migrations(key, place)] =
             key_after_migrations(key_names_[key], place);
