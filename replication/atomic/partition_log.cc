@@ -144,6 +144,17 @@ void PartitionLog::advance_base(const AppendRequest& other, Now now) {
   }
   for_each_prepared(
       [&](const PrepareRecord& record) { skipped_.add(record, last_index_of(other), now); });
+  // After two or more terms, nothing shows whether the remaining entries were committed. They may
+  // have counted towards a W above the majority, on which a read with R = 1 relies. Their keys are
+  // therefore repaired before they are read, like those of a transaction with an unknown outcome.
+  for (const SharedEntry& entry : entries_.entries_after(entries_.committed().index)) {
+    skipped_.add({TransactionId{}, entry->effects}, base.index, now);
+  }
+  for (Waiter& waiter : waiters_) {
+    if (waiter.through > entries_.committed().index && skipped_.contains(waiter.key_hash)) {
+      waiter.prepared.emplace_back();
+    }
+  }
   transactions_ = {};
   entries_ = ReplicatedLog(other.base);
   has_gap_ = true;

@@ -49,6 +49,11 @@ bool SkippedPrepares::repair(uint64_t key_hash, const TransactionId& id, LogInde
 }
 
 void SkippedPrepares::expire(Now now) {
+  if (!context_.core.takes_writes()) {  // Anti-entropy cannot repair the keys yet.
+    for (auto& [hash, key] : keys_) {
+      key.expires_us = now.mono_us + 2 * context_.request_timeout_us();
+    }
+  }
   std::erase_if(keys_, [now](const auto& one) { return now.mono_us >= one.second.expires_us; });
 }
 
