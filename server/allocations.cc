@@ -41,7 +41,7 @@ void free_in_pieces(void* memory, const std::atomic<size_t>& blocks) {
   __real_free(memory);
 }
 
-[[gnu::noinline]] void free_in_background(void* memory) noexcept {
+void free_in_background(void* memory) noexcept {
   static std::atomic<size_t> blocks = 0;
   ++blocks;
   try {

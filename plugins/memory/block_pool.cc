@@ -67,7 +67,7 @@ std::uint32_t BlockPool::blocks_of_page(std::size_t block_bytes) {
   return static_cast<std::uint32_t>((kPageBytes - sizeof(Page)) / block_bytes);
 }
 
-[[gnu::noinline]] BlockPool::Page* BlockPool::begin_page(std::size_t block_bytes) {
+BlockPool::Page* BlockPool::begin_page(std::size_t block_bytes) {
   if (spare_pages_.empty() && !add_region()) {
     return nullptr;
   }

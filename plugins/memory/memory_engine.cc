@@ -45,7 +45,7 @@ class MemoryEngine : public Engine {
     return Status();
   }
 
-  [[gnu::flatten]] TryGet try_get(std::string_view key, PinnedValue* value) override {
+  TryGet try_get(std::string_view key, PinnedValue* value) override {
     value->reset();
     const Record record = index_.find(key);
     if (record == nullptr) {
@@ -83,8 +83,7 @@ class MemoryEngine : public Engine {
     return Status();
   }
 
-  [[gnu::flatten]] Status put(std::string_view key, std::string_view value,
-                              Durability durability) override {
+  Status put(std::string_view key, std::string_view value, Durability durability) override {
     if (durability == Durability::kGroup || key.empty()) {
       return Engine::put(key, value, durability);
     }
@@ -137,7 +136,7 @@ class MemoryEngine : public Engine {
     return value.size() < kKeptBytesMin ? index_.records().make(key, value)
                                         : make_large_record(key, value);
   }
-  [[gnu::noinline]] Record make_large_record(std::string_view key, std::string_view value) {
+  Record make_large_record(std::string_view key, std::string_view value) {
     std::shared_ptr<const void> owner = keep_value_ ? keep_value_(value) : nullptr;
     return owner != nullptr ? index_.records().make(key, value, std::move(owner))
                             : index_.records().make(key, value);
@@ -153,7 +152,7 @@ class MemoryEngine : public Engine {
   }
 
   // Returns false if out of memory, in which case the key keeps its old value.
-  [[gnu::flatten]] bool put_record(std::string_view key, std::string_view value) {
+  bool put_record(std::string_view key, std::string_view value) {
     const OrderedIndex::Position position = index_.lower_bound(key);
     if (position.found) {
       const Record old = index_.at(position);

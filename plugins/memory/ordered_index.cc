@@ -58,8 +58,7 @@ std::size_t interpolate(std::uint64_t value, std::uint64_t low, std::uint64_t hi
 
 // Returns the first index i with number_at(i) >= `value`, using an exponential search from `guess`.
 template <typename NumberAt>
-[[gnu::noinline]] std::size_t gallop(std::size_t guess, std::size_t count, std::uint64_t value,
-                                     NumberAt number_at) {
+std::size_t gallop(std::size_t guess, std::size_t count, std::uint64_t value, NumberAt number_at) {
   std::size_t low = 0;
   std::size_t high = count;
   if (number_at(guess) < value) {
@@ -258,8 +257,7 @@ OrderedIndex::Position OrderedIndex::lower_bound(std::string_view key) const {
   return search(prefix, key);
 }
 
-[[gnu::noinline, gnu::flatten]] OrderedIndex::Position OrderedIndex::search(
-    std::uint64_t prefix, std::string_view key) const {
+OrderedIndex::Position OrderedIndex::search(std::uint64_t prefix, std::string_view key) const {
   Position position;
   if (groups_.empty()) {
     return position;
@@ -324,7 +322,7 @@ void OrderedIndex::prefetch(std::span<const std::string_view> keys) const {
 }
 
 // Prefetches in two passes, because a record's address is known only once its entry is loaded.
-[[gnu::flatten]] void OrderedIndex::prefetch_few(std::span<const std::string_view> keys) const {
+void OrderedIndex::prefetch_few(std::span<const std::string_view> keys) const {
   struct Search {
     Position position;
     std::size_t guess;
@@ -373,7 +371,7 @@ bool OrderedIndex::normalize(Position* position) const {
   return position->group < groups_.size();
 }
 
-[[gnu::noinline]] void OrderedIndex::insert(Position position, Record record) {
+void OrderedIndex::insert(Position position, Record record) {
   const Entry fresh{prefix_of(record_key(record)), record};
   if (groups_.empty()) {
     Group group;
@@ -404,7 +402,7 @@ Record OrderedIndex::replace(Position position, Record record) {
 
 // Splits a full chunk in half. An insert at the very end of the index starts an almost empty chunk
 // instead, so that ascending inserts leave full chunks.
-[[gnu::noinline]] OrderedIndex::Position OrderedIndex::split(Position position) {
+OrderedIndex::Position OrderedIndex::split(Position position) {
   if (groups_[position.group].chunks.size() == kGroupChunksMax) {
     split_group(position.group);
     const std::size_t half = groups_[position.group].chunks.size();

@@ -58,7 +58,7 @@ uint64_t name_hash_of(const NameKey& key) {
 // An open-addressing hash table of commands, with a load factor of at most 1/8.
 class CommandIndex {
  public:
-  [[gnu::noinline]] CommandIndex() {
+  CommandIndex() {
     for (const auto family : command_families()) {
       for (const CommandSpec& spec : family) {
         commands_.push_back(&spec);
@@ -127,7 +127,7 @@ std::span<const CommandSpec* const> all_commands() {
   return command_index().commands();
 }
 
-[[gnu::flatten]] const CommandSpec* find_command(std::string_view name) {
+const CommandSpec* find_command(std::string_view name) {
   return command_index().find(name);
 }
 

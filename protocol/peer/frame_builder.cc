@@ -27,7 +27,7 @@ FrameBuilder& FrameBuilder::operator=(FrameBuilder&& other) noexcept {
   return *this;
 }
 
-[[gnu::flatten]] bool FrameBuilder::append(const Message& message) {
+bool FrameBuilder::append(const Message& message) {
   if (is_finished_) {
     clear();
   }
@@ -61,7 +61,7 @@ std::string_view FrameBuilder::finish(const FrameOrigin& origin) {
   return {buffer_.get(), size_};
 }
 
-[[gnu::noinline]] void FrameBuilder::clear() {
+void FrameBuilder::clear() {
   if (capacity_ > kRetainedBytes) {
     buffer_.reset();
     capacity_ = 0;
@@ -71,7 +71,7 @@ std::string_view FrameBuilder::finish(const FrameOrigin& origin) {
   is_finished_ = false;
 }
 
-[[gnu::noinline]] void FrameBuilder::grow(size_t bytes) {
+void FrameBuilder::grow(size_t bytes) {
   const size_t capacity = std::max({bytes, capacity_ + capacity_ / 2, kFirstCapacity});
   auto fresh = std::make_unique_for_overwrite<char[]>(capacity);
   if (size_ > 0) {

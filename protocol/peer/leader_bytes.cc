@@ -194,11 +194,11 @@ class BodyReader {
 // These two functions are noinline to keep their code out of the hot path for GET and SET messages,
 // whose encoder inlines everything that it calls.
 
-[[gnu::noinline]] size_t leader_body_bytes_max(const LeaderMessageBody& body) {
+size_t leader_body_bytes_max(const LeaderMessageBody& body) {
   return BodyWriter(SizeBound{}).write_body(body).bytes;
 }
 
-[[gnu::noinline]] char* store_leader_body(char* to, const LeaderMessageBody& body) {
+char* store_leader_body(char* to, const LeaderMessageBody& body) {
   return BodyWriter(BufferOutput{to}).write_body(body).at;
 }
 

@@ -6,7 +6,7 @@
 #include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
 #include "protocol/record/zero_copy_scope.h"
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -19,7 +19,7 @@ constexpr size_t kLengthBytesMax = kVarintBytesMax;
 // Writes the sender's two tombstone cleanup round numbers (see `Rounds`). `clean` is stored as its
 // difference from `committed`, which is usually 0 and then takes one byte.
 char* store_rounds(char* to, const Rounds& rounds) {
-  require(rounds.clean >= rounds.committed, "what is clean is so for what was agreed");
+  KINDRED_ASSERT(rounds.clean >= rounds.committed, "what is clean is so for what was agreed");
   return store_varint(store_varint(to, rounds.committed), rounds.clean - rounds.committed);
 }
 
@@ -115,7 +115,7 @@ constexpr MessageKind kind_of(const LeaderMessage&) {
   return MessageKind::kLeader;
 }
 size_t variable_bytes(const LeaderMessage& message) {
-  require(message.body != nullptr, "a leader message has a body");
+  KINDRED_ASSERT(message.body != nullptr, "a leader message has a body");
   return leader_body_bytes_max(*message.body);
 }
 char* store_body(char* to, const LeaderMessage& message) {
@@ -156,7 +156,7 @@ constexpr MessageKind kind_of(const Forward&) {
   return MessageKind::kForward;
 }
 size_t variable_bytes(const Forward& message) {
-  require(message.operation != nullptr, "a passed-on request has its operation");
+  KINDRED_ASSERT(message.operation != nullptr, "a passed-on request has its operation");
   return operation_bytes_max(*message.operation);
 }
 char* store_body(char* to, const Forward& message) {
@@ -173,7 +173,7 @@ size_t variable_bytes(const ForwardReply& message) {
   if (message.status != ForwardStatus::kDone) {
     return 0;
   }
-  require(message.outcome != nullptr, "a request that was done has an outcome");
+  KINDRED_ASSERT(message.outcome != nullptr, "a request that was done has an outcome");
   return outcome_bytes_max(*message.outcome);
 }
 char* store_body(char* to, const ForwardReply& message) {
@@ -235,7 +235,7 @@ char* store_body(char* to, const TreeFetch& message) {
   to = store_varint(to, message.nodes.size());
   uint64_t next = 0;
   for (const uint32_t node : message.nodes) {
-    require(node >= next, "nodes are asked for in ascending order");
+    KINDRED_ASSERT(node >= next, "nodes are asked for in ascending order");
     to = store_varint(to, node - next);
     next = uint64_t{node} + 1;
   }

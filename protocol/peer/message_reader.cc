@@ -27,7 +27,7 @@ void MessageReader::start(const Frame& frame) {
   }
 }
 
-[[gnu::noinline, gnu::flatten]] const Message* MessageReader::next() {
+const Message* MessageReader::next() {
   if (messages_left_ == 0) {
     release();
     return payload_.complete() ? nullptr : fail();
@@ -38,7 +38,7 @@ void MessageReader::start(const Frame& frame) {
   return payload_.ok() && read_body(kind, body) ? &message_ : fail();
 }
 
-[[gnu::noinline]] void MessageReader::release() {
+void MessageReader::release() {
   leader_body_.emplace<Heartbeat>();
 }
 
@@ -65,7 +65,7 @@ bool MessageReader::read_body(uint8_t kind, std::string_view bytes) {
   }
 }
 
-[[gnu::noinline]] bool MessageReader::read_rare_body(uint8_t kind, std::string_view bytes) {
+bool MessageReader::read_rare_body(uint8_t kind, std::string_view bytes) {
   ByteReader body(bytes);
   switch (static_cast<MessageKind>(kind)) {
     case MessageKind::kForward:

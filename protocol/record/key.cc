@@ -87,7 +87,7 @@ StoredKeyRange range_of(NodeId hint_for, uint32_t partition, const KeyPartitions
           position_bound(hint_for, static_cast<uint16_t>(slots.last + 1), 0)};
 }
 
-[[gnu::noinline]] void encode_any_key(const KeyRef& key, std::string* out) {
+void encode_any_key(const KeyRef& key, std::string* out) {
   const bool is_long = key.key.size() >= kLongLength;
   out->resize(position_bytes(key.hint_for) + (is_long ? 5 : 1) + key.key.size());
   char* to = store_position(out->data(), key.hint_for, key.slot, key.hash);

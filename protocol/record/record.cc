@@ -55,8 +55,7 @@ void encode_record(const KeyRef& key, const State& state, std::string* out) {
   out->resize(encode_record_in(key, state, out).size());
 }
 
-[[gnu::flatten]] std::string_view encode_record_in(const KeyRef& key, const State& state,
-                                                   std::string* room) {
+std::string_view encode_record_in(const KeyRef& key, const State& state, std::string* room) {
   if (state.never_written()) {
     return {};
   }
@@ -132,7 +131,7 @@ Value record_without_round(const KeyRef& key, std::string_view record) {
   return Value::shared(block, made);
 }
 
-[[gnu::flatten]] bool decode_record(const KeyRef& key, std::string_view record, State* state) {
+bool decode_record(const KeyRef& key, std::string_view record, State* state) {
   if (record.empty()) {
     state->clear();
     return true;

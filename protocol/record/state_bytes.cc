@@ -6,7 +6,7 @@
 #include "protocol/record/bytes.h"
 #include "protocol/record/client_context.h"
 #include "protocol/record/zero_copy_scope.h"
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -123,7 +123,8 @@ char* store_floor(char* to, const State& state, FloorEncoding place, const Refer
 
 char* store_sibling_head(char* to, const CausalContext& context, const Sibling& sibling) {
   Reference reference;
-  require(find_reference(context, sibling.dot, &reference), "the context covers every sibling");
+  KINDRED_ASSERT(find_reference(context, sibling.dot, &reference),
+                 "the context covers every sibling");
   const size_t index_bits = std::min<size_t>(reference.index, kLargeIndex);
   *to++ = static_cast<char>((sibling.is_register ? kIsRegister : 0) |
                             (sibling.expire_at_ms != 0 ? kHasExpiry : 0) |
@@ -320,15 +321,15 @@ size_t state_bytes_max(const State& state) {
 
 namespace {
 
-[[gnu::noinline, gnu::flatten]] bool load_any_state(std::string_view bytes, State* state) {
+bool load_any_state(std::string_view bytes, State* state) {
   return StateLoader(bytes, state).load();
 }
 
-[[gnu::noinline]] char* store_any_state(char* to, const State& state) {
+char* store_any_state(char* to, const State& state) {
   const size_t entry_count = state.context.vector().size();
   const size_t dot_count = state.context.dots().size();
   const size_t sibling_count = state.siblings.size();
-  require(entry_count + dot_count != 0, "a written state has a context");
+  KINDRED_ASSERT(entry_count + dot_count != 0, "a written state has a context");
   Reference floor_reference;
   const FloorEncoding floor_encoding = choose_floor_encoding(state, &floor_reference);
   *to++ = static_cast<char>(kFormat);

@@ -34,7 +34,7 @@ class ZeroCopyScope {
     thread_local ZeroCopyScope* of_thread = nullptr;
     return of_thread;
   }
-  [[gnu::noinline]] static char* store_large(char* to, std::string_view bytes) {
+  static char* store_large(char* to, std::string_view bytes) {
     if (current() == nullptr) {
       return store_bytes(to, bytes);
     }

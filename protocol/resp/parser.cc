@@ -34,8 +34,7 @@ bool is_cross_protocol(std::string_view name) {
 
 // The fast path for a header with one to nine digits. Returns a pointer past the header, or null
 // for any other input. It may read up to kShortHeaderWindow bytes.
-[[gnu::always_inline]] inline const char* read_short_header(const char* at, char type,
-                                                            int64_t& value) {
+inline const char* read_short_header(const char* at, char type, int64_t& value) {
   auto digit = static_cast<unsigned>(at[1] - '0');
   if (at[0] != type || digit - 1 > 8) {
     return nullptr;
@@ -101,7 +100,7 @@ void RequestParser::begin_large_arg() {
 }
 
 // Appends the large argument to the request. Returns false if it or its CRLF is still incomplete.
-[[gnu::noinline]] bool RequestParser::finish_large_arg() {
+bool RequestParser::finish_large_arg() {
   if (!arriving_->is_complete() || end_ - pos_ < 2) {
     return false;
   }
@@ -201,7 +200,7 @@ inline bool RequestParser::exceeds_request_limit(size_t bytes) const {
          (!authenticated_ && bytes > kUnauthenticatedRequestBytes);
 }
 
-[[gnu::flatten]] ParseStatus RequestParser::next(Request& request) {
+ParseStatus RequestParser::next(Request& request) {
   if (failure_ != ParseStatus::kRequest) [[unlikely]] {
     return failure_;
   }
@@ -250,7 +249,7 @@ ParseStatus RequestParser::finish_request(Request& request) {
 
 // Returns the status for a malformed request. If the request is also too large, that error takes
 // precedence, so that the result does not depend on how the input was split across socket reads.
-[[gnu::noinline]] ParseStatus RequestParser::refuse() {
+ParseStatus RequestParser::refuse() {
   if (exceeds_request_limit(pos_ + scanned_ - begin_)) {
     return close_too_long();
   }
@@ -264,14 +263,14 @@ ParseStatus RequestParser::wait_for_more() {
   return ParseStatus::kNeedMore;
 }
 
-[[gnu::noinline]] RequestParser::Advance RequestParser::fail(std::string_view text) {
+RequestParser::Advance RequestParser::fail(std::string_view text) {
   error_text_ = "ERR Protocol error: ";
   error_text_ += text;
   failure_ = ParseStatus::kError;
   return Advance::kFailed;
 }
 
-[[gnu::noinline]] ParseStatus RequestParser::close_silently(std::string_view reason) {
+ParseStatus RequestParser::close_silently(std::string_view reason) {
   error_text_ = reason;
   failure_ = ParseStatus::kCloseSilently;
   return failure_;
@@ -279,7 +278,7 @@ ParseStatus RequestParser::wait_for_more() {
 
 // Fails a request that is too large. The message names the lowest limit that applies, so that it
 // does not depend on how the input was split across socket reads.
-[[gnu::noinline]] ParseStatus RequestParser::close_too_long() {
+ParseStatus RequestParser::close_too_long() {
   const bool is_unauthenticated_limit =
       !authenticated_ && kUnauthenticatedRequestBytes < limits_.query_buffer_limit;
   return close_silently(is_unauthenticated_limit
@@ -289,7 +288,7 @@ ParseStatus RequestParser::wait_for_more() {
                                   std::to_string(limits_.query_buffer_limit));
 }
 
-[[gnu::noinline]] RequestParser::Advance RequestParser::parse_inline() {
+RequestParser::Advance RequestParser::parse_inline() {
   char* const line = buffer_.get() + pos_;
   // A line is too long if its first 64 KiB + 1 bytes contain no line feed, even if one follows in
   // the same read. This keeps the result independent of read boundaries.
@@ -336,7 +335,7 @@ RequestParser::Advance RequestParser::find_header_end(size_t& length) {
   return length + 2 <= available ? Advance::kDone : Advance::kNeedMore;
 }
 
-[[gnu::noinline]] RequestParser::Advance RequestParser::parse_length_line(int64_t& value) {
+RequestParser::Advance RequestParser::parse_length_line(int64_t& value) {
   const char* const line = buffer_.get() + pos_;
   size_t length = 0;
   const Advance advance = find_header_end(length);
@@ -377,7 +376,7 @@ RequestParser::Advance RequestParser::parse_multibulk_length() {
   return Advance::kDone;
 }
 
-[[gnu::noinline]] RequestParser::Advance RequestParser::parse_bulk_length(int64_t& length) {
+RequestParser::Advance RequestParser::parse_bulk_length(int64_t& length) {
   if (pos_ == end_) {
     return Advance::kNeedMore;
   }

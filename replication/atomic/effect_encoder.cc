@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <iterator>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -51,7 +51,7 @@ void EffectEncoder::encode_in_background(LogContext& context, uint16_t partition
 }
 
 std::vector<KeyEffect> EffectEncoder::take() {
-  require(is_done_, "effects are logged only after they are encoded");
+  KINDRED_ASSERT(is_done_, "effects are logged only after they are encoded");
   return std::move(effects_);
 }
 

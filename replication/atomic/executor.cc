@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "replication/atomic/forwarder.h"
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 #include "replication/types/outcome_bytes.h"
 
 namespace kindred {
@@ -353,7 +353,7 @@ std::optional<Outcome> Executor::order_plain_write(const Request& request, Worki
 }
 
 Outcome Executor::write(const Operation& operation, WorkingKey& key, Stamp above, Now now) {
-  require(!key.is_open, "only a transaction writes the keys that it has opened");
+  KINDRED_ASSERT(!key.is_open, "only a transaction writes the keys that it has opened");
   ShardCore& core = term_.core;
   StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
   staging.stamp_above = std::max(staging.stamp_above, above);
@@ -434,7 +434,7 @@ StepResult Executor::answer_inquiry(const TransactionStep& step) {
 }
 
 bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
-  require(request.phase == Phase::kQueued, "a request is executed once");
+  KINDRED_ASSERT(request.phase == Phase::kQueued, "a request is executed once");
   request.phase = Phase::kExecuted;
   request.run.reset();
   request.lock.reset();
@@ -489,7 +489,7 @@ Executor::Batch Executor::seal(Now now) {
 void Executor::answer(const RequestId& id, std::optional<Outcome> error) {
   const auto answered = requests_.extract(id);
   Request& request = answered.mapped();
-  require(request.phase == Phase::kSealed, "only a replicated request is answered");
+  KINDRED_ASSERT(request.phase == Phase::kSealed, "only a replicated request is answered");
   if (error) {
     request.outcome = std::make_shared<const Outcome>(std::move(*error));
   }

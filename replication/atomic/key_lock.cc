@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -47,7 +47,7 @@ void LockOwner::release_if(const std::function<bool(const KeyLock&)>& is_release
 /// Passes the lock to the oldest waiter. All remaining waiters are younger than the new holder, so
 /// the wound-wait rule lets them keep waiting.
 void LockOwner::release(KeyLock& lock) {
-  require(lock.holder == this, "only its holder releases a lock");
+  KINDRED_ASSERT(lock.holder == this, "only its holder releases a lock");
   lock.holder = nullptr;
   if (!lock.waiters.empty()) {
     lock.holder = lock.waiters.front();

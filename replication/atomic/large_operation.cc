@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 #include "replication/types/bitfield.h"
 #include "replication/types/string_change.h"
 
@@ -94,7 +94,7 @@ bool LargeOperation::is_done() const {
 }
 
 Outcome LargeOperation::take(StagedKey* key) {
-  require(is_done(), "a procedure waits for its large operation");
+  KINDRED_ASSERT(is_done(), "a procedure waits for its large operation");
   *key = std::move(job_->key);
   return std::move(job_->outcome);
 }

@@ -5,7 +5,7 @@
 #include <utility>
 
 #include "replication/atomic/majority.h"
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -34,8 +34,8 @@ Leader::Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now n
                          ? 0
                          : now.cluster_ms + 2ULL * context.core.config.clock_error_ms),
       progress_us_(now.mono_us) {
-  require(log.promise().leader == context.core.self && log.is_promise_durable(),
-          "a leader has durably promised its own term");
+  KINDRED_ASSERT(log.promise().leader == context.core.self && log.is_promise_durable(),
+                 "a leader has durably promised its own term");
   skippable_ = log.entries().base().horizon.requests;
   settled_ = log.entries().base().position.index;
   ++context.core.metrics.leader_elections;
@@ -94,7 +94,8 @@ void Leader::run(Now now) {
 
 void Leader::commit(Now now) {
   const LogPosition last = log_.entries().last();
-  require(last.term == log_.promise().term, "a leader counts replicas only for its own entries");
+  KINDRED_ASSERT(last.term == log_.promise().term,
+                 "a leader counts replicas only for its own entries");
   if (log_.entries().has_uncommitted() && followers_.is_stored(last.index)) {
     ++context_.core.metrics.leader_entries;
     log_.commit_through(last.index, now);
@@ -178,8 +179,9 @@ void Leader::answer(Now now) {
     if (batch.index > log_.applied() || !followers_.is_confirmed(batch.probe)) {
       break;
     }
-    require(batch.index <= log_.entries().committed().index || KINDRED_BUG(applied_before_commit),
-            "a request is answered only after its commit");
+    KINDRED_ASSERT(
+        batch.index <= log_.entries().committed().index || KINDRED_BUG(applied_before_commit),
+        "a request is answered only after its commit");
     std::erase_if(batch.requests, [&](const RequestId& id) { return try_answer(batch, id, now); });
   }
   std::erase_if(batches_, [](const SealedBatch& batch) { return batch.requests.empty(); });

@@ -5,7 +5,7 @@
 
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/majority.h"
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -170,7 +170,7 @@ void LogReplica::on_vote_request(NodeId from, MessageId transfer, const VoteRequ
 }
 
 void LogReplica::send_vote() {
-  require(log_.is_promise_durable(), "a vote is sent only after its promise is durable");
+  KINDRED_ASSERT(log_.is_promise_durable(), "a vote is sent only after its promise is durable");
   const OwedVote owed = *std::exchange(owed_vote_, std::nullopt);
   const ReplicatedLog& entries = log_.entries();
   VoteReply vote;

@@ -5,8 +5,8 @@
 #include <utility>
 
 #include "replication/atomic/step_router.h"
+#include "replication/base/assert.h"
 #include "replication/keyspace/key_groups.h"
-#include "replication/ring/invariant.h"
 
 namespace kindred {
 
@@ -128,7 +128,7 @@ std::optional<StepResult> Participant::try_next_step(const ExecuteRequest& reque
 /// Aborts the transaction in this partition and returns the reply for the coordinator. If no
 /// `error` is given, the coordinator retries the transaction.
 StepResult Participant::refuse(Outcome error) {
-  require(phase_ == Phase::kActive, "a prepared participant does not abort by itself");
+  KINDRED_ASSERT(phase_ == Phase::kActive, "a prepared participant does not abort by itself");
   phase_ = Phase::kEnded;
   return StepResult::immediate(StepReply::Status::kAborted, std::move(error));
 }
@@ -223,7 +223,7 @@ void Participant::hold_prepared_keys() {
   std::vector<const KeyLock*> kept;
   for (const KeyEffect& effect : record_.effects) {
     WorkingKey& key = term_.working_set.get(term_.core.placed(effect.key.ref()));
-    require(locks_.acquire(key.lock), "at most one transaction has prepared a key");
+    KINDRED_ASSERT(locks_.acquire(key.lock), "at most one transaction has prepared a key");
     key.prepared = effect.highest;
     prepared_keys_.push_back(&key);
     kept.push_back(&key.lock);

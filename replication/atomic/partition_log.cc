@@ -5,7 +5,7 @@
 
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/progress_ids.h"
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -63,13 +63,14 @@ void PartitionLog::restore(uint32_t slot, LogRecord record) {
 }
 
 void PartitionLog::make_promise(Term term, NodeId leader) {
-  require(term >= promise_.term || KINDRED_BUG(older_term_accepted),
-          "a replica never returns to an earlier term");
+  KINDRED_ASSERT(term >= promise_.term || KINDRED_BUG(older_term_accepted),
+                 "a replica never returns to an earlier term");
   promise_ = {term, leader, context_.core.epoch(partition_)};
 }
 
 void PartitionLog::append(SharedEntry entry) {
-  require(entry->position.term <= promise_.term, "a log holds no entry of an unpromised term");
+  KINDRED_ASSERT(entry->position.term <= promise_.term,
+                 "a log holds no entry of an unpromised term");
   if (KINDRED_BUG(applied_before_commit)) {
     applier_.push(entry);
   }

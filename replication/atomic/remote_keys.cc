@@ -5,7 +5,7 @@
 
 #include "replication/atomic/majority.h"
 #include "replication/atomic/step_router.h"
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -61,7 +61,7 @@ bool RemoteKeys::open(const KeyRef& key) {
 }
 
 void RemoteKeys::send_locks() {
-  require(is_idle(), "a participant has one step in flight");
+  KINDRED_ASSERT(is_idle(), "a participant has one step in flight");
   for (const uint16_t partition : std::exchange(unasked_, {})) {
     TransactionStep step;
     step.kind = TransactionStep::Kind::kLock;
@@ -77,7 +77,7 @@ bool RemoteKeys::use(const KeyRef& key) {
   if (found == keys_.end()) {
     return false;
   }
-  require(found->second.is_locked, "a procedure opens a key before it uses it");
+  KINDRED_ASSERT(found->second.is_locked, "a procedure opens a key before it uses it");
   found->second.participant->is_used = true;
   return !found->second.is_copied;
 }
@@ -92,12 +92,13 @@ bool RemoteKeys::precompute(const Operation& operation) {
 }
 
 Outcome RemoteKeys::take_result() {
-  require(result_.has_value(), "a procedure precomputes each operation");
+  KINDRED_ASSERT(result_.has_value(), "a procedure precomputes each operation");
   return *std::exchange(result_, std::nullopt);
 }
 
 void RemoteKeys::prepare(bool commits, std::vector<KeyEffect> effects_on_copies) {
-  require(is_idle() && !awaits_locks(), "a transaction prepares only after it has all its locks");
+  KINDRED_ASSERT(is_idle() && !awaits_locks(),
+                 "a transaction prepares only after it has all its locks");
   std::map<uint16_t, TransactionStep> steps;
   for (KeyEffect& effect : effects_on_copies) {
     steps[effect.key.partition()].effects.push_back(std::move(effect));
@@ -119,7 +120,8 @@ void RemoteKeys::prepare(bool commits, std::vector<KeyEffect> effects_on_copies)
 }
 
 DecisionRecord RemoteKeys::take_decision() {
-  require(is_idle() && !error_, "a transaction commits only after all participants have agreed");
+  KINDRED_ASSERT(is_idle() && !error_,
+                 "a transaction commits only after all participants have agreed");
   DecisionRecord decision{id_, request_.id, {}};
   for (const auto& [partition, participant] : std::exchange(participants_, {})) {
     decision.participants.push_back(partition);

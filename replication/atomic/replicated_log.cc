@@ -3,12 +3,13 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
 const SharedEntry& ReplicatedLog::at(LogIndex index) const {
-  require(index > base_.position.index && index <= last().index, "a log index is within the tail");
+  KINDRED_ASSERT(index > base_.position.index && index <= last().index,
+                 "a log index is within the tail");
   return entries_[index - base_.position.index - 1];
 }
 
@@ -30,13 +31,13 @@ std::vector<SharedEntry> ReplicatedLog::entries_after(LogIndex index) const {
 }
 
 void ReplicatedLog::append(SharedEntry entry) {
-  require(follows(*entry, last()), "a log has no gaps and its terms do not decrease");
+  KINDRED_ASSERT(follows(*entry, last()), "a log has no gaps and its terms do not decrease");
   bytes_ += entry->bytes();
   entries_.push_back(std::move(entry));
 }
 
 void ReplicatedLog::discard_from(LogIndex index) {
-  require(index > committed_, "a committed entry is never discarded");
+  KINDRED_ASSERT(index > committed_, "a committed entry is never discarded");
   while (last().index >= index) {
     bytes_ -= entries_.back()->bytes();
     entries_.pop_back();
@@ -48,7 +49,7 @@ const SharedEntry& ReplicatedLog::commit_next() {
 }
 
 void ReplicatedLog::truncate_through(LogIndex index) {
-  require(index <= committed_, "only committed entries are truncated");
+  KINDRED_ASSERT(index <= committed_, "only committed entries are truncated");
   while (base_.position.index < index) {
     const LogEntry& entry = *entries_.front();
     base_.position = entry.position;

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -43,7 +43,8 @@ std::optional<Outcome> StagedTransaction::error() const {
 }
 
 bool StagedTransaction::open(const KeyRef& key) {
-  require(key.partition == term_.partition(), "a leader locks only the keys of its partition");
+  KINDRED_ASSERT(key.partition == term_.partition(),
+                 "a leader locks only the keys of its partition");
   WorkingKey& shared = term_.working_set.get(key);
   const bool is_locked = locks_.acquire(shared.lock);
   if (is_locked && shared.is_open) {
@@ -91,7 +92,7 @@ bool StagedTransaction::adopt(const KeyRef& name, const LockedKey& copy, const D
 
 StagedTransaction::OpenKey& StagedTransaction::opened(const KeyRef& key) {
   const auto found = keys_.find(key.key);
-  require(found != keys_.end(), "a procedure opens a key before it uses it");
+  KINDRED_ASSERT(found != keys_.end(), "a procedure opens a key before it uses it");
   return found->second;
 }
 

@@ -4,7 +4,7 @@
 #include <utility>
 
 #include "replication/atomic/majority.h"
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -82,7 +82,7 @@ bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
 }
 
 void WorkingSet::unload(WorkingKey& key) const {
-  require(!key.is_open && !has_unapplied_effects(key), "nothing else writes a prepared key");
+  KINDRED_ASSERT(!key.is_open && !has_unapplied_effects(key), "nothing else writes a prepared key");
   if (key.phase != WorkingKey::Phase::kLoading) {
     key.phase = WorkingKey::Phase::kUnloaded;
     key.current = {};
@@ -109,7 +109,8 @@ void WorkingSet::check_and_load(WorkingKey& key, Now now) {
 }
 
 void WorkingSet::load(WorkingKey& key, Now now) {
-  require(!has_unapplied_effects(key), "a key is loaded only when the store has all its effects");
+  KINDRED_ASSERT(!has_unapplied_effects(key),
+                 "a key is loaded only when the store has all its effects");
   key.phase = WorkingKey::Phase::kLoading;
   const KeyRef name = key.name.ref();
   const auto then = [this, &key](LoadStatus status, KeyLoads::Keys, std::span<LocalKeyState> held,
@@ -164,7 +165,7 @@ void WorkingSet::note_read(WorkingKey& key) {
 }
 
 void WorkingSet::note_write(WorkingKey& key) {
-  require(key.phase == WorkingKey::Phase::kReady, "only a loaded key is written");
+  KINDRED_ASSERT(key.phase == WorkingKey::Phase::kReady, "only a loaded key is written");
   key.unobserved_set = {};
   if (!std::exchange(key.is_in_batch, true)) {
     key.base = key.current;
@@ -210,7 +211,7 @@ bool WorkingSet::encode_effects() {
 }
 
 void WorkingSet::seal(LogEntry* entry) {
-  require(is_sealing(), "a batch is sealed after its effects are encoded");
+  KINDRED_ASSERT(is_sealing(), "a batch is sealed after its effects are encoded");
   entry->observed_sets = std::exchange(observed_sets_, {});
   entry->effects = encoder_->take();
   encoder_.reset();

@@ -70,7 +70,7 @@ bool CausalContext::append_dot(const Dot& dot) {
   return true;
 }
 
-[[gnu::noinline]] void CausalContext::drop_covered_dots() {
+void CausalContext::drop_covered_dots() {
   auto covered = [this](const Dot& dot) { return vector_covers(dot); };
   dots_.erase(std::remove_if(dots_.begin(), dots_.end(), covered), dots_.end());
 }

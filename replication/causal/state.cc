@@ -123,7 +123,7 @@ void State::own() {
   }
 }
 
-[[gnu::noinline]] State merge(const State& a, const State& b) {
+State merge(const State& a, const State& b) {
   State result;
   result.context = a.context;
   result.context.join(b.context);
@@ -166,7 +166,7 @@ bool includes_context(const CausalContext& held, const CausalContext& incoming) 
 
 namespace {
 
-[[gnu::noinline, gnu::flatten]] bool includes_versions(const State& held, const State& incoming) {
+bool includes_versions(const State& held, const State& incoming) {
   if (!includes_context(held.context, incoming.context)) {
     return false;
   }
@@ -188,7 +188,7 @@ Digest digest_of_head(const CausalContext& context, const Dot& floor) {
   return absorb(sum, floor.actor, floor.stamp);
 }
 
-[[gnu::noinline]] Digest digest_of_any(const State& state) {
+Digest digest_of_any(const State& state) {
   if (state.siblings.size() >= kManyElements) [[unlikely]] {
     uint64_t dots = 0;
     for (const Sibling& sibling : state.siblings) {
@@ -210,7 +210,7 @@ bool includes(const State& held, const State& incoming) {
          (incoming.never_written() || includes_versions(held, incoming));
 }
 
-[[gnu::flatten]] Digest digest(const State& state) {
+Digest digest(const State& state) {
   if (state.siblings.size() == 1 && state.context.dots().empty()) [[likely]] {
     // This is a fast path with the same result as digest_of_any().
     const Dot& dot = state.siblings.front().dot;

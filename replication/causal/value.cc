@@ -14,13 +14,13 @@ void set_block_index(BlockIndex* index) {
   block_index = index;
 }
 
-[[gnu::noinline]] void ByteBlock::list() {
+void ByteBlock::list() {
   if (block_index != nullptr) {
     block_index->add(*this);
   }
 }
 
-[[gnu::noinline]] void ByteBlock::unlist() {
+void ByteBlock::unlist() {
   if (block_index != nullptr) {
     block_index->remove(*this);
   }
@@ -49,7 +49,7 @@ void ByteBlock::grow(boost::intrusive_ptr<ByteBlock>* block, uint32_t size) {
 
 // Small blocks are not in the BlockIndex, so no other thread can acquire one that has a single
 // reference. Its holder can skip the atomic decrement.
-[[gnu::noinline]] void ByteBlock::release() {
+void ByteBlock::release() {
   const bool is_alone =
       size_ < kLargeValueBytes && references_.load(std::memory_order_acquire) == 1;
   if (is_alone || references_.fetch_sub(1, std::memory_order_acq_rel) == 1) {
@@ -67,7 +67,7 @@ void ByteBlock::destroy() {
   std::free(this);
 }
 
-[[gnu::noinline]] Value Value::kept(std::string_view bytes) {
+Value Value::kept(std::string_view bytes) {
   Value value = traced(bytes);
   return value.is_owned() ? value : copied(bytes);
 }

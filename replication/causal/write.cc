@@ -44,7 +44,7 @@ Stamp ClientContext::highest_stamp() const {
   return std::max(covered.highest_stamp(), floor.stamp);
 }
 
-[[gnu::noinline]] ClientContext context_of_read(const State& state) {
+ClientContext context_of_read(const State& state) {
   ClientContext result;
   result.floor = state.floor;
   if (state.siblings.empty()) {
@@ -71,8 +71,7 @@ Stamp ClientContext::highest_stamp() const {
   return result;
 }
 
-[[gnu::noinline]] ClientContext context_of_put(const ClientContext& given, const State& written,
-                                               const Dot& dot) {
+ClientContext context_of_put(const ClientContext& given, const State& written, const Dot& dot) {
   ClientContext result;
   result.floor = given.floor;
   size_t room = kClientContextEntriesMax - 1;  // Reserve one entry for the new write.
@@ -104,8 +103,8 @@ Stamp ClientContext::highest_stamp() const {
   return result;
 }
 
-[[gnu::noinline]] void apply_put(State& state, const ClientContext& context, const Dot& dot,
-                                 const NewVersion* version) {
+void apply_put(State& state, const ClientContext& context, const Dot& dot,
+               const NewVersion* version) {
   erase_siblings(
       state, [&context](const Sibling& sibling) { return context.covered.covers(sibling.dot); });
   if (!KINDRED_BUG(put_context_not_stored)) {
@@ -119,7 +118,7 @@ Stamp ClientContext::highest_stamp() const {
   drop_registers_under_floor(state);
 }
 
-[[gnu::flatten]] void apply_register(State& state, const Dot& dot, const NewVersion* version) {
+void apply_register(State& state, const Dot& dot, const NewVersion* version) {
   if (!KINDRED_BUG(set_covers_nothing)) {
     state.siblings.clear();
   }

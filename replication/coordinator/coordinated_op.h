@@ -392,7 +392,7 @@ struct CoordinatedOp {
   }
 
   /// Copies the operation, so that it remains valid after the current call.
-  [[gnu::noinline]] void keep(const Operation& asked) {
+  void keep(const Operation& asked) {
     if (&asked == &operation) {
       return;
     }

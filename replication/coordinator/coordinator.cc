@@ -35,16 +35,14 @@ Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, Cat
       leaderless_writes_(core,
                          {requests_, request_router_, quorums_, own_, reads_, writes_, repairs_}) {}
 
-[[gnu::noinline]] void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed,
-                                           uint8_t seen) {
+void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed, uint8_t seen) {
   Outcome refusal = failure(code);
   refusal.needed = needed;
   refusal.seen = seen;
   requests_.answer(origin, std::move(refusal));
 }
 
-[[gnu::noinline, gnu::flatten]] void Coordinator::submit(const Origin& origin,
-                                                         const Operation& operation, Now now) {
+void Coordinator::submit(const Origin& origin, const Operation& operation, Now now) {
   if (!core_.has_cluster()) {
     return refuse(origin, OutcomeCode::kNoReplicas);
   }
@@ -103,9 +101,8 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   begin(op, operation, now);
 }
 
-[[gnu::noinline]] void Coordinator::wait_for_log(CoordinatedOp& op,
-                                                 const PartitionLogs::Pending& entries,
-                                                 Now arrival) {
+void Coordinator::wait_for_log(CoordinatedOp& op, const PartitionLogs::Pending& entries,
+                               Now arrival) {
   // If a prepared two-phase transaction holds the key, send the request to the leader, the only
   // replica that is sure to learn the outcome. A forwarded SET must wait here instead, because the
   // leader would not respect its timestamp limit (`fence`).
@@ -190,14 +187,13 @@ void Coordinator::begin_set(CoordinatedOp& op, const Operation& operation, Now n
   reads_.begin(op, now);
 }
 
-[[gnu::noinline]] void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
+void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
   return op.kind == OpKind::kModify ? leaderless_writes_.write_over_read(op, now)
                                     : writes_.begin_over_read(op, now);
 }
 
 /// Starts an atomic command without a leader. Only commands whose effects can be merged get here.
-[[gnu::noinline]] void Coordinator::begin_modify(CoordinatedOp& op, const Operation& operation,
-                                                 Now now) {
+void Coordinator::begin_modify(CoordinatedOp& op, const Operation& operation, Now now) {
   if (!fall_back(core_, op)) {
     return requests_.fail(op, OutcomeCode::kNoReplicas, op.quorum.write.needed, 0, now);
   }

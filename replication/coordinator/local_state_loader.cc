@@ -12,7 +12,7 @@ LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, State* state) {
   return op.home == 0 ? loads_.try_load_one(op.key.ref(), state) : try_load_hints(op, state);
 }
 
-[[gnu::noinline]] LoadStatus LocalStateLoader::try_load_hints(CoordinatedOp& op, State* state) {
+LoadStatus LocalStateLoader::try_load_hints(CoordinatedOp& op, State* state) {
   HintsOfKey hints;
   const LoadStatus status = core_.hint_reader.try_read(op.key.ref(), &hints);
   if (status != LoadStatus::kLoaded) {
@@ -23,7 +23,7 @@ LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, State* state) {
   return taken;
 }
 
-[[gnu::noinline]] void LocalStateLoader::wait(const CoordinatedOp& op, Then then) {
+void LocalStateLoader::wait(const CoordinatedOp& op, Then then) {
   const uint64_t id = op.id;
   if (op.home != 0) {
     return loads_.wait_for_hints(
@@ -62,7 +62,7 @@ LoadStatus LocalStateLoader::take_hints(CoordinatedOp& op, HintsOfKey& hints) co
   return hints.state.round >= mark.bar ? LoadStatus::kLoaded : LoadStatus::kFailed;
 }
 
-[[gnu::noinline]] Collection* LocalStateLoader::lone_collection(const CoordinatedOp& op) const {
+Collection* LocalStateLoader::lone_collection(const CoordinatedOp& op) const {
   Collection* large = core_.large_keys.find(ref(op));
   const bool is_alone = core_.written_up(op.key.partition()).empty() && !is_lost(op);
   return is_alone && large != nullptr && large->size() >= core_.config.hinted_changes_min ? large
@@ -96,8 +96,8 @@ ActorId LocalStateLoader::actor_to_write(const CoordinatedOp& op) {
   return own;
 }
 
-[[gnu::noinline]] Ack LocalStateLoader::hint_ack(const CoordinatedOp& op, NodeId holder,
-                                                 NodeId target, Durability durability) const {
+Ack LocalStateLoader::hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target,
+                               Durability durability) const {
   Ack ack = core_.ack_of(target, op.key.partition(), durability);
   ack.node = holder;
   ack.is_primary = false;

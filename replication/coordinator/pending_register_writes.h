@@ -14,9 +14,7 @@ namespace kindred {
 class PendingRegisterWrites {
  public:
   /// Prefetches the bucket that add() will modify.
-  [[gnu::always_inline]] void prefetch(const CoordinatedOp& op) {
-    __builtin_prefetch(&bucket_of(op), 1);
-  }
+  void prefetch(const CoordinatedOp& op) { __builtin_prefetch(&bucket_of(op), 1); }
   /// Tracks the write until it is removed or freed.
   void add(CoordinatedOp& op) { bucket_of(op).push_back(op); }
 

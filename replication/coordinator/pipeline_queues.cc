@@ -39,10 +39,8 @@ PipelineQueues::Turn turn_by_followers(const CoordinatedOp& op) {
 
 }  // namespace
 
-[[gnu::noinline]] PipelineQueues::Turn PipelineQueues::turn_among_others(CoordinatedOp& op,
-                                                                         NodeId node,
-                                                                         bool may_overlap,
-                                                                         Now now) {
+PipelineQueues::Turn PipelineQueues::turn_among_others(CoordinatedOp& op, NodeId node,
+                                                       bool may_overlap, Now now) {
   take_back(op);
   const CoordinatedOp* before = op.line.before;
   const Turn turn = before == nullptr || may_follow_in_pipeline(*before, op, node, may_overlap, now)
@@ -64,7 +62,7 @@ void PipelineQueues::take_back(CoordinatedOp& op) {
   }
 }
 
-[[gnu::noinline]] void PipelineQueues::leave_others(CoordinatedOp& op) {
+void PipelineQueues::leave_others(CoordinatedOp& op) {
   CoordinatedOp* const before = op.line.before;
   CoordinatedOp* const behind = op.line.behind;
   if (behind != nullptr) {

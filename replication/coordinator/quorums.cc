@@ -49,8 +49,7 @@ bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
          core_.keyspace_of(key.key) == nullptr;
 }
 
-[[gnu::noinline]] const ResolvedQuorum& Quorums::work_out(const QuorumSpec& spec,
-                                                          const KeyRef& key) {
+const ResolvedQuorum& Quorums::work_out(const QuorumSpec& spec, const KeyRef& key) {
   const uint16_t partition = key.partition;
   const uint8_t copies = core_.replica_count_of(partition);
   const Keyspace* keyspace = core_.keyspace_of(key.key);
@@ -82,8 +81,7 @@ bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
 
 /// Ends a request for which too few nodes are up. A forwarded request that has written nothing is
 /// returned to its sender, which may be able to reach more nodes than this one.
-[[gnu::noinline]] void Quorums::lack_nodes(CoordinatedOp& op, size_t needed, size_t nodes,
-                                           Now now) {
+void Quorums::lack_nodes(CoordinatedOp& op, size_t needed, size_t nodes, Now now) {
   if (!op.origin.forwarded() || op.written) {
     return requests_.fail(op, OutcomeCode::kNoReplicas, needed, nodes, now);
   }

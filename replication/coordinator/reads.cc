@@ -44,7 +44,7 @@ QuorumRule Reads::rule_of(const Op& op) const {
   return rule;
 }
 
-[[gnu::noinline, gnu::flatten]] void Reads::begin(Op& op, Now now) {
+void Reads::begin(Op& op, Now now) {
   op.stage = Op::Stage::kReading;
   op.read.phase = Phase::kLoading;
   op.read.rule = rule_of(op);
@@ -64,7 +64,7 @@ QuorumRule Reads::rule_of(const Op& op) const {
                   });
 }
 
-[[gnu::noinline]] void Reads::begin_again(Op& op, Now now) {
+void Reads::begin_again(Op& op, Now now) {
   if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal) {
     return op.written ? parts_.requests.fail(op, OutcomeCode::kNoQuorumWrite,
                                              op.quorum.write.needed, 0, now)
@@ -120,7 +120,7 @@ bool Reads::has_just_expired(const Op& op, Now now) const {
                           : std::ranges::any_of(op.read.merged.siblings, is_recent);
 }
 
-[[gnu::noinline]] bool Reads::is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const {
+bool Reads::is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const {
   if (at_ms > std::max(now.cluster_ms, op.read.forwarded_ms) ||
       KINDRED_BUG(expired_read_skips_leader)) {
     return false;
@@ -192,7 +192,7 @@ void Reads::ask(Op& op, Asked& asked) {
   core_.ports.send(asked.node, fetch);
 }
 
-[[gnu::noinline]] bool Reads::ask_next(Op& op) {
+bool Reads::ask_next(Op& op) {
   const uint16_t partition = op.key.partition();
   const bool asks_all = op.kind == OpKind::kExplain;
   const auto primaries = asks_all ? core_.written_up(partition) : core_.others_up(partition);
@@ -213,7 +213,7 @@ bool Reads::ask_fallback(Op& op) {
 }
 
 /// Asks more nodes until the quorum can be met, trying replicas before fallback nodes.
-[[gnu::noinline]] void Reads::ask_enough(Op& op) {
+void Reads::ask_enough(Op& op) {
   const QuorumRule& rule = op.read.rule;
   const size_t needed = std::max(rule.needed, rule.primary);
   while (may_count(op) < needed &&
@@ -272,8 +272,7 @@ void Reads::on_due(Op& op, Now now) {
                        now);
 }
 
-[[gnu::noinline, gnu::flatten]] void Reads::on_reply(NodeId from, const FetchReply& reply,
-                                                     Now now) {
+void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
   core_.silent.heard(from);
   Op* op = parts_.requests.find(reply.id);
   if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kLoading) {
@@ -350,7 +349,7 @@ void Reads::on_due(Op& op, Now now) {
   evaluate_quorum(*op, now);
 }
 
-[[gnu::noinline]] void Reads::take_state(Op& op, Asked& asked, const FetchReply& reply) {
+void Reads::take_state(Op& op, Asked& asked, const FetchReply& reply) {
   State state;
   if (!core_.ports.decode(op.key.ref(), reply.record, &state)) {
     ++core_.metrics.damaged_records_received;
@@ -420,7 +419,7 @@ void Reads::evaluate_quorum(Op& op, Now now) {
   evaluate_by_count(op, now);
 }
 
-[[gnu::noinline]] void Reads::evaluate_by_count(Op& op, Now now) {
+void Reads::evaluate_by_count(Op& op, Now now) {
   const Outstanding outstanding = may_still_answer(op);
   const bool waits = outstanding.primaries + outstanding.fallbacks > 0;
   if (op.read.phase == Phase::kAnswered) {
@@ -444,7 +443,7 @@ void Reads::evaluate_quorum(Op& op, Now now) {
   }
 }
 
-[[gnu::noinline, gnu::flatten]] void Reads::complete(Op& op, Now now) {
+void Reads::complete(Op& op, Now now) {
   learn_p99(&core_.copies.at(op.key.partition()).read_p99_us,
             static_cast<double>(now.mono_us - op.started_us));
   if (op.home != 0 && !op.read.merged.never_written() && Collection::is_change(op.read.merged))
@@ -516,7 +515,7 @@ void Reads::count(ReadConflict conflict) {
 }
 
 /// Sends any read repair and frees the request, once no more responses are expected.
-[[gnu::noinline]] void Reads::end(Op& op, Now now) {
+void Reads::end(Op& op, Now now) {
   if (op.read.differs) {
     ++core_.metrics.stale_reads;
     parts_.repairs.send(plan_repair(op), now);

@@ -10,7 +10,7 @@ namespace kindred {
 
 /// Builds the reply in the background and sends it when it is ready. The task owns its inputs,
 /// because the request may be freed first.
-[[gnu::noinline]] void Reads::answer_in_background(Op& op, Now now) {
+void Reads::answer_in_background(Op& op, Now now) {
   struct ReplyTask {
     KeyHolder key;
     Value asked;

@@ -30,7 +30,7 @@ std::optional<Outcome> large_answer_of(const CoordinatedOp& op, const Collection
 
 /// Starts a read of a large in-memory collection by computing the reply without copying the state.
 /// Returns false if the key is not such a collection or the read needs the full state.
-[[gnu::noinline]] bool Reads::begin_on_large(Op& op, Now now) {
+bool Reads::begin_on_large(Op& op, Now now) {
   // If this node is the only reachable replica, the read that precedes a write need not copy the
   // local collection. It collects only the fallback nodes' hints, which are merged with the
   // collection later.
@@ -71,7 +71,7 @@ void Reads::ask_of_large(Op& op, const Collection& large, Now now) {
 /// Continues a read after loading a key that may be large. `state` may lack the elements of an
 /// in-memory collection. Returns false if the ordinary read path must continue, with the full state
 /// in `op.read.merged`.
-[[gnu::noinline]] bool Reads::take_own_large(Op& op, const State& state, Now now) {
+bool Reads::take_own_large(Op& op, const State& state, Now now) {
   if (op.kind == OpKind::kRead ||
       (op.kind == OpKind::kModify && state.siblings.size() >= core_.config.hinted_changes_min)) {
     core_.keep_if_large(LocalStateLoader::ref(op), state);
@@ -112,7 +112,7 @@ bool Reads::is_as_answered(const Op& op) {
 /// Returns true if the reply computed at the start of the read is still valid although the peer's
 /// state differs. There are two such cases: the peer is ahead only by writes that this node made
 /// after the read began, or it is a fallback node whose changes this node already has.
-[[gnu::noinline]] bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
+bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
   State state;
   if (!core_.ports.decode(op.key.ref(), reply.record, &state)) {
     return false;
@@ -127,14 +127,14 @@ bool Reads::is_as_answered(const Op& op) {
 
 /// Returns true if the read may fetch a peer's differences and store them locally. Otherwise it
 /// merges full states in memory, which needs no disk space.
-[[gnu::noinline]] bool Reads::may_catch_up(const Op& op, const Asked& asked) const {
+bool Reads::may_catch_up(const Op& op, const Asked& asked) const {
   return op.kind != OpKind::kExplain && op.home == 0 && !asked.is_fallback &&
          !op.read.wants_full_states && core_.takes_writes();
 }
 
 /// Starts exchanging differences with a replica whose state differs. Returns false if the key is
 /// not known to be a large collection on either node.
-[[gnu::noinline]] bool Reads::catch_up(Op& op, Asked& asked, const FetchReply& reply, Now now) {
+bool Reads::catch_up(Op& op, Asked& asked, const FetchReply& reply, Now now) {
   const bool is_large = op.read.answer != nullptr || core_.large_keys.find(op.key.ref()) != nullptr;
   if (reply.record != kRecordOmitted && !(is_large && may_catch_up(op, asked))) {
     return false;
@@ -190,7 +190,7 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now n
   begin(*op, now);
 }
 
-[[gnu::noinline]] void Reads::count_caught_up(Op& op) {
+void Reads::count_caught_up(Op& op) {
   ReadState& read = op.read;
   for (size_t i = 0; i < read.caught_up.size(); ++i) {
     read.asked.push_back(

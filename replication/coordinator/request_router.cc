@@ -57,7 +57,7 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
 
 /// Returns true if this node is the first healthy replica in the preference list. Without a leader,
 /// collection writes all run on that replica, so that each sees the earlier ones.
-[[gnu::noinline]] bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
+bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
   for (const NodeId node : core_.owners(op.key.partition())) {
     if (node == core_.self) {
       return true;
@@ -71,7 +71,7 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
 
 /// Returns the next replica to forward the request to, or 0 if none is left. Unresponsive replicas
 /// are tried last.
-[[gnu::noinline]] NodeId RequestRouter::next_candidate(const CoordinatedOp& op) const {
+NodeId RequestRouter::next_candidate(const CoordinatedOp& op) const {
   NodeId silent = 0;
   for (const NodeId node : core_.owners(op.key.partition())) {
     if (node == core_.self || !core_.is_up(node) || has_tried(op, node)) {
@@ -162,8 +162,7 @@ void RequestRouter::route_woken(Now now) {
   }
 }
 
-[[gnu::noinline]] void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operation,
-                                                      Now now) {
+void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operation, Now now) {
   if (op.origin.forwarded()) {
     const bool holds_copy = core_.cluster().holds(op.key.partition(), core_.self);
     if (op.origin.as_fallback && !holds_copy && may_use_fallback(op) && !cannot_keep(op) &&
@@ -202,7 +201,7 @@ void RequestRouter::route_woken(Now now) {
   }
 }
 
-[[gnu::noinline]] void RequestRouter::route_again(CoordinatedOp& op, Now now) {
+void RequestRouter::route_again(CoordinatedOp& op, Now now) {
   requests_.renew(op);
   op.home = 0;
   const bool was_kept = (op.flags & (op_flag::kWantAnswer | op_flag::kWantState)) != 0;
@@ -216,7 +215,7 @@ void RequestRouter::route_woken(Now now) {
   place(op, op.operation, now);
 }
 
-[[gnu::noinline]] bool RequestRouter::divert_to_leader(CoordinatedOp& op, Now now) {
+bool RequestRouter::divert_to_leader(CoordinatedOp& op, Now now) {
   if (op.home != 0 || !asks_for_majority(core_, op) || !leader_.is_available(op, now)) {
     return false;
   }
@@ -226,7 +225,7 @@ void RequestRouter::route_woken(Now now) {
   return true;
 }
 
-[[gnu::noinline]] void RequestRouter::leave(CoordinatedOp& op, Now now) {
+void RequestRouter::leave(CoordinatedOp& op, Now now) {
   const bool stays = op.home != 0 || op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
                      op.kind == OpKind::kSpread;
   if (stays || op.written) {
@@ -238,7 +237,7 @@ void RequestRouter::route_woken(Now now) {
 
 /// The request is routed again after a short delay or when a new cluster configuration arrives. It
 /// gets a new id, so that a late or duplicate refusal of the earlier attempt is ignored.
-[[gnu::noinline]] void RequestRouter::delay(CoordinatedOp& op, Now now) {
+void RequestRouter::delay(CoordinatedOp& op, Now now) {
   requests_.renew(op);
   requests_.lines().take_back(op);
   op.stage = CoordinatedOp::Stage::kDelayed;
@@ -373,8 +372,7 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
 
 /// Hands a forwarded SET to the leader after its coordinator could not finish it within the
 /// timestamp limit `fence`. The outcome's dot is zero if the coordinator wrote nothing.
-[[gnu::noinline]] void RequestRouter::take_back_set(CoordinatedOp& op, const Outcome& outcome,
-                                                    Now now) {
+void RequestRouter::take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now) {
   if (!outcome.dot.is_zero()) {
     return leader_.take_over(op, outcome.dot, static_cast<Stamp>(outcome.integer), now);
   }

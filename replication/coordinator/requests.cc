@@ -14,7 +14,7 @@ std::vector<uint64_t> Requests::ids_by_arrival() {
   return all;
 }
 
-[[gnu::noinline]] void Requests::renew(CoordinatedOp& op) {
+void Requests::renew(CoordinatedOp& op) {
   op.forget_answers();
   table_.renew(op);
   deadlines_.add(op.id, op.deadline_us);
@@ -38,8 +38,7 @@ void Requests::answer(const Origin& origin, LeaderlessBatch* turn, Outcome&& out
   answer_all(origin, *turn, outcome);
 }
 
-[[gnu::noinline]] void Requests::answer_all(const Origin& origin, LeaderlessBatch& turn,
-                                            const Outcome& outcome) {
+void Requests::answer_all(const Origin& origin, LeaderlessBatch& turn, const Outcome& outcome) {
   answer(origin, Outcome(outcome));
   for (LeaderlessBatch::BatchedRequest& sharer : turn.batched_requests) {
     sharer.outcome.strict = outcome.strict;
@@ -48,7 +47,7 @@ void Requests::answer(const Origin& origin, LeaderlessBatch* turn, Outcome&& out
   }
 }
 
-[[gnu::noinline]] void Requests::refuse(const Origin& origin) {
+void Requests::refuse(const Origin& origin) {
   ForwardReply refusal;
   refusal.id = origin.forwarded_id;
   refusal.status = ForwardStatus::kRefused;
@@ -70,8 +69,7 @@ void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
   answer(origin, turn.get(), std::move(outcome));
 }
 
-[[gnu::noinline]] Outcome Requests::failure(const CoordinatedOp& op, OutcomeCode code,
-                                            size_t needed, size_t seen) {
+Outcome Requests::failure(const CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen) {
   if (op.written && code != OutcomeCode::kNoQuorumWrite) {
     code = OutcomeCode::kNoQuorumWrite;
     needed = op.quorum.write.needed;

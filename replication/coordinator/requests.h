@@ -55,8 +55,7 @@ class Requests {
   void refuse(const Origin& origin);
   /// Frees the request and answers it.
   void end(CoordinatedOp& op, Outcome&& outcome, Now now);
-  [[gnu::noinline]] void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen,
-                              Now now) {
+  void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen, Now now) {
     end(op, failure(op, code, needed, seen), now);
   }
   /// Builds the error for a failed request, including how many nodes were needed and how many

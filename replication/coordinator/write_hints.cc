@@ -39,7 +39,7 @@ void WriteHints::add_absent(CoordinatedOp& op, std::string_view record, Now now)
   send(op, record, now);
 }
 
-[[gnu::noinline]] void WriteHints::add(CoordinatedOp& op, NodeId target, Now now) {
+void WriteHints::add(CoordinatedOp& op, NodeId target, Now now) {
   if (target == op.home && op.home != 0) {
     return;  // This node already holds the hint for that replica.
   }
@@ -79,7 +79,7 @@ void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state
 
 /// Sends each outstanding hint to a fallback node that is not yet involved in the write, or stores
 /// it locally if there is none.
-[[gnu::noinline]] void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
+void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
   WriteState& write = op.write;
   if (record.empty()) {
     write.unhinted.clear();  // The key has been flushed, so no hint is needed.
@@ -158,7 +158,7 @@ void WriteHints::settle(CoordinatedOp& op, Now now) {
   }
 }
 
-[[gnu::noinline]] void WriteHints::hint_unresponsive(CoordinatedOp& op, Now now) {
+void WriteHints::hint_unresponsive(CoordinatedOp& op, Now now) {
   WriteState& write = op.write;
   if (write.keeps_hints_itself && write.loads_for_hints) {
     ++core_.metrics.hints_refused;  // The storage engine did not load the key in time.

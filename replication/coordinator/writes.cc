@@ -39,7 +39,7 @@ Writes::Writes(ShardCore& core, const Parts& parts)
       ordering_(core, parts.requests, parts.leader, parts.leadership,
                 [this](Op& op, Now now) { evaluate_quorum(op, now); }) {}
 
-[[gnu::noinline, gnu::flatten]] void Writes::begin(Op& op, const Operation& operation, Now now) {
+void Writes::begin(Op& op, const Operation& operation, Now now) {
   op.stage = Op::Stage::kWriting;
   op.write.phase = Phase::kLoading;
   core_.copies.expect_change(op.key.ref());
@@ -72,7 +72,7 @@ void Writes::load(Op& op, const Operation& operation, Now now) {
 
 /// Applies a SET over a large collection without copying the elements that it replaces. Returns
 /// false for any other write.
-[[gnu::noinline]] bool Writes::replace_large(Op& op, const Operation& operation, Now now) {
+bool Writes::replace_large(Op& op, const Operation& operation, Now now) {
   const Collection* large = core_.large_keys.find(LocalStateLoader::ref(op));
   if (large == nullptr || operation.kind != OpKind::kSet || op.write.covers_read ||
       operation.modification == Modification::kMigrate || parts_.own.is_lost(op)) {
@@ -166,7 +166,7 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
 /// Hands a SET to the leader, or returns false if there is none. This is needed if a script or
 /// transaction is using the key. It is also needed if the key is a collection, because the leader
 /// may have newer elements that a SET written here would leave behind.
-[[gnu::noinline]] bool Writes::leave_to_leader(Op& op, const Operation& operation, Now now) {
+bool Writes::leave_to_leader(Op& op, const Operation& operation, Now now) {
   if (op.fence != 0) {
     finish(op, Outcome{}, now);  // The node that forwarded the SET will send it to the leader.
     return true;
@@ -304,7 +304,7 @@ void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
   }
 }
 
-[[gnu::noinline, gnu::flatten]] void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
+void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
   core_.silent.heard(from);
   Op* op = parts_.requests.find(ack.id);
   const bool waits = op != nullptr && op->stage == Op::Stage::kWriting &&
@@ -393,7 +393,7 @@ void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) 
 
 /// Counts the nodes that may still acknowledge the write, separately for the old and new replicas
 /// of a moving partition. A fallback node counts for the replica that it replaces.
-[[gnu::noinline]] OutstandingOfLists Writes::may_still_ack(const Op& op) const {
+OutstandingOfLists Writes::may_still_ack(const Op& op) const {
   OutstandingOfLists outstanding;
   const WriteState& write = op.write;
   const bool is_moving = core_.is_moving(op.key.partition());
@@ -498,7 +498,7 @@ bool Writes::is_strict(const Op& op) const {
              : is_strictly_met(op.write.acks, op.quorum.write);
 }
 
-[[gnu::noinline, gnu::flatten]] void Writes::complete(Op& op, Now now) {
+void Writes::complete(Op& op, Now now) {
   Outcome outcome;
   if (op.kind != OpKind::kSet) {
     outcome = std::move(op.write.outcome);
@@ -517,7 +517,7 @@ bool Writes::is_strict(const Op& op) const {
 
 /// Repeats a last-write-wins write with a higher timestamp, because a replica reported a newer
 /// version that would hide it. The repeat replaces the same versions as the first attempt.
-[[gnu::noinline]] void Writes::stamp_again(Op& op, Now now) {
+void Writes::stamp_again(Op& op, Now now) {
   ++core_.metrics.restamped_writes;
   const AckSet first_acks = op.write.acks;
   parts_.requests.renew(op);

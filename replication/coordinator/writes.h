@@ -57,8 +57,7 @@ class Writes {
   /// refused it temporarily, or checks the quorum again if there are none.
   void on_wait(CoordinatedOp& op, Now now);
   void on_due(CoordinatedOp& op, Now now);
-  [[gnu::noinline]] void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen,
-                              Now now) {
+  void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen, Now now) {
     finish(op, parts_.requests.failure(op, code, needed, seen), now);
   }
 

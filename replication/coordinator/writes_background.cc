@@ -9,8 +9,7 @@ namespace kindred {
 
 /// Stores the state first, which encodes it on a background thread. The record is then read back
 /// and sent to the other replicas.
-[[gnu::noinline]] void Writes::store_first(Op& op, const KeyStats& before, const State& state,
-                                           Now now) {
+void Writes::store_first(Op& op, const KeyStats& before, const State& state, Now now) {
   if (const OutcomeCode error = core_.size_error(value_bytes(state)); error != OutcomeCode::kOk) {
     return fail(op, error, 0, 0, now);
   }

@@ -5,7 +5,7 @@
 
 namespace kindred {
 
-[[gnu::noinline]] Collection* LargeKeys::use(const KeyRef& key) {
+Collection* LargeKeys::use(const KeyRef& key) {
   const auto place = places_.find(key.hash);
   if (place == places_.end() || place->second->key.ref().key != key.key) {
     return nullptr;
@@ -34,7 +34,7 @@ Collection* LargeKeys::add(const KeyRef& key, Collection collection) {
   return added.collection.get();
 }
 
-[[gnu::noinline]] void LargeKeys::erase(const KeyRef& key) {
+void LargeKeys::erase(const KeyRef& key) {
   outlines_.erase(key.hash);
   const auto place = places_.find(key.hash);
   if (place != places_.end() && place->second->key.ref().key == key.key) {

@@ -11,7 +11,7 @@ namespace kindred {
 namespace {
 
 /// Returns the number of versions of a key. All elements of a collection count as one version.
-[[gnu::noinline]] size_t versions_of(const State& state) {
+size_t versions_of(const State& state) {
   if (!has_elements(state)) [[likely]] {
     return state.siblings.size();
   }
@@ -26,7 +26,7 @@ namespace {
 }
 
 /// Returns the time at which the last sibling expires, or 0 if any sibling never expires.
-[[gnu::noinline]] uint64_t latest_expiry_ms(const State& state) {
+uint64_t latest_expiry_ms(const State& state) {
   const ExpiryTimes lifetimes(state);
   uint64_t last_ms = 0;
   for (const Sibling& sibling : state.siblings) {
@@ -95,7 +95,7 @@ void LiveCount::change(const KeyStats& before, const KeyStats& after, uint64_t n
   add(after, +1);
 }
 
-[[gnu::noinline]] void LiveCount::add_dying(uint64_t expiry_time_ms, int64_t by) {
+void LiveCount::add_dying(uint64_t expiry_time_ms, int64_t by) {
   const uint64_t tick = tick_of(expiry_time_ms);
   if (tick <= passed_tick_) {
     return;  // The key has already expired, so it is not in the count.

@@ -12,7 +12,7 @@ bool SweepProgress::is_ahead(const KeyRef& other) const {
                            std::tuple(other.slot, other.hash, other.key.size(), other.key);
 }
 
-[[gnu::noinline]] bool SweepProgress::note_written(const KeyRef& other) {
+bool SweepProgress::note_written(const KeyRef& other) {
   return is_ahead(other) && written.insert(other.hash).second;
 }
 

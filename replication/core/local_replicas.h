@@ -108,7 +108,7 @@ class LocalReplicas {
   const LocalReplica& at(uint16_t partition) const { return copies_[partition]; }
   uint32_t count(ReplicaState state) const;
   /// Prefetches the memory that note_change() will access.
-  [[gnu::always_inline]] void expect_change(const KeyRef& key) const {
+  void expect_change(const KeyRef& key) const {
     const LocalReplica& copy = at(key.partition);
     __builtin_prefetch(&copy.count, 1);
     copy.tree.prefetch({key.slot, key.hash});

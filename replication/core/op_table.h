@@ -157,7 +157,7 @@ class OpTable {
     entry.id = (is_last ? entry.id & ~kGenerations : entry.id) + kOneGeneration;
   }
 
-  [[gnu::noinline]] void add_entry() {
+  void add_entry() {
     const uint64_t id = prefix_ | (first_generation_ * kOneGeneration) | entries_.size();
     first_free_ = entries_.emplace_back(std::make_unique<Entry>()).get();
     first_free_->id = id;

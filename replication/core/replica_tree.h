@@ -27,7 +27,7 @@ class ReplicaTree {
       build_->note(key, before, after);
     }
   }
-  [[gnu::always_inline]] void prefetch(KeyPosition key) const {
+  void prefetch(KeyPosition key) const {
     if (is_shaped()) {
       tree_.prefetch(key);
     }

@@ -60,7 +60,7 @@ bool has_mark(const State& state, uint32_t layer) {
 
 }  // namespace
 
-[[gnu::noinline]] void ShardCore::see_other_round(uint16_t partition, Round agreed) {
+void ShardCore::see_other_round(uint16_t partition, Round agreed) {
   LocalReplica& copy = copies.at(partition);
   if (!is_credible(agreed)) {
     ++metrics.rounds_disbelieved;
@@ -102,7 +102,7 @@ void ShardCore::fall_behind(uint16_t partition, Round agreed) {
 // The node's metadata also records which replicas are bootstrapping, but the node may crash before
 // writing it, so the flag is stored with the data too. Partitions that cover the same hash slots
 // share that record, so all of them that are bootstrapping are flagged.
-[[gnu::noinline]] bool ShardCore::store_loss(uint16_t partition) {
+bool ShardCore::store_loss(uint16_t partition) {
   bool any_fills = false;
   for (uint32_t layer = 0; layer < partitions_.layers(); ++layer) {
     LocalReplica& copy = copies.at(partitions_.in_layer(partition, layer));
@@ -126,7 +126,7 @@ StoreStatus ShardCore::save_mark(uint16_t partition, const RoundMark& mark, Stor
   return put_mark(partition, token);
 }
 
-[[gnu::noinline]] StoreStatus ShardCore::put_mark(uint16_t partition, StoreToken token) {
+StoreStatus ShardCore::put_mark(uint16_t partition, StoreToken token) {
   if (!takes_writes()) {
     return StoreStatus::kFailed;
   }
@@ -190,7 +190,7 @@ void ShardCore::reset_reap_progress(uint16_t partition) {
 
 /// Withdraws the replica's vote for an uncommitted tombstone cleanup round. The vote promised that
 /// the replica holds the tombstones. If it has lost one, it could accept the deleted data again.
-[[gnu::noinline]] void ShardCore::withdraw_reap_vote(uint16_t partition) {
+void ShardCore::withdraw_reap_vote(uint16_t partition) {
   LocalReplica& copy = copies.at(partition);
   const bool was_saved = copy.saved_mark.clean != copy.saved_mark.round;
   copy.mark.clean = copy.mark.round;

@@ -15,13 +15,12 @@ namespace {
 /// is encoded as 0, which keeps epochs short on the wire.
 constexpr unsigned kGenerationShift = 48;
 
-[[gnu::noinline]] LoadStatus load_full_state(const Collection& held, State* state) {
+LoadStatus load_full_state(const Collection& held, State* state) {
   *state = held.full_state();
   return LoadStatus::kLoaded;
 }
 
-[[gnu::always_inline]] inline LoadStatus try_load_copy(ShardCore& core, const KeyRef& key,
-                                                       State* state) {
+inline LoadStatus try_load_copy(ShardCore& core, const KeyRef& key, State* state) {
   if (const Collection* held = core.large_keys.find(key); held != nullptr) [[unlikely]] {
     return load_full_state(*held, state);
   }
@@ -61,7 +60,7 @@ void ShardCore::set_cluster(std::shared_ptr<const ClusterConfig> document) {
   refresh_tree_level();
 }
 
-[[gnu::noinline]] KeyRef ShardCore::placed(const KeyRef& key) const {
+KeyRef ShardCore::placed(const KeyRef& key) const {
   KeyRef place = key;
   if (!key.is_internal()) {
     place.partition = static_cast<uint16_t>(partitions_.of(key.key, key.slot));
@@ -149,7 +148,7 @@ uint8_t ShardCore::count_up(std::span<const NodeId> nodes) const {
       std::count_if(nodes.begin(), nodes.end(), [this](NodeId node) { return is_up(node); }));
 }
 
-[[gnu::noinline]] std::vector<NodeId> ShardCore::holders(uint16_t partition) const {
+std::vector<NodeId> ShardCore::holders(uint16_t partition) const {
   const auto serving = owners(partition);
   std::vector<NodeId> all(serving.begin(), serving.end());
   auto add = [&all](NodeId node) {
@@ -177,8 +176,7 @@ void ShardCore::set_up(NodeId node, bool up) {
   }
 }
 
-[[gnu::noinline]] Ack ShardCore::ack_while_moving(NodeId node, uint16_t partition,
-                                                  Durability durability) const {
+Ack ShardCore::ack_while_moving(NodeId node, uint16_t partition, Durability durability) const {
   Ack ack;
   ack.node = node;
   ack.durability = durability;
@@ -205,7 +203,7 @@ std::span<const NodeId> ShardCore::fallbacks(uint16_t partition) {
   return place->second;
 }
 
-[[gnu::noinline]] uint8_t ShardCore::fallbacks_up(uint16_t partition) {
+uint8_t ShardCore::fallbacks_up(uint16_t partition) {
   const auto nodes = fallbacks(partition);
   return static_cast<uint8_t>(std::min<size_t>(
       UINT8_MAX, static_cast<size_t>(std::count_if(nodes.begin(), nodes.end(),
@@ -335,16 +333,15 @@ StoreStatus ShardCore::commit_by(const KeyRef& asked, const KeyStats& before, co
   return status;
 }
 
-[[gnu::noinline, gnu::flatten]] StoreStatus ShardCore::commit(
-    const KeyRef& asked, const KeyStats& before, const KeyStats& after, std::string_view record,
-    Durability durability, StoreToken token, Now now) {
+StoreStatus ShardCore::commit(const KeyRef& asked, const KeyStats& before, const KeyStats& after,
+                              std::string_view record, Durability durability, StoreToken token,
+                              Now now) {
   return commit_by(asked, before, after, record.size(), token, now,
                    [&](const KeyRef& key) { return ports.store(key, record, durability, token); });
 }
 
-[[gnu::noinline]] StoreStatus ShardCore::commit_state(const KeyRef& asked, const KeyStats& before,
-                                                      const State& after, Durability durability,
-                                                      StoreToken token, Now now) {
+StoreStatus ShardCore::commit_state(const KeyRef& asked, const KeyStats& before, const State& after,
+                                    Durability durability, StoreToken token, Now now) {
   if (!is_slow_to_encode(asked, after)) [[likely]] {
     return commit(asked, before, key_stats(after), ports.encode(asked, after), durability, token,
                   now);
@@ -370,9 +367,9 @@ StoreStatus ShardCore::commit_huge(const KeyRef& asked, const KeyStats& before, 
   return status;
 }
 
-[[gnu::noinline]] StoreStatus ShardCore::commit_hint(const KeyRef& hint, const HintMark& before,
-                                                     const State& after, std::string_view record,
-                                                     Durability durability, StoreToken token) {
+StoreStatus ShardCore::commit_hint(const KeyRef& hint, const HintMark& before, const State& after,
+                                   std::string_view record, Durability durability,
+                                   StoreToken token) {
   if (!takes_writes()) {
     ++metrics.hints_refused;
     return StoreStatus::kFailed;
@@ -434,8 +431,7 @@ Stamp ShardCore::stamp_floor(uint16_t partition) const {
              : std::max({cluster_->flush_stamp, mark.round, mark.clean, mark.bar, mark.begins});
 }
 
-[[gnu::flatten]] Stamp ShardCore::stamp(Now now, uint16_t partition, const State& state,
-                                        Stamp above) {
+Stamp ShardCore::stamp(Now now, uint16_t partition, const State& state, Stamp above) {
   return clock.next(now.cluster_ms,
                     std::max({above, state.highest_stamp(), stamp_floor(partition)}));
 }
@@ -477,7 +473,7 @@ uint64_t ShardCore::cluster_config_version() const {
   return (uint64_t{cluster_->generation - 1} << kGenerationShift) | cluster_->epoch;
 }
 
-[[gnu::noinline]] void ShardCore::lose_writes(uint16_t partition) {
+void ShardCore::lose_writes(uint16_t partition) {
   end_actor(partition);
   LocalReplica& copy = copies.at(partition);
   const bool is_held = copy.state != ReplicaState::kNone && copy.state != ReplicaState::kHandingOff;
@@ -489,7 +485,7 @@ uint64_t ShardCore::cluster_config_version() const {
   }
 }
 
-[[gnu::noinline]] void ShardCore::quarantine(const KeyRef& key) {
+void ShardCore::quarantine(const KeyRef& key) {
   ++metrics.quarantined_records;
   large_keys.drop(key);
   if (key.hint_for != 0) {

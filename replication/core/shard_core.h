@@ -265,7 +265,7 @@ class ShardCore {
   uint8_t default_replica_count() const { return default_replica_count_; }
   /// Prefetches the partition data that every request reads. An invalid partition number is
   /// ignored.
-  [[gnu::always_inline]] void prefetch(uint16_t partition) const {
+  void prefetch(uint16_t partition) const {
     if (partition < reach_.size() && partition < copies.size()) {
       __builtin_prefetch(&reach_[partition]);
       __builtin_prefetch(&copies.at(partition));

@@ -4,8 +4,8 @@
 #include <bit>
 #include <utility>
 
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
-#include "replication/ring/invariant.h"
 
 namespace kindred {
 
@@ -48,7 +48,8 @@ void MerkleTree::fold(uint8_t level) {
 }
 
 uint64_t MerkleTree::node(uint8_t level, uint32_t index) const {
-  require(level <= level_ && index < uint32_t{1} << level, "the requested Merkle tree node exists");
+  KINDRED_ASSERT(level <= level_ && index < uint32_t{1} << level,
+                 "the requested Merkle tree node exists");
   if (level == 0) {
     return root_;
   }
@@ -81,9 +82,9 @@ KeySpan MerkleTree::span_of(uint8_t level, uint32_t index) const {
 }
 
 MerkleTree MerkleTree::restored(SlotRange slots, std::vector<uint64_t> leaves, uint64_t keys) {
-  require(std::has_single_bit(leaves.size()), "the number of leaves is a power of two");
+  KINDRED_ASSERT(std::has_single_bit(leaves.size()), "the number of leaves is a power of two");
   MerkleTree tree(slots, static_cast<uint8_t>(std::countr_zero(leaves.size())));
-  require(tree.leaves_.size() == leaves.size(), "the number of leaves is in range");
+  KINDRED_ASSERT(tree.leaves_.size() == leaves.size(), "the number of leaves is in range");
   tree.leaves_ = std::move(leaves);
   tree.root_ = xor_of(tree.leaves_.data(), tree.leaves_.data() + tree.leaves_.size());
   tree.keys_ = keys;

@@ -52,9 +52,7 @@ class MerkleTree {
     keys_ += static_cast<uint64_t>(after != 0) - static_cast<uint64_t>(before != 0);
   }
   /// Prefetches the leaf that update() will modify for this key.
-  [[gnu::always_inline]] void prefetch(KeyPosition key) const {
-    __builtin_prefetch(leaves_.data() + leaf_of(key), 1);
-  }
+  void prefetch(KeyPosition key) const { __builtin_prefetch(leaves_.data() + leaf_of(key), 1); }
   /// Forgets all keys.
   void reset();
   /// Shrinks the tree to 2^level leaves, but not below kLevelMin. It never grows the tree.

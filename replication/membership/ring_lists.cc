@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
-#include "replication/ring/invariant.h"
 
 namespace kindred::ring_plan_detail {
 
@@ -82,7 +82,7 @@ void Lists::assemble() {
   replicas = std::max(replicas, static_cast<uint32_t>(copies));
   auto ring = Ring::make(count(), replicas, static_cast<uint32_t>(copies), std::move(flat),
                          count() / slot_partitions_);
-  require(ring.has_value(), "the edited preference lists form a valid ring");
+  KINDRED_ASSERT(ring.has_value(), "the edited preference lists form a valid ring");
   document_->ring = *std::move(ring);
   document_->moves.clear();
   for (std::optional<Move>& move : new_) {

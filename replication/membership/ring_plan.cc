@@ -6,10 +6,10 @@
 #include <set>
 #include <utility>
 
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 #include "replication/membership/ring_lists.h"
 #include "replication/ring/claim.h"
-#include "replication/ring/invariant.h"
 #include "replication/ring/walk.h"
 
 namespace kindred {
@@ -34,7 +34,7 @@ Ring first_layer(const Ring& ring) {
   const auto flat = ring.flat_replicas().first(std::size_t{ring.slot_partitions()} * ring.copies());
   auto first = Ring::make(ring.slot_partitions(), ring.replicas(), ring.copies(),
                           {flat.begin(), flat.end()});
-  require(first.has_value(), "a layer of a ring makes a ring");
+  KINDRED_ASSERT(first.has_value(), "a layer of a ring makes a ring");
   return *std::move(first);
 }
 

@@ -61,8 +61,7 @@ Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule)
   return first_unmet(rule, {in_reach, in_reach, primaries, 0});
 }
 
-[[gnu::flatten]] Verdict evaluate_quorum(const AckSet& acks, const QuorumRule& rule,
-                                         Outstanding outstanding) {
+Verdict evaluate_quorum(const AckSet& acks, const QuorumRule& rule, Outstanding outstanding) {
   const Counted counted = count(acks, rule);
   auto missing = [](size_t have, size_t need) { return have < need ? need - have : 0; };
   const size_t copies_missing = missing(counted.copies, rule.needed);
@@ -80,9 +79,8 @@ Shortfall shortfall(uint8_t in_reach, uint8_t primaries, const QuorumRule& rule)
   return possible ? Verdict::kPending : Verdict::kImpossible;
 }
 
-[[gnu::noinline]] Verdict evaluate_joint_quorum(const AckSet& acks, const QuorumRule& of_old,
-                                                const QuorumRule& of_new,
-                                                const OutstandingOfLists& outstanding) {
+Verdict evaluate_joint_quorum(const AckSet& acks, const QuorumRule& of_old,
+                              const QuorumRule& of_new, const OutstandingOfLists& outstanding) {
   AckSet old_acks;
   AckSet new_acks;
   for (const Ack& ack : acks.all()) {

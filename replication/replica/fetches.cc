@@ -5,7 +5,7 @@
 
 namespace kindred {
 
-[[gnu::noinline, gnu::flatten]] void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
+void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
   if (core_.has_cluster() && message.from_hints) {
     return fetch_from_hints(from, message);
   }
@@ -24,8 +24,8 @@ namespace kindred {
   read_replica(from, message);
 }
 
-[[gnu::noinline]] void Replica::read_when_decided(NodeId from, const Fetch& message,
-                                                  const PartitionLogs::Pending& entries) {
+void Replica::read_when_decided(NodeId from, const Fetch& message,
+                                const PartitionLogs::Pending& entries) {
   KeyHolder key;
   key.assign(message.key);
   core_.logs->wait(entries, [this, from, fetch = message, key](bool is_decided, Now) mutable {
@@ -76,8 +76,7 @@ void Replica::send_digest(NodeId from, const Fetch& message, Digest digest) {
   core_.ports.send(from, reply);
 }
 
-[[gnu::noinline]] void Replica::answer_of_large(NodeId from, const Fetch& message,
-                                                const Collection& large) {
+void Replica::answer_of_large(NodeId from, const Fetch& message, const Collection& large) {
   FetchReply reply = begin_reply(message);
   reply.digest = large.digest();
   reply.has_record = message.full_state;
@@ -112,7 +111,7 @@ void Replica::answer_with_state(NodeId from, const Fetch& message, const State& 
   core_.ports.send(from, reply);
 }
 
-[[gnu::noinline]] void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
+void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
   HintsOfKey hints;
   const LoadStatus status = core_.hint_reader.try_read(message.key, &hints);
   if (status == LoadStatus::kLoaded) {
@@ -127,7 +126,7 @@ void Replica::answer_with_state(NodeId from, const Fetch& message, const State& 
   }
 }
 
-[[gnu::noinline]] Replica::Task* Replica::begin_fetch(NodeId from, const Fetch& message) {
+Replica::Task* Replica::begin_fetch(NodeId from, const Fetch& message) {
   if (table_.size() >= kTasksMax) {
     fail_fetch(from, message.id, FetchStatus::kOverloaded);
     return nullptr;
@@ -172,7 +171,7 @@ void Replica::on_hints_read(uint64_t id, LoadStatus status, const State& state) 
   table_.free(*task);
 }
 
-[[gnu::noinline]] void Replica::fail_fetch(NodeId from, MessageId id, FetchStatus status) {
+void Replica::fail_fetch(NodeId from, MessageId id, FetchStatus status) {
   FetchReply reply;
   reply.id = id;
   reply.status = status;

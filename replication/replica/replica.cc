@@ -53,8 +53,7 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   }
 }
 
-[[gnu::noinline, gnu::flatten]] void Replica::on_replicate(NodeId from, const Replicate& message,
-                                                           Now now) {
+void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
   const bool is_hint = message.key.hint_for != 0;
   if (is_hint && message.key.hint_for == core_.self && core_.has_cluster() &&
       core_.cluster().holds(message.key.partition, core_.self)) {
@@ -124,7 +123,7 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   acknowledge(from, ack);
 }
 
-[[gnu::noinline]] void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
+void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
   Task& task = table_.make();
   task.kind = Task::Kind::kReplicate;
   task.from = from;
@@ -276,8 +275,7 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
   end_store(task, status, ack);
 }
 
-[[gnu::noinline]] void Replica::apply_to_large(NodeId from, const Replicate& message,
-                                               Collection& large, Now now) {
+void Replica::apply_to_large(NodeId from, const Replicate& message, Collection& large, Now now) {
   Incoming incoming;
   if (!take_in(from, message, &incoming, now)) {
     return;
@@ -302,8 +300,7 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
 
 /// Merges a received hint with the existing hint for the same target. `held` must still include
 /// flushed versions, because the hint accounting includes them.
-[[gnu::noinline]] void Replica::apply_hint(NodeId from, const Replicate& message, const State& held,
-                                           Now now) {
+void Replica::apply_hint(NodeId from, const Replicate& message, const State& held, Now now) {
   Incoming incoming;
   if (!take_in(from, message, &incoming, now)) {
     return;

@@ -8,8 +8,8 @@
 #include <utility>
 #include <vector>
 
+#include "replication/base/assert.h"
 #include "replication/ring/flow.h"
-#include "replication/ring/invariant.h"
 #include "replication/ring/mix.h"
 #include "replication/ring/share.h"
 
@@ -67,18 +67,18 @@ MinCostFlow::Vertex partition_vertex(PartitionIndex partition) {
 BalancedPlan::BalancedPlan(const Ring* previous, std::span<const ClaimMember> members,
                            PlacementParams params)
     : previous_(previous), params_(params) {
-  require(params.partition_count >= 1 && params.partition_count <= kSlotCount,
-          "a ring has 1..16384 partitions");
-  require(params.replicas >= 1 && params.replicas <= kReplicasMax, "N is in range");
-  require(previous == nullptr || previous->partition_count() == params.partition_count,
-          "the partition count never changes");
+  KINDRED_ASSERT(params.partition_count >= 1 && params.partition_count <= kSlotCount,
+                 "a ring has 1..16384 partitions");
+  KINDRED_ASSERT(params.replicas >= 1 && params.replicas <= kReplicasMax, "N is in range");
+  KINDRED_ASSERT(previous == nullptr || previous->partition_count() == params.partition_count,
+                 "the partition count never changes");
   std::copy_if(members.begin(), members.end(), std::back_inserter(members_),
                [](const ClaimMember& member) { return member.weight > 0; });
   std::sort(members_.begin(), members_.end(),
             [](const ClaimMember& a, const ClaimMember& b) { return a.id < b.id; });
   std::map<std::string_view, std::uint32_t> zones;
   for (std::size_t i = 0; i < members_.size(); ++i) {
-    require(i == 0 || members_[i - 1].id != members_[i].id, "member ids are unique");
+    KINDRED_ASSERT(i == 0 || members_[i - 1].id != members_[i].id, "member ids are unique");
     const auto [zone, is_new] =
         zones.try_emplace(members_[i].zone, static_cast<std::uint32_t>(zones.size()));
     zone_of_.push_back(zone->second);
@@ -109,7 +109,7 @@ Ring BalancedPlan::make() {
     }
   }
   auto ring = Ring::make(params_.partition_count, params_.replicas, copies_, std::move(owners));
-  require(ring.has_value(), "the claim makes a well-formed ring");
+  KINDRED_ASSERT(ring.has_value(), "the claim makes a well-formed ring");
   return *std::move(ring);
 }
 
@@ -137,7 +137,7 @@ void BalancedPlan::choose_holders() {
     add_partition_arcs(graph, p, candidates[p]);
   }
   const std::int64_t placed = graph.run(kSource, kSink);
-  require(placed == std::int64_t{partitions} * copies_, "every replica has a node");
+  KINDRED_ASSERT(placed == std::int64_t{partitions} * copies_, "every replica has a node");
   held_.resize(partitions);
   for (PartitionIndex p = 0; p < partitions; ++p) {
     for (const Candidate& candidate : candidates[p]) {
@@ -211,7 +211,7 @@ void BalancedPlan::choose_first_places() {
     }
   }
   const std::int64_t placed = graph.run(kSource, kSink);
-  require(placed == std::int64_t{partitions}, "every preference list has a first node");
+  KINDRED_ASSERT(placed == std::int64_t{partitions}, "every preference list has a first node");
   first_.resize(partitions);
   for (PartitionIndex p = 0; p < partitions; ++p) {
     for (const Candidate& candidate : candidates[p]) {

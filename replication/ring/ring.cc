@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <utility>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 #include "replication/ring/mix.h"
 
 namespace kindred {
@@ -78,8 +78,8 @@ std::uint64_t ring_hash(const Ring& ring) {
 }
 
 std::uint64_t replicas_to_transfer(const Ring& from, const Ring& to) {
-  require(from.partition_count() == to.partition_count(),
-          "compared rings have the same partition count");
+  KINDRED_ASSERT(from.partition_count() == to.partition_count(),
+                 "compared rings have the same partition count");
   std::uint64_t count = 0;
   for (PartitionIndex partition = 0; partition < to.partition_count(); ++partition) {
     for (const NodeId node : to.owners(partition)) {

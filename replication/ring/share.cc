@@ -5,7 +5,7 @@
 #include <map>
 #include <string_view>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 namespace {
@@ -111,9 +111,9 @@ Level common_level(const Zones& zones, std::uint64_t total) {
     return fixed <= total && rising * level.numerator <= (total - fixed) * level.denominator;
   };
   const auto above = std::partition_point(breakpoints.begin(), breakpoints.end(), load_fits);
-  require(above != breakpoints.begin(), "there are enough replicas for each zone's minimum");
+  KINDRED_ASSERT(above != breakpoints.begin(), "there are enough replicas for each zone's minimum");
   const Level below = *(above - 1);
-  require(load_fits(below), "load grows with the level");
+  KINDRED_ASSERT(load_fits(below), "load grows with the level");
   return rising == 0 ? below : Level{total - fixed, rising};
 }
 
@@ -128,10 +128,11 @@ ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count, std::u
 
 std::vector<ShareRange> replica_shares(std::span<const ClaimMember> members,
                                        std::uint32_t partition_count, std::uint32_t copies) {
-  require(copies <= members.size(), "there are at least as many members as replicas");
+  KINDRED_ASSERT(copies <= members.size(), "there are at least as many members as replicas");
   Zones zones;
   for (const ClaimMember& member : members) {
-    require(member.weight >= 1 && member.weight <= kWeightMax, "the member's weight is in range");
+    KINDRED_ASSERT(member.weight >= 1 && member.weight <= kWeightMax,
+                   "the member's weight is in range");
     zones[member.zone].add(member.weight);
   }
   for (auto& [name, zone] : zones) {

@@ -94,7 +94,7 @@ inline std::uint64_t brace_bits(std::uint64_t word) {
 }
 
 // Computes the CRC eight bytes at a time. `braces` becomes nonzero if the text contains '{'.
-[[gnu::always_inline]] inline std::uint16_t crc16(std::string_view text, std::uint64_t& braces) {
+inline std::uint16_t crc16(std::string_view text, std::uint64_t& braces) {
   std::uint32_t crc = 0;
   const char* at = text.data();
   const char* const end = at + text.size();
@@ -141,8 +141,7 @@ using WordPair = long long __attribute__((vector_size(16)));
 
 // Uses the compiler builtin instead of <immintrin.h>, because replication/ may include only the
 // standard library and Boost.
-[[gnu::target("pclmul"), gnu::always_inline]] inline WordPair multiply(std::uint64_t a,
-                                                                       std::uint64_t b) {
+[[gnu::target("pclmul")]] inline WordPair multiply(std::uint64_t a, std::uint64_t b) {
   return __builtin_ia32_pclmulqdq128(WordPair{static_cast<long long>(a), 0},
                                      WordPair{static_cast<long long>(b), 0}, 0);
 }
@@ -157,8 +156,8 @@ inline std::uint64_t high(WordPair pair) {
 // Computes crc16() by carry-less multiplication, which halves the time for long keys. The input so
 // far is kept as a 64-bit residue modulo the CRC polynomial. Each further word multiplies it by
 // x^64, and a final Barrett reduction yields the CRC.
-[[gnu::target("pclmul"), gnu::always_inline]] inline std::uint16_t carryless_crc16(
-    std::string_view text, std::uint64_t& braces) {
+[[gnu::target("pclmul")]] inline std::uint16_t carryless_crc16(std::string_view text,
+                                                               std::uint64_t& braces) {
   if (text.empty()) {
     return 0;
   }
@@ -202,7 +201,7 @@ std::string_view hash_tag(std::string_view key) {
 }
 
 // This is not inlined, so that keys without a hash tag avoid the cost of saving registers.
-[[gnu::noinline]] SlotIndex slot_of_braced(std::string_view key) {
+SlotIndex slot_of_braced(std::string_view key) {
   std::uint64_t unused = 0;
   return static_cast<SlotIndex>(crc16(hash_tag(key), unused) % kSlotCount);
 }

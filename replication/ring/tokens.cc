@@ -6,7 +6,7 @@
 #include <tuple>
 #include <utility>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 #include "replication/ring/mix.h"
 #include "replication/ring/slot.h"
 
@@ -32,9 +32,9 @@ Stretch stretch_of(PartitionIndex partition, std::uint32_t partition_count) {
 template <typename Point>
 Ring place_by_tokens(std::span<const ClaimMember> members, std::uint32_t tokens_per_weight,
                      PlacementParams params, Point point_of) {
-  require(params.partition_count >= 1 && params.partition_count <= kSlotCount,
-          "a ring has 1..16384 partitions");
-  require(params.replicas >= 1 && params.replicas <= kReplicasMax, "N is in range");
+  KINDRED_ASSERT(params.partition_count >= 1 && params.partition_count <= kSlotCount,
+                 "a ring has 1..16384 partitions");
+  KINDRED_ASSERT(params.replicas >= 1 && params.replicas <= kReplicasMax, "N is in range");
   const TokenRing tokens(members, tokens_per_weight);
   const std::uint32_t copies = std::min(params.replicas, tokens.node_count());
   std::vector<NodeId> owners;
@@ -45,14 +45,14 @@ Ring place_by_tokens(std::span<const ClaimMember> members, std::uint32_t tokens_
     owners.insert(owners.end(), list.begin(), list.end());
   }
   auto ring = Ring::make(params.partition_count, params.replicas, copies, std::move(owners));
-  require(ring.has_value(), "tokens make a well-formed ring");
+  KINDRED_ASSERT(ring.has_value(), "tokens make a well-formed ring");
   return *std::move(ring);
 }
 
 }  // namespace
 
 TokenRing::TokenRing(std::span<const ClaimMember> members, std::uint32_t tokens_per_weight) {
-  require(tokens_per_weight >= 1, "a node has a token");
+  KINDRED_ASSERT(tokens_per_weight >= 1, "a node has a token");
   std::vector<const ClaimMember*> by_id;
   for (const ClaimMember& member : members) {
     if (member.weight > 0) {
@@ -64,7 +64,7 @@ TokenRing::TokenRing(std::span<const ClaimMember> members, std::uint32_t tokens_
   std::map<std::string_view, std::uint32_t> zones;
   for (std::uint32_t node = 0; node < by_id.size(); ++node) {
     const ClaimMember& member = *by_id[node];
-    require(node == 0 || nodes_.back() != member.id, "member ids are unique");
+    KINDRED_ASSERT(node == 0 || nodes_.back() != member.id, "member ids are unique");
     nodes_.push_back(member.id);
     zone_of_.push_back(
         zones.try_emplace(member.zone, static_cast<std::uint32_t>(zones.size())).first->second);
@@ -80,7 +80,7 @@ TokenRing::TokenRing(std::span<const ClaimMember> members, std::uint32_t tokens_
 }
 
 std::size_t TokenRing::token_after(std::uint64_t position) const {
-  require(!tokens_.empty(), "the ring has at least one token");
+  KINDRED_ASSERT(!tokens_.empty(), "the ring has at least one token");
   const auto found = std::lower_bound(
       tokens_.begin(), tokens_.end(), position,
       [](const Token& token, std::uint64_t wanted) { return token.position < wanted; });

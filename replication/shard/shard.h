@@ -71,7 +71,7 @@ class Shard {
   void set_alive(NodeId peer, bool alive, Now now);
   /// Prefetches partition data for upcoming requests. It is always inlined, because GCC removes
   /// calls to functions that only prefetch.
-  [[gnu::always_inline]] void prefetch(std::span<const KeyRef> keys) const {
+  void prefetch(std::span<const KeyRef> keys) const {
     for (const KeyRef& key : keys) {
       core_.prefetch(key.partition);
     }

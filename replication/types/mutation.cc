@@ -258,7 +258,7 @@ struct Mutating {
   }
 };
 
-[[gnu::noinline]] const Sibling* last_alive(const State& state, uint64_t now_ms) {
+const Sibling* last_alive(const State& state, uint64_t now_ms) {
   const ExpiryTimes lifetimes(state);
   for (size_t i = state.siblings.size(); i > 0; --i) {
     if (lifetimes.is_alive(state.siblings[i - 1], now_ms)) {

@@ -124,8 +124,8 @@ class SetMany final : public Gather {
 };
 
 /// Submits a conditional SET. It is not inlined, to keep the plain SET path small.
-[[gnu::noinline]] void submit_set(Call& call, uint64_t expire_at_ms,
-                                  string_change::SetConditions terms, OutcomeRenderer render) {
+void submit_set(Call& call, uint64_t expire_at_ms, string_change::SetConditions terms,
+                OutcomeRenderer render) {
   call.submit(call.modification(
                   string_change::ConditionalSet{Value::borrowed(call.arg(2)), expire_at_ms, terms}),
               render);

@@ -83,7 +83,7 @@ class BlockCache {
     size_t bytes = 0;
   };
 
-  [[gnu::noinline]] void clear() {
+  void clear() {
     for (Blocks& blocks : by_size_) {
       while (blocks.first != nullptr) {
         std::free(std::exchange(blocks.first, blocks.first->next));

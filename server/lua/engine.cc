@@ -5,7 +5,7 @@
 #include <lua.hpp>
 #include <utility>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 #include "server/lua/runner.h"
 #include "server/lua/sandbox.h"
 
@@ -142,7 +142,7 @@ void ScriptEngine::forget_libraries() {
 void ScriptEngine::push_factory(const Script& script) {
   std::string error;
   // Recompiling can fail only if memory runs out.
-  require(compile(script, &error), "a previously compiled script must compile again");
+  KINDRED_ASSERT(compile(script, &error), "a previously compiled script must compile again");
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, factories_.at(script.sha));
 }
 

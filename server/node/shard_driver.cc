@@ -124,7 +124,7 @@ FrameBuilder& ShardDriver::builder_for(NodeId to) {
   return first_builder_for(to);
 }
 
-[[gnu::noinline]] FrameBuilder& ShardDriver::first_builder_for(NodeId to) {
+FrameBuilder& ShardDriver::first_builder_for(NodeId to) {
   outputs_.emplace_back();
   outputs_.back().node = to;
   return outputs_.back().builder;
@@ -200,7 +200,7 @@ void ShardDriver::quarantine(const KeyRef& key) {
   store_.quarantine(key);
 }
 
-[[gnu::noinline, gnu::flatten]] void ShardDriver::send(NodeId to, const Message& message) {
+void ShardDriver::send(NodeId to, const Message& message) {
   if (!large_work_.empty()) [[unlikely]] {
     end_large_work(to, message);
   }
@@ -216,7 +216,7 @@ void ShardDriver::quarantine(const KeyRef& key) {
   }
 }
 
-[[gnu::noinline]] void ShardDriver::send_gathered(NodeId to) {
+void ShardDriver::send_gathered(NodeId to) {
   for (PeerOutput& output : outputs_) {
     if (output.node == to && output.builder.message_count() > 0) {
       finish_frame(output);

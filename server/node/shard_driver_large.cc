@@ -50,8 +50,8 @@ bool ShardDriver::receive_large(NodeId from, const Frame& frame,
   return true;
 }
 
-[[gnu::noinline]] StoreStatus ShardDriver::store_large(const KeyRef& key, std::string_view record,
-                                                       Durability durability, StoreToken token) {
+StoreStatus ShardDriver::store_large(const KeyRef& key, std::string_view record,
+                                     Durability durability, StoreToken token) {
   if (!has_room_for(record.size())) {
     return StoreStatus::kFailed;
   }
@@ -84,7 +84,7 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
   }
 }
 
-[[gnu::noinline]] void ShardDriver::end_large_work(NodeId to, const Message& answer) {
+void ShardDriver::end_large_work(NodeId to, const Message& answer) {
   if (const auto* ack = std::get_if<ReplicateAck>(&answer); ack != nullptr) {
     large_work_.end(to, ack->id);
   } else if (const auto* reply = std::get_if<ForwardReply>(&answer); reply != nullptr) {
@@ -92,7 +92,7 @@ void ShardDriver::note_large(NodeId from, const Message& message) {
   }
 }
 
-[[gnu::noinline]] void ShardDriver::send_large(NodeId to, const Message& message) {
+void ShardDriver::send_large(NodeId to, const Message& message) {
   const auto* write = std::get_if<Replicate>(&message);
   const bool fits = write != nullptr ? write->record.size() <= kRecordBytesMax
                                      : message_bytes_max(message) <= kFramePayloadBytesMax;

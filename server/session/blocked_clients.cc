@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <vector>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -41,7 +41,7 @@ void BlockedClients::fire_timers(uint64_t now_ms) {
     const SessionId id = unpack(timers_.begin()->second);
     set_timer(id, now_ms + kNextTimeMs);
     const bool is_open = notify_(id, [](Waiter& waiter, Call& call) { waiter.on_timer(call); });
-    require(is_open, "a closed session must not be blocked on keys");
+    KINDRED_ASSERT(is_open, "a closed session must not be blocked on keys");
   }
 }
 

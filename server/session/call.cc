@@ -28,7 +28,7 @@ ReplyWriter& Call::reply() {
   return session_.replies_.writer();
 }
 
-[[gnu::noinline]] void Call::error(std::string_view text) {
+void Call::error(std::string_view text) {
   // An internal session runs commands for a script or transaction. Its errors are counted when the
   // result reaches the client's own session, so do not count them twice.
   if (!session_.is_internal()) {
@@ -62,14 +62,14 @@ void Call::note_lookup(const Outcome& outcome) {
   }
 }
 
-[[gnu::flatten]] Operation Call::operation(OpKind kind, size_t key_index) {
+Operation Call::operation(OpKind kind, size_t key_index) {
   Operation operation;
   operation.kind = kind;
   operation.key = key(key_index);
   return operation;
 }
 
-[[gnu::flatten]] void Call::submit(const Operation& operation, OutcomeRenderer render) {
+void Call::submit(const Operation& operation, OutcomeRenderer render) {
   ReplySlot& own = slot();
   own.render = render;
   own.timeout_ms = operation.quorum.timeout_ms;

@@ -4,7 +4,7 @@
 #include <functional>
 #include <utility>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 #include "server/lua/library_store.h"
 
 namespace kindred {
@@ -89,7 +89,7 @@ void SessionHub::close(SessionId id) {
   if (session == nullptr) {
     return;
   }
-  require(session->depth_ == 0, "a session must not be closed from within its own handler");
+  KINDRED_ASSERT(session->depth_ == 0, "a session must not be closed from within its own handler");
   --open_count_;
   session->unsubscribe_all();
   tracking_.note_closed(*session);
@@ -129,7 +129,7 @@ void SessionHub::release_if_finished(Session& session) {
 
 /// Destroys a session. It must have no outstanding requests, or a late response could reach the
 /// session that reuses its index.
-[[gnu::noinline]] void SessionHub::release(SessionId id) {
+void SessionHub::release(SessionId id) {
   SessionCell& cell = sessions_[id.index];
   cell.session.reset();
   ++cell.generation;
@@ -137,10 +137,11 @@ void SessionHub::release_if_finished(Session& session) {
 }
 
 Session* SessionHub::awaiting(const TokenParts& token) {
-  require(token.session.index < sessions_.size(), "a response must carry a token that was issued");
+  KINDRED_ASSERT(token.session.index < sessions_.size(),
+                 "a response must carry a token that was issued");
   SessionCell& cell = sessions_[token.session.index];
-  require(cell.session != nullptr && cell.generation == token.session.generation,
-          "a session must outlive its outstanding requests");
+  KINDRED_ASSERT(cell.session != nullptr && cell.generation == token.session.generation,
+                 "a session must outlive its outstanding requests");
   Session& session = *cell.session;
   --session.outstanding_;
   --outstanding_;
@@ -197,8 +198,7 @@ void SessionHub::show_to_monitors(std::string line) {
 
 static_assert(TokenParts{{kSessionsMax, 0}, 0, 0}.pack() == kFirstRouterToken);
 
-[[gnu::noinline, gnu::flatten]] void SessionHub::operation_done(ClientToken token,
-                                                                Outcome&& outcome) {
+void SessionHub::operation_done(ClientToken token, Outcome&& outcome) {
   if (token >= kFirstRouterToken) [[unlikely]] {
     return router_.migrator().answered(token, std::move(outcome));
   }
@@ -401,7 +401,7 @@ void SessionHub::refresh() {
   }
 }
 
-[[gnu::noinline]] const Keyspace* SessionHub::keyspace_of(const KeyRef& key) const {
+const Keyspace* SessionHub::keyspace_of(const KeyRef& key) const {
   if (cluster_ == nullptr || cluster_->keyspaces.empty()) {
     return nullptr;
   }

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 #include "server/session/hub.h"
 
 namespace kindred {
@@ -15,7 +15,7 @@ namespace kindred {
 
 void SessionHub::push_to(SessionId id, const PubSub::Write& write) {
   Session* const session = find(id);
-  require(session != nullptr, "a closed session must not be a subscriber or a monitor");
+  KINDRED_ASSERT(session != nullptr, "a closed session must not be a subscriber or a monitor");
   session->push(std::cref(write));
 }
 

@@ -2,7 +2,7 @@
 
 #include <memory>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 #include "server/session/task.h"
 
 namespace kindred {
@@ -13,7 +13,7 @@ constexpr size_t kCompactBytes = 64 * 1024;
 }  // namespace
 
 ReplyWriter& ReplyQueue::open(uint32_t sequence) {
-  require(!reply_open_, "one reply is written at a time");
+  KINDRED_ASSERT(!reply_open_, "one reply is written at a time");
   reply_open_ = true;
   open_sequence_ = sequence;
   if (sequence != slots_.head()) {
@@ -89,8 +89,8 @@ void ReplyQueue::flush_deferred_messages() {
 }
 
 void ReplyQueue::consume(size_t size) {
-  require(size <= large_replies_.next(writer_.view(), sent_bytes_).size(),
-          "the bytes sent must not exceed the pending output");
+  KINDRED_ASSERT(size <= large_replies_.next(writer_.view(), sent_bytes_).size(),
+                 "the bytes sent must not exceed the pending output");
   sent_bytes_ += large_replies_.consume(sent_bytes_, size) ? 0 : size;
   if (sent_bytes_ == writer_.size()) {
     sent_bytes_ = 0;

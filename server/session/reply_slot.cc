@@ -2,7 +2,7 @@
 
 #include <utility>
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 #include "server/session/task.h"
 #include "server/session/token.h"
 
@@ -50,14 +50,14 @@ uint32_t ReplySlots::push() {
   return tail_++;
 }
 
-[[gnu::noinline]] void ReplySlots::unpush() {
-  require(!empty(), "a reply slot is in use");
+void ReplySlots::unpush() {
+  KINDRED_ASSERT(!empty(), "a reply slot is in use");
   --tail_;
   at(tail_).reset();
 }
 
 void ReplySlots::pop() {
-  require(!empty(), "a reply slot is in use");
+  KINDRED_ASSERT(!empty(), "a reply slot is in use");
   at(head_).reset();
   ++head_;
 }
@@ -66,8 +66,8 @@ uint32_t ReplySlots::sequence_of(uint32_t low_bits) const {
   return head_ + ((low_bits - head_) & (kSlotsMax - 1));
 }
 
-[[gnu::noinline]] void ReplySlots::grow() {
-  require(slots_.size() < kSlotsMax, "reply slots are bounded");
+void ReplySlots::grow() {
+  KINDRED_ASSERT(slots_.size() < kSlotsMax, "reply slots are bounded");
   std::vector<ReplySlot> wider(slots_.empty() ? kFirstSlots : slots_.size() * 2);
   for (uint32_t sequence = head_; sequence != tail_; ++sequence) {
     wider[sequence & (wider.size() - 1)] = std::move(at(sequence));

@@ -25,9 +25,7 @@ const CommandSpec* find_spec(std::span<const std::string_view> args) {
 
 }  // namespace
 
-[[gnu::noinline, gnu::flatten]] ParseStatus RequestReader::parse(const KeyLayout& layout,
-                                                                 uint8_t database,
-                                                                 bool login_needed) {
+ParseStatus RequestReader::parse(const KeyLayout& layout, uint8_t database, bool login_needed) {
   batch_.clear();
   batch_args_.clear();
   batch_next_ = 0;

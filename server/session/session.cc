@@ -10,7 +10,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/resp/ascii.h"
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 #include "server/session/call.h"
 #include "server/session/hub.h"
 #include "server/session/script_session.h"
@@ -62,7 +62,7 @@ bool may_have_large_reply(const CommandSpec& spec, std::span<const std::string_v
 }
 
 /// Returns whether CLIENT PAUSE WRITE delays the command, because it may write or publish.
-[[gnu::noinline]] bool may_write(const CommandSpec* spec, const Transaction& transaction) {
+bool may_write(const CommandSpec* spec, const Transaction& transaction) {
   if (spec == nullptr) {
     return false;
   }
@@ -129,7 +129,7 @@ KeyRef Session::key(std::string_view name) const {
 // --- parsing and executing ---
 
 void Session::process() {
-  require(depth_ == 0, "Session::process() must not be called from a handler");
+  KINDRED_ASSERT(depth_ == 0, "Session::process() must not be called from a handler");
   if ((closed_ || killed_) && !transaction_.running()) {
     return;
   }
@@ -225,7 +225,7 @@ bool Session::has_reply_capacity(const CommandSpec& spec,
 }
 
 /// Executes the next parsed request. Returns false if it has to be retried later.
-[[gnu::noinline, gnu::flatten]] bool Session::execute_next() {
+bool Session::execute_next() {
   if (!has_room()) {
     return false;
   }
@@ -276,7 +276,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
   return true;
 }
 
-[[gnu::noinline]] void Session::reject(const CommandSpec* spec, std::string_view text) {
+void Session::reject(const CommandSpec* spec, std::string_view text) {
   const bool is_exec = spec != nullptr && spec->id == CommandId::kExec;
   std::string abort_text;
   if (transaction_.queueing()) {
@@ -304,8 +304,7 @@ bool Session::refuse(const CommandSpec* spec, std::span<const std::string_view> 
 }
 
 /// Queues a command for EXEC. The queue is limited by client-query-buffer-limit.
-[[gnu::noinline]] void Session::queue(const CommandSpec& spec,
-                                      std::span<const std::string_view> args) {
+void Session::queue(const CommandSpec& spec, std::span<const std::string_view> args) {
   const size_t limit = hub_.settings().request_limits.query_buffer_limit;
   if (!transaction_.broken() && transaction_.queued_bytes() + Transaction::bytes_of(args) > limit) {
     transaction_.give_up();
@@ -404,8 +403,8 @@ void Session::count_request() {
 template <typename Deliver>
 void Session::answered(const TokenParts& token, Deliver deliver) {
   const uint32_t sequence = slots().sequence_of(token.slot);
-  require(slots().in_use(sequence) && !slots().at(sequence).ready,
-          "a response must belong to a pending reply slot");
+  KINDRED_ASSERT(slots().in_use(sequence) && !slots().at(sequence).ready,
+                 "a response must belong to a pending reply slot");
   {
     const SessionEntry entry(depth_);
     Call call(*this, sequence, {}, nullptr);
@@ -555,7 +554,7 @@ void Session::close_reply(uint32_t sequence) {
 }
 
 void Session::flush_ready() {
-  require(depth_ == 0, "no handler runs while its slot is freed");
+  KINDRED_ASSERT(depth_ == 0, "no handler runs while its slot is freed");
   while (!slots().empty() && replies_.first().ready) {
     if (replies_.first().task != nullptr) {
       // Copy the last written key's name now, because it may point into the task that is about to
@@ -579,7 +578,7 @@ void Session::flush_ready() {
   check_output_limit();
 }
 
-[[gnu::noinline]] void Session::end_waiter() {
+void Session::end_waiter() {
   if (waiter_ != nullptr) {
     std::exchange(waiter_, nullptr)->replied();
     hub_.blocked_clients().set_timer(id_, 0);
@@ -732,9 +731,8 @@ void Session::note_latency(const ReplySlot& slot, std::span<const std::string_vi
   note_slow(slot, args, took_us);
 }
 
-[[gnu::noinline]] void Session::note_slow(const ReplySlot& slot,
-                                          std::span<const std::string_view> args,
-                                          uint64_t took_us) {
+void Session::note_slow(const ReplySlot& slot, std::span<const std::string_view> args,
+                        uint64_t took_us) {
   std::string packed;
   if (slot.shown.empty()) {
     pack_slow_args(*slot.spec, args, &packed);

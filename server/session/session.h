@@ -242,7 +242,7 @@ class Session final : private LargeBulkSender {
   size_t pending_output_bytes() const { return replies_.pending_bytes(); }
   /// Closes the connection if its unread output exceeds the limit.
   void check_output_limit();
-  [[gnu::noinline]] void enforce_output_limit();
+  void enforce_output_limit();
   /// Sets whether maxmemory-clients may evict this client (see CLIENT NO-EVICT).
   void set_evictable(bool evictable) { evictable_ = evictable; }
   bool evictable() const { return evictable_; }

@@ -53,7 +53,7 @@ void Session::end_input() {
   process();
 }
 
-[[gnu::noinline]] void Session::refuse_protocol(ParseStatus status) {
+void Session::refuse_protocol(ParseStatus status) {
   ++hub_.stats().protocol_errors;
   std::string reason(reader_.parser().error_text());
   if (status == ParseStatus::kError) {

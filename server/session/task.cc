@@ -1,12 +1,12 @@
 #include "server/session/task.h"
 
-#include "replication/ring/invariant.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
 namespace {
 void unasked() {
-  require(false, "a task received a kind of response that it did not request");
+  KINDRED_ASSERT(false, "a task received a kind of response that it did not request");
 }
 }  // namespace
 

@@ -23,7 +23,7 @@ constexpr size_t kDifferingMax = 32'768;
 /// anyway.
 constexpr size_t kKeyBytesMax = 400;
 
-[[gnu::noinline]] bool has_many_elements(std::string_view key, std::string_view record) {
+bool has_many_elements(std::string_view key, std::string_view record) {
   return has_kind(key, StoredKind::kRecord) && key.size() <= kKeyBytesMax &&
          sibling_count(record) >= kManyElements;
 }

@@ -151,17 +151,16 @@ Status SplitRecords::apply(const WriteBatch& batch, plugins::Durability durabili
   return status;
 }
 
-[[gnu::noinline, gnu::flatten]] Status SplitRecords::put(std::string_view key,
-                                                         std::string_view value,
-                                                         plugins::Durability durability) {
+Status SplitRecords::put(std::string_view key, std::string_view value,
+                         plugins::Durability durability) {
   if (split_count() == 0 && !has_garbage() && !needs_splitting(key, value)) [[likely]] {
     return engine_->put(key, value, durability);
   }
   return put_among_split(key, value, durability);
 }
 
-[[gnu::noinline]] Status SplitRecords::put_among_split(std::string_view key, std::string_view value,
-                                                       plugins::Durability durability) {
+Status SplitRecords::put_among_split(std::string_view key, std::string_view value,
+                                     plugins::Durability durability) {
   if (value.size() >= kLargeValueBytes && !needs_splitting(key, value)) {
     std::unique_lock lock(mutex_);
     if (!is_known(key)) {

@@ -1,0 +1,19 @@
+#pragma once
+
+#include <cstdio>
+#include <cstdlib>
+
+/// Aborts the process unless `condition` holds. `invariant` states the rule as a sentence.
+/// Assertions are enabled in every build, because continuing could lose acknowledged data or send
+/// a wrong reply. Input from a client, a peer or the disk must be validated, never asserted.
+#define KINDRED_ASSERT(condition, invariant) \
+  ((condition) ? void() : ::kindred::assertion_failed(__FILE__, __LINE__, invariant))
+
+namespace kindred {
+
+[[noreturn]] inline void assertion_failed(const char* file, int line, const char* invariant) {
+  std::fprintf(stderr, "%s:%d: assertion failed: %s\n", file, line, invariant);
+  std::abort();
+}
+
+}  // namespace kindred
