@@ -23,7 +23,7 @@ nav:
   - How-to guides:
       - Connecting clients: clients.md
       - Running Redis applications: programs.md
-      - Migrating from and to Redis: moving.md
+      - Migrating from and to Redis: migration.md
       - Handling concurrent writes: versions.md
       - Configuring keyspaces: keyspaces.md
       - Sizing a cluster: sizing.md
@@ -63,7 +63,7 @@ nav:
       - Scripts and functions: scripts.md
       - Databases: databases.md
       - Pub/Sub, events and client-side caching: events.md
-      - Introspection commands: lookups.md
+      - Introspection commands: introspection.md
       - Storage engines and plugins: plugins.md
       - Glossary: glossary.md
   - Design:
@@ -78,11 +78,11 @@ nav:
       - Large collections: design/large-collections.md
       - Large values: design/large-values.md
       - Blocking commands: design/waiting.md
-      - Notifications: design/news.md
+      - Notifications: design/notifications.md
       - Databases: design/databases.md
       - Keyspaces and resolvers: design/keyspaces.md
-      - Key colocation: design/together.md
-      - Cluster formation: design/founding.md
+      - Key colocation: design/colocation.md
+      - Cluster formation: design/cluster-formation.md
       - Partition assignment: design/claim.md
       - Ring changes: design/ring-changes.md
       - Failure detection: design/gossip.md
@@ -100,4 +100,4 @@ nav:
       - The simulator: design/simulator.md
       - The bug bank: bug-bank.md
       - Published failures of other stores: published-failures.md
-      - Regression cases: design/found-in-use.md
+      - Regression cases: design/regression-cases.md

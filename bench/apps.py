@@ -83,7 +83,7 @@ class Run(contextlib.ExitStack):
 
     def check_programs(self):
         for program in self.programs:
-            if not program.alive() and program.wait_end() != 0:
+            if not program.alive() and program.wait_for_exit() != 0:
                 raise ServerFailed(f"{program.name} {program.condition()}: {program.log()[-600:].strip()}")
 
     def measure(self, completed, seconds, operations=float("inf")):
@@ -115,7 +115,8 @@ def run_workload(workload, quick, run):
         program.wait_for_log("ready\n", READY_TIMEOUT_S)
     for program in run.programs:
         os.kill(program.pid, signal.SIGUSR2)
-    return run.measure(lambda: sum(max(program.told("done"), default=0) for program in run.programs), seconds, operations)
+    return run.measure(lambda: sum(max(program.reported("done"), default=0) for program in run.programs), seconds,
+                       operations)
 
 
 def run_scripts(clients, quick, run):

@@ -20,7 +20,7 @@ import servers
 CONNECTIONS = 8
 VALUE_BYTES = 100
 MISSED_KEYS = 100_000
-FIGURES = ("p99_us", "p999_us")
+METRICS = ("p99_us", "p999_us")
 BASELINE = servers.ROOT / "bench" / "baselines" / "background.json"
 NO_BUDGET = {"background-rate": "8gb", "hint-rate": "1gb",
              "background-p99-target-us": 3_600_000_000}
@@ -44,7 +44,7 @@ def load(nodes, command, seconds, keys):
 
 @contextlib.contextmanager
 def repairs(node):
-    """RING REPAIR of all partitions, again and again."""
+    """Runs RING REPAIR on all partitions repeatedly."""
     is_over = threading.Event()
 
     def repair():
@@ -64,7 +64,7 @@ def settle(cluster):
     cluster.settle()
     servers.wait_until(lambda: all(servers.redis_cli(node.port, "RING", "TRANSFERS") == "" and
                                    servers.redis_cli(node.port, "RING", "HINTS") == ""
-                                   for node in cluster.nodes), 300, "all is quiet")
+                                   for node in cluster.nodes), 300, "the cluster is idle")
 
 
 def measure_once(cluster, command, seconds, keys):
@@ -74,7 +74,7 @@ def measure_once(cluster, command, seconds, keys):
     quiet = load(serving, command, seconds, keys)
     absent.kill()
     servers.wait_until(lambda: all("members_up:2" in servers.redis_cli(node.port, "INFO", "kindred")
-                                   for node in serving), 30, "it is taken for down")
+                                   for node in serving), 30, "the node is marked down")
     measure.loadgen([serving[0].port], "--fill", "--keys", min(keys, MISSED_KEYS), "--value-bytes",
                     VALUE_BYTES, "--pipeline", measure.FILL_BATCH)
     absent.start()
@@ -97,10 +97,10 @@ def run(repetitions, seconds, keys, directives):
             found = [measure_once(cluster, command, seconds, keys) for _ in range(repetitions)]
             table[command] = {
                 "quiet": {figure: statistics.median(quiet[figure] for quiet, _, _ in found)
-                          for figure in FIGURES},
+                          for figure in METRICS},
                 "ratio": {figure: round(statistics.median(busy[figure] / quiet[figure]
                                                           for quiet, busy, _ in found), 3)
-                          for figure in FIGURES},
+                          for figure in METRICS},
                 "moved_mb": round(statistics.median(moved for *_, moved in found) / 1e6, 1),
             }
         return table

@@ -40,7 +40,7 @@ def summary(points):
     tails = [point["p999_us"] / 1000 for point in points]
     rate = statistics.mean(point["ops_per_s"] for point in points)
     return (f"p99.9 {statistics.median(tails):.1f} ms in the median second, "
-            f"{min(tails):.1f} in the best, {max(tails):.1f} in the worst; {rate:,.0f} SETs a second")
+            f"{min(tails):.1f} in the best, {max(tails):.1f} in the worst; {rate:,.0f} SETs per second")
 
 
 def draw(found, path):

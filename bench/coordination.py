@@ -14,7 +14,7 @@ import servers
 
 NODES = 5
 CONNECTIONS = 20
-FIGURES = ("mean_us", "p999_us")
+METRICS = ("mean_us", "p999_us")
 BASELINE = servers.ROOT / "bench" / "baselines" / "coordination.json"
 
 
@@ -28,20 +28,20 @@ def slot_map(port):
     return ",".join(f"{first}-{last}:{node[1]}" for first, last, node, *_ in ranges)
 
 
-def passed_on(cluster):
+def forwarded(cluster):
     import redis
     return sum(redis.Redis(port=port).info("replication")["passed_on_requests"]
                for port in cluster.ports)
 
 
 def measure_once(cluster, command, seconds, slots):
-    before = passed_on(cluster)
+    before = forwarded(cluster)
     found = measure.loadgen(
         cluster.ports, "--command", command, "--value-bytes", 100, "--keys", measure.KEYS,
         "--connections", CONNECTIONS, "--seconds", seconds, *(["--slots", slots] if slots else []))
     if found["errors"]:
         raise RuntimeError(f"{found['errors']} errors, first {found['first_error']}")
-    found["passed_on_percent"] = 100 * (passed_on(cluster) - before) / found["operations"]
+    found["passed_on_percent"] = 100 * (forwarded(cluster) - before) / found["operations"]
     return found
 
 
@@ -60,11 +60,11 @@ def run(repetitions, seconds):
                       measure_once(cluster, command, seconds, slots))
                      for _ in range(repetitions)]
             row = {name: {figure: statistics.median(pair[at][figure] for pair in pairs)
-                          for figure in (*FIGURES, "passed_on_percent")}
+                          for figure in (*METRICS, "passed_on_percent")}
                    for at, name in enumerate(("server-driven", "client-driven"))}
             row["client/server"] = {
                 figure: round(statistics.median(pair[1][figure] / pair[0][figure]
-                                                for pair in pairs), 3) for figure in FIGURES}
+                                                for pair in pairs), 3) for figure in METRICS}
             table[command] = row
         return table
     finally:

@@ -8,22 +8,22 @@ import argparse
 import os
 
 import servers
-from hashes import THREE, tell
+from hashes import THREE_NODES, report_ratio
 from measure import cpu_seconds
 from redis_benchmark import redis_benchmark
 
 KEYS = 100_000
-NEW_KEYS = 2_000_000_000  # so many that hardly one is written twice
+NEW_KEYS = 2_000_000_000  # Large enough that keys are rarely written twice.
 CPU_MAX = {("SET", 1): 2.5, ("SET", 16): 3, ("GET", 1): 2, ("GET", 16): 2}
 SET_RATE_MIN = 0.5
 
 
 def children_seconds():
-    """The CPU of processes that have ended."""
+    """Returns the CPU seconds used by child processes that have exited."""
     return os.times().children_user + os.times().children_system
 
 
-def life(running, requests, keys, pipeline):
+def measure_lifecycle(running, requests, keys, pipeline):
     """Returns the rate and the CPU microseconds per request for each command in `requests`."""
     rates, seconds = {}, {}
     try:
@@ -42,12 +42,15 @@ def life(running, requests, keys, pipeline):
 
 def compare(requests, keys, pipeline, repetitions):
     print(f"{requests['SET']:,} SETs over {keys:,} keys, pipelines of {pipeline}", flush=True)
-    runs = [[life(one, requests, keys, pipeline) for one in (THREE.servers(), servers.RedisServers(0, syncs=True))]
+    runs = [[measure_lifecycle(one, requests, keys, pipeline)
+             for one in (THREE_NODES.servers(), servers.RedisServers(0, syncs=True))]
             for _ in range(repetitions)]
     for name in requests:
         cpu, rate = ([[one[name][figure] for one in run] for run in runs] for figure in ("CPU", "rate"))
-        tell(f"{name}, CPU to redis's", cpu, most=CPU_MAX[name, pipeline] if keys == KEYS else float("inf"))
-        tell(f"{name}, rate to redis's", rate, least=SET_RATE_MIN if (name, pipeline) == ("SET", 1) else 0)
+        report_ratio(f"{name}, CPU relative to Redis", cpu,
+                     most=CPU_MAX[name, pipeline] if keys == KEYS else float("inf"))
+        report_ratio(f"{name}, rate relative to Redis", rate,
+                     least=SET_RATE_MIN if (name, pipeline) == ("SET", 1) else 0)
 
 
 def main():

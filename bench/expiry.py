@@ -22,8 +22,8 @@ CONNECTIONS = 4  # The number of connections for each load.
 VALUE_BYTES = 100
 WINDOW_S = 3
 QUIET_WINDOWS = 6
-PATIENCE_S = 900
-FIGURES = ("p99_us", "p999_us")
+WAIT_TIMEOUT_S = 900
+METRICS = ("p99_us", "p999_us")
 COMMANDS = ("get", "set")
 BASELINE = servers.ROOT / "bench" / "baselines" / "expiry.json"
 
@@ -52,7 +52,7 @@ def window(nodes, command, keys):
                             "--seconds", WINDOW_S)
     if found["errors"]:
         raise RuntimeError(f"{found['errors']} errors, first {found['first_error']}")
-    return {figure: found[figure] for figure in FIGURES}
+    return {figure: found[figure] for figure in METRICS}
 
 
 def windows(nodes, keys):
@@ -82,7 +82,7 @@ def run(expiring, keys, fill_s):
         quiet, reaping = ({command: [] for command in COMMANDS} for _ in range(2))
         done_s = None
         gone = 0
-        for _ in range(PATIENCE_S // WINDOW_S):
+        for _ in range(WAIT_TIMEOUT_S // WINDOW_S):
             found = windows(cluster.nodes, keys)
             gone_before, gone = gone, reaped(cluster.nodes)
             for command in COMMANDS:
@@ -96,14 +96,14 @@ def run(expiring, keys, fill_s):
                 done_s = at
                 break
         if done_s is None:
-            raise RuntimeError(f"{gone} of {expiring} keys were reaped after {PATIENCE_S} s")
+            raise RuntimeError(f"{gone} of {expiring} keys were reaped after {WAIT_TIMEOUT_S} s")
         return {"gone_after_s": round(done_s, 1), **{command: {
             "quiet": {figure: statistics.median(one[figure] for one in quiet[command])
-                      for figure in FIGURES},
+                      for figure in METRICS},
             "reaping": {figure: statistics.median(one[figure] for one in reaping[command])
-                      for figure in FIGURES},
+                      for figure in METRICS},
             "worst_window": {figure: max(one[figure] for one in reaping[command])
-                             for figure in FIGURES},
+                             for figure in METRICS},
         } for command in quiet}}
     finally:
         cluster.destroy()

@@ -15,7 +15,7 @@ from redis_benchmark import redis_benchmark
 
 KEYS = 100_000
 UNKNOWN_MAX = 100
-NUMBER = "__rand_int__"  # redis-benchmark puts 12 digits in its place
+NUMBER = "__rand_int__"  # redis-benchmark replaces this with 12 random digits.
 FIELDS = [f"f{number}" for number in range(10)]
 COMMANDS = {"SET": f"SET key:{NUMBER} xxx", "HSET": f"HSET hash {NUMBER} xxx", "SADD": f"SADD set {NUMBER}",
             "HSET of ten": f"HSET hash:{NUMBER} f3 xxx", "SADD of ten": f"SADD set:{NUMBER} f3",
@@ -24,7 +24,7 @@ COMMANDS = {"SET": f"SET key:{NUMBER} xxx", "HSET": f"HSET hash {NUMBER} xxx", "
 # Each entry is (command, baseline command, minimum throughput ratio).
 RATES = [("HSET", "SET", 0.7), ("SADD", "SET", 0.7), ("HSET of ten", "SET", 0.6), ("SADD of ten", "SET", 0.6),
          ("HGET", "GET", 0.9), ("SISMEMBER", "GET", 0.9), ("HGET of ten", "GET", 0.8), ("SISMEMBER of ten", "GET", 0.8)]
-THREE = servers.Subject("three nodes", (), nodes=3)
+THREE_NODES = servers.Subject("three nodes", (), nodes=3)
 MEMORY = servers.Subject("one node", (), nodes=1, directives=servers.engine("memory", "none"))
 
 
@@ -39,7 +39,7 @@ def started(subject):
 
 
 def send(running, commands):
-    """Inline commands, in one pipeline. An engine that stalls under it may leave a few outcomes unknown."""
+    """Sends inline commands in one pipeline. If the engine stalls, a few may end with an unknown outcome."""
     done = subprocess.run(["redis-cli", "-p", str(running.ports[0]), "--pipe"], input="\r\n".join(commands) + "\r\n",
                           text=True, capture_output=True, check=False)
     unknown = done.stderr.count("NOQUORUM write")
@@ -69,7 +69,7 @@ def cost(running, command, requests, numbers=KEYS):
     return {"time": 1e6 / rate, "CPU": (cpu_seconds(running) - before) * 1e6 / requests}
 
 
-def tell(what, pairs, least=0.0, most=float("inf")):
+def report_ratio(what, pairs, least=0.0, most=float("inf")):
     ratios = [ours / theirs for ours, theirs in pairs]
     ratio = statistics.median(ratios)
     ours, theirs = map(statistics.median, zip(*pairs))
@@ -78,12 +78,13 @@ def tell(what, pairs, least=0.0, most=float("inf")):
 
 
 def rates(options):
-    """Requests a second, three nodes with the default engine"""
-    with started(THREE) as cluster:
+    """Requests per second, three nodes with the default engine"""
+    with started(THREE_NODES) as cluster:
         fill(cluster)
-        for name, beside, goal in RATES:
-            tell(f"{name} to {beside}", [[1e6 / cost(cluster, COMMANDS[one], options.requests)["time"] for one in (name, beside)]
-                                         for _ in range(options.repetitions)], least=goal)
+        for name, baseline, goal in RATES:
+            report_ratio(f"{name} to {baseline}",
+                         [[1e6 / cost(cluster, COMMANDS[one], options.requests)["time"] for one in (name, baseline)]
+                          for _ in range(options.repetitions)], least=goal)
 
 
 def cpu(options):
@@ -92,8 +93,9 @@ def cpu(options):
         fill(node)
         fill(redis)
         for name, _, _ in RATES:
-            tell(f"{name} to redis's", [[cost(one, COMMANDS[name], 2 * options.requests)["CPU"] for one in (node, redis)]
-                                        for _ in range(options.repetitions)], most=1.5)
+            report_ratio(f"{name} relative to Redis",
+                         [[cost(one, COMMANDS[name], 2 * options.requests)["CPU"] for one in (node, redis)]
+                          for _ in range(options.repetitions)], most=1.5)
 
 
 def memory(_options):
@@ -101,27 +103,29 @@ def memory(_options):
     def resident(running):
         return int(pathlib.Path(f"/proc/{running.nodes[0].pid}/status").read_text().split("VmRSS:")[1].split()[0]) * 1024
 
-    def of_a_hash(subject, count=1_000_000):
+    def bytes_per_hash(subject, count=1_000_000):
         with started(subject) as running:
             before = resident(running)
             send(running, small_hashes(count))
             return (resident(running) - before) / count
 
-    tell("a hash of ten, among a million, to redis's", [[of_a_hash(MEMORY), of_a_hash(servers.REDIS)]], most=2)
+    report_ratio("a million ten-field hashes relative to Redis",
+                 [[bytes_per_hash(MEMORY), bytes_per_hash(servers.REDIS)]], most=2)
 
 
 def size(options):
     """Microseconds of a write to one hash of --elements fields; takes 9 GB, and ten minutes to fill"""
     huge = (COMMANDS["HSET"], 2 * options.requests, options.elements)
     for subject, name, other, goal in ((MEMORY, "a hash of ten", (f"HSET ten {NUMBER} xxx", huge[1], 10), 1.3),
-                                       (THREE, "SET over as many keys", (COMMANDS["SET"], *huge[1:]), 1.2)):
+                                       (THREE_NODES, "SET over as many keys", (COMMANDS["SET"], *huge[1:]), 1.2)):
         with started(subject) as running:
             send(running, in_thousands("HSET hash", options.elements, "%012d xxx"))
-            if subject is THREE:
+            if subject is THREE_NODES:
                 send(running, in_thousands("MSET", options.elements, "key:%012d xxx"))
             runs = [[cost(running, *load) for load in (huge, other)] for _ in range(options.repetitions)]
             for unit in ("time", "CPU"):
-                tell(f"{subject.name}, {unit}, to {name}", [[one[unit] for one in run] for run in runs], most=goal)
+                report_ratio(f"{subject.name}, {unit}, to {name}", [[one[unit] for one in run] for run in runs],
+                             most=goal)
 
 
 def main():

@@ -2,7 +2,7 @@
 
     bench/instructions.py                 prints them
     bench/instructions.py --save          and stores them as the baseline
-    bench/instructions.py --check FILE    fails where one is more than 5 % above the stored
+    bench/instructions.py --check FILE    fails if a count exceeds the baseline by more than 5 %
 
 Each figure is the difference between two runs of different length, summed over all servers, so that
 start and stop cancel out.
@@ -21,17 +21,17 @@ from servers import ONE, ROOT, redis_cli, wait_until
 
 BASELINE = ROOT / "bench" / "baselines" / "instructions.json"
 TOLERANCE = 0.05
-TRIES_MORE = 2
+RETRIES = 2
 VALUE_BYTES = 100
 # A node is fifty times slower under valgrind, which must not cause timeouts or slow log entries.
-PATIENT = {"request-timeout-ms": "60000", "slowlog-log-slower-than": "-1", "workers": "1"}
+LONG_TIMEOUT_DIRECTIVES = {"request-timeout-ms": "60000", "slowlog-log-slower-than": "-1", "workers": "1"}
 
 
 def subject(name):
     return next(subject for subject in servers.SUBJECTS if subject.name == name)
 
 
-FIGURES = {  # figure: (set of servers, command)
+METRICS = {  # figure: (set of servers, command)
     "one_node_set": ("kindred 1 memory", "set"),
     "one_node_get": ("kindred 1 memory", "get"),
     "three_nodes_set": ("kindred 3 memory", "set"),
@@ -70,7 +70,7 @@ class Strace:
     connections, pipeline, requests = 1, 1, (500, 2500)
     CALL = re.compile(r"^\d+ +\w+\(", re.MULTILINE)
     TIMED_OUT = re.compile(r"epoll_p?wait\b.*\[\], \d+, [1-9]\d*\b.*= 0$", re.MULTILINE)
-    CALLS_OF_HEDGE = 6  # a write, a wait and a read, there and back
+    CALLS_PER_HEDGED_READ = 6  # One write, wait and read each for the request and the reply.
 
     @staticmethod
     def prefix(folder):
@@ -86,7 +86,7 @@ class Strace:
 
         text = "".join(path.read_text() for path in wait_until(traces, 30, "strace has ended"))
         return (len(cls.CALL.findall(text)) - len(cls.TIMED_OUT.findall(text))
-                - cls.CALLS_OF_HEDGE * hedged_reads)
+                - cls.CALLS_PER_HEDGED_READ * hedged_reads)
 
 
 def hedged_reads(port):
@@ -99,7 +99,7 @@ def count_of_run(tool, subject_name, command, requests):
     """Returns the total count from server startup to shutdown for the given number of requests."""
     chosen = subject(subject_name)
     with tempfile.TemporaryDirectory(prefix="kindred-count-") as folder:
-        running = chosen.servers(tool.prefix(folder), PATIENT)
+        running = chosen.servers(tool.prefix(folder), LONG_TIMEOUT_DIRECTIVES)
         try:
             running.start()
             found = measure.load(running, ONE, command, tool.pipeline, VALUE_BYTES, "--requests",
@@ -119,29 +119,29 @@ def per_operation(tool, subject_name, command):
     return round((many - few) / (tool.requests[1] - tool.requests[0]), 2)
 
 
-def take(figures):
+def take(metrics):
     counts = {}
     for tool in (Callgrind, Strace):
-        for name, (subject_name, command) in figures.items():
+        for name, (subject_name, command) in metrics.items():
             counts[f"{name}_{tool.suffix}"] = per_operation(tool, subject_name, command)
             print(f"{name}_{tool.suffix}: {counts[f'{name}_{tool.suffix}']}", flush=True)
     return counts
 
 
-def take_again(counts, figures, baseline):
+def remeasure(counts, metrics, baseline):
     """Remeasures counts that are too high and keeps the minimum, because timers fire more often on
     a slow machine.
     """
     for tool in (Callgrind, Strace):
-        for name, (subject_name, command) in figures.items():
+        for name, (subject_name, command) in metrics.items():
             figure = f"{name}_{tool.suffix}"
-            for _ in range(TRIES_MORE):
+            for _ in range(RETRIES):
                 if counts[figure] > baseline[figure] * (1 + TOLERANCE):
                     counts[figure] = min(counts[figure], per_operation(tool, subject_name, command))
 
 
 def stored():
-    """The stored counts; empty where none are stored."""
+    """Returns the baseline counts, which are empty if none were saved."""
     return json.loads(BASELINE.read_text()) if BASELINE.exists() else {}
 
 
@@ -164,12 +164,12 @@ def main(arguments):
     parser.add_argument("--save", action="store_true")
     parser.add_argument("--redis", action="store_true", help="measure redis-server instead")
     options = parser.parse_args(arguments)
-    counts = take(REFERENCE if options.redis else FIGURES)
+    counts = take(REFERENCE if options.redis else METRICS)
     if options.save:
         BASELINE.write_text(json.dumps(counts, indent=1) + "\n")
     if options.check:
         baseline = json.loads(options.check.read_text())
-        take_again(counts, FIGURES, baseline)
+        remeasure(counts, METRICS, baseline)
         passed, failed = check(counts, baseline)
         print(f"{passed} passed, {failed} failed")
         return 1 if failed else 0

@@ -27,7 +27,7 @@ SMALL_KEYS = 1000
 SMALL_BYTES = 100
 PACE_S = 0.01  # The interval between the small requests of one client.
 QUIET_S = 10
-PATIENCE_S = 60
+WAIT_TIMEOUT_S = 60
 
 Sample = collections.namedtuple("Sample", "sent took_s command error")
 
@@ -101,20 +101,20 @@ def large_client(port, key, value_bytes, starts, found):
     connection = Connection(port)
     starts.wait()
     begun = time.time()
-    told = "is the same"
+    outcome = "is the same"
     try:
         connection.ask(b"SET", key, value)
     except Refused as refused:
-        told = str(refused)
+        outcome = str(refused)
     set_s = time.time() - begun
     starts.wait()
     begun = time.time()
     try:
         if connection.ask(b"GET", key) != value:
-            told += ", ANOTHER VALUE IS READ"
+            outcome += ", READ A DIFFERENT VALUE"
     except Refused as refused:
-        told += ", " + str(refused)
-    found.put((set_s, time.time() - begun, told))
+        outcome += ", " + str(refused)
+    found.put((set_s, time.time() - begun, outcome))
     starts.wait()
 
 
@@ -175,7 +175,7 @@ def run_round(cluster, number, value_bytes, quiet_s):
     halted.resume()
     connections = [Connection(node.port) for node in cluster.nodes]
     try:
-        wait_until(lambda: hints_pending(connections) == 0, PATIENCE_S, "all hints are delivered")
+        wait_until(lambda: hints_pending(connections) == 0, WAIT_TIMEOUT_S, "all hints are delivered")
     except TimeoutError as error:
         print(f"  {error}")
     phases.append(("after", time.time()))
@@ -187,8 +187,8 @@ def run_round(cluster, number, value_bytes, quiet_s):
     for process in (*writers, small):
         process.join()
     show(phases, samples)
-    for set_s, get_s, told in times:
-        print(f"  SET {set_s:.1f} s, GET {get_s:.1f} s: {told}")
+    for set_s, get_s, outcome in times:
+        print(f"  SET {set_s:.1f} s, GET {get_s:.1f} s: {outcome}")
     print(f"  resident MB before {memory}, now {resident_mb(cluster.nodes)}", flush=True)
     downs = [line for node in serving for line in node.log().splitlines()
              if " is down" in line and halted.name not in line]

@@ -9,7 +9,7 @@ from servers import ROOT
 LOADGEN = ROOT / "build" / "release" / "kindred-loadgen"
 CONNECTIONS = 50
 KEYS = 100000
-TICKS_A_SECOND = os.sysconf("SC_CLK_TCK")
+TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 FILL_BATCH = 16
 
 
@@ -33,7 +33,7 @@ def fill(servers, value_bytes, keys=KEYS):
 
 
 def load(servers, client, command, pipeline, value_bytes, *end, connections=CONNECTIONS):
-    """`end`: --seconds S or --requests N."""
+    """Runs a load until the limit in `end`, which is --seconds S or --requests N."""
     wait = ["--wait", client.wait_replicas] if client.wait_replicas else []
     wait += ["--wait-each"] if client.wait_each else []
     return loadgen(servers.ports[:client.coordinators], "--command", command, "--pipeline",
@@ -43,7 +43,7 @@ def load(servers, client, command, pipeline, value_bytes, *end, connections=CONN
 
 def cpu_seconds(servers):
     """User and system time of all the servers' threads."""
-    return sum(node.cpu_ticks() for node in servers.nodes) / TICKS_A_SECOND
+    return sum(node.cpu_ticks() for node in servers.nodes) / TICKS_PER_SECOND
 
 
 def measure(servers, client, command, pipeline, value_bytes, seconds):

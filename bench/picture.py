@@ -12,7 +12,7 @@ COLOURS = {"set": "#33658a", "get": "#f6ae2d"}
 
 
 def panel(axes, rows, pipeline, figure, scale, title):
-    """Horizontal bars: one pair (SET and GET) a server and client."""
+    """Draws a SET bar and a GET bar for each combination of server and client."""
     chosen = [row for row in rows
               if row["pipeline"] == pipeline and row["value_bytes"] == VALUE_BYTES]
     labels = list(dict.fromkeys(label(row) for row in chosen))

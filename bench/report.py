@@ -2,7 +2,7 @@
 
 import statistics
 
-FIGURES = ("ops_per_s", "p50_us", "p99_us", "p999_us", "cpu_us")
+METRICS = ("ops_per_s", "p50_us", "p99_us", "p999_us", "cpu_us")
 NOISY_SPREAD = 0.25
 
 
@@ -18,18 +18,18 @@ def paired(row, base, figure):
 
 
 def noisy(row):
-    """Do the repetitions of one row differ so much that the run should be taken again?"""
+    """Returns whether a row's repetitions vary so much that the run should be repeated."""
     values = [repetition["cpu_us"] for repetition in row["repetitions"]]
     return max(values) > (1 + NOISY_SPREAD) * min(values)
 
 
 def summarise(rows):
-    """Adds medians and ratios to the same load on redis alone."""
+    """Adds each row's medians, and its ratios to a single redis-server under the same load."""
     index = {key_of(row): row for row in rows}
     for row in rows:
         base = index.get(("redis", "plain", *key_of(row)[2:]))
         row["errors"] = sum(repetition["errors"] for repetition in row["repetitions"])
-        for figure in FIGURES:
+        for figure in METRICS:
             row[figure] = round(statistics.median(
                 repetition[figure] for repetition in row["repetitions"]), 2)
         if base is not None:

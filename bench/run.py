@@ -50,7 +50,7 @@ def chosen_subjects(options):
 
 
 def measure_subject(subject, value_bytes, seconds):
-    """{(server, client, command, pipeline, value size): figures} of one fresh set of servers."""
+    """{(server, client, command, pipeline, value size): metrics} of one fresh set of servers."""
     found = {}
     running = subject.servers()
     try:
@@ -80,12 +80,12 @@ def compare(options):
                 print(f"   {value_bytes} B, repetition {number + 1} of {options.repetitions}: "
                       f"{subject.name}", flush=True)
                 found = measure_subject(subject, value_bytes, options.seconds)
-                for key, figures in found.items():
-                    repetitions.setdefault(key, []).append(figures)
+                for key, metrics in found.items():
+                    repetitions.setdefault(key, []).append(metrics)
     order = {subject.name: place for place, subject in enumerate(servers.SUBJECTS)}
     names = ("server", "client", "command", "pipeline", "value_bytes")
-    return [{**dict(zip(names, key)), "repetitions": figures}
-            for key, figures in sorted(repetitions.items(), key=lambda item: order[item[0][0]])]
+    return [{**dict(zip(names, key)), "repetitions": metrics}
+            for key, metrics in sorted(repetitions.items(), key=lambda item: order[item[0][0]])]
 
 
 def footprints(subjects):
@@ -109,8 +109,8 @@ def main(arguments):
     costs = footprints(chosen_subjects(options))
     found = targets.targets(index, costs, instructions.stored())
     print(report.table(rows))
-    for name, figures in costs.items():
-        print(f"\n{name}: " + ", ".join(f"{key} {value}" for key, value in figures.items()))
+    for name, metrics in costs.items():
+        print(f"\n{name}: " + ", ".join(f"{key} {value}" for key, value in metrics.items()))
     print(targets.table(found))
     if options.save:
         save({"commit": servers.commit(), "connections": measure.CONNECTIONS,

@@ -90,7 +90,7 @@ class Benchmarks:
             compare(name, [[functools.partial(write, pattern, order) for order in ("strict", "partition")]] * (self._repetitions // 3))
 
     def contended(self):
-        heading("Contended scripts a second", "two partitions", "one partition")
+        heading("Contended scripts per second", "two partitions", "one partition")
         for clients in CLIENTS[::4] if self._quick else CLIENTS:
             a, b = Placement(self._cluster).keys(f"contended{clients}", 2)
             row(f"{clients} clients", self._script_rate(clients, a, b), self._script_rate(clients, f"{{{a}}}a", f"{{{a}}}b"))

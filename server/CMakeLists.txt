@@ -1,18 +1,32 @@
-# Each module defines its own library, and main.cc wires them together.
-file(GLOB rooms RELATIVE ${CMAKE_CURRENT_SOURCE_DIR} ${CMAKE_CURRENT_SOURCE_DIR}/*/CMakeLists.txt)
-foreach(list_file ${rooms})
-  get_filename_component(room ${list_file} DIRECTORY)
-  add_subdirectory(${room})
-endforeach()
+# Each module is listed after the modules that it depends on.
+kindred_module(io PkgConfig::LIBUV Threads::Threads)
+kindred_module(tls kindred_io OpenSSL::Crypto OpenSSL::SSL)
+kindred_module(access kindred_command kindred_hmac kindred_membership OpenSSL::Crypto)
+kindred_module(config kindred_access kindred_io kindred_ports)
+kindred_module(scripting kindred_scripts Boost::context PkgConfig::LUA)
+kindred_module(transfer kindred_rdb PkgConfig::HIREDIS)
+kindred_module(log kindred_config spdlog::spdlog)
+kindred_module(storage kindred_api kindred_core kindred_io kindred_record)
+kindred_module(session kindred_access kindred_colocation kindred_context kindred_notifications kindred_scripting)
+kindred_module(commands kindred_io kindred_rdb kindred_session)
+kindred_module(metrics kindred_api kindred_config kindred_session kindred_shard)
+kindred_module(admin kindred_metrics OpenSSL::Crypto nlohmann_json::nlohmann_json)
+kindred_module(peers kindred_metrics kindred_peer kindred_tls)
+kindred_module(worker kindred_log kindred_peers kindred_storage)
+kindred_module(node kindred_admin kindred_worker)
 
-add_executable(kindred-server main.cc)
-target_link_libraries(kindred-server PRIVATE ${KINDRED_PARTS}
-  kindred_buffer kindred_config kindred_io kindred_large_values kindred_lmdb kindred_log kindred_memory kindred_plugin_api kindred_redis
-  kindred_resolvers kindred_rocksdb kindred_server_node)
-if(NOT KINDRED_SANITIZE)  # Sanitizers provide their own allocator.
-  target_sources(kindred-server PRIVATE allocations.cc)
-  target_link_options(kindred-server PRIVATE -Wl,--wrap=free)
-endif()
+# protocol/command declares the command table, whose entries are defined next to their handlers.
+target_link_libraries(kindred_command INTERFACE $<LINK_ONLY:kindred_commands>)
+
+kindred_program(kindred-server SOURCES main.cc DEPENDS kindred_buffer kindred_large kindred_lmdb kindred_memory
+  kindred_node kindred_redis kindred_resolvers kindred_rocksdb)
 target_compile_definitions(kindred-server PRIVATE KINDRED_VERSION="${PROJECT_VERSION}")
-# Disable the unity build, so that the allocator functions in allocations.cc are not inlined into main.cc.
-set_target_properties(kindred-server PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR} UNITY_BUILD OFF)
+if(NOT KINDRED_SANITIZE)  # Sanitizers provide their own allocator.
+  target_link_libraries(kindred-server PRIVATE PkgConfig::JEMALLOC)
+  target_compile_definitions(kindred-server PRIVATE KINDRED_JEMALLOC)
+endif()
+
+kindred_program(kindred-transfer SOURCES transfer/main.cc DEPENDS kindred_transfer)
+
+# This program writes the command reference. A unit test compares its output with the committed pages.
+kindred_program(kindred-command-docs SOURCES commands/main.cc DEPENDS kindred_commands)

@@ -15,9 +15,20 @@
 #include "plugins/rocksdb/rocksdb_engine.h"
 #include "server/config/directives.h"
 #include "server/config/load.h"
+#include "server/io/allocator.h"
 #include "server/io/loop.h"
 #include "server/log/log.h"
 #include "server/node/serve.h"
+
+#ifdef KINDRED_JEMALLOC
+// jemalloc's options, which the MALLOC_CONF environment variable can override. A background thread
+// returns freed pages to the system within about a second. oversize_threshold:0 makes this apply to
+// large blocks too; releasing 100 MB inside free() would stall a worker for about 10 ms.
+extern "C" {
+const char* malloc_conf =
+    "background_thread:true,max_background_threads:1,dirty_decay_ms:1000,oversize_threshold:0";
+}
+#endif
 
 namespace kindred {
 namespace {
@@ -121,6 +132,7 @@ int run(const std::vector<std::string>& arguments) {
     case StartAction::kRun:
       break;
   }
+  configure_allocator();
   ignore_broken_pipes();
   return run_node(loaded.config);
 }

@@ -14,7 +14,7 @@ namespace kindred::bench {
 // replies and bulk strings, but not arrays.
 class ReplyCounter {
  public:
-  // Takes the next bytes of the stream; returns how many replies ended in them.
+  // Consumes the next bytes of the stream and returns how many replies they complete.
   uint64_t feed(std::string_view bytes) {
     uint64_t ended = 0;
     while (!bytes.empty()) {

@@ -4,7 +4,6 @@ find_package(benchmark REQUIRED)
 function(kindred_micro name)
   cmake_parse_arguments(ARG "" "" "SOURCES;DEPENDS" ${ARGN})
   add_executable(${name} ${ARG_SOURCES})
-  target_include_directories(${name} PRIVATE ${PROJECT_SOURCE_DIR})
   target_link_libraries(${name} PRIVATE ${ARG_DEPENDS} benchmark::benchmark
                         benchmark::benchmark_main)
 endfunction()

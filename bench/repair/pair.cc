@@ -9,7 +9,7 @@
 #include <variant>
 #include <vector>
 
-#include "protocol/peer/frame_builder.h"
+#include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
@@ -132,21 +132,21 @@ Pair::Pair(uint64_t keys) : keys_(keys), sides_{Side(*this, 1), Side(*this, 2)} 
 }
 
 void Pair::install(Side& side) {
-  auto document = std::make_shared<ClusterConfig>();
-  document->epoch = 1;
-  document->replicas = 2;
+  auto cluster_config = std::make_shared<ClusterConfig>();
+  cluster_config->epoch = 1;
+  cluster_config->replicas = 2;
   std::vector<NodeId> flat;
   for (const NodeId id : {1, 2}) {
     Member member;
     member.id = id;
     member.name = std::to_string(id);
-    document->members.push_back(member);
+    cluster_config->members.push_back(member);
   }
   for (uint32_t partition = 0; partition < kPartitions; ++partition) {
     flat.insert(flat.end(), {1, 2});
   }
-  document->ring = Ring::make(kPartitions, 2, 2, flat).value();
-  side.shard().set_cluster(document, ReplicaState::kBootstrapped, now_);
+  cluster_config->ring = Ring::make(kPartitions, 2, 2, flat).value();
+  side.shard().set_cluster(cluster_config, ReplicaState::kBootstrapped, now_);
   for (const NodeId id : {1, 2}) {
     side.shard().set_alive(id, true, now_);
   }

@@ -53,7 +53,7 @@ class Side final : public ShardPorts {
   void replicas_changed() override;
   bool resolve(std::string_view, const KeyRef&, std::span<const std::string_view>,
                std::string*) override {
-    return false;  // no resolver is known here
+    return false;  // The benchmark uses no conflict resolvers.
   }
   std::unique_ptr<Procedure> make_procedure(const Operation&) override { return nullptr; }
   uint64_t random() override;

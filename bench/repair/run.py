@@ -17,7 +17,7 @@ BASELINE = ROOT / "bench" / "baselines" / "repair.json"
 IMAGE = ROOT / "docs" / "img" / "repair-cost.svg"
 
 
-def bytes_alone(found):
+def without_timings(found):
     """Drops the timings, so that the results are the same on every machine."""
     rows = [{name: value for name, value in row.items() if name != "cpu_ms"}
             for row in found["rows"]]
@@ -25,7 +25,7 @@ def bytes_alone(found):
 
 
 def draw(found, path):
-    import matplotlib  # needed for --save alone
+    import matplotlib  # Only --save needs this.
     matplotlib.use("svg")
     import matplotlib.pyplot as pyplot
     matplotlib.rcParams.update({"svg.hashsalt": "kindred", "font.family": "sans-serif"})
@@ -67,7 +67,7 @@ def main(arguments):
         print(f"{row['differing']:>10,} {row['tree_bytes']:>14,} {row['state_bytes']:>14,} "
               f"{row['messages']:>10,} {row['cpu_ms']:>8.0f}")
     if options.save:
-        BASELINE.write_text(json.dumps(bytes_alone(found), indent=1) + "\n")
+        BASELINE.write_text(json.dumps(without_timings(found), indent=1) + "\n")
         draw(found, IMAGE)
         print(f"saved {BASELINE.relative_to(ROOT)} and {IMAGE.relative_to(ROOT)}")
     return 0

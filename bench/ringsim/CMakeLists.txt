@@ -1,12 +1,9 @@
 # Computes the balance and costs of a ring without running a cluster: docs/sizing.md.
-kindred_library(kindred_ringsim
-  SOURCES efficiency.cc gossip.cc gossip_world.cc hot_keys.cc loads.cc moves.cc options.cc table.cc
-  DEPENDS kindred_membership kindred_ring)
+add_library(kindred_ringsim STATIC efficiency.cc gossip.cc gossip_world.cc hot_keys.cc loads.cc moves.cc options.cc table.cc tokens.cc)
+target_link_libraries(kindred_ringsim PUBLIC kindred_membership kindred_ring)
 
-add_executable(kindred-ringsim main.cc)
-target_link_libraries(kindred-ringsim PRIVATE kindred_ringsim)
-set_target_properties(kindred-ringsim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${CMAKE_BINARY_DIR})
+kindred_program(kindred-ringsim SOURCES main.cc DEPENDS kindred_ringsim)
 
 if(KINDRED_TESTS)
-  kindred_test(ringsim_test SOURCES ringsim_test.cc DEPENDS kindred_ringsim)
+  kindred_test(ringsim_test SOURCES ringsim_test.cc tokens_test.cc DEPENDS kindred_ringsim)
 endif()

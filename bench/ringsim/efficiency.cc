@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "bench/ringsim/loads.h"
+#include "bench/ringsim/tokens.h"
 #include "replication/ring/claim.h"
 #include "replication/ring/share.h"
-#include "replication/ring/tokens.h"
 
 namespace kindred::bench {
 namespace {
@@ -152,7 +152,7 @@ Table partitions(const Options& options) {
     const Loads now = loads(ring, members);
     const Growth grown = worst_while_growing(options, nodes, most, count);
     table.rows.push_back(
-        {static_cast<double>(count), static_cast<double>(count) * ring.copies() / nodes,
+        {static_cast<double>(count), static_cast<double>(count) * ring.list_length() / nodes,
          efficiency(now.copies), efficiency(now.firsts), grown.copies, grown.firsts,
          static_cast<double>(ring.flat_replicas().size_bytes()), 1.0 / count});
   }

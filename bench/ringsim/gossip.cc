@@ -95,7 +95,7 @@ class Trial {
     world_.machine(0).set_flags(1);
     found_.spread_ms = sampled([&] {
       for (uint32_t node = 1; node < nodes_; ++node) {
-        if (world_.machine(node).find(world_.id(0))->word.flags != 1) {
+        if (world_.machine(node).find(world_.id(0))->gossip.flags != 1) {
           return false;
         }
       }

@@ -9,7 +9,7 @@
 #include <span>
 #include <vector>
 
-#include "replication/membership/swim.h"
+#include "replication/membership/gossip/swim.h"
 
 namespace kindred::bench {
 

@@ -10,9 +10,9 @@
 #include <vector>
 
 #include "bench/ringsim/loads.h"
+#include "bench/ringsim/tokens.h"
 #include "replication/ring/claim.h"
 #include "replication/ring/slot.h"
-#include "replication/ring/tokens.h"
 
 namespace kindred::bench {
 namespace {

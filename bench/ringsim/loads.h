@@ -4,9 +4,9 @@
 #include <span>
 #include <vector>
 
+#include "bench/ringsim/tokens.h"
 #include "replication/ring/claim.h"
 #include "replication/ring/ring.h"
-#include "replication/ring/tokens.h"
 
 namespace kindred::bench {
 

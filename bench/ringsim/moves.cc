@@ -8,8 +8,8 @@
 #include <vector>
 
 #include "bench/ringsim/loads.h"
+#include "bench/ringsim/tokens.h"
 #include "replication/ring/claim.h"
-#include "replication/ring/tokens.h"
 
 namespace kindred::bench {
 namespace {

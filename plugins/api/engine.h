@@ -72,8 +72,6 @@ struct EngineStats {
   std::uint64_t data_bytes = 0;  // The uncompressed size of all keys and values.
   std::uint64_t memory_bytes = 0;
   std::uint64_t disk_bytes = 0;
-  // Memory that the engine mapped directly, bypassing the allocator. Built-in engines only.
-  std::uint64_t mapped_bytes = 0;
   // Engine-specific metrics that are shown to operators.
   std::vector<std::pair<std::string, std::uint64_t>> others;
 };

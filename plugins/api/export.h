@@ -75,8 +75,8 @@ class ExportedEngine {
 
   static std::int32_t report(StatusCode code, std::string_view message, kindred_error* error) {
     if (error != nullptr && code != StatusCode::kOk) {
-      const std::size_t room = sizeof(error->message) - 1;
-      const std::size_t size = message.size() < room ? message.size() : room;
+      const std::size_t capacity = sizeof(error->message) - 1;
+      const std::size_t size = message.size() < capacity ? message.size() : capacity;
       std::memcpy(error->message, message.data(), size);
       error->message[size] = '\0';
     }

@@ -1,8 +1,5 @@
 #include "plugins/api/identity.h"
 
-#include <fcntl.h>
-#include <unistd.h>
-
 #include <cerrno>
 #include <cstdint>
 #include <cstdio>
@@ -13,7 +10,7 @@
 #include <sstream>
 #include <string_view>
 
-#include "plugins/api/errno_status.h"
+#include "plugins/api/files.h"
 
 namespace kindred::plugins {
 namespace {
@@ -30,31 +27,6 @@ Status io_error(const std::string& what, const std::string& path, int error) {
 std::string describe(const Identity& identity) {
   return "engine '" + identity.engine + "' format " + std::to_string(identity.engine_format) +
          " host layout " + std::to_string(identity.host_layout);
-}
-
-Status sync_path(const std::string& path, int flags) {
-  const int fd = ::open(path.c_str(), flags | O_CLOEXEC);
-  if (fd < 0) {
-    return io_error("can't open", path, errno);
-  }
-  const int result = ::fsync(fd);
-  const int error = errno;
-  ::close(fd);
-  return result == 0 ? Status() : io_error("can't sync", path, error);
-}
-
-Status write_synced(const std::string& path, const std::string& content) {
-  const int fd = ::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0644);
-  if (fd < 0) {
-    return io_error("can't create", path, errno);
-  }
-  const ssize_t written = ::write(fd, content.data(), content.size());
-  const int write_error = written < 0 ? errno : ENOSPC;
-  const bool complete = written == static_cast<ssize_t>(content.size());
-  const bool synced = complete && ::fsync(fd) == 0;
-  const int error = complete ? errno : write_error;
-  ::close(fd);
-  return synced ? Status() : io_error("can't write", path, error);
 }
 
 // Returns the checksum line for the ENGINE file. The checksum is FNV-1a, which is enough to detect
@@ -128,14 +100,14 @@ Status write_identity(const std::string& dir, const Identity& identity) {
   const std::string path = dir + "/" + kIdentityFile;
   const std::string fresh_path = path + ".new";
   const std::string text = text_of(identity);
-  Status status = write_synced(fresh_path, text + checksum_line(text));
-  if (!status.ok()) {
-    return status;
+  if (const int error = write_synced(fresh_path, text + checksum_line(text), 0644); error != 0) {
+    return io_error("can't write", fresh_path, error);
   }
   if (::rename(fresh_path.c_str(), path.c_str()) != 0) {
     return io_error("can't rename to", path, errno);
   }
-  return sync_path(dir, O_RDONLY | O_DIRECTORY);
+  const int error = sync_path(dir);
+  return error == 0 ? Status() : io_error("can't sync", dir, error);
 }
 
 Status claim_directory(const std::string& dir, const Identity& expected) {

@@ -22,27 +22,8 @@ constexpr std::size_t kTableBytesMin =
 constexpr std::size_t kResolverBytesMin =
     offsetof(kindred_resolver_plugin, resolve) + sizeof(kindred_resolver_plugin::resolve);
 
-Status refusal(const std::string& path, const std::string& why) {
-  return Status(StatusCode::kInvalidArgument, "plugin " + path + ": " + why);
-}
-
-LoadedPlugin refused(const std::string& path, const std::string& why) {
-  return {refusal(path, why), {}, {}};
-}
-
-struct Library {
-  Status status;
-  void* handle = nullptr;
-};
-
-Library open_library(const std::string& path) {
-  // Prefix a bare file name with "./", or dlopen() would search the system's library directories.
-  const std::string file = path.find('/') == std::string::npos ? "./" + path : path;
-  void* handle = ::dlopen(file.c_str(), RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
-  if (handle == nullptr) {
-    return {refusal(path, std::string("can't be loaded: ") + ::dlerror()), nullptr};
-  }
-  return {{}, handle};
+Status invalid_plugin(std::string why) {
+  return Status(StatusCode::kInvalidArgument, std::move(why));
 }
 
 // Calls the entry point `symbol_name` and stores its result in `table`. Returns false if the symbol
@@ -104,109 +85,67 @@ std::string missing_function(const kindred_engine_plugin& table) {
   return {};
 }
 
-LoadedPlugin load_engine(const std::string& path, void* library) {
-  const kindred_engine_plugin* offered = nullptr;
-  if (!call_entry(library, KINDRED_ENGINE_PLUGIN_SYMBOL, &offered)) {
-    return refused(path, "is not an engine plugin: it has no symbol " KINDRED_ENGINE_PLUGIN_SYMBOL);
-  }
+Status register_engine_table(const kindred_engine_plugin* offered, Registry* engines) {
   const std::string defect = table_defect(offered, "engine", KINDRED_ENGINE_PLUGIN_SYMBOL,
                                           KINDRED_ENGINE_ABI_VERSION, kTableBytesMin);
   if (!defect.empty()) {
-    return refused(path, defect);
+    return invalid_plugin(defect);
   }
   auto table = std::make_shared<kindred_engine_plugin>();
   std::memcpy(table.get(), offered,
               std::min<std::size_t>(offered->struct_size, sizeof(kindred_engine_plugin)));
   if (const std::string missing = missing_function(*table); !missing.empty()) {
-    return refused(path, "engine '" + std::string(table->name) + "' lacks the function " + missing);
+    return invalid_plugin("engine '" + std::string(table->name) + "' lacks the function " +
+                          missing);
   }
 
-  LoadedPlugin loaded;
-  loaded.name = table->name;
-  loaded.factory.format_version = table->format_version;
-  loaded.factory.capabilities = capabilities_from_bits(table->capabilities);
-  loaded.factory.open = [table = PluginTable(std::move(table))](const OpenOptions& options) {
+  const auto open = [table](const OpenOptions& options) {
     return open_plugin_engine(table, options);
   };
-  return loaded;
+  return engines->register_engine(
+      table->name, {table->format_version, capabilities_from_bits(table->capabilities), open});
 }
 
-LoadedResolver load_resolver_of(const std::string& path, void* library) {
-  const kindred_resolver_plugin* offered = nullptr;
-  if (!call_entry(library, KINDRED_RESOLVER_PLUGIN_SYMBOL, &offered)) {
-    return {
-        refusal(path, "is not a resolver plugin: it has no symbol " KINDRED_RESOLVER_PLUGIN_SYMBOL),
-        {},
-        {}};
-  }
+Status register_resolver_table(const kindred_resolver_plugin* offered,
+                               ResolverRegistry* resolvers) {
   std::string defect = table_defect(offered, "resolver", KINDRED_RESOLVER_PLUGIN_SYMBOL,
                                     KINDRED_RESOLVER_ABI_VERSION, kResolverBytesMin);
   if (defect.empty() && offered->resolve == nullptr) {
     defect = "resolver '" + std::string(offered->name) + "' lacks the function resolve";
   }
   if (!defect.empty()) {
-    return {refusal(path, defect), {}, {}};
+    return invalid_plugin(defect);
   }
-  return {{}, offered->name, make_plugin_resolver(offered)};
+  return resolvers->register_resolver(offered->name, make_plugin_resolver(offered));
 }
 
-// Prefixes an error message with the plugin's path.
-Status named(const std::string& path, Status status) {
-  if (!status.ok()) {
-    status.message = "plugin " + path + ": " + status.message;
+Status load_and_register(const std::string& path, Registry* engines, ResolverRegistry* resolvers) {
+  // Prefix a bare file name with "./", or dlopen() would search the system's library directories.
+  const std::string file = path.find('/') == std::string::npos ? "./" + path : path;
+  void* const library = ::dlopen(file.c_str(), RTLD_NOW | RTLD_LOCAL | RTLD_NODELETE);
+  if (library == nullptr) {
+    return invalid_plugin(std::string("can't be loaded: ") + ::dlerror());
   }
-  return status;
+  const kindred_engine_plugin* engine = nullptr;
+  const kindred_resolver_plugin* resolver = nullptr;
+  const bool has_engine = call_entry(library, KINDRED_ENGINE_PLUGIN_SYMBOL, &engine);
+  const bool has_resolver = call_entry(library, KINDRED_RESOLVER_PLUGIN_SYMBOL, &resolver);
+  if (!has_engine && !has_resolver) {
+    return invalid_plugin("is not a plugin: it has neither the symbol " KINDRED_ENGINE_PLUGIN_SYMBOL
+                          " nor " KINDRED_RESOLVER_PLUGIN_SYMBOL);
+  }
+  Status status = has_engine ? register_engine_table(engine, engines) : Status();
+  return status.ok() && has_resolver ? register_resolver_table(resolver, resolvers) : status;
 }
 
 }  // namespace
 
-LoadedPlugin load_plugin(const std::string& path) {
-  Library library = open_library(path);
-  if (!library.status.ok()) {
-    return {std::move(library.status), {}, {}};
-  }
-  return load_engine(path, library.handle);
-}
-
-LoadedResolver load_resolver(const std::string& path) {
-  Library library = open_library(path);
-  if (!library.status.ok()) {
-    return {std::move(library.status), {}, {}};
-  }
-  return load_resolver_of(path, library.handle);
-}
-
 Status register_plugin(const std::string& path, Registry* engines, ResolverRegistry* resolvers) {
-  Library library = open_library(path);
-  if (!library.status.ok()) {
-    return std::move(library.status);
+  Status status = load_and_register(path, engines, resolvers);
+  if (!status.ok()) {
+    status.message = "plugin " + path + ": " + status.message;
   }
-  const bool has_engine = ::dlsym(library.handle, KINDRED_ENGINE_PLUGIN_SYMBOL) != nullptr;
-  const bool has_resolver = ::dlsym(library.handle, KINDRED_RESOLVER_PLUGIN_SYMBOL) != nullptr;
-  if (!has_engine && !has_resolver) {
-    return refusal(path, "is not a plugin: it has neither the symbol " KINDRED_ENGINE_PLUGIN_SYMBOL
-                         " nor " KINDRED_RESOLVER_PLUGIN_SYMBOL);
-  }
-  if (has_engine) {
-    LoadedPlugin loaded = load_engine(path, library.handle);
-    Status status = std::move(loaded.status);
-    if (status.ok()) {
-      status =
-          named(path, engines->register_engine(std::move(loaded.name), std::move(loaded.factory)));
-    }
-    if (!status.ok()) {
-      return status;
-    }
-  }
-  if (!has_resolver) {
-    return Status();
-  }
-  LoadedResolver loaded = load_resolver_of(path, library.handle);
-  if (!loaded.status.ok()) {
-    return std::move(loaded.status);
-  }
-  return named(path,
-               resolvers->register_resolver(std::move(loaded.name), std::move(loaded.resolver)));
+  return status;
 }
 
 }  // namespace kindred::plugins

@@ -1,6 +1,5 @@
 #include "plugins/api/plugin_engine.h"
 
-#include <cstring>
 #include <utility>
 #include <vector>
 

@@ -57,6 +57,19 @@ class SettingsReader {
     }
   }
 
+  // Returns the settings that have not been read, for a wrapper to pass on to the engine it wraps.
+  // finish() then no longer reports them as unknown.
+  std::vector<std::pair<std::string, std::string>> take_unread() {
+    std::vector<std::pair<std::string, std::string>> unread;
+    for (std::size_t i = 0; i < settings_.size(); ++i) {
+      if (!known_[i]) {
+        unread.push_back(settings_[i]);
+        known_[i] = true;
+      }
+    }
+    return unread;
+  }
+
   Status finish() const {
     if (!first_error_.empty()) {
       return Status(StatusCode::kInvalidArgument, first_error_);

@@ -26,7 +26,8 @@ constexpr std::string_view kBufferSetting = "buffer-bytes";
 constexpr std::string_view kCacheSetting = "read-cache-bytes";
 constexpr std::uint64_t kBufferBytes = 64 << 20;
 constexpr std::uint64_t kCacheBytes = 128 << 20;
-static_assert(kCacheBytes >= 2 * kBufferBytes, "else what is handed over leaves no room for reads");
+static_assert(kCacheBytes >= 2 * kBufferBytes,
+              "The cache must hold a flushed buffer and recent reads.");
 constexpr std::uint64_t kBufferBytesMin = 4096;
 constexpr std::uint64_t kBufferBytesMax = std::uint64_t{4} << 30;
 // The maximum log size as a multiple of the buffer size.
@@ -35,10 +36,6 @@ constexpr std::uint64_t kLogPerBuffer = 4;
 // cheaply.
 constexpr std::size_t kBatchKeys = 256;
 constexpr std::size_t kBatchBytes = 1 << 20;
-
-struct PinnedWritten {
-  BufferedValue written;
-};
 
 // A set of buffered writes that are flushed to the engine together, and their log files.
 struct Generation {
@@ -62,7 +59,7 @@ class BufferedEngine final : public Engine {
       : engine_(std::move(engine)),
         dir_(std::move(dir)),
         buffer_bytes_(buffer_bytes),
-        can_try_(engine_->capabilities().try_get),
+        can_try_get_(engine_->capabilities().try_get),
         cache_(cache_bytes),
         open_(std::make_shared<Generation>()) {}
 
@@ -96,7 +93,7 @@ class BufferedEngine final : public Engine {
       const std::uint64_t epoch = cache_.epoch();
       Status status = engine_->get(key, value);
       if (status.ok()) {
-        keep(key, *value, epoch);
+        cache_read(key, *value, epoch);
       }
       return status;
     }
@@ -109,11 +106,11 @@ class BufferedEngine final : public Engine {
 
   TryGet try_get(std::string_view key, PinnedValue* value) override {
     BufferedValue written;
-    if (!can_try_ || !find(key, &written)) {
+    if (!can_try_get_ || !find(key, &written)) {
       const std::uint64_t epoch = cache_.epoch();
       const TryGet found = engine_->try_get(key, value);
       if (found == TryGet::kFound) {
-        keep(key, value->view(), epoch);
+        cache_read(key, value->view(), epoch);
       }
       return found;
     }
@@ -121,7 +118,7 @@ class BufferedEngine final : public Engine {
     if (written.is_removed()) {
       return TryGet::kNotFound;
     }
-    BufferedValue& held = value->hold<PinnedWritten>().written;
+    BufferedValue& held = value->hold<BufferedValue>();
     held = std::move(written);
     value->set_view(held.value());
     return TryGet::kFound;
@@ -150,7 +147,7 @@ class BufferedEngine final : public Engine {
     std::uint64_t end = 0;
     {
       const std::lock_guard writing(write_mutex_);
-      if (Status status = make_room(); !status.ok()) {
+      if (Status status = rotate_if_full(); !status.ok()) {
         return status;
       }
       if (durability == Durability::kGroup) {
@@ -184,7 +181,7 @@ class BufferedEngine final : public Engine {
     }
     // Block buffer flushes during the erase. Otherwise a flush could write keys just before they
     // are erased and then add them to the read cache after it has been cleared.
-    const std::lock_guard handing(engine_mutex_);
+    const std::lock_guard engine_lock(engine_mutex_);
     Status status = engine_->erase(begin, end);
     cache_.clear();
     return status;
@@ -221,7 +218,7 @@ class BufferedEngine final : public Engine {
       return status;
     }
     // Block buffer flushes, so that the checkpoint never contains a partially flushed buffer.
-    const std::lock_guard handing(engine_mutex_);
+    const std::lock_guard engine_lock(engine_mutex_);
     {
       const std::shared_lock lock(mutex_);
       if (!flush_error_.ok()) {
@@ -265,20 +262,20 @@ class BufferedEngine final : public Engine {
   }
 
   // Adds a value that was read from the engine to the read cache.
-  void keep(std::string_view key, std::string_view value, std::uint64_t epoch) {
+  void cache_read(std::string_view key, std::string_view value, std::uint64_t epoch) {
     if (cache_.add(key, value, epoch)) {
-      wake_collector();
+      wake_flush_thread();
     }
   }
   // Wakes the flush thread so that it frees the tables evicted from the read cache.
-  void wake_collector() {
+  void wake_flush_thread() {
     { const std::lock_guard lock(mutex_); }  // Taking the lock prevents a lost wakeup.
     changed_.notify_all();
   }
 
   // The following methods require write_mutex_ to be held.
   Status log_batch(const WriteBatch& batch);
-  Status make_room();
+  Status rotate_if_full();
   Status sync_closed();
   Status close_generation();
   Status wait_for_engine(std::unique_lock<std::shared_mutex>* lock);
@@ -296,7 +293,7 @@ class BufferedEngine final : public Engine {
   const std::unique_ptr<Engine> engine_;
   const std::string dir_;
   const std::uint64_t buffer_bytes_;
-  const bool can_try_;
+  const bool can_try_get_;
 
   ReadCache cache_;
 
@@ -338,7 +335,7 @@ Status BufferedEngine::log_batch(const WriteBatch& batch) {
 
 // Starts a new write buffer if the current one is full or its log is unusable. Returns an error for
 // as long as flushes to the engine fail, so that buffered data cannot grow without bound.
-Status BufferedEngine::make_room() {
+Status BufferedEngine::rotate_if_full() {
   const std::shared_ptr<WriteLog>& log = open_->log;
   const bool is_full = open_->table->bytes() >= buffer_bytes_ ||
                        (log != nullptr && log->bytes() >= kLogPerBuffer * buffer_bytes_);
@@ -460,7 +457,7 @@ void BufferedEngine::flush_loop() {
     std::shared_ptr<Generation> generation = closed_;
     lock.unlock();
     {
-      const std::lock_guard handing(engine_mutex_);
+      const std::lock_guard engine_lock(engine_mutex_);
       Status status = flush_generation(*generation);
       lock.lock();
       retry_requested_ = false;
@@ -529,7 +526,7 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
   struct Next {
     std::string key;
     BufferedValue written;
-    bool is_there = false;
+    bool exists = false;
   };
   const auto seek = [&](std::string_view from, bool is_exclusive) {
     Next next;
@@ -541,7 +538,7 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
       }
       const WriteTable::Entry found = generation->table->first(from, is_exclusive);
       const bool is_within = found.written != nullptr && (end.empty() || found.key < end);
-      if (is_within && (!next.is_there || found.key < next.key)) {
+      if (is_within && (!next.exists || found.key < next.key)) {
         next = {std::string(found.key), *found.written, true};
       }
     }
@@ -550,18 +547,18 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
   bool keep_going = true;
   Next next = seek(begin, false);
   // Visits the buffered entries before `key`, or all remaining entries if `is_bound` is false.
-  const auto show_until = [&](std::string_view key, bool is_bound) {
-    while (keep_going && next.is_there && (!is_bound || next.key < key)) {
+  const auto visit_until = [&](std::string_view key, bool is_bound) {
+    while (keep_going && next.exists && (!is_bound || next.key < key)) {
       keep_going = next.written.is_removed() || visitor(next.key, next.written.value());
       next = seek(next.key, true);
     }
   };
   Status status = engine_->scan(begin, end, [&](std::string_view key, std::string_view value) {
-    show_until(key, true);
+    visit_until(key, true);
     if (!keep_going) {
       return false;
     }
-    if (next.is_there && next.key == key) {
+    if (next.exists && next.key == key) {
       keep_going = next.written.is_removed() || visitor(key, next.written.value());
       next = seek(key, true);
     } else {
@@ -570,7 +567,7 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
     return keep_going;
   });
   if (status.ok()) {
-    show_until({}, false);
+    visit_until({}, false);
   }
   return status;
 }
@@ -580,21 +577,15 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
 EngineFactory with_buffer(EngineFactory factory) {
   auto open = std::move(factory.open);
   factory.open = [open = std::move(open)](const OpenOptions& options) -> OpenedEngine {
-    OpenOptions own = options;
-    own.settings.clear();
-    OpenOptions others = options;
-    others.settings.clear();
-    for (const auto& setting : options.settings) {
-      const bool is_own = setting.first == kBufferSetting || setting.first == kCacheSetting;
-      (is_own ? own : others).settings.push_back(setting);
-    }
-    SettingsReader reader(own.settings);
+    SettingsReader reader(options.settings);
     const std::uint64_t bytes = reader.number(kBufferSetting, kBufferBytes, 0, kBufferBytesMax);
     const std::uint64_t cache_bytes = reader.number(kCacheSetting, kCacheBytes, 0, kBufferBytesMax);
+    OpenOptions inner = options;
+    inner.settings = reader.take_unread();
     if (Status status = reader.finish(); !status.ok()) {
       return {std::move(status), nullptr};
     }
-    OpenedEngine opened = open(others);
+    OpenedEngine opened = open(inner);
     if (!opened.status.ok()) {
       return opened;
     }
@@ -611,7 +602,7 @@ EngineFactory with_buffer(EngineFactory factory) {
     // engine.
     Status status = engine->close();
     engine.reset();
-    return status.ok() ? open(others) : OpenedEngine{std::move(status), nullptr};
+    return status.ok() ? open(inner) : OpenedEngine{std::move(status), nullptr};
   };
   return factory;
 }

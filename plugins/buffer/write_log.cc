@@ -1,7 +1,6 @@
 #define XXH_INLINE_ALL  // Use xxHash as a header-only library.
 #include "plugins/buffer/write_log.h"
 
-#include <dirent.h>
 #include <fcntl.h>
 #include <sys/mman.h>
 #include <sys/stat.h>
@@ -10,13 +9,12 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstdio>
 #include <cstring>
 #include <random>
 #include <vector>
 
-#include "plugins/api/errno_status.h"
+#include "plugins/api/files.h"
 
 namespace kindred::plugins::buffer {
 namespace {
@@ -27,10 +25,10 @@ namespace {
 // - Record: magic (4), body size (8), synced file length (8), checksum (8), body. The checksum
 // covers the two lengths and the body.
 // - Each operation in a body: kind (1), key size (4), value size (4), key, value.
-constexpr std::string_view kFileMark = "KWL1";
-constexpr std::string_view kMark = "KWLr";
-constexpr std::size_t kFileHeadBytes = 12;
-constexpr std::size_t kHeadBytes = 28;
+constexpr std::string_view kFileMagic = "KWL1";
+constexpr std::string_view kRecordMagic = "KWLr";
+constexpr std::size_t kFileHeaderBytes = 12;
+constexpr std::size_t kHeaderBytes = 28;
 constexpr std::size_t kOperationBytes = 9;
 constexpr std::string_view kSuffix = ".log";
 constexpr int kNameDigits = 12;
@@ -44,21 +42,8 @@ constexpr std::uint64_t kMarginBytes = 32 << 10;
 constexpr std::size_t kSectorBytes = 512;  // The unit that a disk writes atomically.
 constexpr std::size_t kRetainedBytes = std::size_t{1} << 20;
 
-Status error_of(const std::string& what) {
-  const int error = errno;
+Status error_of(const std::string& what, int error = errno) {
   return Status(status_code_of_errno(error), "write log: " + what + ": " + std::strerror(error));
-}
-
-template <typename Number>
-void put(std::string* to, Number number) {
-  to->append(reinterpret_cast<const char*>(&number), sizeof number);
-}
-
-template <typename Number>
-Number get(const char* from) {
-  Number number;
-  std::memcpy(&number, from, sizeof number);
-  return number;
 }
 
 bool read_body(std::string_view body, WriteBatch* batch) {
@@ -68,8 +53,8 @@ bool read_body(std::string_view body, WriteBatch* batch) {
       return false;
     }
     const auto kind = static_cast<std::uint8_t>(body[0]);
-    const std::size_t key_bytes = get<std::uint32_t>(&body[1]);
-    const std::size_t value_bytes = get<std::uint32_t>(&body[5]);
+    const std::size_t key_bytes = read_native<std::uint32_t>(&body[1]);
+    const std::size_t value_bytes = read_native<std::uint32_t>(&body[5]);
     body.remove_prefix(kOperationBytes);
     if (kind > 1 || key_bytes == 0 || body.size() < key_bytes + value_bytes) {
       return false;
@@ -87,7 +72,7 @@ bool read_body(std::string_view body, WriteBatch* batch) {
 
 std::uint64_t checksum_of(std::uint64_t seed, const char* record, std::size_t body_bytes) {
   const std::uint64_t of_head = XXH3_64bits_withSeed(record + 4, 16, seed);
-  return XXH3_64bits_withSeed(record + kHeadBytes, body_bytes, of_head);
+  return XXH3_64bits_withSeed(record + kHeaderBytes, body_bytes, of_head);
 }
 
 struct Record {
@@ -97,16 +82,16 @@ struct Record {
 };
 
 Record read_record(std::string_view from, std::uint64_t seed, WriteBatch* batch) {
-  if (from.size() < kHeadBytes || !from.starts_with(kMark)) {
+  if (from.size() < kHeaderBytes || !from.starts_with(kRecordMagic)) {
     return {};
   }
-  const auto bytes = get<std::uint64_t>(&from[4]);
-  if (bytes > from.size() - kHeadBytes ||
-      checksum_of(seed, from.data(), bytes) != get<std::uint64_t>(&from[20]) ||
-      !read_body(from.substr(kHeadBytes, bytes), batch)) {
+  const auto bytes = read_native<std::uint64_t>(&from[4]);
+  if (bytes > from.size() - kHeaderBytes ||
+      checksum_of(seed, from.data(), bytes) != read_native<std::uint64_t>(&from[20]) ||
+      !read_body(from.substr(kHeaderBytes, bytes), batch)) {
     return {};
   }
-  return {kHeadBytes + bytes, get<std::uint64_t>(&from[12])};
+  return {kHeaderBytes + bytes, read_native<std::uint64_t>(&from[12])};
 }
 
 bool is_zeros(std::string_view bytes) {
@@ -129,19 +114,19 @@ bool lacks_a_sector(std::string_view file, std::size_t begin, std::size_t end) {
 // Returns true if an invalid record is intact except for its magic number or length field. To find
 // out, it recomputes the length from the record's operations and verifies the checksum.
 bool has_only_corrupt_header(std::string_view from, std::uint64_t seed) {
-  std::size_t end = kHeadBytes;
+  std::size_t end = kHeaderBytes;
   while (from.size() - end >= kOperationBytes && static_cast<std::uint8_t>(from[end]) <= 1 &&
-         get<std::uint32_t>(&from[end + 1]) != 0) {
-    end += kOperationBytes + std::size_t{get<std::uint32_t>(&from[end + 1])} +
-           get<std::uint32_t>(&from[end + 5]);
+         read_native<std::uint32_t>(&from[end + 1]) != 0) {
+    end += kOperationBytes + std::size_t{read_native<std::uint32_t>(&from[end + 1])} +
+           read_native<std::uint32_t>(&from[end + 5]);
     if (end > from.size()) {
       return false;
     }
   }
   std::string record(from.substr(0, end));
-  const std::uint64_t body_bytes = end - kHeadBytes;
+  const std::uint64_t body_bytes = end - kHeaderBytes;
   std::memcpy(&record[4], &body_bytes, sizeof body_bytes);
-  return checksum_of(seed, record.data(), body_bytes) == get<std::uint64_t>(&record[20]);
+  return checksum_of(seed, record.data(), body_bytes) == read_native<std::uint64_t>(&record[20]);
 }
 
 // Examines the log at offset `at`, where the intact records end. Returns a description of the
@@ -151,17 +136,18 @@ bool has_only_corrupt_header(std::string_view from, std::uint64_t seed) {
 std::string_view tail_corruption(std::string_view file, std::size_t at, std::uint64_t seed,
                                  std::uint64_t synced) {
   const std::string_view rest = file.substr(at);
-  const bool has_head = rest.size() >= kHeadBytes;
-  if (has_head && !lacks_a_sector(file, at, at + kHeadBytes) &&
+  const bool has_head = rest.size() >= kHeaderBytes;
+  if (has_head && !lacks_a_sector(file, at, at + kHeaderBytes) &&
       has_only_corrupt_header(rest, seed)) {
     return "damaged";
   }
-  if (!kMark.starts_with(rest.substr(0, kMark.size()))) {
+  if (!kRecordMagic.starts_with(rest.substr(0, kRecordMagic.size()))) {
     return {};
   }
-  if (has_head && get<std::uint64_t>(&rest[4]) <= rest.size() - kHeadBytes) {
-    return lacks_a_sector(file, at, at + kHeadBytes + get<std::uint64_t>(&rest[4])) ? ""
-                                                                                    : "damaged";
+  if (has_head && read_native<std::uint64_t>(&rest[4]) <= rest.size() - kHeaderBytes) {
+    return lacks_a_sector(file, at, at + kHeaderBytes + read_native<std::uint64_t>(&rest[4]))
+               ? ""
+               : "damaged";
   }
   return synced != 0 && file.size() < synced + kMarginBytes ? "cut short" : "";
 }
@@ -199,23 +185,19 @@ class MappedFile {
   }
 
   Status open(const std::string& path) {
-    const int file = ::open(path.c_str(), O_RDONLY | O_CLOEXEC);
-    if (file < 0) {
+    const File file(path, O_RDONLY);
+    struct stat found {};
+    if (!file.is_open() || ::fstat(file.get(), &found) != 0) {
       return error_of("can't read '" + path + "'");
     }
-    struct stat found {};
-    Status status = ::fstat(file, &found) == 0 ? Status() : error_of("can't read '" + path + "'");
-    const auto size = static_cast<std::size_t>(found.st_size);
-    if (status.ok() && size != 0) {
-      memory_ = ::mmap(nullptr, size, PROT_READ, MAP_PRIVATE, file, 0);
+    if (const auto size = static_cast<std::size_t>(found.st_size); size != 0) {
+      memory_ = ::mmap(nullptr, size, PROT_READ, MAP_PRIVATE, file.get(), 0);
       if (memory_ == MAP_FAILED) {
-        status = error_of("can't read '" + path + "'");
-      } else {
-        size_ = size;
+        return error_of("can't read '" + path + "'");
       }
+      size_ = size;
     }
-    ::close(file);
-    return status;
+    return Status();
   }
   std::string_view bytes() const { return {static_cast<const char*>(memory_), size_}; }
 
@@ -226,14 +208,8 @@ class MappedFile {
 
 // Syncs the directory that contains `path`.
 Status sync_directory(const std::string& path) {
-  const int directory =
-      ::open(path.substr(0, path.rfind('/')).c_str(), O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-  if (directory < 0) {
-    return error_of("can't open the directory of '" + path + "'");
-  }
-  Status status = ::fsync(directory) == 0 ? Status() : error_of("can't sync a directory");
-  ::close(directory);
-  return status;
+  const int error = sync_path(path.substr(0, path.rfind('/')));
+  return error == 0 ? Status() : error_of("can't sync the directory of '" + path + "'", error);
 }
 
 }  // namespace
@@ -249,17 +225,9 @@ Status remove_logs(const std::vector<std::string>& paths) {
 
 Status sync_logs(const std::vector<std::string>& paths) {
   for (const std::string& path : paths) {
-    const int file = ::open(path.c_str(), O_WRONLY | O_CLOEXEC);
-    if (file < 0 && errno == ENOENT) {
-      continue;
-    }
-    Status status =
-        file >= 0 && ::fdatasync(file) == 0 ? Status() : error_of("can't sync '" + path + "'");
-    if (file >= 0) {
-      ::close(file);
-    }
-    if (!status.ok()) {
-      return status;
+    const File file(path, O_WRONLY);
+    if (file.is_open() ? ::fdatasync(file.get()) != 0 : errno != ENOENT) {
+      return error_of("can't sync '" + path + "'");
     }
   }
   return Status();
@@ -269,19 +237,19 @@ Status make_directory(const std::string& dir) {
   if (::mkdir(dir.c_str(), 0750) == 0) {
     return sync_directory(dir);
   }
-  return errno == EEXIST ? Status() : error_of("can't make '" + dir + "'");
+  return errno == EEXIST ? Status() : error_of("can't create '" + dir + "'");
 }
 
 Status WriteLog::create(const std::string& path, std::unique_ptr<WriteLog>* log) {
   const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0640);
   if (file < 0) {
-    return error_of("can't make '" + path + "'");
+    return error_of("can't create '" + path + "'");
   }
   std::random_device random;
   const std::uint64_t seed = std::uint64_t{random()} << 32 | random();
   log->reset(new WriteLog(file, seed));
-  std::string head(kFileMark);
-  put(&head, seed);
+  std::string head(kFileMagic);
+  append_native(&head, seed);
   Status status = write_at(file, head, 0);
   if (status.ok()) {
     status = sync_directory(path);
@@ -294,7 +262,7 @@ Status WriteLog::create(const std::string& path, std::unique_ptr<WriteLog>* log)
 }
 
 WriteLog::WriteLog(int file, std::uint64_t seed)
-    : file_(file), seed_(seed), bytes_(kFileHeadBytes), reserved_bytes_(kFileHeadBytes) {}
+    : file_(file), seed_(seed), bytes_(kFileHeaderBytes), reserved_bytes_(kFileHeaderBytes) {}
 
 WriteLog::~WriteLog() {
   ::close(file_);
@@ -307,15 +275,15 @@ bool WriteLog::is_broken() const {
 
 Status WriteLog::append(const WriteBatch& batch) {
   record_.clear();
-  record_.append(kMark);
-  record_.append(kHeadBytes - kMark.size(), '\0');
+  record_.append(kRecordMagic);
+  record_.append(kHeaderBytes - kRecordMagic.size(), '\0');
   for (const WriteBatch::Operation operation : batch) {
     record_.push_back(operation.kind == WriteBatch::Kind::kPut ? '\0' : '\1');
-    put(&record_, static_cast<std::uint32_t>(operation.key.size()));
-    put(&record_, static_cast<std::uint32_t>(operation.value.size()));
+    append_native(&record_, static_cast<std::uint32_t>(operation.key.size()));
+    append_native(&record_, static_cast<std::uint32_t>(operation.value.size()));
     record_.append(operation.key).append(operation.value);
   }
-  const std::uint64_t body_bytes = record_.size() - kHeadBytes;
+  const std::uint64_t body_bytes = record_.size() - kHeaderBytes;
   std::uint64_t synced = 0;
   {
     const std::lock_guard lock(mutex_);
@@ -395,22 +363,22 @@ Status read_log(const std::string& path, bool tolerate_corruption,
     return status;
   }
   const std::string_view bytes = file.bytes();
-  if (bytes.size() < kFileHeadBytes || is_zeros(bytes.substr(0, kFileHeadBytes))) {
+  if (bytes.size() < kFileHeaderBytes || is_zeros(bytes.substr(0, kFileHeaderBytes))) {
     return Status();  // The node crashed before the file was first synced.
   }
-  if (!bytes.starts_with(kFileMark) && !tolerate_corruption) {
+  if (!bytes.starts_with(kFileMagic) && !tolerate_corruption) {
     return corruption_error(path, "damaged", 0);
   }
-  const auto seed = get<std::uint64_t>(&bytes[kFileMark.size()]);
+  const auto seed = read_native<std::uint64_t>(&bytes[kFileMagic.size()]);
   WriteBatch batch;
-  std::size_t at = kFileHeadBytes;
+  std::size_t at = kFileHeaderBytes;
   std::size_t damaged_at = bytes.size();
   std::uint64_t synced = 0;
   while (at < bytes.size()) {
     const Record record = read_record(bytes.substr(at), seed, &batch);
     if (record.bytes == 0) {
       damaged_at = std::min(damaged_at, at);
-      at = std::min(bytes.find(kMark, at + 1), bytes.size());
+      at = std::min(bytes.find(kRecordMagic, at + 1), bytes.size());
       continue;
     }
     const bool is_behind_damage = damaged_at < at;
@@ -425,9 +393,9 @@ Status read_log(const std::string& path, bool tolerate_corruption,
     }
     at += record.bytes;
   }
-  const std::string_view harm =
+  const std::string_view corruption =
       tolerate_corruption ? "" : tail_corruption(bytes, damaged_at, seed, synced);
-  return harm.empty() ? Status() : corruption_error(path, harm, damaged_at);
+  return corruption.empty() ? Status() : corruption_error(path, corruption, damaged_at);
 }
 
 std::string log_path(const std::string& dir, std::uint64_t number) {
@@ -437,33 +405,17 @@ std::string log_path(const std::string& dir, std::uint64_t number) {
 }
 
 std::uint64_t log_number(std::string_view path) {
-  std::string_view name = path.substr(path.rfind('/') + 1);
-  if (!name.ends_with(kSuffix)) {
-    return 0;
-  }
-  name.remove_suffix(kSuffix.size());
-  std::uint64_t number = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), number);
-  return error == std::errc() && end == name.data() + name.size() ? number : 0;
+  return file_number(path, kSuffix);
 }
 
 Status list_logs(const std::string& dir, std::vector<std::string>* paths) {
+  std::vector<std::uint64_t> numbers;
+  const int error = list_numbered_files(dir, kSuffix, &numbers);
   paths->clear();
-  DIR* const directory = ::opendir(dir.c_str());
-  if (directory == nullptr) {
-    return errno == ENOENT ? Status() : error_of("can't read '" + dir + "'");
+  for (const std::uint64_t number : numbers) {
+    paths->push_back(log_path(dir, number));
   }
-  errno = 0;
-  while (const dirent* entry = ::readdir(directory)) {
-    if (log_number(entry->d_name) != 0) {
-      paths->push_back(dir + "/" + entry->d_name);
-    }
-    errno = 0;
-  }
-  Status status = errno == 0 ? Status() : error_of("can't read '" + dir + "'");
-  ::closedir(directory);
-  std::sort(paths->begin(), paths->end());
-  return status;
+  return error == 0 ? Status() : error_of("can't read '" + dir + "'", error);
 }
 
 }  // namespace kindred::plugins::buffer

@@ -13,13 +13,13 @@ namespace {
 
 constexpr std::size_t kItemBytes = 150;  // The estimated memory overhead per entry.
 // Buffer sizes are rounded up to this, so that values can grow slightly in place.
-constexpr std::size_t kRoomGrain = 16;
+constexpr std::size_t kCapacityStep = 16;
 
 }  // namespace
 
 BufferedValue::BufferedValue(std::string_view value) : size_(value.size()) {
-  const std::size_t room = (value.size() + kRoomGrain) / kRoomGrain * kRoomGrain;
-  block_ = new (::operator new(sizeof(Block) + room)) Block{.room = room};
+  const std::size_t capacity = (value.size() + kCapacityStep) / kCapacityStep * kCapacityStep;
+  block_ = new (::operator new(sizeof(Block) + capacity)) Block{.capacity = capacity};
   value.copy(block_->bytes(), value.size());
 }
 
@@ -63,7 +63,7 @@ std::uint32_t WriteTable::hash_of(std::string_view key) {
   return static_cast<std::uint32_t>(XXH3_64bits_withSeed(key.data(), key.size(), seed));
 }
 
-void WriteTable::enter(const Slot& entry, Slots* slots) {
+void WriteTable::add_slot(const Slot& entry, Slots* slots) {
   std::size_t at = entry.hash & (slots->size() - 1);
   while ((*slots)[at].item != nullptr) {
     at = (at + 1) & (slots->size() - 1);
@@ -164,15 +164,15 @@ WriteTable::LeafPosition WriteTable::lower_bound(const Key& key) const {
   return {low, begin};
 }
 
-const WriteTable::Item* WriteTable::at(const LeafPosition& place) const {
-  if (place.leaf >= leaves_.size()) {
+const WriteTable::Item* WriteTable::at(const LeafPosition& position) const {
+  if (position.leaf >= leaves_.size()) {
     return nullptr;
   }
-  const Leaf& leaf = *leaves_[place.leaf];
-  if (place.index < leaf.count) {
-    return leaf.items[place.index].get();
+  const Leaf& leaf = *leaves_[position.leaf];
+  if (position.index < leaf.count) {
+    return leaf.items[position.index].get();
   }
-  return place.leaf + 1 < leaves_.size() ? leaves_[place.leaf + 1]->items[0].get() : nullptr;
+  return position.leaf + 1 < leaves_.size() ? leaves_[position.leaf + 1]->items[0].get() : nullptr;
 }
 
 void WriteTable::split(std::size_t leaf) {
@@ -190,32 +190,32 @@ void WriteTable::split(std::size_t leaf) {
 
 WriteTable::Item& WriteTable::insert(std::string_view key_bytes, std::uint32_t hash) {
   const Key key(key_bytes);
-  LeafPosition place = lower_bound(key);
+  LeafPosition position = lower_bound(key);
   if (leaves_.empty()) {
     leaves_.push_back(std::make_unique<Leaf>());
     first_keys_.push_back(key);
   }
-  if (leaves_[place.leaf]->count == kLeafKeys) {
-    split(place.leaf);
-    const std::size_t kept = leaves_[place.leaf]->count;
-    if (place.index > kept) {
-      place = {place.leaf + 1, place.index - kept};
+  if (leaves_[position.leaf]->count == kLeafKeys) {
+    split(position.leaf);
+    const std::size_t kept = leaves_[position.leaf]->count;
+    if (position.index > kept) {
+      position = {position.leaf + 1, position.index - kept};
     }
   }
-  Leaf& leaf = *leaves_[place.leaf];
-  std::copy_backward(leaf.heads + place.index, leaf.heads + leaf.count,
+  Leaf& leaf = *leaves_[position.leaf];
+  std::copy_backward(leaf.heads + position.index, leaf.heads + leaf.count,
                      leaf.heads + leaf.count + 1);
-  std::move_backward(leaf.items + place.index, leaf.items + leaf.count,
+  std::move_backward(leaf.items + position.index, leaf.items + leaf.count,
                      leaf.items + leaf.count + 1);
   ++leaf.count;
   ++size_;
-  leaf.heads[place.index] = key.head;
-  leaf.items[place.index] = Item::make(key.bytes);
-  Item& item = *leaf.items[place.index];
-  if (place.index == 0) {
-    first_keys_[place.leaf] = Key(item.key());
+  leaf.heads[position.index] = key.head;
+  leaf.items[position.index] = Item::make(key.bytes);
+  Item& item = *leaf.items[position.index];
+  if (position.index == 0) {
+    first_keys_[position.leaf] = Key(item.key());
   }
-  enter({hash, &item}, &slots_);
+  add_slot({hash, &item}, &slots_);
   return item;
 }
 
@@ -234,7 +234,7 @@ void WriteTable::prepare(const WriteBatch& batch, Prepared* prepared) const {
       Item* const item = look_up(operation.key, hashes[i]);
       new_keys += item == nullptr ? 1 : 0;
       const bool is_put = operation.kind == WriteBatch::Kind::kPut;
-      const bool fits = is_put && item != nullptr && item->written.has_room_for(operation.value);
+      const bool fits = is_put && item != nullptr && item->written.can_hold(operation.value);
       prepared->writes_.push_back(
           {item, hashes[i], fits,
            is_put && !fits ? BufferedValue(operation.value) : BufferedValue()});
@@ -248,7 +248,7 @@ void WriteTable::prepare(const WriteBatch& batch, Prepared* prepared) const {
     prepared->slots_.resize(slots);
     for (const Slot& slot : slots_) {
       if (slot.item != nullptr) {
-        enter(slot, &prepared->slots_);
+        add_slot(slot, &prepared->slots_);
       }
     }
   }
@@ -270,13 +270,13 @@ void WriteTable::apply(const WriteBatch& batch, Prepared* prepared) {
     }
     // Check the capacity again, because an earlier operation in this batch may have replaced the
     // buffer.
-    if (fits && item->written.has_room_for(value) && item->written.overwrite(value)) {
+    if (fits && item->written.can_hold(value) && item->written.overwrite(value)) {
       continue;
     }
     if (fits) {
       written = BufferedValue(value);
     }
-    bytes_ += written.room() - item->written.room();
+    bytes_ += written.capacity() - item->written.capacity();
     std::swap(item->written, written);
   }
 }
@@ -293,14 +293,14 @@ const BufferedValue* WriteTable::find(std::string_view key) const {
 }
 
 WriteTable::Entry WriteTable::first(std::string_view key, bool is_exclusive) const {
-  LeafPosition place = lower_bound(Key(key));
-  const Item* found = at(place);
+  LeafPosition position = lower_bound(Key(key));
+  const Item* found = at(position);
   if (is_exclusive && found != nullptr && found->key() == key) {
-    if (place.index >= leaves_[place.leaf]->count) {
-      place = {place.leaf + 1, 0};
+    if (position.index >= leaves_[position.leaf]->count) {
+      position = {position.leaf + 1, 0};
     }
-    ++place.index;
-    found = at(place);
+    ++position.index;
+    found = at(position);
   }
   return found == nullptr ? Entry{} : Entry{found->key(), &found->written};
 }

@@ -48,10 +48,11 @@ class BufferedValue {
     return {reinterpret_cast<const char*>(block_), block_ != nullptr ? sizeof(Block) + size_ : 0};
   }
   // Returns the capacity of the buffer in bytes.
-  std::size_t room() const { return block_ != nullptr ? block_->room : 0; }
+  std::size_t capacity() const { return block_ != nullptr ? block_->capacity : 0; }
   // Returns true if `value` fits in the buffer and uses at least half of it.
-  bool has_room_for(std::string_view value) const {
-    return block_ != nullptr && value.size() <= block_->room && value.size() >= block_->room / 2;
+  bool can_hold(std::string_view value) const {
+    return block_ != nullptr && value.size() <= block_->capacity &&
+           value.size() >= block_->capacity / 2;
   }
   // Overwrites the value in place, or returns false if the buffer is shared. No thread may copy
   // this object during the call.
@@ -61,7 +62,7 @@ class BufferedValue {
   struct Block {
     char* bytes() { return reinterpret_cast<char*>(this + 1); }  // The value follows this header.
     std::atomic<std::uint32_t> owners{1};
-    const std::size_t room;
+    const std::size_t capacity;
   };
   static void free(Block* block) noexcept;
 
@@ -164,9 +165,9 @@ class WriteTable {
   // Returns the position of the first item >= `key`. If that item starts a leaf, the position may
   // be one past the end of the previous leaf.
   LeafPosition lower_bound(const Key& key) const;
-  const Item* at(const LeafPosition& place) const;
+  const Item* at(const LeafPosition& position) const;
   static std::uint32_t hash_of(std::string_view key);
-  static void enter(const Slot& entry, Slots* slots);
+  static void add_slot(const Slot& entry, Slots* slots);
   // Returns the item for `key`, or null.
   Item* look_up(std::string_view key, std::uint32_t hash) const;
   // Prefetches up to kPrefetchBatchSize keys. Returns the number that are not in the table, and

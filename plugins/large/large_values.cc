@@ -283,15 +283,15 @@ class LargeValuesEngine final : public Engine {
 
   // Raises the durability to at least kAsync. A write that replaces a file-backed value must
   // survive a process crash, because the old value's file will be deleted.
-  static Durability logged(Durability asked) { return std::max(asked, Durability::kAsync); }
+  static Durability logged(Durability requested) { return std::max(requested, Durability::kAsync); }
 
   // Deletes the value files that were written for a failed batch. A file is kept if the engine
   // stored its reference despite the failure. Files that cannot be deleted are cleaned up at the
   // next start.
   void remove_files(const std::vector<Stored>& stored) {
-    std::string shown;
+    std::string current;
     for (const Stored& one : stored) {
-      if (!engine_->get(one.key, &shown).ok() || shown != one.reference.encode()) {
+      if (!engine_->get(one.key, &current).ok() || current != one.reference.encode()) {
         static_cast<void>(files_.remove(one.reference.file));
       }
     }
@@ -437,19 +437,14 @@ void LargeValuesEngine::forget(const Stored& removed) {
 EngineFactory with_large_values(EngineFactory factory) {
   auto open = std::move(factory.open);
   factory.open = [open = std::move(open)](const OpenOptions& options) -> OpenedEngine {
-    OpenOptions own = options;
-    own.settings.clear();
-    OpenOptions others = options;
-    others.settings.clear();
-    for (const auto& setting : options.settings) {
-      (setting.first == kSetting ? own : others).settings.push_back(setting);
-    }
-    SettingsReader reader(own.settings);
+    SettingsReader reader(options.settings);
     const std::uint64_t bytes = reader.number(kSetting, kFileValueBytes, 1, kFileValueBytesMax);
+    OpenOptions inner = options;
+    inner.settings = reader.take_unread();
     if (Status status = reader.finish(); !status.ok()) {
       return {std::move(status), nullptr};
     }
-    OpenedEngine opened = open(others);
+    OpenedEngine opened = open(inner);
     if (!opened.status.ok()) {
       return opened;
     }

@@ -8,12 +8,11 @@
 
 #include <algorithm>
 #include <cerrno>
-#include <charconv>
 #include <cstring>
 #include <filesystem>
 #include <system_error>
 
-#include "plugins/api/errno_status.h"
+#include "plugins/api/files.h"
 
 namespace kindred::plugins::large {
 namespace {
@@ -22,34 +21,22 @@ namespace fs = std::filesystem;
 
 // A file contains a magic number (4 bytes), the key length (4), the key checksum (8), the key and
 // the value.
-constexpr std::string_view kFileMark = "KLV1";
+constexpr std::string_view kFileMagic = "KLV1";
 constexpr std::size_t kHeadBytes = 16;
 constexpr std::string_view kSuffix = ".value";
 constexpr char kUnfinished[] = "/unfinished";
 // The chunk size for disk writes, which bounds how long a sync of another file is delayed.
-constexpr std::size_t kPieceBytes = std::size_t{256} << 10;
+constexpr std::size_t kChunkBytes = std::size_t{256} << 10;
 // The maximum size of one write() call, during which the kernel may not yield the CPU.
 constexpr std::size_t kCopiedBytes = std::size_t{32} << 10;
 // Values below this size are handled quickly enough that progress is not reported.
 constexpr std::size_t kProgressBytesMin = std::size_t{4} << 20;
 
-using Wrote = std::function<void(std::size_t piece_bytes)>;
+using OnChunkWritten = std::function<void(std::size_t piece_bytes)>;
 
 // A reference consists of this magic number, the file number (8 bytes) and the value length (8).
-constexpr std::string_view kReferenceMark("\x9d\x4b\x4c\x56\xe1\x07\xb3\x5c", 8);
+constexpr std::string_view kReferenceMagic("\x9d\x4b\x4c\x56\xe1\x07\xb3\x5c", 8);
 constexpr std::size_t kReferenceBytes = 24;
-
-template <typename Number>
-void put(std::string* to, Number number) {
-  to->append(reinterpret_cast<const char*>(&number), sizeof number);
-}
-
-template <typename Number>
-Number get(const char* from) {
-  Number number;
-  std::memcpy(&number, from, sizeof number);
-  return number;
-}
 
 Status error_of(const std::string& what, const std::string& path, int error) {
   return Status(status_code_of_errno(error),
@@ -59,23 +46,6 @@ Status error_of(const std::string& what, const std::string& path, int error) {
 Status damaged(const std::string& path) {
   return Status(StatusCode::kCorruption, "large values: '" + path + "' is damaged");
 }
-
-class File {
- public:
-  File(const std::string& path, int flags) : file_(::open(path.c_str(), flags | O_CLOEXEC, 0600)) {}
-  File(const File&) = delete;
-  File& operator=(const File&) = delete;
-  ~File() {
-    if (is_open()) {
-      ::close(file_);
-    }
-  }
-  bool is_open() const { return file_ >= 0; }
-  int get() const { return file_; }
-
- private:
-  const int file_;
-};
 
 // The following functions return 0 on success or an errno value.
 
@@ -92,9 +62,10 @@ int write_all(const File& file, std::string_view bytes) {
 
 // Flushes each chunk to disk before writing the next. Otherwise dirty pages would accumulate and
 // delay the next sync of any file on the same file system.
-int write_steadily(const File& file, std::string_view bytes, off_t at, const Wrote& wrote) {
+int write_in_chunks(const File& file, std::string_view bytes, off_t at,
+                    const OnChunkWritten& wrote) {
   while (!bytes.empty()) {
-    const std::string_view piece = bytes.substr(0, kPieceBytes);
+    const std::string_view piece = bytes.substr(0, kChunkBytes);
     if (const int error = write_all(file, piece); error != 0) {
       return error;
     }
@@ -111,29 +82,24 @@ int write_steadily(const File& file, std::string_view bytes, off_t at, const Wro
 }
 
 int write_file(const std::string& path, std::string_view head, std::string_view value,
-               const Wrote& wrote) {
+               const OnChunkWritten& wrote) {
   const File file(path, O_WRONLY | O_CREAT | O_TRUNC);
   if (!file.is_open()) {
     return errno;
   }
   int error = write_all(file, head);
   if (error == 0) {
-    error = write_steadily(file, value, static_cast<off_t>(head.size()), wrote);
+    error = write_in_chunks(file, value, static_cast<off_t>(head.size()), wrote);
   }
   return error == 0 && ::fdatasync(file.get()) != 0 ? errno : error;
 }
 
-int sync_directory(const std::string& dir) {
-  const File directory(dir, O_RDONLY | O_DIRECTORY);
-  return directory.is_open() && ::fsync(directory.get()) == 0 ? 0 : errno;
-}
-
 Status make_directory(const std::string& dir) {
   if (::mkdir(dir.c_str(), 0700) != 0) {
-    return errno == EEXIST ? Status() : error_of("make", dir, errno);
+    return errno == EEXIST ? Status() : error_of("create", dir, errno);
   }
   const std::string parent = fs::path(dir).parent_path().string();
-  const int error = sync_directory(parent);
+  const int error = sync_path(parent);
   return error == 0 ? Status() : error_of("sync", parent, error);
 }
 
@@ -163,17 +129,6 @@ std::uint64_t size_of(const File& file) {
   return ::fstat(file.get(), &found) == 0 ? static_cast<std::uint64_t>(found.st_size) : 0;
 }
 
-// Returns the file number in `name`, or 0 if it is not the name of a value file.
-std::uint64_t number_in(std::string_view name) {
-  if (!name.ends_with(kSuffix)) {
-    return 0;
-  }
-  name.remove_suffix(kSuffix.size());
-  std::uint64_t number = 0;
-  const auto [end, error] = std::from_chars(name.data(), name.data() + name.size(), number);
-  return error == std::errc() && end == name.data() + name.size() ? number : 0;
-}
-
 // Hard-links the file, or copies it if the destination is on another device.
 int link_file(const std::string& from, const std::string& to) {
   std::error_code failure;
@@ -184,25 +139,25 @@ int link_file(const std::string& from, const std::string& to) {
   if (!fs::copy_file(from, to, failure)) {
     return failure.value();
   }
-  const File copy(to, O_RDONLY);
-  return copy.is_open() && ::fsync(copy.get()) == 0 ? 0 : errno;
+  return sync_path(to);
 }
 
 }  // namespace
 
 bool Reference::is_reference(std::string_view value) {
-  return value.size() == kReferenceBytes && value.starts_with(kReferenceMark);
+  return value.size() == kReferenceBytes && value.starts_with(kReferenceMagic);
 }
 
 Reference Reference::decode(std::string_view value) {
-  const char* const numbers = value.data() + kReferenceMark.size();
-  return {get<std::uint64_t>(numbers), get<std::uint64_t>(numbers + sizeof(std::uint64_t))};
+  const char* const numbers = value.data() + kReferenceMagic.size();
+  return {read_native<std::uint64_t>(numbers),
+          read_native<std::uint64_t>(numbers + sizeof(std::uint64_t))};
 }
 
 std::string Reference::encode() const {
-  std::string value(kReferenceMark);
-  put(&value, file);
-  put(&value, bytes);
+  std::string value(kReferenceMagic);
+  append_native(&value, file);
+  append_native(&value, bytes);
   return value;
 }
 
@@ -215,27 +170,17 @@ void ValueFiles::remove_unfinished() const {
 }
 
 Status ValueFiles::list(std::vector<std::uint64_t>* files) const {
-  files->clear();
-  std::error_code failure;
-  for (fs::directory_iterator next(dir_, failure), end; !failure && next != end;
-       next.increment(failure)) {
-    if (const std::uint64_t file = number_in(next->path().filename().string()); file != 0) {
-      files->push_back(file);
-    }
-  }
-  std::sort(files->begin(), files->end());
-  return !failure || failure == std::errc::no_such_file_or_directory
-             ? Status()
-             : error_of("read", dir_, failure.value());
+  const int error = list_numbered_files(dir_, kSuffix, files);
+  return error == 0 ? Status() : error_of("read", dir_, error);
 }
 
 Status ValueFiles::write(std::uint64_t file, std::string_view key, std::string_view value) const {
   if (Status status = make_directory(dir_); !status.ok()) {
     return status;
   }
-  std::string head(kFileMark);
-  put(&head, static_cast<std::uint32_t>(key.size()));
-  put(&head, std::uint64_t{XXH3_64bits(key.data(), key.size())});
+  std::string head(kFileMagic);
+  append_native(&head, static_cast<std::uint32_t>(key.size()));
+  append_native(&head, std::uint64_t{XXH3_64bits(key.data(), key.size())});
   head += key;
 
   const std::string path = path_of(file);
@@ -244,7 +189,7 @@ Status ValueFiles::write(std::uint64_t file, std::string_view key, std::string_v
     report_progress({key, value.size(), piece_bytes});
   });
   if (error == 0) {
-    error = ::rename(unfinished.c_str(), path.c_str()) == 0 ? sync_directory(dir_) : errno;
+    error = ::rename(unfinished.c_str(), path.c_str()) == 0 ? sync_path(dir_) : errno;
   }
   if (error != 0) {
     ::unlink(unfinished.c_str());
@@ -271,7 +216,7 @@ Status ValueFiles::read(const Reference& reference, std::string_view key,
   Status status;
   while (status.ok() && value->size() < reference.bytes) {
     const std::size_t done = value->size();
-    value->resize(std::min<std::uint64_t>(reference.bytes, done + kPieceBytes));
+    value->resize(std::min<std::uint64_t>(reference.bytes, done + kChunkBytes));
     status = read_all(file, path, value, static_cast<off_t>(size - reference.bytes), done);
     report_progress({key, reference.bytes, 0});
   }
@@ -296,16 +241,17 @@ Status ValueFiles::read_key(std::uint64_t file, std::string* key,
     return status;
   }
   const std::uint64_t before_value =
-      kHeadBytes + std::uint64_t{get<std::uint32_t>(&head[kFileMark.size()])};
+      kHeadBytes + std::uint64_t{read_native<std::uint32_t>(&head[kFileMagic.size()])};
   const std::uint64_t size = size_of(source);
-  if (!head.starts_with(kFileMark) || before_value > size) {
+  if (!head.starts_with(kFileMagic) || before_value > size) {
     return damaged(path);
   }
   *value_bytes = size - before_value;
   key->resize(before_value - kHeadBytes);
   Status status = read_all(source, path, key, kHeadBytes);
-  const bool is_sound = get<std::uint64_t>(&head[8]) == XXH3_64bits(key->data(), key->size());
-  return status.ok() && !is_sound ? damaged(path) : status;
+  const bool is_intact =
+      read_native<std::uint64_t>(&head[8]) == XXH3_64bits(key->data(), key->size());
+  return status.ok() && !is_intact ? damaged(path) : status;
 }
 
 Status ValueFiles::remove(std::uint64_t file) const {
@@ -323,14 +269,14 @@ Status ValueFiles::link_to(const std::string& dir) const {
   if (status = make_directory(dir); !status.ok()) {
     return status;
   }
-  const ValueFiles copies(dir);
+  const ValueFiles destination(dir);
   for (const std::uint64_t file : files) {
-    const std::string copy = copies.path_of(file);
+    const std::string copy = destination.path_of(file);
     if (const int error = link_file(path_of(file), copy); error != 0) {
       return error_of("write", copy, error);
     }
   }
-  const int error = sync_directory(dir);
+  const int error = sync_path(dir);
   return error == 0 ? Status() : error_of("sync", dir, error);
 }
 

@@ -9,13 +9,15 @@
 #include <string_view>
 #include <utility>
 
+#include "plugins/api/files.h"
+
 namespace kindred::plugins::lmdb {
 namespace {
 
 constexpr mdb_mode_t kFileMode = 0644;
 // The maximum number of concurrent readers. Each takes 64 bytes in LMDB's reader table.
 constexpr unsigned kReadersMax = 1024;
-constexpr std::string_view kTurnKey = "turn";
+constexpr std::string_view kDummyKey = "turn";
 
 StatusCode code_of(int error) {
   switch (error) {
@@ -41,16 +43,6 @@ StatusCode code_of(int error) {
     default:
       return StatusCode::kIoError;
   }
-}
-
-Status sync_path(const std::string& path, int flags) {
-  const int fd = ::open(path.c_str(), flags | O_CLOEXEC);
-  const bool synced = fd >= 0 && ::fsync(fd) == 0;
-  const int error = errno;
-  if (fd >= 0) {
-    ::close(fd);
-  }
-  return synced ? Status() : status_of(error, path);
 }
 
 }  // namespace
@@ -129,12 +121,12 @@ Status Environment::open_map() {
   map_bytes_ = info.me_mapsize;  // An existing file may need a larger map than requested.
   return write([this](MDB_txn* txn) {
     const int opened = ::mdb_dbi_open(txn, "records", MDB_CREATE, &records_);
-    return opened == MDB_SUCCESS ? ::mdb_dbi_open(txn, "turns", MDB_CREATE, &turns_) : opened;
+    return opened == MDB_SUCCESS ? ::mdb_dbi_open(txn, "turns", MDB_CREATE, &dummy_table_) : opened;
   });
 }
 
 Status Environment::read(const std::function<int(MDB_txn*)>& body) {
-  const std::shared_lock pass(gate_);
+  const std::shared_lock map_lock(gate_);
   MDB_txn* txn = nullptr;
   int error = ::mdb_txn_begin(env_, nullptr, MDB_RDONLY, &txn);
   if (error != MDB_SUCCESS) {
@@ -147,7 +139,7 @@ Status Environment::read(const std::function<int(MDB_txn*)>& body) {
 
 Status Environment::write(const std::function<int(MDB_txn*)>& body) {
   const std::lock_guard writing(write_mutex_);
-  bool turned = false;
+  bool wrote_dummy = false;
   while (true) {
     const int error = attempt(body);
     if (error != MDB_MAP_FULL) {
@@ -155,24 +147,24 @@ Status Environment::write(const std::function<int(MDB_txn*)>& body) {
     }
     Status grown = grow();
     if (!grown.ok() &&
-        (turned || attempt([this](MDB_txn* txn) { return write_dummy(txn); }) != 0)) {
+        (wrote_dummy || attempt([this](MDB_txn* txn) { return write_dummy(txn); }) != 0)) {
       return grown;
     }
-    turned = turned || !grown.ok();
+    wrote_dummy = wrote_dummy || !grown.ok();
   }
 }
 
 // Makes a dummy write. LMDB reuses freed pages only after one more transaction has committed, which
 // would never happen if all real writes failed on a full file.
 int Environment::write_dummy(MDB_txn* txn) const {
-  std::string bytes = std::to_string(commits_);
-  MDB_val key = {kTurnKey.size(), const_cast<char*>(kTurnKey.data())};
+  std::string bytes = std::to_string(commits_.load());
+  MDB_val key = {kDummyKey.size(), const_cast<char*>(kDummyKey.data())};
   MDB_val value = {bytes.size(), bytes.data()};
-  return ::mdb_put(txn, turns_, &key, &value, 0);
+  return ::mdb_put(txn, dummy_table_, &key, &value, 0);
 }
 
 int Environment::attempt(const std::function<int(MDB_txn*)>& body) {
-  const std::shared_lock pass(gate_);
+  const std::shared_lock map_lock(gate_);
   MDB_txn* txn = nullptr;
   int error = ::mdb_txn_begin(env_, nullptr, 0, &txn);
   if (error != MDB_SUCCESS) {
@@ -185,7 +177,6 @@ int Environment::attempt(const std::function<int(MDB_txn*)>& body) {
   }
   error = ::mdb_txn_commit(txn);
   if (error == MDB_SUCCESS) {
-    const std::lock_guard lock(commits_mutex_);
     ++commits_;
   }
   return error;
@@ -205,21 +196,13 @@ Status Environment::grow() {
 }
 
 Status Environment::sync() {
-  std::uint64_t wanted = 0;
-  {
-    const std::lock_guard lock(commits_mutex_);
-    wanted = commits_;
-  }
+  const std::uint64_t wanted = commits_;
   const std::lock_guard syncing(sync_mutex_);
   if (synced_commits_ >= wanted) {
     return Status();
   }
-  std::uint64_t covered = 0;
-  {
-    const std::lock_guard lock(commits_mutex_);
-    covered = commits_;
-  }
-  const std::shared_lock pass(gate_);
+  const std::uint64_t covered = commits_;
+  const std::shared_lock map_lock(gate_);
   const int error = ::mdb_env_sync(env_, 1);
   if (error == MDB_SUCCESS) {
     synced_commits_ = covered;
@@ -229,17 +212,17 @@ Status Environment::sync() {
 
 Status Environment::copy(const std::string& dir) {
   {
-    const std::shared_lock pass(gate_);
+    const std::shared_lock map_lock(gate_);
     const int error = ::mdb_env_copy2(env_, dir.c_str(), MDB_CP_COMPACT);
     if (error != MDB_SUCCESS) {
       return status_of(error, dir);
     }
   }
-  Status status = sync_path(dir + "/data.mdb", O_RDWR);
-  return status.ok() ? sync_path(dir, O_RDONLY | O_DIRECTORY) : status;
+  const File data(dir + "/data.mdb", O_RDWR);
+  return status_of(data.is_open() && ::fsync(data.get()) == 0 ? sync_path(dir) : errno, dir);
 }
 
-Status Environment::metrics_snapshot(EnvironmentMetrics* metrics_snapshot) {
+Status Environment::metrics(EnvironmentMetrics* metrics) {
   return read([&](MDB_txn* txn) {
     MDB_envinfo info;
     MDB_stat stat;
@@ -248,14 +231,13 @@ Status Environment::metrics_snapshot(EnvironmentMetrics* metrics_snapshot) {
       error = ::mdb_stat(txn, records_, &stat);
     }
     if (error == MDB_SUCCESS) {
-      metrics_snapshot->records = stat.ms_entries;
-      metrics_snapshot->pages_in_use =
-          stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
-      metrics_snapshot->pages_of_file = info.me_last_pgno + 1;
-      metrics_snapshot->page_bytes = stat.ms_psize;
-      metrics_snapshot->map_bytes = info.me_mapsize;
-      metrics_snapshot->tree_depth = stat.ms_depth;
-      metrics_snapshot->readers = info.me_numreaders;
+      metrics->records = stat.ms_entries;
+      metrics->pages_in_use = stat.ms_branch_pages + stat.ms_leaf_pages + stat.ms_overflow_pages;
+      metrics->pages_of_file = info.me_last_pgno + 1;
+      metrics->page_bytes = stat.ms_psize;
+      metrics->map_bytes = info.me_mapsize;
+      metrics->tree_depth = stat.ms_depth;
+      metrics->readers = info.me_numreaders;
     }
     return error;
   });

@@ -3,6 +3,7 @@
 
 #include <lmdb.h>
 
+#include <atomic>
 #include <cstdint>
 #include <functional>
 #include <memory>
@@ -79,7 +80,7 @@ class Environment {
   // Writes a consistent, compacted and synced copy into the empty directory `dir`. The map cannot
   // grow during the copy.
   Status copy(const std::string& dir);
-  Status metrics_snapshot(EnvironmentMetrics* metrics_snapshot);
+  Status metrics(EnvironmentMetrics* metrics);
 
   MDB_dbi records() const { return records_; }
   const std::string& dir() const { return dir_; }
@@ -99,15 +100,12 @@ class Environment {
   int lock_fd_ = -1;
   MDB_env* env_ = nullptr;
   MDB_dbi records_ = 0;
-  MDB_dbi turns_ = 0;
+  MDB_dbi dummy_table_ = 0;
   Gate gate_;
   std::mutex write_mutex_;
   std::uint64_t map_bytes_ = 0;  // Changed only while write_mutex_ and gate_ are held exclusively.
 
-  std::mutex commits_mutex_;
-  /// The number of committed transactions. Changing it requires both write_mutex_ and
-  /// commits_mutex_.
-  std::uint64_t commits_ = 0;
+  std::atomic<std::uint64_t> commits_ = 0;  // The number of committed transactions.
   std::mutex sync_mutex_;
   /// The number of commits that have been synced to disk. Guarded by sync_mutex_.
   std::uint64_t synced_commits_ = 0;

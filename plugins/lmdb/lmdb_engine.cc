@@ -39,14 +39,14 @@ std::string_view to_view(const MDB_val& val) {
 }
 
 int find(MDB_txn* txn, MDB_dbi records, std::string_view key, std::string* value) {
-  const KeyLocation place(key);
-  MDB_val stored_key = to_val(place.stored_key());
+  const KeyLocation location(key);
+  MDB_val stored_key = to_val(location.stored_key());
   MDB_val found;
   const int error = ::mdb_get(txn, records, &stored_key, &found);
   if (error != MDB_SUCCESS) {
     return error;
   }
-  if (!place.in_bucket()) {
+  if (!location.in_bucket()) {
     value->assign(to_view(found));
     return MDB_SUCCESS;
   }
@@ -54,8 +54,8 @@ int find(MDB_txn* txn, MDB_dbi records, std::string_view key, std::string* value
   if (!decode_bucket(to_view(found), &bucket)) {
     return MDB_CORRUPTED;
   }
-  const auto record = find_tail(bucket, place.tail());
-  if (record == bucket.end() || record->tail != place.tail()) {
+  const auto record = find_tail(bucket, location.tail());
+  if (record == bucket.end() || record->tail != location.tail()) {
     return MDB_NOTFOUND;
   }
   value->assign(record->value);
@@ -74,9 +74,9 @@ int drop(MDB_txn* txn, MDB_dbi records, std::string_view stored_key) {
   return error == MDB_NOTFOUND ? MDB_SUCCESS : error;
 }
 
-int change_bucket(MDB_txn* txn, MDB_dbi records, const KeyLocation& place,
+int change_bucket(MDB_txn* txn, MDB_dbi records, const KeyLocation& location,
                   const WriteBatch::Operation& operation) {
-  MDB_val stored_key = to_val(place.stored_key());
+  MDB_val stored_key = to_val(location.stored_key());
   MDB_val found = {0, nullptr};
   const int error = ::mdb_get(txn, records, &stored_key, &found);
   if (error != MDB_SUCCESS && error != MDB_NOTFOUND) {
@@ -86,8 +86,8 @@ int change_bucket(MDB_txn* txn, MDB_dbi records, const KeyLocation& place,
   if (error == MDB_SUCCESS && !decode_bucket(to_view(found), &bucket)) {
     return MDB_CORRUPTED;
   }
-  const auto record = find_tail(bucket, place.tail());
-  const bool known = record != bucket.end() && record->tail == place.tail();
+  const auto record = find_tail(bucket, location.tail());
+  const bool known = record != bucket.end() && record->tail == location.tail();
   if (operation.kind == WriteBatch::Kind::kDelete) {
     if (!known) {
       return MDB_SUCCESS;
@@ -96,17 +96,17 @@ int change_bucket(MDB_txn* txn, MDB_dbi records, const KeyLocation& place,
   } else if (known) {
     record->value = operation.value;
   } else {
-    bucket.insert(record, {place.tail(), operation.value});
+    bucket.insert(record, {location.tail(), operation.value});
   }
   // Encode into a new buffer, because the next write invalidates the memory returned by mdb_get.
-  return bucket.empty() ? drop(txn, records, place.stored_key())
-                        : store(txn, records, place.stored_key(), encode_bucket(bucket));
+  return bucket.empty() ? drop(txn, records, location.stored_key())
+                        : store(txn, records, location.stored_key(), encode_bucket(bucket));
 }
 
 int apply_operation(MDB_txn* txn, MDB_dbi records, const WriteBatch::Operation& operation) {
-  const KeyLocation place(operation.key);
-  if (place.in_bucket()) {
-    return change_bucket(txn, records, place, operation);
+  const KeyLocation location(operation.key);
+  if (location.in_bucket()) {
+    return change_bucket(txn, records, location, operation);
   }
   return operation.kind == WriteBatch::Kind::kPut
              ? store(txn, records, operation.key, operation.value)
@@ -194,8 +194,8 @@ int read_page(MDB_txn* txn, MDB_dbi records, const Range& range, Page* page) {
   if (error != MDB_SUCCESS) {
     return error;
   }
-  const KeyLocation place(range.from);
-  MDB_val key = to_val(place.stored_key());
+  const KeyLocation location(range.from);
+  MDB_val key = to_val(location.stored_key());
   MDB_val value;
   error =
       ::mdb_cursor_get(cursor.get(), &key, &value, range.from.empty() ? MDB_FIRST : MDB_SET_RANGE);
@@ -309,16 +309,16 @@ class LmdbEngine : public Engine {
 
   EngineStats stats() override {
     EngineStats stats;
-    EnvironmentMetrics metrics_snapshot;
-    if (!environment_->metrics_snapshot(&metrics_snapshot).ok()) {
+    EnvironmentMetrics metrics;
+    if (!environment_->metrics(&metrics).ok()) {
       return stats;
     }
-    stats.records = metrics_snapshot.records;
-    stats.data_bytes = metrics_snapshot.pages_in_use * metrics_snapshot.page_bytes;
-    stats.disk_bytes = metrics_snapshot.pages_of_file * metrics_snapshot.page_bytes;
-    stats.others = {{"map-bytes", metrics_snapshot.map_bytes},
-                    {"tree-depth", metrics_snapshot.tree_depth},
-                    {"readers", metrics_snapshot.readers}};
+    stats.records = metrics.records;
+    stats.data_bytes = metrics.pages_in_use * metrics.page_bytes;
+    stats.disk_bytes = metrics.pages_of_file * metrics.page_bytes;
+    stats.others = {{"map-bytes", metrics.map_bytes},
+                    {"tree-depth", metrics.tree_depth},
+                    {"readers", metrics.readers}};
     return stats;
   }
 

@@ -1,7 +1,5 @@
 #include "plugins/memory/memory_engine.h"
 
-#include <algorithm>
-#include <array>
 #include <cstddef>
 #include <cstdint>
 #include <limits>
@@ -11,19 +9,18 @@
 #include <string>
 #include <string_view>
 #include <utility>
+#include <vector>
 
 #include "plugins/api/settings.h"
-#include "plugins/memory/ordered_index.h"
-#include "plugins/memory/record.h"
+#include "plugins/memory/record_index.h"
 
 namespace kindred::plugins::memory {
 namespace {
 
-// Prefetching many more keys than this would evict the first cache lines before they are used.
-constexpr std::size_t kPrefetchAhead = 16;
-constexpr std::uint64_t kOverheadBytesPerRecord = 40;
+// An estimate of a record's header, padding and hash bucket.
+constexpr std::uint64_t kOverheadBytesPerRecord = sizeof(Record) + 24;
 // Values of at least this size share the server's buffer, if possible, instead of being copied.
-constexpr std::size_t kKeptBytesMin = std::size_t{1} << 20;
+constexpr std::size_t kSharedBytesMin = std::size_t{1} << 20;
 
 class MemoryEngine : public Engine {
  public:
@@ -33,12 +30,12 @@ class MemoryEngine : public Engine {
   Capabilities capabilities() const override { return kCapabilities; }
 
   Status get(std::string_view key, std::string* value) override {
-    const Record record = index_.find(key);
+    const Record* record = index_.find(key);
     if (record == nullptr) {
       return Status(StatusCode::kNotFound);
     }
     try {
-      value->assign(view_record(record).value);
+      value->assign(record->value());
     } catch (const std::bad_alloc&) {
       return out_of_memory();
     }
@@ -47,11 +44,11 @@ class MemoryEngine : public Engine {
 
   TryGet try_get(std::string_view key, PinnedValue* value) override {
     value->reset();
-    const Record record = index_.find(key);
+    const Record* record = index_.find(key);
     if (record == nullptr) {
       return TryGet::kNotFound;
     }
-    value->set_view(view_record(record).value);
+    value->set_view(record->value());
     return TryGet::kFound;
   }
 
@@ -69,15 +66,21 @@ class MemoryEngine : public Engine {
     if (memory_bytes_max_ != 0 && grows_too_large(batch)) {
       return limit_reached();
     }
-    for (std::size_t i = 0; i < batch.size(); ++i) {
-      if (i % kPrefetchAhead == 0 && batch.size() > 1) {
-        prefetch_operations(batch, i);
+    // Allocate all records first, so that running out of memory leaves the engine unchanged.
+    std::vector<Record::Ptr> records;
+    try {
+      records.reserve(batch.size());
+      for (const auto [kind, key, value] : batch) {
+        records.push_back(kind == WriteBatch::Kind::kPut ? make_record(key, value) : nullptr);
       }
-      const WriteBatch::Operation operation = batch[i];
-      if (operation.kind == WriteBatch::Kind::kDelete) {
-        remove(operation.key);
-      } else if (!put_record(operation.key, operation.value)) {
-        return out_of_memory();
+    } catch (const std::bad_alloc&) {
+      return out_of_memory();
+    }
+    for (std::size_t i = 0; i < batch.size(); ++i) {
+      if (records[i] != nullptr) {
+        index_.put(std::move(records[i]));
+      } else if (Record* deleted = index_.find(batch[i].key)) {
+        index_.erase(*deleted);
       }
     }
     return Status();
@@ -87,28 +90,33 @@ class MemoryEngine : public Engine {
     if (durability == Durability::kGroup || key.empty()) {
       return Engine::put(key, value, durability);
     }
-    if (memory_bytes_max_ != 0 && lacks_room_for(bytes_of_put(key, value))) {
+    if (memory_bytes_max_ != 0 && exceeds_limit(bytes_of_put(key, value))) {
       return limit_reached();
     }
-    return put_record(key, value) ? Status() : out_of_memory();
+    if (value.size() < kSharedBytesMin && index_.overwrite(key, value)) {
+      return Status();
+    }
+    try {
+      index_.put(make_record(key, value));
+    } catch (const std::bad_alloc&) {
+      return out_of_memory();
+    }
+    return Status();
   }
 
   Status scan(std::string_view begin, std::string_view end, ScanVisitor visitor) override {
-    index_.walk(index_.lower_bound(begin), [&](const char* record) {
-      const RecordView view = view_record(record);
-      return (end.empty() || view.key < end) && visitor(view.key, view.value);
-    });
+    for (auto it = index_.lower_bound(begin); it != index_.end(); ++it) {
+      if ((!end.empty() && it->key() >= end) || !visitor(it->key(), it->value())) {
+        break;
+      }
+    }
     return Status();
   }
 
   Status erase(std::string_view begin, std::string_view end) override {
-    if (!end.empty() && end <= begin) {
-      return Status();
-    }
-    for (bool done = false; !done;) {
-      const OrderedIndex::Erased erased =
-          index_.erase_in_chunk(index_.lower_bound(begin), end, &done);
-      data_bytes_ -= erased.data_bytes;
+    auto it = index_.lower_bound(begin);
+    while (it != index_.end() && (end.empty() || it->key() < end)) {
+      index_.erase(*it++);
     }
     return Status();
   }
@@ -116,9 +124,8 @@ class MemoryEngine : public Engine {
   EngineStats stats() override {
     EngineStats stats;
     stats.records = index_.size();
-    stats.data_bytes = data_bytes_;
-    stats.mapped_bytes = index_.records().mapped_bytes();
-    stats.memory_bytes = index_.records().block_bytes() + index_.memory_bytes();
+    stats.data_bytes = index_.data_bytes();
+    stats.memory_bytes = memory_bytes();
     return stats;
   }
 
@@ -132,69 +139,17 @@ class MemoryEngine : public Engine {
                   "memory-bytes-max of " + std::to_string(memory_bytes_max_) + " reached");
   }
 
-  Record make_record(std::string_view key, std::string_view value) {
-    return value.size() < kKeptBytesMin ? index_.records().make(key, value)
-                                        : make_large_record(key, value);
-  }
-  Record make_large_record(std::string_view key, std::string_view value) {
-    std::shared_ptr<const void> owner = keep_value_ ? keep_value_(value) : nullptr;
-    return owner != nullptr ? index_.records().make(key, value, std::move(owner))
-                            : index_.records().make(key, value);
+  Record::Ptr make_record(std::string_view key, std::string_view value) const {
+    const bool may_share = value.size() >= kSharedBytesMin && keep_value_;
+    return Record::make(key, value, may_share ? keep_value_(value) : nullptr);
   }
 
-  void prefetch_operations(const WriteBatch& batch, std::size_t from) const {
-    std::array<std::string_view, kPrefetchAhead> keys;
-    const std::size_t count = std::min(kPrefetchAhead, batch.size() - from);
-    for (std::size_t i = 0; i < count; ++i) {
-      keys[i] = batch[from + i].key;
-    }
-    index_.prefetch({keys.data(), count});
-  }
-
-  // Returns false if out of memory, in which case the key keeps its old value.
-  bool put_record(std::string_view key, std::string_view value) {
-    const OrderedIndex::Position position = index_.lower_bound(key);
-    if (position.found) {
-      const Record old = index_.at(position);
-      const std::size_t old_value_bytes = view_record(old).value.size();
-      if (value.size() >= kKeptBytesMin || !overwrite_in_place(old, value)) {
-        const Record fresh = make_record(key, value);
-        if (fresh == nullptr) {
-          return false;
-        }
-        index_.records().free(index_.replace(position, fresh));
-      }
-      data_bytes_ += value.size() - old_value_bytes;
-      return true;
-    }
-    const Record fresh = make_record(key, value);
-    if (fresh == nullptr) {
-      return false;
-    }
-    try {
-      index_.insert(position, fresh);
-    } catch (const std::bad_alloc&) {
-      index_.records().free(fresh);
-      return false;
-    }
-    data_bytes_ += key.size() + value.size();
-    return true;
-  }
-
-  void remove(std::string_view key) {
-    const OrderedIndex::Position position = index_.lower_bound(key);
-    if (!position.found) {
-      return;
-    }
-    const Record record = index_.erase(position);
-    const RecordView view = view_record(record);
-    data_bytes_ -= view.key.size() + view.value.size();
-    index_.records().free(record);
+  std::uint64_t memory_bytes() const {
+    return index_.data_bytes() + index_.size() * kOverheadBytesPerRecord;
   }
 
   // Returns true if the batch's puts would exceed memory-bytes-max. A batch of only deletes is
-  // always allowed, so that a full engine can be emptied. The size of the index is estimated,
-  // because measuring it would require a full traversal.
+  // always allowed, so that a full engine can be emptied.
   bool grows_too_large(const WriteBatch& batch) const {
     std::uint64_t put_bytes = 0;
     for (const WriteBatch::Operation operation : batch) {
@@ -202,21 +157,18 @@ class MemoryEngine : public Engine {
         put_bytes += bytes_of_put(operation.key, operation.value);
       }
     }
-    return lacks_room_for(put_bytes);
+    return exceeds_limit(put_bytes);
   }
   static std::uint64_t bytes_of_put(std::string_view key, std::string_view value) {
     return key.size() + value.size() + kOverheadBytesPerRecord;
   }
-  bool lacks_room_for(std::uint64_t put_bytes) const {
-    const std::uint64_t held =
-        index_.records().block_bytes() + index_.size() * kOverheadBytesPerRecord / 2;
-    return put_bytes != 0 && held + put_bytes > memory_bytes_max_;
+  bool exceeds_limit(std::uint64_t put_bytes) const {
+    return put_bytes != 0 && memory_bytes() + put_bytes > memory_bytes_max_;
   }
 
-  OrderedIndex index_;
+  RecordIndex index_;
   const std::uint64_t memory_bytes_max_;
   const KeepValue keep_value_;
-  std::uint64_t data_bytes_ = 0;
 };
 
 }  // namespace

@@ -159,9 +159,9 @@ void Connection::wake() {
     watch_deadlines();
   }
   if (stopping) {
-    refused_ = Status(StatusCode::kIoError, where() + ": closed");
+    fatal_error_ = Status(StatusCode::kIoError, where() + ": closed");
     drop("closed");
-    fail_waiting(refused_);
+    fail_waiting(fatal_error_);
     ::uv_close(reinterpret_cast<uv_handle_t*>(&loop_->wake), nullptr);
     ::uv_close(reinterpret_cast<uv_handle_t*>(&loop_->retry), nullptr);
     ::uv_close(reinterpret_cast<uv_handle_t*>(&loop_->deadlines), nullptr);
@@ -194,7 +194,7 @@ void Connection::connect() {
 void Connection::connected(bool ok, const std::string& error) {
   if (ok) {
     authenticated_ = false;
-    greet(auth_commands());
+    handshake(auth_commands());
     return;
   }
   context_ = nullptr;
@@ -212,32 +212,32 @@ std::vector<Command> Connection::auth_commands() const {
   return commands;
 }
 
-void Connection::greet(std::vector<Command> commands) {
-  auto greeting = std::make_shared<Pending>();
-  greeting->request.commands = std::move(commands);
-  greeting->request.repeatable = false;
-  greeting->is_greeting = true;
-  greeting->deadline_ms = now_ms() + setup_.timeout_ms;
-  send(std::move(greeting));
+void Connection::handshake(std::vector<Command> commands) {
+  auto step = std::make_shared<Pending>();
+  step->request.commands = std::move(commands);
+  step->request.repeatable = false;
+  step->is_handshake = true;
+  step->deadline_ms = now_ms() + setup_.timeout_ms;
+  send(std::move(step));
 }
 
-void Connection::greeting_answered(const Pending& greeting) {
-  const auto error = std::find_if(greeting.replies.begin(), greeting.replies.end(),
+void Connection::continue_handshake(const Pending& step) {
+  const auto error = std::find_if(step.replies.begin(), step.replies.end(),
                                   [](const Reply& reply) { return reply.is_error(); });
-  if (error != greeting.replies.end()) {
+  if (error != step.replies.end()) {
     drop(error->text);
     return;
   }
   std::vector<Command> next;
   const bool first = !std::exchange(authenticated_, true);
-  const Status status = setup_.greet(first ? std::vector<Reply>() : greeting.replies, &next);
+  const Status status = setup_.handshake(first ? std::vector<Reply>() : step.replies, &next);
   if (!status.ok()) {
     if (status.code == StatusCode::kCorruption || status.code == StatusCode::kInvalidArgument) {
-      refused_ = Status(status.code, where() + ": " + status.message);
+      fatal_error_ = Status(status.code, where() + ": " + status.message);
     }
     drop(status.message);
   } else if (!next.empty()) {
-    greet(std::move(next));
+    handshake(std::move(next));
   } else {
     ready_ = true;
     backoff_ms_ = 0;
@@ -264,8 +264,8 @@ void Connection::lost(const std::string& reason) {
     disconnected_since_ms_ = now_ms();
   }
   reason_ = reason.empty() ? "connection closed" : reason;
-  if (!refused_.ok()) {
-    fail_waiting(refused_);
+  if (!fatal_error_.ok()) {
+    fail_waiting(fatal_error_);
     return;
   }
   if (is_unreachable()) {
@@ -289,8 +289,8 @@ Status Connection::unreachable_status() const {
 }
 
 void Connection::send_waiting() {
-  if (!refused_.ok()) {
-    fail_waiting(refused_);
+  if (!fatal_error_.ok()) {
+    fail_waiting(fatal_error_);
   } else if (is_unreachable()) {
     fail_waiting(unreachable_status());
   }
@@ -348,9 +348,9 @@ void Connection::replied(Pending* pending, const redisReply* reply) {
 }
 
 void Connection::finish(const PendingPtr& pending) {
-  if (pending->is_greeting) {
+  if (pending->is_handshake) {
     if (!pending->broken) {
-      greeting_answered(*pending);
+      continue_handshake(*pending);
     }
     return;
   }

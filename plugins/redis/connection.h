@@ -38,7 +38,7 @@ struct ConnectionSetup {
   // Drives the handshake of each new connection, on the connection thread. It receives the previous
   // step's replies (none at first) and sets the next commands (none when finished). Returning
   // kCorruption or kInvalidArgument closes the connection permanently.
-  std::function<Status(const std::vector<Reply>& replies, std::vector<Command>* next)> greet;
+  std::function<Status(const std::vector<Reply>& replies, std::vector<Command>* next)> handshake;
 };
 
 // The connection is thread-safe, and concurrent requests are pipelined. A request fails after about
@@ -69,7 +69,7 @@ class Connection {
     std::size_t awaited = 0;
     std::uint64_t deadline_ms = 0;
     bool broken = false;
-    bool is_greeting = false;
+    bool is_handshake = false;
   };
   using PendingPtr = std::shared_ptr<Pending>;
 
@@ -79,8 +79,8 @@ class Connection {
   void connect();
   void connected(bool ok, const std::string& error);
   std::vector<Command> auth_commands() const;
-  void greet(std::vector<Command> commands);
-  void greeting_answered(const Pending& greeting);
+  void handshake(std::vector<Command> commands);
+  void continue_handshake(const Pending& step);
   void lost(const std::string& reason);
   void drop(const std::string& reason);
   void attempt_later();
@@ -103,7 +103,7 @@ class Connection {
   redisAsyncContext* context_ = nullptr;
   bool ready_ = false;
   bool authenticated_ = false;  // True once AUTH and SELECT have succeeded.
-  Status refused_;              // If this is an error, the connection has failed permanently.
+  Status fatal_error_;          // If this is an error, the connection has failed permanently.
   std::string reason_ = "not connected yet";
   std::uint64_t disconnected_since_ms_ = 0;
   std::uint64_t attempt_deadline_ms_ = 0;

@@ -13,6 +13,8 @@
 #include <cstring>
 #include <utility>
 
+#include "plugins/api/files.h"
+
 namespace kindred::plugins::redis {
 namespace {
 
@@ -25,9 +27,7 @@ constexpr char kRead[] = "kindred-redis 1 owner %16" SCNx64 " claimed %d acknowl
 constexpr std::size_t kLineBytesMax = 256;
 
 Status io_error(const std::string& path) {
-  const StatusCode code = errno == ENOSPC  ? StatusCode::kNoSpace
-                          : errno == EROFS ? StatusCode::kReadOnly
-                                           : StatusCode::kIoError;
+  const StatusCode code = status_code_of_errno(errno);
   return Status(code, path + ": " + std::strerror(errno));
 }
 

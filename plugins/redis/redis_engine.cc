@@ -87,7 +87,7 @@ class RedisEngine : public Engine {
         connection_(std::make_unique<Connection>(
             ConnectionSetup{std::move(setup.address), setup.timeout_ms,
                             [this](const std::vector<Reply>& replies, std::vector<Command>* next) {
-                              return greet(replies, next);
+                              return handshake(replies, next);
                             }})) {}
 
   // Loads the names of the key indexes (the sorted sets used for scans) from the Redis server. Must
@@ -112,15 +112,15 @@ class RedisEngine : public Engine {
   std::string record_key(std::string_view key) const { return (prefix_ + "r").append(key); }
   std::string index_key(std::string_view index) const { return (prefix_ + "i").append(index); }
 
-  Status greet(const std::vector<Reply>& replies, std::vector<Command>* next);
+  Status handshake(const std::vector<Reply>& replies, std::vector<Command>* next);
   Status check_owner(const std::vector<Reply>& replies);
   Status read(std::vector<Command> commands, std::vector<Reply>* replies);
   Status transact(std::vector<Command> changes);
   void change_index(const char* command,
                     const std::map<std::string, std::vector<std::string>>& keys,
                     std::vector<Command>* commands) const;
-  void announce(const std::map<std::string, std::vector<std::string>>& keys,
-                std::vector<Command>* commands, std::vector<std::string>* fresh);
+  void register_indexes(const std::map<std::string, std::vector<std::string>>& keys,
+                        std::vector<Command>* commands, std::vector<std::string>* fresh);
   std::vector<std::string> indexes_between(std::string_view begin, std::string_view end);
   Command keys_command(std::string_view index, std::string_view begin, bool after_begin,
                        std::string_view end, std::size_t count) const;
@@ -132,7 +132,7 @@ class RedisEngine : public Engine {
   const std::string prefix_;
   std::unique_ptr<Ledger> ledger_;  // Used only on the connection thread.
   std::uint64_t sequence_ = 0;      // Used only on the connection thread.
-  bool greeted_ = false;            // Used only on the connection thread.
+  bool is_identified_ = false;      // Used only on the connection thread.
 
   std::mutex mutex_;
   // The two-byte key prefixes that may have an index (a sorted set of keys) on the Redis server.
@@ -140,7 +140,7 @@ class RedisEngine : public Engine {
   // <prefix>d.
   std::map<std::string, bool, std::less<>> indexes_;
   EngineStats metrics_;
-  std::future<Status> asked_metrics_;
+  std::future<Status> metrics_refresh_;
 
   // Declared last, because its thread uses the other members.
   std::unique_ptr<Connection> connection_;
@@ -148,16 +148,16 @@ class RedisEngine : public Engine {
 
 // Runs the connection handshake. It kills the previous connection, so that a batch still buffered
 // there cannot run after newer ones. It then checks that the server has all acknowledged batches.
-Status RedisEngine::greet(const std::vector<Reply>& replies, std::vector<Command>* next) {
+Status RedisEngine::handshake(const std::vector<Reply>& replies, std::vector<Command>* next) {
   if (replies.empty()) {
-    greeted_ = false;
+    is_identified_ = false;
     *next = {{"INFO", "server"}, {"CLIENT", "ID"}};
     return Status();
   }
-  if (greeted_) {
+  if (is_identified_) {
     return check_owner(replies);
   }
-  greeted_ = true;
+  is_identified_ = true;
   const std::string run = run_of(replies[0].text);
   if (ledger_->client() != 0 && ledger_->run() == run) {
     next->push_back({"CLIENT", "KILL", "ID", std::to_string(ledger_->client())});
@@ -316,7 +316,7 @@ Status RedisEngine::apply(const WriteBatch& batch, Durability durability) {
   std::vector<std::string> fresh;
   add_chunked({"MSET"}, 2, std::move(put), &commands);
   add_chunked({"DEL"}, 1, std::move(removed), &commands);
-  announce(indexed, &commands, &fresh);
+  register_indexes(indexed, &commands, &fresh);
   change_index("ZADD", indexed, &commands);
   change_index("ZREM", unindexed, &commands);
   Status status = transact(std::move(commands));
@@ -348,8 +348,9 @@ void RedisEngine::change_index(const char* command,
 // Appends commands that add new key indexes to the list on the Redis server. The indexes are also
 // added to `indexes_` at once, so that scans find their keys even if the batch is applied but
 // reports an error.
-void RedisEngine::announce(const std::map<std::string, std::vector<std::string>>& keys,
-                           std::vector<Command>* commands, std::vector<std::string>* fresh) {
+void RedisEngine::register_indexes(const std::map<std::string, std::vector<std::string>>& keys,
+                                   std::vector<Command>* commands,
+                                   std::vector<std::string>* fresh) {
   const std::lock_guard lock(mutex_);
   for (const auto& [index, unused] : keys) {
     if (!indexes_.try_emplace(index, false).first->second) {
@@ -465,15 +466,15 @@ Status RedisEngine::erase_index(std::string_view index, std::string_view begin,
 
 EngineStats RedisEngine::stats() {
   Request request = metrics_request();
-  EngineStats metrics_snapshot;
+  EngineStats metrics;
   const std::lock_guard lock(mutex_);
-  metrics_snapshot = metrics_;
-  metrics_snapshot.others.emplace_back("connections-lost", connection_->losses());
-  if (!asked_metrics_.valid() ||
-      asked_metrics_.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
-    asked_metrics_ = connection_->post(std::move(request));
+  metrics = metrics_;
+  metrics.others.emplace_back("connections-lost", connection_->losses());
+  if (!metrics_refresh_.valid() ||
+      metrics_refresh_.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {
+    metrics_refresh_ = connection_->post(std::move(request));
   }
-  return metrics_snapshot;
+  return metrics;
 }
 
 Request RedisEngine::metrics_request() {
@@ -483,20 +484,19 @@ Request RedisEngine::metrics_request() {
     request.commands.push_back({"ZCARD", index_key(index)});
   }
   request.answered = [this](std::vector<Reply>& replies) {
-    EngineStats metrics_snapshot;
+    EngineStats metrics;
     const std::string& memory = replies[0].text;
     const std::string_view field = "used_memory:";
     const std::size_t at = memory.find(field);
     if (at != std::string::npos) {
       std::from_chars(memory.data() + at + field.size(), memory.data() + memory.size(),
-                      metrics_snapshot.memory_bytes);
+                      metrics.memory_bytes);
     }
     for (std::size_t i = 1; i < replies.size(); ++i) {
-      metrics_snapshot.records +=
-          static_cast<std::uint64_t>(std::max<std::int64_t>(replies[i].integer, 0));
+      metrics.records += static_cast<std::uint64_t>(std::max<std::int64_t>(replies[i].integer, 0));
     }
     const std::lock_guard lock(mutex_);
-    metrics_ = std::move(metrics_snapshot);
+    metrics_ = std::move(metrics);
     return Status();
   };
   return request;

@@ -1,6 +1,7 @@
 #include "plugins/resolvers/union.h"
 
 #include <algorithm>
+#include <boost/algorithm/string/join.hpp>
 #include <cstddef>
 #include <set>
 #include <utility>
@@ -26,14 +27,7 @@ bool union_of_arrays(std::span<const std::string_view> values, std::string* reso
       all.insert(std::move(element));
     }
   }
-  resolved->assign(1, '[');
-  for (const std::string& element : all) {
-    resolved->append(element).push_back(',');
-  }
-  if (resolved->size() > 1) {
-    resolved->pop_back();
-  }
-  resolved->push_back(']');
+  *resolved = std::string("[").append(boost::algorithm::join(all, ",")).append("]");
   return true;
 }
 

@@ -1,6 +1,5 @@
 #include "plugins/rocksdb/rocksdb_device.h"
 
-#include <fcntl.h>
 #include <unistd.h>
 
 #include <cerrno>
@@ -9,9 +8,8 @@
 #include <cstring>
 #include <ctime>
 #include <mutex>
-#include <vector>
 
-#include "plugins/api/errno_status.h"
+#include "plugins/api/files.h"
 
 namespace kindred::plugins::rocks {
 namespace {
@@ -19,11 +17,6 @@ namespace {
 // The size of the test file, which is roughly the space needed to open a database.
 constexpr std::size_t kTrialBytes = std::size_t{1} << 20;
 constexpr long kEventLogBytesMax = 1L << 20;
-
-Status failure_of(const std::string& path) {
-  const int error = errno;
-  return Status(status_code_of_errno(error), "can't write '" + path + "': " + std::strerror(error));
-}
 
 class EventLog : public rocksdb::Logger {
  public:
@@ -61,27 +54,11 @@ class EventLog : public rocksdb::Logger {
 
 Status try_writing(const std::string& dir) {
   const std::string path = dir + "/TRIAL";
-  const int file = ::open(path.c_str(), O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
-  if (file < 0) {
-    return failure_of(path);
-  }
-  Status status;
-  const std::vector<char> bytes(kTrialBytes);
-  std::size_t written = 0;
-  while (status.ok() && written < bytes.size()) {
-    const ssize_t count = ::write(file, bytes.data() + written, bytes.size() - written);
-    if (count >= 0) {
-      written += static_cast<std::size_t>(count);
-    } else if (errno != EINTR) {
-      status = failure_of(path);
-    }
-  }
-  if (status.ok() && ::fsync(file) != 0) {
-    status = failure_of(path);
-  }
-  ::close(file);
+  const int error = write_synced(path, std::string(kTrialBytes, '\0'));
   ::unlink(path.c_str());
-  return status;
+  return error == 0 ? Status()
+                    : Status(status_code_of_errno(error),
+                             "can't write '" + path + "': " + std::strerror(error));
 }
 
 std::shared_ptr<rocksdb::Logger> open_event_log(const std::string& dir) {

@@ -127,6 +127,11 @@ struct KeyPositions {
   bool are_streams = false;
 };
 
+// Describes a command whose only key is the argument at `index`.
+constexpr KeyPositions single_key(KeyFlags flags, int index = 1) {
+  return {.first = index, .last = index, .stride = 1, .flags = flags};
+}
+
 // The argument indexes of a command's pub/sub channels. If `first` is 0, there are no channels.
 struct ChannelPositions {
   size_t first = 0;
@@ -134,16 +139,17 @@ struct ChannelPositions {
   bool is_pattern = false;  // True if the channels are patterns, as in PSUBSCRIBE.
 };
 
-// A function that executes a command. Call is defined in server/commands.
+// A function that executes a command. Call is defined in server/session.
 using CommandHandler = void (*)(class Call& call);
 
 struct CommandSpec {
   std::string_view name;  // The lower-case name. Subcommands use the form "config|get".
-  CommandId id;
+  CommandId id = CommandId::kAutomatic;
   CommandHandler run = nullptr;  // Null for a command that requires a subcommand.
   /// True if the command waits until all earlier commands on the connection have completed.
   bool waits_for_all = false;
-  /// True if the command fails with -LOADING until the node has joined a cluster.
+  /// True if the command fails with -LOADING until the node has joined a cluster. This is
+  /// set automatically for commands that have keys.
   bool needs_cluster = false;
   /// The number of arguments, including the command and subcommand names. -n means at least n.
   int arity;
@@ -151,7 +157,7 @@ struct CommandSpec {
   AclCategories categories = {};  // The ACL categories that are not implied by the flags.
   KeyPositions keys = {};
   ChannelPositions channels = {};
-  std::string_view group = {};
+  std::string_view group = {};  // Selects the reference page. Subcommands inherit it.
   std::string_view since = {};
   std::string_view complexity = {};
   std::string_view summary = {};

@@ -5,7 +5,9 @@
 #include <cstring>
 #include <vector>
 
+#include <deque>
 #include "protocol/resp/ascii.h"
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -60,7 +62,7 @@ class CommandIndex {
  public:
   CommandIndex() {
     for (const auto family : command_families()) {
-      for (const CommandSpec& spec : family) {
+      for (const CommandSpec& spec : add_rows(family, nullptr)) {
         commands_.push_back(&spec);
       }
     }
@@ -98,6 +100,26 @@ class CommandIndex {
     bool key_is_exact = true;
   };
 
+  // Stores a copy of the rows and their subcommands, and fills in the fields that a row may omit.
+  std::span<const CommandSpec> add_rows(std::span<const CommandSpec> rows,
+                                        const CommandSpec* parent) {
+    std::vector<CommandSpec>& specs = tables_.emplace_back(rows.begin(), rows.end());
+    for (CommandSpec& spec : specs) {
+      if (spec.id == CommandId::kAutomatic) {
+        KINDRED_ASSERT(next_id_ < kCommandIdsMax, "kCommandIdsMax must cover all commands.");
+        spec.id = static_cast<CommandId>(next_id_++);
+      }
+      spec.needs_cluster |= spec.keys.first != 0 && !spec.keys.flags.has(KeyFlag::kNotKey);
+      if (parent != nullptr) {
+        spec.group = parent->group;
+      }
+      if (spec.is_container()) {
+        spec.subcommands = add_rows(spec.subcommands, &spec);
+      }
+    }
+    return specs;
+  }
+
   size_t slot_of(const NameKey& key) const { return name_hash_of(key) >> shift_; }
   size_t after(size_t slot) const { return (slot + 1) & (slots_.size() - 1); }
 
@@ -107,10 +129,12 @@ class CommandIndex {
     while (slots_[slot].spec != nullptr) {
       slot = after(slot);
     }
-    const bool is_of_letters = spec.name.find_first_of("_-") == std::string_view::npos;
-    slots_[slot] = {key, &spec, is_of_letters && spec.name.size() <= kNameKeyBytesMax};
+    const bool has_only_letters = spec.name.find_first_of("_-") == std::string_view::npos;
+    slots_[slot] = {key, &spec, has_only_letters && spec.name.size() <= kNameKeyBytesMax};
   }
 
+  std::deque<std::vector<CommandSpec>> tables_;  // A deque keeps references valid as it grows.
+  size_t next_id_ = static_cast<size_t>(CommandId::kAutomatic);
   std::vector<const CommandSpec*> commands_;
   std::vector<Slot> slots_;  // The size is a power of two.
   int shift_ = 0;            // The right shift that turns a hash into a slot index.
@@ -149,12 +173,12 @@ const CommandSpec* find_requested(std::span<const std::string_view> request) {
 }
 
 const CommandSpec* find_command_by_full_name(std::string_view full_name) {
-  const size_t bar = full_name.find('|');
-  const CommandSpec* const command = find_command(full_name.substr(0, bar));
-  if (command == nullptr || bar == std::string_view::npos) {
+  const size_t separator = full_name.find('|');
+  const CommandSpec* const command = find_command(full_name.substr(0, separator));
+  if (command == nullptr || separator == std::string_view::npos) {
     return command;
   }
-  return find_subcommand(*command, full_name.substr(bar + 1));
+  return find_subcommand(*command, full_name.substr(separator + 1));
 }
 
 std::string_view short_name(const CommandSpec& spec) {

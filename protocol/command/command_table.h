@@ -9,8 +9,8 @@
 
 namespace kindred {
 
-// Returns the command table, with one span per command family. It is defined next to the handlers
-// in server/commands, so users of the table must link that module.
+// Returns the rows that the table is built from, with one span per source file. This function is
+// defined next to the handlers in server/commands, so users of the table must link that module.
 std::span<const std::span<const CommandSpec>> command_families();
 
 // Returns all top-level commands, grouped by family.

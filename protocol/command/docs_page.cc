@@ -35,6 +35,8 @@ constexpr Family kFamilies[] = {
      "arrays\n"
      "of maps, and RESP2 encodes each map as a flat array. A `node` argument is a name or "
      "host:peerport.\n"
+     "Membership changes are staged first, and take effect with `RING COMMIT` or the `NOW` "
+     "option.\n"
      "See [growing and shrinking a cluster](../operations.md)."},
     {"string", "strings", "Strings",
      "If plain writes to a string conflict, the last write wins. For the behaviour during "

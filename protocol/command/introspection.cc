@@ -6,6 +6,7 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
+#include "protocol/command/key_access.h"
 #include "protocol/command/syntax.h"
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/glob.h"
@@ -40,11 +41,26 @@ void write_flag_names(BitSet<Enum> members, std::string_view prefix, ReplyWriter
   }
 }
 
-void write_begin(int index, ReplyWriter& writer) {
+void write_pair(std::string_view field, std::string_view value, ReplyWriter& writer) {
+  writer.bulk(field);
+  writer.bulk(value);
+}
+
+void write_keyword_search(std::string_view keyword, int start, ReplyWriter& writer) {
   writer.bulk("begin_search");
   writer.map(2);
-  writer.bulk("type");
-  writer.bulk("index");
+  write_pair("type", "keyword", writer);
+  writer.bulk("spec");
+  writer.map(2);
+  write_pair("keyword", keyword, writer);
+  writer.bulk("startfrom");
+  writer.integer(start);
+}
+
+void write_index_search(int index, ReplyWriter& writer) {
+  writer.bulk("begin_search");
+  writer.map(2);
+  write_pair("type", "index", writer);
   writer.bulk("spec");
   writer.map(1);
   writer.bulk("index");
@@ -56,8 +72,7 @@ void write_begin(int index, ReplyWriter& writer) {
 void write_key_range(int last, int stride, int limit, ReplyWriter& writer) {
   writer.bulk("find_keys");
   writer.map(2);
-  writer.bulk("type");
-  writer.bulk("range");
+  write_pair("type", "range", writer);
   writer.bulk("spec");
   writer.map(3);
   writer.bulk("lastkey");
@@ -72,7 +87,7 @@ void write_key_spec(int first, int last, int stride, KeyFlags flags, ReplyWriter
   writer.map(3);
   writer.bulk("flags");
   write_flag_names(flags, "", writer);
-  write_begin(first, writer);
+  write_index_search(first, writer);
   write_key_range(last < 0 ? last : last - first, stride, 0, writer);
 }
 
@@ -81,16 +96,7 @@ void write_named_key_spec(std::string_view word, const KeyPositions& keys, Reply
   writer.map(3);
   writer.bulk("flags");
   write_flag_names(keys.rest, "", writer);
-  writer.bulk("begin_search");
-  writer.map(2);
-  writer.bulk("type");
-  writer.bulk("keyword");
-  writer.bulk("spec");
-  writer.map(2);
-  writer.bulk("keyword");
-  writer.bulk(word);
-  writer.bulk("startfrom");
-  writer.integer(keys.store_from);
+  write_keyword_search(word, keys.store_from, writer);
   write_key_range(0, 1, 0, writer);
 }
 
@@ -99,11 +105,10 @@ void write_counted_key_spec(const KeyPositions& keys, KeyFlags flags, ReplyWrite
   writer.map(3);
   writer.bulk("flags");
   write_flag_names(flags, "", writer);
-  write_begin(keys.count_at, writer);
+  write_index_search(keys.count_at, writer);
   writer.bulk("find_keys");
   writer.map(2);
-  writer.bulk("type");
-  writer.bulk("keynum");
+  write_pair("type", "keynum", writer);
   writer.bulk("spec");
   writer.map(3);
   writer.bulk("keynumidx");
@@ -119,16 +124,7 @@ void write_streams_key_spec(const KeyPositions& keys, ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
   write_flag_names(keys.flags, "", writer);
-  writer.bulk("begin_search");
-  writer.map(2);
-  writer.bulk("type");
-  writer.bulk("keyword");
-  writer.bulk("spec");
-  writer.map(2);
-  writer.bulk("keyword");
-  writer.bulk("STREAMS");
-  writer.bulk("startfrom");
-  writer.integer(keys.first);
+  write_keyword_search("STREAMS", keys.first, writer);
   write_key_range(keys.last, keys.stride, 2, writer);
 }
 
@@ -189,11 +185,6 @@ void write_info(const CommandSpec& spec, ReplyWriter& writer) {
   for (const CommandSpec& subcommand : spec.subcommands) {
     write_info(subcommand, writer);
   }
-}
-
-void write_pair(std::string_view field, std::string_view value, ReplyWriter& writer) {
-  writer.bulk(field);
-  writer.bulk(value);
 }
 
 void write_arguments(const std::vector<SyntaxArgument>& arguments, ReplyWriter& writer);
@@ -278,14 +269,8 @@ bool passes(const CommandSpec& spec, Filter filter, std::string_view value) {
     case Filter::kCategory:
       break;
   }
-  const AclCategories categories = acl_categories(spec);
-  for (size_t i = 0; i < static_cast<size_t>(AclCategory::kCount); ++i) {
-    const auto category = static_cast<AclCategory>(i);
-    if (categories.has(category) && equals_ignoring_case(name_of(category), value)) {
-      return true;
-    }
-  }
-  return false;
+  const auto category = find_category(value);
+  return category && acl_categories(spec).has(*category);
 }
 
 bool read_filter(std::span<const std::string_view> args, Filter& filter) {
@@ -393,8 +378,8 @@ const CommandSpec* begin_keys(std::span<const std::string_view> args, ReplyWrite
     return nullptr;
   }
   if (const int count_at = spec->keys.count_at; count_at != 0) {
-    const auto told = parse_int64(args[static_cast<size_t>(count_at)]);
-    if (!told || *told < 1 || *told > static_cast<int64_t>(args.size()) - count_at - 1) {
+    const auto numkeys = parse_int64(args[static_cast<size_t>(count_at)]);
+    if (!numkeys || *numkeys < 1 || *numkeys > static_cast<int64_t>(args.size()) - count_at - 1) {
       writer.error("ERR Invalid arguments specified for command");
       return nullptr;
     }

@@ -92,8 +92,8 @@ void for_each_key(const CommandSpec& spec, const Args& args, Visit visit) {
       visit(static_cast<size_t>(first));
       first = keys.count_at + 1;
     }
-    const auto told = parse_int64(args[static_cast<size_t>(keys.count_at)]);
-    last = std::clamp<int64_t>(told.value_or(0), 0, count) + first - 1;
+    const auto numkeys = parse_int64(args[static_cast<size_t>(keys.count_at)]);
+    last = std::clamp<int64_t>(numkeys.value_or(0), 0, count) + first - 1;
   }
   for (int64_t i = first; i <= last && i < count; i += keys.stride) {
     visit(static_cast<size_t>(i));

@@ -9,9 +9,9 @@ namespace kindred {
 
 namespace {
 
-constexpr std::string_view kMissingCommands[] = {
-    "bgrewriteaof", "debug",     "failover", "lolwut",  "migrate", "pfselftest",
-    "psync",        "replicaof", "replconf", "slaveof", "sync"};
+constexpr std::string_view kMissingCommands[] = {"debug",      "failover", "lolwut",    "migrate",
+                                                 "pfselftest", "psync",    "replicaof", "replconf",
+                                                 "slaveof",    "sync"};
 
 }  // namespace
 

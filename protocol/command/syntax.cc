@@ -65,7 +65,7 @@ SyntaxArgument group(Type type, Arguments children) {
 }
 
 // Wraps a sequence in a block argument, unless it has only one element.
-SyntaxArgument as_one(Arguments sequence) {
+SyntaxArgument as_single_argument(Arguments sequence) {
   return sequence.size() == 1 ? std::move(sequence.front())
                               : group(Type::kBlock, std::move(sequence));
 }
@@ -133,7 +133,7 @@ class SyntaxParser {
     // In syntax such as "KEYS key [key ...]", only the values repeat. Wrap them in a block and
     // attach the keyword to the block, so that the keyword is not marked as repeatable.
     SyntaxArgument argument =
-        repeated ? group(Type::kBlock, std::move(values)) : as_one(std::move(values));
+        repeated ? group(Type::kBlock, std::move(values)) : as_single_argument(std::move(values));
     argument.token = token;
     return argument;
   }
@@ -155,7 +155,7 @@ class SyntaxParser {
         continue;
       }
       sequence.erase(start, sequence.end());
-      sequence.push_back(as_one(std::move(tail)));
+      sequence.push_back(as_single_argument(std::move(tail)));
       sequence.back().multiple = true;
       (void)parse_choice("]");
       return;
@@ -170,7 +170,7 @@ class SyntaxParser {
     bool multiple = false;
     do {
       advance();
-      alternatives.push_back(as_one(parse_sequence()));
+      alternatives.push_back(as_single_argument(parse_sequence()));
       if (word_ == "...") {
         multiple = true;
         advance();

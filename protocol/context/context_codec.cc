@@ -51,7 +51,7 @@ ClientContext within_limit(const ClientContext& context) {
   for (const Dot& dot : dots.last(dot_count)) {
     in_order = kept.covered.append_dot(dot) && in_order;
   }
-  KINDRED_ASSERT(in_order, "a context's entries are in order");
+  KINDRED_ASSERT(in_order, "The entries of a causal context are sorted.");
   return kept;
 }
 
@@ -133,7 +133,7 @@ std::string ContextCodec::encode(std::string_view key, const ClientContext& cont
   if (context.covered.vector().size() + context.covered.dots().size() > kClientContextEntriesMax) {
     return encode(key, within_limit(context));
   }
-  KINDRED_ASSERT(crypto_->can_sign(), "there is a key to sign contexts with");
+  KINDRED_ASSERT(crypto_->can_sign(), "A cluster has a key with which to sign contexts.");
   char bytes[kContextBytesMax];
   bytes[0] = static_cast<char>(kContextFormat);
   bytes[1] = static_cast<char>(crypto_->signing_key_id());

@@ -191,9 +191,6 @@ class BodyReader {
 
 }  // namespace
 
-// These two functions are noinline to keep their code out of the hot path for GET and SET messages,
-// whose encoder inlines everything that it calls.
-
 size_t leader_body_bytes_max(const LeaderMessageBody& body) {
   return BodyWriter(SizeBound{}).write_body(body).bytes;
 }

@@ -1,5 +1,6 @@
 #include "protocol/peer/message_bytes.h"
 
+#include "protocol/peer/data_fields.h"
 #include "protocol/peer/leader_bytes.h"
 #include "protocol/peer/message_fields.h"
 #include "protocol/peer/operation_bytes.h"
@@ -14,388 +15,137 @@ namespace {
 
 // An upper bound on the total size of any message's fixed-size fields.
 constexpr size_t kMessageFixedBytesMax = 128;
-constexpr size_t kLengthBytesMax = kVarintBytesMax;
 
-// Writes the sender's two tombstone cleanup round numbers (see `Rounds`). `clean` is stored as its
-// difference from `committed`, which is usually 0 and then takes one byte.
-char* store_rounds(char* to, const Rounds& rounds) {
-  KINDRED_ASSERT(rounds.clean >= rounds.committed, "what is clean is so for what was agreed");
-  return store_varint(store_varint(to, rounds.committed), rounds.clean - rounds.committed);
-}
-
-size_t entries_bytes(std::span<const RangeEntry> entries) {
-  size_t size = 0;
-  for (const RangeEntry& entry : entries) {
-    size += 2 * kLengthBytesMax + entry.key.key.size() + entry.record.size();
+/// Computes an upper bound on the encoded size of a message. See data_fields.h.
+struct MessageSizer {
+  void fixed(auto... /*numbers*/) {}
+  void varint(auto... /*numbers*/) {}
+  void choice(auto /*value*/, auto /*last*/) {}
+  void flags(auto... /*flags*/) {}
+  void partition(uint16_t /*partition*/) {}
+  void sized(std::string_view text) { bytes += kVarintBytesMax + text.size(); }
+  void key(const KeyRef& ref, NodeId /*hint_for*/ = 0) { sized(ref.key); }
+  void rest(std::string_view text) { bytes += text.size(); }
+  void rest(const KeyRef& ref) { rest(ref.key); }
+  void payload(std::string_view text) { rest(text); }
+  void sized_payload(std::string_view text) { sized(text); }
+  void list(auto elements, ListShape shape, const auto& visit) {
+    bytes += kVarintBytesMax + elements.size() * shape.element_bytes_min;
+    std::ranges::for_each(elements, visit);
   }
-  return size;
-}
-char* store_entries(char* to, std::span<const RangeEntry> entries) {
-  to = store_varint(to, entries.size());
-  for (const RangeEntry& entry : entries) {
-    to = store_sized(to, entry.key.key);
-    to = store_sized_payload(to, entry.record);
+  void tree_nodes(std::span<const uint32_t> nodes) {
+    bytes += kVarintBytesMax * (nodes.size() + 1);
   }
-  return to;
-}
-
-// Each message type has three overloads: kind_of(), variable_bytes() to bound its variable-size
-// fields, and store_body().
-
-constexpr MessageKind kind_of(const Replicate&) {
-  return MessageKind::kReplicate;
-}
-size_t variable_bytes(const Replicate& message) {
-  return kLengthBytesMax + message.key.key.size() + message.record.size();
-}
-char* store_body(char* to, const Replicate& message) {
-  const bool is_hint = message.key.hint_for != 0;
-  to = store_le(to, message.id);
-  to = store_varint(to, message.epoch);
-  to = store_rounds(to, message.rounds);
-  to = store_enum(to, message.durability);
-  to = store_le(to, static_cast<uint8_t>((message.is_repair ? replicate_flag::kRepair : 0) |
-                                         (is_hint ? replicate_flag::kHint : 0)));
-  if (is_hint) {
-    to = store_le(to, message.key.hint_for);
+  void field(const Rounds& /*rounds*/) {}
+  void field(const Dot& /*dot*/) {}
+  void field(const Operation* operation) {
+    KINDRED_ASSERT(operation != nullptr, "A forwarded request has an operation.");
+    bytes += operation_bytes_max(*operation);
   }
-  to = store_sized(to, message.key.key);
-  return store_payload(to, message.record);
-}
-
-constexpr MessageKind kind_of(const ReplicateAck&) {
-  return MessageKind::kReplicateAck;
-}
-size_t variable_bytes(const ReplicateAck&) {
-  return 0;
-}
-char* store_body(char* to, const ReplicateAck& message) {
-  to = store_le(to, message.id);
-  to = store_enum(to, message.status);
-  to = store_enum(to, message.durability);
-  to = store_varint(to, message.round);
-  to = store_varint(to, message.term);
-  to = store_bool(to, message.is_leader);
-  return store_dot(to, message.highest);
-}
-
-constexpr MessageKind kind_of(const Fetch&) {
-  return MessageKind::kFetch;
-}
-size_t variable_bytes(const Fetch& message) {
-  return message.key.key.size();
-}
-char* store_body(char* to, const Fetch& message) {
-  to = store_le(to, message.id);
-  to = store_varint(to, message.epoch);
-  to = store_le(to, static_cast<uint8_t>((message.full_state ? fetch_flag::kFullState : 0) |
-                                         (message.from_hints ? fetch_flag::kFromHints : 0) |
-                                         (message.unless_large ? fetch_flag::kUnlessLarge : 0) |
-                                         (message.is_leaderless ? fetch_flag::kLeaderless : 0)));
-  return store_bytes(to, message.key.key);
-}
-
-constexpr MessageKind kind_of(const FetchReply&) {
-  return MessageKind::kFetchReply;
-}
-size_t variable_bytes(const FetchReply& message) {
-  return message.record.size();
-}
-char* store_body(char* to, const FetchReply& message) {
-  to = store_le(to, message.id);
-  to = store_rounds(to, message.rounds);
-  to = store_enum(to, message.status);
-  to = store_bool(to, message.has_record);
-  to = store_bool(to, message.is_undecided);
-  to = store_le(to, message.digest);
-  return message.has_record ? store_payload(to, message.record) : to;
-}
-
-constexpr MessageKind kind_of(const LeaderMessage&) {
-  return MessageKind::kLeader;
-}
-size_t variable_bytes(const LeaderMessage& message) {
-  KINDRED_ASSERT(message.body != nullptr, "a leader message has a body");
-  return leader_body_bytes_max(*message.body);
-}
-char* store_body(char* to, const LeaderMessage& message) {
-  to = store_le(to, message.id);
-  to = store_varint(to, message.epoch);
-  to = store_rounds(to, message.rounds);
-  to = store_le(to, message.partition);
-  return store_leader_body(to, *message.body);
-}
-
-constexpr MessageKind kind_of(const Await&) {
-  return MessageKind::kAwait;
-}
-size_t variable_bytes(const Await& message) {
-  return message.key.key.size();
-}
-char* store_body(char* to, const Await& message) {
-  to = store_le(to, message.id);
-  to = store_enum(to, message.part);
-  to = store_le(to, message.type);
-  to = store_bool(to, message.takes);
-  to = store_varint(to, message.since);
-  to = store_varint(to, message.seen);
-  return store_bytes(to, message.key.key);
-}
-
-constexpr MessageKind kind_of(const Wake&) {
-  return MessageKind::kWake;
-}
-size_t variable_bytes(const Wake&) {
-  return 0;
-}
-char* store_body(char* to, const Wake& message) {
-  return store_le(to, message.id);
-}
-
-constexpr MessageKind kind_of(const Forward&) {
-  return MessageKind::kForward;
-}
-size_t variable_bytes(const Forward& message) {
-  KINDRED_ASSERT(message.operation != nullptr, "a passed-on request has its operation");
-  return operation_bytes_max(*message.operation);
-}
-char* store_body(char* to, const Forward& message) {
-  to = store_le(to, message.id);
-  to = store_varint(to, message.epoch);
-  to = store_bool(to, message.as_fallback);
-  return store_operation(to, *message.operation);
-}
-
-constexpr MessageKind kind_of(const ForwardReply&) {
-  return MessageKind::kForwardReply;
-}
-size_t variable_bytes(const ForwardReply& message) {
-  if (message.status != ForwardStatus::kDone) {
-    return 0;
+  void field(const Outcome* outcome) {
+    KINDRED_ASSERT(outcome != nullptr, "A completed request has an outcome.");
+    bytes += outcome_bytes_max(*outcome);
   }
-  KINDRED_ASSERT(message.outcome != nullptr, "a request that was done has an outcome");
-  return outcome_bytes_max(*message.outcome);
-}
-char* store_body(char* to, const ForwardReply& message) {
-  to = store_le(to, message.id);
-  to = store_enum(to, message.status);
-  return message.status == ForwardStatus::kDone ? store_outcome(to, *message.outcome) : to;
-}
-
-constexpr MessageKind kind_of(const FetchRange&) {
-  return MessageKind::kFetchRange;
-}
-size_t variable_bytes(const FetchRange& message) {
-  return message.after_key.size();
-}
-char* store_body(char* to, const FetchRange& message) {
-  to = store_le(to, message.id);
-  to = store_varint(to, message.epoch);
-  to = store_le(to, message.partition);
-  to = store_le(to, message.from_slot);
-  to = store_le(to, message.from_hash);
-  to = store_le(to, message.last_slot);
-  to = store_le(to, message.last_hash);
-  to = store_le(to, message.entries_max);
-  to = store_le(to, message.bytes_max);
-  to = store_bool(to, message.values_wanted);
-  return store_bytes(to, message.after_key);
-}
-
-constexpr MessageKind kind_of(const FetchRangeReply&) {
-  return MessageKind::kFetchRangeReply;
-}
-size_t variable_bytes(const FetchRangeReply& message) {
-  return kLengthBytesMax + entries_bytes(message.entries);
-}
-char* store_body(char* to, const FetchRangeReply& message) {
-  to = store_le(to, message.id);
-  to = store_rounds(to, message.rounds);
-  to = store_enum(to, message.status);
-  to = store_le(to, message.partition);
-  to = store_bool(to, message.done);
-  to = store_varint(to, message.log.term);
-  to = store_varint(to, message.log.index);
-  return store_entries(to, message.entries);
-}
-
-constexpr MessageKind kind_of(const TreeFetch&) {
-  return MessageKind::kTreeFetch;
-}
-size_t variable_bytes(const TreeFetch& message) {
-  return kLengthBytesMax * (message.nodes.size() + 1);
-}
-// The Merkle tree node indexes are delta-encoded.
-char* store_body(char* to, const TreeFetch& message) {
-  to = store_le(to, message.id);
-  to = store_varint(to, message.epoch);
-  to = store_le(to, message.partition);
-  to = store_le(to, message.flush_stamp);
-  to = store_le(to, message.level);
-  to = store_varint(to, message.nodes.size());
-  uint64_t next = 0;
-  for (const uint32_t node : message.nodes) {
-    KINDRED_ASSERT(node >= next, "nodes are asked for in ascending order");
-    to = store_varint(to, node - next);
-    next = uint64_t{node} + 1;
+  void leader_body(const LeaderMessageBody* body, uint16_t /*partition*/) {
+    KINDRED_ASSERT(body != nullptr, "A leader message has a body.");
+    bytes += leader_body_bytes_max(*body);
   }
-  return to;
-}
+  void check(bool /*holds*/) {}
+  void check_slot(const KeyRef& /*key*/, uint16_t /*partition*/) {}
 
-constexpr MessageKind kind_of(const TreeReply&) {
-  return MessageKind::kTreeReply;
-}
-size_t variable_bytes(const TreeReply& message) {
-  return kLengthBytesMax + sizeof(uint64_t) * message.hashes.size();
-}
-char* store_body(char* to, const TreeReply& message) {
-  to = store_le(to, message.id);
-  to = store_enum(to, message.status);
-  to = store_le(to, message.leaf_level);
-  to = store_varint(to, message.keys);
-  to = store_varint(to, message.hashes.size());
-  for (const uint64_t hash : message.hashes) {
-    to = store_le(to, hash);
+  size_t bytes = kMessageHeaderBytes + kMessageFixedBytesMax;
+};
+
+/// Encodes a message into a buffer of the size that MessageSizer computed. See data_fields.h.
+struct MessageEncoder {
+  void fixed(auto... numbers) { ((to = store_le(to, numbers)), ...); }
+  void varint(auto... numbers) { ((to = store_varint(to, numbers)), ...); }
+  void choice(auto value, auto /*last*/) { to = store_enum(to, value); }
+  void flags(auto... values) {
+    unsigned bits = 0;
+    unsigned shift = 0;
+    ((bits |= (values ? 1U : 0U) << shift++), ...);
+    fixed(static_cast<uint8_t>(bits));
   }
-  return to;
-}
-
-constexpr MessageKind kind_of(const KeyDigestsFetch&) {
-  return MessageKind::kKeyDigestsFetch;
-}
-size_t variable_bytes(const KeyDigestsFetch& message) {
-  return message.after_key.size();
-}
-char* store_body(char* to, const KeyDigestsFetch& message) {
-  to = store_le(to, message.id);
-  to = store_varint(to, message.epoch);
-  to = store_le(to, message.partition);
-  to = store_le(to, message.flush_stamp);
-  to = store_le(to, message.from_slot);
-  to = store_le(to, message.from_hash);
-  to = store_le(to, message.last_slot);
-  to = store_le(to, message.last_hash);
-  to = store_le(to, message.entries_max);
-  return store_bytes(to, message.after_key);
-}
-
-constexpr MessageKind kind_of(const KeyDigestsReply&) {
-  return MessageKind::kKeyDigestsReply;
-}
-size_t variable_bytes(const KeyDigestsReply& message) {
-  size_t size = kLengthBytesMax;
-  for (const StateDigest& entry : message.entries) {
-    size += kLengthBytesMax + entry.key.key.size() + sizeof(Digest);
+  void partition(uint16_t index) { fixed(index); }
+  void sized(std::string_view text) { to = store_sized(to, text); }
+  void key(const KeyRef& ref, NodeId /*hint_for*/ = 0) { sized(ref.key); }
+  void rest(std::string_view text) { to = store_bytes(to, text); }
+  void rest(const KeyRef& ref) { rest(ref.key); }
+  void payload(std::string_view text) { to = store_payload(to, text); }
+  void sized_payload(std::string_view text) { to = store_sized_payload(to, text); }
+  void list(auto elements, ListShape /*shape*/, const auto& visit) {
+    varint(elements.size());
+    std::ranges::for_each(elements, visit);
   }
-  return size;
-}
-char* store_body(char* to, const KeyDigestsReply& message) {
-  to = store_le(to, message.id);
-  to = store_enum(to, message.status);
-  to = store_bool(to, message.done);
-  to = store_varint(to, message.entries.size());
-  for (const StateDigest& entry : message.entries) {
-    to = store_sized(to, entry.key.key);
-    to = store_le(to, entry.digest);
+  /// Writes each index as the number of indexes skipped since the previous one.
+  void tree_nodes(std::span<const uint32_t> nodes) {
+    varint(nodes.size());
+    uint64_t next = 0;
+    for (const uint32_t node : nodes) {
+      KINDRED_ASSERT(node >= next, "Merkle tree nodes are requested in ascending order.");
+      varint(node - next);
+      next = uint64_t{node} + 1;
+    }
   }
-  return to;
-}
-
-constexpr MessageKind kind_of(const DifferenceFetch&) {
-  return MessageKind::kDifferenceFetch;
-}
-size_t variable_bytes(const DifferenceFetch& message) {
-  return message.key.key.size() + message.known.size() + message.question.size();
-}
-char* store_body(char* to, const DifferenceFetch& message) {
-  to = store_le(to, message.id);
-  to = store_varint(to, message.epoch);
-  to = store_enum(to, message.part);
-  to = store_le(to, message.page);
-  to = store_varint(to, message.dead_up_to);
-  to = store_sized(to, message.key.key);
-  to = store_sized(to, message.known);
-  return store_bytes(to, message.question);
-}
-
-constexpr MessageKind kind_of(const DifferenceReply&) {
-  return MessageKind::kDifferenceReply;
-}
-size_t variable_bytes(const DifferenceReply& message) {
-  return message.verdicts.size() + message.record.size();
-}
-char* store_body(char* to, const DifferenceReply& message) {
-  to = store_le(to, message.id);
-  to = store_rounds(to, message.rounds);
-  to = store_enum(to, message.status);
-  to = store_le(to, message.page);
-  to = store_le(to, message.type);
-  to = store_le(to, message.digest);
-  to = store_sized(to, message.verdicts);
-  return store_payload(to, message.record);
-}
-
-constexpr MessageKind kind_of(const RoundCall&) {
-  return MessageKind::kRoundCall;
-}
-size_t variable_bytes(const RoundCall& message) {
-  size_t size = 2 * kLengthBytesMax + sizeof(ActorId) * message.in_use.size();
-  for (const ReapItem& item : message.items) {
-    size += kLengthBytesMax + item.key.key.size() + sizeof(Digest) + 1;
+  /// Writes `clean` as its difference from `committed`, which is usually 0 and then takes one byte.
+  void field(const Rounds& rounds) {
+    KINDRED_ASSERT(rounds.clean >= rounds.committed,
+                   "The clean round is never behind the committed round.");
+    varint(rounds.committed, rounds.clean - rounds.committed);
   }
-  return size;
-}
-char* store_body(char* to, const RoundCall& message) {
-  to = store_le(to, message.id);
-  to = store_enum(to, message.part);
-  to = store_varint(to, message.epoch);
-  to = store_varint(to, message.document);
-  to = store_le(to, message.partition);
-  to = store_varint(to, message.round);
-  to = store_varint(to, message.base);
-  to = store_varint(to, message.in_use.size());
-  for (const ActorId actor : message.in_use) {
-    to = store_le(to, actor);
+  void field(const Dot& dot) { to = store_dot(to, dot); }
+  void field(const Operation* operation) { to = store_operation(to, *operation); }
+  void field(const Outcome* outcome) { to = store_outcome(to, *outcome); }
+  void leader_body(const LeaderMessageBody* body, uint16_t /*partition*/) {
+    to = store_leader_body(to, *body);
   }
-  to = store_varint(to, message.items.size());
-  for (const ReapItem& item : message.items) {
-    to = store_sized(to, item.key.key);
-    to = store_le(to, item.digest);
-    to = store_bool(to, item.is_drop);
-  }
-  return to;
-}
+  void check(bool /*holds*/) {}
+  void check_slot(const KeyRef& /*key*/, uint16_t /*partition*/) {}
 
-constexpr MessageKind kind_of(const RoundReply&) {
-  return MessageKind::kRoundReply;
-}
-size_t variable_bytes(const RoundReply& message) {
-  return message.agreed.size();
-}
-char* store_body(char* to, const RoundReply& message) {
-  to = store_le(to, message.id);
-  to = store_enum(to, message.status);
-  to = store_rounds(to, message.rounds);
-  to = store_le(to, message.actor);
-  return store_bytes(to, message.agreed);
-}
+  char* to = nullptr;
+};
 
 }  // namespace
 
 size_t message_bytes_max(const Message& message) {
-  return kMessageHeaderBytes + kMessageFixedBytesMax +
-         visit_message([](const auto& typed) { return variable_bytes(typed); }, message);
+  MessageSizer sizer;
+  std::visit([&sizer](const auto& typed) { data_fields(sizer, typed); }, message);
+  return sizer.bytes;
 }
 
 char* store_message(char* to, const Message& message) {
-  return visit_message(
-      [to](const auto& typed) {
-        char* const body = to + kMessageHeaderBytes;
-        char* const end = store_body(body, typed);
-        store_le(store_enum(to, kind_of(typed)), static_cast<uint32_t>(end - body));
-        return end;
-      },
-      message);
+  char* const body = to + kMessageHeaderBytes;
+  MessageEncoder encoder{body};
+  std::visit([&encoder](const auto& typed) { data_fields(encoder, typed); }, message);
+  store_le(store_enum(to, kMessageKinds[message.index()]),
+           static_cast<uint32_t>(encoder.to - body));
+  return encoder.to;
+}
+
+bool can_be_sent(const Message& message) {
+  if (const auto* reply = std::get_if<FetchRangeReply>(&message)) {
+    return reply->entries.size() <= kRangeEntriesMax;
+  }
+  if (const auto* fetch = std::get_if<TreeFetch>(&message)) {
+    return fetch->nodes.size() <= kTreeNodesMax;
+  }
+  if (const auto* reply = std::get_if<TreeReply>(&message)) {
+    return reply->hashes.size() <= kTreeNodesMax;
+  }
+  if (const auto* reply = std::get_if<KeyDigestsReply>(&message)) {
+    return reply->entries.size() <= kKeyDigestsMax;
+  }
+  if (const auto* call = std::get_if<RoundCall>(&message)) {
+    return call->items.size() <= kReapItemsMax && call->in_use.size() <= kRoundActorsMax;
+  }
+  if (const auto* reply = std::get_if<RoundReply>(&message)) {
+    return reply->agreed.size() <= kReapItemsMax;
+  }
+  if (const auto* reply = std::get_if<ForwardReply>(&message)) {
+    return reply->outcome == nullptr || reply->outcome->replicas.size() <= kReplicaReportsMax;
+  }
+  return true;
 }
 
 }  // namespace kindred

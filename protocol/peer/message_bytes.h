@@ -32,7 +32,6 @@ enum class MessageKind : uint8_t {
 };
 
 inline constexpr size_t kMessageHeaderBytes = 5;
-inline constexpr size_t kMessageLengthAt = 1;
 
 /// Limits on the lists in a message, which bound the memory needed to decode it. Messages that
 /// exceed them cannot be sent.
@@ -42,22 +41,6 @@ inline constexpr size_t kTreeNodesMax = 4096;
 inline constexpr size_t kKeyDigestsMax = 4096;
 inline constexpr size_t kReapItemsMax = 4096;
 inline constexpr size_t kRoundActorsMax = 256;
-
-/// The bits of the flag bytes in Replicate and Fetch messages.
-namespace replicate_flag {
-inline constexpr uint8_t kRepair = 1;
-/// The write is a hint, to be held for an unreachable replica. That replica's node id follows the
-/// flags.
-inline constexpr uint8_t kHint = 2;
-inline constexpr uint8_t kAll = 3;
-}  // namespace replicate_flag
-namespace fetch_flag {
-inline constexpr uint8_t kFullState = 1;
-inline constexpr uint8_t kFromHints = 2;
-inline constexpr uint8_t kUnlessLarge = 4;
-inline constexpr uint8_t kLeaderless = 8;
-inline constexpr uint8_t kAll = kFullState | kFromHints | kUnlessLarge | kLeaderless;
-}  // namespace fetch_flag
 
 /// The bits of the flag bytes in an encoded Outcome (the result of a request) and in each
 /// ReplicaReport that it contains.

@@ -12,9 +12,6 @@ template <typename Enum>
 char* store_enum(char* to, Enum value) {
   return store_le(to, static_cast<uint8_t>(value));
 }
-inline char* store_bool(char* to, bool value) {
-  return store_le(to, static_cast<uint8_t>(value ? 1 : 0));
-}
 
 inline char* store_sized(char* to, std::string_view bytes) {
   return store_bytes(store_varint(to, bytes.size()), bytes);
@@ -42,23 +39,6 @@ Enum read_enum(ByteReader& reader, Enum first, Enum last) {
     return first;
   }
   return static_cast<Enum>(value);
-}
-
-inline Durability read_durability(ByteReader& reader) {
-  return read_enum(reader, Durability::kMemory, Durability::kSynced);
-}
-inline FetchStatus read_fetch_status(ByteReader& reader) {
-  return read_enum(reader, FetchStatus::kOk, FetchStatus::kNoHint);
-}
-
-inline Rounds read_rounds(ByteReader& reader) {
-  const Round committed = reader.varint();
-  const Round above = reader.varint();
-  if (above > ~committed) {
-    reader.fail();
-    return {};
-  }
-  return {committed, committed + above};
 }
 
 }  // namespace kindred

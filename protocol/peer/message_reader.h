@@ -2,14 +2,26 @@
 
 #include <cstdint>
 #include <string_view>
+#include <tuple>
 #include <vector>
 
-#include "protocol/peer/frame.h"
+#include "protocol/peer/framing/frame.h"
 #include "protocol/record/bytes.h"
 #include "replication/keyspace/key_partitions.h"
 #include "replication/ports/messages.h"
 
 namespace kindred {
+
+/// The objects and lists that a decoded Message points to.
+struct MessageStorage {
+  Operation operation;
+  Outcome outcome;
+  LeaderMessageBody leader_body;
+  /// There is one list for each element type, so a message cannot have two lists of the same type.
+  std::tuple<std::vector<RangeEntry>, std::vector<StateDigest>, std::vector<ReapItem>,
+             std::vector<uint32_t>, std::vector<uint64_t>>
+      lists;
+};
 
 /// Decodes the messages of a data frame without copying: keys, values and records are views of the
 /// payload. The reader owns the operation, outcome and entries that a Message points to, and reuses
@@ -39,32 +51,6 @@ class MessageReader {
  private:
   const Message* fail();
   bool read_body(uint8_t kind, std::string_view bytes);
-  bool read_rare_body(uint8_t kind, std::string_view bytes);
-  bool read_replicate(ByteReader& body);
-  bool read_replicate_ack(ByteReader& body);
-  bool read_fetch(ByteReader& body);
-  bool read_fetch_reply(ByteReader& body);
-  bool read_forward(ByteReader& body);
-  bool read_forward_reply(ByteReader& body);
-  bool read_fetch_range(ByteReader& body);
-  bool read_fetch_range_reply(ByteReader& body);
-  bool read_tree_fetch(ByteReader& body);
-  bool read_tree_reply(ByteReader& body);
-  bool read_key_digests_fetch(ByteReader& body);
-  bool read_key_digests_reply(ByteReader& body);
-  bool read_round_call(ByteReader& body);
-  bool read_round_reply(ByteReader& body);
-  bool read_leader_message(ByteReader& body);
-  bool read_difference_fetch(ByteReader& body);
-  bool read_difference_reply(ByteReader& body);
-  bool read_await(ByteReader& body);
-  [[nodiscard]] std::span<const RangeEntry> read_entries(ByteReader& body);
-  KeyRef key_of(std::string_view key) const;
-  /// Returns true if the partition index could exist in any cluster configuration. A keyspace with
-  /// its own replica count adds partitions, and the sender may learn of them before this node does.
-  bool is_partition(uint16_t partition) const {
-    return partition < partitions_.slot_partitions() * layers_max(partitions_.slot_partitions());
-  }
 
   KeyPartitions partitions_;
   ByteReader payload_{{}};
@@ -72,15 +58,7 @@ class MessageReader {
   bool failed_ = false;
 
   Message message_;
-  Operation operation_;
-  Outcome outcome_;
-  std::vector<RangeEntry> entries_;
-  std::vector<uint32_t> nodes_;
-  std::vector<uint64_t> hashes_;
-  std::vector<StateDigest> digests_;
-  std::vector<ActorId> actors_;
-  std::vector<ReapItem> items_;
-  LeaderMessageBody leader_body_;
+  MessageStorage storage_;
 };
 
 }  // namespace kindred

@@ -32,7 +32,7 @@ char* store_report(char* to, const ReplicaReport& report) {
   to = store_le(to, report.node);
   to = store_le(to, static_cast<uint8_t>((report.up ? report_flag::kUp : 0) |
                                          (report.answered ? report_flag::kAnswered : 0) |
-                                         (report.whole ? report_flag::kWhole : 0)));
+                                         (report.is_bootstrapped ? report_flag::kWhole : 0)));
   return store_sized_state(to, report.state);
 }
 
@@ -50,7 +50,7 @@ bool read_report(ByteReader& reader, ReplicaReport* report) {
   const uint8_t flags = read_flag_byte(reader, report_flag::kAll);
   report->up = (flags & report_flag::kUp) != 0;
   report->answered = (flags & report_flag::kAnswered) != 0;
-  report->whole = (flags & report_flag::kWhole) != 0;
+  report->is_bootstrapped = (flags & report_flag::kWhole) != 0;
   return read_sized_state(reader, &report->state);
 }
 
@@ -79,7 +79,7 @@ char* store_operation(char* to, const Operation& operation) {
 }
 
 bool load_operation(ByteReader& body, const KeyPartitions& partitions, Operation* operation) {
-  operation->kind = read_enum(body, OpKind::kRead, OpKind::kSpread);
+  operation->kind = read_enum(body, OpKind::kRead, OpKind::kWaitForReplicas);
   operation->modification = read_enum(body, Modification::kNone, Modification::kMigrate);
   operation->flags = body.u16();
   operation->quorum.r = body.u8();
@@ -134,7 +134,7 @@ bool load_outcome(ByteReader& body, Outcome* outcome) {
   outcome->code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kLocksLost);
   outcome->needed = body.u8();
   outcome->seen = body.u8();
-  outcome->unmet = read_enum(body, QuorumPart::kCopies, QuorumPart::kDurable);
+  outcome->unmet = read_enum(body, QuorumPart::kResponses, QuorumPart::kDurable);
   const uint8_t flags = body.u8();
   outcome->effects = flags >> effect::kShift;
   outcome->strict = (flags & outcome_flag::kStrict) != 0;
@@ -158,7 +158,7 @@ bool load_outcome(ByteReader& body, Outcome* outcome) {
       return false;
     }
   }
-  return body.ok() && outcome->code != OutcomeCode::kKeyMoves;
+  return body.ok() && outcome->code != OutcomeCode::kKeyMigrating;
 }
 
 }  // namespace kindred

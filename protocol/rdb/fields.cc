@@ -77,14 +77,14 @@ std::string_view FieldReader::string() {
 std::string_view FieldReader::encoded_string(StringEncoding encoding) {
   switch (encoding) {
     case StringEncoding::kInteger8:
-      room_ = std::to_string(static_cast<int8_t>(reader_.u8()));
-      return room_;
+      buffer_ = std::to_string(static_cast<int8_t>(reader_.u8()));
+      return buffer_;
     case StringEncoding::kInteger16:
-      room_ = std::to_string(static_cast<int16_t>(reader_.u16()));
-      return room_;
+      buffer_ = std::to_string(static_cast<int16_t>(reader_.u16()));
+      return buffer_;
     case StringEncoding::kInteger32:
-      room_ = std::to_string(static_cast<int32_t>(reader_.u32()));
-      return room_;
+      buffer_ = std::to_string(static_cast<int32_t>(reader_.u32()));
+      return buffer_;
     case StringEncoding::kLzf:
       return unpack();
   }
@@ -106,13 +106,13 @@ std::string_view FieldReader::unpack() {
     return {};
   }
   unpacked_left_ -= size;
-  room_.resize(size);
-  if (lzf_decompress(packed.data(), static_cast<unsigned>(packed.size()), room_.data(),
+  buffer_.resize(size);
+  if (lzf_decompress(packed.data(), static_cast<unsigned>(packed.size()), buffer_.data(),
                      static_cast<unsigned>(size)) != size) {
     reader_.fail();
     return {};
   }
-  return room_;
+  return buffer_;
 }
 
 void FieldWriter::length(uint64_t length) {

@@ -51,7 +51,7 @@ class FieldReader {
   std::string_view string();
   /// Moves out the last string, if it was decompressed or converted from an integer. Invalidates
   /// its view.
-  std::string take_string() { return std::move(room_); }
+  std::string take_string() { return std::move(buffer_); }
   ByteReader& bytes() { return reader_; }
 
  private:
@@ -60,7 +60,7 @@ class FieldReader {
 
   ByteReader reader_;
   uint64_t unpacked_left_;
-  std::string room_;  // The buffer for decompressed strings and formatted integers.
+  std::string buffer_;  // The buffer for decompressed strings and formatted integers.
   DecodeError defect_ = DecodeError::kNone;
 };
 

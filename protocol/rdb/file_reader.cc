@@ -7,7 +7,7 @@
 #include "protocol/rdb/crc64.h"
 #include "protocol/rdb/fields.h"
 #include "protocol/rdb/payload.h"
-#include "replication/types/stream.h"
+#include "replication/types/stream/stream.h"
 
 namespace kindred::rdb {
 
@@ -137,9 +137,9 @@ void FileReader::check_end() {
   }
   sum_up();
   const uint64_t expected = checksum_;
-  const uint64_t told = __builtin_bswap64(number(sizeof(uint64_t)));
+  const uint64_t stored = __builtin_bswap64(number(sizeof(uint64_t)));
   // A stored checksum of 0 means that checksums were disabled.
-  if (ok() && told != 0 && told != expected) {
+  if (ok() && stored != 0 && stored != expected) {
     fail("the file is corrupt: checksum mismatch");
   }
 }

@@ -174,9 +174,9 @@ std::optional<std::string_view> ZipmapReader::next() {
     reader_.fail();
   }
   const uint32_t size = mark == kLongLength ? reader_.u32() : mark;
-  const uint8_t room_behind = is_value_ ? reader_.u8() : 0;
+  const uint8_t padding = is_value_ ? reader_.u8() : 0;
   const std::string_view item = reader_.raw(size);
-  reader_.raw(room_behind);
+  reader_.raw(padding);
   is_value_ = !is_value_;
   return if_ok(item);
 }

@@ -5,13 +5,18 @@
 #include "protocol/rdb/value_type.h"
 #include "protocol/rdb/value_writer.h"
 #include "protocol/record/bytes.h"
+#include "protocol/record/dump.h"
 
 namespace kindred::rdb {
 
 std::string encode_payload(uint8_t type, std::string_view contents) {
   std::string payload;
   payload.reserve(contents.size() + 32);
-  end_payload(write_value(type, contents, &payload), &payload);
+  const std::optional<uint16_t> version = write_value(type, contents, &payload);
+  if (!version) {
+    return encode_native_dump(type, contents);
+  }
+  end_payload(*version, &payload);
   return payload;
 }
 

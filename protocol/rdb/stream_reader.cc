@@ -6,7 +6,7 @@
 #include <string_view>
 
 #include "protocol/rdb/packed.h"
-#include "replication/types/stream.h"
+#include "replication/types/stream/stream.h"
 
 namespace kindred::rdb {
 
@@ -21,7 +21,7 @@ class StreamDecoder {
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
       read_node();
     }
-    read_metrics();
+    read_metadata();
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
       read_group();
     }
@@ -138,7 +138,7 @@ class StreamDecoder {
     return true;
   }
 
-  void read_metrics() {
+  void read_metadata() {
     fields_.length();  // Skip the number of entries.
     StreamMetadata metadata;
     metadata.last_id = id();

@@ -8,7 +8,7 @@
 
 #include "protocol/rdb/packed.h"
 #include "protocol/rdb/stream_reader.h"
-#include "replication/types/stream.h"
+#include "replication/types/stream/stream.h"
 
 namespace kindred::rdb {
 

@@ -8,8 +8,9 @@
 #include "protocol/rdb/packed.h"
 #include "protocol/rdb/stream_reader.h"
 #include "protocol/resp/number.h"
-#include "replication/types/elements.h"
-#include "replication/types/sorted_set.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/data_type.h"
+#include "replication/types/zset/sorted_set.h"
 
 namespace kindred::rdb {
 
@@ -39,7 +40,10 @@ double binary_score(FieldReader& fields) {
 class CollectionReader {
  public:
   CollectionReader(uint8_t type, FieldReader& fields, Budget budget, Contents* contents)
-      : fields_(fields), budget_(budget), contents_(contents), stride_(has_values(type) ? 2 : 1) {
+      : fields_(fields),
+        budget_(budget),
+        contents_(contents),
+        stride_(data_type(type).traits().items_per_element()) {
     contents_->type = type;
   }
 
@@ -58,7 +62,7 @@ class CollectionReader {
   void take_packed() {
     Reader items(fields_.string());
     while (const auto item = items.next()) {
-      if (contents_->type == kTypeSortedSet && count_ % stride_ == 1) {
+      if (data_type(contents_->type).traits().has_scores && count_ % stride_ == 1) {
         add_score(parse_double(*item).value_or(std::nan("")));
       } else {
         add(*item);

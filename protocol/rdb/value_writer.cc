@@ -2,8 +2,9 @@
 
 #include "protocol/rdb/fields.h"
 #include "protocol/rdb/stream_writer.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/data_type.h"
 #include "replication/types/element_request.h"
-#include "replication/types/elements.h"
 
 namespace kindred::rdb {
 
@@ -14,12 +15,13 @@ void write_type(ValueType type, FieldWriter& fields) {
 }
 
 void write_collection(uint8_t type, std::string_view contents, FieldWriter& fields) {
+  const TypeTraits& traits = data_type(type).traits();
   ItemReader items(contents);
   const size_t count = items.count();
-  fields.length(count / (has_values(type) ? 2 : 1));
+  fields.length(count / traits.items_per_element());
   for (size_t i = 0; i < count; ++i) {
     const std::string_view item = items.next().value_or(std::string_view());
-    if (type == kTypeSortedSet && i % 2 == 1) {
+    if (traits.has_scores && i % 2 == 1) {
       fields.bytes().raw(item);  // Kindred and RDB both store scores as binary doubles.
     } else {
       fields.string(item);
@@ -29,7 +31,7 @@ void write_collection(uint8_t type, std::string_view contents, FieldWriter& fiel
 
 }  // namespace
 
-uint16_t write_value(uint8_t type, std::string_view contents, std::string* out) {
+std::optional<uint16_t> write_value(uint8_t type, std::string_view contents, std::string* out) {
   FieldWriter fields(out);
   switch (type) {
     case kTypeStream:
@@ -48,10 +50,12 @@ uint16_t write_value(uint8_t type, std::string_view contents, std::string* out) 
     case kTypeList:
       write_type(ValueType::kList, fields);
       break;
-    default:
+    case kTypeString:
       write_type(ValueType::kString, fields);
       fields.string(contents);
       return kVersionOfScoresAsDoubles;
+    default:
+      return std::nullopt;
   }
   write_collection(type, contents, fields);
   return kVersionOfScoresAsDoubles;

@@ -1,6 +1,7 @@
 #pragma once
 
 #include <cstdint>
+#include <optional>
 #include <string>
 #include <string_view>
 
@@ -11,6 +12,7 @@ namespace kindred::rdb {
 /// Appends a type byte and a value that Redis 7.0 can load, and returns the RDB version to use.
 /// Only streams use listpacks, because Redis compacts other small values when loading them.
 /// `contents` has the format of `StringQuery::What::kContents`.
-uint16_t write_value(uint8_t type, std::string_view contents, std::string* out);
+/// Returns nullopt if Redis has no such type.
+std::optional<uint16_t> write_value(uint8_t type, std::string_view contents, std::string* out);
 
 }  // namespace kindred::rdb

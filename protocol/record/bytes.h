@@ -8,7 +8,7 @@
 
 namespace kindred {
 
-static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "the formats are copied as they lie");
+static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "Numbers are copied without conversion.");
 
 /// Loads and stores unaligned little-endian integers.
 template <typename T>
@@ -58,8 +58,8 @@ class ByteWriter {
   void u64(uint64_t value) { fixed(value); }
   void boolean(bool value) { u8(value ? 1 : 0); }
   void varint(uint64_t value) {
-    char room[kVarintBytesMax];
-    out_->append(room, static_cast<size_t>(store_varint(room, value) - room));
+    char buffer[kVarintBytesMax];
+    out_->append(buffer, static_cast<size_t>(store_varint(buffer, value) - buffer));
   }
   void raw(std::string_view bytes) { out_->append(bytes); }
   /// Writes the length of `bytes` as a varint, followed by the bytes.
@@ -71,9 +71,9 @@ class ByteWriter {
  private:
   template <typename T>
   void fixed(T value) {
-    char room[sizeof value];
-    store_le(room, value);
-    out_->append(room, sizeof room);
+    char buffer[sizeof value];
+    store_le(buffer, value);
+    out_->append(buffer, sizeof buffer);
   }
 
   std::string* out_;

@@ -32,7 +32,7 @@ void seal(uint64_t seed, std::string* bytes) {
   store_le(bytes->data(), checksum(seed, std::string_view(*bytes).substr(kChecksumBytes)));
 }
 
-bool is_sound_part(uint64_t seed, std::string_view bytes) {
+bool has_seeded_checksum(uint64_t seed, std::string_view bytes) {
   return bytes.size() > kChecksumBytes &&
          load_le<uint32_t>(bytes.data()) == checksum(seed, bytes.substr(kChecksumBytes));
 }
@@ -77,7 +77,7 @@ void encode_collection_head(uint64_t key_hash, const CollectionHead& head, std::
 }
 
 bool decode_collection_head(uint64_t key_hash, std::string_view record, CollectionHead* head) {
-  if (!is_collection_head(record) || !is_sound_part(key_hash, record)) {
+  if (!is_collection_head(record) || !has_seeded_checksum(key_hash, record)) {
     return false;
   }
   ByteReader reader(record.substr(kChecksumBytes + 1));
@@ -153,7 +153,7 @@ void encode_element(const Sibling& sibling, std::string* out) {
 }
 
 bool decode_element(const Dot& dot, std::string_view bytes, Sibling* sibling) {
-  if (!is_sound_part(dot.stamp ^ dot.actor, bytes)) {
+  if (!has_seeded_checksum(dot.stamp ^ dot.actor, bytes)) {
     return false;
   }
   ByteReader reader(bytes.substr(kChecksumBytes));

@@ -13,7 +13,17 @@ constexpr size_t kDumpChecksumBytes = sizeof(uint64_t);
 
 }  // namespace
 
-bool decode_old_dump(std::string_view dump, uint8_t* type, std::string_view* value) {
+std::string encode_native_dump(uint8_t type, std::string_view value) {
+  std::string dump(kDumpMagic);
+  ByteWriter writer(&dump);
+  writer.u8(kDumpVersion);
+  writer.u8(type);
+  writer.raw(value);
+  writer.u64(hash64(dump));
+  return dump;
+}
+
+bool decode_native_dump(std::string_view dump, uint8_t* type, std::string_view* value) {
   if (dump.size() < kDumpMagic.size() + 2 + kDumpChecksumBytes) {
     return false;
   }

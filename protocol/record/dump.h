@@ -1,13 +1,17 @@
 #pragma once
 
 #include <cstdint>
+#include <string>
 #include <string_view>
 
 namespace kindred {
 
-/// Decodes the DUMP format of early Kindred releases: magic, version, type, value and checksum. The
-/// current format is in protocol/rdb. Returns false if the input is invalid. `value` points into
-/// `dump`. Thread-safe.
-[[nodiscard]] bool decode_old_dump(std::string_view dump, uint8_t* type, std::string_view* value);
+// Kindred's own DUMP format: magic, version, type tag, value and checksum. DUMP uses it for a type
+// that has no encoding in Redis's format (protocol/rdb). Early releases used it for all types.
+
+[[nodiscard]] std::string encode_native_dump(uint8_t type, std::string_view value);
+/// Returns false if the input is invalid. `value` points into `dump`.
+[[nodiscard]] bool decode_native_dump(std::string_view dump, uint8_t* type,
+                                      std::string_view* value);
 
 }  // namespace kindred

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <cstring>
-#include <tuple>
 
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
@@ -26,24 +25,6 @@ size_t position_bytes(NodeId hint_for) {
 }
 
 // Numbers in engine keys are big-endian, so that byte order matches numeric order.
-/// Copies between kHalf and 2 * kHalf bytes with two fixed-size copies that may overlap.
-template <size_t kHalf>
-void store_halves(char* to, std::string_view bytes) {
-  std::memcpy(to, bytes.data(), kHalf);
-  std::memcpy(to + bytes.size() - kHalf, bytes.data() + bytes.size() - kHalf, kHalf);
-}
-
-/// Copies a key name, avoiding the cost of a memcpy call for common lengths.
-void store_name(char* to, std::string_view name) {
-  if (name.size() >= 8 && name.size() <= 16) {
-    store_halves<8>(to, name);
-  } else if (name.size() > 16 && name.size() <= 32) {
-    store_halves<16>(to, name);
-  } else {
-    store_bytes(to, name);
-  }
-}
-
 char* store_be16(char* to, uint16_t value) {
   return store_le(to, __builtin_bswap16(value));
 }
@@ -143,7 +124,7 @@ void encode_stored_key(const KeyRef& key, std::string* out) {
     constexpr auto kKind = static_cast<uint64_t>(StoredKind::kRecord);
     store_be32(store_be64(to, kKind << 56 | uint64_t{key.slot} << 40 | key.hash >> 24),
                static_cast<uint32_t>(key.hash << 8 | key.key.size()));
-    store_name(to + kPositionBytes + 1, key.key);
+    store_bytes(to + kPositionBytes + 1, key.key);
     return;
   }
   encode_any_key(key, out);
@@ -184,11 +165,6 @@ uint64_t hash_in_stored_key(std::string_view stored) {
   static_cast<void>(reader.raw((kind == StoredKind::kHint ? kHintTargetBytes : 0) + 2));
   const uint64_t hash = __builtin_bswap64(reader.u64());
   return kind == StoredKind::kRecord || kind == StoredKind::kHint ? hash : 0;
-}
-
-bool comes_before(const KeyRef& a, const KeyRef& b) {
-  return std::tuple(a.hint_for, a.slot, a.hash, a.key.size(), a.key) <
-         std::tuple(b.hint_for, b.slot, b.hash, b.key.size(), b.key);
 }
 
 StoredKeyRange partition_range(uint32_t partition, const KeyPartitions& partitions) {

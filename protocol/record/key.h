@@ -26,14 +26,12 @@ enum class StoredKind : uint8_t {
   kLogRecord = 7,
 };
 
-/// The number of bytes that encode_stored_key() adds to a key of up to 254 bytes. The key of a hint
-/// (a write held for an unreachable node) also includes that node's id.
-inline constexpr size_t kStoredKeyOverhead = 12;
+/// The key of a hint (a write held for an unreachable node) includes that node's id.
 inline constexpr size_t kHintTargetBytes = 8;
 
 /// Encodes the storage engine key of a record or hint into `out`, reusing its memory. Records sort
 /// before hints, and hints are grouped by their target node. Within each group, keys sort by slot,
-/// hash, length and name; see comes_before().
+/// hash, length and name.
 void encode_stored_key(const KeyRef& key, std::string* out);
 
 /// Decodes an engine key. Returns false if it is malformed or its slot or hash does not match the
@@ -44,9 +42,6 @@ void encode_stored_key(const KeyRef& key, std::string* out);
 /// Extracts the key hash from the engine key of a record or hint without verifying it. Returns 0
 /// for other kinds.
 [[nodiscard]] uint64_t hash_in_stored_key(std::string_view stored);
-
-/// Returns true if `a` sorts before `b` in the engine.
-[[nodiscard]] bool comes_before(const KeyRef& a, const KeyRef& b);
 
 /// The range of engine keys from `begin` (inclusive) to `end` (exclusive), in byte order.
 struct StoredKeyRange {

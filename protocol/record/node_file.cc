@@ -45,7 +45,7 @@ void write_member(ByteWriter& writer, const Member& member) {
 void write_ring(ByteWriter& writer, const Ring& ring) {
   writer.u32(ring.partition_count());
   writer.u32(ring.replicas());
-  writer.u32(ring.copies());
+  writer.u32(ring.list_length());
   for (const NodeId owner : ring.flat_replicas()) {
     writer.u64(owner);
   }
@@ -98,7 +98,7 @@ void write_keyspaces(ByteWriter& writer, const Keyspaces& keyspaces) {
   writer.varint(keyspaces.size());
   for (const Keyspace& keyspace : keyspaces) {
     writer.sized(keyspace.pattern);
-    writer.u8(keyspace.copies);
+    writer.u8(keyspace.replicas);
     writer.u8(keyspace.read);
     writer.u8(keyspace.write);
     writer.u8((keyspace.has_registers ? kHasRegisters : 0) | (keyspace.together ? kIsTogether : 0));
@@ -279,7 +279,7 @@ Keyspaces read_keyspaces(ByteReader& reader, uint16_t version) {
   Keyspaces keyspaces(reader.count(kKeyspaceBytesMin, kKeyspacesMax));
   for (Keyspace& keyspace : keyspaces) {
     keyspace.pattern = read_text(reader);
-    keyspace.copies = version > kVersionWithoutLayers ? reader.u8() : 0;
+    keyspace.replicas = version > kVersionWithoutLayers ? reader.u8() : 0;
     keyspace.read = reader.u8();
     keyspace.write = reader.u8();
     const uint8_t flags = reader.u8();

@@ -55,14 +55,14 @@ void encode_record(const KeyRef& key, const State& state, std::string* out) {
   out->resize(encode_record_in(key, state, out).size());
 }
 
-std::string_view encode_record_in(const KeyRef& key, const State& state, std::string* room) {
+std::string_view encode_record_in(const KeyRef& key, const State& state, std::string* buffer) {
   if (state.never_written()) {
     return {};
   }
-  if (const size_t bytes = kRecordChecksumBytes + state_bytes_max(state); room->size() < bytes) {
-    room->resize(bytes);
+  if (const size_t bytes = kRecordChecksumBytes + state_bytes_max(state); buffer->size() < bytes) {
+    buffer->resize(bytes);
   }
-  return write_record(key, state, room->data());
+  return write_record(key, state, buffer->data());
 }
 
 std::string record_head(const State& state) {

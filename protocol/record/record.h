@@ -15,10 +15,10 @@ inline constexpr size_t kRecordChecksumBytes = 4;
 /// A state that was never written becomes an empty record. Only `key.hash` is used. Reusing `out`
 /// without clearing it avoids zero-filling. Thread-safe.
 void encode_record(const KeyRef& key, const State& state, std::string* out);
-/// Like encode_record(), but returns a view of the buffer `room`, which grows as needed and never
+/// Like encode_record(), but returns a view of the buffer `buffer`, which grows as needed and never
 /// shrinks.
 [[nodiscard]] std::string_view encode_record_in(const KeyRef& key, const State& state,
-                                                std::string* room);
+                                                std::string* buffer);
 
 /// Encodes a non-empty state with large values into a reference-counted buffer. If there is spare
 /// space in front of the last value (see Value::widened()), the record is built there without

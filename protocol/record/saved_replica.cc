@@ -49,9 +49,9 @@ void read_histogram(ByteReader& reader, Histogram* histogram) {
 void write_count(ByteWriter& writer, const SavedKeyCounts& count) {
   write_histogram(writer, count.by_siblings);
   write_histogram(writer, count.by_clock);
-  for (const uint64_t figure :
+  for (const uint64_t total :
        {count.live, count.written, count.crowded, count.expiring, count.passed_tick}) {
-    writer.varint(figure);
+    writer.varint(total);
   }
   writer.varint(count.dying.size());
   uint64_t before = 0;
@@ -65,9 +65,9 @@ void write_count(ByteWriter& writer, const SavedKeyCounts& count) {
 void read_count(ByteReader& reader, SavedKeyCounts* count) {
   read_histogram(reader, &count->by_siblings);
   read_histogram(reader, &count->by_clock);
-  for (uint64_t* figure :
+  for (uint64_t* total :
        {&count->live, &count->written, &count->crowded, &count->expiring, &count->passed_tick}) {
-    *figure = reader.varint();
+    *total = reader.varint();
   }
   count->dying.resize(reader.count(2));
   uint64_t tick = 0;
@@ -111,20 +111,21 @@ bool decode_shutdown_marker(std::string_view bytes, ShutdownMarker* mark) {
   return reader.complete() && is_known;
 }
 
-void encode_saved_replica(uint64_t save_id, uint16_t partition, const SavedReplica& copy,
+void encode_saved_replica(uint64_t save_id, uint16_t partition, const SavedReplica& replica,
                           std::string* out) {
   out->clear();
   ByteWriter writer(out);
   writer.u8(kSaveVersion);
   writer.u64(save_id);
   writer.u16(partition);
-  writer.varint(copy.keys);
-  writer.u8(copy.leaves.empty() ? 0 : static_cast<uint8_t>(std::countr_zero(copy.leaves.size())));
-  for (const uint64_t leaf : copy.leaves) {
+  writer.varint(replica.keys);
+  writer.u8(replica.leaves.empty() ? 0
+                                   : static_cast<uint8_t>(std::countr_zero(replica.leaves.size())));
+  for (const uint64_t leaf : replica.leaves) {
     writer.u64(leaf);
   }
-  write_count(writer, copy.count);
-  for (const auto& [database, count] : copy.other_counts) {
+  write_count(writer, replica.count);
+  for (const auto& [database, count] : replica.other_counts) {
     writer.u8(database);
     write_count(writer, count);
   }
@@ -132,34 +133,34 @@ void encode_saved_replica(uint64_t save_id, uint16_t partition, const SavedRepli
 }
 
 bool decode_saved_replica(std::string_view bytes, uint64_t save_id, uint16_t partition,
-                          SavedReplica* copy) {
+                          SavedReplica* replica) {
   ByteReader reader(checked_content(bytes));
   const bool is_known = reader.u8() == kSaveVersion;
-  const bool is_its = reader.u64() == save_id && reader.u16() == partition;
-  if (!is_known || !is_its) {
+  const bool is_expected = reader.u64() == save_id && reader.u16() == partition;
+  if (!is_known || !is_expected) {
     return false;
   }
-  copy->keys = reader.varint();
+  replica->keys = reader.varint();
   const uint8_t level = reader.u8();
   const size_t leaves = level == 0 ? 0 : size_t{1} << (level & 31U);
   if (level > kSaveLevelMax || leaves > reader.remaining() / sizeof(uint64_t)) {
     return false;
   }
-  copy->leaves.resize(leaves);
-  for (uint64_t& leaf : copy->leaves) {
+  replica->leaves.resize(leaves);
+  for (uint64_t& leaf : replica->leaves) {
     leaf = reader.u64();
   }
-  read_count(reader, &copy->count);
-  copy->other_counts.clear();
+  read_count(reader, &replica->count);
+  replica->other_counts.clear();
   for (DatabaseId last = 0; reader.ok() && reader.remaining() != 0;) {
     const DatabaseId database = reader.u8();
     if (database <= last || database >= kDatabases) {
       return false;
     }
-    read_count(reader, &copy->other_counts[database]);
+    read_count(reader, &replica->other_counts[database]);
     last = database;
   }
-  return reader.complete() && is_sound(*copy);
+  return reader.complete() && is_sound(*replica);
 }
 
 }  // namespace kindred

@@ -30,13 +30,13 @@ struct ShutdownMarker {
 
 /// The encoders overwrite `out`. See docs/design/formats.md for the format.
 void encode_shutdown_marker(const ShutdownMarker& mark, std::string* out);
-void encode_saved_replica(uint64_t save_id, uint16_t partition, const SavedReplica& copy,
+void encode_saved_replica(uint64_t save_id, uint16_t partition, const SavedReplica& replica,
                           std::string* out);
 
 /// The decoders return false if the bytes are corrupt, have another format version, or were saved
 /// by another shutdown or for another partition.
 [[nodiscard]] bool decode_shutdown_marker(std::string_view bytes, ShutdownMarker* mark);
 [[nodiscard]] bool decode_saved_replica(std::string_view bytes, uint64_t save_id,
-                                        uint16_t partition, SavedReplica* copy);
+                                        uint16_t partition, SavedReplica* replica);
 
 }  // namespace kindred

@@ -123,8 +123,8 @@ char* store_floor(char* to, const State& state, FloorEncoding place, const Refer
 
 char* store_sibling_head(char* to, const CausalContext& context, const Sibling& sibling) {
   Reference reference;
-  KINDRED_ASSERT(find_reference(context, sibling.dot, &reference),
-                 "the context covers every sibling");
+  const bool is_covered = find_reference(context, sibling.dot, &reference);
+  KINDRED_ASSERT(is_covered, "A key's causal context covers each of its versions.");
   const size_t index_bits = std::min<size_t>(reference.index, kLargeIndex);
   *to++ = static_cast<char>((sibling.is_register ? kIsRegister : 0) |
                             (sibling.expire_at_ms != 0 ? kHasExpiry : 0) |
@@ -308,28 +308,11 @@ char* store_plain_register(char* to, const State& state) {
   return store_payload(to, sibling.value.bytes());
 }
 
-}  // namespace
-
-size_t state_bytes_max(const State& state) {
-  size_t size =
-      kFixedBytesMax + kDotBytes * (state.context.vector().size() + state.context.dots().size());
-  for (const Sibling& sibling : state.siblings) {
-    size += kSiblingHeadBytesMax + sibling.value.size();
-  }
-  return size;
-}
-
-namespace {
-
-bool load_any_state(std::string_view bytes, State* state) {
-  return StateLoader(bytes, state).load();
-}
-
 char* store_any_state(char* to, const State& state) {
   const size_t entry_count = state.context.vector().size();
   const size_t dot_count = state.context.dots().size();
   const size_t sibling_count = state.siblings.size();
-  KINDRED_ASSERT(entry_count + dot_count != 0, "a written state has a context");
+  KINDRED_ASSERT(entry_count + dot_count != 0, "A key that was written has a causal context.");
   Reference floor_reference;
   const FloorEncoding floor_encoding = choose_floor_encoding(state, &floor_reference);
   *to++ = static_cast<char>(kFormat);
@@ -359,6 +342,15 @@ char* store_any_state(char* to, const State& state) {
 }
 
 }  // namespace
+
+size_t state_bytes_max(const State& state) {
+  size_t size =
+      kFixedBytesMax + kDotBytes * (state.context.vector().size() + state.context.dots().size());
+  for (const Sibling& sibling : state.siblings) {
+    size += kSiblingHeadBytesMax + sibling.value.size();
+  }
+  return size;
+}
 
 char* store_state(char* to, const State& state) {
   if (state.round != 0) {
@@ -401,7 +393,7 @@ bool load_state(std::string_view bytes, State* state) {
     }
   }
   state->round = round;
-  return load_plain_register(bytes, state) || load_any_state(bytes, state);
+  return load_plain_register(bytes, state) || StateLoader(bytes, state).load();
 }
 
 }  // namespace kindred

@@ -176,12 +176,12 @@ void RequestParser::commit(size_t size) {
 
 size_t RequestParser::capacity_bytes() const {
   // Use the running total for the current request, which may have thousands of large arguments.
-  size_t apart =
+  size_t large_bytes =
       large_arg_bytes_ + (arriving_ ? arriving_->capacity_bytes() - arriving_->size() : 0);
   for (size_t i = 0; i < large_args_returned_; ++i) {
-    apart += large_args_[i].size();
+    large_bytes += large_args_[i].size();
   }
-  return capacity_ + apart + args_.capacity() * sizeof(std::string_view);
+  return capacity_ + large_bytes + args_.capacity() * sizeof(std::string_view);
 }
 
 void RequestParser::shrink_idle(size_t retain_bytes) {
@@ -353,11 +353,11 @@ RequestParser::Advance RequestParser::parse_length_line(int64_t& value) {
 RequestParser::Advance RequestParser::parse_multibulk_length() {
   int64_t count = 0;
   const char* const line = buffer_.get() + pos_;
-  const char* const behind = end_ - pos_ >= static_cast<size_t>(kShortHeaderWindow)
-                                 ? read_short_header(line, '*', count)
-                                 : nullptr;
-  if (behind != nullptr) [[likely]] {
-    pos_ += static_cast<size_t>(behind - line);
+  const char* const after_header = end_ - pos_ >= static_cast<size_t>(kShortHeaderWindow)
+                                       ? read_short_header(line, '*', count)
+                                       : nullptr;
+  if (after_header != nullptr) [[likely]] {
+    pos_ += static_cast<size_t>(after_header - line);
     scanned_ = 0;
   } else {
     const Advance advance = parse_length_line(count);

@@ -5,7 +5,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/atomic/majority.h"
+#include "replication/atomic/log/majority.h"
 #include "replication/atomic/progress_ids.h"
 
 namespace kindred {
@@ -66,7 +66,8 @@ void Forwarder::send(uint16_t partition, Queue& queue, Request& request,
     if (std::exchange(message.after, 0) != 0 && request.awaits_predecessor) {
       // Restart the timeout. The leader had rejected this request as out of order, so no progress
       // reports extended its deadline while it waited.
-      request.deadline_us = std::max(request.deadline_us, core_.deadline_after(now.mono_us));
+      request.deadline_us =
+          std::max(request.deadline_us, core_.large_work.deadline_after(now.mono_us));
     }
   } else if (predecessor->second.sent_by != route) {
     return;
@@ -101,15 +102,15 @@ void Forwarder::extend_for_transfer(Request& request, Now now) const {
   // While nodes handle very large records, PeerMonitor takes longer to detect a dead leader. Extend
   // the deadline so that the request can still be retried afterwards.
   const uint64_t limit_ms =
-      stamp_unix_ms(request.message.id.sequence) + ShardCore::kKeyWorkUsMax / 1000;
-  if (const uint64_t busy_until_us = core_.extended_deadline_us(kVeryLargeProgressId);
+      stamp_unix_ms(request.message.id.sequence) + LargeWork::kKeyWorkUsMax / 1000;
+  if (const uint64_t busy_until_us = core_.large_work.extended_deadline_us(kVeryLargeProgressId);
       busy_until_us != 0 && now.cluster_ms < limit_ms) {
     request.deadline_us = std::max(request.deadline_us, busy_until_us + kBusyGraceUs);
   }
-  if (const uint64_t until_us = core_.extended_deadline_us(transfer_of(request));
+  if (const uint64_t until_us = core_.large_work.extended_deadline_us(transfer_of(request));
       until_us > now.mono_us) {
     request.poll_at_us = until_us;
-    request.deadline_us = std::max(request.deadline_us, core_.deadline_after(until_us));
+    request.deadline_us = std::max(request.deadline_us, core_.large_work.deadline_after(until_us));
   }
 }
 
@@ -137,7 +138,8 @@ void Forwarder::on_reply(uint16_t partition, const ExecuteReply& reply, Now now)
       // Extend the deadline only after half of the timeout has passed, so that a request still
       // fails on time if its leader loses the majority early on.
       if (now.mono_us - request.submitted_us > core_.config.request_timeout_ms * 1000ULL / 2) {
-        request.deadline_us = std::max(request.deadline_us, core_.deadline_after(now.mono_us));
+        request.deadline_us =
+            std::max(request.deadline_us, core_.large_work.deadline_after(now.mono_us));
       }
       return;
     case Status::kOutOfOrder:
@@ -175,7 +177,7 @@ void Forwarder::finish(uint16_t partition, Stamp sequence, Result result, const 
   request.mapped().then(result, reply, now);
 }
 
-void Forwarder::end_hopeless(uint16_t partition, Now now) {
+void Forwarder::end_failed_requests(uint16_t partition, Now now) {
   const bool is_leaderless = locator_.is_leaderless(partition, now);
   const bool cannot_elect = !is_majority_up(core_, partition);
   Queue& queue = queues_.at(partition);
@@ -186,13 +188,13 @@ void Forwarder::end_hopeless(uint16_t partition, Now now) {
     }
     const Stamp after = request.message.after;
     const bool has_moved =
-        core_.has_layers() && request.message.step == nullptr &&
-        core_.placed(request.message.operation->key.ref()).partition != partition;
+        core_.topology.has_layers() && request.message.step == nullptr &&
+        core_.topology.with_partition(request.message.operation->key.ref()).partition != partition;
     // Decide whether to hand the request back for execution without a leader. To preserve order, it
     // is handed back together with the preceding request, and never before it.
     const bool falls_back = (ended.contains(after) && ended.at(after) == Result::kReturned) ||
                             (is_leaderless && !queue.contains(after) &&
-                             (request.may_fall_back || !core_.takes_writes()));
+                             (request.may_fall_back || !core_.storage.accepts_writes()));
     if (cannot_elect || has_moved || (falls_back && !request.is_in_doubt())) {
       ended[sequence] = request.is_in_doubt() ? Result::kUnknown : Result::kReturned;
     } else if (now.mono_us >= request.deadline_us) {
@@ -206,7 +208,7 @@ void Forwarder::end_hopeless(uint16_t partition, Now now) {
 
 void Forwarder::review(uint16_t partition, Now now) {
   if (queues_.contains(partition)) {
-    end_hopeless(partition, now);
+    end_failed_requests(partition, now);
   }
   const auto found = queues_.find(partition);
   const auto route =

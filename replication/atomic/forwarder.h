@@ -29,7 +29,7 @@ class Forwarder {
   };
   /// The completion callback. It is called exactly once, and never from within submit(). `reply` is
   /// null unless the result is kDone.
-  using Then = std::function<void(Result result, const ExecuteReply* reply, Now now)>;
+  using Callback = std::function<void(Result result, const ExecuteReply* reply, Now now)>;
 
   struct Submission {
     uint16_t partition = 0;
@@ -42,7 +42,7 @@ class Forwarder {
     /// If true, the request ends with kReturned as soon as the partition is considered leaderless,
     /// instead of waiting for its deadline.
     bool may_fall_back = false;
-    Then then;
+    Callback then;
   };
 
   Forwarder(ShardCore& core, LeaderNetwork& network, LeaderLocator& locator)
@@ -79,7 +79,7 @@ class Forwarder {
             Now now);
   void poll(uint16_t partition, Request& request, Now now);
   void extend_for_transfer(Request& request, Now now) const;
-  void end_hopeless(uint16_t partition, Now now);
+  void end_failed_requests(uint16_t partition, Now now);
   void finish(uint16_t partition, Stamp sequence, Result result, const ExecuteReply* reply,
               Now now);
   MessageId transfer_of(const Request& request) const;

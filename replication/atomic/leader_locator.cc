@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "replication/atomic/majority.h"
+#include "replication/atomic/log/majority.h"
 
 namespace kindred {
 
@@ -16,7 +16,7 @@ constexpr uint64_t kSearchLingerUs = 500'000;
 
 LeaderLocator::Route LeaderLocator::known_route(uint16_t partition) {
   const Known& known = known_[partition];
-  if (known.leader == 0 || known.epoch != core_.epoch(partition)) {
+  if (known.leader == 0 || known.epoch != core_.topology.epoch(partition)) {
     return {};
   }
   if (monitor_.watch(known.leader)) {
@@ -52,7 +52,7 @@ void LeaderLocator::invalidate(uint16_t partition, Term term) {
 
 void LeaderLocator::learn(uint16_t partition, Term term, NodeId leader, NodeId relay) {
   Known& known = known_[partition];
-  const Epoch epoch = core_.epoch(partition);
+  const Epoch epoch = core_.topology.epoch(partition);
   if (term < known.term && known.epoch == epoch && known.leader != 0 &&
       !searches_.contains(partition)) {
     return;
@@ -82,7 +82,7 @@ bool LeaderLocator::is_leaderless(uint16_t partition, Now now) {
 }
 
 NodeId LeaderLocator::next_to_ask(uint16_t partition, const Search& search) const {
-  for (const NodeId node : core_.holders(partition)) {
+  for (const NodeId node : core_.topology.holders(partition)) {
     if (monitor_.is_reachable(node) && std::ranges::count(search.declined, node) == 0) {
       return node;
     }

@@ -4,11 +4,12 @@ namespace kindred {
 
 void LeaderNetwork::send(NodeId to, uint16_t partition, LeaderMessageBody body,
                          MessageId transfer) {
-  const Epoch epoch = core_.epoch(partition);
+  const Epoch epoch = core_.topology.epoch(partition);
   if (to == core_.self) {
     local_.push_back({partition, epoch, std::move(body)});
   } else {
-    core_.ports.send(to, LeaderMessage{transfer, epoch, core_.rounds(partition), partition, &body});
+    core_.ports.send(
+        to, LeaderMessage{transfer, epoch, core_.round_marks.rounds(partition), partition, &body});
   }
 }
 

@@ -4,7 +4,7 @@
 #include <utility>
 #include <variant>
 
-#include "replication/atomic/log_replica.h"
+#include "replication/atomic/log/log_replica.h"
 
 namespace kindred {
 
@@ -15,6 +15,13 @@ namespace {
 constexpr Term kTermMax = Term{1} << 62;
 
 constexpr uint64_t kCleanupTickUs = 50'000;
+
+/// Returns true if a stored record has a term or log index so large that it must be corrupt.
+bool may_overflow(const LogRecord& record) {
+  const LogPosition& base = record.base.position;
+  const Term entry_term = record.entry != nullptr ? record.entry->position.term : 0;
+  return std::max({record.promise.term, entry_term, base.term, base.index}) > UINT64_MAX / 2;
+}
 
 bool has_effects(std::span<const SharedEntry> entries) {
   return std::ranges::any_of(entries, [](const SharedEntry& entry) {
@@ -41,7 +48,7 @@ Leadership::Leadership(ShardCore& core, KeyLoads& loads, Replica& replica, Catch
 Leadership::~Leadership() = default;
 
 LogReplica& Leadership::open(uint16_t partition) {
-  replicas_.resize(core_.copies.size());
+  replicas_.resize(core_.replicas.size());
   idle_.resize(replicas_.size());
   idle_[partition].reset();
   if (replicas_[partition] == nullptr) {
@@ -52,7 +59,7 @@ LogReplica& Leadership::open(uint16_t partition) {
 }
 
 bool Leadership::holds(uint16_t partition) const {
-  const ReplicaState state = core_.copies.at(partition).state;
+  const ReplicaState state = core_.replicas.at(partition).state;
   return state != ReplicaState::kNone && state != ReplicaState::kHandingOff;
 }
 
@@ -64,7 +71,7 @@ void Leadership::for_each_layer(uint16_t partition, Visit visit) const {
   if (replicas_.empty()) {
     return;
   }
-  const auto stride = static_cast<int>(core_.partitions().slot_partitions());
+  const auto stride = static_cast<int>(core_.topology.partitions().slot_partitions());
   for (int layered = partition; layered >= 0; layered -= stride) {
     if (const LogReplica* replica = find(static_cast<uint16_t>(layered)); replica != nullptr) {
       visit(*replica);
@@ -75,7 +82,7 @@ void Leadership::for_each_layer(uint16_t partition, Visit visit) const {
 /// Returns the cached state of an idle replica, or null if it is not idle. It also returns null for
 /// a partition that was split from another, whose log may still affect its keys.
 const Leadership::IdleReplica* Leadership::find_idle(uint16_t partition) const {
-  const bool is_first_layer = partition < core_.partitions().slot_partitions();
+  const bool is_first_layer = partition < core_.topology.partitions().slot_partitions();
   return is_first_layer && partition < idle_.size() && idle_[partition] ? &*idle_[partition]
                                                                         : nullptr;
 }
@@ -89,8 +96,9 @@ bool Leadership::awaits_split(uint16_t partition, Now now) {
     return false;
   }
   const auto has_moved_key = [&](const SharedEntry& entry) {
-    return mentions_any(
-        *entry, [&](const KeyRef& key) { return core_.placed(key).partition == partition; });
+    return mentions_any(*entry, [&](const KeyRef& key) {
+      return core_.topology.with_partition(key).partition == partition;
+    });
   };
   bool awaits = false;
   for_each_layer(partition, [&](const LogReplica& earlier) {
@@ -111,13 +119,13 @@ bool Leadership::awaits_split(uint16_t partition, Now now) {
 
 void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
   const uint16_t partition = message.partition;
-  if (!core_.has_cluster() || message.body == nullptr) {
+  if (!core_.topology.has_cluster() || message.body == nullptr) {
     return;
   }
-  if (partition >= core_.copies.size() || message.epoch > core_.epoch(partition)) {
+  if (partition >= core_.replicas.size() || message.epoch > core_.topology.epoch(partition)) {
     core_.ports.request_cluster_config(from);
   }
-  if (partition >= core_.copies.size()) {
+  if (partition >= core_.replicas.size()) {
     return;
   }
   const LeaderMessageBody& body = *message.body;
@@ -130,9 +138,9 @@ void Leadership::receive(NodeId from, const LeaderMessage& message, Now now) {
     if (!heartbeat->is_reply) {
       network_.send(from, partition, Heartbeat{.is_reply = true});
     }
-  } else if (message.epoch < core_.epoch(partition)) {
+  } else if (message.epoch < core_.topology.epoch(partition)) {
     network_.send(from, partition, EpochMismatch{});
-  } else if (message.epoch == core_.epoch(partition)) {
+  } else if (message.epoch == core_.topology.epoch(partition)) {
     if (const auto* found = std::get_if<FindLeaderReply>(&body)) {
       locator_.on_reply(from, partition, *found, now);
     }
@@ -147,12 +155,12 @@ void Leadership::receive_request(NodeId from, const LeaderMessage& message,
   const uint16_t partition = message.partition;
   // While a large request or its reply is in transit, answer status queries with kInProgress. The
   // small query or its answer could overtake the large message and make it appear lost.
-  if (request.is_query() && now.mono_us < core_.extended_deadline_us(message.id)) {
+  if (request.is_query() && now.mono_us < core_.large_work.extended_deadline_us(message.id)) {
     return network_.send(from, partition,
                          ExecuteReply{request.requester, request.id, request.attempt,
                                       ExecuteReply::Status::kInProgress, nullptr});
   }
-  if (message.epoch == core_.epoch(partition)) {
+  if (message.epoch == core_.topology.epoch(partition)) {
     if (request.leader != core_.self) {
       if (from == request.requester && monitor_.is_reachable(request.leader)) {
         return network_.send(request.leader, partition, request, message.id);
@@ -170,10 +178,10 @@ void Leadership::receive_request(NodeId from, const LeaderMessage& message,
 
 void Leadership::receive_as_replica(NodeId from, const LeaderMessage& message, Now now) {
   const uint16_t partition = message.partition;
-  core_.see_round(partition, message.rounds.committed);
+  core_.round_marks.observe_commit(partition, message.rounds.committed);
   // Entries that were sent before the last tombstone cleanup (reap round) could bring back deleted
   // data, so messages with such writes are ignored below.
-  const bool is_clean = message.rounds.clean >= core_.rounds(partition).committed;
+  const bool is_clean = message.rounds.clean >= core_.round_marks.rounds(partition).committed;
   LogReplica& replica = open(partition);
   replica.check_role(now);
   const LeaderMessageBody& body = *message.body;
@@ -203,7 +211,7 @@ void Leadership::on_stored(StoreToken token, bool ok) {
   const uint16_t partition = LogContext::partition_of(token);
   if (!ok && TableId::kind_of(token) == IdKind::kLogApply) {
     ++core_.metrics.storage_failures;
-    core_.end_actor(partition);
+    core_.replicas.retire_actor(partition);
   }
   if (LogReplica* replica = find(partition); replica != nullptr) {
     replica->log().on_stored(token, ok);
@@ -228,7 +236,7 @@ void Leadership::on_new_cluster(Now now) {
 
 void Leadership::on_liveness_changed(NodeId peer, Now now) {
   monitor_.on_liveness_changed(peer);
-  if (core_.is_up(peer)) {
+  if (core_.topology.is_up(peer)) {
     locator_.restart_searches(now);
   }
   for (const auto& replica : replicas_) {
@@ -242,10 +250,10 @@ void Leadership::on_liveness_changed(NodeId peer, Now now) {
 bool Leadership::restore(const KeyRef& key, const State& state) {
   std::optional<LogRecord> record = decode_log_record(state);
   const auto layer = static_cast<uint32_t>(key.hash >> 32);
-  if (!record || layer >= core_.partitions().layers()) {
+  if (!record || may_overflow(*record) || layer >= core_.topology.partitions().layers()) {
     return false;
   }
-  open(core_.partitions().in_layer(key.partition, layer))
+  open(core_.topology.partitions().in_layer(key.partition, layer))
       .log()
       .restore(static_cast<uint32_t>(key.hash), std::move(*record));
   return true;
@@ -278,7 +286,7 @@ void Leadership::run_replica(uint16_t partition, Now now) {
   // only after the new replicas have caught up with the log.
   replica->log().release_waiters(/*gives_up=*/true, now);
   active_[partition] = true;
-  if (core_.takes_writes()) {
+  if (core_.storage.accepts_writes()) {
     replica->log().erase_records();
     replicas_[partition].reset();
     active_.erase(partition);
@@ -305,8 +313,10 @@ bool Leadership::run(Now now) {
     forwarder_.review(partition, now);
   }
   for (const LeaderNetwork::Local& local : network_.take_local()) {
-    receive(core_.self,
-            {0, local.epoch, core_.rounds(local.partition), local.partition, &local.body}, now);
+    receive(
+        core_.self,
+        {0, local.epoch, core_.round_marks.rounds(local.partition), local.partition, &local.body},
+        now);
   }
   std::vector<uint16_t> runnable = std::exchange(context_.runnable, {});
   std::ranges::sort(runnable);
@@ -318,7 +328,7 @@ bool Leadership::run(Now now) {
 }
 
 void Leadership::tick(Now now) {
-  if (!core_.has_cluster()) {
+  if (!core_.topology.has_cluster()) {
     return;
   }
   monitor_.tick(now);
@@ -378,7 +388,7 @@ PartitionLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef
   return found;
 }
 
-void Leadership::wait(const Pending& entries, Then then) {
+void Leadership::wait(const Pending& entries, Callback then) {
   open(entries.partition).log().wait(entries, std::move(then));
 }
 

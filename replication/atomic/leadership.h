@@ -7,11 +7,11 @@
 #include <optional>
 #include <vector>
 
+#include "replication/atomic/commit/step_router.h"
+#include "replication/atomic/execution/key_checks.h"
 #include "replication/atomic/forwarder.h"
-#include "replication/atomic/key_checks.h"
 #include "replication/atomic/leader_locator.h"
-#include "replication/atomic/log_context.h"
-#include "replication/atomic/step_router.h"
+#include "replication/atomic/log/log_context.h"
 #include "replication/core/partition_logs.h"
 
 namespace kindred {
@@ -54,7 +54,7 @@ class Leadership final : public PartitionLogs {
 
   Pending pending(const KeyRef& key) const override { return find_pending(key.partition, &key); }
   Pending pending(uint16_t partition) const override { return find_pending(partition, nullptr); }
-  void wait(const Pending& entries, Then then) override;
+  void wait(const Pending& entries, Callback then) override;
   bool merge_stranded(const KeyRef& key, State* state) const override;
   void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const override;
   void on_key_changed(const KeyRef& key) override;

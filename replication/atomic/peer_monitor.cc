@@ -32,11 +32,11 @@ void PeerMonitor::extend_timeout(Peer& peer, Now now) {
 
 bool PeerMonitor::is_reachable(NodeId node) const {
   const auto peer = peers_.find(node);
-  return core_.is_up(node) && (peer == peers_.end() || !peer->second.has_timed_out());
+  return core_.topology.is_up(node) && (peer == peers_.end() || !peer->second.has_timed_out());
 }
 
 bool PeerMonitor::watch(NodeId node) {
-  if (node != core_.self && core_.is_up(node)) {
+  if (node != core_.self && core_.topology.is_up(node)) {
     peers_[node].watched_ticks = kWatchedTicks;
   }
   return is_reachable(node);
@@ -44,7 +44,7 @@ bool PeerMonitor::watch(NodeId node) {
 
 bool PeerMonitor::was_heard_recently(NodeId node, Now now) const {
   const auto peer = peers_.find(node);
-  return core_.is_up(node) && peer != peers_.end() && peer->second.heard_us != 0 &&
+  return core_.topology.is_up(node) && peer != peers_.end() && peer->second.heard_us != 0 &&
          now.mono_us < peer->second.heard_us + peer->second.timeout_us - kHeartbeatIntervalUs;
 }
 
@@ -63,7 +63,8 @@ void PeerMonitor::tick(Now now) {
     }
     const bool is_awaited = peer.watched_ticks > 0 || peer.has_timed_out();
     peer.watched_ticks -= peer.watched_ticks > 0 ? 1 : 0;
-    if (!is_awaited || !core_.is_up(node) || core_.cluster().find_member(node) == nullptr) {
+    if (!is_awaited || !core_.topology.is_up(node) ||
+        core_.topology.cluster().find_member(node) == nullptr) {
       peer.silent_us = 0;
       continue;
     }

@@ -82,7 +82,7 @@
   X(silent_peer_loses_writes, "a write sent to an unresponsive peer is also sent to another")   \
   X(minority_decides, "exactly half of the voters count as a majority")                         \
   X(accepted_left_open, "an accepted proposal stays undecided after its proposer fails")        \
-  X(accepted_document_ignored, "a proposer ignores what voters have accepted before")           \
+  X(accepted_config_ignored, "a proposer ignores what voters have accepted before")             \
   X(promise_not_synced, "a voter answers before its vote is stored")                            \
   X(accusation_not_refuted, "a member does not refute a suspicion that it has failed")          \
   X(incarnation_unbounded, "an arbitrarily large jump in an incarnation number is accepted")    \
@@ -173,6 +173,15 @@
   X(decision_forgotten_early, "a decision is dropped before all participants commit")           \
   X(unlocked_before_applied, "a participant unlocks a key before applying its effect")          \
   X(get_ignores_prepared, "a replica answers a read of a prepared key at once")                 \
+  X(published_before_the_write, "a script's PUBLISH is sent before its commit")                 \
+  X(procedure_passes_rollback, "a script overtakes an earlier one that was rolled back")        \
+  X(command_passes_procedure, "a command overtakes an earlier script of its client")            \
+  X(deleted_library_forgotten, "a deleted library leaves no tombstone")                         \
+  X(function_of_two_libraries, "two libraries keep a function of the same name")                \
+  X(libraries_compared_by_name, "the catalog's digest ignores the versions of libraries")       \
+  X(functions_not_told, "a library is sent without its list of functions")                      \
+  X(flushed_script_returns, "the catalog accepts entries older than its last flush")            \
+  X(loaded_below_a_flush, "a script's timestamp can be older than the last flush")              \
   X(leader_shares_actor, "log entries use the actor of the leader's plain writes")
 
 #ifdef KINDRED_BUG_BANK

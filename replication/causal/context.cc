@@ -17,13 +17,13 @@ bool CausalContext::covers(const Dot& dot) const {
 }
 
 void CausalContext::raise(ActorId actor, Stamp stamp) {
-  auto place = std::lower_bound(vector_.begin(), vector_.end(), actor, by_actor);
-  if (place == vector_.end()) {
+  auto position = std::lower_bound(vector_.begin(), vector_.end(), actor, by_actor);
+  if (position == vector_.end()) {
     vector_.push_back(Entry{actor, stamp});
-  } else if (place->actor != actor) {
-    vector_.insert(place, Entry{actor, stamp});
+  } else if (position->actor != actor) {
+    vector_.insert(position, Entry{actor, stamp});
   } else {
-    place->stamp = std::max(place->stamp, stamp);
+    position->stamp = std::max(position->stamp, stamp);
   }
   if (!dots_.empty()) {
     drop_covered_dots();
@@ -39,11 +39,11 @@ void CausalContext::add_dot(const Dot& dot) {
 
 void CausalContext::join(const CausalContext& other) {
   for (const Entry& entry : other.vector_) {
-    auto place = std::lower_bound(vector_.begin(), vector_.end(), entry.actor, by_actor);
-    if (place == vector_.end() || place->actor != entry.actor) {
-      vector_.insert(place, entry);
+    auto position = std::lower_bound(vector_.begin(), vector_.end(), entry.actor, by_actor);
+    if (position == vector_.end() || position->actor != entry.actor) {
+      vector_.insert(position, entry);
     } else {
-      place->stamp = std::max(place->stamp, entry.stamp);
+      position->stamp = std::max(position->stamp, entry.stamp);
     }
   }
   for (const Dot& dot : other.dots_) {

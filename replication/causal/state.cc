@@ -34,14 +34,14 @@ bool dropped_by_floor(const Sibling& sibling, const Dot& floor) {
 }  // namespace
 
 const Sibling* State::find(const Dot& dot) const {
-  auto place = std::lower_bound(siblings.begin(), siblings.end(), dot, by_dot);
-  return place != siblings.end() && place->dot == dot ? &*place : nullptr;
+  auto position = std::lower_bound(siblings.begin(), siblings.end(), dot, by_dot);
+  return position != siblings.end() && position->dot == dot ? &*position : nullptr;
 }
 
 bool State::has_live_sibling(uint64_t now_ms) const {
-  const ExpiryTimes lifetimes(*this);
+  const ExpiryTimes expiry(*this);
   return std::any_of(siblings.begin(), siblings.end(),
-                     [&](const Sibling& sibling) { return lifetimes.is_alive(sibling, now_ms); });
+                     [&](const Sibling& sibling) { return expiry.is_alive(sibling, now_ms); });
 }
 
 void ExpiryTimes::find_expiry_markers(const State& state) {
@@ -53,20 +53,20 @@ void ExpiryTimes::find_expiry_markers(const State& state) {
     // instead, so that it does not cancel an expiry that has already happened.
     const uint64_t set_ms =
         sibling.dot.is_zero() ? sibling.expire_at_ms : stamp_unix_ms(sibling.dot.stamp);
-    ends_.erase(std::remove_if(ends_.begin(), ends_.end(),
-                               [&](const End& older) { return set_ms < older.at_ms; }),
-                ends_.end());
-    ends_.push_back({set_ms, sibling.expire_at_ms});
+    markers_.erase(std::remove_if(markers_.begin(), markers_.end(),
+                                  [&](const Marker& older) { return set_ms < older.at_ms; }),
+                   markers_.end());
+    markers_.push_back({set_ms, sibling.expire_at_ms});
   }
 }
 
 uint64_t ExpiryTimes::next_expiry_ms(uint64_t now_ms) const {
-  return ends_.empty() || ends_.back().at_ms <= now_ms ? 0 : ends_.back().at_ms;
+  return markers_.empty() || markers_.back().at_ms <= now_ms ? 0 : markers_.back().at_ms;
 }
 
 uint64_t ExpiryTimes::last_passed_expiry_ms(uint64_t now_ms) const {
   uint64_t last_ms = 0;
-  for (const End& end : ends_) {
+  for (const Marker& end : markers_) {
     last_ms = end.at_ms <= now_ms ? std::max(last_ms, end.at_ms) : last_ms;
   }
   return last_ms;
@@ -80,7 +80,7 @@ uint64_t ExpiryTimes::element_expiry_time_ms(const Sibling& sibling) const {
   if (sibling.dot.is_zero()) {
     return 0;  // The current command is adding this element, so it cannot have expired.
   }
-  for (const End& end : ends_) {
+  for (const Marker& end : markers_) {
     if (stamp_unix_ms(sibling.dot.stamp) < end.at_ms || KINDRED_BUG(end_takes_later_elements)) {
       return end.at_ms;
     }
@@ -188,7 +188,14 @@ Digest digest_of_head(const CausalContext& context, const Dot& floor) {
   return absorb(sum, floor.actor, floor.stamp);
 }
 
-Digest digest_of_any(const State& state) {
+}  // namespace
+
+bool includes(const State& held, const State& incoming) {
+  return incoming.floor <= held.floor &&
+         (incoming.never_written() || includes_versions(held, incoming));
+}
+
+Digest digest(const State& state) {
   if (state.siblings.size() >= kManyElements) [[unlikely]] {
     uint64_t dots = 0;
     for (const Sibling& sibling : state.siblings) {
@@ -201,22 +208,6 @@ Digest digest_of_any(const State& state) {
     sum = absorb(sum, sibling.dot.actor, sibling.dot.stamp);
   }
   return sum;
-}
-
-}  // namespace
-
-bool includes(const State& held, const State& incoming) {
-  return incoming.floor <= held.floor &&
-         (incoming.never_written() || includes_versions(held, incoming));
-}
-
-Digest digest(const State& state) {
-  if (state.siblings.size() == 1 && state.context.dots().empty()) [[likely]] {
-    // This is a fast path with the same result as digest_of_any().
-    const Dot& dot = state.siblings.front().dot;
-    return absorb(digest_of_head(state.context, state.floor), dot.actor, dot.stamp);
-  }
-  return digest_of_any(state);
 }
 
 uint64_t digest_of(const Dot& dot) {

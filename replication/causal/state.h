@@ -11,7 +11,8 @@
 
 namespace kindred {
 
-/// The values of Sibling::type. A node stores and replicates unknown types unchanged.
+/// The values of Sibling::type. They are stored on disk, so never reuse or renumber one. A node
+/// stores and replicates unknown types unchanged.
 inline constexpr uint8_t kTypeString = 0;
 /// The collection types. Each element of a collection (a hash field, set member, sorted set member
 /// or list item) is stored as a separate Sibling of its key, tagged with one of these types.
@@ -19,7 +20,7 @@ inline constexpr uint8_t kTypeHash = 1;
 inline constexpr uint8_t kTypeSet = 2;
 inline constexpr uint8_t kTypeSortedSet = 3;
 inline constexpr uint8_t kTypeList = 4;
-/// A stream entry, consumer group or other piece of stream metadata (types/stream.h).
+inline constexpr uint8_t kTypeHyperLogLog = 5;
 inline constexpr uint8_t kTypeStream = 6;
 /// An expiry marker: a sibling without a value whose `expire_at_ms` is the expiry time of the
 /// collection. If a key has several markers, the newest one applies.
@@ -85,6 +86,12 @@ struct State {
   friend bool operator==(const State&, const State&) = default;
 };
 
+template <typename Predicate>
+void erase_siblings(State& state, Predicate predicate) {
+  state.siblings.erase(std::remove_if(state.siblings.begin(), state.siblings.end(), predicate),
+                       state.siblings.end());
+}
+
 /// Returns true if any sibling belongs to a collection rather than a string.
 inline bool has_elements(const State& state) {
   for (const Sibling& sibling : state.siblings) {
@@ -119,14 +126,14 @@ class ExpiryTimes {
     return at_ms == 0 || at_ms > now_ms;
   }
   /// Returns true if the collection has a past or future expiry time.
-  bool has_expiry_markers() const { return !ends_.empty(); }
+  bool has_expiry_markers() const { return !markers_.empty(); }
   /// Returns the collection's future expiry time, on which TTL is based, or 0 if there is none.
   uint64_t next_expiry_ms(uint64_t now_ms) const;
   /// Returns the latest expiry time that has already passed, or 0 if there is none.
   uint64_t last_passed_expiry_ms(uint64_t now_ms) const;
 
  private:
-  struct End {
+  struct Marker {
     uint64_t set_ms = 0;  // The time at which the expiry marker was written.
     uint64_t at_ms = 0;
   };
@@ -135,7 +142,7 @@ class ExpiryTimes {
   uint64_t element_expiry_time_ms(const Sibling& sibling) const;
 
   /// The collection's expiry times, oldest first, without those that a later TTL change cancelled.
-  boost::container::small_vector<End, 1> ends_;
+  boost::container::small_vector<Marker, 1> markers_;
 };
 
 /// Merges two states of one key. The operation is commutative, associative and idempotent.

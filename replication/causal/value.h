@@ -81,7 +81,7 @@ class ByteBlock {
   friend void intrusive_ptr_release(ByteBlock* block) { block->release(); }
 
   std::atomic<uint32_t> references_{0};
-  std::atomic<uint32_t> room_{0};  // The number of unused bytes at the start of the block.
+  std::atomic<uint32_t> headroom_{0};  // The number of unused bytes at the start of the block.
   uint32_t size_;
 };
 
@@ -110,8 +110,8 @@ class Value {
   /// Like shared(), but also marks the part of `owner` before `bytes` as unused, so that widened()
   /// may overwrite it.
   static Value with_room(boost::intrusive_ptr<ByteBlock> owner, std::string_view bytes) {
-    owner->room_.store(static_cast<uint32_t>(bytes.data() - owner->data()),
-                       std::memory_order_relaxed);
+    owner->headroom_.store(static_cast<uint32_t>(bytes.data() - owner->data()),
+                           std::memory_order_relaxed);
     return shared(std::move(owner), bytes);
   }
 
@@ -176,8 +176,9 @@ class Value {
 
   /// Returns true if widened() could currently prepend `size` bytes.
   bool has_room(size_t size) const {
-    const size_t room = owner_ == nullptr ? 0 : owner_->room_.load(std::memory_order_relaxed);
-    return room != 0 && room >= size && bytes_.data() == owner_->data() + room;
+    const size_t headroom =
+        owner_ == nullptr ? 0 : owner_->headroom_.load(std::memory_order_relaxed);
+    return headroom != 0 && headroom >= size && bytes_.data() == owner_->data() + headroom;
   }
   /// Returns this value extended by `size` bytes at the front, without copying. The caller must
   /// fill those bytes through `*front` before sharing the result. Returns an empty value if the
@@ -186,11 +187,11 @@ class Value {
     if (owner_ == nullptr) {
       return {};
     }
-    auto room = static_cast<uint32_t>(bytes_.data() - owner_->data());
-    if (room < size || !owner_->room_.compare_exchange_strong(room, 0)) {
+    auto headroom = static_cast<uint32_t>(bytes_.data() - owner_->data());
+    if (headroom < size || !owner_->headroom_.compare_exchange_strong(headroom, 0)) {
       return {};
     }
-    *front = owner_->data() + room - size;
+    *front = owner_->data() + headroom - size;
     return shared(owner_, {*front, size + bytes_.size()});
   }
 

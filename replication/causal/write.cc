@@ -10,12 +10,6 @@ namespace kindred {
 
 namespace {
 
-template <typename Predicate>
-void erase_siblings(State& state, Predicate predicate) {
-  state.siblings.erase(std::remove_if(state.siblings.begin(), state.siblings.end(), predicate),
-                       state.siblings.end());
-}
-
 void drop_registers_under_floor(State& state) {
   if (state.siblings.empty() || state.siblings.front().dot >= state.floor) [[likely]] {
     return;  // Siblings are sorted, so if the first is not older than `floor`, none is.
@@ -26,11 +20,11 @@ void drop_registers_under_floor(State& state) {
 }
 
 void insert_sibling(State& state, const NewVersion& version, bool is_register) {
-  const auto place =
+  const auto position =
       std::lower_bound(state.siblings.begin(), state.siblings.end(), version.dot,
                        [](const Sibling& other, const Dot& dot) { return other.dot < dot; });
-  Sibling& sibling = place == state.siblings.end() ? state.siblings.emplace_back()
-                                                   : *state.siblings.emplace(place);
+  Sibling& sibling = position == state.siblings.end() ? state.siblings.emplace_back()
+                                                      : *state.siblings.emplace(position);
   sibling.dot = version.dot;
   sibling.expire_at_ms = version.expire_at_ms;
   sibling.value = version.value;
@@ -74,22 +68,22 @@ ClientContext context_of_read(const State& state) {
 ClientContext context_of_put(const ClientContext& given, const State& written, const Dot& dot) {
   ClientContext result;
   result.floor = given.floor;
-  size_t room = kClientContextEntriesMax - 1;  // Reserve one entry for the new write.
+  size_t entries_left = kClientContextEntriesMax - 1;  // Reserve one entry for the new write.
   // The context has limited room, so add the individually listed writes first. They are the
   // client's own writes since its last read, and without them its next write would not replace
   // those versions.
   std::vector<Dot> singles;
   const auto& dots = given.covered.dots();
-  for (auto single = dots.rbegin(); single != dots.rend() && room > 0; ++single) {
+  for (auto single = dots.rbegin(); single != dots.rend() && entries_left > 0; ++single) {
     if (!written.context.vector_covers(*single) && !KINDRED_BUG(vector_only_put_context)) {
       singles.push_back(*single);
-      --room;
+      --entries_left;
     }
   }
   for (const CausalContext::Entry& entry : given.covered.vector()) {
-    if (room > 0) {
+    if (entries_left > 0) {
       result.covered.raise(entry.actor, entry.stamp);
-      --room;
+      --entries_left;
     }
   }
   if (KINDRED_BUG(vector_only_put_context)) {
@@ -149,7 +143,7 @@ Stamp stamps_of(const ElementsWrite& write) {
 }
 
 Stamp lowest_stamp(const ElementsWrite& write) {
-  return write.ended_ms == 0 ? 0 : stamp_at_ms(write.ended_ms) + stamps_of(write);
+  return write.last_expiry_ms == 0 ? 0 : stamp_at_ms(write.last_expiry_ms) + stamps_of(write);
 }
 
 void keep_expiry_after_write(ElementsWrite& write, Stamp stamp, uint64_t now_ms) {
@@ -184,10 +178,11 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
   }
   // Expired elements may still arrive from other replicas. Merges drop elements older than `floor`,
   // so raise it to the expiry time.
-  if (write.is_expiry_confirmed && write.ended_ms != 0 && !KINDRED_BUG(ended_elements_return)) {
+  if (write.is_expiry_confirmed && write.last_expiry_ms != 0 &&
+      !KINDRED_BUG(ended_elements_return)) {
     // No real write has this timestamp, so use a dummy writer id.
     constexpr ActorId kNobody = std::numeric_limits<ActorId>::max();
-    state.floor = std::max(state.floor, Dot{stamp_at_ms(write.ended_ms) - 1, kNobody});
+    state.floor = std::max(state.floor, Dot{stamp_at_ms(write.last_expiry_ms) - 1, kNobody});
   }
   for (; fresh != state.siblings.end(); ++fresh) {
     ++next.stamp;

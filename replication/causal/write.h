@@ -64,7 +64,7 @@ struct ElementsWrite {
   bool replaces = false;
   /// The time at which the key last expired, or 0 if it never has. New elements need later
   /// timestamps.
-  uint64_t ended_ms = 0;
+  uint64_t last_expiry_ms = 0;
   /// True if a quorum confirmed the expiry, so that all replicas may drop the expired elements.
   bool is_expiry_confirmed = false;
   /// True if the command read only a subset of the collection but also removes all other elements.

@@ -9,13 +9,13 @@
 #include <string>
 #include <vector>
 
-#include "replication/hints/hint_tracker.h"
+#include "replication/core/hints/hint_tracker.h"
+#include "replication/core/quorum.h"
 #include "replication/ports/key_holder.h"
 #include "replication/ports/large_ports.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
-#include "replication/quorum/quorum.h"
 
 namespace kindred {
 
@@ -61,8 +61,9 @@ struct PipelinePosition {
   CoordinatedOp* behind = nullptr;
   /// The next queue in the same hash bucket. Queues are chained through their last requests.
   CoordinatedOp* next_queue = nullptr;
-  NodeId runs_at = 0;    // The node that is running the request, or 0 if it is not running.
-  uint64_t left_us = 0;  // The time at which the request was last dispatched, or 0 if it never was.
+  NodeId runs_at = 0;  // The node that is running the request, or 0 if it is not running.
+  uint64_t dispatched_us =
+      0;  // The time at which the request was last dispatched, or 0 if it never was.
   /// True if a later request in the queue has finished and may have taken effect.
   bool is_overtaken = false;
 
@@ -78,7 +79,7 @@ struct ReadState {
     kAnswered,  // The client has its reply. Late responses are used for read repair.
   };
   /// A node to which the read was sent.
-  struct Asked {
+  struct Responder {
     enum class Status : uint8_t {
       kWaiting,
       kDone,
@@ -105,7 +106,7 @@ struct ReadState {
   bool differs = false;   // True if another node's state differs from the local one.
   uint64_t asked_us = 0;  // The time at which the read was first sent to other nodes.
   AckSet acks;
-  boost::container::small_vector<Asked, 3> asked;
+  boost::container::small_vector<Responder, 3> asked;
   std::vector<ReplicaReport> reports;  // The state of each replica, collected for DEXPLAIN.
   /// For a large collection, the reply computed from the local replica when the read began. It is
   /// sent if the other replicas turn out to have the same state.
@@ -131,17 +132,12 @@ struct ReadState {
 /// Removes `node` and preserves the order of the rest. Returns false if it is not in the list.
 template <typename Nodes>
 bool remove_node(Nodes& nodes, NodeId node) {
-  bool is_found = false;
-  for (size_t i = 0; i < nodes.size(); ++i) {
-    if (is_found) {
-      nodes[i - 1] = nodes[i];
-    }
-    is_found = is_found || nodes[i] == node;
+  const auto found = std::find(nodes.begin(), nodes.end(), node);
+  if (found == nodes.end()) {
+    return false;
   }
-  if (is_found) {
-    nodes.pop_back();
-  }
-  return is_found;
+  nodes.erase(found);
+  return true;
 }
 
 /// Tracks whether the partition's leader has accepted a write that bypasses its log, such as SET
@@ -245,10 +241,10 @@ struct WriteState {
   bool keeps_hints_itself = false;
 
   HintAssignment* hint_assignment(NodeId holder) {
-    const auto place = std::find_if(
+    const auto found = std::find_if(
         hints.begin(), hints.end(),
         [holder](const HintAssignment& one) { return one.holder == holder && !one.is_over; });
-    return place == hints.end() ? nullptr : &*place;
+    return found == hints.end() ? nullptr : &*found;
   }
   const HintAssignment* hint_assignment(NodeId holder) const {
     return const_cast<WriteState*>(this)->hint_assignment(holder);
@@ -267,7 +263,7 @@ struct WriteState {
 /// A request in progress, either at its coordinator or at the node that forwarded it.
 struct CoordinatedOp {
   enum class Stage : uint8_t {
-    kElsewhere,  // The request was forwarded and is waiting for the other node's reply.
+    kForwarded,  // The request was forwarded and is waiting for the other node's reply.
     /// The request has not run, because the nodes have different cluster configurations. It will be
     /// routed again after a short delay.
     kDelayed,
@@ -288,7 +284,7 @@ struct CoordinatedOp {
   Origin origin;
   OpKind kind = OpKind::kRead;
   uint16_t flags = 0;  // A copy of Operation::flags.
-  Stage stage = Stage::kElsewhere;
+  Stage stage = Stage::kForwarded;
   KeyHolder key;
   uint64_t started_us = 0;
   uint64_t deadline_us = 0;
@@ -299,9 +295,10 @@ struct CoordinatedOp {
   ResolvedQuorum quorum;
   Operation operation;  // An owned copy of the client's operation, valid only after keep().
   /// The replica for which this node acts as a fallback, or 0 if this node is not a fallback.
-  NodeId home = 0;
+  NodeId fallback_for = 0;
   /// True once the write has been stored. After that, a failure means that the outcome is unknown.
   bool written = false;
+  bool has_replied = false;  // Set by Requests::claim_reply().
 
   // The following fields belong to `RequestRouter`.
   /// The nodes to which the request has already been routed.
@@ -312,7 +309,7 @@ struct CoordinatedOp {
   /// The time at which the request was last forwarded or the wait for the peer was extended.
   uint64_t forwarded_us = 0;
   uint64_t held_us = 0;  // The time at which the request entered the stage kHeld.
-  PipelinePosition line;
+  PipelinePosition pipeline;
 
   // The following fields belong to LeaderRequests.
   Stamp leader_sequence = 0;  // The sequence number that the Forwarder assigned to the request.
@@ -327,7 +324,7 @@ struct CoordinatedOp {
 
   /// The other requests that were combined with this one into a single leaderless write. Releasing
   /// the pointer lets the key's next queued write start (see LeaderlessQueues).
-  std::shared_ptr<LeaderlessBatch> turn;
+  std::shared_ptr<LeaderlessBatch> batch;
 
   ReadState read;
   WriteState write;
@@ -341,9 +338,10 @@ struct CoordinatedOp {
 
   void reset() {
     origin = Origin{};
-    stage = Stage::kElsewhere;
-    home = 0;
+    stage = Stage::kForwarded;
+    fallback_for = 0;
     written = false;
+    has_replied = false;
     tried.clear();
     was_refused_by_epoch = false;
     forget_answers();
@@ -374,14 +372,14 @@ struct CoordinatedOp {
     if (is_large(operation.value)) {
       operation.value = Value{};
     }
-    if (write.hint_record.size() != 0) [[unlikely]] {
+    if (write.hint_record.size() != 0) {
       write.hint_record = Value{};
       write.is_change = false;
     }
     pending_register_hook.unlink();
-    turn.reset();
+    batch.reset();
     read.answer.reset();
-    if (read.merged.siblings.capacity() > kManyElements) [[unlikely]] {
+    if (read.merged.siblings.capacity() > kManyElements) {
       read.merged.clear();
       read.merged.siblings.shrink_to_fit();
     }

@@ -1,9 +1,9 @@
 #include "replication/coordinator/coordinator.h"
 
 #include <algorithm>
-#include <vector>
 
 #include "replication/atomic/progress_ids.h"
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
 namespace kindred {
@@ -43,7 +43,7 @@ void Coordinator::refuse(const Origin& origin, OutcomeCode code, uint8_t needed,
 }
 
 void Coordinator::submit(const Origin& origin, const Operation& operation, Now now) {
-  if (!core_.has_cluster()) {
+  if (!core_.topology.has_cluster()) {
     return refuse(origin, OutcomeCode::kNoReplicas);
   }
   if (core_.draining || requests_.size() >= core_.config.operations_max) {
@@ -55,7 +55,7 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   }
   const uint16_t partition = operation.key.partition;
   if (operation.kind == OpKind::kReadLocal && !origin.forwarded() &&
-      core_.copies.at(partition).state == ReplicaState::kNone) {
+      core_.replicas.at(partition).state == ReplicaState::kNone) {
     return refuse(origin, OutcomeCode::kNotAReplica);
   }
   const ResolvedQuorum& quorum = quorums_.of(operation.quorum, operation.key);
@@ -63,7 +63,7 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
     return refuse(origin,
                   quorum.error == RuleError::kAboveReplicas ? OutcomeCode::kQuorumTooLarge
                                                             : OutcomeCode::kNoReplicas,
-                  quorum.refused, core_.replica_count_of(partition));
+                  quorum.refused, core_.topology.replica_count_of(partition));
   }
   if (quorum.write.durable > 0 && !core_.config.engine_can_sync && !is_read(operation.kind)) {
     return refuse(origin, OutcomeCode::kCannotSync);
@@ -74,7 +74,7 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   op.flags = operation.flags;
   op.key.assign(operation.key);
   op.spec = operation.quorum;
-  op.epoch = core_.epoch(partition);
+  op.epoch = core_.topology.epoch(partition);
   op.quorum = quorum;
   op.started_us = now.mono_us;
   const uint32_t timeout_ms = operation.quorum.timeout_ms != 0 ? operation.quorum.timeout_ms
@@ -83,8 +83,9 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   op.may_run_leaderless = LeaderlessWrites::may_run_leaderless(operation) &&
                           (core_.config.quorum.is_sloppy || !asks_for_majority(core_, op));
   const uint64_t id = op.id;
-  requests_.lines().enter(op, static_cast<uint16_t>(core_.partitions().first_layer(partition)));
-  request_router_.place(op, operation, now);
+  requests_.pipelines().enter(
+      op, static_cast<uint16_t>(core_.topology.partitions().first_layer(partition)));
+  request_router_.route(op, operation, now);
   // A request that this node could answer alone has already finished and needs no timer.
   if (const CoordinatedOp* left = requests_.find(id); left != nullptr) {
     requests_.wake_at(*left, left->deadline_us);
@@ -94,7 +95,7 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
 void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   if (const auto entries =
           core_.logs->pending(operation.key).ignoring_prepared_if(op.is_leaderless);
-      entries) [[unlikely]] {
+      entries) {
     op.keep(operation);
     return wait_for_log(op, entries, now);
   }
@@ -108,7 +109,7 @@ void Coordinator::wait_for_log(CoordinatedOp& op, const PartitionLogs::Pending& 
   // leader would not respect its timestamp limit (`fence`).
   const bool may_divert =
       op.kind == OpKind::kRead || (op.kind == OpKind::kSet && !op.origin.forwarded());
-  if (entries.is_prepared && may_divert && op.home == 0 && asks_for_majority(core_, op) &&
+  if (entries.is_prepared && may_divert && op.fallback_for == 0 && asks_for_majority(core_, op) &&
       leader_.is_available(op, arrival)) {
     op.needs_leader = true;
     return request_router_.route_again(op, arrival);
@@ -132,7 +133,7 @@ void Coordinator::wait_for_log(CoordinatedOp& op, const PartitionLogs::Pending& 
 void Coordinator::route_returned(CoordinatedOp& op, Now now) {
   requests_.renew(op);
   op.stage = CoordinatedOp::Stage::kDelayed;
-  take_epoch(op, now);
+  adopt_epoch(op, now);
 }
 
 void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) {
@@ -144,18 +145,15 @@ void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) 
     }
     return reads_.begin(op, now);
   }
-  switch (operation.kind) {
-    case OpKind::kSpread:
-      op.quorum.write.needed = static_cast<uint8_t>(
-          std::clamp<int64_t>(operation.copies_wanted(), 0, core_.cluster().ring.copies()) + 1);
-      return writes_.begin(op, operation, now);
-    case OpKind::kRemove:
-      if (operation.context.empty()) {
-        return requests_.end(op, Outcome{}, now);
-      }
-      break;
-    default:
-      break;
+  if (operation.kind == OpKind::kWaitForReplicas) {
+    op.quorum.write.needed =
+        static_cast<uint8_t>(std::clamp<int64_t>(operation.replicas_wanted(), 0,
+                                                 core_.topology.cluster().ring.list_length()) +
+                             1);
+    return writes_.begin(op, operation, now);
+  }
+  if (operation.kind == OpKind::kRemove && operation.context.empty()) {
+    return requests_.end(op, Outcome{}, now);
   }
   ++core_.metrics.coordinated_writes;
   switch (operation.kind) {
@@ -171,8 +169,8 @@ void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) 
 /// Starts a SET. In a keyspace without last-write-wins, the SET first reads from R replicas, so
 /// that it replaces every version a client could have seen. Concurrent writes remain as siblings.
 void Coordinator::begin_set(CoordinatedOp& op, const Operation& operation, Now now) {
-  const Keyspace* keyspace = core_.keyspace_of(operation.key.key);
-  if (keyspace == nullptr || keyspace->has_registers) [[likely]] {
+  const Keyspace* keyspace = core_.topology.keyspace_of(operation.key.key);
+  if (keyspace == nullptr || keyspace->has_registers) {
     return writes_.begin(op, operation, now);
   }
   if (!quorums_.writers_are_up(op, now)) {
@@ -194,6 +192,8 @@ void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
 
 /// Starts an atomic command without a leader. Only commands whose effects can be merged get here.
 void Coordinator::begin_modify(CoordinatedOp& op, const Operation& operation, Now now) {
+  KINDRED_ASSERT(op.may_run_leaderless,
+                 "Only commands whose effects can be merged run without a leader.");
   if (!fall_back(core_, op)) {
     return requests_.fail(op, OutcomeCode::kNoReplicas, op.quorum.write.needed, 0, now);
   }
@@ -202,7 +202,7 @@ void Coordinator::begin_modify(CoordinatedOp& op, const Operation& operation, No
 }
 
 bool Coordinator::begin_woken(Now now) {
-  const bool any_held = requests_.lines().has_woken();
+  const bool any_held = requests_.pipelines().has_woken();
   request_router_.route_woken(now);
   return any_held;
 }
@@ -210,7 +210,7 @@ bool Coordinator::begin_woken(Now now) {
 void Coordinator::on_new_partitions() {
   for (const uint64_t id : requests_.ids()) {
     if (CoordinatedOp* op = requests_.find(id); op != nullptr) {
-      op->key.place(core_.placed(op->key.ref()).partition);
+      op->key.set_partition(core_.topology.with_partition(op->key.ref()).partition);
       op->operation.key.partition = op->key.partition();
     }
   }
@@ -219,8 +219,8 @@ void Coordinator::on_new_partitions() {
 void Coordinator::on_new_cluster(Now now) {
   for (const uint64_t id : requests_.ids_by_arrival()) {
     CoordinatedOp* op = requests_.find(id);
-    if (op != nullptr && op->epoch != core_.epoch(op->key.partition())) {
-      take_epoch(*op, now);
+    if (op != nullptr && op->epoch != core_.topology.epoch(op->key.partition())) {
+      adopt_epoch(*op, now);
     }
   }
   leaderless_writes_.queues().route_again(now);
@@ -228,9 +228,9 @@ void Coordinator::on_new_cluster(Now now) {
 
 /// Continues the request under the partition's current configuration (epoch). Responses from the
 /// previous epoch are discarded, because the set of replicas may have changed.
-void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
+void Coordinator::adopt_epoch(CoordinatedOp& op, Now now) {
   using Stage = CoordinatedOp::Stage;
-  op.epoch = core_.epoch(op.key.partition());
+  op.epoch = core_.topology.epoch(op.key.partition());
   const bool was_answered =
       (op.stage == Stage::kReading && op.read.phase == ReadState::Phase::kAnswered) ||
       WriteHints::is_settling(op);
@@ -240,17 +240,17 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
   if (op.stage == Stage::kAtLeader || op.write.order.phase == WriteOrder::Phase::kRepeating) {
     return;  // The Forwarder retries the request at the next leader.
   }
-  const uint8_t spread_wanted = op.quorum.write.needed;
+  const uint8_t wait_count = op.quorum.write.needed;
   op.quorum = quorums_.of(op.spec, op.key.ref());
-  if (op.stage == Stage::kElsewhere) {
+  if (op.stage == Stage::kForwarded) {
     return;  // The node to which the request was forwarded handles the configuration change.
   }
-  if (op.kind == OpKind::kSpread) {
-    op.quorum.write.needed = spread_wanted;
+  if (op.kind == OpKind::kWaitForReplicas) {
+    op.quorum.write.needed = wait_count;
   }
   if (op.quorum.error != RuleError::kNone) {
     return fail(op, OutcomeCode::kNoReplicas, op.quorum.refused,
-                core_.replica_count_of(op.key.partition()), now);
+                core_.topology.replica_count_of(op.key.partition()), now);
   }
   if (op.stage == Stage::kQueued || op.stage == Stage::kHeld) {
     return;  // The request is routed again when it leaves its queue.
@@ -259,7 +259,7 @@ void Coordinator::take_epoch(CoordinatedOp& op, Now now) {
     return request_router_.route_again(op, now);
   }
   if (op.stage == Stage::kDelayed) {
-    return request_router_.place(op, op.operation, now);
+    return request_router_.route(op, op.operation, now);
   }
   const bool reads_first = op.kind == OpKind::kModify || op.write.covers_read;
   const bool is_untouched = op.write.phase == WriteState::Phase::kLoading;
@@ -285,8 +285,8 @@ void Coordinator::on_long_load(Now now) {
   for (const uint64_t id : requests_.ids_by_arrival()) {
     CoordinatedOp* op = requests_.find(id);
     if (op != nullptr && op->kind == OpKind::kRead && op->stage == CoordinatedOp::Stage::kReading &&
-        op->read.phase == ReadState::Phase::kLoading && op->home == 0 &&
-        core_.defers_while_loading(op->key.ref())) {
+        op->read.phase == ReadState::Phase::kLoading && op->fallback_for == 0 &&
+        core_.large_work.defers_while_loading(op->key.ref())) {
       request_router_.leave(*op, now);
     }
   }
@@ -299,21 +299,18 @@ void Coordinator::on_peer_down(NodeId peer, Now now) {
     if (op == nullptr) {
       continue;
     }
-    if (op->stage == Stage::kElsewhere && !op->tried.empty() && op->tried.back() == peer) {
+    if (op->stage == Stage::kForwarded && !op->tried.empty() && op->tried.back() == peer) {
       request_router_.on_lost(*op, now);
     } else if (op->stage == Stage::kWriting) {
       writes_.on_peer_down(*op, peer, now);
     } else if (op->stage == Stage::kReading) {
-      FetchReply reply;
-      reply.id = id;
-      reply.status = FetchStatus::kFailed;
-      reads_.on_reply(peer, reply, now);
+      reads_.on_reply(peer, {.id = id, .status = FetchStatus::kFailed}, now);
     }
   }
 }
 
 void Coordinator::tick(Now now) {
-  core_.silent.expire(now);
+  core_.unresponsive.expire(now);
   requests_.expire(now, [this, now](uint64_t id) { on_due(id, now); });
   leaderless_writes_.queues().tick(now);
 }
@@ -327,16 +324,17 @@ void Coordinator::on_due(uint64_t id, Now now) {
   if (now.mono_us < op->deadline_us) {
     return on_wait(*op, now);
   }
-  const bool waits_for_coordinator = op->stage == Stage::kElsewhere;
+  const bool waits_for_coordinator = op->stage == Stage::kForwarded;
   const uint64_t key_until_us =
-      op->started_us + (waits_for_coordinator ? kKeyWorksOfRequest : 1) * ShardCore::kKeyWorkUsMax;
+      op->started_us + (waits_for_coordinator ? kKeyWorksOfRequest : 1) * LargeWork::kKeyWorkUsMax;
   // Extend the deadline while large data is still being transferred or stored. Progress on the
   // partition's log counts too, because replicas delay a request until pending log entries for its
   // key are applied.
-  const uint64_t log_id = log_progress_id(core_.partitions().first_layer(op->key.partition()));
-  if (const uint64_t extended_us =
-          core_.deadline_after(std::max(core_.progress_us(op->id, op->key.hash(), key_until_us),
-                                        core_.progress_us(op->id, log_id, key_until_us)));
+  const uint64_t log_id =
+      log_progress_id(core_.topology.partitions().first_layer(op->key.partition()));
+  if (const uint64_t extended_us = core_.large_work.deadline_after(
+          std::max(core_.large_work.progress_us(op->id, op->key.hash(), key_until_us),
+                   core_.large_work.progress_us(op->id, log_id, key_until_us)));
       extended_us != 0) {
     const uint64_t due_us =
         extended_us + kLargeTimeoutFactor * core_.config.request_timeout_ms * kUsPerMs;
@@ -346,7 +344,7 @@ void Coordinator::on_due(uint64_t id, Now now) {
     }
   }
   switch (op->stage) {
-    case Stage::kElsewhere:
+    case Stage::kForwarded:
     case Stage::kDelayed:
       return request_router_.on_due(*op, now);
     case Stage::kReading:
@@ -368,10 +366,10 @@ void Coordinator::on_due(uint64_t id, Now now) {
 void Coordinator::on_wait(CoordinatedOp& op, Now now) {
   using Stage = CoordinatedOp::Stage;
   switch (op.stage) {
-    case Stage::kElsewhere:
+    case Stage::kForwarded:
       return request_router_.on_peer_slow(op, now);
     case Stage::kDelayed:
-      return request_router_.place(op, op.operation, now);
+      return request_router_.route(op, op.operation, now);
     case Stage::kReading:
       return reads_.on_wait(op, now);
     case Stage::kWriting:

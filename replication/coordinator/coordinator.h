@@ -4,14 +4,14 @@
 #include <cstdint>
 
 #include "replication/coordinator/coordinated_op.h"
-#include "replication/coordinator/leaderless_writes.h"
 #include "replication/coordinator/local_state_loader.h"
 #include "replication/coordinator/quorums.h"
-#include "replication/coordinator/read_repair.h"
-#include "replication/coordinator/reads.h"
+#include "replication/coordinator/read/read_repair.h"
+#include "replication/coordinator/read/reads.h"
 #include "replication/coordinator/request_router.h"
 #include "replication/coordinator/requests.h"
-#include "replication/coordinator/writes.h"
+#include "replication/coordinator/write/leaderless_writes.h"
+#include "replication/coordinator/write/writes.h"
 #include "replication/core/shard_core.h"
 #include "replication/replica/replica.h"
 
@@ -35,10 +35,11 @@ class Coordinator : private RequestRunner {
     request_router_.on_reply(from, reply, now);
   }
   void on_stored(uint64_t id, bool ok, Now now) { writes_.on_stored(id, ok, now); }
+  /// A leader may be available again, so queued leaderless writes are routed again.
   void on_peer_up(Now now) { leaderless_writes_.queues().route_again(now); }
   void on_peer_down(NodeId peer, Now now);
   /// Called when a slow load of a huge collection starts. Moves waiting reads to another replica if
-  /// ShardCore::defers_while_loading() allows it.
+  /// LargeWork::defers_while_loading() allows it.
   void on_long_load(Now now);
   /// Called after a cluster configuration change. Restarts the requests on the partitions that it
   /// affects.
@@ -49,7 +50,6 @@ class Coordinator : private RequestRunner {
   /// Starts the pipelined requests that no longer need to wait for others. Returns true if there
   /// were any.
   bool begin_woken(Now now);
-  bool may_have_woken() { return requests_.lines().has_woken(); }
   void tick(Now now);
   bool idle() const { return requests_.size() == 0 && leaderless_writes_.idle(); }
   size_t in_flight() const { return requests_.size(); }
@@ -71,7 +71,7 @@ class Coordinator : private RequestRunner {
   void route_returned(CoordinatedOp& op, Now now);
   void begin_set(CoordinatedOp& op, const Operation& operation, Now now);
   void begin_modify(CoordinatedOp& op, const Operation& operation, Now now);
-  void take_epoch(CoordinatedOp& op, Now now);
+  void adopt_epoch(CoordinatedOp& op, Now now);
   void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen, Now now);
   void on_due(uint64_t id, Now now);
   void on_wait(CoordinatedOp& op, Now now);

@@ -4,7 +4,7 @@
 #include <memory>
 #include <utility>
 
-#include "replication/atomic/majority.h"
+#include "replication/atomic/log/majority.h"
 
 namespace kindred {
 
@@ -15,6 +15,7 @@ namespace {
 /// faster.
 constexpr size_t kLongRunRequests = 4;
 constexpr uint64_t kLongRunSpan = 32;
+/// A large collection is read at the leader for this long after a write.
 constexpr uint64_t kRecentWriteMs = 100;
 
 uint8_t write_replicas(const QuorumRule& rule) {
@@ -40,11 +41,11 @@ Forwarder::Submission submission_of(const ShardCore& core, const CoordinatedOp& 
   submission.may_fall_back = op.kind != OpKind::kModify || op.may_run_leaderless;
   if (op.kind != OpKind::kRead) {
     const uint16_t partition = op.key.partition();
-    const bool is_moving = core.is_moving(partition);
+    const bool is_moving = core.topology.is_moving(partition);
     const uint8_t replicas = std::max(write_replicas(op.quorum.write),
                                       is_moving ? write_replicas(op.quorum.write_new) : uint8_t{0});
     submission.message.replicas =
-        is_moving || replicas > core.replica_count_of(partition) / 2 + 1 ? replicas : 0;
+        is_moving || replicas > core.topology.replica_count_of(partition) / 2 + 1 ? replicas : 0;
     submission.message.synced = op.quorum.write.durable;
   }
   return submission;
@@ -52,7 +53,8 @@ Forwarder::Submission submission_of(const ShardCore& core, const CoordinatedOp& 
 
 uint8_t LeaderRequests::replicas_needed(const CoordinatedOp& op) const {
   const uint16_t partition = op.key.partition();
-  const size_t majority = Majority(core_, partition).size_for(core_.replica_count_of(partition));
+  const size_t majority =
+      Majority(core_, partition).size_for(core_.topology.replica_count_of(partition));
   return std::max(static_cast<uint8_t>(majority), write_replicas(op.quorum.write));
 }
 
@@ -64,8 +66,8 @@ bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   // Pipelined SETs may run concurrently only if none can end up at a leader, which could reorder
   // them. Without a reachable majority there is no leader, but that argument holds only for SETs
   // that run here: another node may still reach a majority.
-  const bool is_lone =
-      node == core_.self && core_.replica_count_of(partition) == 1 && !core_.is_moving(partition);
+  const bool is_lone = node == core_.self && core_.topology.replica_count_of(partition) == 1 &&
+                       !core_.topology.is_moving(partition);
   return op.kind == OpKind::kSet && (is_lone || !asks_for_majority(core_, op) ||
                                      (node == core_.self && !is_majority_up(core_, partition)));
 }
@@ -75,7 +77,7 @@ bool LeaderRequests::starts_long_run(const CoordinatedOp& op) const {
   size_t length = 0;
   for (const CoordinatedOp* one = &op;
        one != nullptr && length < kLongRunRequests && one->arrival - op.arrival < kLongRunSpan;
-       one = one->line.behind) {
+       one = one->pipeline.behind) {
     must_wait = must_wait || one->kind != op.kind;
     ++length;
   }
@@ -95,8 +97,9 @@ bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& ope
     // ask R replicas.
     return false;
   }
-  if (op.line.before != nullptr ? op.line.before->line.runs_at == PipelinePosition::kLeader
-                                : starts_long_run(op)) {
+  if (op.pipeline.before != nullptr
+          ? op.pipeline.before->pipeline.runs_at == PipelinePosition::kLeader
+          : starts_long_run(op)) {
     return true;
   }
   // Read a recently written large collection at the leader, because a quorum read would keep
@@ -111,16 +114,17 @@ bool LeaderRequests::is_available(const CoordinatedOp& op, Now now) {
   const uint16_t partition = op.key.partition();
   const bool has_replicas =
       op.kind == OpKind::kRead ||
-      (core_.old_replicas_up(partition) >= write_replicas(op.quorum.write) &&
-       (!core_.is_moving(partition) ||
-        core_.new_replicas_up(partition) >= write_replicas(op.quorum.write_new)));
+      (core_.topology.old_replicas_up(partition) >= write_replicas(op.quorum.write) &&
+       (!core_.topology.is_moving(partition) ||
+        core_.topology.new_replicas_up(partition) >= write_replicas(op.quorum.write_new)));
   if (!has_replicas || op.is_leaderless || op.origin.as_fallback) {
     return false;
   }
   // A request that cannot run without a leader waits for an election as long as a majority is up.
   // It does not wait if local storage refuses writes, because the storage error is more useful to
   // the client than a timeout.
-  const bool waits = op.kind == OpKind::kModify && !op.may_run_leaderless && core_.takes_writes();
+  const bool waits =
+      op.kind == OpKind::kModify && !op.may_run_leaderless && core_.storage.accepts_writes();
   return waits ? is_majority_up(core_, partition)
                : !leadership_.locator().is_leaderless(partition, now);
 }
@@ -130,7 +134,8 @@ void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now n
   op.stage = CoordinatedOp::Stage::kAtLeader;
   op.keep(operation);
   Forwarder::Submission submission = submission_of(core_, op, op.operation);
-  submission.message.after = op.line.before != nullptr ? op.line.before->leader_sequence : 0;
+  submission.message.after =
+      op.pipeline.before != nullptr ? op.pipeline.before->leader_sequence : 0;
   submission.then = [this, id = op.id](Forwarder::Result result, const ExecuteReply* reply,
                                        Now later) {
     const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
@@ -142,7 +147,7 @@ void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now n
 }
 
 Stamp LeaderRequests::fence_for(const CoordinatedOp& op, Now now) {
-  const Keyspace* keyspace = core_.keyspace_of(op.key.ref().key);
+  const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
   const bool is_fenced = (keyspace == nullptr || keyspace->has_registers) &&
                          op.operation.value.size() < kLargeValueBytes &&
                          asks_for_majority(core_, op) && is_available(op, now);
@@ -174,17 +179,18 @@ void LeaderRequests::on_result(CoordinatedOp& op, Forwarder::Result result, cons
   const bool is_key_in_doubt = result == Result::kDone && outcome->code == OutcomeCode::kKeyInDoubt;
   if (is_key_in_doubt && (op.kind != OpKind::kModify || op.may_run_leaderless) &&
       fall_back(core_, op)) {
-    op.deadline_us = std::max(op.deadline_us, core_.deadline_after(now.mono_us));
+    op.deadline_us = std::max(op.deadline_us, core_.large_work.deadline_after(now.mono_us));
     result = Result::kReturned;
   }
   if (result == Result::kDone) {
     return requests_.end(op, Outcome(*outcome), now);
   }
   // A read can be repeated unless it would then see a later write of its own pipeline.
-  const bool is_repeatable = op.kind == OpKind::kRead && !op.line.is_overtaken &&
-                             (op.line.behind == nullptr || !op.line.behind->line.is_under_way());
+  const bool is_repeatable =
+      op.kind == OpKind::kRead && !op.pipeline.is_overtaken &&
+      (op.pipeline.behind == nullptr || !op.pipeline.behind->pipeline.is_under_way());
   if ((result == Result::kReturned || is_repeatable) && now.mono_us < op.deadline_us) {
-    requests_.lines().take_back(op);
+    requests_.pipelines().take_back(op);
     return route_again_(op, now);
   }
   Outcome error = failure(op.kind == OpKind::kRead     ? OutcomeCode::kNoQuorumRead
@@ -192,8 +198,9 @@ void LeaderRequests::on_result(CoordinatedOp& op, Forwarder::Result result, cons
                                                        : OutcomeCode::kNoReplicas);
   error.needed = replicas_needed(op);
   if (error.code == OutcomeCode::kNoReplicas) {
-    error.seen = std::min<uint8_t>(core_.replicas_up(op.key.partition()), error.needed - 1);
-    requests_.lines().take_back(op);
+    error.seen =
+        std::min<uint8_t>(core_.topology.replicas_up(op.key.partition()), error.needed - 1);
+    requests_.pipelines().take_back(op);
   }
   ++core_.metrics.quorum_failures;
   requests_.end(op, std::move(error), now);

@@ -23,9 +23,10 @@ class LeaderRequests {
         leadership_(leadership),
         route_again_(std::move(route_again)) {}
 
+  /// Returns true if the request should go to the leader and one is available.
   bool takes(const CoordinatedOp& op, const Operation& operation, Now now) {
-    const bool is_plain = op.kind != OpKind::kModify && !op.needs_leader && op.line.is_alone() &&
-                          core_.large_keys.empty();
+    const bool is_plain = op.kind != OpKind::kModify && !op.needs_leader &&
+                          op.pipeline.is_alone() && core_.large_keys.empty();
     return !is_plain && is_for_leader(op, operation, now) && is_available(op, now);
   }
   /// Returns true if a leader can be expected to serve the request. If not, the request must run
@@ -65,9 +66,9 @@ class LeaderRequests {
 /// Returns true if the request asks for strong consistency: W is a majority and, for a read, R + W
 /// > N. Only such requests are ordered with the commands that the leader executes.
 inline bool asks_for_majority(const ShardCore& core, const CoordinatedOp& op) {
-  const size_t replicas = core.replica_count_of(op.key.partition());
+  const size_t replicas = core.topology.replica_count_of(op.key.partition());
   const bool serves_new_list =
-      core.is_moving(op.key.partition()) && !core.reads_old(op.key.partition());
+      core.topology.is_moving(op.key.partition()) && !core.topology.reads_old(op.key.partition());
   const size_t written = (serves_new_list ? op.quorum.write_new : op.quorum.write).needed;
   return 2 * written > replicas &&
          (op.kind == OpKind::kRead ? op.quorum.read.needed + written > replicas

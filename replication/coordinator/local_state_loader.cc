@@ -1,7 +1,5 @@
 #include "replication/coordinator/local_state_loader.h"
 
-#include "replication/core/actor_succession.h"
-
 #include <algorithm>
 
 #include "replication/causal/bug_bank.h"
@@ -9,7 +7,7 @@
 namespace kindred {
 
 LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, State* state) {
-  return op.home == 0 ? loads_.try_load_one(op.key.ref(), state) : try_load_hints(op, state);
+  return op.fallback_for == 0 ? core_.store.load(op.key.ref(), state) : try_load_hints(op, state);
 }
 
 LoadStatus LocalStateLoader::try_load_hints(CoordinatedOp& op, State* state) {
@@ -23,9 +21,9 @@ LoadStatus LocalStateLoader::try_load_hints(CoordinatedOp& op, State* state) {
   return taken;
 }
 
-void LocalStateLoader::wait(const CoordinatedOp& op, Then then) {
+void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
   const uint64_t id = op.id;
-  if (op.home != 0) {
+  if (op.fallback_for != 0) {
     return loads_.wait_for_hints(
         op.key.ref(),
         [this, id, then = std::move(then)](LoadStatus status, HintsOfKey& hints, Now later) {
@@ -51,40 +49,41 @@ void LocalStateLoader::wait(const CoordinatedOp& op, Then then) {
 /// Prepares loaded hints for use by the request. If there are none, the empty state cannot bring
 /// deleted data back, so it is marked as up to date with the latest known tombstone cleanup round.
 LoadStatus LocalStateLoader::take_hints(CoordinatedOp& op, HintsOfKey& hints) const {
-  const RoundMark& mark = core_.copies.at(op.key.partition()).mark;
-  op.write.hint_before = hints.mark_of(op.home);
-  core_.filter(op.key.ref(), hints.state);
+  const RoundMark& mark = core_.replicas.at(op.key.partition()).mark;
+  op.write.hint_before = hints.mark_of(op.fallback_for);
+  core_.topology.drop_flushed(op.key.ref(), hints.state);
   if (hints.state.never_written()) {
-    hints.state.round = std::max(mark.bar, mark.begins);
+    hints.state.round = std::max(mark.hint_round_min, mark.new_hint_round);
   }
   // The hints may have been erased during the load, and a tombstone cleanup round may have relied
   // on their absence. Using them could then bring deleted data back, so the load fails.
-  return hints.state.round >= mark.bar ? LoadStatus::kLoaded : LoadStatus::kFailed;
+  return hints.state.round >= mark.hint_round_min ? LoadStatus::kLoaded : LoadStatus::kFailed;
 }
 
 Collection* LocalStateLoader::lone_collection(const CoordinatedOp& op) const {
   Collection* large = core_.large_keys.find(ref(op));
-  const bool is_alone = core_.written_up(op.key.partition()).empty() && !is_lost(op);
+  const bool is_alone = core_.topology.write_targets(op.key.partition()).empty() && !is_lost(op);
   return is_alone && large != nullptr && large->size() >= core_.config.hinted_changes_min ? large
                                                                                           : nullptr;
 }
 
 bool LocalStateLoader::is_lost(const CoordinatedOp& op) const {
-  return op.home == 0 && !core_.serves(op.key.partition()) &&
+  return op.fallback_for == 0 && !core_.replicas.serves(op.key.partition()) &&
          !KINDRED_BUG(filling_copy_coordinates);
 }
 
 bool LocalStateLoader::is_lost_by(const CoordinatedOp& op, Round committed) {
-  if (op.home != 0 || committed == 0) {
+  if (op.fallback_for != 0 || committed == 0) {
     return false;
   }
   const bool was_lost = is_lost(op);
-  core_.see_round(op.key.partition(), committed);
+  core_.round_marks.observe_commit(op.key.partition(), committed);
   return !was_lost && is_lost(op);
 }
 
 ActorId LocalStateLoader::actor(const CoordinatedOp& op) const {
-  return op.home == 0 ? core_.copies.at(op.key.partition()).actor : core_.hints.actor(ref(op));
+  return op.fallback_for == 0 ? core_.replicas.at(op.key.partition()).actor
+                              : core_.hints.actor(ref(op));
 }
 
 ActorId LocalStateLoader::actor_to_write(const CoordinatedOp& op) {
@@ -98,17 +97,17 @@ ActorId LocalStateLoader::actor_to_write(const CoordinatedOp& op) {
 
 Ack LocalStateLoader::hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target,
                                Durability durability) const {
-  Ack ack = core_.ack_of(target, op.key.partition(), durability);
+  Ack ack = core_.topology.ack_of(target, op.key.partition(), durability);
   ack.node = holder;
   ack.is_primary = false;
   return ack;
 }
 
 Ack LocalStateLoader::ack(const CoordinatedOp& op, Durability durability, bool is_empty) const {
-  if (op.home == 0) [[likely]] {
-    return core_.ack_of(core_.self, op.key.partition(), durability);
+  if (op.fallback_for == 0) {
+    return core_.topology.ack_of(core_.self, op.key.partition(), durability);
   }
-  Ack ack = hint_ack(op, core_.self, op.home, durability);
+  Ack ack = hint_ack(op, core_.self, op.fallback_for, durability);
   ack.is_empty = is_empty;
   return ack;
 }

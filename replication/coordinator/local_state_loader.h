@@ -5,8 +5,8 @@
 
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/requests.h"
-#include "replication/core/key_loads.h"
 #include "replication/core/shard_core.h"
+#include "replication/core/store/key_loads.h"
 
 namespace kindred {
 
@@ -20,21 +20,21 @@ class LocalStateLoader {
   /// Loads the key and calls `then(op, status, state, now)`. The status is never kPending. If the
   /// state is available at once, it is loaded into `into`. Otherwise the callback runs later,
   /// unless the request has ended or restarted by then.
-  template <typename Then>
-  void load(CoordinatedOp& op, State* into, Now now, Then then) {
+  template <typename Callback>
+  void load(CoordinatedOp& op, State* into, Now now, Callback then) {
     const LoadStatus status = try_load(op, into);
-    if (status != LoadStatus::kPending) [[likely]] {
+    if (status != LoadStatus::kPending) {
       return then(op, status, *into, now);
     }
     wait(op, std::move(then));
   }
   /// Like load(), but also preserves the operation and calls `then(op, operation, status, state,
   /// now)`.
-  template <typename Then>
-  void load_for(CoordinatedOp& op, const Operation& operation, Now now, Then then) {
+  template <typename Callback>
+  void load_for(CoordinatedOp& op, const Operation& operation, Now now, Callback then) {
     State state;
     const LoadStatus status = try_load(op, &state);
-    if (status != LoadStatus::kPending) [[likely]] {
+    if (status != LoadStatus::kPending) {
       return then(op, operation, status, state, now);
     }
     op.keep(operation);
@@ -49,8 +49,8 @@ class LocalStateLoader {
   /// wait() loads the key asynchronously and calls this function, unless the request has ended or
   /// restarted. For a large collection, a read receives only the version metadata; the elements are
   /// in ShardCore::large_keys.
-  using Then = std::function<void(CoordinatedOp& op, LoadStatus status, State& state, Now now)>;
-  void wait(const CoordinatedOp& op, Then then);
+  using Callback = std::function<void(CoordinatedOp& op, LoadStatus status, State& state, Now now)>;
+  void wait(const CoordinatedOp& op, Callback then);
 
   /// Returns the key's collection if this node is its only reachable replica and it is too large to
   /// send to fallback nodes in full. Otherwise returns null.
@@ -74,7 +74,7 @@ class LocalStateLoader {
   /// highest timestamp.
   ReplicateAck log_ack(const CoordinatedOp& op, Stamp written) const {
     ReplicateAck ack;
-    if (op.home == 0) {
+    if (op.fallback_for == 0) {
       core_.logs->annotate(op.key.ref(), written, &ack);
     }
     return ack;
@@ -82,16 +82,19 @@ class LocalStateLoader {
   /// Returns the tombstone cleanup progress to send with the local state. Receivers use it to
   /// reject states that could bring deleted data back.
   Rounds rounds(const CoordinatedOp& op) const {
-    return op.home == 0 && !op.write.is_change ? core_.rounds(op.key.partition())
-                                               : Rounds{0, op.write.hint_clean};
+    return op.fallback_for == 0 && !op.write.is_change
+               ? core_.round_marks.rounds(op.key.partition())
+               : Rounds{0, op.write.hint_clean};
   }
   /// Returns the tombstone cleanup round that another state must be up to date with (Rounds::clean)
   /// before it may be merged with the local state.
-  Round admitted(const CoordinatedOp& op) const { return core_.admitted(ref(op)); }
+  Round required_round(const CoordinatedOp& op) const {
+    return core_.round_marks.required_round(ref(op));
+  }
   /// Returns the key under which the local record or hint is stored.
   static KeyRef ref(const CoordinatedOp& op) {
     KeyRef key = op.key.ref();
-    key.hint_for = op.home;
+    key.hint_for = op.fallback_for;
     return key;
   }
 

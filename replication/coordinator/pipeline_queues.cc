@@ -1,5 +1,6 @@
 #include "replication/coordinator/pipeline_queues.h"
 
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
 namespace kindred {
@@ -9,78 +10,80 @@ namespace {
 /// Returns true if `op` may be sent to `node` while its predecessor is still unanswered.
 bool may_follow_in_pipeline(const CoordinatedOp& before, const CoordinatedOp& op, NodeId node,
                             bool may_overlap, Now now) {
-  if (node == PipelinePosition::kLeader || before.line.runs_at == PipelinePosition::kLeader) {
-    return before.line.runs_at == node && before.key.partition() == op.key.partition();
+  if (node == PipelinePosition::kLeader || before.pipeline.runs_at == PipelinePosition::kLeader) {
+    return before.pipeline.runs_at == node && before.key.partition() == op.key.partition();
   }
-  if (!before.line.is_under_way() || (before.kind != op.kind && !KINDRED_BUG(kinds_overlap))) {
+  if (!before.pipeline.is_under_way() || (before.kind != op.kind && !KINDRED_BUG(kinds_overlap))) {
     return false;
   }
   if (is_read(op.kind)) {
     return true;
   }
-  return (may_overlap && before.line.runs_at == node && before.line.left_us == now.mono_us) ||
+  return (may_overlap && before.pipeline.runs_at == node &&
+          before.pipeline.dispatched_us == now.mono_us) ||
          KINDRED_BUG(follower_goes_its_own_way);
 }
 
 /// Decides whether a write that came back unexecuted may be retried. A retry preserves the
 /// pipeline's order only if all later writes that were already sent have come back unexecuted too.
-PipelineQueues::Turn turn_by_followers(const CoordinatedOp& op) {
-  for (const CoordinatedOp* one = &op; one != nullptr && one->line.left_us != 0;
-       one = one->line.behind) {
-    if (one->line.is_overtaken && !KINDRED_BUG(overtaken_write_runs)) {
-      return PipelineQueues::Turn::kNever;
+PipelineQueues::Admission admit_retry(const CoordinatedOp& op) {
+  for (const CoordinatedOp* one = &op; one != nullptr && one->pipeline.dispatched_us != 0;
+       one = one->pipeline.behind) {
+    if (one->pipeline.is_overtaken && !KINDRED_BUG(overtaken_write_runs)) {
+      return PipelineQueues::Admission::kNever;
     }
-    if (one->line.is_under_way()) {
-      return PipelineQueues::Turn::kLater;
+    if (one->pipeline.is_under_way()) {
+      return PipelineQueues::Admission::kLater;
     }
   }
-  return PipelineQueues::Turn::kNow;
+  return PipelineQueues::Admission::kNow;
 }
 
 }  // namespace
 
-PipelineQueues::Turn PipelineQueues::turn_among_others(CoordinatedOp& op, NodeId node,
-                                                       bool may_overlap, Now now) {
+PipelineQueues::Admission PipelineQueues::admit_among_others(CoordinatedOp& op, NodeId node,
+                                                             bool may_overlap, Now now) {
   take_back(op);
-  const CoordinatedOp* before = op.line.before;
-  const Turn turn = before == nullptr || may_follow_in_pipeline(*before, op, node, may_overlap, now)
-                        ? (is_read(op.kind) ? Turn::kNow : turn_by_followers(op))
-                        : Turn::kLater;
-  if (turn == Turn::kNow) {
-    wake(op.line.behind);
+  const CoordinatedOp* before = op.pipeline.before;
+  const Admission decision =
+      before == nullptr || may_follow_in_pipeline(*before, op, node, may_overlap, now)
+          ? (is_read(op.kind) ? Admission::kNow : admit_retry(op))
+          : Admission::kLater;
+  if (decision == Admission::kNow) {
+    wake(op.pipeline.behind);
   }
-  return turn;
+  return decision;
 }
 
 /// A read that did not go to the leader stays marked as running. Reads are not ordered among
 /// themselves, so retrying one need not delay the others.
 void PipelineQueues::take_back(CoordinatedOp& op) {
-  if (op.line.is_under_way() &&
-      (!is_read(op.kind) || op.line.runs_at == PipelinePosition::kLeader)) {
-    op.line.runs_at = 0;
-    wake_first_of(op.line.before);
+  if (op.pipeline.is_under_way() &&
+      (!is_read(op.kind) || op.pipeline.runs_at == PipelinePosition::kLeader)) {
+    op.pipeline.runs_at = 0;
+    wake_first_of(op.pipeline.before);
   }
 }
 
 void PipelineQueues::leave_others(CoordinatedOp& op) {
-  CoordinatedOp* const before = op.line.before;
-  CoordinatedOp* const behind = op.line.behind;
+  CoordinatedOp* const before = op.pipeline.before;
+  CoordinatedOp* const behind = op.pipeline.behind;
   if (behind != nullptr) {
-    behind->line.before = before;
+    behind->pipeline.before = before;
   } else if (before != nullptr) {
-    before->line.next_queue = op.line.next_queue;
+    before->pipeline.next_queue = op.pipeline.next_queue;
     last_of(op) = before;
   } else {
-    last_of(op) = op.line.next_queue;
+    last_of(op) = op.pipeline.next_queue;
   }
   if (before != nullptr) {
-    before->line.behind = behind;
-    before->line.is_overtaken |= op.line.is_under_way() || op.line.is_overtaken;
+    before->pipeline.behind = behind;
+    before->pipeline.is_overtaken |= op.pipeline.is_under_way() || op.pipeline.is_overtaken;
     wake_first_of(before);
   } else {
     wake(behind);
   }
-  op.line = {};
+  op.pipeline = {};
 }
 
 void PipelineQueues::wake(const CoordinatedOp* op) {
@@ -91,13 +94,14 @@ void PipelineQueues::wake(const CoordinatedOp* op) {
 
 /// Wakes the head of the queue, unless `op` or a request before it is still running.
 void PipelineQueues::wake_first_of(const CoordinatedOp* op) {
-  while (op != nullptr && !op->line.is_under_way() && op->line.before != nullptr) {
-    op = op->line.before;
+  while (op != nullptr && !op->pipeline.is_under_way() && op->pipeline.before != nullptr) {
+    op = op->pipeline.before;
   }
   wake(op);
 }
 
 uint64_t PipelineQueues::take_woken() {
+  KINDRED_ASSERT(has_woken(), "A request is taken only after it was woken.");
   const uint64_t id = woken_.front();
   woken_.pop_front();
   return id;

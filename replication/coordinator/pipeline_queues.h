@@ -14,7 +14,7 @@ namespace kindred {
 /// predecessors are answered. Requests without a connection are never held.
 class PipelineQueues {
  public:
-  enum class Turn : uint8_t {
+  enum class Admission : uint8_t {
     kNow,
     kLater,  // The request must wait until take_woken() returns its id.
     kNever,  // The request must fail, because a later one may already have taken effect.
@@ -26,12 +26,12 @@ class PipelineQueues {
     if (connection == kNoConnection) {
       return;
     }
-    op.line = {.connection = connection, .partition = partition};
+    op.pipeline = {.connection = connection, .partition = partition};
     CoordinatedOp*& last = last_of(op);
-    if (last != nullptr) [[unlikely]] {
-      op.line.before = last;
-      op.line.next_queue = last->line.next_queue;
-      last->line.behind = &op;
+    if (last != nullptr) {
+      op.pipeline.before = last;
+      op.pipeline.next_queue = last->pipeline.next_queue;
+      last->pipeline.behind = &op;
     }
     last = &op;
   }
@@ -39,29 +39,29 @@ class PipelineQueues {
   /// Decides whether the request may now run on `node`, which may be this node. After kNow, the
   /// request counts as running. With `may_overlap`, a write need not wait for one of the same kind
   /// that was sent to the same node in this event loop iteration.
-  [[nodiscard]] Turn take_turn(CoordinatedOp& op, NodeId node, bool may_overlap, Now now) {
-    const Turn turn =
-        op.line.is_alone() ? Turn::kNow : turn_among_others(op, node, may_overlap, now);
-    if (turn == Turn::kNow) [[likely]] {
-      op.line.runs_at = node;
-      op.line.left_us = now.mono_us;
+  [[nodiscard]] Admission admit(CoordinatedOp& op, NodeId node, bool may_overlap, Now now) {
+    const Admission decision =
+        op.pipeline.is_alone() ? Admission::kNow : admit_among_others(op, node, may_overlap, now);
+    if (decision == Admission::kNow) {
+      op.pipeline.runs_at = node;
+      op.pipeline.dispatched_us = now.mono_us;
     }
-    return turn;
+    return decision;
   }
   /// Marks the request as no longer running, after it was returned unexecuted.
   void take_back(CoordinatedOp& op);
 
   /// Removes an answered request from its queue. A second call does nothing.
   void leave(CoordinatedOp& op) {
-    if (op.line.connection == kNoConnection) {
+    if (op.pipeline.connection == kNoConnection) {
       return;
     }
-    if (op.line.is_alone()) [[likely]] {
-      last_of(op) = op.line.next_queue;
+    if (op.pipeline.is_alone()) {
+      last_of(op) = op.pipeline.next_queue;
     } else {
       leave_others(op);
     }
-    op.line.connection = kNoConnection;
+    op.pipeline.connection = kNoConnection;
   }
 
   bool has_woken() const { return !woken_.empty(); }
@@ -72,22 +72,22 @@ class PipelineQueues {
   static constexpr size_t kBuckets = 2048;
 
   static size_t bucket_of(uint16_t partition, ConnectionId connection) {
-    constexpr uint64_t kSpread = 0x9e3779b97f4a7c15;  // The multiplier for Fibonacci hashing.
-    return (partition + (connection * kSpread >> 48)) % kBuckets;
+    constexpr uint64_t kMultiplier = 0x9e3779b97f4a7c15;  // The multiplier for Fibonacci hashing.
+    return (partition + (connection * kMultiplier >> 48)) % kBuckets;
   }
   /// Returns a reference to the tail pointer of the request's queue. The pointer is null if the
   /// queue is empty.
   CoordinatedOp*& last_of(const CoordinatedOp& op) {
-    const uint16_t partition = op.line.partition;
-    const ConnectionId connection = op.line.connection;
+    const uint16_t partition = op.pipeline.partition;
+    const ConnectionId connection = op.pipeline.connection;
     CoordinatedOp** last = &buckets_[bucket_of(partition, connection)];
-    while (*last != nullptr &&
-           ((*last)->line.connection != connection || (*last)->line.partition != partition)) {
-      last = &(*last)->line.next_queue;
+    while (*last != nullptr && ((*last)->pipeline.connection != connection ||
+                                (*last)->pipeline.partition != partition)) {
+      last = &(*last)->pipeline.next_queue;
     }
     return *last;
   }
-  Turn turn_among_others(CoordinatedOp& op, NodeId node, bool may_overlap, Now now);
+  Admission admit_among_others(CoordinatedOp& op, NodeId node, bool may_overlap, Now now);
   void leave_others(CoordinatedOp& op);
   void wake(const CoordinatedOp* op);
   void wake_first_of(const CoordinatedOp* op);

@@ -27,41 +27,43 @@ void keep_overlapping(const QuorumSpec& asked, const QuorumDefaults& configured,
 
 ResolvedQuorum Quorums::resolve(const QuorumSpec& asked, const KeyRef& key,
                                 const Keyspace* keyspace, size_t length) const {
-  const QuorumDefaults configured = core_.quorum_of(keyspace);
-  const auto replicas = static_cast<uint8_t>(core_.cluster().replicas_for_quorum(key.partition));
+  const QuorumDefaults configured = core_.topology.quorum_of(keyspace);
+  const auto replicas =
+      static_cast<uint8_t>(core_.topology.cluster().replicas_for_quorum(key.partition));
   ResolvedQuorum resolved =
       resolve_quorum(asked, configured, replicas, static_cast<uint8_t>(length));
-  keep_overlapping(asked, configured, replicas, length, core_.cluster().replicas_of(key.partition),
-                   &resolved);
+  keep_overlapping(asked, configured, replicas, length,
+                   core_.topology.cluster().replicas_of(key.partition), &resolved);
   return resolved;
 }
 
 /// The default quorum is cached until the cluster configuration or the settings change.
 const ResolvedQuorum& Quorums::of(const QuorumSpec& spec, const KeyRef& key) {
-  const bool is_known = usual_version_ == core_.quorum_version() && is_usual(spec, key);
-  return is_known ? usual_ : work_out(spec, key);
+  const bool is_known =
+      default_version_ == core_.topology.quorum_version() && is_default(spec, key);
+  return is_known ? default_ : compute(spec, key);
 }
 
-bool Quorums::is_usual(const QuorumSpec& spec, const KeyRef& key) const {
-  return spec.as_configured() && !core_.is_moving(key.partition) &&
-         core_.replica_count_of(key.partition) == core_.default_replica_count() &&
-         key.partition < core_.partitions().slot_partitions() &&
-         core_.keyspace_of(key.key) == nullptr;
+bool Quorums::is_default(const QuorumSpec& spec, const KeyRef& key) const {
+  return spec.as_configured() && !core_.topology.is_moving(key.partition) &&
+         core_.topology.replica_count_of(key.partition) == core_.topology.default_replica_count() &&
+         key.partition < core_.topology.partitions().slot_partitions() &&
+         core_.topology.keyspace_of(key.key) == nullptr;
 }
 
-const ResolvedQuorum& Quorums::work_out(const QuorumSpec& spec, const KeyRef& key) {
+const ResolvedQuorum& Quorums::compute(const QuorumSpec& spec, const KeyRef& key) {
   const uint16_t partition = key.partition;
-  const uint8_t copies = core_.replica_count_of(partition);
-  const Keyspace* keyspace = core_.keyspace_of(key.key);
-  if (core_.is_moving(partition)) {
+  const uint8_t list_length = core_.topology.replica_count_of(partition);
+  const Keyspace* keyspace = core_.topology.keyspace_of(key.key);
+  if (core_.topology.is_moving(partition)) {
     QuorumSpec writing = spec;
     writing.r = QuorumSpec::kAsConfigured;
     writing.pr = 0;
     const ResolvedQuorum of_old =
-        resolve(writing, key, keyspace, core_.cluster().ring.owners(partition).size());
-    const ResolvedQuorum of_new =
-        resolve(writing, key, keyspace, core_.cluster().find_move(partition)->new_replicas.size());
-    special_ = resolve(spec, key, keyspace, copies);
+        resolve(writing, key, keyspace, core_.topology.cluster().ring.owners(partition).size());
+    const ResolvedQuorum of_new = resolve(
+        writing, key, keyspace, core_.topology.cluster().find_move(partition)->new_replicas.size());
+    special_ = resolve(spec, key, keyspace, list_length);
     special_.write = of_old.write;
     special_.write_new = of_new.write;
     if (special_.error == RuleError::kNone) {
@@ -71,24 +73,22 @@ const ResolvedQuorum& Quorums::work_out(const QuorumSpec& spec, const KeyRef& ke
     }
     return special_;
   }
-  special_ = resolve(spec, key, keyspace, copies);
-  if (is_usual(spec, key)) {
-    usual_ = special_;
-    usual_version_ = core_.quorum_version();
+  special_ = resolve(spec, key, keyspace, list_length);
+  if (is_default(spec, key)) {
+    default_ = special_;
+    default_version_ = core_.topology.quorum_version();
   }
   return special_;
 }
 
 /// Ends a request for which too few nodes are up. A forwarded request that has written nothing is
 /// returned to its sender, which may be able to reach more nodes than this one.
-void Quorums::lack_nodes(CoordinatedOp& op, size_t needed, size_t nodes, Now now) {
+void Quorums::fail_unavailable(CoordinatedOp& op, size_t needed, size_t nodes, Now now) {
   if (!op.origin.forwarded() || op.written) {
     return requests_.fail(op, OutcomeCode::kNoReplicas, needed, nodes, now);
   }
   ++core_.metrics.quorum_failures;
-  const Origin origin = op.origin;
-  requests_.free(op);
-  requests_.refuse(origin);
+  requests_.refuse(op);
 }
 
 /// Checks that enough nodes are up for the quorum `rule`, and ends the request if not. The
@@ -99,14 +99,14 @@ bool Quorums::are_up(CoordinatedOp& op, const QuorumRule& rule, size_t primaries
   const uint8_t needed = std::max(rule.needed, rule.durable);
   size_t nodes = primaries;
   if (nodes < needed && !rule.is_strict) {
-    nodes = std::min<size_t>(owners, primaries + core_.fallbacks_up(op.key.partition()));
+    nodes = std::min<size_t>(owners, primaries + core_.topology.fallbacks_up(op.key.partition()));
   }
   if (nodes < needed) {
-    lack_nodes(op, needed, nodes, now);
+    fail_unavailable(op, needed, nodes, now);
     return false;
   }
   if (primaries < rule.primary) {
-    lack_nodes(op, rule.primary, nodes, now);
+    fail_unavailable(op, rule.primary, nodes, now);
     return false;
   }
   return true;
@@ -114,21 +114,21 @@ bool Quorums::are_up(CoordinatedOp& op, const QuorumRule& rule, size_t primaries
 
 bool Quorums::readers_are_up(CoordinatedOp& op, Now now) {
   const uint16_t partition = op.key.partition();
-  return are_up(op, op.read.rule, core_.replicas_up(partition), core_.replica_count_of(partition),
-                now);
+  return are_up(op, op.read.rule, core_.topology.replicas_up(partition),
+                core_.topology.replica_count_of(partition), now);
 }
 
 bool Quorums::writers_are_up(CoordinatedOp& op, Now now) {
   const uint16_t partition = op.key.partition();
-  if (!core_.is_moving(partition)) [[likely]] {
-    return are_up(op, op.quorum.write, core_.replicas_up(partition),
-                  core_.replica_count_of(partition), now);
+  if (!core_.topology.is_moving(partition)) {
+    return are_up(op, op.quorum.write, core_.topology.replicas_up(partition),
+                  core_.topology.replica_count_of(partition), now);
   }
-  const Move& move = *core_.cluster().find_move(partition);
-  return are_up(op, op.quorum.write, core_.old_replicas_up(partition),
-                core_.cluster().ring.owners(partition).size(), now) &&
-         are_up(op, op.quorum.write_new, core_.new_replicas_up(partition), move.new_replicas.size(),
-                now);
+  const Move& move = *core_.topology.cluster().find_move(partition);
+  return are_up(op, op.quorum.write, core_.topology.old_replicas_up(partition),
+                core_.topology.cluster().ring.owners(partition).size(), now) &&
+         are_up(op, op.quorum.write_new, core_.topology.new_replicas_up(partition),
+                move.new_replicas.size(), now);
 }
 
 }  // namespace kindred

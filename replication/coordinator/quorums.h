@@ -5,8 +5,8 @@
 
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/requests.h"
+#include "replication/core/quorum.h"
 #include "replication/core/shard_core.h"
-#include "replication/quorum/quorum.h"
 
 namespace kindred {
 
@@ -25,19 +25,19 @@ class Quorums {
   [[nodiscard]] bool writers_are_up(CoordinatedOp& op, Now now);
 
  private:
-  bool is_usual(const QuorumSpec& spec, const KeyRef& key) const;
-  const ResolvedQuorum& work_out(const QuorumSpec& spec, const KeyRef& key);
+  bool is_default(const QuorumSpec& spec, const KeyRef& key) const;
+  const ResolvedQuorum& compute(const QuorumSpec& spec, const KeyRef& key);
   ResolvedQuorum resolve(const QuorumSpec& asked, const KeyRef& key, const Keyspace* keyspace,
                          size_t length) const;
   [[nodiscard]] bool are_up(CoordinatedOp& op, const QuorumRule& rule, size_t primaries,
                             size_t owners, Now now);
-  void lack_nodes(CoordinatedOp& op, size_t needed, size_t nodes, Now now);
+  void fail_unavailable(CoordinatedOp& op, size_t needed, size_t nodes, Now now);
 
   ShardCore& core_;
   Requests& requests_;
-  ResolvedQuorum usual_;    // The cached quorum for requests that use the default settings.
+  ResolvedQuorum default_;  // The cached quorum for requests that use the default settings.
   ResolvedQuorum special_;  // The most recently computed quorum for any other request.
-  uint64_t usual_version_ = 0;
+  uint64_t default_version_ = 0;
 };
 
 }  // namespace kindred

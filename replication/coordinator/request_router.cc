@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
 namespace kindred {
@@ -13,38 +14,34 @@ namespace {
 constexpr uint64_t kLargeSilenceUs = 250'000;
 
 bool has_tried(const CoordinatedOp& op, NodeId node) {
-  return std::find(op.tried.begin(), op.tried.end(), node) != op.tried.end();
+  return std::ranges::find(op.tried, node) != op.tried.end();
 }
 
 /// Returns true if a fallback node cannot run the request, because it inspects the replicas
 /// themselves or its effect cannot be merged.
 bool needs_replica(const CoordinatedOp& op) {
   return op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
-         op.kind == OpKind::kSpread || (op.kind == OpKind::kModify && !op.may_run_leaderless);
+         op.kind == OpKind::kWaitForReplicas || (op.kind == OpKind::kModify && !op.may_run_leaderless);
 }
 
 }  // namespace
 
 /// Returns true if the request is a write and local storage is refusing writes.
-bool RequestRouter::cannot_keep(const CoordinatedOp& op) const {
-  const bool writes = op.kind == OpKind::kPut || op.kind == OpKind::kRemove ||
-                      op.kind == OpKind::kSet || op.kind == OpKind::kModify;
-  return writes && !core_.takes_writes();
+bool RequestRouter::cannot_store(const CoordinatedOp& op) const {
+  return is_write(op.kind) && !core_.storage.accepts_writes();
 }
 
 bool RequestRouter::runs_here(const CoordinatedOp& op) const {
-  if (cannot_keep(op) || has_tried(op, core_.self)) {
+  if (cannot_store(op) || has_tried(op, core_.self)) {
     return false;
   }
-  const bool defers_while_loading =
-      !core_.long_loads.empty() && core_.defers_while_loading(op.key.ref());
-  if ((core_.yields || defers_while_loading) && op.kind != OpKind::kReadLocal &&
-      (op.origin.forwarded() || next_candidate(op) != 0)) {
+  if ((core_.yields || core_.large_work.defers_while_loading(op.key.ref())) &&
+      op.kind != OpKind::kReadLocal && (op.origin.forwarded() || next_candidate(op) != 0)) {
     return false;
   }
   const uint16_t partition = op.key.partition();
-  const ReplicaState mine = core_.copies.at(partition).state;
-  const bool able = core_.serves(partition) ||
+  const ReplicaState mine = core_.replicas.at(partition).state;
+  const bool able = core_.replicas.serves(partition) ||
                     (mine == ReplicaState::kBootstrapping && KINDRED_BUG(filling_copy_coordinates));
   if (!able && op.kind != OpKind::kReadLocal) {
     return false;
@@ -58,11 +55,11 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
 /// Returns true if this node is the first healthy replica in the preference list. Without a leader,
 /// collection writes all run on that replica, so that each sees the earlier ones.
 bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
-  for (const NodeId node : core_.owners(op.key.partition())) {
+  for (const NodeId node : core_.topology.owners(op.key.partition())) {
     if (node == core_.self) {
       return true;
     }
-    if (core_.is_up(node) && !core_.silent.contains(node) && !has_tried(op, node)) {
+    if (core_.topology.is_up(node) && !core_.unresponsive.contains(node) && !has_tried(op, node)) {
       return false;
     }
   }
@@ -72,35 +69,35 @@ bool RequestRouter::is_first_choice(const CoordinatedOp& op) const {
 /// Returns the next replica to forward the request to, or 0 if none is left. Unresponsive replicas
 /// are tried last.
 NodeId RequestRouter::next_candidate(const CoordinatedOp& op) const {
-  NodeId silent = 0;
-  for (const NodeId node : core_.owners(op.key.partition())) {
-    if (node == core_.self || !core_.is_up(node) || has_tried(op, node)) {
+  NodeId unresponsive = 0;
+  for (const NodeId node : core_.topology.owners(op.key.partition())) {
+    if (node == core_.self || !core_.topology.is_up(node) || has_tried(op, node)) {
       continue;
     }
-    if (!core_.silent.contains(node)) {
+    if (!core_.unresponsive.contains(node)) {
       return node;
     }
-    silent = silent != 0 ? silent : node;
+    unresponsive = unresponsive != 0 ? unresponsive : node;
   }
-  return silent;
+  return unresponsive;
 }
 
 /// Returns true if a fallback node may run the request when no fully bootstrapped replica is
 /// reachable.
 bool RequestRouter::may_use_fallback(const CoordinatedOp& op) const {
   return core_.config.quorum.is_sloppy && !needs_replica(op) &&
-         !core_.owners(op.key.partition()).empty();
+         !core_.topology.owners(op.key.partition()).empty();
 }
 
 /// Returns the first healthy fallback node that has not been tried, or 0 if there is none.
 NodeId RequestRouter::next_fallback(const CoordinatedOp& op) {
-  for (const NodeId node : core_.fallbacks(op.key.partition())) {
+  for (const NodeId node : core_.topology.fallbacks(op.key.partition())) {
     // To act as a fallback, this node must be able to store hints. It must also know the
     // partition's latest tombstone cleanup round, or the replicas would reject its hints as
     // outdated.
-    const bool is_able =
-        node != core_.self || (!cannot_keep(op) && core_.copies.at(op.key.partition()).knows_round);
-    if (core_.is_up(node) && is_able && !has_tried(op, node)) {
+    const bool is_able = node != core_.self ||
+                         (!cannot_store(op) && core_.replicas.at(op.key.partition()).knows_round);
+    if (core_.topology.is_up(node) && is_able && !has_tried(op, node)) {
       return node;
     }
   }
@@ -108,49 +105,51 @@ NodeId RequestRouter::next_fallback(const CoordinatedOp& op) {
 }
 
 void RequestRouter::run_as_fallback(CoordinatedOp& op, const Operation& operation, Now now) {
-  if (!take_turn(op, operation, core_.self, now)) {
+  if (!admit(op, operation, core_.self, now)) {
     return;
   }
-  const auto owners = core_.owners(op.key.partition());
-  const auto absent = std::find_if(owners.begin(), owners.end(),
-                                   [this](NodeId node) { return !core_.is_up(node); });
-  op.home = absent != owners.end() ? *absent : owners.front();
+  const auto owners = core_.topology.owners(op.key.partition());
+  const auto absent =
+      std::ranges::find_if(owners, [this](NodeId node) { return !core_.topology.is_up(node); });
+  op.fallback_for = absent != owners.end() ? *absent : owners.front();
   ++core_.metrics.fallback_coordinated;
   runner_.run(op, operation, now);
 }
 
-void RequestRouter::place(CoordinatedOp& op, const Operation& operation, Now now) {
-  if (leader_.takes(op, operation, now)) [[unlikely]] {
-    if (take_turn(op, operation, PipelinePosition::kLeader, now)) {
+void RequestRouter::route(CoordinatedOp& op, const Operation& operation, Now now) {
+  KINDRED_ASSERT(!op.written, "A stored write is never routed again, because it would run twice.");
+  if (leader_.takes(op, operation, now)) {
+    if (admit(op, operation, PipelinePosition::kLeader, now)) {
       leader_.submit(op, operation, now);
     }
-  } else if (!runs_here(op)) [[unlikely]] {
+  } else if (!runs_here(op)) {
     route_elsewhere(op, operation, now);
-  } else if (take_turn(op, operation, core_.self, now)) [[likely]] {
+  } else if (admit(op, operation, core_.self, now)) {
     runner_.run(op, operation, now);
   }
 }
 
 /// Returns true if the connection's request order allows `node` to run the request now. Otherwise
 /// holds or fails the request.
-bool RequestRouter::take_turn(CoordinatedOp& op, const Operation& operation, NodeId node, Now now) {
-  const bool may_overlap = op.line.before != nullptr && leader_.may_overlap(op, node);
-  const PipelineQueues::Turn turn = requests_.lines().take_turn(op, node, may_overlap, now);
-  if (turn == PipelineQueues::Turn::kLater) [[unlikely]] {
+bool RequestRouter::admit(CoordinatedOp& op, const Operation& operation, NodeId node, Now now) {
+  const bool may_overlap = op.pipeline.before != nullptr && leader_.may_overlap(op, node);
+  const PipelineQueues::Admission decision =
+      requests_.pipelines().admit(op, node, may_overlap, now);
+  if (decision == PipelineQueues::Admission::kLater) {
     op.keep(operation);
     op.stage = CoordinatedOp::Stage::kHeld;
     op.held_us = now.mono_us;
-    op.turn
-        .reset();  // Unblock LeaderlessQueues, which may hold the requests that this one waits for.
-  } else if (turn == PipelineQueues::Turn::kNever) [[unlikely]] {
+    // Unblock LeaderlessQueues, which may hold the requests that this one waits for.
+    op.batch.reset();
+  } else if (decision == PipelineQueues::Admission::kNever) {
     requests_.fail(op, OutcomeCode::kOverloaded, 0, 0, now);
   }
-  return turn == PipelineQueues::Turn::kNow;
+  return decision == PipelineQueues::Admission::kNow;
 }
 
 void RequestRouter::route_woken(Now now) {
-  while (requests_.lines().has_woken()) {
-    CoordinatedOp* op = requests_.find(requests_.lines().take_woken());
+  while (requests_.pipelines().has_woken()) {
+    CoordinatedOp* op = requests_.find(requests_.pipelines().take_woken());
     if (op == nullptr || op->stage != CoordinatedOp::Stage::kHeld) {
       continue;
     }
@@ -158,22 +157,20 @@ void RequestRouter::route_woken(Now now) {
     op->deadline_us += now.mono_us - op->held_us;
     op->stage = CoordinatedOp::Stage::kDelayed;
     requests_.renew(*op);
-    place(*op, op->operation, now);
+    route(*op, op->operation, now);
   }
 }
 
 void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operation, Now now) {
   if (op.origin.forwarded()) {
-    const bool holds_copy = core_.cluster().holds(op.key.partition(), core_.self);
-    if (op.origin.as_fallback && !holds_copy && may_use_fallback(op) && !cannot_keep(op) &&
-        core_.copies.at(op.key.partition()).knows_round) {
+    const bool is_replica = core_.topology.cluster().holds(op.key.partition(), core_.self);
+    if (op.origin.as_fallback && !is_replica && may_use_fallback(op) && !cannot_store(op) &&
+        core_.replicas.at(op.key.partition()).knows_round) {
       return run_as_fallback(op, operation, now);
     }
-    const Origin origin = op.origin;
-    requests_.free(op);
-    return requests_.refuse(origin);
+    return requests_.refuse(op);
   }
-  requests_.lines().take_back(op);
+  requests_.pipelines().take_back(op);
   NodeId to = next_candidate(op);
   if (to == 0 && op.was_refused_by_epoch) {
     return delay(op, now);
@@ -185,8 +182,8 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
       return run_as_fallback(op, operation, now);
     }
   }
-  if (to == 0 && (cannot_keep(op) || has_tried(op, core_.self))) {
-    return requests_.fail(op, core_.storage_error(), 0, 0, now);
+  if (to == 0 && (cannot_store(op) || has_tried(op, core_.self))) {
+    return requests_.fail(op, core_.storage.write_error(), 0, 0, now);
   }
   if (to == 0) {
     const uint8_t needed = is_read(op.kind) ? op.quorum.read.needed
@@ -194,16 +191,16 @@ void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operatio
                                ? leader_.replicas_needed(op)
                                : op.quorum.write.needed;
     return requests_.fail(op, OutcomeCode::kNoReplicas, needed,
-                          core_.replicas_up(op.key.partition()), now);
+                          core_.topology.replicas_up(op.key.partition()), now);
   }
-  if (take_turn(op, operation, to, now)) {
+  if (admit(op, operation, to, now)) {
     forward(op, operation, to, as_fallback, now);
   }
 }
 
 void RequestRouter::route_again(CoordinatedOp& op, Now now) {
   requests_.renew(op);
-  op.home = 0;
+  op.fallback_for = 0;
   const bool was_kept = (op.flags & (op_flag::kWantAnswer | op_flag::kWantState)) != 0;
   if (!was_kept && (op.kind == OpKind::kRead || op.kind == OpKind::kExplain)) {
     op.operation = Operation{};
@@ -212,11 +209,11 @@ void RequestRouter::route_again(CoordinatedOp& op, Now now) {
     op.operation.key = op.key.ref();
     op.operation.quorum = op.spec;
   }
-  place(op, op.operation, now);
+  route(op, op.operation, now);
 }
 
 bool RequestRouter::divert_to_leader(CoordinatedOp& op, Now now) {
-  if (op.home != 0 || !asks_for_majority(core_, op) || !leader_.is_available(op, now)) {
+  if (op.fallback_for != 0 || !asks_for_majority(core_, op) || !leader_.is_available(op, now)) {
     return false;
   }
   --(op.kind == OpKind::kRead ? core_.metrics.coordinated_reads : core_.metrics.coordinated_writes);
@@ -226,8 +223,8 @@ bool RequestRouter::divert_to_leader(CoordinatedOp& op, Now now) {
 }
 
 void RequestRouter::leave(CoordinatedOp& op, Now now) {
-  const bool stays = op.home != 0 || op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
-                     op.kind == OpKind::kSpread;
+  const bool stays = op.fallback_for != 0 || op.kind == OpKind::kReadLocal ||
+                     op.kind == OpKind::kExplain || op.kind == OpKind::kWaitForReplicas;
   if (stays || op.written) {
     return requests_.fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
   }
@@ -239,7 +236,7 @@ void RequestRouter::leave(CoordinatedOp& op, Now now) {
 /// gets a new id, so that a late or duplicate refusal of the earlier attempt is ignored.
 void RequestRouter::delay(CoordinatedOp& op, Now now) {
   requests_.renew(op);
-  requests_.lines().take_back(op);
+  requests_.pipelines().take_back(op);
   op.stage = CoordinatedOp::Stage::kDelayed;
   op.tried.clear();
   op.was_refused_by_epoch = false;
@@ -248,8 +245,10 @@ void RequestRouter::delay(CoordinatedOp& op, Now now) {
 
 void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeId to,
                             bool as_fallback, Now now) {
+  KINDRED_ASSERT(!op.origin.forwarded(),
+                 "Only the node that a client is connected to forwards its request.");
   ++core_.metrics.forwarded_requests;
-  op.stage = CoordinatedOp::Stage::kElsewhere;
+  op.stage = CoordinatedOp::Stage::kForwarded;
   op.keep(operation);
   if (op.kind == OpKind::kRead) {
     op.operation.set_forwarded_ms(now.cluster_ms);
@@ -261,7 +260,7 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
   start_peer_timer(op, now);
   Forward message;
   message.id = op.id;
-  message.epoch = core_.epoch(op.key.partition());
+  message.epoch = core_.topology.epoch(op.key.partition());
   message.operation = &op.operation;
   message.as_fallback = as_fallback;
   core_.ports.send(to, message);
@@ -287,7 +286,7 @@ void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
       progress_us != 0 && now.mono_us < progress_us + kLargeSilenceUs) {
     return start_peer_timer(op, now);  // The peer is still working on a large record for this key.
   }
-  core_.silent.add(op.tried.back(), now);
+  core_.unresponsive.add(op.tried.back(), now);
   if (op.fence != 0 && !KINDRED_BUG(silent_peer_loses_writes)) {
     return leader_.watch(op.tried.back()) || !leader_.is_available(op, now)
                ? requests_.wake_at(op, now.mono_us + 1)
@@ -296,14 +295,14 @@ void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
   // A read can be retried elsewhere. A write cannot, because the slow node may still execute it.
   const bool may_move = is_read(op.kind) || KINDRED_BUG(silent_peer_loses_writes);
   const NodeId next = may_move ? next_candidate(op) : 0;
-  if (next != 0 && !core_.silent.contains(next)) {
+  if (next != 0 && !core_.unresponsive.contains(next)) {
     forward(op, op.operation, next, /*as_fallback=*/false, now);
   }
 }
 
 void RequestRouter::on_lost(CoordinatedOp& op, Now now) {
   if (is_read(op.kind)) {
-    return place(op, op.operation, now);
+    return route(op, op.operation, now);
   }
   if (op.fence != 0 && leader_.is_available(op, now)) {
     return leader_.take_over(op, {}, 0, now);
@@ -321,13 +320,13 @@ void RequestRouter::on_due(CoordinatedOp& op, Now now) {
 }
 
 void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
-  core_.silent.heard(from);
+  core_.unresponsive.heard(from);
   if (reply.outcome != nullptr) {
     // The client's next write must get a higher timestamp than the one just acknowledged.
     core_.clock.observe(now.cluster_ms, reply.outcome->dot.stamp);
   }
   CoordinatedOp* op = requests_.find(reply.id);
-  if (op == nullptr || op->stage != CoordinatedOp::Stage::kElsewhere || op->tried.empty()) {
+  if (op == nullptr || op->stage != CoordinatedOp::Stage::kForwarded || op->tried.empty()) {
     return;
   }
   // Accept a late reply to a read that has been retried elsewhere. Otherwise the read could never
@@ -348,7 +347,7 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
       op->was_refused_by_epoch = true;
       [[fallthrough]];
     case ForwardStatus::kRefused:
-      return place(*op, op->operation, now);
+      return route(*op, op->operation, now);
     case ForwardStatus::kDone:
     case ForwardStatus::kOverloaded:
       break;

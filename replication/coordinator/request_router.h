@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <unordered_map>
 
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/leader_requests.h"
@@ -27,7 +26,8 @@ class RequestRouter {
   RequestRouter(ShardCore& core, Requests& requests, LeaderRequests& leader, RequestRunner& runner)
       : core_(core), requests_(requests), leader_(leader), runner_(runner) {}
 
-  void place(CoordinatedOp& op, const Operation& operation, Now now);
+  /// Runs, forwards, holds or fails the request. `op` may have been freed when this returns.
+  void route(CoordinatedOp& op, const Operation& operation, Now now);
   /// Routes a request again under a new id. The request must not have written anything yet.
   void route_again(CoordinatedOp& op, Now now);
   /// Routes the request to another node because the local state is unusable. Fails the request if
@@ -53,7 +53,7 @@ class RequestRouter {
 
  private:
   [[nodiscard]] bool runs_here(const CoordinatedOp& op) const;
-  [[nodiscard]] bool take_turn(CoordinatedOp& op, const Operation& operation, NodeId node, Now now);
+  [[nodiscard]] bool admit(CoordinatedOp& op, const Operation& operation, NodeId node, Now now);
   void take_back_set(CoordinatedOp& op, const Outcome& outcome, Now now);
   void start_peer_timer(CoordinatedOp& op, Now now);
   void route_elsewhere(CoordinatedOp& op, const Operation& operation, Now now);
@@ -62,7 +62,7 @@ class RequestRouter {
   bool may_use_fallback(const CoordinatedOp& op) const;
   NodeId next_fallback(const CoordinatedOp& op);
   void run_as_fallback(CoordinatedOp& op, const Operation& operation, Now now);
-  bool cannot_keep(const CoordinatedOp& op) const;
+  bool cannot_store(const CoordinatedOp& op) const;
   void forward(CoordinatedOp& op, const Operation& operation, NodeId to, bool as_fallback, Now now);
 
   ShardCore& core_;

@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <utility>
+#include "replication/causal/bug_bank.h"
 
 namespace kindred {
 
@@ -20,8 +21,15 @@ void Requests::renew(CoordinatedOp& op) {
   deadlines_.add(op.id, op.deadline_us);
 }
 
+Origin Requests::claim_reply(CoordinatedOp& op) {
+  KINDRED_ASSERT(!op.has_replied || KINDRED_BUG(late_load_answers),
+                 "A request gets only one reply.");
+  op.has_replied = true;
+  return op.origin;
+}
+
 void Requests::answer(const Origin& origin, Outcome&& outcome) {
-  outcome.epoch = core_.has_cluster() ? core_.cluster().epoch : 0;
+  outcome.epoch = core_.topology.has_cluster() ? core_.topology.cluster().epoch : 0;
   if (!origin.forwarded()) {
     return core_.ports.reply(origin.client, std::move(outcome));
   }
@@ -31,19 +39,15 @@ void Requests::answer(const Origin& origin, Outcome&& outcome) {
   core_.ports.send(origin.forwarding_node, reply);
 }
 
-void Requests::answer(const Origin& origin, LeaderlessBatch* turn, Outcome&& outcome) {
-  if (turn == nullptr) [[likely]] {
+void Requests::answer(const Origin& origin, LeaderlessBatch* batch, Outcome&& outcome) {
+  if (batch == nullptr) {
     return answer(origin, std::move(outcome));
   }
-  answer_all(origin, *turn, outcome);
-}
-
-void Requests::answer_all(const Origin& origin, LeaderlessBatch& turn, const Outcome& outcome) {
   answer(origin, Outcome(outcome));
-  for (LeaderlessBatch::BatchedRequest& sharer : turn.batched_requests) {
-    sharer.outcome.strict = outcome.strict;
-    sharer.outcome.dot = sharer.outcome.applied ? outcome.dot : Dot{};
-    answer(sharer.origin, Outcome(outcome.code == OutcomeCode::kOk ? sharer.outcome : outcome));
+  for (LeaderlessBatch::BatchedRequest& batched : batch->batched_requests) {
+    batched.outcome.strict = outcome.strict;
+    batched.outcome.dot = batched.outcome.applied ? outcome.dot : Dot{};
+    answer(batched.origin, Outcome(outcome.code == OutcomeCode::kOk ? batched.outcome : outcome));
   }
 }
 
@@ -54,19 +58,22 @@ void Requests::refuse(const Origin& origin) {
   core_.ports.send(origin.forwarding_node, refusal);
 }
 
+void Requests::refuse(CoordinatedOp& op) {
+  KINDRED_ASSERT(!op.written, "A refused request has had no effect, so it may run elsewhere.");
+  const Origin origin = claim_reply(op);
+  free(op);
+  refuse(origin);
+}
+
 void Requests::end(CoordinatedOp& op, Outcome&& outcome, Now now) {
-  const Origin origin = op.origin;
+  const Origin origin = claim_reply(op);
   outcome.strict = outcome.strict && !op.is_leaderless;
   if (outcome.code == OutcomeCode::kOk) {
     core_.budget.note_request(now.mono_us - op.started_us);
   }
-  if (op.turn == nullptr) [[likely]] {
-    free(op);
-    return answer(origin, std::move(outcome));
-  }
-  const auto turn = std::move(op.turn);
+  const auto batch = std::move(op.batch);
   free(op);
-  answer(origin, turn.get(), std::move(outcome));
+  answer(origin, batch.get(), std::move(outcome));
 }
 
 Outcome Requests::failure(const CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen) {
@@ -83,23 +90,23 @@ Outcome Requests::failure(const CoordinatedOp& op, OutcomeCode code, size_t need
   if (code == OutcomeCode::kNoReplicas || code == OutcomeCode::kNoQuorumRead ||
       code == OutcomeCode::kNoQuorumWrite) {
     ++core_.metrics.quorum_failures;
-    name_unmet(op, &outcome);
+    report_unmet_rule(op, &outcome);
   }
   return outcome;
 }
 
 /// Records in the outcome which requirement failed, if it was the number of primaries (PR, PW) or
 /// of disk syncs (DW) rather than R or W.
-void Requests::name_unmet(const CoordinatedOp& op, Outcome* outcome) const {
+void Requests::report_unmet_rule(const CoordinatedOp& op, Outcome* outcome) const {
   const bool none_asked = outcome->code == OutcomeCode::kNoReplicas;
   const bool is_write =
       outcome->code == OutcomeCode::kNoQuorumWrite || (none_asked && op.kind != OpKind::kRead);
   const bool was_asked = !none_asked && op.stage == CoordinatedOp::Stage::kReading;
   const QuorumRule& rule = is_write ? op.quorum.write : was_asked ? op.read.rule : op.quorum.read;
-  const uint8_t primaries = std::min(outcome->seen, core_.replicas_up(op.key.partition()));
+  const uint8_t primaries = std::min(outcome->seen, core_.topology.replicas_up(op.key.partition()));
   const Shortfall unmet = none_asked ? shortfall(outcome->seen, primaries, rule)
                                      : shortfall(is_write ? op.write.acks : op.read.acks, rule);
-  if (unmet.part != QuorumPart::kCopies) {
+  if (unmet.part != QuorumPart::kResponses) {
     outcome->unmet = unmet.part;
     outcome->needed = unmet.needed;
     outcome->seen = unmet.seen;

@@ -4,6 +4,7 @@
 #include <cstdint>
 #include <vector>
 
+#include "replication/base/assert.h"
 #include "replication/coordinator/coordinated_op.h"
 #include "replication/coordinator/pipeline_queues.h"
 #include "replication/core/deadlines.h"
@@ -25,10 +26,11 @@ class Requests {
   /// Returns the request with this id, or null if it has ended or has a new id.
   CoordinatedOp* find(uint64_t id) { return table_.find(id); }
   void free(CoordinatedOp& op) {
-    lines_.leave(op);
+    KINDRED_ASSERT(op.has_replied, "Every request gets a reply before it is freed.");
+    pipelines_.leave(op);
     table_.free(op);
   }
-  PipelineQueues& lines() { return lines_; }
+  PipelineQueues& pipelines() { return pipelines_; }
   size_t size() const { return table_.size(); }
   std::vector<uint64_t> ids() const { return table_.ids(); }
   /// Returns the ids of all requests in arrival order, so that retries preserve that order.
@@ -47,12 +49,16 @@ class Requests {
     deadlines_.expire(now.mono_us, due);
   }
 
+  /// Returns where to send the reply. The caller must send it, and may free the request first.
+  [[nodiscard]] static Origin claim_reply(CoordinatedOp& op);
   void answer(const Origin& origin, Outcome&& outcome);
   /// Replies to a request and to any requests that were batched with it, which succeed or fail with
   /// it.
-  void answer(const Origin& origin, LeaderlessBatch* turn, Outcome&& outcome);
+  void answer(const Origin& origin, LeaderlessBatch* batch, Outcome&& outcome);
   /// Tells the forwarding node that the request was not executed and may be sent elsewhere.
   void refuse(const Origin& origin);
+  /// Frees a forwarded request and refuses it.
+  void refuse(CoordinatedOp& op);
   /// Frees the request and answers it.
   void end(CoordinatedOp& op, Outcome&& outcome, Now now);
   void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen, Now now) {
@@ -64,13 +70,12 @@ class Requests {
   Outcome failure(const CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen);
 
  private:
-  void answer_all(const Origin& origin, LeaderlessBatch& turn, const Outcome& outcome);
-  void name_unmet(const CoordinatedOp& op, Outcome* outcome) const;
+  void report_unmet_rule(const CoordinatedOp& op, Outcome* outcome) const;
 
   ShardCore& core_;
   OpTable<CoordinatedOp> table_;
   Deadlines deadlines_;
-  PipelineQueues lines_;
+  PipelineQueues pipelines_;
   uint64_t arrivals_ = 0;
 };
 

@@ -1,5 +1,6 @@
 #pragma once
 
+#include <algorithm>
 #include <array>
 #include <cstddef>
 #include <cstdint>
@@ -17,10 +18,7 @@ class Deadlines {
   static constexpr uint64_t kTickUs = 5000;
 
   void add(uint64_t id, uint64_t at_us) {
-    uint64_t tick = at_us / kTickUs + 1;
-    if (tick <= next_tick_) {
-      tick = next_tick_;
-    }
+    const uint64_t tick = std::max(at_us / kTickUs + 1, next_tick_);
     buckets_[tick % kBuckets].push_back(Item{id, tick});
     ++size_;
   }

@@ -1,9 +1,11 @@
 #pragma once
 
+#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <utility>
 #include <vector>
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -72,7 +74,7 @@ class OpTable {
         first_generation_(static_cast<uint32_t>(seed) & kGenerationMask) {}
 
   T& make() {
-    if (first_free_ == nullptr) [[unlikely]] {
+    if (first_free_ == nullptr) {
       add_entry();
     }
     Entry& entry = *std::exchange(first_free_, first_free_->next_free);
@@ -85,7 +87,7 @@ class OpTable {
 
   /// Returns the entry with this id, or null if it has been freed or renewed.
   T* find(uint64_t id) {
-    const uint32_t index = static_cast<uint32_t>(id) & ((1U << TableId::kIndexBits) - 1);
+    const uint32_t index = index_of(id);
     if (index >= entries_.size()) {
       return nullptr;
     }
@@ -95,15 +97,13 @@ class OpTable {
 
   /// Gives the entry a new id and invalidates the old one.
   void renew(T& value) {
-    const uint32_t index = static_cast<uint32_t>(value.id) & ((1U << TableId::kIndexBits) - 1);
-    Entry& entry = *entries_[index];
+    Entry& entry = entry_of(value);
     bump(entry);
     value.id = entry.id;
   }
 
   void free(T& value) {
-    const uint32_t index = static_cast<uint32_t>(value.id) & ((1U << TableId::kIndexBits) - 1);
-    Entry& entry = *entries_[index];
+    Entry& entry = entry_of(value);
     entry.used = false;
     if constexpr (requires { entry.value.release_buffers(); }) {
       entry.value.release_buffers();
@@ -118,12 +118,8 @@ class OpTable {
   /// Returns true if the predicate holds for any entry in use. This scans the entire table.
   template <typename Predicate>
   bool any_of(Predicate holds) const {
-    for (const auto& entry : entries_) {
-      if (entry->used && holds(entry->value)) {
-        return true;
-      }
-    }
-    return false;
+    return std::ranges::any_of(
+        entries_, [&](const auto& entry) { return entry->used && holds(entry->value); });
   }
 
   /// Returns the ids of all entries in use. This scans the entire table, so it is meant for rare
@@ -150,6 +146,14 @@ class OpTable {
     bool used = false;
     T value;
   };
+
+  static uint32_t index_of(uint64_t id) { return static_cast<uint32_t>(id % kOneGeneration); }
+
+  Entry& entry_of(const T& value) {
+    Entry& entry = *entries_[index_of(value.id)];
+    KINDRED_ASSERT(entry.used, "A freed entry is not renewed or freed again.");
+    return entry;
+  }
 
   /// Advances the entry's generation, skipping 0 when it wraps around.
   static void bump(Entry& entry) {

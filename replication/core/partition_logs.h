@@ -38,14 +38,14 @@ class PartitionLogs {
   };
   /// The callback of wait(). `is_decided` is false if the wait was abandoned, because no leader
   /// could commit or discard the entries, or because a transaction stayed prepared for too long.
-  using Then = std::function<void(bool is_decided, Now now)>;
+  using Callback = std::function<void(bool is_decided, Now now)>;
 
   virtual ~PartitionLogs() = default;
 
   virtual Pending pending(const KeyRef& key) const = 0;
   virtual Pending pending(uint16_t partition) const = 0;
   /// Calls `then` asynchronously, once the entries have been applied or discarded.
-  virtual void wait(const Pending& entries, Then then) = 0;
+  virtual void wait(const Pending& entries, Callback then) = 0;
 
   /// Merges into `state` the key's committed log entries that cannot be applied because the storage
   /// engine refuses writes. wait() does not wait for such entries. Returns true if there are any.

@@ -16,12 +16,12 @@ struct ReplicaNotifications {
   /// A write counts as late if it arrives this long after its timestamp.
   static constexpr uint64_t kLateMs = 500;
 
-  /// A key that has expired on this replica. The expiry is confirmed once `copies_needed` replicas
+  /// A key that has expired on this replica. The expiry is confirmed once `replicas_needed` replicas
   /// report it.
   struct Expired {
     std::string key;
     uint64_t at_ms = 0;
-    uint8_t copies_needed = 1;
+    uint8_t replicas_needed = 1;
   };
 
   bool wants_late = false;

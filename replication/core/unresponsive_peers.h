@@ -18,19 +18,13 @@ class UnresponsivePeers {
   static constexpr uint64_t kTimeoutUs = 50'000;
 
   bool empty() const { return until_us_.empty(); }
-  bool contains(NodeId node) const { return !empty() && until_us_.contains(node); }
+  bool contains(NodeId node) const { return until_us_.contains(node); }
   void add(NodeId node, Now now) { until_us_[node] = now.mono_us + kForgottenUs; }
-  void heard(NodeId node) {
-    if (!empty()) [[unlikely]] {
-      until_us_.erase(node);
-    }
-  }
+  void heard(NodeId node) { until_us_.erase(node); }
   /// Forgets peers that were marked long ago. By now the failure detector has declared them down if
   /// they really failed.
   void expire(Now now) {
-    if (!empty()) [[unlikely]] {
-      std::erase_if(until_us_, [now](const auto& one) { return one.second <= now.mono_us; });
-    }
+    std::erase_if(until_us_, [now](const auto& one) { return one.second <= now.mono_us; });
   }
 
  private:

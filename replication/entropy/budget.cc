@@ -102,12 +102,12 @@ void BackgroundBudget::evaluate_window() {
   }
   const uint64_t rate = metrics_.bytes_per_s;
   const bool is_slow = p99_us > metrics_.target_us;
-  const bool has_room = p99_us < metrics_.target_us * 3 / 4;
+  const bool has_headroom = p99_us < metrics_.target_us * 3 / 4;
   // Back off only if background work ran, because otherwise it did not cause the latency.
   if (is_slow && spent_in_window_ > 0) {
     change_rate(rate / 2);
   } else if (!is_slow) {
-    change_rate(rate + rate / (has_room ? 2 : 8));
+    change_rate(rate + rate / (has_headroom ? 2 : 8));
   }
 }
 
@@ -124,8 +124,7 @@ void BackgroundBudget::refill(uint64_t now_us) {
     return;
   }
   refilled_us_ = now_us;
-  const auto wanting =
-      static_cast<uint64_t>(std::count(is_wanted_.begin(), is_wanted_.end(), true));
+  const auto wanting = static_cast<uint64_t>(std::ranges::count(is_wanted_, true));
   const uint64_t added =
       metrics_.bytes_per_s * std::min(passed_us, kRefillMaxUs) / kSecondUs / wanting;
   const auto saved_max =

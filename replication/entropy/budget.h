@@ -61,7 +61,7 @@ class BackgroundBudget {
   /// The fixed cost of scanning a key, in addition to its size.
   static constexpr uint64_t kBytesPerKey = 128;
   /// The cost charged for removing one tombstone. It covers two small reads, two small writes and a
-  /// share of the cleanup round's six progress records.
+  /// share of the six progress records that are written per batch of tombstones.
   static constexpr uint64_t kBytesPerReapedKey = 1024;
 
   explicit BackgroundBudget(const BudgetLimits& limits);

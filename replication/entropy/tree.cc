@@ -2,6 +2,8 @@
 
 #include <algorithm>
 #include <bit>
+#include <functional>
+#include <numeric>
 #include <utility>
 
 #include "replication/base/assert.h"
@@ -12,11 +14,7 @@ namespace kindred {
 namespace {
 
 uint64_t xor_of(const uint64_t* begin, const uint64_t* end) {
-  uint64_t sum = 0;
-  for (; begin != end; ++begin) {
-    sum ^= *begin;
-  }
-  return sum;
+  return std::accumulate(begin, end, uint64_t{0}, std::bit_xor<>());
 }
 
 }  // namespace
@@ -31,7 +29,7 @@ MerkleTree::MerkleTree(SlotRange slots, uint8_t level)
 void MerkleTree::reset() {
   keys_ = 0;
   root_ = 0;
-  std::fill(leaves_.begin(), leaves_.end(), 0);
+  std::ranges::fill(leaves_, 0);
 }
 
 void MerkleTree::fold(uint8_t level) {
@@ -49,7 +47,7 @@ void MerkleTree::fold(uint8_t level) {
 
 uint64_t MerkleTree::node(uint8_t level, uint32_t index) const {
   KINDRED_ASSERT(level <= level_ && index < uint32_t{1} << level,
-                 "the requested Merkle tree node exists");
+                 "The requested Merkle tree node exists.");
   if (level == 0) {
     return root_;
   }
@@ -82,9 +80,9 @@ KeySpan MerkleTree::span_of(uint8_t level, uint32_t index) const {
 }
 
 MerkleTree MerkleTree::restored(SlotRange slots, std::vector<uint64_t> leaves, uint64_t keys) {
-  KINDRED_ASSERT(std::has_single_bit(leaves.size()), "the number of leaves is a power of two");
+  KINDRED_ASSERT(std::has_single_bit(leaves.size()), "The number of leaves is a power of two.");
   MerkleTree tree(slots, static_cast<uint8_t>(std::countr_zero(leaves.size())));
-  KINDRED_ASSERT(tree.leaves_.size() == leaves.size(), "the number of leaves is in range");
+  KINDRED_ASSERT(tree.leaves_.size() == leaves.size(), "The number of leaves is in range.");
   tree.leaves_ = std::move(leaves);
   tree.root_ = xor_of(tree.leaves_.data(), tree.leaves_.data() + tree.leaves_.size());
   tree.keys_ = keys;

@@ -22,20 +22,16 @@ void TreeBuild::add(KeyPosition key, Digest digest) {
   }
 }
 
-void TreeBuild::take_in(KeyPosition last) {
-  for (auto place = written_.begin(); place != written_.end() && place->first <= last; ++place) {
-    tree_.update(place->first, 0, place->second);
+void TreeBuild::end_page(KeyPosition last) {
+  for (auto it = written_.begin(); it != written_.end() && it->first <= last; ++it) {
+    tree_.update(it->first, 0, it->second);
   }
   has_read_ = true;
   read_to_ = last;
 }
 
-void TreeBuild::end_page(KeyPosition last) {
-  take_in(last);
-}
-
 void TreeBuild::end_last_page() {
-  take_in(KeyPosition{std::numeric_limits<SlotIndex>::max(), ~uint64_t{0}});
+  end_page(KeyPosition{std::numeric_limits<SlotIndex>::max(), ~uint64_t{0}});
   complete_ = true;
 }
 

@@ -12,10 +12,10 @@ namespace {
 bool is_valid_keyspace(const Keyspace& keyspace) {
   return pattern_error(keyspace.pattern).empty() && !keyspace.resolver.empty() &&
          keyspace.resolver.size() <= kResolverBytesMax && keyspace.ttl_ms <= kKeyspaceTtlMsMax &&
-         keyspace.copies <= kReplicasMax && keyspace.together.value_or(0) <= kTogetherPartsMax;
+         keyspace.replicas <= kReplicasMax && keyspace.together.value_or(0) <= kTogetherPartsMax;
 }
 
-auto keyspace_place_of(Keyspaces& keyspaces, std::string_view pattern) {
+auto keyspace_position(Keyspaces& keyspaces, std::string_view pattern) {
   return std::ranges::lower_bound(keyspaces, pattern, {}, &Keyspace::pattern);
 }
 
@@ -98,33 +98,33 @@ uint32_t replication_factor_for(const Keyspaces& keyspaces, std::string_view pat
                                 uint32_t configured) {
   const Keyspace* closest = nullptr;
   for (const Keyspace& keyspace : keyspaces) {
-    if (keyspace.copies != 0 && is_within(pattern, keyspace.pattern) &&
+    if (keyspace.replicas != 0 && is_within(pattern, keyspace.pattern) &&
         (closest == nullptr || is_more_specific(keyspace.pattern, closest->pattern))) {
       closest = &keyspace;
     }
   }
-  return closest == nullptr ? configured : closest->copies;
+  return closest == nullptr ? configured : closest->replicas;
 }
 
 bool put_keyspace(Keyspaces& keyspaces, Keyspace keyspace) {
-  const auto place = keyspace_place_of(keyspaces, keyspace.pattern);
-  if (place != keyspaces.end() && place->pattern == keyspace.pattern) {
-    *place = std::move(keyspace);
+  const auto it = keyspace_position(keyspaces, keyspace.pattern);
+  if (it != keyspaces.end() && it->pattern == keyspace.pattern) {
+    *it = std::move(keyspace);
     return true;
   }
   if (keyspaces.size() >= kKeyspacesMax) {
     return false;
   }
-  keyspaces.insert(place, std::move(keyspace));
+  keyspaces.insert(it, std::move(keyspace));
   return true;
 }
 
 bool remove_keyspace(Keyspaces& keyspaces, std::string_view pattern) {
-  const auto place = keyspace_place_of(keyspaces, pattern);
-  if (place == keyspaces.end() || place->pattern != pattern) {
+  const auto it = keyspace_position(keyspaces, pattern);
+  if (it == keyspaces.end() || it->pattern != pattern) {
     return false;
   }
-  keyspaces.erase(place);
+  keyspaces.erase(it);
   return true;
 }
 

@@ -16,7 +16,7 @@ struct Keyspace {
   /// An exact key, or a key prefix followed by '*'. It includes the database; see full_pattern().
   std::string pattern;
   /// The replication factor N. With 0, it is inherited from an enclosing pattern or the cluster.
-  uint8_t copies = 0;
+  uint8_t replicas = 0;
   uint8_t read = 0;   // The read quorum R, or 0 for the node's default.
   uint8_t write = 0;  // The write quorum W, or 0 for the node's default.
   /// Whether SET and DEL are last-write-wins. If false, they replace only the versions that a read

@@ -47,10 +47,10 @@ std::string set_count(std::string_view option, std::string_view value, uint8_t* 
 }
 
 std::string check_quorums(const Keyspace& keyspace, uint32_t replicas) {
-  const uint32_t copies = keyspace.copies != 0 ? keyspace.copies : replicas;
+  const uint32_t factor = keyspace.replicas != 0 ? keyspace.replicas : replicas;
   for (const auto& [name, quorum] : {std::pair("r", keyspace.read), {"w", keyspace.write}}) {
-    if (quorum > copies) {
-      return must_be(name, "a number from 1 to N=" + std::to_string(copies),
+    if (quorum > factor) {
+      return must_be(name, "a number from 1 to N=" + std::to_string(factor),
                      std::to_string(quorum));
     }
   }
@@ -60,7 +60,7 @@ std::string check_quorums(const Keyspace& keyspace, uint32_t replicas) {
 std::string set_option(const std::string& option, std::string_view value, Keyspace* keyspace) {
   if (option == "n" || option == "r" || option == "w") {
     return set_count(option, value,
-                     option == "n"   ? &keyspace->copies
+                     option == "n"   ? &keyspace->replicas
                      : option == "r" ? &keyspace->read
                                      : &keyspace->write);
   }
@@ -125,8 +125,8 @@ std::string parse_keyspace(std::span<const std::string_view> words, uint32_t rep
 
 std::string keyspace_text(const Keyspace& keyspace) {
   std::string text(key_name(keyspace.pattern));
-  if (keyspace.copies != 0) {
-    text += " n " + std::to_string(keyspace.copies);
+  if (keyspace.replicas != 0) {
+    text += " n " + std::to_string(keyspace.replicas);
   }
   if (keyspace.read != 0) {
     text += " r " + std::to_string(keyspace.read);

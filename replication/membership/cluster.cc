@@ -1,6 +1,7 @@
 #include "replication/membership/cluster.h"
 
 #include <algorithm>
+#include <charconv>
 #include <unordered_set>
 
 #include "replication/causal/bug_bank.h"
@@ -13,7 +14,7 @@ bool is_valid_address(const Address& address) {
   return !address.host.empty() && address.host.size() <= kNameBytesMax && address.port != 0;
 }
 
-bool ring_names_members_alone(const Ring& ring, const std::unordered_set<NodeId>& members) {
+bool ring_lists_only_members(const Ring& ring, const std::unordered_set<NodeId>& members) {
   return std::ranges::all_of(ring.flat_replicas(), [&](NodeId owner) {
     return owner == 0 || members.contains(owner);  // Short preference lists are padded with zeros.
   });
@@ -26,8 +27,7 @@ bool is_valid_move(const Move& move, const Ring& ring, const std::unordered_set<
     return false;
   }
   return std::ranges::all_of(owners, [&](const NodeId& owner) {
-    return members.contains(owner) && std::find(owners.begin(), owners.end(), owner) ==
-                                          owners.begin() + (&owner - owners.data());
+    return members.contains(owner) && std::ranges::count(owners, owner) == 1;
   });
 }
 
@@ -151,6 +151,26 @@ std::string address_text(const Address& address) {
   return (is_ipv6 ? "[" + address.host + "]" : address.host) + ":" + std::to_string(address.port);
 }
 
+std::optional<Address> address_from_text(std::string_view text) {
+  const std::size_t colon = text.rfind(':');
+  if (colon == std::string_view::npos || colon == 0) {
+    return std::nullopt;
+  }
+  Address address;
+  std::string_view host = text.substr(0, colon);
+  if (host.front() == '[' && host.back() == ']') {
+    host = host.substr(1, host.size() - 2);
+  }
+  const std::string_view port = text.substr(colon + 1);
+  const auto [end, error] = std::from_chars(port.data(), port.data() + port.size(), address.port);
+  if (error != std::errc() || end != port.data() + port.size() || address.port == 0 ||
+      host.empty() || host.size() > kNameBytesMax) {
+    return std::nullopt;
+  }
+  address.host = host;
+  return address;
+}
+
 DatabaseId ClusterConfig::database_numbered(uint8_t number) const {
   const auto found = std::ranges::find(databases, number, &Database::number);
   return databases.empty() ? number : static_cast<DatabaseId>(found - databases.begin());
@@ -171,29 +191,29 @@ bool is_valid(const Member& member) {
          is_valid_address(member.client_address) && is_valid_address(member.peer_address);
 }
 
-bool is_valid(const ClusterConfig& document) {
-  if (document.cluster_id == 0 || document.epoch == 0 || document.replicas == 0 ||
-      document.members.empty() || document.members.size() > kMembersMax ||
-      document.tag_keys.size() > kTagKeysMax || document.ring.partition_count() == 0) {
+bool is_valid(const ClusterConfig& config) {
+  if (config.cluster_id == 0 || config.epoch == 0 || config.replicas == 0 ||
+      config.replicas > kReplicasMax || config.members.empty() ||
+      config.members.size() > kMembersMax || config.tag_keys.size() > kTagKeysMax ||
+      config.ring.partition_count() == 0) {
     return false;
   }
   std::unordered_set<NodeId> ids;
   std::unordered_set<std::string> addresses;
-  for (const Member& member : document.members) {
+  for (const Member& member : config.members) {
     if (!is_valid(member) || !ids.insert(member.id).second ||
         !addresses.insert(address_text(member.peer_address)).second) {
       return false;
     }
   }
-  return ring_names_members_alone(document.ring, ids) &&
-         are_valid(document.moves, document.ring, ids) && document.staged.size() <= kStagedMax &&
-         document.ancestors.size() <= kAncestorsMax && is_valid(document.keyspaces) &&
-         are_valid(document.layers, document.ring) && are_valid(document.users) &&
-         are_valid(document.databases, document.flush_stamp) &&
-         is_valid(document.key_migration.other) &&
-         std::ranges::all_of(document.staged,
+  return ring_lists_only_members(config.ring, ids) && are_valid(config.moves, config.ring, ids) &&
+         config.staged.size() <= kStagedMax && config.ancestors.size() <= kAncestorsMax &&
+         is_valid(config.keyspaces) && are_valid(config.layers, config.ring) &&
+         are_valid(config.users) && are_valid(config.databases, config.flush_stamp) &&
+         is_valid(config.key_migration.other) &&
+         std::ranges::all_of(config.staged,
                              [](const auto& each) { return is_valid_change(each); }) &&
-         (document.epochs.empty() || document.epochs.size() == document.ring.partition_count());
+         (config.epochs.empty() || config.epochs.size() == config.ring.partition_count());
 }
 
 }  // namespace kindred

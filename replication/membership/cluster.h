@@ -3,8 +3,10 @@
 #include <array>
 #include <cstddef>
 #include <cstdint>
+#include <optional>
 #include <span>
 #include <string>
+#include <string_view>
 #include <vector>
 
 #include "replication/causal/dot.h"
@@ -112,7 +114,7 @@ struct Database {
 };
 
 /// A key migration: a keyspace change in progress that moves keys to different slots. See
-/// docs/design/together.md.
+/// docs/design/colocation.md.
 struct KeyMigration {
   enum class Phase : uint8_t {
     kNone = 0,
@@ -217,6 +219,8 @@ inline constexpr std::size_t kUserRulesBytesMax = 1 << 16;
 
 /// Formats an address as "host:port", with an IPv6 host in brackets.
 std::string address_text(const Address& address);
+/// Parses the format of address_text(). Returns nothing if the text is malformed.
+std::optional<Address> address_from_text(std::string_view text);
 /// Formats an id as 16 hex digits for display.
 std::string id_text(uint64_t id);
 /// Returns whether the member has ids and addresses, and all its fields are within their limits.
@@ -224,6 +228,6 @@ bool is_valid(const Member& member);
 /// Validates a configuration received from a peer or read from disk: size limits, unique ids and
 /// addresses, and a ring that lists only members. Signing keys and ACL users may be absent, because
 /// they are not sent to non-members.
-bool is_valid(const ClusterConfig& document);
+bool is_valid(const ClusterConfig& config);
 
 }  // namespace kindred

@@ -24,7 +24,7 @@ class LocalMember {
   /// Returns the installed configuration. The node must be a member.
   const ClusterConfig& config() const { return *installed_; }
   /// Returns whether a newer configuration is being written to disk.
-  bool is_storing_config() const { return record_.document != installed_; }
+  bool is_storing_config() const { return record_.cluster_config != installed_; }
   /// Returns whether the configuration lists this node with its current data directory.
   bool is_voter() const {
     const Member* self = is_member() ? installed_->find_member(record_.node_id) : nullptr;

@@ -7,11 +7,12 @@
 #include <variant>
 #include <vector>
 
+#include "replication/membership/changes/move_progress.h"
+#include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/cluster.h"
+#include "replication/membership/consensus/paxos.h"
+#include "replication/membership/gossip/swim.h"
 #include "replication/membership/node_record.h"
-#include "replication/membership/paxos.h"
-#include "replication/membership/ring_plan.h"
-#include "replication/membership/swim.h"
 
 namespace kindred {
 
@@ -34,6 +35,10 @@ struct ConfigVersion {
   uint64_t ring_hash = 0;
   friend bool operator==(const ConfigVersion&, const ConfigVersion&) = default;
 };
+
+inline ConfigNumber number_of(const ConfigVersion& version) {
+  return {version.generation, version.epoch};
+}
 
 /// Whether a node without a cluster is willing to join one.
 enum class Joining : uint8_t {
@@ -61,7 +66,7 @@ struct Hello {
 /// recipient is not a member.
 struct ConfigOffer {
   Sender sender;
-  std::shared_ptr<const ClusterConfig> document;  // Never null.
+  std::shared_ptr<const ClusterConfig> cluster_config;  // Never null.
 };
 
 struct ConfigRequest {
@@ -125,7 +130,7 @@ struct Prepared {
   ConfigNumber instance;
   Ballot ballot;
   Ballot accepted;                                // The ballot of the accepted proposal, if any.
-  std::shared_ptr<const ClusterConfig> document;  // The accepted proposal, or null.
+  std::shared_ptr<const ClusterConfig> cluster_config;  // The accepted proposal, or null.
 };
 
 /// Paxos, second phase: asks a voter to accept the proposed configuration.
@@ -133,7 +138,7 @@ struct Accept {
   Sender sender;
   ConfigNumber instance;
   Ballot ballot;
-  std::shared_ptr<const ClusterConfig> document;  // Never null.
+  std::shared_ptr<const ClusterConfig> cluster_config;  // Never null.
 };
 
 /// The reply to a Paxos Accept. The sender has accepted the proposal and synced it to disk.
@@ -182,5 +187,10 @@ struct JoinReply {
 using MembershipMessage = std::variant<Hello, ConfigOffer, ConfigRequest, Gossip, StampQuery,
                                        StampAnswer, Flush, FlushAck, Prepare, Prepared, Accept,
                                        Accepted, Refused, ProgressReport, JoinRequest, JoinReply>;
+
+struct MembershipMetrics {
+  uint64_t foreign_messages = 0;   // Messages from nodes of other clusters.
+  uint64_t rejected_messages = 0;  // Malformed or unauthorized messages.
+};
 
 }  // namespace kindred

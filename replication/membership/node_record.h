@@ -5,7 +5,7 @@
 #include <string>
 
 #include "replication/membership/cluster.h"
-#include "replication/membership/paxos.h"
+#include "replication/membership/consensus/paxos.h"
 
 namespace kindred {
 
@@ -27,7 +27,7 @@ struct NodeRecord {
   DirectoryId directory_id = 0;
   std::string name;
   Promise promised_to;  // The node whose cluster this node has promised to join, if any.
-  std::shared_ptr<const ClusterConfig> document;
+  std::shared_ptr<const ClusterConfig> cluster_config;
   int64_t clock_offset_ms = 0;
   bool replicas_bootstrapping =
       false;  // Whether the local replicas lost data and are still copying it back from peers.

@@ -38,7 +38,7 @@ class MembershipPorts {
   /// Reports that the node became a member or installed a new configuration. If
   /// `replicas_bootstrapping` is true, this node has lost data, and its replicas must copy it from
   /// their peers before they count in quorums.
-  virtual void installed(std::shared_ptr<const ClusterConfig> document, NodeId self,
+  virtual void installed(std::shared_ptr<const ClusterConfig> config, NodeId self,
                          bool replicas_bootstrapping) = 0;
   /// Reports that a member went up or down. Members are initially down.
   virtual void alive_changed(NodeId member, bool is_up) = 0;

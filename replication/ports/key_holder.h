@@ -21,8 +21,7 @@ class KeyHolder {
     key.key = std::string_view(bytes_.data(), bytes_.size());
     return key;
   }
-  /// Changes the key's partition.
-  void place(uint16_t partition) { derived_.partition = partition; }
+  void set_partition(uint16_t partition) { derived_.partition = partition; }
   uint16_t partition() const { return derived_.partition; }
   uint64_t hash() const { return derived_.hash; }
 

@@ -10,6 +10,9 @@
 
 namespace kindred {
 
+// The messages between nodes. Their views and pointers are valid only during the send or receive
+// call. A record is a State in its canonical encoding (protocol/record).
+
 /// Identifies a request at the node that sent it, and is echoed in the reply. Zero is never a valid
 /// id.
 using MessageId = uint64_t;
@@ -20,9 +23,6 @@ enum class Durability : uint8_t {
   kLogged = 1,  // The write is in the storage engine's log, but not synced to disk.
   kSynced = 2,
 };
-
-/// The messages between nodes. Their views and pointers are valid only during the send or receive
-/// call. A record is a State in its canonical encoding (protocol/record).
 
 /// The version of the cluster configuration in which a partition's replicas, or the phase of its
 /// move, last changed. Each request carries its sender's epoch, and a receiver in a different epoch
@@ -81,7 +81,7 @@ struct ReplicateAck {
   Durability durability = Durability::kMemory;
   /// The id of the key's newest version at this replica before the write, including versions in
   /// unapplied log entries.
-  Dot highest;
+  Dot highest = {};
   /// With kUnclean, the last tombstone cleanup round that the replica knows to be committed.
   Round round = 0;
   /// The latest election term that the replica had accepted when it merged the write.
@@ -121,14 +121,14 @@ enum class FetchStatus : uint8_t {
 
 struct FetchReply {
   MessageId id = 0;
-  Rounds rounds;
+  Rounds rounds = {};
   FetchStatus status = FetchStatus::kOk;
   bool has_record = false;
   /// True if the key has a pending log entry that no leader could commit or discard.
   bool is_undecided = false;
   Digest digest = 0;
   /// The encoded state if `has_record` is set. It is empty for a key that was never written.
-  std::string_view record;
+  std::string_view record = {};
 };
 
 /// A key with its stored state.
@@ -137,7 +137,7 @@ struct RangeEntry {
   std::string_view record;
   /// If `record` is only a summary of a large collection, the digest of the full collection.
   /// Otherwise 0. It is never transmitted.
-  Digest outlined = 0;
+  Digest full_digest = 0;
 
   bool is_omitted() const { return record == kRecordOmitted; }
 };
@@ -196,7 +196,7 @@ struct FetchRange {
   /// If true, a huge collection may be returned as a short summary instead of with all its
   /// elements. Storage returns kRecordOmitted for it, and the shard substitutes the summary. The
   /// flag is never transmitted.
-  bool takes_outlines = false;
+  bool accepts_summaries = false;
 };
 
 struct FetchRangeReply {
@@ -269,12 +269,12 @@ struct ReapItem {
   bool is_drop = false;
 };
 
-enum class RoundPart : uint8_t {
+enum class RoundStep : uint8_t {
   /// Asks each replica which of the listed keys it stores durably with the given digest.
   kPrepare = 0,
   /// Asks each node to confirm that it holds no hints (undelivered writes) from before this round,
   /// and will accept none. They could bring deleted data back.
-  kBar,
+  kFenceHints,
   kCommit,  // Tells each replica that the round is committed.
   kAsk,     // Asks a replica for the number of the partition's latest cleanup round.
 };
@@ -283,9 +283,9 @@ enum class RoundPart : uint8_t {
 /// tombstones (docs/design/reaping.md).
 struct RoundCall {
   MessageId id = 0;
-  RoundPart part = RoundPart::kPrepare;
+  RoundStep part = RoundStep::kPrepare;
   Epoch epoch = 0;
-  uint64_t document = 0;  // The sender's version of the cluster configuration.
+  uint64_t config_version = 0;  // The sender's version of the cluster configuration.
   uint16_t partition = 0;
   Round round = 0;
   Round base = 0;  // The last round that was committed before `round`.
@@ -313,9 +313,9 @@ struct RoundReply {
 };
 
 /// The status of a client that is blocked on a key.
-enum class AwaitPart : uint8_t {
+enum class AwaitStatus : uint8_t {
   kBegin = 0,  // The client found nothing and has started to wait.
-  kStill,      // The client is still waiting. This is sent periodically.
+  kRenew,      // The client is still waiting. This is sent periodically.
   kEnd,        // The client has stopped waiting.
 };
 
@@ -324,7 +324,7 @@ enum class AwaitPart : uint8_t {
 struct Await {
   /// Identifies the wait on the client's node. The top byte is the index of the client's worker.
   MessageId id = 0;
-  AwaitPart part = AwaitPart::kBegin;
+  AwaitStatus part = AwaitStatus::kBegin;
   uint8_t type = 0;  // The type of collection that the client waits for.
   /// True if the client consumes an element, like BLPOP, and false if it only reads, like XREAD.
   bool takes = true;
@@ -338,7 +338,7 @@ struct Wake {
   MessageId id = 0;  // The Await::id of the client to wake.
 };
 
-enum class DifferencePart : uint8_t {
+enum class DifferenceStep : uint8_t {
   kPage = 0,  // Asks for a page of differences. All pages come from one snapshot of the collection.
   kEnd,       // Releases the snapshot. There is no reply.
   /// Asks the receiver to fetch the sender's differences and to reply once they are stored.
@@ -351,7 +351,7 @@ struct DifferenceFetch {
   MessageId id = 0;
   Epoch epoch = 0;
   KeyRef key;
-  DifferencePart part = DifferencePart::kPage;
+  DifferenceStep part = DifferenceStep::kPage;
   uint32_t page = 0;
   /// The timestamp of the last flush of the key's database. Replicas compare collections only if
   /// they agree on it.
@@ -360,7 +360,7 @@ struct DifferenceFetch {
   /// has seen.
   std::string_view known = {};
   /// The encoded description of the parts of the collection to compare next (see DifferenceWalk).
-  std::string_view question = {};
+  std::string_view query = {};
 };
 
 struct DifferenceReply {
@@ -382,24 +382,5 @@ using Message =
     std::variant<Replicate, ReplicateAck, Fetch, FetchReply, Forward, ForwardReply, FetchRange,
                  FetchRangeReply, TreeFetch, TreeReply, KeyDigestsFetch, KeyDigestsReply, RoundCall,
                  RoundReply, LeaderMessage, Await, Wake, DifferenceFetch, DifferenceReply>;
-
-/// Works like std::visit(), but tests for the four most common message types first, which avoids an
-/// indirect call.
-template <typename Visitor>
-decltype(auto) visit_message(Visitor visitor, const Message& message) {
-  if (const auto* write = std::get_if<Replicate>(&message)) {
-    return visitor(*write);
-  }
-  if (const auto* ack = std::get_if<ReplicateAck>(&message)) {
-    return visitor(*ack);
-  }
-  if (const auto* fetch = std::get_if<Fetch>(&message)) {
-    return visitor(*fetch);
-  }
-  if (const auto* reply = std::get_if<FetchReply>(&message)) {
-    return visitor(*reply);
-  }
-  return std::visit(visitor, message);
-}
 
 }  // namespace kindred

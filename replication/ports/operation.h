@@ -70,7 +70,7 @@ enum class OpKind : uint8_t {
   kModify,     // An atomic command, which the partition's leader executes.
   kExplain,    // DEXPLAIN, which reports the state on every replica.
   /// WAIT, which sends the current state to all replicas and counts their acknowledgements.
-  kSpread,
+  kWaitForReplicas,
 };
 
 /// Returns true for quorum reads, which are safe to run on more than one node.
@@ -187,8 +187,8 @@ struct Operation {
   bool has_flag(uint16_t flag) const { return (flags & flag) != 0; }
 
   /// Returns how many other replicas a WAIT operation waits for.
-  int64_t copies_wanted() const { return integer; }
-  void set_copies_wanted(int64_t copies) { integer = copies; }
+  int64_t replicas_wanted() const { return integer; }
+  void set_replicas_wanted(int64_t copies) { integer = copies; }
 
   /// Returns the cluster time at which a read was forwarded, or 0 if it was not. The value is
   /// stored in `expire_at_ms`, which reads do not otherwise use.
@@ -198,24 +198,24 @@ struct Operation {
   /// If this is a blocked client's retry, returns when the client first blocked (Await::since),
   /// which determines its place in the queue. Otherwise returns 0. The value is stored negated in
   /// `integer`.
-  uint64_t turn() const {
+  uint64_t blocked_since() const {
     const bool may_take =
         modification == Modification::kElements || modification == Modification::kProcedure;
     return may_take && integer < 0 ? 0 - static_cast<uint64_t>(integer) : 0;
   }
-  void set_turn(uint64_t turn) { integer = static_cast<int64_t>(0 - turn); }
+  void set_blocked_since(uint64_t blocked_since) { integer = static_cast<int64_t>(0 - blocked_since); }
 };
 
+/// The numbers are stored in the partitions' logs and must not change. The number 6 is unused.
 enum class OutcomeCode : uint8_t {
   kOk = 0,
   kNoReplicas,     // Too few nodes are up. Nothing was applied.
   kNoQuorumWrite,  // The write missed its quorum, and may or may not take effect.
   kNoQuorumRead,
-  kOverloaded,       // The node is overloaded. Nothing was applied.
-  kNotAReplica,      // A local read reached a node that has no replica of the key.
-  kNotBootstrapped,  // The replica is still bootstrapping. No request currently returns this code.
-  kQuorumTooLarge,   // The command asked for a quorum larger than the replication factor.
-  kTooManySiblings,  // The key would exceed `max-siblings`. Nothing was applied.
+  kOverloaded,          // The node is overloaded. Nothing was applied.
+  kNotAReplica,         // A local read reached a node that has no replica of the key.
+  kQuorumTooLarge = 7,  // The command asked for a quorum larger than the replication factor.
+  kTooManySiblings,     // The key would exceed `max-siblings`. Nothing was applied.
   /// The request requires a sync to disk (DW), which the storage engine does not support. Nothing
   /// was applied.
   kCannotSync,
@@ -237,9 +237,9 @@ enum class OutcomeCode : uint8_t {
   kBusyScript,       // A script has been running for too long. Nothing was applied.
   kBusyFunction,     // A function has been running for too long. Nothing was applied.
   /// The key is still being migrated. Nothing was applied. This code is never sent between nodes.
-  kKeyMoves,
+  kKeyMigrating,
   kRecordTooLarge,   // The record would exceed kRecordBytesMax. Nothing was applied.
-  kNoRoomForRecord,  // The record would fill the coordinator's disk. Nothing was applied.
+  kNoSpaceForRecord,  // The record would fill the coordinator's disk. Nothing was applied.
   /// The key is locked by a prepared transaction that has lost its coordinator. Nothing was
   /// applied.
   kKeyInDoubt,
@@ -248,14 +248,14 @@ enum class OutcomeCode : uint8_t {
 
 /// The three counts that a quorum can require: responses from any nodes (R or W), responses from
 /// the key's own replicas (PR or PW), and writes synced to disk (DW).
-enum class QuorumPart : uint8_t { kCopies = 0, kPrimaries, kDurable };
+enum class QuorumPart : uint8_t { kResponses = 0, kPrimaries, kDurable };
 
 /// One replica's answer as DEXPLAIN shows it.
 struct ReplicaReport {
   NodeId node = 0;
   bool up = false;
   bool answered = false;
-  bool whole = false;
+  bool is_bootstrapped = false;
   State state;  // The replica's state, which owns its values.
 };
 
@@ -266,7 +266,7 @@ struct Outcome {
   /// `unmet`.
   uint8_t needed = 0;
   uint8_t seen = 0;
-  QuorumPart unmet = QuorumPart::kCopies;
+  QuorumPart unmet = QuorumPart::kResponses;
   /// True if the request did not have to count fallback nodes in place of replicas, or to proceed
   /// without the partition's leader.
   bool strict = true;

@@ -1,6 +1,7 @@
 #include "replication/repair/anti_entropy.h"
 
 #include <algorithm>
+#include "replication/base/assert.h"
 
 namespace kindred {
 
@@ -15,15 +16,16 @@ constexpr size_t kExchangesMax = 256;
 /// Returns whether this node initiates the exchange with `peer`, so that each pair is compared once
 /// per cycle. The role alternates by partition and cycle, because only the initiator sees the
 /// result.
-bool AntiEntropy::begins(uint16_t partition, NodeId peer) const {
+bool AntiEntropy::is_initiator(uint16_t partition, NodeId peer) const {
   return (core_.self < peer) == ((partition + cycles_) % 2 == 0);
 }
 
 void AntiEntropy::start_cycle(Now now) {
-  if (!core_.has_cluster() || core_.draining || !core_.takes_writes()) {
+  if (!core_.topology.has_cluster() || core_.draining || !core_.storage.accepts_writes()) {
     return;
   }
-  core_.may_need_tree_rebuild = true;  // Check once per cycle whether the trees need resizing.
+  core_.replicas.may_need_tree_rebuild =
+      true;  // Check once per cycle whether the trees need resizing.
   if (is_cycle_) {
     return;
   }
@@ -31,18 +33,18 @@ void AntiEntropy::start_cycle(Now now) {
   has_missed_ = false;
   cycle_began_us_ = now.mono_us;
   ++cycles_;
-  for (uint32_t p = 0; p < core_.copies.size(); ++p) {
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    if (!core_.is_mine(partition) || !core_.serves(partition)) {
+    if (!core_.topology.is_mine(partition) || !core_.replicas.serves(partition)) {
       continue;
     }
-    for (const NodeId peer : core_.others_up(partition)) {
-      if (begins(partition, peer)) {
+    for (const NodeId peer : core_.topology.others_up(partition)) {
+      if (is_initiator(partition, peer)) {
         waiting_.push_back({partition, peer});
       }
     }
   }
-  go_on(now);
+  resume(now);
 }
 
 void AntiEntropy::repair(uint16_t partition, RepairToken token, Now now) {
@@ -51,10 +53,10 @@ void AntiEntropy::repair(uint16_t partition, RepairToken token, Now now) {
     core_.ports.reply_repair(token, report);
   };
   asked.begun_before = begun_;
-  asked.report.ok = core_.has_cluster() && partition < core_.copies.size() &&
-                    core_.is_mine(partition) && core_.serves(partition);
+  asked.report.ok = core_.topology.has_cluster() && partition < core_.replicas.size() &&
+                    core_.topology.is_mine(partition) && core_.replicas.serves(partition);
   if (asked.report.ok) {
-    const auto owners = core_.owners(partition);
+    const auto owners = core_.topology.owners(partition);
     for (const NodeId peer : owners) {
       if (peer != core_.self) {
         asked.pairs.push_back({partition, peer});
@@ -66,7 +68,7 @@ void AntiEntropy::repair(uint16_t partition, RepairToken token, Now now) {
     return core_.ports.reply_repair(token, asked.report);
   }
   repairs_.emplace(partition, std::move(asked));
-  go_on(now);
+  resume(now);
 }
 
 void AntiEntropy::exchange(uint16_t partition, NodeId peer, Now now,
@@ -78,25 +80,25 @@ void AntiEntropy::exchange(uint16_t partition, NodeId peer, Now now,
     const auto report = [done = std::move(done)](const RepairReport& result) { done(result.ok); };
     repairs_.emplace(partition, Repair{report, begun_, {pair}, {.ok = true}});
   }
-  go_on(now);
+  resume(now);
 }
 
 void AntiEntropy::tick(Now now) {
   exchanges_.tick(now);
-  go_on(now);
+  resume(now);
 }
 
 void AntiEntropy::on_peer_down(NodeId peer, Now now) {
   exchanges_.on_peer_down(peer);
-  go_on(now);
+  resume(now);
 }
 
-void AntiEntropy::go_on(Now now) {
+void AntiEntropy::resume(Now now) {
   for (bool again = true; again;) {
-    for (const ExchangeResult& end : exchanges_.take_ended()) {
-      take_end(end);
+    for (const ExchangeResult& result : exchanges_.take_ended()) {
+      record_result(result);
     }
-    exchanges_.go_on(now);
+    exchanges_.resume(now);
     again = exchanges_.has_ended();
     for (auto pair = waiting_.begin(); pair != waiting_.end() && running_.size() < kExchangesMax;) {
       if (find_running(*pair) != running_.end()) {
@@ -121,35 +123,36 @@ void AntiEntropy::go_on(Now now) {
   }
 }
 
-void AntiEntropy::take_end(const ExchangeResult& end) {
+void AntiEntropy::record_result(const ExchangeResult& result) {
   ShardMetrics& metrics = core_.metrics;
-  ++(end.ok ? metrics.exchanges : metrics.failed_exchanges);
-  metrics.exchanged_keys += end.keys_compared;
-  metrics.exchange_repairs += end.keys_repaired;
-  metrics.exchanged_bytes += end.bytes;
-  end_pair(end);
+  ++(result.ok ? metrics.exchanges : metrics.failed_exchanges);
+  metrics.exchanged_keys += result.keys_compared;
+  metrics.exchange_repairs += result.keys_repaired;
+  metrics.exchanged_bytes += result.bytes;
+  end_pair(result);
 }
 
-void AntiEntropy::end_pair(const ExchangeResult& end) {
-  const Pair pair{end.partition, end.peer};
+void AntiEntropy::end_pair(const ExchangeResult& result) {
+  const Pair pair{result.partition, result.peer};
   const auto ended = find_running(pair);
+  KINDRED_ASSERT(ended != running_.end(), "Only a running exchange can finish.");
   const uint64_t number = ended->number;
   running_.erase(ended);
-  has_missed_ = has_missed_ || !end.ok;
+  has_missed_ = has_missed_ || !result.ok;
   const auto [first, behind] = repairs_.equal_range(pair.partition);
   for (auto asked = first; asked != behind;) {
     Repair& repair = asked->second;
-    const auto place = std::find(repair.pairs.begin(), repair.pairs.end(), pair);
-    if (place == repair.pairs.end() || number <= repair.begun_before) {
+    const auto it = std::ranges::find(repair.pairs, pair);
+    if (it == repair.pairs.end() || number <= repair.begun_before) {
       ++asked;
       continue;
     }
-    repair.pairs.erase(place);
-    repair.report.ok = repair.report.ok && end.ok;
-    repair.report.exchanges += end.ok ? 1 : 0;
-    repair.report.keys_compared += end.keys_compared;
-    repair.report.keys_repaired += end.keys_repaired;
-    repair.report.bytes += end.bytes;
+    repair.pairs.erase(it);
+    repair.report.ok = repair.report.ok && result.ok;
+    repair.report.exchanges += result.ok ? 1 : 0;
+    repair.report.keys_compared += result.keys_compared;
+    repair.report.keys_repaired += result.keys_repaired;
+    repair.report.bytes += result.bytes;
     if (!repair.pairs.empty()) {
       ++asked;
       continue;

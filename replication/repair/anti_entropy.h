@@ -35,7 +35,7 @@ class AntiEntropy {
   template <typename Step>
   void step(Now now, Step call) {
     call(exchanges_);
-    go_on(now);
+    resume(now);
   }
 
  private:
@@ -56,13 +56,12 @@ class AntiEntropy {
     RepairReport report;
   };
 
-  bool begins(uint16_t partition, NodeId peer) const;
-  void go_on(Now now);
-  void take_end(const ExchangeResult& end);
-  void end_pair(const ExchangeResult& end);
+  bool is_initiator(uint16_t partition, NodeId peer) const;
+  void resume(Now now);
+  void record_result(const ExchangeResult& result);
+  void end_pair(const ExchangeResult& result);
   auto find_running(const Pair& pair) {
-    return std::find_if(running_.begin(), running_.end(),
-                        [&pair](const Running& one) { return one.pair == pair; });
+    return std::ranges::find_if(running_, [&pair](const Running& one) { return one.pair == pair; });
   }
 
   ShardCore& core_;

@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 #include "replication/core/op_table.h"
 
@@ -12,9 +13,9 @@ namespace kindred {
 namespace {
 
 constexpr size_t kBootstrapsMax = 8;  // The limit on concurrent bootstraps.
-constexpr uint32_t kFillPageEntriesMax = 256;
-constexpr uint32_t kFillPageBytesMax = 1U << 20;
-constexpr uint64_t kFillPageTimeoutUs = 5'000'000;
+constexpr uint32_t kBootstrapPageEntriesMax = 256;
+constexpr uint32_t kBootstrapPageBytesMax = 1U << 20;
+constexpr uint64_t kBootstrapPageTimeoutUs = 5'000'000;
 // The delay before retrying a source that was itself bootstrapping.
 constexpr uint64_t kSourceRetryUs = 2'000'000;
 
@@ -25,39 +26,39 @@ uint64_t ReplicaBootstrap::next_id() {
 }
 
 ReplicaBootstrap::PartitionBootstrap* ReplicaBootstrap::find(uint16_t partition) {
-  auto place = bootstraps_.find(partition);
-  return place == bootstraps_.end() ? nullptr : &place->second;
+  auto it = bootstraps_.find(partition);
+  return it == bootstraps_.end() ? nullptr : &it->second;
 }
 
 ReplicaBootstrap::PartitionBootstrap* ReplicaBootstrap::find(Origin origin) {
-  PartitionBootstrap* fill = find(origin.partition);
-  return fill != nullptr && fill->number == origin.fill ? fill : nullptr;
+  PartitionBootstrap* bootstrap = find(origin.partition);
+  return bootstrap != nullptr && bootstrap->number == origin.bootstrap ? bootstrap : nullptr;
 }
 
 const ReplicaBootstrap::Progress* ReplicaBootstrap::progress(uint16_t partition) const {
-  auto place = bootstraps_.find(partition);
-  return place == bootstraps_.end() ? nullptr : &place->second.progress;
+  auto it = bootstraps_.find(partition);
+  return it == bootstraps_.end() ? nullptr : &it->second.progress;
 }
 
 bool ReplicaBootstrap::needs_bootstrap(uint16_t partition) const {
-  const LocalReplica& copy = core_.copies.at(partition);
-  return copy.state == ReplicaState::kBootstrapping || copy.state == ReplicaState::kArriving ||
-         copy.catches_up;
+  const LocalReplica& replica = core_.replicas.at(partition);
+  return replica.state == ReplicaState::kBootstrapping ||
+         replica.state == ReplicaState::kArriving || replica.catches_up;
 }
 
 void ReplicaBootstrap::on_new_cluster() {
   pending_scan_ = true;
-  for (auto fill = bootstraps_.begin(); fill != bootstraps_.end();) {
-    if (!needs_bootstrap(fill->first)) {
-      fill = bootstraps_.erase(fill);
+  for (auto bootstrap = bootstraps_.begin(); bootstrap != bootstraps_.end();) {
+    if (!needs_bootstrap(bootstrap->first)) {
+      bootstrap = bootstraps_.erase(bootstrap);
       continue;
     }
-    if (fill->second.epoch != core_.epoch(fill->first)) {
-      forget_merged(fill->second);  // The partition may have different replicas now.
-      fill->second.epoch = core_.epoch(fill->first);
-      rewind(fill->second);
+    if (bootstrap->second.epoch != core_.topology.epoch(bootstrap->first)) {
+      forget_merged(bootstrap->second);  // The partition may have different replicas now.
+      bootstrap->second.epoch = core_.topology.epoch(bootstrap->first);
+      rewind(bootstrap->second);
     }
-    ++fill;
+    ++bootstrap;
   }
 }
 
@@ -65,280 +66,284 @@ void ReplicaBootstrap::on_new_cluster() {
 /// replicas. A replica that lost data needs enough sources from each set in which it acknowledged
 /// writes. A newly added replica needs only the writes from before the move, which the old replicas
 /// have.
-std::vector<ReplicaBootstrap::List> ReplicaBootstrap::lists(uint16_t partition) const {
-  const auto list = [this, partition](std::span<const NodeId> owners) {
-    const bool is_member = std::find(owners.begin(), owners.end(), core_.self) != owners.end();
-    return List{owners, bootstrap_sources_needed(
-                            core_.quorum_of_any(),
-                            static_cast<uint8_t>(core_.cluster().max_replicas_of(partition)),
-                            static_cast<uint8_t>(owners.size()), is_member)};
+std::vector<ReplicaBootstrap::SourceSet> ReplicaBootstrap::source_sets(uint16_t partition) const {
+  const auto sources = [this, partition](std::span<const NodeId> owners) {
+    const bool is_member = std::ranges::find(owners, core_.self) != owners.end();
+    return SourceSet{owners,
+                     bootstrap_sources_needed(
+                         core_.topology.quorum_of_any(),
+                         static_cast<uint8_t>(core_.topology.cluster().max_replicas_of(partition)),
+                         static_cast<uint8_t>(owners.size()), is_member)};
   };
-  const auto old_owners = core_.cluster().ring.owners(partition);
-  const Move* move = core_.cluster().find_move(partition);
+  const auto old_owners = core_.topology.cluster().ring.owners(partition);
+  const Move* move = core_.topology.cluster().find_move(partition);
   if (move == nullptr) {
-    return {list(old_owners)};
+    return {sources(old_owners)};
   }
-  std::vector<List> result;
-  if (move->phase == MovePhase::kReadOld || core_.cluster().ring.owns(partition, core_.self)) {
-    result.push_back(list(old_owners));
+  std::vector<SourceSet> result;
+  if (move->phase == MovePhase::kReadOld ||
+      core_.topology.cluster().ring.owns(partition, core_.self)) {
+    result.push_back(sources(old_owners));
   }
   const auto& new_replicas = move->new_replicas;
-  if (core_.copies.at(partition).state == ReplicaState::kBootstrapping &&
-      std::find(new_replicas.begin(), new_replicas.end(), core_.self) != new_replicas.end()) {
-    result.push_back(list(new_replicas));
+  if (core_.replicas.at(partition).state == ReplicaState::kBootstrapping &&
+      std::ranges::find(new_replicas, core_.self) != new_replicas.end()) {
+    result.push_back(sources(new_replicas));
   }
   return result;
 }
 
-void ReplicaBootstrap::forget_merged(PartitionBootstrap& fill) {
-  fill.merged.clear();
-  fill.merged_bootstrapping.clear();
-  fill.log = {};
+void ReplicaBootstrap::forget_merged(PartitionBootstrap& bootstrap) {
+  bootstrap.merged.clear();
+  bootstrap.merged_bootstrapping.clear();
+  bootstrap.log = {};
 }
 
 /// Returns whether enough sources have been merged. A bootstrapping source may have lost
 /// acknowledged writes, so it counts only if all other replicas have been merged too.
-bool ReplicaBootstrap::is_complete(uint16_t partition, const PartitionBootstrap& fill) const {
-  const std::vector<List> wanted = lists(partition);
-  return std::all_of(wanted.begin(), wanted.end(), [&](const List& list) {
+bool ReplicaBootstrap::is_complete(uint16_t partition, const PartitionBootstrap& bootstrap) const {
+  const std::vector<SourceSet> wanted = source_sets(partition);
+  return std::ranges::all_of(wanted, [&](const SourceSet& sources) {
     size_t complete_sources = 0;
     bool are_all = true;
-    for (const NodeId node : list.owners) {
-      const bool is_merged = fill.merged.contains(node);
-      const bool is_merged_filling = fill.merged_bootstrapping.contains(node);
+    for (const NodeId node : sources.owners) {
+      const bool is_merged = bootstrap.merged.contains(node);
+      const bool is_merged_incomplete = bootstrap.merged_bootstrapping.contains(node);
       complete_sources +=
-          is_merged || (is_merged_filling && KINDRED_BUG(filling_source_vouches)) ? 1 : 0;
-      are_all = are_all && (node == core_.self || is_merged || is_merged_filling);
+          is_merged || (is_merged_incomplete && KINDRED_BUG(filling_source_vouches)) ? 1 : 0;
+      are_all = are_all && (node == core_.self || is_merged || is_merged_incomplete);
     }
-    return complete_sources >= list.needed || are_all;
+    return complete_sources >= sources.needed || are_all;
   });
 }
 
 /// Returns the next live source in rotation that has not been merged, or 0. A source that was
 /// bootstrapping is eligible again once `again_us` reaches its retry time.
-NodeId ReplicaBootstrap::next_source(uint16_t partition, const PartitionBootstrap& fill,
+NodeId ReplicaBootstrap::next_source(uint16_t partition, const PartitionBootstrap& bootstrap,
                                      uint64_t again_us) const {
   NodeId first = 0;
   bool is_past_last = false;
-  for (const List& list : lists(partition)) {
-    for (NodeId node : list.owners) {
-      const auto filling = fill.merged_bootstrapping.find(node);
-      const bool is_told =
-          fill.merged.contains(node) ||
-          (filling != fill.merged_bootstrapping.end() && again_us < filling->second);
-      const bool usable = node != core_.self && core_.is_up(node) && !is_told;
+  for (const SourceSet& sources : source_sets(partition)) {
+    for (NodeId node : sources.owners) {
+      const auto incomplete = bootstrap.merged_bootstrapping.find(node);
+      const bool is_merged =
+          bootstrap.merged.contains(node) ||
+          (incomplete != bootstrap.merged_bootstrapping.end() && again_us < incomplete->second);
+      const bool usable = node != core_.self && core_.topology.is_up(node) && !is_merged;
       if (usable && is_past_last) {
         return node;
       }
       first = usable && first == 0 ? node : first;
-      is_past_last = is_past_last || node == fill.last_source;
+      is_past_last = is_past_last || node == bootstrap.last_source;
     }
   }
   return first;
 }
 
 void ReplicaBootstrap::tick(Now now) {
-  if (!core_.has_cluster() || !active()) {
+  if (!core_.topology.has_cluster() || !active()) {
     return;
   }
-  if (pending_scan_ || core_.has_new_bootstrap) {
-    start_pending_bootstraps(now);
+  if (pending_scan_ || core_.replicas.has_new_bootstrap) {
+    start_pending_bootstraps();
   }
   std::vector<uint16_t> partitions;
-  for (const auto& [partition, fill] : bootstraps_) {
+  for (const auto& [partition, bootstrap] : bootstraps_) {
     partitions.push_back(partition);
   }
   for (uint16_t partition : partitions) {
-    PartitionBootstrap& fill = bootstraps_[partition];
-    const LocalReplica& copy = core_.copies.at(partition);
-    if (copy.empties_to != 0 || !copy.knows_round) {
-      // Wait until the replica's outdated data is erased and it knows the latest tombstone cleanup
-      // round.
-      rewind(fill);
+    PartitionBootstrap& bootstrap = bootstraps_[partition];
+    const LocalReplica& replica = core_.replicas.at(partition);
+    if (replica.missed_round != 0 || !replica.knows_round) {
+      // Wait until the replica's outdated data is erased and it has learned the number of the
+      // latest tombstone cleanup, which it needs to recognize outdated sources.
+      rewind(bootstrap);
       continue;
     }
-    if (fill.progress.source != 0 && fill.request != 0 &&
-        now.mono_us > fill.asked_us + kFillPageTimeoutUs &&
-        now.mono_us > core_.page_progress_us(fill.request, fill.asked_us) + kFillPageTimeoutUs) {
-      rewind(fill);
+    if (bootstrap.progress.source != 0 && bootstrap.request != 0 &&
+        now.mono_us > bootstrap.requested_us + kBootstrapPageTimeoutUs &&
+        now.mono_us > core_.large_work.page_progress_us(bootstrap.request, bootstrap.requested_us) +
+                          kBootstrapPageTimeoutUs) {
+      rewind(bootstrap);
     }
-    if (fill.request == 0 && fill.stores_waiting == 0) {
-      ask(partition, fill, now);
+    if (bootstrap.request == 0 && bootstrap.stores_waiting == 0) {
+      resume(partition, bootstrap, now);
     }
   }
 }
 
 /// Starts pending bootstraps, up to the concurrency limit.
-void ReplicaBootstrap::start_pending_bootstraps(Now now) {
+void ReplicaBootstrap::start_pending_bootstraps() {
   pending_scan_ = false;
-  core_.has_new_bootstrap = false;
-  for (uint32_t p = 0; p < core_.copies.size(); ++p) {
+  core_.replicas.has_new_bootstrap = false;
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
     if (!needs_bootstrap(partition) || find(partition) != nullptr) {
       continue;
     }
     if (bootstraps_.size() < kBootstrapsMax) {
-      start(partition, now);
+      start(partition);
     } else {
       pending_scan_ = true;
     }
   }
 }
 
-void ReplicaBootstrap::start(uint16_t partition, Now) {
-  PartitionBootstrap fill;
-  fill.number = ++bootstraps_started_;
-  fill.actor = core_.copies.at(partition).actor;
-  fill.epoch = core_.epoch(partition);
-  bootstraps_.emplace(partition, std::move(fill));
+void ReplicaBootstrap::start(uint16_t partition) {
+  PartitionBootstrap bootstrap;
+  bootstrap.number = ++bootstraps_started_;
+  bootstrap.actor = core_.replicas.at(partition).actor;
+  bootstrap.epoch = core_.topology.epoch(partition);
+  bootstraps_.emplace(partition, std::move(bootstrap));
 }
 
-void ReplicaBootstrap::rewind(PartitionBootstrap& fill) {
-  fill.progress.source = 0;
-  fill.request = 0;
-  fill.failed = false;
+void ReplicaBootstrap::rewind(PartitionBootstrap& bootstrap) {
+  bootstrap.progress.source = 0;
+  bootstrap.request = 0;
+  bootstrap.failed = false;
 }
 
-void ReplicaBootstrap::ask(uint16_t partition, PartitionBootstrap& fill, Now now) {
-  if (fill.actor != core_.copies.at(partition).actor) {
+void ReplicaBootstrap::resume(uint16_t partition, PartitionBootstrap& bootstrap, Now now) {
+  KINDRED_ASSERT(bootstrap.stores_waiting == 0,
+                 "A bootstrap continues or finishes only after all received records are stored.");
+  if (bootstrap.actor != core_.replicas.at(partition).actor) {
     // The replica has lost data again, so the sources merged so far no longer count.
-    forget_merged(fill);
-    fill.clean = ~Round{0};
-    rewind(fill);
-    fill.actor = core_.copies.at(partition).actor;
+    forget_merged(bootstrap);
+    bootstrap.clean = ~Round{0};
+    rewind(bootstrap);
+    bootstrap.actor = core_.replicas.at(partition).actor;
   }
   // With sloppy quorums, an acknowledged write may be on fewer than W replicas, so copy from every
   // reachable replica.
   const bool wants_all = core_.config.quorum.is_sloppy &&
-                         core_.copies.at(partition).state == ReplicaState::kBootstrapping &&
-                         next_source(partition, fill, 0) != 0;
-  if (is_complete(partition, fill) && !wants_all) {
-    if (!core_.logs->has_reached(partition, fill.log, now)) {
+                         core_.replicas.at(partition).state == ReplicaState::kBootstrapping &&
+                         next_source(partition, bootstrap, 0) != 0;
+  if (is_complete(partition, bootstrap) && !wants_all) {
+    if (!core_.logs->has_reached(partition, bootstrap.log, now)) {
       // Wait for the log to catch up. Otherwise this replica could help to elect a leader that
       // lacks committed entries.
       return;
     }
-    LocalReplica& copy = core_.copies.at(partition);
-    copy.state = ReplicaState::kBootstrapped;
-    copy.catches_up = false;
-    const bool has_merged = !fill.merged.empty() || !fill.merged_bootstrapping.empty();
+    LocalReplica& replica = core_.replicas.at(partition);
+    replica.state = ReplicaState::kBootstrapped;
+    replica.catches_up = false;
+    const bool has_merged = !bootstrap.merged.empty() || !bootstrap.merged_bootstrapping.empty();
     if (has_merged) {
       // The replica now has all of its sources' deletions, so it is as up to date with tombstone
       // cleanup as they are.
-      copy.mark.clean = std::max(copy.mark.clean, fill.clean);
+      replica.mark.clean = std::max(replica.mark.clean, bootstrap.clean);
     }
-    const bool has_lacked = std::exchange(copy.lacks_records, false);
+    const bool has_lacked = std::exchange(replica.lacks_records, false);
     if ((has_merged || has_lacked) &&
-        core_.save_mark(partition, copy.mark, 0) == StoreStatus::kFailed) {
+        core_.round_marks.save(partition, replica.mark, 0) == StoreStatus::kFailed) {
       ++core_.metrics.storage_failures;
     }
-    ++core_.metrics.filled_copies;
+    ++core_.metrics.bootstrapped_replicas;
     bootstraps_.erase(partition);
     pending_scan_ = true;
     core_.ports.replicas_changed();
     return;
   }
-  if (fill.progress.source == 0) {
-    fill.progress.source = next_source(partition, fill, now.mono_us);
-    fill.last_source = fill.progress.source;
-    if (fill.progress.source == 0) {
+  if (bootstrap.progress.source == 0) {
+    bootstrap.progress.source = next_source(partition, bootstrap, now.mono_us);
+    bootstrap.last_source = bootstrap.progress.source;
+    if (bootstrap.progress.source == 0) {
       return;  // No source is available. The next tick tries again.
     }
-    fill.place.seek_to_first(partition, core_.partitions());
-    fill.is_source_bootstrapped = true;
+    bootstrap.cursor.seek_to_first(partition, core_.topology.partitions());
+    bootstrap.is_source_bootstrapped = true;
   }
   if (!core_.budget.may_begin(BackgroundWork::kTransfers, now.mono_us)) {
     return;  // The next tick tries again.
   }
-  FetchRange range = fill.place.range(partition, next_id());
-  range.epoch = fill.epoch;
-  range.entries_max = kFillPageEntriesMax;
-  range.bytes_max = kFillPageBytesMax;
-  fill.request = range.id;
-  fill.asked_us = now.mono_us;
-  core_.ports.send(fill.progress.source, range);
+  FetchRange range = bootstrap.cursor.range(partition, next_id());
+  range.epoch = bootstrap.epoch;
+  range.entries_max = kBootstrapPageEntriesMax;
+  range.bytes_max = kBootstrapPageBytesMax;
+  bootstrap.request = range.id;
+  bootstrap.requested_us = now.mono_us;
+  core_.ports.send(bootstrap.progress.source, range);
 }
 
 void ReplicaBootstrap::on_range_reply(NodeId from, const FetchRangeReply& reply, Now now) {
-  PartitionBootstrap* fill = find(reply.partition);
-  if (fill == nullptr || fill->request != reply.id || fill->progress.source != from) {
+  PartitionBootstrap* bootstrap = find(reply.partition);
+  if (bootstrap == nullptr || bootstrap->request != reply.id ||
+      bootstrap->progress.source != from) {
     return;
   }
-  fill->request = 0;
+  bootstrap->request = 0;
   if (reply.status == FetchStatus::kStale) {
     core_.ports.request_cluster_config(from);
   }
-  core_.see_round(reply.partition, reply.rounds.committed);
-  const LocalReplica& copy = core_.copies.at(reply.partition);
-  // Reject a source that missed a tombstone cleanup round, unless it is empty and so cannot bring
-  // deleted data back. An empty source may be a new replica that is itself waiting for this
-  // bootstrap, so rejecting it could deadlock.
+  core_.round_marks.observe_commit(reply.partition, reply.rounds.committed);
+  const LocalReplica& replica = core_.replicas.at(reply.partition);
+  // A source that missed a tombstone cleanup may hold deleted values whose tombstones are gone, so
+  // reject it unless it is empty. An empty source may be a new replica that is itself waiting for
+  // this bootstrap, so rejecting it could deadlock.
   const bool is_clean =
-      reply.rounds.clean >= copy.mark.round || (reply.entries.empty() && reply.done);
+      reply.rounds.clean >= replica.mark.round || (reply.entries.empty() && reply.done);
   const bool usable =
       (reply.status == FetchStatus::kOk || reply.status == FetchStatus::kBootstrapping) &&
-      copy.empties_to == 0 && is_clean;
+      replica.missed_round == 0 && is_clean;
   if (!usable) {
-    return rewind(*fill);
+    return rewind(*bootstrap);
   }
-  fill->log = std::max(fill->log, reply.log);
-  fill->is_source_bootstrapped = fill->is_source_bootstrapped && reply.status == FetchStatus::kOk;
-  fill->page_clean = reply.rounds.clean;
-  fill->clean = std::min(fill->clean, reply.rounds.clean);
-  fill->page_is_last = reply.done;
+  bootstrap->log = std::max(bootstrap->log, reply.log);
+  bootstrap->is_source_bootstrapped =
+      bootstrap->is_source_bootstrapped && reply.status == FetchStatus::kOk;
+  bootstrap->page_clean = reply.rounds.clean;
+  bootstrap->clean = std::min(bootstrap->clean, reply.rounds.clean);
+  bootstrap->page_is_last = reply.done;
   if (!reply.entries.empty()) {
-    fill->place.seek_after(reply.entries.back().key);
+    bootstrap->cursor.seek_after(reply.entries.back().key);
   } else if (!reply.done) {
-    return rewind(*fill);
+    return rewind(*bootstrap);
   }
-  ++fill->stores_waiting;  // The extra count keeps the page from completing during the loop.
+  ++bootstrap->stores_waiting;  // The extra count prevents completion during the loop.
   for (const RangeEntry& entry : reply.entries) {
-    ++fill->progress.keys;
+    ++bootstrap->progress.keys;
     const uint64_t bytes = entry.key.key.size() + entry.record.size();
-    fill->progress.bytes += bytes;
+    bootstrap->progress.bytes += bytes;
     core_.budget.spend(BackgroundWork::kTransfers, BackgroundBudget::kBytesPerKey + bytes);
-    merge_entry(reply.partition, *fill, entry, now);
+    merge_entry(reply.partition, *bootstrap, entry, now);
   }
-  --fill->stores_waiting;
-  if (fill->stores_waiting == 0) {
-    page_done(reply.partition, *fill, now);
-  }
+  operation_done(reply.partition, *bootstrap, now);
 }
 
-void ReplicaBootstrap::merge_entry(uint16_t partition, PartitionBootstrap& fill,
+void ReplicaBootstrap::merge_entry(uint16_t partition, PartitionBootstrap& bootstrap,
                                    const RangeEntry& entry, Now now) {
   if (entry.key.partition != partition) {
-    fill.failed = true;
+    bootstrap.failed = true;
     return;
   }
   if (entry.is_omitted()) {
-    return catch_up(fill, entry.key, now);
+    return catch_up(bootstrap, entry.key, now);
   }
-  State held;
-  const LoadStatus status = core_.load(entry.key, &held);
+  State local;
+  const LoadStatus status = core_.store.load(entry.key, &local);
   if (status == LoadStatus::kLoaded) {
-    return merge_into(partition, fill, entry.key, held, entry.record, now);
+    return merge_into(bootstrap, entry.key, local, entry.record, now);
   }
   if (status != LoadStatus::kPending) {
-    fill.failed = true;
+    bootstrap.failed = true;
     return;
   }
   const uint64_t id = next_id();
   WaitingLoad& load = loads_[id];
-  load.origin = {partition, fill.number};
+  load.origin = {partition, bootstrap.number};
   load.key.assign(entry.key.key);
   load.ref = entry.key;
   load.ref.key = load.key;
   load.record = Value::kept(entry.record);
-  ++fill.stores_waiting;
+  ++bootstrap.stores_waiting;
   core_.ports.load(load.ref, id);
 }
 
-void ReplicaBootstrap::catch_up(PartitionBootstrap& fill, const KeyRef& key, Now now) {
-  ++fill.stores_waiting;
-  const Origin origin{key.partition, fill.number};
+void ReplicaBootstrap::catch_up(PartitionBootstrap& bootstrap, const KeyRef& key, Now now) {
+  ++bootstrap.stores_waiting;
+  const Origin origin{key.partition, bootstrap.number};
   catch_ups_.pull(
-      key, fill.progress.source, now, [this, origin](const CaughtUp& result, Now later) {
+      key, bootstrap.progress.source, now, [this, origin](const CaughtUp& result, Now later) {
         core_.budget.spend(BackgroundWork::kTransfers, result.bytes);
         PartitionBootstrap* waited = find(origin);
         if (waited == nullptr) {
@@ -347,113 +352,114 @@ void ReplicaBootstrap::catch_up(PartitionBootstrap& fill, const KeyRef& key, Now
         waited->progress.bytes += result.bytes;
         waited->failed = waited->failed || !result.ok;
         waited->is_source_bootstrapped = waited->is_source_bootstrapped && result.counts;
-        if (--waited->stores_waiting == 0) {
-          page_done(origin.partition, *waited, later);
-        }
+        operation_done(origin.partition, *waited, later);
       });
 }
 
-void ReplicaBootstrap::merge_into(uint16_t, PartitionBootstrap& fill, const KeyRef& key,
-                                  const State& held, std::string_view record, Now now) {
+void ReplicaBootstrap::merge_into(PartitionBootstrap& bootstrap, const KeyRef& key,
+                                  const State& local, std::string_view record, Now now) {
   State incoming;
-  const LocalReplica& copy = core_.copies.at(key.partition);
-  if (copy.empties_to != 0 || fill.page_clean < copy.mark.round) {
-    // Tombstones were removed after this page was read, so it could bring deleted data back.
-    fill.failed = true;
+  const LocalReplica& replica = core_.replicas.at(key.partition);
+  if (replica.missed_round != 0 || bootstrap.page_clean < replica.mark.round) {
+    // Tombstones were removed after the source read this record, so merging the record could bring
+    // deleted data back.
+    bootstrap.failed = true;
     return;
   }
   if (!core_.ports.decode(key, record, &incoming)) {
     ++core_.metrics.damaged_records_received;
-    fill.failed = true;
+    bootstrap.failed = true;
     return;
   }
-  core_.filter(key, incoming);
+  core_.topology.drop_flushed(key, incoming);
   core_.clock.observe(now.cluster_ms, incoming.highest_stamp());
   // Skip the key if nothing is new, unless the local state comes from a pending write, which may
   // still fail. Storing it again makes the bootstrap wait until it is durable.
-  if (includes(held, incoming) &&
+  if (includes(local, incoming) &&
       (!core_.ports.is_storing(key) || KINDRED_BUG(fill_trusts_unstored))) {
     return;
   }
-  const State merged = merge(held, incoming);
+  const State merged = merge(local, incoming);
   const uint64_t id = next_id();
   const StoreStatus status =
-      core_.commit_state(key, key_stats(held), merged, core_.config.durability, id, now);
+      core_.store.commit_state(key, key_stats(local), merged, core_.config.durability, id, now);
   if (status == StoreStatus::kFailed) {
-    fill.failed = true;
+    bootstrap.failed = true;
   } else if (status == StoreStatus::kPending) {
-    stores_[id] = {key.partition, fill.number};
-    ++fill.stores_waiting;
+    stores_[id] = {key.partition, bootstrap.number};
+    ++bootstrap.stores_waiting;
   }
 }
 
 void ReplicaBootstrap::on_stored(uint64_t id, bool ok, Now now) {
-  auto place = stores_.find(id);
-  if (place == stores_.end()) {
+  auto it = stores_.find(id);
+  if (it == stores_.end()) {
     return;
   }
-  const Origin origin = place->second;
-  stores_.erase(place);
+  const Origin origin = it->second;
+  stores_.erase(it);
   if (!ok) {
-    core_.end_actor(origin.partition);
+    core_.replicas.retire_actor(origin.partition);
   }
-  PartitionBootstrap* fill = find(origin);
-  if (fill == nullptr) {
+  PartitionBootstrap* bootstrap = find(origin);
+  if (bootstrap == nullptr) {
     return;
   }
-  fill->failed = fill->failed || !ok;
-  if (--fill->stores_waiting == 0) {
-    page_done(origin.partition, *fill, now);
-  }
+  bootstrap->failed = bootstrap->failed || !ok;
+  operation_done(origin.partition, *bootstrap, now);
 }
 
 void ReplicaBootstrap::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
-  auto place = loads_.find(id);
-  if (place == loads_.end()) {
+  auto it = loads_.find(id);
+  if (it == loads_.end()) {
     return;
   }
-  const WaitingLoad load = std::move(place->second);
-  loads_.erase(place);
-  PartitionBootstrap* fill = find(load.origin);
-  if (fill == nullptr) {
+  const WaitingLoad load = std::move(it->second);
+  loads_.erase(it);
+  PartitionBootstrap* bootstrap = find(load.origin);
+  if (bootstrap == nullptr) {
     return;
   }
   KeyRef key = load.ref;
   key.key = load.key;
-  if (core_.settle_load(key, status) == LoadStatus::kLoaded) {
-    State held = state;
-    core_.filter(key, held);
-    merge_into(load.origin.partition, *fill, key, held, load.record.bytes(), now);
+  if (core_.store.quarantine_if_corrupt(key, status) == LoadStatus::kLoaded) {
+    State local = state;
+    core_.topology.drop_flushed(key, local);
+    merge_into(*bootstrap, key, local, load.record.bytes(), now);
   } else {
-    fill->failed = true;
+    bootstrap->failed = true;
   }
-  if (--fill->stores_waiting == 0) {
-    page_done(load.origin.partition, *fill, now);
-  }
+  operation_done(load.origin.partition, *bootstrap, now);
 }
 
-/// Continues after all writes of a page have failed or reached the configured durability.
-void ReplicaBootstrap::page_done(uint16_t partition, PartitionBootstrap& fill, Now now) {
-  if (fill.failed) {
-    return rewind(fill);  // The next tick tries again.
+/// Counts one finished load or write. Once all records of the current batch are merged and stored,
+/// this requests the next batch.
+void ReplicaBootstrap::operation_done(uint16_t partition, PartitionBootstrap& bootstrap, Now now) {
+  KINDRED_ASSERT(bootstrap.stores_waiting > 0,
+                 "Each storage operation of a bootstrap completes once.");
+  if (--bootstrap.stores_waiting > 0) {
+    return;
   }
-  if (fill.page_is_last && fill.progress.source != 0) {
-    if (fill.is_source_bootstrapped) {
-      fill.merged.insert(fill.progress.source);
-      fill.merged_bootstrapping.erase(fill.progress.source);
+  if (bootstrap.failed) {
+    return rewind(bootstrap);  // The next tick tries again.
+  }
+  if (bootstrap.page_is_last && bootstrap.progress.source != 0) {
+    if (bootstrap.is_source_bootstrapped) {
+      bootstrap.merged.insert(bootstrap.progress.source);
+      bootstrap.merged_bootstrapping.erase(bootstrap.progress.source);
     } else {
-      fill.merged_bootstrapping[fill.progress.source] = now.mono_us + kSourceRetryUs;
+      bootstrap.merged_bootstrapping[bootstrap.progress.source] = now.mono_us + kSourceRetryUs;
     }
-    rewind(fill);
+    rewind(bootstrap);
   }
-  ask(partition, fill, now);
+  resume(partition, bootstrap, now);
 }
 
 void ReplicaBootstrap::on_peer_down(NodeId peer) {
-  for (auto& [partition, fill] : bootstraps_) {
-    if (fill.progress.source == peer) {
-      fill.request = 0;
-      fill.progress.source = 0;
+  for (auto& [partition, bootstrap] : bootstraps_) {
+    if (bootstrap.progress.source == peer) {
+      bootstrap.request = 0;
+      bootstrap.progress.source = 0;
     }
   }
 }

@@ -14,7 +14,7 @@
 namespace kindred {
 
 /// Copies a partition's data to a replica that is new or has lost data, a few partitions at a time.
-/// It merges all keys, page by page, from N-W+1 complete replicas, which together hold every
+/// It merges all keys, in batches (pages), from N-W+1 complete replicas, which together hold every
 /// acknowledged write. If there are not that many, it merges from all other replicas. A source
 /// counts only if it has the same configuration of the partition. See docs/design/ring-changes.md
 /// for the sources used during a move.
@@ -38,11 +38,14 @@ class ReplicaBootstrap {
   void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
   void on_peer_down(NodeId peer);
   /// Returns whether any bootstrap is pending, even one that is currently blocked.
-  bool active() const { return !bootstraps_.empty() || pending_scan_ || core_.has_new_bootstrap; }
+  bool active() const {
+    return !bootstraps_.empty() || pending_scan_ || core_.replicas.has_new_bootstrap;
+  }
   void on_new_cluster();
 
  private:
-  /// The bootstrap state of one partition, which reads one page from one source at a time.
+  /// The bootstrap state of one partition, which reads one batch of records from one source replica
+  /// at a time.
   struct PartitionBootstrap {
     uint64_t number = 0;  // Distinguishes this bootstrap from later ones of the same partition.
     /// The fully bootstrapped sources that have been merged completely.
@@ -52,26 +55,27 @@ class ReplicaBootstrap {
     /// The version of the partition's configuration under which the sources were read.
     Epoch epoch = 0;
     LogPosition log;  // The latest log position that any source had committed.
-    /// Whether the source reported being fully bootstrapped with every page so far.
+    /// Whether the source reported being fully bootstrapped in every reply so far.
     bool is_source_bootstrapped = true;
     Progress progress;
     NodeId last_source = 0;  // The previous source. Sources are tried in rotation.
     MessageId request = 0;
-    uint64_t asked_us = 0;
-    KeyCursor place;  // All keys up to this position have been merged.
+    uint64_t requested_us = 0;
+    KeyCursor cursor;  // All keys up to this position have been merged.
     bool page_is_last = false;
     uint32_t stores_waiting = 0;
-    bool failed = false;  // Whether a key of the current page could not be merged.
+    bool failed = false;  // Whether a key of the current batch of records could not be merged.
     ActorId actor = 0;
-    /// The tombstone cleanup round that the current page is up to date with (see Rounds::clean).
+    /// The latest tombstone cleanup whose deletions the source had when it read the current batch
+    /// of records (see Rounds::clean).
     Round page_clean = 0;
-    Round clean = ~Round{0};  // The lowest `page_clean` of all merged pages.
+    Round clean = ~Round{0};  // The lowest `page_clean` of all batches merged so far.
   };
   /// Identifies the bootstrap that issued a load or store. The operation can outlive the bootstrap
   /// if the partition moves away.
   struct Origin {
     uint16_t partition = 0;
-    uint64_t fill = 0;  // The bootstrap's `number`.
+    uint64_t bootstrap = 0;  // The bootstrap's `number`.
   };
   struct WaitingLoad {
     Origin origin;
@@ -80,24 +84,26 @@ class ReplicaBootstrap {
     Value record;
   };
 
-  struct List {
+  struct SourceSet {
     std::span<const NodeId> owners;
     uint8_t needed = 0;
   };
   bool needs_bootstrap(uint16_t partition) const;
-  std::vector<List> lists(uint16_t partition) const;
-  bool is_complete(uint16_t partition, const PartitionBootstrap& fill) const;
-  NodeId next_source(uint16_t partition, const PartitionBootstrap& fill, uint64_t again_us) const;
-  static void forget_merged(PartitionBootstrap& fill);
-  void start_pending_bootstraps(Now now);
-  void start(uint16_t partition, Now now);
-  void ask(uint16_t partition, PartitionBootstrap& fill, Now now);
-  void merge_entry(uint16_t partition, PartitionBootstrap& fill, const RangeEntry& entry, Now now);
-  void catch_up(PartitionBootstrap& fill, const KeyRef& key, Now now);
-  void merge_into(uint16_t partition, PartitionBootstrap& fill, const KeyRef& key,
-                  const State& held, std::string_view record, Now now);
-  void page_done(uint16_t partition, PartitionBootstrap& fill, Now now);
-  void rewind(PartitionBootstrap& fill);
+  std::vector<SourceSet> source_sets(uint16_t partition) const;
+  bool is_complete(uint16_t partition, const PartitionBootstrap& bootstrap) const;
+  NodeId next_source(uint16_t partition, const PartitionBootstrap& bootstrap,
+                     uint64_t again_us) const;
+  static void forget_merged(PartitionBootstrap& bootstrap);
+  void start_pending_bootstraps();
+  void start(uint16_t partition);
+  void resume(uint16_t partition, PartitionBootstrap& bootstrap, Now now);
+  void merge_entry(uint16_t partition, PartitionBootstrap& bootstrap, const RangeEntry& entry,
+                   Now now);
+  void catch_up(PartitionBootstrap& bootstrap, const KeyRef& key, Now now);
+  void merge_into(PartitionBootstrap& bootstrap, const KeyRef& key, const State& local,
+                  std::string_view record, Now now);
+  void operation_done(uint16_t partition, PartitionBootstrap& bootstrap, Now now);
+  void rewind(PartitionBootstrap& bootstrap);
   uint64_t next_id();
   PartitionBootstrap* find(uint16_t partition);
   PartitionBootstrap* find(Origin origin);

@@ -4,6 +4,7 @@
 #include <tuple>
 #include <utility>
 
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
 namespace kindred {
@@ -24,6 +25,9 @@ bool is_before(const KeyRef& a, const KeyRef& b) {
          std::tuple(b.slot, b.hash, b.key.size(), b.key);
 }
 
+constexpr uint64_t kExchangeTimeoutUs =
+    5'000'000;  // An exchange fails after this long without progress.
+
 }  // namespace
 
 Exchanges::Exchanges(ShardCore& core, CatchUps& catch_ups)
@@ -33,32 +37,34 @@ Exchanges::Exchanges(ShardCore& core, CatchUps& catch_ups)
       keys_(core.config.shard_index, IdKind::kExchangedKey, core.config.id_seed) {}
 
 bool Exchanges::start(uint16_t partition, NodeId peer, Now now) {
-  const LocalReplica& copy = core_.copies.at(partition);
-  if (copy.state != ReplicaState::kBootstrapped || !copy.tree.is_exact() || !core_.is_up(peer)) {
+  const LocalReplica& replica = core_.replicas.at(partition);
+  if (replica.state != ReplicaState::kBootstrapped || !replica.tree.is_exact() ||
+      !core_.topology.is_up(peer)) {
     return false;
   }
   Exchange& exchange = table_.make();
-  exchange.end.partition = partition;
-  exchange.end.peer = peer;
-  exchange.epoch = core_.epoch(partition);
-  exchange.flush_stamp = core_.cluster().flush_stamp;
+  exchange.result.partition = partition;
+  exchange.result.peer = peer;
+  exchange.epoch = core_.topology.epoch(partition);
+  exchange.flush_stamp = core_.topology.cluster().flush_stamp;
   exchange.begun_us = exchange.heard_us = now.mono_us;
   exchange.descent.emplace();
   advance(exchange, now);
   return true;
 }
 
-bool Exchanges::may_go_on(const Exchange& exchange) const {
-  const LocalReplica& copy = core_.copies.at(exchange.end.partition);
-  return copy.state == ReplicaState::kBootstrapped && copy.tree.is_exact() &&
-         core_.epoch(exchange.end.partition) == exchange.epoch &&
-         core_.cluster().flush_stamp == exchange.flush_stamp && core_.is_up(exchange.end.peer);
+bool Exchanges::may_continue(const Exchange& exchange) const {
+  const LocalReplica& replica = core_.replicas.at(exchange.result.partition);
+  return replica.state == ReplicaState::kBootstrapped && replica.tree.is_exact() &&
+         core_.topology.epoch(exchange.result.partition) == exchange.epoch &&
+         core_.topology.cluster().flush_stamp == exchange.flush_stamp &&
+         core_.topology.is_up(exchange.result.peer);
 }
 
 Exchanges::Exchange* Exchanges::find(NodeId from, uint64_t id) {
   Exchange* exchange = table_.find(id);
-  return exchange != nullptr && exchange->is_waiting && exchange->end.peer == from ? exchange
-                                                                                   : nullptr;
+  return exchange != nullptr && exchange->is_waiting && exchange->result.peer == from ? exchange
+                                                                                      : nullptr;
 }
 
 /// Returns whether a reply succeeded, and requests the peer's configuration if ours is stale.
@@ -70,7 +76,7 @@ bool Exchanges::usable(NodeId from, FetchStatus status) {
 }
 
 void Exchanges::count_bytes(Exchange& exchange, uint64_t bytes) {
-  exchange.end.bytes += bytes;
+  exchange.result.bytes += bytes;
   core_.budget.spend(BackgroundWork::kExchanges, bytes);
 }
 
@@ -92,7 +98,7 @@ bool Exchanges::may_go_deep(Exchange& exchange) {
   return true;
 }
 
-void Exchanges::go_on(Now now) {
+void Exchanges::resume(Now now) {
   while (!queued_.empty() && deep_ < kDeepMax) {
     Exchange* exchange = table_.find(queued_.front());
     queued_.pop_front();
@@ -108,7 +114,7 @@ void Exchanges::advance(Exchange& exchange, Now now) {
   if (exchange.is_waiting) {
     return;
   }
-  if (!may_go_on(exchange)) {
+  if (!may_continue(exchange)) {
     return fail(exchange);
   }
   if (!may_go_deep(exchange)) {
@@ -119,10 +125,10 @@ void Exchanges::advance(Exchange& exchange, Now now) {
     if (exchange.open_keys > 0) {
       return;
     }
-    if (!exchange.own_is_read && budget_allows(now)) {
-      return read_own(exchange);
-    }
     if (!exchange.own_is_read) {
+      if (budget_allows(now)) {
+        read_own(exchange);
+      }
       return;
     }
     exchange.has_page = false;
@@ -152,8 +158,8 @@ bool Exchanges::ask_more(Exchange& exchange) {
     ask_digests(exchange);
     return true;
   }
-  const TreeNodesQuery* question = exchange.descent->next(tree_of(exchange));
-  if (question == nullptr) {
+  const TreeNodesQuery* query = exchange.descent->next(tree_of(exchange));
+  if (query == nullptr) {
     if (!next_span(exchange)) {
       return false;
     }
@@ -164,13 +170,13 @@ bool Exchanges::ask_more(Exchange& exchange) {
   TreeFetch fetch;
   fetch.id = exchange.id;
   fetch.epoch = exchange.epoch;
-  fetch.partition = exchange.end.partition;
+  fetch.partition = exchange.result.partition;
   fetch.flush_stamp = exchange.flush_stamp;
-  fetch.level = question->level;
-  fetch.nodes = question->nodes;
+  fetch.level = query->level;
+  fetch.nodes = query->nodes;
   exchange.is_waiting = true;
-  count_bytes(exchange, kMessageBytes + question->nodes.size());
-  core_.ports.send(exchange.end.peer, fetch);
+  count_bytes(exchange, kMessageBytes + query->nodes.size());
+  core_.ports.send(exchange.result.peer, fetch);
   return true;
 }
 
@@ -195,7 +201,7 @@ void Exchanges::ask_digests(Exchange& exchange) {
   KeyDigestsFetch fetch;
   fetch.id = exchange.id;
   fetch.epoch = exchange.epoch;
-  fetch.partition = exchange.end.partition;
+  fetch.partition = exchange.result.partition;
   fetch.flush_stamp = exchange.flush_stamp;
   fetch.from_slot = exchange.page_start.slot;
   fetch.from_hash = exchange.page_start.hash;
@@ -205,7 +211,7 @@ void Exchanges::ask_digests(Exchange& exchange) {
   fetch.entries_max = kDigestsPerPage;
   exchange.is_waiting = true;
   count_bytes(exchange, kMessageBytes + fetch.after_key.size());
-  core_.ports.send(exchange.end.peer, fetch);
+  core_.ports.send(exchange.result.peer, fetch);
 }
 
 void Exchanges::on_key_digests_reply(NodeId from, const KeyDigestsReply& reply, Now now) {
@@ -221,7 +227,7 @@ void Exchanges::on_key_digests_reply(NodeId from, const KeyDigestsReply& reply, 
   for (size_t i = 0; i < reply.entries.size(); ++i) {
     const StateDigest& entry = reply.entries[i];
     bytes += entry.key.key.size() + sizeof(Digest);
-    is_sound = is_sound && entry.key.partition == exchange->end.partition &&
+    is_sound = is_sound && entry.key.partition == exchange->result.partition &&
                (i == 0 || is_before(reply.entries[i - 1].key, entry.key));
     exchange->page[i].key.assign(entry.key);
     exchange->page[i].digest = entry.digest;
@@ -240,10 +246,10 @@ void Exchanges::on_key_digests_reply(NodeId from, const KeyDigestsReply& reply, 
   advance(*exchange, now);
 }
 
-/// Reads the local keys in the range that the peer's page covers.
+/// Reads the local keys in the range that the peer's latest batch of key digests covers.
 void Exchanges::read_own(Exchange& exchange) {
   table_.renew(exchange);
-  FetchRange range = exchange.own.range(exchange.end.partition, exchange.id);
+  FetchRange range = exchange.own.range(exchange.result.partition, exchange.id);
   range.last_slot = exchange.span->last.slot;
   range.last_hash = exchange.span->last.hash;
   if (!exchange.page_is_last) {
@@ -253,9 +259,9 @@ void Exchanges::read_own(Exchange& exchange) {
   }
   range.entries_max = kOwnEntriesMax;
   range.bytes_max = kOwnBytesMax;
-  range.takes_outlines = true;
+  range.accepts_summaries = true;
   exchange.is_waiting = true;
-  exchange.own_rounds = core_.rounds(exchange.end.partition);
+  exchange.own_rounds = core_.round_marks.rounds(exchange.result.partition);
   core_.ports.read_range(range, exchange.id);
 }
 
@@ -267,7 +273,7 @@ void Exchanges::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> 
   }
   exchange->is_waiting = false;
   exchange->heard_us = now.mono_us;
-  if (!ok || (entries.empty() && !done) || !may_go_on(*exchange)) {
+  if (!ok || (entries.empty() && !done) || !may_continue(*exchange)) {
     return fail(*exchange);
   }
   exchange->own_is_read = done;
@@ -291,26 +297,27 @@ void Exchanges::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> 
   advance(*exchange, now);
 }
 
-/// Compares the next local key with the peer's sorted page. Returns false if its record is corrupt.
+/// Compares the next local key with the peer's sorted key digests. Returns false if its record is
+/// corrupt.
 bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry, Now now) {
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
-    core_.quarantine(entry.key);
+    core_.store.quarantine(entry.key);
     return false;
   }
-  core_.filter(entry.key, state);
+  core_.topology.drop_flushed(entry.key, state);
   const Digest mine = key_stats(entry, state).digest;
   for (; exchange.compared < exchange.page.size(); ++exchange.compared) {
     const PeerKey& theirs = exchange.page[exchange.compared];
     if (!is_before(theirs.key.ref(), entry.key)) {
       break;
     }
-    ++exchange.end.keys_compared;
+    ++exchange.result.keys_compared;
     if (theirs.digest != 0) {
       exchange.wanted.push_back(exchange.compared);
     }
   }
-  ++exchange.end.keys_compared;
+  ++exchange.result.keys_compared;
   Digest digest = 0;
   if (exchange.compared < exchange.page.size() &&
       exchange.page[exchange.compared].key.ref().key == entry.key.key) {
@@ -328,7 +335,7 @@ bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry, Now now) {
 
 void Exchanges::want_rest(Exchange& exchange) {
   for (; exchange.compared < exchange.page.size(); ++exchange.compared) {
-    ++exchange.end.keys_compared;
+    ++exchange.result.keys_compared;
     if (exchange.page[exchange.compared].digest != 0) {
       exchange.wanted.push_back(exchange.compared);
     }
@@ -349,7 +356,7 @@ void Exchanges::fetch_some(Exchange& exchange) {
     fetch.full_state = true;
     fetch.unless_large = true;
     count_bytes(exchange, kMessageBytes + fetch.key.key.size());
-    core_.ports.send(exchange.end.peer, fetch);
+    core_.ports.send(exchange.result.peer, fetch);
   }
 }
 
@@ -360,8 +367,8 @@ void Exchanges::push(Exchange& exchange, const RangeEntry& entry, Now now) {
   key.key.assign(entry.key);
   key.is_repaired = true;
   ++exchange.open_keys;
-  if (entry.outlined != 0) {
-    return catch_up(key, exchange.end.peer, now);
+  if (entry.full_digest != 0) {
+    return catch_up(key, exchange.result.peer, now);
   }
   send_state(key, exchange, entry.record, exchange.own_rounds);
 }
@@ -378,7 +385,238 @@ void Exchanges::send_state(ExchangedKey& key, Exchange& exchange, std::string_vi
   message.record = record;
   message.durability = core_.config.durability;
   message.is_repair = true;
-  core_.ports.send(exchange.end.peer, message);
+  core_.ports.send(exchange.result.peer, message);
+}
+
+void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
+  ExchangedKey* key = keys_.find(reply.id);
+  Exchange* exchange = key != nullptr ? table_.find(key->exchange) : nullptr;
+  if (exchange == nullptr || exchange->result.peer != from || key->is_storing || key->is_sending ||
+      key->is_catching_up) {
+    return;
+  }
+  count_bytes(*exchange, reply.record.size());
+  core_.round_marks.observe_commit(exchange->result.partition, reply.rounds.committed);
+  if (!usable(from, reply.status) || !reply.has_record || !may_continue(*exchange)) {
+    return fail(*exchange);
+  }
+  if (reply.record == kRecordOmitted || core_.large_keys.find(key->key.ref()) != nullptr) {
+    return catch_up(*key, from, now);
+  }
+  key->clean = reply.rounds.clean;
+  State local;
+  const LoadStatus status = core_.store.load(key->key.ref(), &local);
+  if (status == LoadStatus::kLoaded) {
+    return merge_in(*key, *exchange, local, reply.record, now);
+  }
+  if (status == LoadStatus::kPending) {
+    key->record = Value::kept(reply.record);
+    return core_.ports.load(key->key.ref(), key->id);
+  }
+  fail(*exchange);
+}
+
+void Exchanges::catch_up(ExchangedKey& key, NodeId peer, Now now) {
+  key.is_catching_up = true;
+  const auto then = [this, id = key.id](const CaughtUp& result, Now later) {
+    ExchangedKey* waited = keys_.find(id);
+    Exchange* exchange = waited != nullptr ? table_.find(waited->exchange) : nullptr;
+    if (exchange == nullptr) {
+      return;
+    }
+    count_bytes(*exchange, result.bytes);
+    waited->is_repaired = result.has_new_data || result.is_ahead;
+    if (!result.ok || !may_continue(*exchange)) {
+      return fail(*exchange);
+    }
+    on_key_progress(*waited, *exchange, later);
+  };
+  catch_ups_.exchange(key.key.ref(), peer, CatchUps::Await::kBothReplicas, now, then);
+}
+
+void Exchanges::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
+  ExchangedKey* key = keys_.find(id);
+  Exchange* exchange = key != nullptr ? table_.find(key->exchange) : nullptr;
+  if (exchange == nullptr) {
+    return;
+  }
+  if (core_.store.quarantine_if_corrupt(key->key.ref(), status) != LoadStatus::kLoaded ||
+      !may_continue(*exchange)) {
+    return fail(*exchange);
+  }
+  State local = state;
+  core_.topology.drop_flushed(key->key.ref(), local);
+  const Value record = std::exchange(key->record, {});
+  merge_in(*key, *exchange, local, record.bytes(), now);
+}
+
+/// Merges the two states, and updates each replica that lacks part of the result.
+void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& local,
+                         std::string_view record, Now now) {
+  const KeyRef ref = key.key.ref();
+  if (key.clean < core_.round_marks.required_round(ref)) {
+    return fail(exchange);
+  }
+  State incoming;
+  if (!core_.ports.decode(ref, record, &incoming)) {
+    ++core_.metrics.damaged_records_received;
+    return fail(exchange);
+  }
+  core_.topology.drop_flushed(ref, incoming);
+  core_.clock.observe(now.cluster_ms, incoming.highest_stamp());
+  if (core_.round_marks.is_reaped(ref, incoming)) {
+    // Ignore a tombstone that all replicas agreed to remove but that the peer still has.
+    incoming.clear();
+  }
+  const State merged = merge(local, incoming);
+  const bool local_needs_update = !includes(local, incoming);
+  const bool peer_needs_update = !includes(incoming, local) && !KINDRED_BUG(exchange_sends_nothing);
+  // If the merged state is slow to encode, send the local state and let the peer merge it.
+  const bool is_slow = core_.store.is_slow_to_encode(ref, merged);
+  const std::string_view bytes = core_.ports.encode(ref, is_slow ? local : merged);
+  if (local_needs_update) {
+    const KeyStats before = key_stats(local);
+    KeyStats after = key_stats(merged);
+    if (KINDRED_BUG(tree_not_updated_by_exchange)) {
+      after.digest = before.digest;
+    }
+    const StoreStatus status =
+        is_slow
+            ? core_.store.commit_state(ref, before, merged, core_.config.durability, key.id, now)
+            : core_.store.commit(ref, before, after, bytes, core_.config.durability, key.id, now);
+    if (status == StoreStatus::kFailed) {
+      return fail(exchange);
+    }
+    core_.notifications.note_arrival(ref, 0, now);
+    key.is_storing = status == StoreStatus::kPending;
+  }
+  if (peer_needs_update) {
+    Rounds rounds = core_.round_marks.rounds(exchange.result.partition);
+    rounds.clean = std::min(rounds.clean, key.clean);
+    send_state(key, exchange, bytes, rounds);
+  }
+  key.is_repaired = local_needs_update || peer_needs_update;
+  on_key_progress(key, exchange, now);
+}
+
+void Exchanges::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
+  ExchangedKey* key = keys_.find(ack.id);
+  Exchange* exchange = key != nullptr ? table_.find(key->exchange) : nullptr;
+  if (exchange == nullptr || exchange->result.peer != from || !key->is_sending) {
+    return;
+  }
+  key->is_sending = false;
+  core_.round_marks.observe_commit(exchange->result.partition, ack.round);
+  if (ack.status == AckStatus::kStale) {
+    core_.ports.request_cluster_config(from);
+  }
+  if (!may_continue(*exchange)) {
+    return fail(*exchange);
+  }
+  if (ack.status != AckStatus::kStored && ack.status != AckStatus::kBootstrapping) {
+    return fail(*exchange);
+  }
+  on_key_progress(*key, *exchange, now);
+}
+
+void Exchanges::on_stored(uint64_t id, bool ok, Now now) {
+  ExchangedKey* key = keys_.find(id);
+  if (key == nullptr) {
+    return;
+  }
+  if (!ok) {
+    ++core_.metrics.storage_failures;
+    core_.replicas.retire_actor(key->key.partition());
+  }
+  key->is_storing = false;
+  Exchange* exchange = table_.find(key->exchange);
+  if (exchange == nullptr) {
+    return keys_.free(*key);  // The exchange ended while this write was pending.
+  }
+  if (!ok) {
+    return fail(*exchange);
+  }
+  on_key_progress(*key, *exchange, now);
+}
+
+void Exchanges::on_key_progress(ExchangedKey& key, Exchange& exchange, Now now) {
+  exchange.heard_us = now.mono_us;
+  if (key.is_storing || key.is_sending) {
+    return;
+  }
+  exchange.result.keys_repaired += key.is_repaired ? 1 : 0;
+  KINDRED_ASSERT(exchange.open_keys > 0, "Each key of an exchange completes once.");
+  --exchange.open_keys;
+  keys_.free(key);
+  advance(exchange, now);
+}
+
+void Exchanges::on_peer_down(NodeId peer) {
+  for (const uint64_t id : table_.ids()) {
+    Exchange* exchange = table_.find(id);
+    if (exchange->result.peer == peer) {
+      fail(*exchange);
+    }
+  }
+}
+
+/// Resumes exchanges that were waiting for the rate limit, and fails those that have timed out.
+void Exchanges::tick(Now now) {
+  for (const uint64_t id : table_.ids()) {
+    Exchange* exchange = table_.find(id);
+    if (exchange == nullptr) {
+      continue;
+    }
+    const bool is_held = exchange->is_waiting || exchange->open_keys > 0;
+    if (is_held && now.mono_us > exchange->heard_us + kExchangeTimeoutUs) {
+      note_transfer_progress(*exchange, now);
+    }
+    if (is_held && now.mono_us > exchange->heard_us + kExchangeTimeoutUs) {
+      fail(*exchange);
+    } else {
+      advance(*exchange, now);
+    }
+  }
+}
+
+/// Extends the timeout while a large value is being transferred, because its reply arrives only at
+/// the end. The same applies while CatchUps synchronises a large collection, which has its own
+/// timeout.
+void Exchanges::note_transfer_progress(Exchange& exchange, Now now) {
+  exchange.heard_us = std::max(exchange.heard_us,
+                               core_.large_work.page_progress_us(exchange.id, exchange.begun_us));
+  for (const uint64_t id : keys_.ids()) {
+    if (const ExchangedKey& key = *keys_.find(id); key.exchange == exchange.id) {
+      exchange.heard_us = std::max(exchange.heard_us,
+                                   key.is_catching_up ? now.mono_us : core_.large.progress_us(id));
+    }
+  }
+}
+
+void Exchanges::fail(Exchange& exchange) {
+  finish(exchange, /*ok=*/false);
+}
+
+void Exchanges::finish(Exchange& exchange, bool ok) {
+  for (const uint64_t id : exchange.open_keys > 0 ? keys_.ids() : std::vector<uint64_t>()) {
+    ExchangedKey* key = keys_.find(id);
+    // Keep keys with a pending write, so that a write failure is still noticed.
+    if (key->exchange == exchange.id && !key->is_storing) {
+      keys_.free(*key);
+    }
+  }
+  KINDRED_ASSERT(!ok || exchange.open_keys == 0,
+                 "An exchange succeeds only after all its differing keys have been repaired.");
+  exchange.result.ok = ok;
+  deep_ -= exchange.is_deep ? 1 : 0;
+  const bool is_fruitless =
+      ok && exchange.result.keys_compared > 0 && exchange.result.keys_repaired == 0;
+  if (is_fruitless && !KINDRED_BUG(wrong_tree_is_kept) &&
+      core_.replicas.at(exchange.result.partition).tree.note_fruitless_exchange()) {
+    core_.replicas.may_need_tree_rebuild = true;
+  }
+  ended_.push_back(exchange.result);
+  table_.free(exchange);
 }
 
 }  // namespace kindred

@@ -52,7 +52,7 @@ class Exchanges {
   void on_peer_down(NodeId peer);
   void tick(Now now);
   /// Resumes queued exchanges as far as the concurrency limit allows.
-  void go_on(Now now);
+  void resume(Now now);
 
  private:
   struct PeerKey {
@@ -61,25 +61,25 @@ class Exchanges {
   };
   struct Exchange {
     uint64_t id = 0;
-    ExchangeResult end;
+    ExchangeResult result;
     Epoch epoch = 0;
     Stamp flush_stamp = 0;
     uint64_t begun_us = 0;
     uint64_t heard_us = 0;    // The time of the last progress.
-    Rounds own_rounds;        // The tombstone cleanup progress when the local page was requested.
+    Rounds own_rounds;        // The tombstone cleanup progress when the local scan was requested.
     bool is_waiting = false;  // Whether a reply from the peer or the engine is outstanding.
     bool is_queued = false;   // Whether the concurrency limit has queued this exchange.
     /// Whether the root hashes differed and the exchange is comparing lower levels.
     bool is_deep = false;
     std::optional<MerkleDescent> descent;
-    std::optional<KeySpan> span;  // The key range being compared, page by page.
+    std::optional<KeySpan> span;  // The key range being compared, in batches.
     KeyCursor page_start;
-    KeyCursor own;  // The position of the local scan within the page.
+    KeyCursor own;  // The position of the local scan within the key range of `page`.
     bool has_page = false;
     bool page_is_last = false;
-    bool own_is_read = false;  // Whether all local keys in the page's range have been read.
-    std::vector<PeerKey> page;
-    size_t compared = 0;         // The number of entries of `page` compared so far.
+    bool own_is_read = false;   // Whether all local keys in the key range of `page` have been read.
+    std::vector<PeerKey> page;  // The current batch of the peer's keys and digests.
+    size_t compared = 0;        // The number of entries of `page` compared so far.
     std::vector<size_t> wanted;  // The indexes in `page` of the keys to fetch.
     size_t fetched = 0;          // The number of entries of `wanted` requested so far.
     size_t open_keys = 0;        // The number of keys being transferred.
@@ -91,7 +91,7 @@ class Exchanges {
     uint64_t exchange = 0;
     KeyHolder key;
     Value record;     // The peer's encoded state.
-    Round clean = 0;  // The tombstone cleanup round that `record` is up to date with.
+    Round clean = 0;  // The latest tombstone cleanup whose deletions `record` reflects.
     bool is_storing = false;
     bool is_sending = false;
     bool is_catching_up = false;
@@ -99,7 +99,7 @@ class Exchanges {
     void reset() { *this = ExchangedKey{}; }
   };
 
-  bool may_go_on(const Exchange& exchange) const;
+  bool may_continue(const Exchange& exchange) const;
   void advance(Exchange& exchange, Now now);
   bool may_go_deep(Exchange& exchange);
   bool ask_more(Exchange& exchange);
@@ -112,11 +112,11 @@ class Exchanges {
   void push(Exchange& exchange, const RangeEntry& entry, Now now);
   void send_state(ExchangedKey& key, Exchange& exchange, std::string_view record,
                   const Rounds& rounds);
-  void merge_in(ExchangedKey& key, Exchange& exchange, const State& held, std::string_view record,
+  void merge_in(ExchangedKey& key, Exchange& exchange, const State& local, std::string_view record,
                 Now now);
   void catch_up(ExchangedKey& key, NodeId peer, Now now);
   void on_key_progress(ExchangedKey& key, Exchange& exchange, Now now);
-  void note_moving_states(Exchange& exchange, Now now);
+  void note_transfer_progress(Exchange& exchange, Now now);
   void fail(Exchange& exchange);
   void finish(Exchange& exchange, bool ok);
   bool usable(NodeId from, FetchStatus status);
@@ -126,7 +126,7 @@ class Exchanges {
     return core_.budget.may_begin(BackgroundWork::kExchanges, now.mono_us);
   }
   const MerkleTree& tree_of(const Exchange& exchange) const {
-    return core_.copies.at(exchange.end.partition).tree.tree();
+    return core_.replicas.at(exchange.result.partition).tree.tree();
   }
 
   ShardCore& core_;

@@ -22,8 +22,8 @@ namespace kindred {
 /// hint-ttl-ms, it goes to the other replicas. A hint is deleted when the recipients have stored
 /// it, unless it changed in the meantime.
 ///
-/// Delivery is paged and rate-limited, and backs off after failures. This class keeps no persistent
-/// state.
+/// Hints are read and sent in batches (pages). Delivery is rate-limited, and backs off after
+/// failures. This class keeps no persistent state.
 class HintedHandoff {
  public:
   /// `core` and `replica` must outlive this object.
@@ -35,7 +35,7 @@ class HintedHandoff {
   void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
   void on_peer_up(NodeId peer);
   /// Called when the node is being drained and stops keeping hints for targets that are down.
-  void on_yield() { must_look_ = true; }
+  void on_yield() { must_rescan_ = true; }
   void on_peer_down(NodeId peer, Now now);
   /// Returns whether tick() may have hints to deliver.
   bool active() const;
@@ -44,18 +44,18 @@ class HintedHandoff {
   enum class Destination : uint8_t { kToTarget, kToHolders, kExpiring, kNone };
   /// The delivery state for one target node.
   struct Target {
-    uint64_t next_us = 0;  // The earliest time for the next page.
+    uint64_t next_us = 0;  // The earliest time for the next batch of hints.
     uint64_t backoff_us = 0;
-    uint64_t page_ends_us = 0;
+    uint64_t page_deadline_us = 0;
     uint64_t request = 0;  // The id of the pending range read, or 0.
     uint32_t items_left = 0;
     uint16_t partition = 0;
-    KeyCursor place;
-    Destination way = Destination::kNone;  // The destination of the current page.
+    KeyCursor cursor;
+    Destination destination = Destination::kNone;  // The destination of the current batch of hints.
     bool has_page = false;
     bool is_at_begin = true;    // Whether the partition's scan has yet to start.
-    bool page_is_last = false;  // Whether this is the partition's last page.
-    bool has_failed = false;    // Whether a delivery in this page failed.
+    bool page_is_last = false;  // Whether this is the partition's last batch of hints.
+    bool has_failed = false;    // Whether a delivery in this batch of hints failed.
     bool has_skipped = false;   // Whether the scan skipped a hint that cannot be delivered yet.
   };
   /// A hint that is being delivered.
@@ -63,11 +63,11 @@ class HintedHandoff {
     uint64_t id = 0;
     KeyHolder hint;
     Digest digest = 0;  // The digest of the hint as stored.
-    Round clean = 0;    // The tombstone cleanup round that the hint is up to date with.
-    /// If a recipient rejected the hint as outdated, that recipient's newer cleanup round.
-    /// Otherwise 0.
-    Round voids = 0;
-    Destination way = Destination::kNone;
+    Round clean = 0;    // The latest tombstone cleanup whose deletions the hint reflects.
+    /// If a recipient rejected the hint because it predates a tombstone cleanup, the number of that
+    /// cleanup. Otherwise 0.
+    Round rejected_round = 0;
+    Destination destination = Destination::kNone;
     uint8_t acks_missing = 0;
     boost::container::small_vector<NodeId, 3> waiting;
     /// Whether the hint is being reloaded to check that it did not change during delivery.
@@ -75,27 +75,27 @@ class HintedHandoff {
     void reset() {
       waiting.clear();
       is_verifying = false;
-      voids = 0;
+      rejected_round = 0;
     }
   };
 
   Destination destination_in_any_layer(NodeId target, uint16_t partition, Now now) const;
   bool is_old(uint64_t since_ms, Now now) const;
   Destination destination_of(NodeId target, uint16_t partition, Now now) const;
-  std::vector<NodeId> receivers(NodeId target, uint16_t partition, Destination way) const;
-  bool choose_partition(NodeId whose, Target& target, Now now) const;
-  void go_on(NodeId whose, Target& target, Now now);
+  std::vector<NodeId> receivers(NodeId target, uint16_t partition, Destination destination) const;
+  bool choose_partition(NodeId target_id, Target& target, Now now) const;
+  void resume(NodeId target_id, Target& target, Now now);
   bool is_being_read(const Target& target, Now now) const;
-  bool is_moving(NodeId whose, Now now);
-  void read_page(NodeId whose, Target& target, Now now);
+  bool is_transferring(NodeId target_id, Now now);
+  void read_page(NodeId target_id, Target& target, Now now);
   void deliver(Target& target, const RangeEntry& entry, Now now);
   ReplicateAck store_here(const Replicate& message, Now now);
   void received(Item& item, Now now);
   void verified(Item& item, const State& state, Now now);
   void relabel(Item& item, const State& state, Now now);
-  void item_over(Item& item, bool has_failed, Now now);
-  void page_over(Target& target, Now now);
-  void drop_page(NodeId whose, Target& target, Now now);
+  void finish_item(Item& item, bool has_failed, Now now);
+  void finish_page(Target& target, Now now);
+  void drop_page(NodeId target_id, Target& target, Now now);
   uint64_t request_timeout_us() const;
 
   ShardCore& core_;
@@ -108,7 +108,7 @@ class HintedHandoff {
   /// now, there may be new hints to deliver.
   uint64_t seen_version_ = 0;
   bool has_work_ = false;
-  bool must_look_ = false;
+  bool must_rescan_ = false;
   double budget_bytes_ = 0;
   uint64_t budget_at_us_ = 0;
 };

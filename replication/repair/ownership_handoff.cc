@@ -4,6 +4,7 @@
 #include <utility>
 #include <vector>
 
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
 namespace kindred {
@@ -12,9 +13,9 @@ namespace {
 
 // With a tick every 5 ms, these limits allow about 50,000 keys per second and shard.
 constexpr size_t kPartitionsMax = 2;
-constexpr uint32_t kDeparturePageEntriesMax = 128;
-constexpr uint32_t kDeparturePageBytesMax = 1U << 20;
-constexpr uint64_t kDeparturePageTimeoutUs = 5'000'000;
+constexpr uint32_t kHandoffPageEntriesMax = 128;
+constexpr uint32_t kHandoffPageBytesMax = 1U << 20;
+constexpr uint64_t kHandoffPageTimeoutUs = 5'000'000;
 constexpr uint64_t kRetryUs = 50'000;
 
 }  // namespace
@@ -28,8 +29,8 @@ OwnershipHandoff::OwnershipHandoff(ShardCore& core, CatchUps& catch_ups,
       counter_(core.config.id_seed) {}
 
 const OwnershipHandoff::Progress* OwnershipHandoff::progress(uint16_t partition) const {
-  auto place = leaving_.find(partition);
-  return place == leaving_.end() ? nullptr : &place->second.progress;
+  auto it = handoffs_.find(partition);
+  return it == handoffs_.end() ? nullptr : &it->second.progress;
 }
 
 /// Returns an id for a range read. Its IdKind distinguishes it from item ids.
@@ -39,102 +40,103 @@ uint64_t OwnershipHandoff::next_id() {
 
 void OwnershipHandoff::on_new_cluster() {
   pending_scan_ = true;
-  for (auto place = leaving_.begin(); place != leaving_.end();) {
-    if (core_.copies.at(place->first).state == ReplicaState::kHandingOff) {
-      ++place;
+  for (auto it = handoffs_.begin(); it != handoffs_.end();) {
+    if (core_.replicas.at(it->first).state == ReplicaState::kHandingOff) {
+      ++it;
       continue;
     }
-    drop_items(place->first);
-    place = leaving_.erase(place);
+    drop_items(it->first);
+    it = handoffs_.erase(it);
   }
 }
 
-void OwnershipHandoff::find_departing() {
+void OwnershipHandoff::start_pending_handoffs() {
   pending_scan_ = false;
-  for (uint32_t p = 0; p < core_.copies.size(); ++p) {
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    if (core_.copies.at(partition).state != ReplicaState::kHandingOff ||
-        leaving_.contains(partition)) {
+    if (core_.replicas.at(partition).state != ReplicaState::kHandingOff ||
+        handoffs_.contains(partition)) {
       continue;
     }
-    if (leaving_.size() >= kPartitionsMax) {
+    if (handoffs_.size() >= kPartitionsMax) {
       pending_scan_ = true;
       return;
     }
-    rewind(partition, leaving_[partition]);
+    rewind(partition, handoffs_[partition]);
   }
 }
 
 void OwnershipHandoff::tick(Now now) {
-  if (!core_.has_cluster()) {
+  if (!core_.topology.has_cluster()) {
     return;
   }
-  if (pending_scan_ && leaving_.size() < kPartitionsMax) {
-    find_departing();
+  if (pending_scan_ && handoffs_.size() < kPartitionsMax) {
+    start_pending_handoffs();
   }
   std::vector<uint16_t> partitions;
-  for (const auto& [partition, leaving] : leaving_) {
+  for (const auto& [partition, handoff] : handoffs_) {
     partitions.push_back(partition);
   }
   for (uint16_t partition : partitions) {
-    go_on(partition, leaving_[partition], now);
+    resume(partition, handoffs_[partition], now);
   }
 }
 
-void OwnershipHandoff::go_on(uint16_t partition, Leaving& leaving, Now now) {
-  if (leaving.epoch != core_.epoch(partition)) {
-    rewind(partition, leaving);  // The partition may have new replicas that lack earlier pages.
+void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
+  if (handoff.epoch != core_.topology.epoch(partition)) {
+    rewind(partition,
+           handoff);  // The partition may have new replicas that lack the keys sent so far.
   }
-  const bool is_late = leaving.has_page && now.mono_us > leaving.page_ends_us;
-  if (is_late || leaving.page_failed) {
+  const bool is_late = handoff.has_page && now.mono_us > handoff.page_deadline_us;
+  if (is_late || handoff.page_failed) {
     drop_items(partition);
-    leaving.has_page = false;
-    leaving.page_failed = false;
-    leaving.next_page_us = now.mono_us + kRetryUs;
+    handoff.has_page = false;
+    handoff.page_failed = false;
+    handoff.next_page_us = now.mono_us + kRetryUs;
   }
-  if (leaving.has_page || now.mono_us < leaving.next_page_us) {
+  if (handoff.has_page || now.mono_us < handoff.next_page_us) {
     return;
   }
-  // A replica that missed a tombstone cleanup round could bring deleted data back, so erase it
-  // without a transfer. No acknowledged write is lost, because the round required all current
+  // A replica that missed a tombstone cleanup could bring deleted data back, so erase it
+  // without a transfer. No acknowledged write is lost, because that cleanup required all current
   // replicas to be complete.
-  if (!leaving.erases && core_.copies.at(partition).empties_to != 0) {
-    rewind(partition, leaving);
-    leaving.erases = true;
+  if (!handoff.erases && core_.replicas.at(partition).missed_round != 0) {
+    rewind(partition, handoff);
+    handoff.erases = true;
   }
-  if (!leaving.erases && KINDRED_BUG(old_copy_erased_early)) {
-    leaving.erases = true;
+  if (!handoff.erases && KINDRED_BUG(old_copy_erased_early)) {
+    handoff.erases = true;
   }
-  const bool may_go_on =
-      leaving.erases ? !coordinator_.is_writing(partition) : holders_are_up(partition);
-  if (may_go_on && core_.budget.may_begin(BackgroundWork::kTransfers, now.mono_us)) {
-    read_page(partition, leaving, now);
+  const bool may_continue =
+      handoff.erases ? !coordinator_.is_writing(partition) : holders_are_up(partition);
+  if (may_continue && core_.budget.may_begin(BackgroundWork::kTransfers, now.mono_us)) {
+    read_page(partition, handoff, now);
   }
 }
 
-void OwnershipHandoff::rewind(uint16_t partition, Leaving& leaving) {
+void OwnershipHandoff::rewind(uint16_t partition, Handoff& handoff) {
   drop_items(partition);
-  leaving = Leaving{};
-  leaving.epoch = core_.epoch(partition);
-  leaving.place.seek_to_first(partition, core_.partitions());
+  handoff = Handoff{};
+  handoff.epoch = core_.topology.epoch(partition);
+  handoff.cursor.seek_to_first(partition, core_.topology.partitions());
 }
 
 bool OwnershipHandoff::holders_are_up(uint16_t partition) const {
-  const std::vector<NodeId> holders = core_.holders(partition);
-  return !holders.empty() && std::all_of(holders.begin(), holders.end(),
-                                         [this](NodeId node) { return core_.is_up(node); });
+  const std::vector<NodeId> holders = core_.topology.holders(partition);
+  return !holders.empty() &&
+         std::ranges::all_of(holders, [this](NodeId node) { return core_.topology.is_up(node); });
 }
 
-void OwnershipHandoff::read_page(uint16_t partition, Leaving& leaving, Now now) {
-  FetchRange range = leaving.place.range(partition, next_id());
-  range.entries_max = kDeparturePageEntriesMax;
-  range.bytes_max = kDeparturePageBytesMax;
-  range.takes_outlines = true;
-  leaving.request = range.id;
-  leaving.rounds = core_.rounds(partition);
-  leaving.has_page = true;
-  leaving.items_left = 0;
-  leaving.page_ends_us = now.mono_us + kDeparturePageTimeoutUs;
+void OwnershipHandoff::read_page(uint16_t partition, Handoff& handoff, Now now) {
+  FetchRange range = handoff.cursor.range(partition, next_id());
+  range.entries_max = kHandoffPageEntriesMax;
+  range.bytes_max = kHandoffPageBytesMax;
+  range.accepts_summaries = true;
+  handoff.request = range.id;
+  handoff.rounds = core_.round_marks.rounds(partition);
+  handoff.has_page = true;
+  handoff.items_left = 0;
+  handoff.page_deadline_us = now.mono_us + kHandoffPageTimeoutUs;
   reads_[range.id] = partition;
   core_.ports.read_range(range, range.id);
 }
@@ -147,42 +149,42 @@ void OwnershipHandoff::on_range_read(uint64_t id, bool ok, std::span<const Range
   }
   const uint16_t partition = read->second;
   reads_.erase(read);
-  const auto place = leaving_.find(partition);
-  if (place == leaving_.end() || place->second.request != id) {
+  const auto it = handoffs_.find(partition);
+  if (it == handoffs_.end() || it->second.request != id) {
     return;
   }
-  Leaving& leaving = place->second;
-  leaving.request = 0;
-  if (!ok || (entries.empty() && !done) || leaving.epoch != core_.epoch(partition)) {
-    leaving.page_failed = true;
+  Handoff& handoff = it->second;
+  handoff.request = 0;
+  if (!ok || (entries.empty() && !done) || handoff.epoch != core_.topology.epoch(partition)) {
+    handoff.page_failed = true;
     return;
   }
-  leaving.page_is_last = done;
-  leaving.page_end = leaving.place;
+  handoff.page_is_last = done;
+  handoff.page_end = handoff.cursor;
   if (!entries.empty()) {
-    leaving.page_end.seek_after(entries.back().key);
+    handoff.page_end.seek_after(entries.back().key);
   }
   for (const RangeEntry& entry : entries) {
     core_.budget.spend(BackgroundWork::kTransfers, BackgroundBudget::kBytesPerKey);
-    if (!leaving.erases) {
-      hand_over(leaving, entry);
+    if (!handoff.erases) {
+      hand_over(handoff, entry);
     } else if (!erase(entry, now)) {
-      leaving.page_failed = true;
+      handoff.page_failed = true;
       return;
     }
   }
-  if (leaving.items_left == 0) {
-    page_done(partition, leaving);
+  if (handoff.items_left == 0) {
+    page_done(partition, handoff);
   }
 }
 
 /// Asks every current replica for its digest of the key.
-void OwnershipHandoff::hand_over(Leaving& leaving, const RangeEntry& entry) {
+void OwnershipHandoff::hand_over(Handoff& handoff, const RangeEntry& entry) {
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
     return;  // Skip the corrupt record. The storage integrity check quarantines such records.
   }
-  const bool partly_flushed = core_.filter(entry.key, state);
+  const bool partly_flushed = core_.topology.drop_flushed(entry.key, state);
   if (state.never_written()) {
     return;
   }
@@ -191,19 +193,19 @@ void OwnershipHandoff::hand_over(Leaving& leaving, const RangeEntry& entry) {
   item.key.assign(entry.key);
   item.record = Value::kept(partly_flushed ? core_.ports.encode(entry.key, state) : entry.record);
   item.digest = digest(state);
-  if (entry.outlined != 0) {
+  if (entry.full_digest != 0) {
     item.record = Value::borrowed(kRecordOmitted);
-    item.digest = entry.outlined;
+    item.digest = entry.full_digest;
   }
-  item.rounds = leaving.rounds;
-  ++leaving.items_left;
-  ++leaving.progress.keys;
-  leaving.progress.bytes += item.record.size();
+  item.rounds = handoff.rounds;
+  ++handoff.items_left;
+  ++handoff.progress.keys;
+  handoff.progress.bytes += item.record.size();
   Fetch fetch;
   fetch.id = item.id;
-  fetch.epoch = leaving.epoch;
+  fetch.epoch = handoff.epoch;
   fetch.key = item.key.ref();
-  for (NodeId node : core_.holders(item.partition)) {
+  for (NodeId node : core_.topology.holders(item.partition)) {
     item.waiting.push_back(node);
     core_.ports.send(node, fetch);
   }
@@ -217,24 +219,24 @@ void OwnershipHandoff::on_fetch_reply(NodeId from, const FetchReply& reply, Now 
   if (reply.status == FetchStatus::kStale) {
     core_.ports.request_cluster_config(from);
   }
-  core_.see_round(item->partition, reply.rounds.committed);
+  core_.round_marks.observe_commit(item->partition, reply.rounds.committed);
   if (reply.status != FetchStatus::kOk && reply.status != FetchStatus::kBootstrapping) {
     return fail_page(item->partition);
   }
   if (reply.digest == item->digest) {
-    return holder_has(*item, from);
+    return confirm_key(*item, from);
   }
   if (item->record.bytes() == kRecordOmitted) {
     return catch_ups_.invite(
         item->key.ref(), from, now, [this, id = item->id, from](const CaughtUp& result, Now) {
           if (Item* waited = items_.find(id); waited != nullptr) {
-            result.ok ? holder_has(*waited, from) : fail_page(waited->partition);
+            result.ok ? confirm_key(*waited, from) : fail_page(waited->partition);
           }
         });
   }
   Replicate message;
   message.id = item->id;
-  message.epoch = leaving_[item->partition].epoch;
+  message.epoch = handoffs_[item->partition].epoch;
   message.rounds = item->rounds;
   message.key = item->key.ref();
   message.record = item->record.bytes();
@@ -253,33 +255,36 @@ void OwnershipHandoff::on_ack(NodeId from, const ReplicateAck& ack) {
     core_.ports.request_cluster_config(from);
   }
   if (ack.status == AckStatus::kStored || ack.status == AckStatus::kBootstrapping) {
-    return holder_has(*item, from);
+    return confirm_key(*item, from);
   }
-  core_.see_round(item->partition, ack.round);
+  core_.round_marks.observe_commit(item->partition, ack.round);
   fail_page(item->partition);
 }
 
-void OwnershipHandoff::holder_has(Item& item, NodeId holder) {
-  auto place = std::find(item.waiting.begin(), item.waiting.end(), holder);
-  if (place == item.waiting.end()) {
+void OwnershipHandoff::confirm_key(Item& item, NodeId holder) {
+  auto it = std::ranges::find(item.waiting, holder);
+  if (it == item.waiting.end()) {
     return;
   }
-  item.waiting.erase(place);
+  item.waiting.erase(it);
   if (!item.waiting.empty()) {
     return;
   }
   const uint16_t partition = item.partition;
   items_.free(item);
-  Leaving& leaving = leaving_[partition];
-  if (--leaving.items_left == 0) {
-    page_done(partition, leaving);
+  Handoff& handoff = handoffs_[partition];
+  KINDRED_ASSERT(
+      handoff.items_left > 0 && !handoff.erases,
+      "A handoff erases records only after the current replicas have confirmed every key.");
+  if (--handoff.items_left == 0) {
+    page_done(partition, handoff);
   }
 }
 
-/// Abandons the current page. It is read again on a later tick.
+/// Abandons the current batch of records. It is read again on a later tick.
 void OwnershipHandoff::fail_page(uint16_t partition) {
   drop_items(partition);
-  leaving_[partition].page_failed = true;
+  handoffs_[partition].page_failed = true;
 }
 
 void OwnershipHandoff::drop_items(uint16_t partition) {
@@ -288,23 +293,23 @@ void OwnershipHandoff::drop_items(uint16_t partition) {
       items_.free(*item);
     }
   }
-  if (auto place = leaving_.find(partition); place != leaving_.end()) {
-    place->second.items_left = 0;
-    place->second.request = 0;
+  if (auto it = handoffs_.find(partition); it != handoffs_.end()) {
+    it->second.items_left = 0;
+    it->second.request = 0;
   }
 }
 
-void OwnershipHandoff::page_done(uint16_t partition, Leaving& leaving) {
-  leaving.has_page = false;
-  leaving.place = leaving.page_end;
-  if (!leaving.page_is_last) {
-    return;  // The next tick reads the next page.
+void OwnershipHandoff::page_done(uint16_t partition, Handoff& handoff) {
+  handoff.has_page = false;
+  handoff.cursor = handoff.page_end;
+  if (!handoff.page_is_last) {
+    return;  // The next tick reads the next batch of records.
   }
-  if (leaving.erases) {
+  if (handoff.erases) {
     return end(partition);
   }
-  leaving.erases = true;
-  leaving.place.seek_to_first(partition, core_.partitions());
+  handoff.erases = true;
+  handoff.cursor.seek_to_first(partition, core_.topology.partitions());
 }
 
 /// Erases a scanned record. It cannot have changed since the scan, because a replica being handed
@@ -315,33 +320,32 @@ bool OwnershipHandoff::erase(const RangeEntry& entry, Now now) {
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
     return true;
   }
-  core_.filter(entry.key, state);
-  return core_.commit(entry.key, key_stats(entry, state), KeyStats{}, std::string_view(),
-                      Durability::kMemory, 0, now) != StoreStatus::kFailed;
+  core_.topology.drop_flushed(entry.key, state);
+  return core_.store.commit(entry.key, key_stats(entry, state), KeyStats{}, std::string_view(),
+                            Durability::kMemory, 0, now) != StoreStatus::kFailed;
 }
 
 void OwnershipHandoff::end(uint16_t partition) {
-  leaving_.erase(partition);
-  LocalReplica& copy = core_.copies.at(partition);
-  copy.state = ReplicaState::kNone;
-  copy.count.reset();
-  copy.tree.reset();
-  core_.forget_mark(partition);
-  if (std::exchange(copy.lacks_records, false) &&
-      core_.save_mark(partition, {}, 0) == StoreStatus::kFailed) {
+  handoffs_.erase(partition);
+  LocalReplica& replica = core_.replicas.at(partition);
+  replica.state = ReplicaState::kNone;
+  replica.count.reset();
+  replica.tree.reset();
+  core_.round_marks.forget(partition);
+  if (std::exchange(replica.lacks_records, false) &&
+      core_.round_marks.save(partition, {}, 0) == StoreStatus::kFailed) {
     // At worst, a future replica of this partition bootstraps once more than necessary.
     ++core_.metrics.storage_failures;
   }
-  ++core_.metrics.departed_copies;
+  ++core_.metrics.handed_off_replicas;
   pending_scan_ = true;
   core_.ports.replicas_changed();
 }
 
 void OwnershipHandoff::on_peer_down(NodeId peer) {
-  for (auto& [partition, leaving] : leaving_) {
-    const std::vector<NodeId> holders = core_.holders(partition);
-    if (!leaving.erases && leaving.has_page &&
-        std::find(holders.begin(), holders.end(), peer) != holders.end()) {
+  for (auto& [partition, handoff] : handoffs_) {
+    const std::vector<NodeId> holders = core_.topology.holders(partition);
+    if (!handoff.erases && handoff.has_page && std::ranges::find(holders, peer) != holders.end()) {
       fail_page(partition);
     }
   }

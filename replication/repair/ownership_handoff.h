@@ -16,10 +16,10 @@
 namespace kindred {
 
 /// Ownership handoff: transfers and then erases the local replicas of partitions that are no longer
-/// assigned to this node. It scans a few partitions at a time in pages, compares each key's digest
-/// with every current replica, and sends the full state if they differ. A page is done when all
-/// replicas have it. A failed page is retried, and a change of the partition's replicas restarts
-/// the scan.
+/// assigned to this node. It scans a few partitions at a time in batches (pages), compares each
+/// key's digest with every current replica, and sends the full state if they differ. A batch is
+/// done when all replicas have it. A failed batch is retried, and a change of the partition's
+/// replicas restarts the scan.
 class OwnershipHandoff {
  public:
   /// `coordinator` must outlive this object.
@@ -39,25 +39,25 @@ class OwnershipHandoff {
   void on_peer_down(NodeId peer);
   void on_new_cluster();
   /// Returns whether any handoff is pending, including those waiting for a replica to come up.
-  bool active() const { return !leaving_.empty() || pending_scan_; }
+  bool active() const { return !handoffs_.empty() || pending_scan_; }
   /// Schedules a search for replicas to hand off, such as those found at startup.
-  void look_again() { pending_scan_ = true; }
+  void schedule_scan() { pending_scan_ = true; }
 
  private:
   /// The handoff state of one partition.
-  struct Leaving {
+  struct Handoff {
     Epoch epoch = 0;
     bool erases = false;   // Whether the transfer is complete and local records are being erased.
-    KeyCursor place;       // All keys up to this position are done.
-    uint64_t request = 0;  // The id of the pending page read.
-    Rounds rounds;         // The tombstone cleanup progress when the page was requested.
+    KeyCursor cursor;      // All keys up to this position are done.
+    uint64_t request = 0;  // The id of the pending range read.
+    Rounds rounds;  // The tombstone cleanup progress when the batch of records was requested.
     bool has_page = false;
     bool page_failed = false;
     bool page_is_last = false;
-    size_t items_left = 0;  // The number of unconfirmed keys in the page.
+    size_t items_left = 0;  // The number of unconfirmed keys in the batch of records.
     KeyCursor page_end;
     uint64_t next_page_us = 0;
-    uint64_t page_ends_us = 0;
+    uint64_t page_deadline_us = 0;
     Progress progress;
   };
   /// A key that is being transferred to the current replicas.
@@ -65,7 +65,7 @@ class OwnershipHandoff {
     uint64_t id = 0;
     uint16_t partition = 0;
     KeyHolder key;
-    Value record;   // The key's encoded state, kept after the page's buffer is released.
+    Value record;   // The key's encoded state, kept after the batch's buffer is released.
     Rounds rounds;  // The tombstone cleanup progress when the key was read.
     Digest digest = 0;
     /// The replicas that have not confirmed the key yet.
@@ -76,16 +76,16 @@ class OwnershipHandoff {
     }
   };
 
-  void find_departing();
-  void go_on(uint16_t partition, Leaving& leaving, Now now);
-  void read_page(uint16_t partition, Leaving& leaving, Now now);
-  void hand_over(Leaving& leaving, const RangeEntry& entry);
+  void start_pending_handoffs();
+  void resume(uint16_t partition, Handoff& handoff, Now now);
+  void read_page(uint16_t partition, Handoff& handoff, Now now);
+  void hand_over(Handoff& handoff, const RangeEntry& entry);
   bool erase(const RangeEntry& entry, Now now);
-  void holder_has(Item& item, NodeId holder);
+  void confirm_key(Item& item, NodeId holder);
   void fail_page(uint16_t partition);
   void drop_items(uint16_t partition);
-  void page_done(uint16_t partition, Leaving& leaving);
-  void rewind(uint16_t partition, Leaving& leaving);
+  void page_done(uint16_t partition, Handoff& handoff);
+  void rewind(uint16_t partition, Handoff& handoff);
   bool holders_are_up(uint16_t partition) const;
   void end(uint16_t partition);
   uint64_t next_id();
@@ -94,8 +94,8 @@ class OwnershipHandoff {
   CatchUps& catch_ups_;
   const Coordinator& coordinator_;
   OpTable<Item> items_;
-  std::map<uint16_t, Leaving> leaving_;
-  std::map<uint64_t, uint16_t> reads_;  // The partition of each pending page read, by request id.
+  std::map<uint16_t, Handoff> handoffs_;
+  std::map<uint64_t, uint16_t> reads_;  // The partition of each pending range read, by request id.
   uint64_t counter_;
   bool pending_scan_ = false;
 };

@@ -14,42 +14,43 @@ constexpr uint32_t kSweepPageBytesMax = 4U << 20;
 void Sweep::start(DatabaseSet databases) {
   partitions_.clear();
   request_ = 0;
-  for (uint32_t p = 0; p < core_.copies.size(); ++p) {
-    LocalReplica& copy = core_.copies.at(static_cast<uint16_t>(p));
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
     // Also restart any recount that an earlier sweep left unfinished.
-    const DatabaseSet anew = databases | (copy.sweep ? copy.sweep->recounted_databases : 0);
-    copy.sweep.reset();
-    if (copy.state != ReplicaState::kNone) {
-      copy.count.reset(anew);
-      copy.sweep.emplace().recounted_databases = anew;
+    const DatabaseSet to_recount =
+        databases | (replica.sweep ? replica.sweep->recounted_databases : 0);
+    replica.sweep.reset();
+    if (replica.state != ReplicaState::kNone) {
+      replica.count.reset(to_recount);
+      replica.sweep.emplace().recounted_databases = to_recount;
       partitions_.push_back(static_cast<uint16_t>(p));
     }
   }
 }
 
 void Sweep::recount_keys(uint16_t partition) {
-  LocalReplica& copy = core_.copies.at(partition);
-  const bool was_sweeping = copy.sweep.has_value();
-  copy.count.reset();
-  copy.sweep.reset();
+  LocalReplica& replica = core_.replicas.at(partition);
+  const bool was_sweeping = replica.sweep.has_value();
+  replica.count.reset();
+  replica.sweep.reset();
   if (was_sweeping && partitions_.back() == partition) {
     request_ = 0;
   }
-  if (copy.state == ReplicaState::kNone) {
+  if (replica.state == ReplicaState::kNone) {
     if (was_sweeping) {
       std::erase(partitions_, partition);
     }
     return;
   }
-  copy.sweep.emplace().recounted_databases = kAllDatabases;
+  replica.sweep.emplace().recounted_databases = kAllDatabases;
   if (!was_sweeping) {
     partitions_.insert(partitions_.begin(), partition);
   }
 }
 
 void Sweep::add(uint16_t partition) {
-  if (LocalReplica& copy = core_.copies.at(partition); !copy.sweep) {
-    copy.sweep.emplace();
+  if (LocalReplica& replica = core_.replicas.at(partition); !replica.sweep) {
+    replica.sweep.emplace();
     partitions_.insert(partitions_.begin(), partition);
   }
 }
@@ -61,7 +62,7 @@ void Sweep::tick(Now now) {
 }
 
 void Sweep::end_partition() {
-  core_.copies.at(partitions_.back()).sweep.reset();
+  core_.replicas.at(partitions_.back()).sweep.reset();
   partitions_.pop_back();
 }
 
@@ -70,17 +71,18 @@ void Sweep::read(Now now) {
     return;  // The next tick tries again.
   }
   const uint16_t partition = partitions_.back();
-  const SweepProgress& track = *core_.copies.at(partition).sweep;
+  const SweepProgress& track = *core_.replicas.at(partition).sweep;
   FetchRange range;
   range.id = counted_id(core_.config.shard_index, IdKind::kSweep, ++counter_);
   range.partition = partition;
-  range.from_slot = track.has_begun ? track.slot : core_.partitions().slots_of(partition).first;
+  range.from_slot =
+      track.has_begun ? track.slot : core_.topology.partitions().slots_of(partition).first;
   range.from_hash = track.hash;
   range.after_key = track.key;
   range.entries_max = kSweepPageEntriesMax;
   range.bytes_max = kSweepPageBytesMax;
   range.values_wanted = false;
-  range.takes_outlines = true;
+  range.accepts_summaries = true;
   request_ = range.id;
   core_.ports.read_range(range, range.id);
 }
@@ -94,18 +96,18 @@ bool Sweep::take(const RangeEntry& entry, SweepProgress& track, Now now) {
   if (!core_.ports.decode(entry.key, entry.record, &state)) {
     return true;  // Skip the corrupt record. The next read of the key quarantines it.
   }
-  core_.filter(entry.key, state);
+  core_.topology.drop_flushed(entry.key, state);
   if (!state.never_written()) {
     const DatabaseId database = database_of(entry.key.key);
     if (has_database(track.recounted_databases, database)) {
-      core_.copies.at(entry.key.partition)
+      core_.replicas.at(entry.key.partition)
           .count.of(database)
           .change(KeyStats(), key_stats(state), now.cluster_ms);
     }
     return true;
   }
-  return core_.commit(entry.key, KeyStats(), KeyStats(), std::string_view(), Durability::kMemory, 0,
-                      now) != StoreStatus::kFailed;
+  return core_.store.commit(entry.key, KeyStats(), KeyStats(), std::string_view(),
+                            Durability::kMemory, 0, now) != StoreStatus::kFailed;
 }
 
 void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,
@@ -115,11 +117,11 @@ void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entr
   }
   request_ = 0;
   if (!ok) {
-    return;  // The next tick retries the page.
+    return;  // The next tick retries the read.
   }
-  LocalReplica& copy = core_.copies.at(partitions_.back());
-  SweepProgress& track = *copy.sweep;
-  if (copy.state == ReplicaState::kNone && track.recounted_databases != 0) {
+  LocalReplica& replica = core_.replicas.at(partitions_.back());
+  SweepProgress& track = *replica.sweep;
+  if (replica.state == ReplicaState::kNone && track.recounted_databases != 0) {
     end_partition();  // The replica has been removed in the meantime.
     return;
   }

@@ -9,7 +9,7 @@
 namespace kindred {
 
 /// Deletes records in the background after a FLUSHDB or FLUSHALL, and recounts the remaining keys.
-/// Until they are deleted, ShardCore::load() hides them from reads.
+/// Until they are deleted, KeyStore::load() hides them from reads.
 class Sweep {
  public:
   explicit Sweep(ShardCore& core) : core_(core) {}

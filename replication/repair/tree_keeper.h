@@ -25,14 +25,14 @@ class TreeKeeper {
   /// Notes that a tree was loaded from disk and needs to be verified.
   void note_unchecked() { has_unchecked_ = true; }
   bool active() const {
-    return partition_ != kNone || core_.may_need_tree_rebuild || has_unchecked_;
+    return partition_ != kNone || core_.replicas.may_need_tree_rebuild || has_unchecked_;
   }
 
  private:
   static constexpr uint32_t kNone = UINT32_MAX;
 
   void find_work();
-  bool find_unfit();
+  bool find_tree_to_rebuild();
   void find_unchecked();
   void begin(uint32_t partition);
   void read(Now now);
@@ -45,11 +45,11 @@ class TreeKeeper {
   uint32_t next_ = 0;           // The partition at which the search for work resumes.
   uint64_t counter_ = 0;
   uint64_t request_ = 0;
-  KeyCursor place_;
+  KeyCursor cursor_;
   bool has_unchecked_ = false;
-  bool is_check_ = false;  // Whether the current scan is a verification instead of a rebuild.
-  uint64_t asked_us_ = 0;  // The time at which the current page was requested.
-  uint64_t rests_until_us_ = 0;
+  bool is_check_ = false;      // Whether the current scan is a verification instead of a rebuild.
+  uint64_t requested_us_ = 0;  // The time at which the current batch of records was requested.
+  uint64_t paused_until_us_ = 0;
 };
 
 }  // namespace kindred

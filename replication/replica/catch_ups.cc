@@ -3,7 +3,9 @@
 #include <algorithm>
 #include <utility>
 
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
+#include "replication/types/data_type.h"
 
 namespace kindred {
 
@@ -19,10 +21,10 @@ constexpr uint32_t kFewPages = 8;
 
 }  // namespace
 
-void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Then then) {
-  const auto [place, is_new] = runs_.try_emplace({std::string(key.key), peer, kind});
-  Run& run = place->second;
-  std::vector<Then>& list = is_new || KINDRED_BUG(catch_up_joined_late) ? run.waiting : run.next;
+void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback then) {
+  const auto [found, is_new] = runs_.try_emplace({std::string(key.key), peer, kind});
+  Run& run = found->second;
+  std::vector<Callback>& list = is_new || KINDRED_BUG(catch_up_joined_late) ? run.waiting : run.next;
   if (then || list.empty()) {
     list.push_back(std::move(then));
   }
@@ -36,7 +38,7 @@ void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Then then
   }
 }
 
-void CatchUps::exchange(const KeyRef& key, NodeId peer, Await await, Now now, Then then) {
+void CatchUps::exchange(const KeyRef& key, NodeId peer, Await await, Now now, Callback then) {
   KeyHolder kept;
   kept.assign(key);
   pull(key, peer, now,
@@ -57,19 +59,20 @@ void CatchUps::exchange(const KeyRef& key, NodeId peer, Await await, Now now, Th
 }
 
 CatchUps::Run* CatchUps::find(uint64_t id) {
-  const auto place = by_id_.find(id);
-  return place == by_id_.end() ? nullptr : place->second;
+  const auto found = by_id_.find(id);
+  return found == by_id_.end() ? nullptr : found->second;
 }
 
 CatchUps::Preconditions CatchUps::preconditions_of(const KeyRef& key) const {
-  return {core_.copies.at(key.partition).actor, core_.admitted(key),
-          KINDRED_BUG(catch_up_outlives_flush) ? 0 : core_.dead().up_to(key)};
+  return {core_.replicas.at(key.partition).actor, core_.round_marks.required_round(key),
+          KINDRED_BUG(catch_up_outlives_flush) ? 0 : core_.topology.dead().up_to(key)};
 }
 
 bool CatchUps::may_merge(const Run& run) const {
   const KeyRef key = key_of(run);
-  return run.preconditions == preconditions_of(key) && core_.copies.at(key.partition).knows_round &&
-         replica_.agreement(core_.self, key.partition, core_.epoch(key.partition)) ==
+  return run.preconditions == preconditions_of(key) &&
+         core_.replicas.at(key.partition).knows_round &&
+         replica_.agreement(core_.self, key.partition, core_.topology.epoch(key.partition)) ==
              Replica::Agreement::kSame;
 }
 
@@ -82,7 +85,7 @@ void CatchUps::begin(Run& run, Now now) {
   run.record = Value();
   if (run.kind == Kind::kInvite) {
     ask(run, now);
-  } else if (core_.takes_writes()) {
+  } else if (core_.storage.accepts_writes()) {
     load(run, now, &CatchUps::begin_walk);
   } else {
     run.phase = Run::Phase::kFailed;
@@ -121,17 +124,17 @@ void CatchUps::set_walk(Run& run, const Collection& own) const {
 void CatchUps::ask(Run& run, Now now) {
   const KeyRef key = key_of(run);
   DifferenceFetch fetch{
-      run.id,   core_.epoch(key.partition),
-      key,      run.kind == Kind::kInvite ? DifferencePart::kInvite : DifferencePart::kPage,
-      run.page, core_.dead().up_to(key)};
-  const std::string question = run.walk ? run.walk->question() : std::string();
-  fetch.question = question;
+      run.id,   core_.topology.epoch(key.partition),
+      key,      run.kind == Kind::kInvite ? DifferenceStep::kInvite : DifferenceStep::kPage,
+      run.page, core_.topology.dead().up_to(key)};
+  const std::string query = run.walk ? run.walk->query() : std::string();
+  fetch.query = query;
   if (run.kind == Kind::kPull && !run.walk->own().head().never_written()) {
     fetch.known = core_.ports.encode(key, run.walk->own().head());
   }
   run.phase = Run::Phase::kAsking;
   run.due_us = now.mono_us + kAskAgainUs;
-  run.result.bytes += key.key.size() + fetch.known.size() + question.size();
+  run.result.bytes += key.key.size() + fetch.known.size() + query.size();
   core_.ports.send(run.peer, fetch);
 }
 
@@ -139,8 +142,8 @@ void CatchUps::release_snapshot(const Run& run) {
   if (run.walk && run.page > kFewPages) {
     core_.large_keys.discard(std::make_shared<const Collection>(run.walk->merged()));
   }
-  if (run.walk && core_.is_up(run.peer)) {
-    core_.ports.send(run.peer, DifferenceFetch{run.id, 0, key_of(run), DifferencePart::kEnd});
+  if (run.walk && core_.topology.is_up(run.peer)) {
+    core_.ports.send(run.peer, DifferenceFetch{run.id, 0, key_of(run), DifferenceStep::kEnd});
   }
 }
 
@@ -176,13 +179,10 @@ void CatchUps::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
   if (run->kind == Kind::kInvite) {
     return reply.status == FetchStatus::kOk ? end(*run, /*ok=*/true, now) : void();
   }
-  if (run->kind == Kind::kPull) {
-    core_.see_round(key_of(*run).partition, reply.rounds.committed);
-  }
+  core_.round_marks.observe_commit(key_of(*run).partition, reply.rounds.committed);
   const bool is_same_snapshot =
       run->page == 0 || reply.digest == run->digest || KINDRED_BUG(difference_of_two_moments);
-  if (!is_same_snapshot || (run->kind == Kind::kPull &&
-                            (!may_merge(*run) || reply.rounds.clean < run->preconditions.round))) {
+  if (!is_same_snapshot || !may_merge(*run) || reply.rounds.clean < run->preconditions.round) {
     return pause(*run, now);
   }
   take_page(*run, reply, now);
@@ -202,9 +202,9 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   core_.clock.observe(now.cluster_ms, page.listed.highest_stamp());
   if (++run.page > kFewPages) {
     core_.large.note_progress(key.hash);
-    core_.copies.at(key.partition).pulls_until_us = now.mono_us + 2 * kAskAgainUs;
+    core_.replicas.at(key.partition).pulls_until_us = now.mono_us + 2 * kAskAgainUs;
   }
-  if (run.kind == Kind::kPull && core_.is_reaped(key, reply.digest)) {
+  if (core_.round_marks.is_reaped(key, reply.digest)) {
     // Ignore the peer's state, which all replicas have already agreed to remove.
     return load(run, now, &CatchUps::store);
   }
@@ -212,7 +212,7 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
     run.record = Value::kept(reply.record);
     return load(run, now, &CatchUps::store);
   }
-  if (reply.type != run.walk->own().type() && Collection::suits(reply.type)) {
+  if (reply.type != run.walk->own().type() && data_type(reply.type).is_collection()) {
     const bool has_asked_for_all = run.walk->own().head().never_written();
     set_walk(run, Collection(reply.type));
     if (!has_asked_for_all) {
@@ -263,20 +263,21 @@ StoreStatus CatchUps::store_merged(Run& run, LocalKeyState& held, Now now) {
       merge_into(&merged, *held.large);
     }
     return is_needed(merged.digest())
-               ? core_.commit_collection(key, *held.large, merged, durability, run.id, now)
+               ? core_.store.commit_collection(key, *held.large, merged, durability, run.id, now)
                : StoreStatus::kDone;
   }
-  const KeyStats mark = held.mark();
+  const KeyStats stats = held.stats();
   held.take_full_state();
-  if (merged.takes(held.state)) {
+  if (merged.can_merge(held.state)) {
     merge_into(&merged, held.state);
     return is_needed(merged.digest())
-               ? core_.commit_huge(key, mark, merged, durability, run.id, now)
+               ? core_.store.commit_huge(key, stats, merged, durability, run.id, now)
                : StoreStatus::kDone;
   }
   const State after = merge(held.state, merged.full_state());
-  return is_needed(digest(after)) ? core_.commit_state(key, mark, after, durability, run.id, now)
-                                  : StoreStatus::kDone;
+  return is_needed(digest(after))
+             ? core_.store.commit_state(key, stats, after, durability, run.id, now)
+             : StoreStatus::kDone;
 }
 
 /// Merges the full record from a peer on which the key is not a large collection.
@@ -302,9 +303,11 @@ void CatchUps::on_stored(uint64_t id, bool ok, Now now) {
   if (run == nullptr) {
     return;
   }
+  KINDRED_ASSERT(run->phase == Run::Phase::kStoring,
+                 "A catch-up does not restart while its store is pending.");
   if (!ok) {
     ++core_.metrics.storage_failures;
-    core_.end_actor(key_of(*run).partition);
+    core_.replicas.retire_actor(key_of(*run).partition);
   }
   end(*run, ok, now);
 }
@@ -315,7 +318,7 @@ void CatchUps::end(Run& run, bool ok, Now now) {
   result.ok = ok;
   core_.metrics.catch_ups += ok && run.walk ? 1 : 0;
   core_.metrics.catch_up_bytes += result.bytes;
-  const std::vector<Then> waited = std::exchange(run.waiting, std::exchange(run.next, {}));
+  const std::vector<Callback> waited = std::exchange(run.waiting, std::exchange(run.next, {}));
   if (run.waiting.empty()) {
     by_id_.erase(run.id);
     core_.key_changes.unwatch(run.key.hash());
@@ -325,7 +328,7 @@ void CatchUps::end(Run& run, bool ok, Now now) {
     run.walk.reset();
     begin(run, now);
   }
-  for (const Then& then : waited) {
+  for (const Callback& then : waited) {
     if (then) {
       then(result, now);
     }
@@ -336,7 +339,7 @@ void CatchUps::check_timers(Run& run, Now now) {
   if (run.phase == Run::Phase::kLoading || run.phase == Run::Phase::kStoring) {
     return;
   }
-  if (run.phase == Run::Phase::kFailed || !core_.is_up(run.peer)) {
+  if (run.phase == Run::Phase::kFailed || !core_.topology.is_up(run.peer)) {
     return end(run, /*ok=*/false, now);
   }
   if (now.mono_us < run.due_us) {
@@ -346,10 +349,10 @@ void CatchUps::check_timers(Run& run, Now now) {
     return begin(run, now);
   }
   const uint64_t progress_us =
-      core_.progress_us(run.id, run.key.hash(), run.heard_us + ShardCore::kKeyWorkUsMax);
+      core_.large_work.progress_us(run.id, run.key.hash(), run.heard_us + LargeWork::kKeyWorkUsMax);
   if (now.mono_us >= std::max(run.heard_us, progress_us) + kPeerSilenceUs) {
     end(run, /*ok=*/false, now);
-  } else if (now.mono_us >= core_.extended_deadline_us(run.id)) {
+  } else if (now.mono_us >= core_.large_work.extended_deadline_us(run.id)) {
     ask(run, now);  // Resend the request, since no large reply is in transit.
   }
 }

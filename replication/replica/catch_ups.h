@@ -7,10 +7,10 @@
 #include <tuple>
 #include <vector>
 
-#include "replication/core/key_loads.h"
 #include "replication/core/shard_core.h"
+#include "replication/core/store/key_loads.h"
 #include "replication/replica/replica.h"
-#include "replication/types/difference.h"
+#include "replication/types/collections/difference.h"
 
 namespace kindred {
 
@@ -33,23 +33,23 @@ struct CaughtUp {
 class CatchUps {
  public:
   /// The completion callback, which may be empty. It is called once, and always asynchronously.
-  using Then = std::function<void(const CaughtUp& result, Now now)>;
+  using Callback = std::function<void(const CaughtUp& result, Now now)>;
 
   CatchUps(ShardCore& core, Replica& replica, KeyLoads& loads)
       : core_(core), replica_(replica), loads_(loads), counter_(core.config.id_seed) {}
 
   /// Merges the peer's state of the key into the local replica.
-  void pull(const KeyRef& key, NodeId peer, Now now, Then then) {
+  void pull(const KeyRef& key, NodeId peer, Now now, Callback then) {
     add(key, peer, Kind::kPull, now, std::move(then));
   }
   /// Asks the peer to pull the key from this node. Only `ok` is meaningful in the result.
-  void invite(const KeyRef& key, NodeId peer, Now now, Then then) {
+  void invite(const KeyRef& key, NodeId peer, Now now, Callback then) {
     add(key, peer, Kind::kInvite, now, std::move(then));
   }
   enum class Await : uint8_t { kLocalReplica, kBothReplicas };
   /// Runs pull(), followed by invite() if the peer lacks something. `await` selects whether the
   /// callback waits for both.
-  void exchange(const KeyRef& key, NodeId peer, Await await, Now now, Then then);
+  void exchange(const KeyRef& key, NodeId peer, Await await, Now now, Callback then);
 
   void on_reply(NodeId from, const DifferenceReply& reply, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
@@ -90,12 +90,12 @@ class CatchUps {
     Digest digest = 0;  // The digest of the peer's snapshot.
     Value record;       // The peer's full record, if the key is not a large collection on the peer.
     CaughtUp result;
-    std::vector<Then> waiting;
+    std::vector<Callback> waiting;
     /// The callbacks that arrived after this catch-up started and wait for the next one.
-    std::vector<Then> next;
+    std::vector<Callback> next;
   };
 
-  void add(const KeyRef& key, NodeId peer, Kind kind, Now now, Then then);
+  void add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback then);
   void begin(Run& run, Now now);
   void load(Run& run, Now now, void (CatchUps::*then)(Run&, LocalKeyState&, Now));
   void begin_walk(Run& run, LocalKeyState& held, Now now);
@@ -110,7 +110,7 @@ class CatchUps {
   void release_snapshot(const Run& run);
   void check_timers(Run& run, Now now);
   Run* find(uint64_t id);
-  KeyRef key_of(const Run& run) const { return core_.placed(run.key.ref()); }
+  KeyRef key_of(const Run& run) const { return core_.topology.with_partition(run.key.ref()); }
   Preconditions preconditions_of(const KeyRef& key) const;
   bool may_merge(const Run& run) const;
 

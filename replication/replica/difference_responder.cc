@@ -13,25 +13,26 @@ constexpr uint64_t kSnapshotKeptUs = 10'000'000;
 
 }  // namespace
 
-void DifferenceResponder::tell(NodeId to, const DifferenceFetch& message, FetchStatus status) {
+void DifferenceResponder::send_status(NodeId to, const DifferenceFetch& message,
+                                      FetchStatus status) {
   core_.ports.send(to, DifferenceReply{.id = message.id, .status = status, .page = message.page});
 }
 
 /// A replica that is being handed off still serves pages, so that the new replicas can fetch its
 /// data.
 FetchStatus DifferenceResponder::check(NodeId from, const DifferenceFetch& message) const {
-  if (!core_.has_cluster()) {
+  if (!core_.topology.has_cluster()) {
     return FetchStatus::kNotOwner;
   }
-  const LocalReplica& copy = core_.copies.at(message.key.partition);
+  const LocalReplica& replica = core_.replicas.at(message.key.partition);
   const auto agreed = replica_.agreement(from, message.key.partition, message.epoch);
-  const bool hands_out = agreed == Replica::Agreement::kNotHeld && copy.empties_to == 0 &&
-                         copy.state == ReplicaState::kHandingOff &&
-                         message.part == DifferencePart::kPage;
+  const bool hands_out = agreed == Replica::Agreement::kNotHeld && replica.missed_round == 0 &&
+                         replica.state == ReplicaState::kHandingOff &&
+                         message.part == DifferenceStep::kPage;
   if (agreed != Replica::Agreement::kSame && !hands_out) {
     return Replica::fetch_status(agreed);
   }
-  const Stamp dead_up_to = core_.dead().up_to(message.key);
+  const Stamp dead_up_to = core_.topology.dead().up_to(message.key);
   if (message.dead_up_to > dead_up_to) {
     core_.ports.request_cluster_config(from);
     return FetchStatus::kBehind;
@@ -41,28 +42,28 @@ FetchStatus DifferenceResponder::check(NodeId from, const DifferenceFetch& messa
 
 void DifferenceResponder::on_fetch(NodeId from, const DifferenceFetch& message, Now now) {
   const Requester requester(from, message.id);
-  if (message.part == DifferencePart::kEnd || KINDRED_BUG(difference_of_two_moments)) {
+  if (message.part == DifferenceStep::kEnd || KINDRED_BUG(difference_of_two_moments)) {
     served_.erase(requester);
   }
-  if (message.part == DifferencePart::kEnd) {
+  if (message.part == DifferenceStep::kEnd) {
     return;
   }
   if (const FetchStatus status = check(from, message); status != FetchStatus::kOk) {
-    return tell(from, message, status);
+    return send_status(from, message, status);
   }
   if (const auto known = served_.find(requester); known != served_.end()) {
     if (known->second.snapshot) {
       answer(from, message, known->second, now);
-    } else if (message.part == DifferencePart::kInvite) {
-      tell(from, message, FetchStatus::kBootstrapping);
+    } else if (message.part == DifferenceStep::kInvite) {
+      send_status(from, message, FetchStatus::kBootstrapping);
     }
     return;
   }
   if (served_.size() >= kServedMax) {
-    return tell(from, message, FetchStatus::kOverloaded);
+    return send_status(from, message, FetchStatus::kOverloaded);
   }
   served_.try_emplace(requester);
-  if (message.part == DifferencePart::kPage) {
+  if (message.part == DifferenceStep::kPage) {
     return load(from, message, now);
   }
   catch_ups_.pull(message.key, from, now, [this, requester](const CaughtUp& result, Now) {
@@ -75,26 +76,26 @@ void DifferenceResponder::on_fetch(NodeId from, const DifferenceFetch& message, 
 void DifferenceResponder::load(NodeId from, const DifferenceFetch& message, Now now) {
   loads_.load({&message.key, 1}, now,
               [this, from, message, known = std::string(message.known),
-               question = std::string(message.question)](LoadStatus loaded, KeyLoads::Keys keys,
+               query = std::string(message.query)](LoadStatus loaded, KeyLoads::Keys keys,
                                                          std::span<LocalKeyState> held, Now later) {
                 DifferenceFetch asked = message;
                 asked.key = keys.front();
                 asked.known = known;
-                asked.question = question;
+                asked.query = query;
                 served_.erase({from, asked.id});
                 const FetchStatus status =
                     loaded == LoadStatus::kLoaded ? check(from, asked) : FetchStatus::kFailed;
                 status == FetchStatus::kOk ? answer_first(from, asked, held.front(), later)
-                                           : tell(from, asked, status);
+                                           : send_status(from, asked, status);
               });
 }
 
 void DifferenceResponder::answer_first(NodeId from, const DifferenceFetch& message,
                                        const LocalKeyState& held, Now now) {
   const uint16_t partition = message.key.partition;
-  const bool counts = core_.copies.at(partition).state == ReplicaState::kBootstrapped;
+  const bool counts = core_.replicas.at(partition).state == ReplicaState::kBootstrapped;
   DifferenceReply reply{.id = message.id,
-                        .rounds = core_.rounds(partition),
+                        .rounds = core_.round_marks.rounds(partition),
                         .status = counts ? FetchStatus::kOk : FetchStatus::kBootstrapping,
                         .page = message.page,
                         .digest = held.digest()};
@@ -116,12 +117,12 @@ void DifferenceResponder::answer(NodeId from, const DifferenceFetch& message, Se
   served.asked_us = now.mono_us;
   State known;
   const auto page = core_.ports.decode(message.key, message.known, &known)
-                        ? answer_difference(*served.snapshot, known.context, message.question,
+                        ? answer_difference(*served.snapshot, known.context, message.query,
                                             core_.config.difference_limits)
                         : std::nullopt;
   if (!page) {
     ++core_.metrics.damaged_records_received;
-    return tell(from, message, FetchStatus::kFailed);
+    return send_status(from, message, FetchStatus::kFailed);
   }
   DifferenceReply reply = served.reply;
   reply.page = message.page;

@@ -35,7 +35,7 @@ class DifferenceResponder {
   void answer_first(NodeId from, const DifferenceFetch& message, const LocalKeyState& held,
                     Now now);
   void answer(NodeId from, const DifferenceFetch& message, Served& served, Now now);
-  void tell(NodeId to, const DifferenceFetch& message, FetchStatus status);
+  void send_status(NodeId to, const DifferenceFetch& message, FetchStatus status);
 
   ShardCore& core_;
   Replica& replica_;

@@ -4,6 +4,7 @@
 #include <limits>
 #include <vector>
 
+#include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
 namespace kindred {
@@ -25,8 +26,8 @@ Replica::Replica(ShardCore& core)
 
 /// A replica that is being added to a partition (kArriving) lacks older data but has not lost any
 /// write that it acknowledged, so it counts towards write quorums.
-AckStatus Replica::held_status(uint16_t partition) const {
-  const ReplicaState state = core_.copies.at(partition).state;
+AckStatus Replica::stored_status(uint16_t partition) const {
+  const ReplicaState state = core_.replicas.at(partition).state;
   return state == ReplicaState::kBootstrapped || state == ReplicaState::kArriving
              ? AckStatus::kStored
              : AckStatus::kBootstrapping;
@@ -35,16 +36,15 @@ AckStatus Replica::held_status(uint16_t partition) const {
 /// Two nodes agree on a partition's replicas only if they have the same version (epoch) of its
 /// configuration. The check is made when a request arrives and again after it has waited.
 Replica::Agreement Replica::agreement(NodeId from, uint16_t partition, Epoch theirs) const {
-  const Epoch mine = core_.epoch(partition);
+  const Epoch mine = core_.topology.epoch(partition);
   if (mine != theirs && !KINDRED_BUG(step_not_checked)) {
     if (theirs > mine) {
       core_.ports.request_cluster_config(from);
     }
     return theirs < mine ? Agreement::kStale : Agreement::kBehind;
   }
-  const LocalReplica& copy = core_.copies.at(partition);
-  const bool is_held = copy.state != ReplicaState::kNone && copy.state != ReplicaState::kHandingOff;
-  return is_held && copy.empties_to == 0 ? Agreement::kSame : Agreement::kNotHeld;
+  const LocalReplica& replica = core_.replicas.at(partition);
+  return replica.is_assigned() && replica.missed_round == 0 ? Agreement::kSame : Agreement::kNotHeld;
 }
 
 void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
@@ -55,72 +55,64 @@ void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
 
 void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
   const bool is_hint = message.key.hint_for != 0;
-  if (is_hint && message.key.hint_for == core_.self && core_.has_cluster() &&
-      core_.cluster().holds(message.key.partition, core_.self)) {
+  if (is_hint && message.key.hint_for == core_.self && core_.topology.has_cluster() &&
+      core_.topology.cluster().holds(message.key.partition, core_.self)) {
     Replicate own = message;
     own.key.hint_for = 0;
     return on_replicate(from, own, now);
   }
-  ReplicateAck ack;
-  ack.id = message.id;
-  if (!core_.has_cluster()) {
+  if (!core_.topology.has_cluster()) {
     // This node may be joining and about to receive the cluster configuration.
-    ack.status = is_hint ? AckStatus::kNotOwner : AckStatus::kBehind;
-    return acknowledge(from, ack);
+    return refuse(from, message, is_hint ? AckStatus::kNotOwner : AckStatus::kBehind);
   }
-  if (is_hint && from != core_.self && core_.is_leaving() && !KINDRED_BUG(leaver_takes_hints)) {
+  if (is_hint && from != core_.self && core_.topology.is_leaving() &&
+      !KINDRED_BUG(leaver_takes_hints)) {
     // A leaving node refuses new hints. It may already have reported that it holds no more data, so
     // it could be removed before delivering them.
-    ack.status = AckStatus::kNotOwner;
-    return acknowledge(from, ack);
+    return refuse(from, message, AckStatus::kNotOwner);
   }
   if (!is_hint) {
     const auto agreed = agreement(from, message.key.partition, message.epoch);
     if (agreed != Agreement::kSame) {
-      ack.status = ack_status(agreed);
-      return acknowledge(from, ack);
+      return refuse(from, message, ack_status(agreed));
     }
-    core_.copies.expect_change(message.key);
-    core_.see_round(message.key.partition, message.rounds.committed);
+    core_.replicas.expect_change(message.key);
+    core_.round_marks.observe_commit(message.key.partition, message.rounds.committed);
     // A replica accepts no writes while its outdated data is being erased. It also needs to know
     // the latest tombstone cleanup round, in order to recognise outdated writes.
-    const LocalReplica& copy = core_.copies.at(message.key.partition);
-    if (copy.empties_to != 0) {
-      ack.status = AckStatus::kNotOwner;
-      return acknowledge(from, ack);
+    const LocalReplica& replica = core_.replicas.at(message.key.partition);
+    if (replica.missed_round != 0) {
+      return refuse(from, message, AckStatus::kNotOwner);
     }
-    if (!copy.knows_round) {
+    if (!replica.knows_round) {
       // The sender should retry, because this replica will soon learn the latest cleanup round from
       // a peer.
-      ack.status = AckStatus::kBehind;
-      return acknowledge(from, ack);
+      return refuse(from, message, AckStatus::kBehind);
     }
   }
   if (refuse_unclean(from, message)) {
     return;
   }
-  if (!core_.takes_writes() && !KINDRED_BUG(full_disk_acks)) {
-    ack.status = AckStatus::kFailed;
-    return acknowledge(from, ack);
+  if (!core_.storage.accepts_writes() && !KINDRED_BUG(full_disk_acks)) {
+    return refuse(from, message, AckStatus::kFailed);
   }
   if (table_.size() >= kTasksMax) {
-    ack.status = AckStatus::kOverloaded;
-    return acknowledge(from, ack);
+    return refuse(from, message, AckStatus::kOverloaded);
   }
-  if (Collection* large = core_.large_keys.find(message.key); large != nullptr) [[unlikely]] {
-    return apply_to_large(from, message, *large, now);
+  if (Collection* large = core_.large_keys.find(message.key); large != nullptr) {
+    LocalKeyState cached{large->head(), large};
+    return apply(from, message, cached, now);
   }
-  State held;
-  const LoadStatus status =
-      is_hint ? core_.load_hint(message.key, &held) : core_.load(message.key, &held);
+  LocalKeyState held;
+  const LoadStatus status = is_hint ? core_.store.load_hint(message.key, &held.state)
+                                    : core_.store.load(message.key, &held.state);
   if (status == LoadStatus::kLoaded) {
-    return is_hint ? apply_hint(from, message, held, now) : apply(from, message, held, now);
+    return is_hint ? apply_hint(from, message, held.state, now) : apply(from, message, held, now);
   }
   if (status == LoadStatus::kPending) {
     return apply_when_loaded(from, message);
   }
-  ack.status = AckStatus::kFailed;
-  acknowledge(from, ack);
+  refuse(from, message, AckStatus::kFailed);
 }
 
 void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
@@ -138,13 +130,14 @@ void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
 /// Refuses a state that predates the latest tombstone cleanup round, because it could bring deleted
 /// data back. Returns true if the state was refused. The sender then reloads the key and retries.
 bool Replica::refuse_unclean(NodeId from, const Replicate& message) {
-  if (message.rounds.clean >= core_.admitted(message.key) || KINDRED_BUG(old_round_merges)) {
+  if (message.rounds.clean >= core_.round_marks.required_round(message.key) ||
+      KINDRED_BUG(old_round_merges)) {
     return false;
   }
   ReplicateAck ack;
   ack.id = message.id;
   ack.status = AckStatus::kUnclean;
-  ack.round = core_.copies.at(message.key.partition).mark.round;
+  ack.round = core_.replicas.at(message.key.partition).mark.round;
   acknowledge(from, ack);
   return true;
 }
@@ -155,21 +148,11 @@ Durability Replica::durability_of(Durability asked) const {
   return std::max(asked, core_.config.durability);
 }
 
-/// Never report more durability than the storage engine can provide.
-Durability Replica::promised(Durability asked) const {
-  return core_.config.engine_can_sync ? durability_of(asked) : core_.config.durability;
-}
-
-ReplicateAck Replica::ack_of(const Replicate& message, const State& held) const {
-  ReplicateAck ack;
-  ack.id = message.id;
-  ack.durability = promised(message.durability);
-  ack.highest = held.highest_dot();
-  return ack;
-}
-
-Dot Replica::flush_dot() const {
-  return Dot{core_.cluster().flush_stamp, std::numeric_limits<ActorId>::max()};
+ReplicateAck Replica::ack_of(const Replicate& message, const Dot& highest) const {
+  // Never report more durability than the storage engine can provide.
+  const Durability durability =
+      core_.config.engine_can_sync ? durability_of(message.durability) : core_.config.durability;
+  return {.id = message.id, .durability = durability, .highest = highest};
 }
 
 AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* incoming, Now now) {
@@ -179,14 +162,14 @@ AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* in
     return AckStatus::kRefused;
   }
   const Stamp highest = state.highest_stamp();
-  if (highest <= core_.dead().up_to(key)) {
+  if (highest <= core_.topology.dead().up_to(key)) {
     incoming->is_flushed = true;
     return AckStatus::kRefused;
   }
-  incoming->is_changed = core_.filter(key, state) || state.round != 0;
+  incoming->is_changed = core_.topology.drop_flushed(key, state) || state.round != 0;
   state.round = 0;
   core_.clock.observe(now.cluster_ms, incoming->is_changed ? state.highest_stamp() : highest);
-  if (key.hint_for == 0 && core_.is_reaped(key, state)) {
+  if (key.hint_for == 0 && core_.round_marks.is_reaped(key, state)) {
     // Ignore this tombstone or expired key, which all replicas have already agreed to remove.
     state.clear();
   }
@@ -196,71 +179,74 @@ AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* in
 /// Decodes a received state, or sends a refusal and returns false. If the write is older than the
 /// last flush, the refusal includes the flush's timestamp, so that the coordinator can repeat a SET
 /// with a higher one.
-bool Replica::take_in(NodeId from, const Replicate& message, Incoming* incoming, Now now) {
+bool Replica::decode_or_refuse(NodeId from, const Replicate& message, Incoming* incoming, Now now) {
+  KINDRED_ASSERT(message.rounds.clean >= core_.round_marks.required_round(message.key) ||
+                     KINDRED_BUG(old_round_merges),
+                 "A state that could bring deleted data back is never merged.");
   ReplicateAck ack;
   ack.id = message.id;
   ack.status = read(message.key, message.record, incoming, now);
   if (ack.status == AckStatus::kStored) {
     return true;
   }
-  ack.highest = incoming->is_flushed ? flush_dot() : Dot{};
+  ack.highest = incoming->is_flushed
+                    ? Dot{core_.topology.cluster().flush_stamp, std::numeric_limits<ActorId>::max()}
+                    : Dot{};
   acknowledge(from, ack);
   return false;
-}
-
-StoreStatus Replica::merge_in(const KeyRef& key, const State& held, const Incoming& incoming,
-                              std::string_view record, Durability durability, StoreToken token,
-                              Now now) {
-  const KeyStats before = key_stats(held);
-  durability = durability_of(durability);
-  if (includes(held, incoming.state)) {
-    // Nothing is new, but store the state again to guarantee the requested durability.
-    return core_.commit_state(key, before, held, durability, token, now);
-  }
-  if (includes(incoming.state, held)) {
-    // The received state is the merge result, so its record can be stored without encoding it
-    // again.
-    return incoming.is_changed
-               ? core_.commit_state(key, before, incoming.state, durability, token, now)
-               : core_.commit(key, before, key_stats(incoming.state), record, durability, token,
-                              now);
-  }
-  return core_.commit_state(key, before, merge(held, incoming.state), durability, token, now);
 }
 
 StoreStatus Replica::merge_in(const KeyRef& key, LocalKeyState& held, const Incoming& incoming,
                               std::string_view record, Durability durability, StoreToken token,
                               Now now) {
+  durability = durability_of(durability);
   if (held.large != nullptr && held.large->is_replaced_by(incoming.state)) {
-    return core_.commit_state(key, held.mark(), merge(held.state, incoming.state),
-                              durability_of(durability), token, now);
+    return core_.store.commit_state(key, held.stats(), merge(held.state, incoming.state),
+                                    durability, token, now);
   }
-  if (held.large != nullptr && held.large->takes(incoming.state)) {
+  if (held.large != nullptr && held.large->can_merge(incoming.state)) {
     Collection merged = *held.large;
     merge_into(&merged, incoming.state);
-    return core_.commit_collection(key, *held.large, std::move(merged), durability_of(durability),
-                                   token, now);
+    return core_.store.commit_collection(key, *held.large, std::move(merged), durability, token,
+                                         now);
   }
   held.take_full_state();
-  return merge_in(key, held.state, incoming, record, durability, token, now);
+  const KeyStats before = key_stats(held.state);
+  if (includes(held.state, incoming.state)) {
+    // Nothing is new, but store the state again to guarantee the requested durability.
+    return core_.store.commit_state(key, before, held.state, durability, token, now);
+  }
+  if (includes(incoming.state, held.state)) {
+    // The received state is the merge result, so its record can be stored without encoding it
+    // again.
+    return incoming.is_changed
+               ? core_.store.commit_state(key, before, incoming.state, durability, token, now)
+               : core_.store.commit(key, before, key_stats(incoming.state), record, durability,
+                                    token, now);
+  }
+  return core_.store.commit_state(key, before, merge(held.state, incoming.state), durability, token,
+                                  now);
 }
 
-void Replica::apply(NodeId from, const Replicate& message, const State& held, Now now) {
+void Replica::apply(NodeId from, const Replicate& message, LocalKeyState& held, Now now) {
+  KINDRED_ASSERT(
+      message.epoch == core_.topology.epoch(message.key.partition) || KINDRED_BUG(step_not_checked),
+      "A replica accepts a write only if it has the sender's list of replicas.");
   Incoming incoming;
-  if (!take_in(from, message, &incoming, now)) {
+  if (!decode_or_refuse(from, message, &incoming, now)) {
     return;
   }
-  ReplicateAck ack = ack_of(message, held);
-  ack.status = held_status(message.key.partition);
+  ReplicateAck ack = ack_of(message, held.highest_dot());
+  ack.status = stored_status(message.key.partition);
   core_.logs->annotate(message.key, incoming.state.highest_stamp(), &ack);
   if (KINDRED_BUG(ack_before_store)) {
     acknowledge(from, ack);
     ack.id = 0;
   }
-  if (message.id == 0 && includes(held, incoming.state)) {
+  if (message.id == 0 && held.large == nullptr && includes(held.state, incoming.state)) {
     return;  // The state has nothing new, and the sender wants no acknowledgement.
   }
-  if (core_.notifications.wants_late && !includes(held, incoming.state)) [[unlikely]] {
+  if (core_.notifications.wants_late && !includes(held.state, incoming.state)) {
     core_.notifications.note_arrival(message.key,
                                      message.is_repair ? 0 : incoming.state.highest_stamp(), now);
   }
@@ -275,40 +261,17 @@ void Replica::apply(NodeId from, const Replicate& message, const State& held, No
   end_store(task, status, ack);
 }
 
-void Replica::apply_to_large(NodeId from, const Replicate& message, Collection& large, Now now) {
-  Incoming incoming;
-  if (!take_in(from, message, &incoming, now)) {
-    return;
-  }
-  LocalKeyState held{large.head(), &large};
-  ReplicateAck ack = ack_of(message, held.state);
-  ack.status = held_status(message.key.partition);
-  ack.highest = held.highest_dot();
-  core_.logs->annotate(message.key, incoming.state.highest_stamp(), &ack);
-  if (!includes(held.state, incoming.state)) {
-    core_.notifications.note_arrival(message.key,
-                                     message.is_repair ? 0 : incoming.state.highest_stamp(), now);
-  }
-  Task& task = table_.make();
-  task.kind = Task::Kind::kStoring;
-  task.from = from;
-  task.key.assign(message.key);
-  end_store(task,
-            merge_in(message.key, held, incoming, message.record, message.durability, task.id, now),
-            ack);
-}
-
 /// Merges a received hint with the existing hint for the same target. `held` must still include
 /// flushed versions, because the hint accounting includes them.
 void Replica::apply_hint(NodeId from, const Replicate& message, const State& held, Now now) {
   Incoming incoming;
-  if (!take_in(from, message, &incoming, now)) {
+  if (!decode_or_refuse(from, message, &incoming, now)) {
     return;
   }
   State& merged = incoming.state;
   State current = held;
-  core_.filter(message.key, current);
-  ReplicateAck ack = ack_of(message, current);
+  core_.topology.drop_flushed(message.key, current);
+  ReplicateAck ack = ack_of(message, current.highest_dot());
   if (KINDRED_BUG(hint_acked_before_store)) {
     acknowledge(from, ack);
     ack.id = 0;
@@ -324,16 +287,16 @@ void Replica::apply_hint(NodeId from, const Replicate& message, const State& hel
   task.from = from;
   task.key.assign(message.key);
   if (KINDRED_BUG(hint_in_the_partition)) {
-    KeyRef copy = message.key;
-    copy.hint_for = 0;
+    KeyRef replica = message.key;
+    replica.hint_for = 0;
     merged.round = 0;
-    const StoreStatus wrong = core_.ports.store(copy, core_.ports.encode(copy, merged),
+    const StoreStatus wrong = core_.ports.store(replica, core_.ports.encode(replica, merged),
                                                 durability_of(message.durability), task.id);
     return end_store(task, wrong, ack);
   }
   const StoreStatus status =
-      core_.commit_hint(message.key, hint_mark(message.key, held), merged,
-                        /*record=*/{}, durability_of(message.durability), task.id);
+      core_.hint_store.commit(message.key, hint_mark(message.key, held), merged,
+                              /*record=*/{}, durability_of(message.durability), task.id);
   end_store(task, status, ack);
 }
 
@@ -344,12 +307,12 @@ void Replica::end_store(Task& task, StoreStatus status, const ReplicateAck& ack)
     return;
   }
   const NodeId from = task.from;
-  ReplicateAck told = ack;
+  ReplicateAck result = ack;
   if (status == StoreStatus::kFailed && !KINDRED_BUG(full_disk_acks)) {
-    told.status = AckStatus::kFailed;
+    result.status = AckStatus::kFailed;
   }
   table_.free(task);
-  acknowledge(from, told);
+  acknowledge(from, result);
 }
 
 /// Retires the writer id (actor) of the key's replica or hint, because a write may have been lost.
@@ -357,14 +320,14 @@ void Replica::end_actor(const KeyRef& key) {
   if (key.hint_for != 0) {
     core_.hints.end_actor(key);
   } else {
-    core_.end_actor(key.partition);
+    core_.replicas.retire_actor(key.partition);
   }
 }
 
 void Replica::on_new_partitions() {
   for (const uint64_t id : table_.ids()) {
     if (Task* task = table_.find(id); task != nullptr) {
-      task->key.place(core_.placed(task->key.ref()).partition);
+      task->key.set_partition(core_.topology.with_partition(task->key.ref()).partition);
       task->replicate.key.partition = task->key.partition();
       task->fetch.key.partition = task->key.partition();
     }
@@ -376,6 +339,8 @@ void Replica::on_stored(uint64_t id, bool ok) {
   if (task == nullptr) {
     return;
   }
+  KINDRED_ASSERT(task->kind == Task::Kind::kStoring,
+                 "A deferred acknowledgement is sent only when its own store completes.");
   if (!ok) {
     ++core_.metrics.storage_failures;
     end_actor(task->key.ref());
@@ -392,11 +357,11 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
   if (task == nullptr) {
     return;
   }
-  status = core_.settle_load(task->key.ref(), status);
+  status = core_.store.quarantine_if_corrupt(task->key.ref(), status);
   const bool is_hint = task->key.ref().hint_for != 0;
   State held = state;
   if (!is_hint) {
-    core_.filter(task->key.ref(), held);
+    core_.topology.drop_flushed(task->key.ref(), held);
   }
   const bool is_fetch = task->kind == Task::Kind::kFetch;
   const auto agreed = is_hint ? Agreement::kSame
@@ -417,13 +382,12 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
     } else if (is_hint) {
       apply_hint(task->from, task->replicate, held, now);
     } else {
-      apply(task->from, task->replicate, held, now);
+      LocalKeyState loaded{std::move(held)};
+      apply(task->from, task->replicate, loaded, now);
     }
   } else {
-    ReplicateAck ack;
-    ack.id = task->replicate.id;
-    ack.status = agreed == Agreement::kSame ? AckStatus::kFailed : ack_status(agreed);
-    acknowledge(task->from, ack);
+    refuse(task->from, task->replicate,
+           agreed == Agreement::kSame ? AckStatus::kFailed : ack_status(agreed));
   }
   table_.free(*task);
 }
@@ -441,17 +405,20 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   if (task == nullptr) {
     return;
   }
+  KINDRED_ASSERT(task->kind == Task::Kind::kRange,
+                 "A page belongs to the range read that requested it.");
   FetchRangeReply reply;
   reply.id = task->range.id;
   reply.partition = task->range.partition;
   reply.done = done;
   reply.rounds = task->rounds;
   reply.log = task->log;
-  const bool whole = core_.copies.at(task->range.partition).state == ReplicaState::kBootstrapped;
-  reply.status = !ok     ? FetchStatus::kFailed
-                 : whole ? FetchStatus::kOk
-                         : FetchStatus::kBootstrapping;
-  if (core_.rounds(task->range.partition).committed != task->rounds.committed &&
+  const bool is_bootstrapped =
+      core_.replicas.at(task->range.partition).state == ReplicaState::kBootstrapped;
+  reply.status = !ok               ? FetchStatus::kFailed
+                 : is_bootstrapped ? FetchStatus::kOk
+                                   : FetchStatus::kBootstrapping;
+  if (core_.round_marks.rounds(task->range.partition).committed != task->rounds.committed &&
       !KINDRED_BUG(page_read_behind_a_commit)) {
     // Tombstones were removed during the read, so the page may mix data from before and after that
     // cleanup round.
@@ -480,9 +447,9 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
       stripped.push_back(RangeEntry{entry.key, records.back()});
     }
     reply.entries = stripped;
-  } else if (task->range.takes_outlines) {
+  } else {
     for (const RangeEntry& entry : entries) {
-      stripped.push_back({entry.key, entry.outlined != 0 ? kRecordOmitted : entry.record});
+      stripped.push_back({entry.key, entry.full_digest != 0 ? kRecordOmitted : entry.record});
     }
     reply.entries = stripped;
   }
@@ -495,6 +462,236 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   const NodeId from = task->from;
   core_.ports.send(from, reply);
   table_.free(*task);
+}
+
+// Serves other nodes' reads of a shard's replicas and hints.
+
+void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
+  if (core_.topology.has_cluster() && message.from_hints) {
+    return fetch_from_hints(from, message);
+  }
+  if (!core_.topology.has_cluster()) {
+    return fail_fetch(from, message.id, FetchStatus::kNotOwner);
+  }
+  // Only client reads wait for unapplied log entries. The other requesters need not: repairs copy
+  // only the stored state, and a leader already has the entries.
+  if (TableId::kind_of(message.id) == IdKind::kCoordinated) {
+    if (const auto entries =
+            core_.logs->pending(message.key).ignoring_prepared_if(message.is_leaderless);
+        entries) {
+      return read_when_decided(from, message, entries);
+    }
+  }
+  read_replica(from, message);
+}
+
+void Replica::read_when_decided(NodeId from, const Fetch& message,
+                                const PartitionLogs::Pending& entries) {
+  KeyHolder key;
+  key.assign(message.key);
+  core_.logs->wait(entries, [this, from, fetch = message, key](bool is_decided, Now) mutable {
+    fetch.key = key.ref();
+    fetch.is_undecided = !is_decided;
+    read_replica(from, fetch);
+  });
+}
+
+void Replica::read_replica(NodeId from, const Fetch& message) {
+  if (const auto agreed = agreement(from, message.key.partition, message.epoch);
+      agreed != Agreement::kSame) {
+    return fail_fetch(from, message.id, fetch_status(agreed));
+  }
+  if (const Collection* large = core_.large_keys.find(message.key);
+      large != nullptr && (!message.full_state || message.unless_large) &&
+      !core_.store.is_stranded(message.key)) {
+    return answer_from_large(from, message, *large);
+  }
+  State state;
+  const LoadStatus status = core_.store.load(message.key, &state);
+  if (status == LoadStatus::kLoaded) {
+    return answer_fetch(from, message, state);
+  }
+  if (status != LoadStatus::kPending) {
+    return fail_fetch(from, message.id, FetchStatus::kFailed);
+  }
+  if (const Task* task = begin_fetch(from, message)) {
+    core_.ports.load(message.key, task->id);
+  }
+}
+
+FetchReply Replica::begin_reply(const Fetch& message) const {
+  FetchReply reply;
+  reply.id = message.id;
+  reply.rounds = core_.round_marks.rounds(message.key.partition);
+  reply.is_undecided = message.is_undecided;
+  const bool is_bootstrapping =
+      core_.replicas.at(message.key.partition).state != ReplicaState::kBootstrapped;
+  if (is_bootstrapping && !KINDRED_BUG(filling_copy_reads)) {
+    reply.status = FetchStatus::kBootstrapping;
+  }
+  return reply;
+}
+
+void Replica::answer_from_large(NodeId from, const Fetch& message, const Collection& large) {
+  FetchReply reply = begin_reply(message);
+  reply.digest = large.digest();
+  reply.has_record = message.full_state;
+  reply.record = message.full_state ? kRecordOmitted : std::string_view();
+  core_.ports.send(from, reply);
+}
+
+void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state) {
+  if (core_.store.is_stranded(message.key)) {
+    State complete = state;
+    core_.logs->merge_stranded(message.key, &complete);
+    return answer_with_state(from, message, complete);
+  }
+  if (state.siblings.size() >= core_.config.large_elements_min &&
+      (!message.full_state || message.unless_large)) {
+    // Cache the collection, or every read would load all of it.
+    if (const Collection* large = core_.store.cache_if_large(message.key, state);
+        large != nullptr) {
+      return answer_from_large(from, message, *large);
+    }
+  }
+  answer_with_state(from, message, state);
+}
+
+void Replica::answer_with_state(NodeId from, const Fetch& message, const State& state) {
+  FetchReply reply = begin_reply(message);
+  reply.has_record = message.full_state;
+  if (!message.full_state) {
+    reply.digest = digest(state);
+  } else if (!state.never_written()) {
+    reply.record = core_.ports.encode(message.key, state);
+  }
+  core_.ports.send(from, reply);
+}
+
+void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
+  HintsOfKey hints;
+  const LoadStatus status = core_.hint_reader.try_read(message.key, &hints);
+  if (status == LoadStatus::kLoaded) {
+    core_.topology.drop_flushed(message.key, hints.state);
+    return answer_from_hints(from, message, hints.state);
+  }
+  if (status != LoadStatus::kPending) {
+    return fail_fetch(from, message.id, FetchStatus::kFailed);
+  }
+  if (const Task* task = begin_fetch(from, message)) {
+    core_.hint_reader.read(message.key, task->id);
+  }
+}
+
+Replica::Task* Replica::begin_fetch(NodeId from, const Fetch& message) {
+  if (table_.size() >= kTasksMax) {
+    fail_fetch(from, message.id, FetchStatus::kOverloaded);
+    return nullptr;
+  }
+  Task& task = table_.make();
+  task.kind = Task::Kind::kFetch;
+  task.from = from;
+  task.key.assign(message.key);
+  task.fetch = message;
+  task.fetch.key = task.key.ref();
+  return &task;
+}
+
+void Replica::answer_from_hints(NodeId from, const Fetch& message, const State& state) {
+  if (state.never_written()) {
+    return fail_fetch(from, message.id, FetchStatus::kNoHint);
+  }
+  FetchReply reply;
+  reply.id = message.id;
+  reply.rounds.clean = state.round;
+  if (message.full_state) {
+    reply.has_record = true;
+    reply.record = core_.ports.encode(message.key, state);
+  } else {
+    reply.digest = digest(state);
+  }
+  core_.ports.send(from, reply);
+}
+
+void Replica::on_hints_read(uint64_t id, LoadStatus status, const State& state) {
+  Task* task = table_.find(id);
+  if (task == nullptr) {
+    return;
+  }
+  if (status == LoadStatus::kLoaded) {
+    State held = state;
+    core_.topology.drop_flushed(task->key.ref(), held);
+    answer_from_hints(task->from, task->fetch, held);
+  } else {
+    fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);
+  }
+  table_.free(*task);
+}
+
+void Replica::fail_fetch(NodeId from, MessageId id, FetchStatus status) {
+  core_.ports.send(from, FetchReply{.id = id, .status = status});
+}
+
+void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
+  FetchRangeReply refusal;
+  refusal.id = message.id;
+  refusal.partition = message.partition;
+  if (!core_.topology.has_cluster() || message.partition >= core_.replicas.size()) {
+    refusal.status = FetchStatus::kNotOwner;
+    if (core_.topology.has_cluster()) {
+      // The sender knows of partitions that this node does not.
+      core_.ports.request_cluster_config(from);
+      refusal.status = FetchStatus::kBehind;
+    }
+    return core_.ports.send(from, refusal);
+  }
+  if (const auto agreed = agreement(from, message.partition, message.epoch);
+      agreed != Agreement::kSame) {
+    refusal.status = fetch_status(agreed);
+    return core_.ports.send(from, refusal);
+  }
+  // The first page sent to a bootstrapping replica includes the current position in the partition's
+  // log. That replica receives later changes through the log.
+  const bool is_bootstrap = TableId::kind_of(message.id) == IdKind::kBootstrap;
+  const bool starts_bootstrap = is_bootstrap && message.from_hash == 0 && message.after_key.empty();
+  LogPosition log;
+  const bool is_too_early =
+      starts_bootstrap && !core_.logs->bootstrap_position(message.partition, &log, now);
+  if (table_.size() >= kTasksMax || is_too_early) {
+    refusal.status = FetchStatus::kOverloaded;
+    return core_.ports.send(from, refusal);
+  }
+  Task& task = table_.make();
+  task.kind = Task::Kind::kRange;
+  task.from = from;
+  task.range = message;
+  task.range.accepts_summaries = true;
+  task.log = log;
+  task.rounds = core_.round_marks.rounds(message.partition);
+  task.record = Value::copied(message.after_key);
+  task.range.after_key = task.record.bytes();
+  read_range(task);
+}
+
+void Replica::read_range(Task& task) {
+  const uint16_t partition = task.range.partition;
+  // A bootstrap need not wait for prepared transactions, because the new replica receives them
+  // through the log.
+  const auto entries = core_.logs->pending(partition).ignoring_prepared_if(
+      TableId::kind_of(task.range.id) == IdKind::kBootstrap);
+  // Wait for unapplied log entries, unless this replica has yet to learn the latest tombstone
+  // cleanup round. It cannot apply entries until then and may need the requester to report that
+  // round, so waiting could deadlock.
+  if (!entries || !core_.replicas.at(partition).knows_round) {
+    return core_.ports.read_range(task.range, task.id);
+  }
+  core_.logs->wait(entries, [this, &task](bool is_decided, Now) {
+    const bool is_stored = is_decided && core_.storage.accepts_writes();
+    if (!is_stored && TableId::kind_of(task.range.id) == IdKind::kBootstrap) {
+      return on_range_read(task.id, /*ok=*/false, {}, /*done=*/false);
+    }
+    core_.ports.read_range(task.range, task.id);
+  });
 }
 
 }  // namespace kindred

@@ -1,8 +1,6 @@
 #pragma once
 
-#include <optional>
 #include <span>
-#include <string>
 
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
@@ -36,12 +34,7 @@ class Replica {
   /// Checks whether the local replica may serve a peer's request. `theirs` is the sender's version
   /// of the partition's configuration, which must match this node's.
   Agreement agreement(NodeId from, uint16_t partition, Epoch theirs) const;
-  static AckStatus ack_status(Agreement agreed);
   static FetchStatus fetch_status(Agreement agreed);
-  /// Returns the status with which the local replica acknowledges a stored write.
-  AckStatus held_status(uint16_t partition) const;
-  /// Returns the durability that this node actually provides for a write that requested `asked`.
-  Durability promised(Durability asked) const;
   /// A received state from which flushed versions have been removed.
   struct Incoming {
     State state;
@@ -52,15 +45,8 @@ class Replica {
   /// for refusing it.
   [[nodiscard]] AckStatus read(const KeyRef& key, std::string_view record, Incoming* incoming,
                                Now now);
-  /// Returns a version id (dot) that is at least as high as every version removed by the last
-  /// flush.
-  Dot flush_dot() const;
-  /// Merges a received state with the local state `held` and stores the result. `record` is the
-  /// encoding in which `incoming` arrived.
-  [[nodiscard]] StoreStatus merge_in(const KeyRef& key, const State& held, const Incoming& incoming,
-                                     std::string_view record, Durability durability,
-                                     StoreToken token, Now now);
-  /// This overload also handles a large local collection, for which it stores only the changes.
+  /// Merges a received state with the local state `held` and stores the result, or only the changes
+  /// for a large collection. `record` is the encoding in which `incoming` arrived.
   [[nodiscard]] StoreStatus merge_in(const KeyRef& key, LocalKeyState& held,
                                      const Incoming& incoming, std::string_view record,
                                      Durability durability, StoreToken token, Now now);
@@ -89,13 +75,17 @@ class Replica {
     void release_buffers() { record = Value{}; }
   };
 
-  void apply(NodeId from, const Replicate& message, const State& held, Now now);
-  void apply_to_large(NodeId from, const Replicate& message, Collection& large, Now now);
+  static AckStatus ack_status(Agreement agreed);
+  AckStatus stored_status(uint16_t partition) const;
+  void refuse(NodeId from, const Replicate& message, AckStatus status) {
+    acknowledge(from, {.id = message.id, .status = status});
+  }
+  void apply(NodeId from, const Replicate& message, LocalKeyState& held, Now now);
   void apply_when_loaded(NodeId from, const Replicate& message);
   void apply_hint(NodeId from, const Replicate& message, const State& held, Now now);
   bool refuse_unclean(NodeId from, const Replicate& message);
-  bool take_in(NodeId from, const Replicate& message, Incoming* incoming, Now now);
-  ReplicateAck ack_of(const Replicate& message, const State& held) const;
+  bool decode_or_refuse(NodeId from, const Replicate& message, Incoming* incoming, Now now);
+  ReplicateAck ack_of(const Replicate& message, const Dot& highest) const;
   Durability durability_of(Durability asked) const;
   void end_store(Task& task, StoreStatus status, const ReplicateAck& ack);
   void end_actor(const KeyRef& key);
@@ -106,8 +96,7 @@ class Replica {
   void answer_from_hints(NodeId from, const Fetch& message, const State& state);
   void acknowledge(NodeId to, const ReplicateAck& ack);
   FetchReply begin_reply(const Fetch& message) const;
-  void send_digest(NodeId from, const Fetch& message, Digest digest);
-  void answer_of_large(NodeId from, const Fetch& message, const Collection& large);
+  void answer_from_large(NodeId from, const Fetch& message, const Collection& large);
   void answer_with_state(NodeId from, const Fetch& message, const State& state);
   void answer_fetch(NodeId from, const Fetch& message, const State& state);
   /// Creates a task for an asynchronous read. If there are too many tasks, it replies kOverloaded

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "replication/core/local_key_state.h"
+#include "replication/core/store/local_key_state.h"
 #include "replication/entropy/descent.h"
 
 namespace kindred {
@@ -20,23 +20,24 @@ TreeResponder::TreeResponder(ShardCore& core)
 
 FetchStatus TreeResponder::status_for(NodeId from, uint16_t partition, Epoch epoch,
                                       Stamp flush_stamp) const {
-  if (!core_.has_cluster()) {
+  if (!core_.topology.has_cluster()) {
     return FetchStatus::kNotOwner;
   }
-  if (partition >= core_.copies.size()) {
-    core_.ports.request_cluster_config(
-        from);  // The sender knows of partitions that this node does not.
+  if (partition >= core_.replicas.size()) {
+    // The sender knows of partitions that this node does not.
+    core_.ports.request_cluster_config(from);
     return FetchStatus::kBehind;
   }
-  if (const Epoch mine = core_.epoch(partition); epoch != mine) {
+  if (const Epoch mine = core_.topology.epoch(partition); epoch != mine) {
     if (epoch > mine) {
       core_.ports.request_cluster_config(from);
     }
     return epoch < mine ? FetchStatus::kStale : FetchStatus::kBehind;
   }
-  const LocalReplica& copy = core_.copies.at(partition);
-  const bool is_comparable = copy.state == ReplicaState::kBootstrapped && copy.tree.is_exact() &&
-                             flush_stamp == core_.cluster().flush_stamp;
+  const LocalReplica& replica = core_.replicas.at(partition);
+  const bool is_comparable = replica.state == ReplicaState::kBootstrapped &&
+                             replica.tree.is_exact() &&
+                             flush_stamp == core_.topology.cluster().flush_stamp;
   return is_comparable ? FetchStatus::kOk : FetchStatus::kBootstrapping;
 }
 
@@ -46,7 +47,7 @@ void TreeResponder::on_tree_fetch(NodeId from, const TreeFetch& message) {
   reply.status = status_for(from, message.partition, message.epoch, message.flush_stamp);
   hashes_.clear();
   if (reply.status == FetchStatus::kOk) {
-    const MerkleTree& tree = core_.copies.at(message.partition).tree.tree();
+    const MerkleTree& tree = core_.replicas.at(message.partition).tree.tree();
     reply.leaf_level = tree.level();
     reply.keys = tree.keys();
     if (message.level > tree.level()) {
@@ -89,7 +90,7 @@ void TreeResponder::on_key_digests_fetch(NodeId from, const KeyDigestsFetch& mes
   range.entries_max = std::clamp<uint32_t>(message.entries_max, 1, kAnswerPageEntriesMax);
   range.bytes_max = kAnswerPageBytesMax;
   range.values_wanted = false;
-  range.takes_outlines = true;
+  range.accepts_summaries = true;
   core_.ports.read_range(range, reading.id);
 }
 
@@ -112,11 +113,11 @@ void TreeResponder::on_range_read(uint64_t id, bool ok, std::span<const RangeEnt
       break;
     }
     if (!core_.ports.decode(entry.key, entry.record, &state)) {
-      core_.quarantine(entry.key);
+      core_.store.quarantine(entry.key);
       reply.status = FetchStatus::kFailed;
       break;
     }
-    core_.filter(entry.key, state);
+    core_.topology.drop_flushed(entry.key, state);
     digests_.push_back({entry.key, key_stats(entry, state).digest});
   }
   if (reply.status == FetchStatus::kOk) {

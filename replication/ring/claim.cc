@@ -51,7 +51,7 @@ class BalancedPlan {
   std::vector<ClaimMember> members_;       // Sorted by id.
   std::vector<std::uint32_t> zone_of_;     // The zone index of each member.
   std::vector<std::uint32_t> zone_sizes_;  // The number of members in each zone.
-  std::uint32_t copies_ = 0;
+  std::uint32_t list_length_ = 0;
   std::vector<std::vector<std::uint32_t>> held_;  // Each partition's replicas, unordered.
   std::vector<std::uint32_t> first_;  // The first member of each partition's preference list.
 };
@@ -68,24 +68,25 @@ BalancedPlan::BalancedPlan(const Ring* previous, std::span<const ClaimMember> me
                            PlacementParams params)
     : previous_(previous), params_(params) {
   KINDRED_ASSERT(params.partition_count >= 1 && params.partition_count <= kSlotCount,
-                 "a ring has 1..16384 partitions");
-  KINDRED_ASSERT(params.replicas >= 1 && params.replicas <= kReplicasMax, "N is in range");
+                 "A ring has between 1 and 16384 partitions.");
+  KINDRED_ASSERT(params.replicas >= 1 && params.replicas <= kReplicasMax,
+                 "The replication factor is in range.");
   KINDRED_ASSERT(previous == nullptr || previous->partition_count() == params.partition_count,
-                 "the partition count never changes");
-  std::copy_if(members.begin(), members.end(), std::back_inserter(members_),
-               [](const ClaimMember& member) { return member.weight > 0; });
+                 "The partition count never changes.");
+  std::ranges::copy_if(members, std::back_inserter(members_),
+                       [](const ClaimMember& member) { return member.weight > 0; });
   std::sort(members_.begin(), members_.end(),
             [](const ClaimMember& a, const ClaimMember& b) { return a.id < b.id; });
   std::map<std::string_view, std::uint32_t> zones;
   for (std::size_t i = 0; i < members_.size(); ++i) {
-    KINDRED_ASSERT(i == 0 || members_[i - 1].id != members_[i].id, "member ids are unique");
+    KINDRED_ASSERT(i == 0 || members_[i - 1].id != members_[i].id, "Member ids are unique.");
     const auto [zone, is_new] =
         zones.try_emplace(members_[i].zone, static_cast<std::uint32_t>(zones.size()));
     zone_of_.push_back(zone->second);
     zone_sizes_.resize(zones.size(), 0);
     ++zone_sizes_[zone->second];
   }
-  copies_ = std::min(params.replicas, member_count());
+  list_length_ = std::min(params.replicas, member_count());
 }
 
 std::span<const NodeId> BalancedPlan::previous_owners(PartitionIndex partition) const {
@@ -98,18 +99,19 @@ bool BalancedPlan::held_before(PartitionIndex partition, std::uint32_t member) c
 
 Ring BalancedPlan::make() {
   std::vector<NodeId> owners;
-  if (copies_ > 0) {
+  if (list_length_ > 0) {
     choose_holders();
     choose_first_places();
-    owners.reserve(std::size_t{params_.partition_count} * copies_);
+    owners.reserve(std::size_t{params_.partition_count} * list_length_);
     for (PartitionIndex p = 0; p < params_.partition_count; ++p) {
       for (const std::uint32_t member : preference_list(p)) {
         owners.push_back(members_[member].id);
       }
     }
   }
-  auto ring = Ring::make(params_.partition_count, params_.replicas, copies_, std::move(owners));
-  KINDRED_ASSERT(ring.has_value(), "the claim makes a well-formed ring");
+  auto ring =
+      Ring::make(params_.partition_count, params_.replicas, list_length_, std::move(owners));
+  KINDRED_ASSERT(ring.has_value(), "Partition placement produces a valid ring.");
   return *std::move(ring);
 }
 
@@ -124,7 +126,7 @@ void BalancedPlan::choose_holders() {
   const auto first_node = partition_vertex(partitions);
   MinCostFlow graph(first_node + static_cast<MinCostFlow::Vertex>(member_count()));
   graph.reserve_arcs(std::size_t{partitions} * (member_count() + zone_sizes_.size()));
-  const auto shares = replica_shares(members_, partitions, copies_);
+  const auto shares = replica_shares(members_, partitions, list_length_);
   for (std::uint32_t m = 0; m < member_count(); ++m) {
     const auto node = first_node + static_cast<MinCostFlow::Vertex>(m);
     graph.add_arc(node, kSink, static_cast<std::int32_t>(shares[m].low), 0);
@@ -133,11 +135,11 @@ void BalancedPlan::choose_holders() {
   }
   std::vector<std::vector<Candidate>> candidates(partitions);
   for (PartitionIndex p = 0; p < partitions; ++p) {
-    graph.add_arc(kSource, partition_vertex(p), static_cast<std::int32_t>(copies_), 0);
+    graph.add_arc(kSource, partition_vertex(p), static_cast<std::int32_t>(list_length_), 0);
     add_partition_arcs(graph, p, candidates[p]);
   }
   const std::int64_t placed = graph.run(kSource, kSink);
-  KINDRED_ASSERT(placed == std::int64_t{partitions} * copies_, "every replica has a node");
+  KINDRED_ASSERT(placed == std::int64_t{partitions} * list_length_, "Every replica has a node.");
   held_.resize(partitions);
   for (PartitionIndex p = 0; p < partitions; ++p) {
     for (const Candidate& candidate : candidates[p]) {
@@ -168,7 +170,7 @@ void BalancedPlan::add_partition_arcs(MinCostFlow& graph, PartitionIndex partiti
     if (zone_count > 1 && zone_sizes_[zone] > 1) {
       if (zone_vertices[zone] < 0) {
         zone_vertices[zone] = graph.add_vertex();
-        const ZoneBounds bounds = zone_bounds(zone_sizes_[zone], zone_count, copies_);
+        const ZoneBounds bounds = zone_bounds(zone_sizes_[zone], zone_count, list_length_);
         graph.add_arc(from, zone_vertices[zone], 1, 0);
         graph.add_arc(from, zone_vertices[zone], static_cast<std::int32_t>(bounds.most - 1),
                       kUnevenness);
@@ -211,7 +213,7 @@ void BalancedPlan::choose_first_places() {
     }
   }
   const std::int64_t placed = graph.run(kSource, kSink);
-  KINDRED_ASSERT(placed == std::int64_t{partitions}, "every preference list has a first node");
+  KINDRED_ASSERT(placed == std::int64_t{partitions}, "Every preference list has a first node.");
   first_.resize(partitions);
   for (PartitionIndex p = 0; p < partitions; ++p) {
     for (const Candidate& candidate : candidates[p]) {
@@ -227,19 +229,19 @@ void BalancedPlan::choose_first_places() {
 std::vector<std::uint32_t> BalancedPlan::preference_list(PartitionIndex partition) const {
   const auto before = previous_owners(partition);
   const auto standing = [&](std::uint32_t m) {
-    const auto old = std::find(before.begin(), before.end(), members_[m].id) - before.begin();
+    const auto old = std::ranges::find(before, members_[m].id) - before.begin();
     return std::tuple(m != first_[partition], old, rank(partition, m));
   };
   std::vector<std::uint32_t> list = held_[partition];
   std::sort(list.begin(), list.end(),
             [&](std::uint32_t a, std::uint32_t b) { return standing(a) < standing(b); });
   for (auto next = list.begin(); next != list.end(); ++next) {
-    const auto places_of_zone = [&](std::uint32_t m) {
+    const auto replicas_in_zone = [&](std::uint32_t m) {
       return std::count_if(list.begin(), next,
                            [&](std::uint32_t placed) { return zone_of_[placed] == zone_of_[m]; });
     };
     const auto best = std::min_element(next, list.end(), [&](std::uint32_t a, std::uint32_t b) {
-      return places_of_zone(a) < places_of_zone(b);
+      return replicas_in_zone(a) < replicas_in_zone(b);
     });
     std::rotate(next, best, best + 1);
   }

@@ -21,9 +21,6 @@ class Placement {
  public:
   virtual ~Placement() = default;
 
-  /// Returns the name of the strategy, as shown by RING STATUS.
-  virtual std::string_view name() const = 0;
-
   /// Computes a ring for `members`, whose ids must be unique, that stays close to `previous`.
   /// `previous` may be null or list former members, but must have the same partition count.
   /// Preference lists are shorter than N if fewer than N members have a nonzero weight.
@@ -38,7 +35,6 @@ class Placement {
 /// move. First positions in the lists are also balanced by weight. See docs/design/claim.md.
 class BalancedClaim final : public Placement {
  public:
-  std::string_view name() const override { return "balanced"; }
   Ring place(const Ring* previous, std::span<const ClaimMember> members,
              PlacementParams params) const override;
 };

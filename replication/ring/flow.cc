@@ -25,7 +25,7 @@ MinCostFlow::Vertex MinCostFlow::add_vertex() {
 
 MinCostFlow::Arc MinCostFlow::add_arc(Vertex from, Vertex to, std::int32_t capacity,
                                       std::int32_t cost) {
-  KINDRED_ASSERT(capacity >= 0 && cost >= 0, "arcs start with capacity and cost of at least 0");
+  KINDRED_ASSERT(capacity >= 0 && cost >= 0, "An arc's capacity and cost are not negative.");
   const auto arc = static_cast<Arc>(half_arcs_.size());
   half_arcs_.push_back({to, first_[from], capacity, cost});
   half_arcs_.push_back({from, first_[to], 0, -cost});

@@ -12,7 +12,7 @@ namespace {
 
 /// Returns the list's length without trailing zeros, or nullopt if a node follows a zero.
 std::optional<std::uint8_t> length_of(std::span<const NodeId> list) {
-  const auto end = std::find(list.begin(), list.end(), NodeId{0});
+  const auto end = std::ranges::find(list, NodeId{0});
   if (std::any_of(end, list.end(), [](NodeId node) { return node != 0; })) {
     return std::nullopt;
   }
@@ -31,19 +31,19 @@ bool has_duplicate(std::span<const NodeId> list) {
 }  // namespace
 
 std::optional<Ring> Ring::make(std::uint32_t partition_count, std::uint32_t replicas,
-                               std::uint32_t copies, std::vector<NodeId> flat_replicas,
+                               std::uint32_t list_length, std::vector<NodeId> flat_replicas,
                                std::uint32_t layers) {
   if (layers == 0 || partition_count == 0 || partition_count % layers != 0 ||
       partition_count / layers > kSlotCount || layers > layers_max(partition_count / layers) ||
-      replicas == 0 || replicas > UINT8_MAX || copies > replicas ||
-      flat_replicas.size() != std::uint64_t{partition_count} * copies) {
+      replicas == 0 || replicas > UINT8_MAX || list_length > replicas ||
+      flat_replicas.size() != std::uint64_t{partition_count} * list_length) {
     return std::nullopt;
   }
   Ring ring;
   ring.partition_count_ = partition_count;
   ring.layers_ = layers;
   ring.replicas_ = replicas;
-  ring.copies_ = copies;
+  ring.list_length_ = list_length;
   ring.owners_ = std::move(flat_replicas);
   std::vector<std::uint8_t> lengths;
   for (PartitionIndex partition = 0; partition < partition_count; ++partition) {
@@ -53,8 +53,8 @@ std::optional<Ring> Ring::make(std::uint32_t partition_count, std::uint32_t repl
     }
     lengths.push_back(*length);
   }
-  if (std::any_of(lengths.begin(), lengths.end(),
-                  [copies](std::uint8_t length) { return length != copies; })) {
+  if (std::ranges::any_of(lengths,
+                          [list_length](std::uint8_t length) { return length != list_length; })) {
     ring.lengths_ = std::move(lengths);
   }
   return ring;
@@ -62,12 +62,12 @@ std::optional<Ring> Ring::make(std::uint32_t partition_count, std::uint32_t repl
 
 bool Ring::owns(PartitionIndex partition, NodeId node) const {
   const auto list = owners(partition);
-  return std::find(list.begin(), list.end(), node) != list.end();
+  return std::ranges::find(list, node) != list.end();
 }
 
 std::uint64_t ring_hash(const Ring& ring) {
   std::uint64_t hash = ring_detail::mix(ring.partition_count(), ring.replicas());
-  hash = ring_detail::mix(hash, ring.copies());
+  hash = ring_detail::mix(hash, ring.list_length());
   if (ring.layers() > 1) {
     hash = ring_detail::mix(hash, ring.layers());
   }
@@ -79,7 +79,7 @@ std::uint64_t ring_hash(const Ring& ring) {
 
 std::uint64_t replicas_to_transfer(const Ring& from, const Ring& to) {
   KINDRED_ASSERT(from.partition_count() == to.partition_count(),
-                 "compared rings have the same partition count");
+                 "Compared rings have the same partition count.");
   std::uint64_t count = 0;
   for (PartitionIndex partition = 0; partition < to.partition_count(); ++partition) {
     for (const NodeId node : to.owners(partition)) {

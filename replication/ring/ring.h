@@ -38,11 +38,12 @@ class Ring {
  public:
   Ring() = default;
 
-  /// Builds a ring from concatenated preference lists, each padded with zeros to `copies` entries.
-  /// `copies` must not exceed `replicas`, and `partition_count` covers all layers. Returns nullopt
-  /// if the sizes are invalid or a list has a duplicate or a gap, so untrusted input is safe.
+  /// Builds a ring from concatenated preference lists, each padded with zeros to `list_length`
+  /// entries. `list_length` must not exceed `replicas`, and `partition_count` covers all layers.
+  /// Returns nullopt if the sizes are invalid or a list has a duplicate or a gap, so untrusted
+  /// input is safe.
   static std::optional<Ring> make(std::uint32_t partition_count, std::uint32_t replicas,
-                                  std::uint32_t copies, std::vector<NodeId> flat_replicas,
+                                  std::uint32_t list_length, std::vector<NodeId> flat_replicas,
                                   std::uint32_t layers = 1);
 
   /// Returns the total number of partitions, including the additional ones for key patterns with
@@ -58,12 +59,12 @@ class Ring {
   /// replicas.
   std::uint32_t replicas() const { return replicas_; }
   /// Returns the length of the longest preference list.
-  std::uint32_t copies() const { return copies_; }
+  std::uint32_t list_length() const { return list_length_; }
 
   /// Returns the preference list as a view into the ring. `partition` must be in range.
   std::span<const NodeId> owners(PartitionIndex partition) const {
-    return {owners_.data() + std::size_t{partition} * copies_,
-            lengths_.empty() ? copies_ : lengths_[partition]};
+    return {owners_.data() + std::size_t{partition} * list_length_,
+            lengths_.empty() ? list_length_ : lengths_[partition]};
   }
   /// All preference lists one after the other, as make() takes them.
   std::span<const NodeId> flat_replicas() const { return owners_; }
@@ -81,9 +82,9 @@ class Ring {
   std::uint32_t partition_count_ = 0;
   std::uint32_t layers_ = 1;
   std::uint32_t replicas_ = 0;
-  std::uint32_t copies_ = 0;
+  std::uint32_t list_length_ = 0;
   std::vector<NodeId> owners_;
-  /// The length of each preference list, or empty if they all have `copies_` entries.
+  /// The length of each preference list, or empty if they all have `list_length_` entries.
   std::vector<std::uint8_t> lengths_;
 };
 

@@ -27,11 +27,11 @@ class Zone {
  public:
   void add(std::uint32_t weight) { weights_.push_back(weight); }
 
-  void finish(std::uint32_t partition_count, std::uint32_t zone_count, std::uint32_t copies) {
+  void finish(std::uint32_t partition_count, std::uint32_t zone_count, std::uint32_t list_length) {
     partition_count_ = partition_count;
     std::sort(weights_.begin(), weights_.end(), std::greater<>());
     const ZoneBounds bounds =
-        zone_bounds(static_cast<std::uint32_t>(weights_.size()), zone_count, copies);
+        zone_bounds(static_cast<std::uint32_t>(weights_.size()), zone_count, list_length);
     least_ = std::uint64_t{bounds.least} * partition_count;
     most_ = std::uint64_t{bounds.most} * partition_count;
     lowest_ = level_for(least_);
@@ -111,34 +111,37 @@ Level common_level(const Zones& zones, std::uint64_t total) {
     return fixed <= total && rising * level.numerator <= (total - fixed) * level.denominator;
   };
   const auto above = std::partition_point(breakpoints.begin(), breakpoints.end(), load_fits);
-  KINDRED_ASSERT(above != breakpoints.begin(), "there are enough replicas for each zone's minimum");
+  KINDRED_ASSERT(above != breakpoints.begin(),
+                 "There are enough replicas for each zone's minimum.");
   const Level below = *(above - 1);
-  KINDRED_ASSERT(load_fits(below), "load grows with the level");
+  const bool does_fit = load_fits(below);  // This also sets `fixed` and `rising` for that level.
+  KINDRED_ASSERT(does_fit, "The chosen level assigns no more replicas than exist.");
   return rising == 0 ? below : Level{total - fixed, rising};
 }
 
 }  // namespace
 
-ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count, std::uint32_t copies) {
-  if (zone_count >= copies) {
+ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count,
+                       std::uint32_t list_length) {
+  if (zone_count >= list_length) {
     return {0, 1};
   }
-  return {1, std::min(zone_size, copies - zone_count + 1)};
+  return {1, std::min(zone_size, list_length - zone_count + 1)};
 }
 
 std::vector<ShareRange> replica_shares(std::span<const ClaimMember> members,
-                                       std::uint32_t partition_count, std::uint32_t copies) {
-  KINDRED_ASSERT(copies <= members.size(), "there are at least as many members as replicas");
+                                       std::uint32_t partition_count, std::uint32_t list_length) {
+  KINDRED_ASSERT(list_length <= members.size(), "There are at least as many members as replicas.");
   Zones zones;
   for (const ClaimMember& member : members) {
     KINDRED_ASSERT(member.weight >= 1 && member.weight <= kWeightMax,
-                   "the member's weight is in range");
+                   "The member's weight is in range.");
     zones[member.zone].add(member.weight);
   }
   for (auto& [name, zone] : zones) {
-    zone.finish(partition_count, static_cast<std::uint32_t>(zones.size()), copies);
+    zone.finish(partition_count, static_cast<std::uint32_t>(zones.size()), list_length);
   }
-  const Level level = common_level(zones, std::uint64_t{partition_count} * copies);
+  const Level level = common_level(zones, std::uint64_t{partition_count} * list_length);
   std::vector<ShareRange> shares;
   shares.reserve(members.size());
   for (const ClaimMember& member : members) {

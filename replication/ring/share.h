@@ -22,14 +22,15 @@ struct ZoneBounds {
 
 /// Returns bounds that spread a partition over as many zones as possible: at most one replica per
 /// zone if there are enough zones, and otherwise at least one.
-ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count, std::uint32_t copies);
+ZoneBounds zone_bounds(std::uint32_t zone_size, std::uint32_t zone_count,
+                       std::uint32_t list_length);
 
 /// Returns each member's ideal number of replicas, in the order of `members`. Shares are
 /// proportional to weight, subject to zone_bounds() and to one replica per node and partition; any
 /// excess is redistributed by weight. The arithmetic is exact. Weights must be from 1 to
-/// kWeightMax, and `copies` must not exceed the number of members.
+/// kWeightMax, and `list_length` must not exceed the number of members.
 std::vector<ShareRange> replica_shares(std::span<const ClaimMember> members,
-                                       std::uint32_t partition_count, std::uint32_t copies);
+                                       std::uint32_t partition_count, std::uint32_t list_length);
 
 /// Returns how many preference lists should start with each member, in proportion to its weight.
 std::vector<ShareRange> first_place_shares(std::span<const ClaimMember> members,

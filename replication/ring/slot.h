@@ -23,11 +23,6 @@ struct SlotRange {
 /// "Hash tags".
 SlotIndex key_slot(std::string_view key);
 
-namespace ring_detail {
-/// The fallback of key_slot() for CPUs without carry-less multiplication. Exposed for tests.
-SlotIndex slot_by_tables(std::string_view key);
-}  // namespace ring_detail
-
 /// The partition that holds `slot` in a ring of `partition_count` partitions (1..16384).
 constexpr PartitionIndex partition_of_slot(SlotIndex slot, std::uint32_t partition_count) {
   return static_cast<PartitionIndex>(std::uint32_t{slot} * partition_count / kSlotCount);

@@ -15,7 +15,7 @@ namespace kindred {
 namespace {
 
 struct ZoneQueue {
-  std::size_t places = 0;
+  std::size_t chosen = 0;
   std::size_t next = 0;
   // The zone's members, as ascending indexes into the result of walk_order().
   std::vector<std::size_t> candidates;
@@ -58,7 +58,7 @@ std::vector<NodeId> ring_walk(const Ring& ring, std::span<const ClaimMember> mem
   MembersById others;
   for (const ClaimMember& member : members) {
     if (ring.owns(partition, member.id)) {
-      ++zones[member.zone].places;
+      ++zones[member.zone].chosen;
     } else if (member.weight > 0) {
       others.emplace(member.id, &member);
     }
@@ -73,7 +73,7 @@ std::vector<NodeId> ring_walk(const Ring& ring, std::span<const ClaimMember> mem
   std::priority_queue<Entry, std::vector<Entry>, std::greater<>> nearest;
   const auto offer = [&nearest](ZoneQueue& zone) {
     if (zone.next < zone.candidates.size()) {
-      nearest.emplace(zone.places, zone.candidates[zone.next], &zone);
+      nearest.emplace(zone.chosen, zone.candidates[zone.next], &zone);
     }
   };
   for (auto& [name, zone] : zones) {
@@ -82,10 +82,10 @@ std::vector<NodeId> ring_walk(const Ring& ring, std::span<const ClaimMember> mem
   std::vector<NodeId> fallbacks;
   fallbacks.reserve(order.size());
   while (!nearest.empty()) {
-    const auto [places, position, zone] = nearest.top();
+    const auto [chosen, position, zone] = nearest.top();
     nearest.pop();
     fallbacks.push_back(order[position]->id);
-    ++zone->places;
+    ++zone->chosen;
     ++zone->next;
     offer(*zone);
   }

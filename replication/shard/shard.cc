@@ -3,30 +3,19 @@
 #include <algorithm>
 #include <utility>
 #include <variant>
-#include <vector>
 
-#include "replication/atomic/participant.h"
+#include "replication/atomic/commit/participant.h"
 #include "replication/causal/bug_bank.h"
-#include "replication/core/actor_succession.h"
 
 namespace kindred {
-
 namespace {
 
-/// Returns true if this node remains a replica while the partition's number of replicas decreases.
-/// It must then merge from its peers, because the smaller quorums may not overlap earlier write
-/// quorums.
-bool has_to_catch_up(const ClusterConfig& cluster, uint16_t partition, NodeId self) {
-  const Move* move = cluster.find_move(partition);
-  if (move == nullptr || move->phase != MovePhase::kReadOld) {
-    return false;
-  }
-  const auto& list = move->new_replicas;
-  const bool gets_shorter = list.size() < cluster.ring.owners(partition).size();
-  const bool falls = cluster.max_replicas_of(partition) > cluster.replicas_of(partition);
-  return (gets_shorter || falls) && cluster.ring.owns(partition, self) &&
-         std::find(list.begin(), list.end(), self) != list.end();
-}
+template <typename... Handler>
+struct MessageHandlers : Handler... {
+  using Handler::operator()...;
+};
+template <typename... Handler>
+MessageHandlers(Handler...) -> MessageHandlers<Handler...>;
 
 }  // namespace
 
@@ -41,9 +30,9 @@ Shard::Shard(const ShardConfig& config, NodeId self, ShardPorts& ports, LargeRec
                     anti_entropy_.exchange(partition, peer, now, std::move(done));
                   }),
       coordinator_(core_, replica_, loads_, catch_ups_, leadership_),
-      fill_(core_, catch_ups_),
-      departure_(core_, catch_ups_, coordinator_),
-      handoff_(core_, replica_),
+      bootstrap_(core_, catch_ups_),
+      ownership_handoff_(core_, catch_ups_, coordinator_),
+      hinted_handoff_(core_, replica_),
       scanner_(core_),
       sweep_(core_),
       tree_keeper_(core_, sweep_),
@@ -55,41 +44,42 @@ Shard::Shard(const ShardConfig& config, NodeId self, ShardPorts& ports, LargeRec
 
 void Shard::set_cluster(std::shared_ptr<const ClusterConfig> cluster,
                         ReplicaState initial_replica_state, Now now) {
-  const bool is_first = !core_.has_cluster();
-  const bool flushed = !is_first && cluster->flush_stamp > core_.cluster().flush_stamp;
-  const uint32_t known_before = core_.copies.size();
-  core_.copies.resize(cluster->ring.partition_count());
-  std::vector<Epoch> epochs_before(core_.copies.size());
+  const bool is_first = !core_.topology.has_cluster();
+  const bool flushed = !is_first && cluster->flush_stamp > core_.topology.cluster().flush_stamp;
+  const uint32_t known_before = core_.replicas.size();
+  core_.replicas.resize(cluster->ring.partition_count());
+  std::vector<Epoch> epochs_before(core_.replicas.size());
   for (uint32_t p = 0; p < known_before; ++p) {
-    epochs_before[p] = core_.epoch(static_cast<uint16_t>(p));
+    epochs_before[p] = core_.topology.epoch(static_cast<uint16_t>(p));
   }
-  const DeadRecords dead_before = core_.dead();
+  const DeadRecords dead_before = core_.topology.dead();
   core_.set_cluster(std::move(cluster));
-  const bool has_split = !is_first && core_.copies.size() > known_before;
+  const bool has_split = !is_first && core_.replicas.size() > known_before;
   if (has_split) {
     split_replicas(known_before);
   }
   bool any_changed = false;
-  for (uint32_t p = 0; p < core_.copies.size(); ++p) {
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    if (core_.is_mine(partition)) {
-      any_changed =
-          update_replica_state(partition, is_first, epochs_before[p], initial_replica_state) ||
-          any_changed;
+    if (core_.topology.is_mine(partition)) {
+      any_changed = core_.replicas.update_state(partition, is_first, epochs_before[p],
+                                                initial_replica_state) ||
+                    any_changed;
       if (flushed) {
-        core_.copies.at(partition).tree.reset();
+        core_.replicas.at(partition).tree.reset();
         // Rebuild the tree from the records that are newer than the flush.
-        core_.copies.at(partition).tree.doubt();
+        core_.replicas.at(partition).tree.invalidate();
       }
     }
   }
-  fill_.on_new_cluster();
-  departure_.on_new_cluster();
+  bootstrap_.on_new_cluster();
+  ownership_handoff_.on_new_cluster();
   tree_keeper_.on_new_cluster();
   if (flushed) {
-    core_.may_need_tree_rebuild = true;
-    core_.clock.observe(stamp_unix_ms(core_.cluster().flush_stamp), core_.cluster().flush_stamp);
-    const DatabaseSet databases = core_.dead().changed_since(dead_before);
+    core_.replicas.may_need_tree_rebuild = true;
+    core_.clock.observe(stamp_unix_ms(core_.topology.cluster().flush_stamp),
+                        core_.topology.cluster().flush_stamp);
+    const DatabaseSet databases = core_.topology.dead().changed_since(dead_before);
     sweep_.start(databases);
     expiry_.on_flush(databases, now);
     flush_large_keys(now);
@@ -106,148 +96,88 @@ void Shard::set_cluster(std::shared_ptr<const ClusterConfig> cluster,
   coordinator_.on_new_cluster(now);
   scanner_.on_new_cluster(now);
   waits_.on_new_cluster();
-  reaper_.look_again(now);
+  reaper_.round_lookup().request_unknown(now);
 }
 
 /// Creates the replicas of newly split partitions, and schedules recounting the keys of both the
 /// old and the new partitions.
 void Shard::split_replicas(uint32_t known_before) {
-  const KeyPartitions& partitions = core_.partitions();
+  const KeyPartitions& partitions = core_.topology.partitions();
   const uint32_t count = partitions.slot_partitions();
-  for (uint32_t to = known_before; to < core_.copies.size(); ++to) {
+  for (uint32_t to = known_before; to < core_.replicas.size(); ++to) {
     const uint16_t from = partitions.in_layer(to, partitions.around(to / count));
-    if (!core_.is_mine(from)) {
+    if (!core_.topology.is_mine(from)) {
       continue;
     }
-    core_.split_replica(static_cast<uint16_t>(to), from);
+    core_.replicas.split(static_cast<uint16_t>(to), from);
     for (const uint16_t partition : {from, static_cast<uint16_t>(to)}) {
-      LocalReplica& copy = core_.copies.at(partition);
+      LocalReplica& replica = core_.replicas.at(partition);
       sweep_.recount_keys(partition);
-      copy.tree.shape(partitions.slots_of(partition));
-      if (copy.state != ReplicaState::kNone) {
-        copy.tree.doubt();  // Without a local replica, the empty tree is already correct.
+      replica.tree.shape(partitions.slots_of(partition));
+      if (replica.state != ReplicaState::kNone) {
+        replica.tree.invalidate();  // Without a local replica, the empty tree is already correct.
       }
     }
   }
-  core_.may_need_tree_rebuild = true;
-}
-
-/// Updates the local replica's state to match the cluster configuration. Returns true if the state
-/// changed.
-bool Shard::update_replica_state(uint16_t partition, bool is_first, Epoch epoch_before,
-                                 ReplicaState initial_replica_state) {
-  const ClusterConfig& cluster = core_.cluster();
-  LocalReplica& copy = core_.copies.at(partition);
-  const ReplicaState before = copy.state;
-  const bool is_new_epoch = core_.epoch(partition) != epoch_before;
-  const bool was_held = before != ReplicaState::kNone && before != ReplicaState::kHandingOff;
-  if (!cluster.holds(partition, core_.self)) {
-    copy.state = was_held ? ReplicaState::kHandingOff : before;
-  } else {
-    const Move* move = cluster.find_move(partition);
-    const bool arrives = move != nullptr && move->phase == MovePhase::kReadOld &&
-                         !cluster.ring.owns(partition, core_.self);
-    if (arrives && (!was_held || is_new_epoch)) {
-      // The replica may have missed writes, even if it was fully bootstrapped in an earlier epoch.
-      const bool has_lost = is_first && initial_replica_state == ReplicaState::kBootstrapping;
-      copy.state = has_lost ? ReplicaState::kBootstrapping : ReplicaState::kArriving;
-      copy.state = KINDRED_BUG(arriving_copy_serves) ? ReplicaState::kBootstrapped : copy.state;
-    } else if (!was_held) {
-      copy.state = initial_replica_state;
-    } else if (!arrives && before == ReplicaState::kArriving) {
-      // The move advanced before this replica finished bootstrapping.
-      copy.state = ReplicaState::kBootstrapping;
-    }
-    if (is_new_epoch && cluster.key_migration.phase == KeyMigration::Phase::kMigrating &&
-        !KINDRED_BUG(actor_kept_for_carried_keys)) {
-      // A migrated key may contain versions that were written under this replica's actor (writer
-      // id). Switch to a new actor, or a new write would appear to supersede such versions without
-      // having seen them.
-      copy.actor = successor_of(copy.actor);
-    }
-    const bool is_kept = was_held && !(arrives && is_new_epoch);
-    if (!is_kept && !(copy.actor != 0 && KINDRED_BUG(actor_kept_on_regain))) {
-      copy.actor = KINDRED_BUG(actor_reused_after_restart) ? core_.self ^ (uint64_t{partition} + 1)
-                                                           : core_.ports.random();
-    }
-  }
-  note_round_known(copy, is_first, before);
-  // A Merkle tree rebuild may have been postponed while there was no replica.
-  core_.may_need_tree_rebuild = core_.may_need_tree_rebuild || copy.state != before;
-  const bool did_catch_up = copy.catches_up;
-  copy.catches_up = copy.state == ReplicaState::kBootstrapped &&
-                    (is_new_epoch ? has_to_catch_up(cluster, partition, core_.self) : did_catch_up);
-  return copy.state != before || copy.catches_up != did_catch_up;
-}
-
-/// Records whether the replica knows the partition's latest tombstone cleanup round. A replica that
-/// a move has just created does not, and must ask a peer.
-void Shard::note_round_known(LocalReplica& copy, bool is_first, ReplicaState before) {
-  core_.has_to_empty = core_.has_to_empty || copy.empties_to != 0;
-  if (copy.state == ReplicaState::kNone || copy.state == before) {
-    return;
-  }
-  if (before == ReplicaState::kNone && copy.state == ReplicaState::kArriving) {
-    copy.knows_round = false;
-    copy.mark.round = is_first ? copy.mark.round : 0;
-    copy.mark.clean = is_first ? copy.mark.clean : 0;
-  } else {
-    copy.knows_round = true;
-  }
+  core_.replicas.may_need_tree_rebuild = true;
 }
 
 void Shard::set_alive(NodeId peer, bool alive, Now now) {
-  core_.set_up(peer, alive);
+  core_.topology.set_up(peer, alive);
   leadership_.on_liveness_changed(peer, now);
-  if (!alive && core_.has_cluster()) {
+  if (!alive && core_.topology.has_cluster()) {
     coordinator_.on_peer_down(peer, now);
     scanner_.on_peer_down(peer, now);
-    fill_.on_peer_down(peer);
-    departure_.on_peer_down(peer);
-    handoff_.on_peer_down(peer, now);
+    bootstrap_.on_peer_down(peer);
+    ownership_handoff_.on_peer_down(peer);
+    hinted_handoff_.on_peer_down(peer, now);
     anti_entropy_.on_peer_down(peer, now);
     reaper_.on_peer_down(peer, now);
     waits_.on_peer_down(peer);
   } else if (alive) {
     coordinator_.on_peer_up(now);
-    handoff_.on_peer_up(peer);
-    if (core_.has_cluster()) {
-      reaper_.look_again(now);
+    hinted_handoff_.on_peer_up(peer);
+    if (core_.topology.has_cluster()) {
+      reaper_.round_lookup().request_unknown(now);
+    }
+  }
+}
+
+void Shard::prefetch(std::span<const KeyRef> keys) const {
+  for (const KeyRef& key : keys) {
+    if (key.partition < core_.replicas.size()) {
+      core_.topology.prefetch(key.partition);
+      __builtin_prefetch(&core_.replicas.at(key.partition));
+      __builtin_prefetch(&core_.replicas.at(key.partition).tree);
     }
   }
 }
 
 void Shard::set_storage(StorageFault storage_fault) {
-  const StorageFault before = std::exchange(core_.storage, storage_fault);
+  const StorageFault before = std::exchange(core_.storage.fault, storage_fault);
   if (before == StorageFault::kNone || storage_fault != StorageFault::kNone) {
     return;
   }
   // A reopened storage engine may contain writes that it reported as failed. They were never
   // acknowledged, but they are missing from the Merkle trees.
-  for (uint32_t p = 0; p < core_.copies.size(); ++p) {
-    core_.copies.at(static_cast<uint16_t>(p)).tree.doubt();
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
+    core_.replicas.at(static_cast<uint16_t>(p)).tree.invalidate();
   }
-  core_.may_need_tree_rebuild = true;
+  core_.replicas.may_need_tree_rebuild = true;
 }
 
 void Shard::submit(ClientToken token, const Operation& operation, Now now,
                    ConnectionId connection) {
-  Origin origin;
-  origin.client = token;
-  origin.connection = connection;
-  submit_placed(origin, operation, now);
-}
-
-/// Submits the operation after recomputing its key's partition, because the caller may have used a
-/// different cluster configuration.
-void Shard::submit_placed(const Origin& origin, const Operation& operation, Now now) {
+  const Origin origin{.client = token, .connection = connection};
+  // The caller may have computed the key's partition from a different cluster configuration.
   const bool may_differ =
-      core_.has_cluster() && (core_.has_layers() || operation.key.partition >= core_.copies.size());
-  if (!may_differ) [[likely]] {
+      core_.topology.has_cluster() &&
+      (core_.topology.has_layers() || operation.key.partition >= core_.replicas.size());
+  if (!may_differ) {
     return coordinator_.submit(origin, operation, now);
   }
   Operation placed = operation;
-  placed.key = core_.placed(operation.key);
+  placed.key = core_.topology.with_partition(operation.key);
   coordinator_.submit(origin, placed, now);
 }
 
@@ -270,31 +200,19 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
     case IdKind::kReplica:
       return replica_.on_stored(token, ok);
     case IdKind::kBootstrap:
-      return fill_.on_stored(token, ok, now);
+      return bootstrap_.on_stored(token, ok, now);
     case IdKind::kExchangedKey:
       return anti_entropy_.step(now,
                                 [&](Exchanges& exchanges) { exchanges.on_stored(token, ok, now); });
-    case IdKind::kExchange:
-    case IdKind::kScan:
-    case IdKind::kSweep:
-    case IdKind::kOwnershipHandoff:
-    case IdKind::kOwnershipHandoffRead:
-    case IdKind::kTree:
-    case IdKind::kHintRead:
-    case IdKind::kHandoff:
-    case IdKind::kHandoffRead:
-    case IdKind::kTreeAnswer:
-    case IdKind::kLoad:
-    case IdKind::kForward:
-    case IdKind::kKeyCheck:
-    case IdKind::kExpiry:
-      return;  // These components never wait for a store.
+    default:
+      return;  // The other components never wait for a store.
   }
 }
 
 void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost, const State* shown,
                  Now now) {
-  const KeyRef key = core_.has_layers() ? core_.placed(stored_key) : stored_key;
+  const KeyRef key =
+      core_.topology.has_layers() ? core_.topology.with_partition(stored_key) : stored_key;
   core_.large_keys.drop(key);
   if (key.is_internal()) {
     ++core_.metrics.storage_failures;  // stored() reports the failure to the waiting component.
@@ -311,15 +229,15 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
   const bool was_written = !lost.never_written() || shown == nullptr;
   if (was_promised && was_written) {
     ++core_.metrics.storage_failures;
-    core_.lose_writes(key.partition);
-    core_.reset_reap_progress(key.partition);
+    core_.replicas.lose_writes(key.partition);
+    core_.round_marks.reset_after_loss(key.partition);
   }
   if (shown != nullptr) {
     State before = lost;
     State after = *shown;
-    core_.filter(key, before);
-    core_.filter(key, after);
-    core_.copies.note_change(key, key_stats(before), key_stats(after), now.cluster_ms);
+    core_.topology.drop_flushed(key, before);
+    core_.topology.drop_flushed(key, after);
+    core_.replicas.note_change(key, key_stats(before), key_stats(after), now.cluster_ms);
     core_.expiries.note_change(key, key_stats(before), key_stats(after), now.cluster_ms);
   }
 }
@@ -331,9 +249,9 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case IdKind::kReplica:
       return replica_.on_loaded(token, status, state, now);
     case IdKind::kBootstrap:
-      return fill_.on_loaded(token, status, state, now);
+      return bootstrap_.on_loaded(token, status, state, now);
     case IdKind::kHandoff:
-      return handoff_.on_loaded(token, status, state, now);
+      return hinted_handoff_.on_loaded(token, status, state, now);
     case IdKind::kHintRead:
       return hints_read(token, status, state, now);
     case IdKind::kReap:
@@ -342,22 +260,8 @@ void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now 
     case IdKind::kExchangedKey:
       return anti_entropy_.step(
           now, [&](Exchanges& exchanges) { exchanges.on_loaded(token, status, state, now); });
-    case IdKind::kExchange:
-    case IdKind::kScan:
-    case IdKind::kSweep:
-    case IdKind::kOwnershipHandoff:
-    case IdKind::kOwnershipHandoffRead:
-    case IdKind::kTree:
-    case IdKind::kHandoffRead:
-    case IdKind::kTreeAnswer:
-    case IdKind::kCoordinated:
-    case IdKind::kLog:
-    case IdKind::kLogApply:
-    case IdKind::kForward:
-    case IdKind::kKeyCheck:
-    case IdKind::kExpiry:
-    case IdKind::kCatchUp:
-      return;  // These components never load keys directly.
+    default:
+      return;  // The other components never load keys directly.
   }
 }
 
@@ -369,7 +273,7 @@ bool Shard::all_readable(std::span<const RangeEntry> entries) {
     State state;
     if (!core_.ports.decode(entry.key, entry.record, &state)) {
       all = false;
-      core_.quarantine(entry.key);
+      core_.store.quarantine(entry.key);
     }
   }
   return all;
@@ -389,7 +293,7 @@ void Shard::hints_read(StoreToken token, LoadStatus status, const State& state, 
 
 void Shard::found_corrupt(const KeyRef& key) {
   if (key.hint_for == 0) {
-    return core_.quarantine(key);
+    return core_.store.quarantine(key);
   }
   // The record was never counted as a hint, so the hint counters stay unchanged.
   ++core_.metrics.quarantined_records;
@@ -400,29 +304,29 @@ void Shard::found_corrupt(const KeyRef& key) {
   // The partition's replicas on this node must be bootstrapped again. If the corrupt record tracked
   // tombstone cleanup (a RoundMark), they must also learn the current cleanup round from a peer. If
   // it was a log record, they may have forgotten a vote.
-  bool any_fills = false;
-  for (uint32_t layer = 0; layer < core_.partitions().layers(); ++layer) {
-    const uint16_t partition = core_.partitions().in_layer(key.partition, layer);
-    core_.lose_writes(partition);
-    LocalReplica& copy = core_.copies.at(partition);
-    copy.knows_round = copy.knows_round && !is_mark;
-    any_fills = any_fills || copy.state == ReplicaState::kBootstrapping;
+  bool any_bootstrapping = false;
+  for (uint32_t layer = 0; layer < core_.topology.partitions().layers(); ++layer) {
+    const uint16_t partition = core_.topology.partitions().in_layer(key.partition, layer);
+    core_.replicas.lose_writes(partition);
+    LocalReplica& replica = core_.replicas.at(partition);
+    replica.knows_round = replica.knows_round && !is_mark;
+    any_bootstrapping = any_bootstrapping || replica.state == ReplicaState::kBootstrapping;
   }
   if (is_mark) {
-    reaper_.note_unknown();
+    reaper_.round_lookup().note_unknown();
   }
   // If a replica is bootstrapping, store_loss() overwrites the corrupt RoundMark with a new one,
   // which must not be quarantined.
-  const bool is_replaced = is_mark && any_fills;
-  if (core_.store_loss(key.partition) && !is_replaced) {
+  const bool is_replaced = is_mark && any_bootstrapping;
+  if (core_.round_marks.store_loss(key.partition) && !is_replaced) {
     core_.ports.quarantine(key);
   }
 }
 
 void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries, bool done,
                        Now now) {
-  if (std::ranges::any_of(entries, &RangeEntry::is_omitted)) [[unlikely]] {
-    return ok ? fill_in_outline(token, entries, done, now) : range_read(token, ok, {}, done, now);
+  if (std::ranges::any_of(entries, &RangeEntry::is_omitted)) {
+    return ok ? fill_in_summary(token, entries, done, now) : range_read(token, ok, {}, done, now);
   }
   if (!all_readable(entries)) {
     ok = false;
@@ -438,9 +342,9 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
     case IdKind::kExpiry:
       return expiry_.on_range_read(token, ok, entries, done, now);
     case IdKind::kOwnershipHandoffRead:
-      return departure_.on_range_read(token, ok, entries, done, now);
+      return ownership_handoff_.on_range_read(token, ok, entries, done, now);
     case IdKind::kHandoffRead:
-      return handoff_.on_range_read(token, ok, entries, done, now);
+      return hinted_handoff_.on_range_read(token, ok, entries, done, now);
     case IdKind::kTree:
       return tree_keeper_.on_range_read(token, ok, entries, done, now);
     case IdKind::kTreeAnswer:
@@ -451,36 +355,24 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
       return anti_entropy_.step(now, [&](Exchanges& exchanges) {
         exchanges.on_range_read(token, ok, entries, done, now);
       });
-    case IdKind::kExchangedKey:
-    case IdKind::kCoordinated:
-    case IdKind::kBootstrap:
-    case IdKind::kOwnershipHandoff:
-    case IdKind::kHintRead:
-    case IdKind::kHandoff:
-    case IdKind::kRoundVote:
-    case IdKind::kLoad:
-    case IdKind::kLog:
-    case IdKind::kLogApply:
-    case IdKind::kForward:
-    case IdKind::kKeyCheck:
-    case IdKind::kCatchUp:
-      return;  // These components never read local ranges.
+    default:
+      return;  // The other components never read local ranges.
   }
 }
 
 void Shard::tick(Now now) {
   core_.now_ms = now.cluster_ms;
   core_.budget.tick(now.mono_us);
-  core_.trim_large_keys();
+  core_.store.trim_large_keys();
   catch_ups_.tick(now);
   difference_responder_.tick(now);
   leadership_.tick(now);
   coordinator_.tick(now);
   scanner_.tick(now);
-  if (core_.takes_writes()) {
-    fill_.tick(now);
-    departure_.tick(now);
-    handoff_.tick(now);
+  if (core_.storage.accepts_writes()) {
+    bootstrap_.tick(now);
+    ownership_handoff_.tick(now);
+    hinted_handoff_.tick(now);
     sweep_.tick(now);
   }
   if (!sweep_.active()) {
@@ -495,7 +387,7 @@ void Shard::tick(Now now) {
 }
 
 void Shard::report_ready_to_leave() {
-  const bool may = core_.has_cluster() && is_ready_to_leave();
+  const bool may = core_.topology.has_cluster() && is_ready_to_leave();
   if (std::exchange(was_ready_to_leave_, may) != may) {
     core_.ports.replicas_changed();
   }
@@ -505,38 +397,39 @@ bool Shard::has_late_writes() const {
   if (core_.hints.pending_count() != 0) {
     return true;
   }
-  const auto moves = core_.has_cluster() ? keys_closed_for_migration(cluster()) : nullptr;
+  const auto moves = core_.topology.has_cluster() ? keys_closed_for_migration(cluster()) : nullptr;
   return moves && (leadership_.may_write(moves) || coordinator_.any_modified_key(moves));
 }
 
 bool Shard::is_ready_to_leave() const {
   const bool has_hints = core_.hints.pending_count() != 0 && !KINDRED_BUG(hints_left_behind);
-  return core_.is_leaving() && !has_hints && core_.copies.count(ReplicaState::kHandingOff) == 0;
+  return core_.topology.is_leaving() && !has_hints &&
+         core_.replicas.count(ReplicaState::kHandingOff) == 0;
 }
 
 bool Shard::needs_tick() const {
-  return leadership_.needs_tick() || !coordinator_.idle() || !scanner_.idle() || fill_.active() ||
-         departure_.active() || sweep_.active() || handoff_.active() || tree_keeper_.active() ||
-         anti_entropy_.active() || waits_.active() || catch_ups_.active() ||
-         difference_responder_.active() || core_.large_keys.needs_maintenance() ||
-         (core_.has_cluster() && reaper_.active());
+  return leadership_.needs_tick() || !coordinator_.idle() || !scanner_.idle() ||
+         bootstrap_.active() || ownership_handoff_.active() || sweep_.active() ||
+         hinted_handoff_.active() || tree_keeper_.active() || anti_entropy_.active() ||
+         waits_.active() || catch_ups_.active() || difference_responder_.active() ||
+         core_.large_keys.needs_maintenance() || (core_.topology.has_cluster() && reaper_.active());
 }
 
 /// Returns the replica of a partition for which records were found at startup.
 LocalReplica& Shard::note_found(uint16_t partition) {
-  LocalReplica& copy = core_.copies.at(partition);
-  if (copy.state == ReplicaState::kNone) {
+  LocalReplica& replica = core_.replicas.at(partition);
+  if (replica.state == ReplicaState::kNone) {
     // The process stopped before the handoff finished, so resume it.
-    copy.state = ReplicaState::kHandingOff;
-    copy.actor = core_.ports.random();
-    departure_.look_again();
+    replica.state = ReplicaState::kHandingOff;
+    replica.actor = core_.ports.random();
+    ownership_handoff_.schedule_scan();
   }
-  return copy;
+  return replica;
 }
 
 bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
   if (key.hint_for == kRoundMarks) {
-    core_.restore_mark(key.partition, state);
+    core_.round_marks.restore(key.partition, state);
     return true;
   }
   if (key.hint_for == kLogRecords) {
@@ -547,44 +440,278 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
     return true;
   }
   State current = state;
-  core_.filter(key, current);
+  core_.topology.drop_flushed(key, current);
   if (current.never_written()) {
     sweep_.add(key.partition);
     return false;
   }
-  LocalReplica& copy = note_found(key.partition);
-  if (copy.tree.tree().keys() == 0) {
-    copy.tree.deepen(core_.tree_level_max());
+  LocalReplica& replica = note_found(key.partition);
+  if (replica.tree.tree().keys() == 0) {
+    replica.tree.deepen(core_.replicas.tree_level_max());
   }
   const KeyStats mark = key_stats(current);
-  copy.count.of(database_of(key.key)).change(KeyStats{}, mark, now.cluster_ms);
-  copy.tree.change({key.slot, key.hash}, 0, mark.digest);
+  replica.count.of(database_of(key.key)).change(KeyStats{}, mark, now.cluster_ms);
+  replica.tree.change({key.slot, key.hash}, 0, mark.digest);
   return true;
 }
 
 std::vector<Transfer> Shard::transfers() const {
   std::vector<Transfer> result;
-  for (uint32_t p = 0; p < core_.copies.size(); ++p) {
+  for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    const LocalReplica& copy = core_.copies.at(partition);
-    if (copy.state == ReplicaState::kNone ||
-        (copy.state == ReplicaState::kBootstrapped && !copy.catches_up)) {
+    const LocalReplica& replica = core_.replicas.at(partition);
+    if (replica.state == ReplicaState::kNone ||
+        (replica.state == ReplicaState::kBootstrapped && !replica.catches_up)) {
       continue;
     }
     Transfer transfer;
     transfer.partition = partition;
-    transfer.state = copy.catches_up ? ReplicaState::kArriving : copy.state;
-    if (const auto* filling = fill_.progress(partition); filling != nullptr) {
-      transfer.source = filling->source;
-      transfer.keys = filling->keys;
-      transfer.bytes = filling->bytes;
-    } else if (const auto* leaving = departure_.progress(partition); leaving != nullptr) {
+    transfer.state = replica.catches_up ? ReplicaState::kArriving : replica.state;
+    if (const auto* bootstrap = bootstrap_.progress(partition); bootstrap != nullptr) {
+      transfer.source = bootstrap->source;
+      transfer.keys = bootstrap->keys;
+      transfer.bytes = bootstrap->bytes;
+    } else if (const auto* leaving = ownership_handoff_.progress(partition); leaving != nullptr) {
       transfer.keys = leaving->keys;
       transfer.bytes = leaving->bytes;
     }
     result.push_back(transfer);
   }
   return result;
+}
+
+// Dispatches each peer message to the component of the shard that handles it.
+
+void Shard::receive(NodeId from, const Message& message, Now now) {
+  core_.now_ms = now.cluster_ms;
+  leadership_.monitor().on_message(from, now);
+  const MessageHandlers handlers{
+      [&](const Replicate& body) { replica_.on_replicate(from, body, now); },
+      [&](const Fetch& body) { replica_.on_fetch(from, body, now); },
+      [&](const ForwardReply& body) { coordinator_.on_forward_reply(from, body, now); },
+      [&](const FetchRange& body) { replica_.on_fetch_range(from, body, now); },
+      [&](const TreeFetch& body) { tree_responder_.on_tree_fetch(from, body); },
+      [&](const KeyDigestsFetch& body) { tree_responder_.on_key_digests_fetch(from, body); },
+      [&](const RoundCall& body) { reaper_.on_call(from, body, now); },
+      [&](const RoundReply& body) { reaper_.on_reply(from, body, now); },
+      [&](const LeaderMessage& body) { leadership_.receive(from, body, now); },
+      [&](const Await& body) { waits_.on_await(from, body, now); },
+      [&](const Wake& body) { core_.ports.wake(body.id); },
+      [&](const DifferenceFetch& body) { difference_responder_.on_fetch(from, body, now); },
+      [&](const DifferenceReply& body) { catch_ups_.on_reply(from, body, now); },
+      [&](const auto& body) { receive_one(from, body, now); },
+  };
+  std::visit(handlers, message);
+}
+
+void Shard::receive_one(NodeId from, const ReplicateAck& message, Now now) {
+  if (TableId::kind_of(message.id) == IdKind::kOwnershipHandoff) {
+    ownership_handoff_.on_ack(from, message);
+  } else if (TableId::kind_of(message.id) == IdKind::kHandoff) {
+    hinted_handoff_.on_ack(from, message, now);
+  } else if (TableId::kind_of(message.id) == IdKind::kExchangedKey) {
+    anti_entropy_.step(now, [&](Exchanges& exchanges) { exchanges.on_ack(from, message, now); });
+  } else {
+    coordinator_.on_ack(from, message, now);
+  }
+}
+
+void Shard::receive_one(NodeId from, const FetchReply& message, Now now) {
+  if (TableId::kind_of(message.id) == IdKind::kOwnershipHandoff) {
+    ownership_handoff_.on_fetch_reply(from, message, now);
+  } else if (TableId::kind_of(message.id) == IdKind::kExchangedKey) {
+    anti_entropy_.step(now,
+                       [&](Exchanges& exchanges) { exchanges.on_fetch_reply(from, message, now); });
+  } else if (TableId::kind_of(message.id) == IdKind::kKeyCheck) {
+    leadership_.key_checks().on_reply(from, message, now);
+  } else {
+    coordinator_.on_fetch_reply(from, message, now);
+  }
+}
+
+void Shard::receive_one(NodeId from, const Forward& message, Now now) {
+  if (message.operation == nullptr) {
+    return;
+  }
+  const Epoch mine =
+      core_.topology.has_cluster() ? core_.topology.epoch(message.operation->key.partition) : 0;
+  if (core_.topology.has_cluster() && message.epoch != mine) {
+    if (message.epoch > mine) {
+      core_.ports.request_cluster_config(from);
+    }
+    return refuse_forward(from, message,
+                          message.epoch < mine ? ForwardStatus::kStale : ForwardStatus::kBehind);
+  }
+  if (!core_.knows_time) {
+    // This node's clock is not synchronised yet, so it cannot coordinate. The same may be true of
+    // all replicas after a restart. If the sender cannot use fallback nodes (sloppy quorums), reply
+    // kBehind so that it retries.
+    return refuse_forward(
+        from, message,
+        core_.config.quorum.is_sloppy ? ForwardStatus::kRefused : ForwardStatus::kBehind);
+  }
+  const Origin origin{
+      .forwarding_node = from, .forwarded_id = message.id, .as_fallback = message.as_fallback};
+  // The sender has the same configuration version, so the key's partition need not be recomputed.
+  coordinator_.submit(origin, *message.operation, now);
+}
+
+void Shard::refuse_forward(NodeId from, const Forward& message, ForwardStatus status) {
+  core_.ports.send(from, ForwardReply{.id = message.id, .status = status});
+}
+
+void Shard::receive_one(NodeId from, const FetchRangeReply& message, Now now) {
+  if (TableId::kind_of(message.id) == IdKind::kBootstrap) {
+    bootstrap_.on_range_reply(from, message, now);
+  } else {
+    scanner_.on_range_reply(from, message, now);
+  }
+}
+
+void Shard::receive_one(NodeId from, const TreeReply& message, Now now) {
+  anti_entropy_.step(now,
+                     [&](Exchanges& exchanges) { exchanges.on_tree_reply(from, message, now); });
+}
+
+void Shard::receive_one(NodeId from, const KeyDigestsReply& message, Now now) {
+  anti_entropy_.step(
+      now, [&](Exchanges& exchanges) { exchanges.on_key_digests_reply(from, message, now); });
+}
+
+// Connects storage with the cache of large collections (docs/design/large-collections.md).
+
+void Shard::set_long_load(uint64_t key_hash, bool is_under_way, Now now) {
+  core_.large_work.set_loading(key_hash, is_under_way);
+  if (is_under_way) {
+    coordinator_.on_long_load(now);
+  }
+}
+
+bool Shard::keep_large(const KeyRef& key, const LargeKeys::Shared& collection) {
+  const Stamp dead_up_to = core_.topology.dead().up_to(key);
+  if (core_.large_keys.find(key) == nullptr && collection->by_dot().at(0)->dot.stamp > dead_up_to) {
+    core_.large_keys.add(key, *collection);
+  } else {
+    core_.large_keys.discard(collection);
+  }
+  return collection->head().highest_stamp() > dead_up_to;
+}
+
+/// Drops the collections affected by FLUSHALL or FLUSHDB from the cache. Those that were deleted
+/// entirely are also erased from storage now, because erasing them later would require loading them
+/// again.
+void Shard::flush_large_keys(Now now) {
+  std::vector<KeyHolder> dead;
+  core_.large_keys.drop_if([&](const KeyRef& key, const State& outline) {
+    const Stamp dead_up_to = core_.topology.dead().up_to(key);
+    if (outline.highest_stamp() <= dead_up_to) {
+      dead.emplace_back().assign(key);
+    }
+    return !outline.is_newer_than(dead_up_to);
+  });
+  for (const KeyHolder& key : dead) {
+    if (core_.store.commit(key.ref(), {}, {}, {}, Durability::kMemory, 0, now) ==
+        StoreStatus::kFailed) {
+      return;  // The background sweep will erase the remaining keys.
+    }
+  }
+}
+
+bool Shard::loaded_in_memory(StoreToken token, const KeyRef& key, Now now) {
+  const Collection* large = core_.large_keys.find(key);
+  if (large == nullptr) {
+    return false;
+  }
+  if (TableId::kind_of(token) == IdKind::kReplica) {
+    replica_.on_large_loaded(token, now);
+  } else {
+    const bool finds_it = TableId::kind_of(token) == IdKind::kLoad;
+    loaded(token, LoadStatus::kLoaded, finds_it ? State() : large->full_state(), now);
+  }
+  return true;
+}
+
+/// Handles a page in which storage has omitted a huge collection. Replaces the first such record
+/// with a summary of the collection, loading the key if necessary, and passes the page to
+/// range_read() again.
+void Shard::fill_in_summary(StoreToken token, std::span<const RangeEntry> entries, bool done,
+                            Now now) {
+  std::vector<RangeEntry> page(entries.begin(), entries.end());
+  std::vector<Value> kept;  // Owns the bytes that the page's entries point to.
+  for (RangeEntry& entry : page) {
+    entry.key.key = kept.emplace_back(Value::kept(entry.key.key)).bytes();
+    entry.record = kept.emplace_back(Value::kept(entry.record)).bytes();
+  }
+  RangeEntry& first = *std::ranges::find_if(page, &RangeEntry::is_omitted);
+  const KeyRef key = first.key;
+  if (const LargeKeys::Summary* known = core_.large_keys.find_summary(key); known != nullptr) {
+    first.record = kept.emplace_back(core_.store.encode_owned(key, known->state)).bytes();
+    first.full_digest = std::max<Digest>(known->digest, 1);
+    return range_read(token, /*ok=*/true, page, done, now);
+  }
+  loads_.load(
+      {&key, 1}, now,
+      [this, token, done, page = std::move(page), kept = std::move(kept),
+       layers = core_.topology.partitions().layers()](
+          LoadStatus status, KeyLoads::Keys, std::span<LocalKeyState> held, Now later) mutable {
+        if (status != LoadStatus::kLoaded || layers != core_.topology.partitions().layers()) {
+          return range_read(token, /*ok=*/false, {}, /*done=*/false, later);
+        }
+        RangeEntry& entry = *std::ranges::find_if(page, &RangeEntry::is_omitted);
+        const auto& [state, large] = held.front();
+        kept.push_back(
+            core_.store.encode_owned(entry.key, large != nullptr ? large->summary() : state));
+        entry.record = kept.back().bytes();
+        entry.full_digest = large != nullptr ? key_stats(*large).digest : 0;
+        range_read(token, /*ok=*/true, page, done, later);
+      });
+}
+
+// Saves the replicas' Merkle trees and key counts at a clean shutdown, and restores them at
+// startup.
+
+void Shard::seal() {
+  core_.draining = true;
+  if (!KINDRED_BUG(write_after_the_save)) {
+    core_.storage.fault = StorageFault::kFailing;
+  }
+}
+
+std::optional<SavedReplica> Shard::saved_replica(uint16_t partition) {
+  const LocalReplica& replica = core_.replicas.at(partition);
+  // The counts may be wrong after a storage error, so make the next startup recount the records.
+  const bool has_lost =
+      core_.metrics.quarantined_records != 0 || core_.metrics.storage_failures != 0;
+  if (has_lost || replica.state == ReplicaState::kNone || replica.sweep ||
+      !replica.tree.is_exact()) {
+    return std::nullopt;
+  }
+  SavedReplica saved;
+  saved.keys = replica.tree.tree().keys();
+  if (saved.keys != 0) {
+    saved.leaves = replica.tree.tree().leaves();
+  }
+  replica.count.save(&saved);
+  return is_sound(saved) ? std::optional(std::move(saved)) : std::nullopt;
+}
+
+bool Shard::restore_replica(uint16_t partition, SavedReplica&& saved) {
+  if (!is_sound(saved)) {
+    return false;
+  }
+  LocalReplica& replica = core_.replicas.at(partition);
+  if (saved.keys != 0) {
+    note_found(partition);
+  } else {
+    saved.leaves.resize(size_t{1} << MerkleTree::kLevelMin);
+  }
+  const SlotRange slots = core_.topology.partitions().slots_of(partition);
+  replica.tree.restore(MerkleTree::restored(slots, std::move(saved.leaves), saved.keys));
+  core_.replicas.may_need_tree_rebuild = true;
+  tree_keeper_.note_unchecked();
+  replica.count.restore(saved);
+  ++core_.metrics.restored_replicas;
+  return true;
 }
 
 }  // namespace kindred

@@ -8,27 +8,27 @@
 #include "replication/atomic/leadership.h"
 #include "replication/causal/clock.h"
 #include "replication/coordinator/coordinator.h"
-#include "replication/coordinator/scanner.h"
-#include "replication/core/key_loads.h"
-#include "replication/core/local_replicas.h"
+#include "replication/coordinator/read/scanner.h"
+#include "replication/core/expiry/expiry_watch.h"
+#include "replication/core/replicas/local_replicas.h"
 #include "replication/core/shard_core.h"
-#include "replication/expiry/expiry_watch.h"
+#include "replication/core/store/key_loads.h"
+#include "replication/core/waiting/key_waits.h"
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 #include "replication/ports/scan.h"
-#include "replication/reaping/reaper.h"
 #include "replication/repair/anti_entropy.h"
 #include "replication/repair/bootstrap.h"
 #include "replication/repair/hinted_handoff.h"
 #include "replication/repair/ownership_handoff.h"
+#include "replication/repair/reaping/reaper.h"
 #include "replication/repair/sweep.h"
 #include "replication/repair/tree_keeper.h"
 #include "replication/replica/difference_responder.h"
 #include "replication/replica/replica.h"
 #include "replication/replica/tree_responder.h"
-#include "replication/waiting/key_waits.h"
 
 namespace kindred {
 
@@ -69,13 +69,8 @@ class Shard {
   /// Reports whether the failure detector considers a peer alive. Work that waits for a dead peer
   /// is retried or fails.
   void set_alive(NodeId peer, bool alive, Now now);
-  /// Prefetches partition data for upcoming requests. It is always inlined, because GCC removes
-  /// calls to functions that only prefetch.
-  void prefetch(std::span<const KeyRef> keys) const {
-    for (const KeyRef& key : keys) {
-      core_.prefetch(key.partition);
-    }
-  }
+  /// Prefetches the partition data that upcoming requests will read.
+  void prefetch(std::span<const KeyRef> keys) const;
   /// Executes the requests queued at this shard's partition leaders and sends the resulting
   /// messages. At the end of each event loop iteration, call this and wake_clients() until both
   /// return false.
@@ -100,7 +95,7 @@ class Shard {
   /// handing off hints.
   void yield() {
     core_.yields = true;
-    handoff_.on_yield();
+    hinted_handoff_.on_yield();
   }
   /// Sets whether the cluster clock is synchronised, which is assumed by default (see
   /// Membership::knows_time()). Until it is, forwarded requests are refused, because TTLs would be
@@ -132,7 +127,7 @@ class Shard {
   /// Reports that a local client has started, continues or has stopped blocking on a key. There is
   /// no reply, but ShardPorts::wake() is called whenever the client should retry. The top byte of
   /// `wait.id` is the index of the client's worker.
-  void await(const Await& wait, Now now) { waits_.place(wait, now); }
+  void await(const Await& wait, Now now) { waits_.submit(wait, now); }
   /// Wakes the blocked clients, on any node, whose keys have new elements, and starts the pipelined
   /// requests whose predecessors have finished. Call it at the end of each event loop iteration.
   /// Returns true if any request started.
@@ -140,21 +135,21 @@ class Shard {
     if (core_.awaited.has_keys_to_check()) {
       waits_.wake(now);
     }
-    return coordinator_.may_have_woken() && coordinator_.begin_woken(now);
+    return coordinator_.begin_woken(now);
   }
   /// Selects which notifications are collected. Call it only after the stored records have been
   /// counted at startup.
   void want_notifications(bool of_expiry, bool of_late_writes, Now now) {
-    expiry_.turn(of_expiry, now);
+    expiry_.set_enabled(of_expiry, now);
     core_.notifications.wants_late = of_late_writes;
   }
-  /// Looks for expired keys. Call it every kExpiryLookMs while expiry notifications are enabled.
-  void look_for_expired(Now now) { expiry_.look(now); }
-  static constexpr uint64_t kExpiryLookMs = 50;
+  /// Looks for expired keys. Call it every kExpiryPollMs while expiry notifications are enabled.
+  void poll_expired(Now now) { expiry_.poll(now); }
+  static constexpr uint64_t kExpiryPollMs = 50;
   /// Returns the collected notifications. While any are enabled, the caller must drain them in each
   /// event loop iteration.
   ReplicaNotifications& notifications() {
-    expiry_.tell_replaced();
+    expiry_.report_replaced();
     return core_.notifications;
   }
   /// Returns true while a background scan is erasing the records that FLUSHALL or FLUSHDB deleted,
@@ -196,14 +191,14 @@ class Shard {
   /// is obsolete and may be erased. A record of a partition that this node no longer owns starts a
   /// handoff.
   bool count_existing(const KeyRef& key, const State& state, Now now);
-  /// Stops all further writes at the end of a clean shutdown, so that the results of saved_copy()
+  /// Stops all further writes at the end of a clean shutdown, so that the results of saved_replica()
   /// remain accurate.
   void seal();
   /// Returns a replica's Merkle tree and key counts for the next startup, or nullopt if they may be
   /// inaccurate. Call it after seal(). The result is valid only for the same flush timestamp and
   /// number of partitions.
-  [[nodiscard]] std::optional<SavedReplica> saved_copy(uint16_t partition);
-  /// Restores the result of saved_copy(), which avoids calling count_existing() for each record. It
+  [[nodiscard]] std::optional<SavedReplica> saved_replica(uint16_t partition);
+  /// Restores the result of saved_replica(), which avoids calling count_existing() for each record. It
   /// is verified against storage later. Returns false if it is inconsistent, in which case the
   /// records must be counted.
   [[nodiscard]] bool restore_replica(uint16_t partition, SavedReplica&& saved);
@@ -212,7 +207,7 @@ class Shard {
   void found_corrupt(const KeyRef& key);
 
   /// Returns the most recently installed cluster configuration.
-  const ClusterConfig& cluster() const { return core_.cluster(); }
+  const ClusterConfig& cluster() const { return core_.topology.cluster(); }
   /// Returns the replicas that are bootstrapping or being handed off, in partition order.
   std::vector<Transfer> transfers() const;
   /// Returns true if this node is leaving the cluster and the shard has no replicas or hints left
@@ -220,7 +215,7 @@ class Shard {
   bool is_ready_to_leave() const;
   const ShardMetrics& metrics() const { return core_.metrics; }
   const BudgetMetrics& background() const { return core_.budget.metrics_snapshot(); }
-  LocalReplicas& copies() { return core_.copies; }
+  LocalReplicas& replicas() { return core_.replicas; }
   const HintTracker& hints() const { return core_.hints; }
   /// Returns the client or node that submitted the request with this message id or storage token,
   /// or null if the request has ended. ShardPorts methods may call this. The pointer is valid until
@@ -243,34 +238,17 @@ class Shard {
  private:
   void report_ready_to_leave();
   bool all_readable(std::span<const RangeEntry> entries);
-  void receive_one(NodeId from, const Replicate& message, Now now);
   void receive_one(NodeId from, const ReplicateAck& message, Now now);
-  void receive_one(NodeId from, const Fetch& message, Now now);
   void receive_one(NodeId from, const FetchReply& message, Now now);
   void receive_one(NodeId from, const Forward& message, Now now);
-  void receive_one(NodeId from, const ForwardReply& message, Now now);
-  void receive_one(NodeId from, const FetchRange& message, Now now);
   void receive_one(NodeId from, const FetchRangeReply& message, Now now);
-  void receive_one(NodeId from, const TreeFetch& message, Now now);
   void receive_one(NodeId from, const TreeReply& message, Now now);
-  void receive_one(NodeId from, const KeyDigestsFetch& message, Now now);
   void receive_one(NodeId from, const KeyDigestsReply& message, Now now);
-  void receive_one(NodeId from, const RoundCall& message, Now now);
-  void receive_one(NodeId from, const RoundReply& message, Now now);
-  void receive_one(NodeId from, const LeaderMessage& message, Now now);
-  void receive_one(NodeId from, const Await& message, Now now);
-  void receive_one(NodeId from, const Wake& message, Now now);
-  void receive_one(NodeId from, const DifferenceFetch& message, Now now);
-  void receive_one(NodeId from, const DifferenceReply& message, Now now);
-  void fill_in_outline(StoreToken token, std::span<const RangeEntry> entries, bool done, Now now);
+  void fill_in_summary(StoreToken token, std::span<const RangeEntry> entries, bool done, Now now);
   void flush_large_keys(Now now);
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
-  [[nodiscard]] bool update_replica_state(uint16_t partition, bool is_first, Epoch epoch_before,
-                                          ReplicaState initial_replica_state);
   void split_replicas(uint32_t known_before);
-  void submit_placed(const Origin& origin, const Operation& operation, Now now);
-  void note_round_known(LocalReplica& copy, bool is_first, ReplicaState before);
   LocalReplica& note_found(uint16_t partition);
   void refuse_forward(NodeId from, const Forward& message, ForwardStatus status);
 
@@ -281,9 +259,9 @@ class Shard {
   DifferenceResponder difference_responder_;
   Leadership leadership_;
   Coordinator coordinator_;
-  ReplicaBootstrap fill_;
-  OwnershipHandoff departure_;
-  HintedHandoff handoff_;
+  ReplicaBootstrap bootstrap_;
+  OwnershipHandoff ownership_handoff_;
+  HintedHandoff hinted_handoff_;
   Scanner scanner_;
   Sweep sweep_;
   TreeKeeper tree_keeper_;

@@ -15,6 +15,7 @@ namespace kindred {
 /// A command on a collection, in the form that is sent to a replica for execution. Types share
 /// request kinds: for example, HSET and SADD are both kPut.
 struct ElementRequest {
+  /// The numbers are sent to peers and must not change. Reads are below kPut, and writes are not.
   enum class What : uint8_t {
     // Reads. Lists of results are encoded by ItemWriter, and numbers go in Outcome::integer.
     kFind = 1,    // Returns the value of each named element. Set members have empty values.
@@ -108,9 +109,6 @@ struct ElementRequest {
 [[nodiscard]] bool decode_request(std::string_view bytes, ElementRequest* request);
 /// Returns whether the bytes encode an ElementRequest instead of a `StringQuery`.
 [[nodiscard]] bool is_element_request(std::string_view bytes);
-/// Returns the key type that an encoded request expects, or kTypeString if `bytes` is not an
-/// ElementRequest.
-[[nodiscard]] uint8_t type_of_request(std::string_view bytes);
 
 /// The header fields of an encoded write request, which can be read without decoding its arguments.
 struct ElementWriteHead {
@@ -125,9 +123,6 @@ struct ElementWriteHead {
 };
 /// Returns the request header, or nullopt if the operation is not a collection write.
 [[nodiscard]] std::optional<ElementWriteHead> element_write_of(const Operation& operation);
-
-/// Returns whether the operation is a geospatial search.
-[[nodiscard]] bool is_geo_search(const Operation& operation);
 
 /// For a DPUT or DDEL on a field, sets the context token that is returned to the client. It covers
 /// the versions that the client had already seen, plus this write. Does nothing for other

@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/bitfield.h"
 #include "replication/types/floats.h"
 #include "replication/types/integers.h"
-#include "replication/types/string_change.h"
+#include "replication/types/string/bitfield.h"
+#include "replication/types/string/string_change.h"
 
 namespace kindred {
 
@@ -29,7 +29,7 @@ Mutation write_string_value(Value value, uint64_t expire_at_ms) {
   return result;
 }
 
-bool is_no_string(const Sibling* old) {
+bool is_wrong_type(const Sibling* old) {
   return old != nullptr && old->type != kTypeString;
 }
 
@@ -47,7 +47,7 @@ void return_old_value(Mutation& mutation, const Sibling* old) {
 }
 
 Mutation mutate_set(string_change::ConditionalSet set, const Sibling* old, uint64_t now_ms) {
-  if (set.terms.returns_old && is_no_string(old)) {
+  if (set.terms.returns_old && is_wrong_type(old)) {
     return refuse(OutcomeCode::kWrongType);
   }
   const bool refused = old != nullptr ? set.terms.if_absent : set.terms.if_present;
@@ -67,7 +67,7 @@ Mutation mutate_set(string_change::ConditionalSet set, const Sibling* old, uint6
 
 Mutation mutate_delete(string_change::Delete removal, const Sibling* old) {
   Mutation result;
-  if (removal.returns_old && is_no_string(old)) {
+  if (removal.returns_old && is_wrong_type(old)) {
     return refuse(OutcomeCode::kWrongType);
   }
   if (old != nullptr) {
@@ -193,7 +193,7 @@ bool expiry_allowed(const string_change::Expire& expire, uint64_t current) {
 /// and passes the resulting effect as `change`.
 Mutation mutate_expiry(Mutation::Effect change, uint64_t at_ms, bool returns_old,
                        const Sibling* old) {
-  if (returns_old && is_no_string(old)) {
+  if (returns_old && is_wrong_type(old)) {
     return refuse(OutcomeCode::kWrongType);
   }
   Mutation result;
@@ -210,7 +210,7 @@ Mutation mutate_expiry(Mutation::Effect change, uint64_t at_ms, bool returns_old
 }
 
 /// The visitor that dispatches mutate() on the kind of StringChange.
-struct Mutating {
+struct MutationVisitor {
   using Effect = Mutation::Effect;
 
   const Operation& operation;
@@ -235,33 +235,34 @@ struct Mutating {
                          old);
   }
   Mutation operator()(string_change::Append append) const {
-    return is_no_string(old) ? refuse(OutcomeCode::kWrongType) : mutate_append(append, old, limits);
+    return is_wrong_type(old) ? refuse(OutcomeCode::kWrongType)
+                              : mutate_append(append, old, limits);
   }
   Mutation operator()(string_change::SetRange range) const {
-    return is_no_string(old) ? refuse(OutcomeCode::kWrongType)
-                             : mutate_set_range(range, old, limits);
+    return is_wrong_type(old) ? refuse(OutcomeCode::kWrongType)
+                              : mutate_set_range(range, old, limits);
   }
   Mutation operator()(string_change::EditBits edit) const {
-    return is_no_string(old)
+    return is_wrong_type(old)
                ? refuse(OutcomeCode::kWrongType)
                : mutate_bitfield(edit, operation.has_flag(op_flag::kWantEffects), old, limits);
   }
   Mutation operator()(string_change::Increment increment) const {
-    return is_no_string(old) ? refuse(OutcomeCode::kWrongType) : mutate_increment(increment, old);
+    return is_wrong_type(old) ? refuse(OutcomeCode::kWrongType) : mutate_increment(increment, old);
   }
   Mutation operator()(string_change::IncrementByFloat increment) const {
-    return is_no_string(old) ? refuse(OutcomeCode::kWrongType)
-                             : mutate_increment_float(increment, old);
+    return is_wrong_type(old) ? refuse(OutcomeCode::kWrongType)
+                              : mutate_increment_float(increment, old);
   }
   Mutation operator()(std::monostate) const {
-    return refuse(is_no_string(old) ? OutcomeCode::kWrongType : OutcomeCode::kStorageFailed);
+    return refuse(is_wrong_type(old) ? OutcomeCode::kWrongType : OutcomeCode::kStorageFailed);
   }
 };
 
 const Sibling* last_alive(const State& state, uint64_t now_ms) {
-  const ExpiryTimes lifetimes(state);
+  const ExpiryTimes expiry(state);
   for (size_t i = state.siblings.size(); i > 0; --i) {
-    if (lifetimes.is_alive(state.siblings[i - 1], now_ms)) {
+    if (expiry.is_alive(state.siblings[i - 1], now_ms)) {
       return &state.siblings[i - 1];
     }
   }
@@ -280,7 +281,7 @@ const Sibling* winner(const State& state, uint64_t now_ms) {
 
 Mutation mutate(const Operation& operation, const State& state, const Sibling* old, uint64_t now_ms,
                 const MutationLimits& limits) {
-  return visit_change(operation, Mutating{operation, state, old, now_ms, limits});
+  return visit_change(operation, MutationVisitor{operation, state, old, now_ms, limits});
 }
 
 bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation, uint64_t now_ms,

@@ -45,7 +45,7 @@ struct OmittedElements {
 struct MutationLimits {
   uint64_t value_bytes_max = 512ULL << 20;
   size_t siblings_max = SIZE_MAX;  // The maximum number of concurrent versions of a value.
-  OmittedElements beside = {};
+  OmittedElements omitted = {};
 };
 
 /// Computes the effect and reply of a string command, DEL or TTL change, without modifying `state`.

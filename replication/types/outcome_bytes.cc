@@ -35,8 +35,7 @@ uint8_t outcome_flags_of(const Outcome& outcome) {
 }
 
 void put_causal_head(std::string* out, const CausalContext& context, const Dot& floor) {
-  put(out, floor);
-  put(out, static_cast<uint32_t>(context.vector().size()));
+  put(out, floor, static_cast<uint32_t>(context.vector().size()));
   for (const CausalContext::Entry& entry : context.vector()) {
     put(out, entry);
   }
@@ -59,10 +58,8 @@ void take_causal_head(PackedDecoder& decoder, CausalContext* context, Dot* floor
 void put_outcome_siblings(std::string* out, const Siblings& siblings) {
   put(out, static_cast<uint32_t>(siblings.size()));
   for (const Sibling& sibling : siblings) {
-    put(out, sibling.dot);
-    put(out, sibling.expire_at_ms);
-    put(out, sibling.type);
-    put(out, static_cast<uint8_t>(sibling.is_register));
+    put(out, sibling.dot, sibling.expire_at_ms, sibling.type,
+        static_cast<uint8_t>(sibling.is_register));
     put_bytes(out, sibling.value.bytes());
   }
 }
@@ -70,9 +67,7 @@ void put_outcome_siblings(std::string* out, const Siblings& siblings) {
 void take_outcome_siblings(PackedDecoder& decoder, State* state) {
   for (auto left = decoder.take<uint32_t>(); left > 0 && decoder.ok(); --left) {
     Sibling& sibling = state->siblings.emplace_back();
-    sibling.dot = decoder.take<Dot>();
-    sibling.expire_at_ms = decoder.take<uint64_t>();
-    sibling.type = decoder.take<uint8_t>();
+    decoder.read(&sibling.dot, &sibling.expire_at_ms, &sibling.type);
     sibling.is_register = decoder.take<uint8_t>() != 0;
     sibling.value = Value::borrowed(decoder.take_bytes());
   }
@@ -89,12 +84,9 @@ std::string encode_outcome(const Outcome& outcome) {
   uint8_t sections = 0;
   put(&out, sections);
   if (outcome.code != OutcomeCode::kOk || outcome.needed != 0 || outcome.seen != 0 ||
-      outcome.unmet != QuorumPart::kCopies) {
+      outcome.unmet != QuorumPart::kResponses) {
     sections |= outcome_section::kError;
-    put(&out, outcome.code);
-    put(&out, outcome.needed);
-    put(&out, outcome.seen);
-    put(&out, outcome.unmet);
+    put(&out, outcome.code, outcome.needed, outcome.seen, outcome.unmet);
   }
   if (outcome.integer != static_cast<int16_t>(outcome.integer)) {
     sections |= outcome_section::kLongInteger;
@@ -140,10 +132,7 @@ bool decode_outcome(std::string_view bytes, Outcome* outcome) {
   outcome->is_answered = (flags & outcome_flag::kAnswered) != 0;
   outcome->effects = flags >> effect::kShift;
   if (has(outcome_section::kError)) {
-    outcome->code = decoder.take<OutcomeCode>();
-    outcome->needed = decoder.take<uint8_t>();
-    outcome->seen = decoder.take<uint8_t>();
-    outcome->unmet = decoder.take<QuorumPart>();
+    decoder.read(&outcome->code, &outcome->needed, &outcome->seen, &outcome->unmet);
     decoder.expect(outcome->code <= OutcomeCode::kLocksLost &&
                    outcome->unmet <= QuorumPart::kDurable);
   }

@@ -1,18 +1,33 @@
 #pragma once
 
+#include <bit>
 #include <cstdint>
 #include <cstring>
+#include <optional>
 #include <string>
 #include <string_view>
 
 // Helpers that serialize requests and replies into the `value` field of an Operation or Outcome.
-// Numbers use native byte order, which bitfield.cc asserts to be little-endian.
+
+static_assert(std::endian::native == std::endian::little, "Numbers are copied without conversion.");
 
 namespace kindred {
 
 template <typename T>
 void put(std::string* out, T value) {
   out->append(reinterpret_cast<const char*>(&value), sizeof value);
+}
+
+/// Appends a presence byte, followed by the number or by 0.
+inline void put(std::string* out, std::optional<int64_t> number) {
+  put(out, number.has_value());
+  put(out, number.value_or(0));
+}
+
+template <typename First, typename Second, typename... Rest>
+void put(std::string* out, First first, Second second, Rest... rest) {
+  put(out, first);
+  put(out, second, rest...);
 }
 
 inline void put_bytes(std::string* out, std::string_view bytes) {
@@ -38,6 +53,11 @@ class PackedDecoder {
     rest_.remove_prefix(sizeof value);
     return value;
   }
+  /// Decodes several fields in order.
+  template <typename... T>
+  void read(T*... fields) {
+    (read_field(fields), ...);
+  }
   std::string_view take_bytes(size_t size) {
     if (rest_.size() < size) {
       ok_ = false;
@@ -56,6 +76,21 @@ class PackedDecoder {
   bool at_end() const { return rest_.empty(); }
 
  private:
+  template <typename T>
+  void read_field(T* field) {
+    *field = take<T>();
+  }
+  void read_field(bool* field) {
+    const auto byte = take<uint8_t>();
+    expect(byte <= 1);
+    *field = byte == 1;
+  }
+  void read_field(std::optional<int64_t>* field) {
+    const bool is_present = take<uint8_t>() != 0;
+    const auto number = take<int64_t>();
+    *field = is_present ? std::optional(number) : std::nullopt;
+  }
+
   std::string_view rest_;
   bool ok_ = true;
 };

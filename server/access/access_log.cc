@@ -25,14 +25,8 @@ void AccessLog::add(Entry entry, uint64_t now_ms) {
 
 std::vector<AccessLog::Entry> AccessLog::entries(size_t limit) const {
   const std::lock_guard lock(mutex_);
-  std::vector<Entry> newest;
-  for (const Entry& entry : entries_) {
-    if (newest.size() == limit) {
-      break;
-    }
-    newest.push_back(entry);
-  }
-  return newest;
+  const auto count = static_cast<std::ptrdiff_t>(std::min(limit, entries_.size()));
+  return {entries_.begin(), std::next(entries_.begin(), count)};
 }
 
 void AccessLog::set_entries_max(size_t entries_max) {

@@ -94,7 +94,7 @@ class Selector {
   /// True if all commands are allowed, including any that future versions add.
   bool all_commands_ = false;
   bool base_allows_ = false;  // True if +@all was applied more recently than -@all.
-  std::bitset<static_cast<size_t>(CommandId::kCount)> commands_;
+  std::bitset<kCommandIdsMax> commands_;
   /// The first arguments allowed by rules such as +select|0.
   std::map<CommandId, std::vector<std::string>> first_args_;
   std::vector<std::string> command_rules_;  // The rules applied since the last +@all or -@all.

@@ -173,8 +173,8 @@ Users with_committed(Users users, const std::vector<CommittedUser>& committed) {
       continue;
     }
     std::optional<User> made;
-    const std::string wrong = build_user(user.name, words_of(user.rules, kBlanks), &made);
-    users.put(wrong.empty() ? std::move(*made) : User(user.name));
+    const std::string error = build_user(user.name, words_of(user.rules, kBlanks), &made);
+    users.put(error.empty() ? std::move(*made) : User(user.name));
   }
   return users;
 }
@@ -188,11 +188,11 @@ bool commit_users(const Users& users, std::span<const std::string> names,
     if (entry.name.size() > kNameBytesMax || entry.rules.size() > kUserRulesBytesMax) {
       return false;
     }
-    const auto place = std::ranges::lower_bound(changed, name, {}, &CommittedUser::name);
-    if (place != changed.end() && place->name == name) {
-      *place = std::move(entry);
+    const auto position = std::ranges::lower_bound(changed, name, {}, &CommittedUser::name);
+    if (position != changed.end() && position->name == name) {
+      *position = std::move(entry);
     } else {
-      changed.insert(place, std::move(entry));
+      changed.insert(position, std::move(entry));
     }
   }
   if (changed.size() > kUsersMax) {
@@ -208,11 +208,11 @@ std::string add_configured_user(Users& users, std::span<const std::string> words
   }
   const std::vector<std::string_view> rules(words.begin() + 1, words.end());
   std::optional<User> user;
-  std::string wrong = configured_user(words[0], rules, &user);
-  if (wrong.empty()) {
+  std::string error = configured_user(words[0], rules, &user);
+  if (error.empty()) {
     users.put(std::move(*user));
   }
-  return wrong;
+  return error;
 }
 
 std::string load_users(std::string_view text, const std::string& path, Users* users) {
@@ -229,22 +229,22 @@ std::string load_users(std::string_view text, const std::string& path, Users* us
       continue;
     }
     const std::string where = path + ":" + std::to_string(number);
-    std::string wrong;
+    std::string error;
     if (words.size() < 2 || words[0] != "user") {
       errors += where + " should start with user keyword followed by the username. ";
       continue;
     }
     std::optional<User> user;
     if (!is_user_name(words[1])) {
-      wrong = "Syntax error";
+      error = "Syntax error";
     } else if (std::find(seen.begin(), seen.end(), words[1]) != seen.end()) {
-      wrong = "Duplicate user '" + std::string(words[1]) + "'";
+      error = "Duplicate user '" + std::string(words[1]) + "'";
     } else {
-      wrong = configured_user(words[1], std::span(words).subspan(2), &user);
+      error = configured_user(words[1], std::span(words).subspan(2), &user);
     }
     seen.push_back(words[1]);
-    if (!wrong.empty()) {
-      errors.append(where).append(": ").append(wrong).append(". ");
+    if (!error.empty()) {
+      errors.append(where).append(": ").append(error).append(". ");
     } else {
       loaded.put(std::move(*user));
     }

@@ -7,7 +7,7 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/resp/reply_parser.h"
-#include "server/admin/metrics.h"
+#include "server/metrics/prometheus.h"
 
 namespace kindred {
 
@@ -140,10 +140,10 @@ HttpResponse readiness_page(std::string_view why_not) {
   return why_not.empty() ? plain_response(200, "ready") : plain_response(503, why_not);
 }
 
-HttpResponse metrics_page(const NodeMetrics& metrics_snapshot) {
+HttpResponse metrics_page(const NodeMetrics& metrics) {
   HttpResponse response;
   response.content_type = "text/plain; version=0.0.4; charset=utf-8";
-  response.body = metrics_text(metrics_snapshot);
+  response.body = metrics_text(metrics);
   return response;
 }
 

@@ -42,7 +42,7 @@ using AdminRoute = std::variant<AdminPage, HttpResponse>;
 [[nodiscard]] HttpResponse health_page();
 /// `why_not` is the reason why the node is not ready for clients, or empty if it is ready.
 [[nodiscard]] HttpResponse readiness_page(std::string_view why_not);
-[[nodiscard]] HttpResponse metrics_page(const NodeMetrics& metrics_snapshot);
+[[nodiscard]] HttpResponse metrics_page(const NodeMetrics& metrics);
 /// `reply` is the RESP3 reply to RING STATUS, or empty if the node has not joined a cluster yet.
 [[nodiscard]] HttpResponse ring_page(std::string_view reply);
 

@@ -4,10 +4,27 @@
 
 namespace kindred {
 
-// The subcommand handlers that are defined in a different file from their command table.
-
 /// Implements the HELP subcommand of every command that has one.
 void run_help(Call& call);
+
+/// Builds the table row of a HELP subcommand.
+constexpr CommandSpec help_subcommand(std::string_view name, std::string_view since,
+                                      AclCategories categories = {}) {
+  return {.name = name,
+          .run = run_help,
+          .arity = 2,
+          .flags = {CommandFlag::kLoading, CommandFlag::kStale},
+          .categories = categories,
+          .since = since,
+          .complexity = "O(1)",
+          .summary = "Lists the subcommands."};
+}
+
+/// The flags of most administrative commands.
+inline constexpr CommandFlags kAdminFlags = {CommandFlag::kAdmin, CommandFlag::kNoscript,
+                                             CommandFlag::kLoading, CommandFlag::kStale};
+
+// The following handlers are defined in a different file from their table rows.
 
 // CLIENT subcommands.
 void run_client_caching(Call& call);

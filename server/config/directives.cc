@@ -2,12 +2,16 @@
 
 #include <algorithm>
 #include <bit>
+#include <boost/algorithm/string/join.hpp>
 #include <utility>
 
 #include "protocol/resp/ascii.h"
+#include "protocol/resp/glob.h"
 #include "replication/keyspace/keyspace_parser.h"
 #include "server/access/users.h"
 #include "server/config/directive_setters.h"
+#include "server/config/fixed_directives.h"
+#include "server/config/value_text.h"
 
 namespace kindred {
 
@@ -36,12 +40,9 @@ std::string set_bind(Config& config, Words words) {
   return "";
 }
 
-std::string print_bind(const Config& config) {
-  std::string out;
-  for (const std::string& host : config.bind) {
-    out += (out.empty() ? "" : " ") + host;
-  }
-  return out;
+template <auto List>
+std::string print_words(const Config& config) {
+  return boost::algorithm::join(config.*List, " ");
 }
 
 std::string print_peer_port(const Config& config) {
@@ -86,23 +87,15 @@ std::string add_plugin(Config& config, Words words) {
   return "";
 }
 
-std::string print_plugins(const Config& config) {
-  std::string out;
-  for (const std::string& path : config.plugins) {
-    out += (out.empty() ? "" : " ") + path;
-  }
-  return out;
-}
-
 std::string add_keyspace(Config& config, Words words) {
   // Check the keyspace's quorums against the largest possible replica count. The actual count is
   // not known yet, because the `replicas` directive may come later in the file.
   constexpr uint32_t kReplicasMax = 16;
   const std::vector<std::string_view> given(words.begin(), words.end());
   Keyspace keyspace;
-  const std::string wrong = parse_keyspace(given, kReplicasMax, &keyspace);
-  if (!wrong.empty()) {
-    return "is invalid: " + wrong;
+  const std::string error = parse_keyspace(given, kReplicasMax, &keyspace);
+  if (!error.empty()) {
+    return "is invalid: " + error;
   }
   for (const Keyspace& known : config.keyspaces) {
     if (known.pattern == keyspace.pattern) {
@@ -135,9 +128,9 @@ std::string set_cluster_secret(Config& config, Words words) {
 
 std::string add_user(Config& config, Words words) {
   Users scratch;
-  std::string wrong = add_configured_user(scratch, words);
-  if (!wrong.empty()) {
-    return wrong;
+  std::string error = add_configured_user(scratch, words);
+  if (!error.empty()) {
+    return error;
   }
   for (const auto& known : config.users) {
     if (known[0] == words[0]) {
@@ -165,7 +158,7 @@ std::string print_engine_settings(const Config& config) {
   return out;
 }
 
-std::string set_slow_from(Config& config, Words words) {
+std::string set_slowlog_threshold(Config& config, Words words) {
   if (words.size() == 1 && words[0] == "-1") {
     config.slowlog_log_slower_than_us = -1;
     return "";
@@ -178,91 +171,90 @@ std::string set_slow_from(Config& config, Words words) {
   return "";
 }
 
-std::string print_slow_from(const Config& config) {
-  return std::to_string(config.slowlog_log_slower_than_us);
-}
-
 constexpr bool kRuntime = true;
 constexpr bool kStart = false;
-constexpr bool kRepeatable = true;
-constexpr bool kOnce = false;
+template <auto List>
+void clear_list(Config& config) {
+  (config.*List).clear();
+}
+constexpr std::nullptr_t kOnce = nullptr;
 
 // clang-format off
 constexpr Directive kDirectives[] = {
     {"bind", "ADDRESS...", "127.0.0.1", kStart, kOnce,
-   "Addresses to listen on for clients and peers. Outgoing peer connections use the first one. Non-loopback "
-   "addresses require cluster-secret or tls-peers.", set_bind, print_bind},
+     "Addresses to listen on for clients and peers. Outgoing peer connections use the first one. Non-loopback "
+     "addresses require cluster-secret or tls-peers.", set_bind, print_words<&Config::bind>},
     {"port", "PORT", "6379", kStart, kOnce,
-   "Port for clients without TLS. Use 0 to accept only TLS clients.",
+     "Port for clients without TLS. Use 0 to accept only TLS clients.",
      set_number<&Config::port, 0, 65535>, print_number<&Config::port>},
     {"peer-port", "PORT", "port + 10000", kStart, kOnce,
-   "Port for connections from other nodes.",
+     "Port for connections from other nodes.",
      set_number<&Config::peer_port, 1, 65535>, print_peer_port},
     {"announce-host", "ADDRESS", "", kStart, kOnce,
-   "Address advertised to other nodes and cluster clients. Defaults to the first bind address.",
+     "Address advertised to other nodes and cluster clients. Defaults to the first bind address.",
      set_text<&Config::announce_host>, print_text<&Config::announce_host>},
     {"announce-port", "PORT", "0", kStart, kOnce,
-   "Client port advertised to cluster clients. Use 0 to advertise the listening port.",
+     "Client port advertised to cluster clients. Use 0 to advertise the listening port.",
      set_number<&Config::announce_port, 0, 65535>, print_number<&Config::announce_port>},
     {"announce-peer-port", "PORT", "0", kStart, kOnce,
-   "Peer port advertised to other nodes. Use 0 to advertise peer-port.",
+     "Peer port advertised to other nodes. Use 0 to advertise peer-port.",
      set_number<&Config::announce_peer_port, 0, 65535>, print_number<&Config::announce_peer_port>},
     {"admin-port", "PORT", "0", kStart, kOnce,
-   "Plain HTTP port for /metrics, /healthz, /readyz and /ring. Use 0 to disable it.",
+     "Plain HTTP port for /metrics, /healthz, /readyz and /ring. Use 0 to disable it.",
      set_number<&Config::admin_port, 0, 65535>, print_number<&Config::admin_port>},
     {"dir", "DIRECTORY", ".", kStart, kOnce,
-   "Data directory. Each node needs its own.",
+     "Data directory. Each node needs its own.",
      set_text<&Config::dir>, print_text<&Config::dir>},
     {"restore", "DIRECTORY", "", kStart, kOnce,
-   "Backup made by RING BACKUP or SAVE to copy into dir at startup. The data directory must not already contain a "
-   "node's data.",
+     "Backup made by RING BACKUP or SAVE to copy into dir at startup. The data directory must not already contain a "
+     "node's data.",
      set_text<&Config::restore>, print_text<&Config::restore>},
     {"node-name", "NAME", "", kStart, kOnce,
-   "Name of the node. By default a random name is generated and stored in dir.",
+     "Name of the node. By default a random name is generated and stored in dir.",
      set_name<&Config::node_name>, print_text<&Config::node_name>},
     {"zone", "NAME", "default", kStart, kOnce,
-   "Failure zone of the node, such as a rack. Replicas of a key are placed in different zones if possible. A "
-   "change takes effect at the next start.",
+     "Failure zone of the node, such as a rack. Replicas of a key are placed in different zones if possible. A "
+     "change takes effect at the next start.",
      set_name<&Config::zone>, print_text<&Config::zone>},
     {"weight", "NUMBER", "1", kStart, kOnce,
-   "Share of the data that this node stores, relative to other nodes. A change takes effect at the next start and "
-   "moves partitions.",
+     "Share of the data that this node stores, relative to other nodes. A change takes effect at the next start and "
+     "moves partitions.",
      set_number<&Config::weight, 1, 1000>, print_number<&Config::weight>},
-    {"seed", "HOST:PEERPORT", "", kStart, kRepeatable,
-   "Node to contact in order to join a cluster. A node without seeds forms its own cluster. New nodes that list "
-   "each other form one together.", add_seed, print_seeds},
+    {"seed", "HOST:PEERPORT", "", kStart, clear_list<&Config::seeds>,
+     "Node to contact in order to join a cluster. A node without seeds forms its own cluster. New nodes that list "
+     "each other form one together.", add_seed, print_seeds},
     {"auto-join", "yes|no", "yes", kStart, kOnce,
-   "Whether a new node automatically joins the cluster that it finds through its seeds. With `no` it waits for "
-   "RING JOIN.",
+     "Whether a new node automatically joins the cluster that it finds through its seeds. With `no` it waits for "
+     "RING JOIN.",
      set_choice<&Config::auto_join, kYesOrNo>, print_choice<&Config::auto_join, kYesOrNo>},
     {"cluster-secret", "SECRET", "", kStart, kOnce,
-   "Secret of at least 16 characters, shared by all nodes, that authenticates traffic between them. Required for "
-   "non-loopback bind addresses unless tls-peers is enabled.", set_cluster_secret, nullptr},
+     "Secret of at least 16 characters, shared by all nodes, that authenticates traffic between them. Required for "
+     "non-loopback bind addresses unless tls-peers is enabled.", set_cluster_secret, nullptr},
     {"storage-engine", "NAME", "rocksdb", kStart, kOnce,
-   "Storage engine: rocksdb, lmdb, redis, memory, or an engine from a plugin.",
+     "Storage engine: rocksdb, lmdb, redis, memory, or an engine from a plugin.",
      set_name<&Config::storage_engine>, print_text<&Config::storage_engine>},
-    {"storage-engine-setting", "NAME VALUE", "", kStart, kRepeatable,
-   "Option to pass to the storage engine.", add_engine_setting, print_engine_settings},
-    {"plugin", "PATH", "", kStart, kRepeatable,
-   "Shared library that provides a storage engine, a conflict resolver, or both.",
-     add_plugin, print_plugins},
+    {"storage-engine-setting", "NAME VALUE", "", kStart, clear_list<&Config::engine_settings>,
+     "Option to pass to the storage engine.", add_engine_setting, print_engine_settings},
+    {"plugin", "PATH", "", kStart, clear_list<&Config::plugins>,
+     "Shared library that provides a storage engine, a conflict resolver, or both.",
+     add_plugin, print_words<&Config::plugins>},
     {"ring-partitions", "NUMBER", "256", kStart, kOnce,
-   "Number of partitions (Q), a power of two from 16 to 16384. It cannot be changed after the cluster is formed.", set_partitions, print_number<&Config::ring_partitions>},
+     "Number of partitions (Q), a power of two from 16 to 16384. It cannot be changed after the cluster is formed.", set_partitions, print_number<&Config::ring_partitions>},
     {"replicas", "NUMBER", "3", kStart, kOnce,
-   "Number of replicas of each key (N). It cannot be changed after the cluster is formed.",
+     "Number of replicas of each key (N). It cannot be changed after the cluster is formed.",
      set_number<&Config::replicas, 1, 16>, print_number<&Config::replicas>},
     {"read-quorum", "NUMBER", "2", kRuntime, kOnce,
-   "Number of replicas that must answer a read (R), capped at the number of members.",
+     "Number of replicas that must answer a read (R), capped at the number of members.",
      set_number<&Config::read_quorum, 1, 16>, print_number<&Config::read_quorum>},
     {"write-quorum", "NUMBER", "2", kRuntime, kOnce,
-   "Number of replicas that must acknowledge a write (W), capped at the number of members.",
+     "Number of replicas that must acknowledge a write (W), capped at the number of members.",
      set_number<&Config::write_quorum, 1, 16>, print_number<&Config::write_quorum>},
     {"durable-quorum", "NUMBER", "0", kRuntime, kOnce,
-   "Number of replicas that must sync a write to disk before it succeeds (DW).",
+     "Number of replicas that must sync a write to disk before it succeeds (DW).",
      set_number<&Config::durable_quorum, 0, 16>, print_number<&Config::durable_quorum>},
     {"durability", "none|async|group", "group", kRuntime, kOnce,
-   "When a replica acknowledges a write: once it is in memory (`none`), written to the log (`async`), or synced to "
-   "disk with group commit (`group`). The memory engine always uses `none`.",
+     "When a replica acknowledges a write: once it is in memory (`none`), written to the log (`async`), or synced to "
+     "disk with group commit (`group`). The memory engine always uses `none`.",
      set_choice<&Config::durability, kDurabilities>, print_choice<&Config::durability, kDurabilities>},
     {"pipeline-order", "partition|strict", "partition", kRuntime, kOnce,
      "Whether a connection's commands take effect in order within each partition, or over all keys. "
@@ -270,159 +262,179 @@ constexpr Directive kDirectives[] = {
      "trip for each command, and one disk sync for each write. Connections still run in parallel.",
      set_choice<&Config::strict_pipeline_order, kPipelineOrders>, print_choice<&Config::strict_pipeline_order, kPipelineOrders>},
     {"sloppy-quorum", "yes|no", "yes", kRuntime, kOnce,
-   "Whether fallback nodes count towards R and W while replicas are down. With `no`, writes are still kept as "
-   "hints for those replicas, but do not count towards the quorum.",
+     "Whether fallback nodes count towards R and W while replicas are down. With `no`, writes are still kept as "
+     "hints for those replicas, but do not count towards the quorum.",
      set_choice<&Config::sloppy_quorum, kYesOrNo>, print_choice<&Config::sloppy_quorum, kYesOrNo>},
     {"hint-ttl-ms", "MILLISECONDS", "10800000", kRuntime, kOnce,
-   "Age after which a hint (a write kept for an unreachable replica) is dropped, provided that a write quorum of "
-   "the other replicas has its data.",
+     "Age after which a hint (a write kept for an unreachable replica) is dropped, provided that a write quorum of "
+     "the other replicas has its data.",
      set_number<&Config::hint_ttl_ms, 1, UINT32_MAX>, print_number<&Config::hint_ttl_ms>},
     {"hint-store-max", "SIZE", "1gb", kRuntime, kOnce,
-   "Maximum total size of the hints stored by each worker. Further hints are rejected.",
+     "Maximum total size of the hints stored by each worker. Further hints are rejected.",
      set_size<&Config::hint_store_bytes_max, 0>, print_number<&Config::hint_store_bytes_max>},
     {"hint-rate", "SIZE", "16mb", kRuntime, kOnce,
-   "Maximum bytes per second for delivering hints.",
+     "Maximum bytes per second for delivering hints.",
      set_size<&Config::hint_bytes_per_s, 1>, print_number<&Config::hint_bytes_per_s>},
     {"background-rate", "SIZE", "64mb", kRuntime, kOnce,
-   "Maximum bytes per second for all background work (hints, transfers, anti-entropy and cleanup). The rate is "
-   "lowered automatically if requests slow down.",
+     "Maximum bytes per second for all background work (hints, transfers, anti-entropy and cleanup). The rate is "
+     "lowered automatically if requests slow down.",
      set_size<&Config::background_bytes_per_s, 1>, print_number<&Config::background_bytes_per_s>},
     {"background-p99-target-us", "MICROSECONDS", "0", kRuntime, kOnce,
-   "Background work slows down while the 99th percentile request latency exceeds this target. With 0, the target "
-   "is 1.5 times the latency without background work.",
+     "Background work slows down while the 99th percentile request latency exceeds this target. With 0, the target "
+     "is 1.5 times the latency without background work.",
      set_number<&Config::background_p99_target_us, 0, 3'600'000'000>, print_number<&Config::background_p99_target_us>},
     {"large-value-rate", "SIZE", "24mb", kRuntime, kOnce,
-   "Maximum bytes per second for values above 16 MB, applied separately to the network and to disk writes while "
-   "the node also serves other requests. Use 0 for no limit.",
+     "Maximum bytes per second for values above 16 MB, applied separately to the network and to disk writes while "
+     "the node also serves other requests. Use 0 for no limit.",
      set_size<&Config::large_value_bytes_per_s, 0>, print_number<&Config::large_value_bytes_per_s>},
     {"batch-delay-us", "MICROSECONDS", "500", kRuntime, kOnce,
-   "Maximum time that a worker with 12 or more busy clients waits for further requests, so that they can share "
-   "messages and disk syncs. Use 0 to disable the delay.",
+     "Maximum time that a worker with 12 or more busy clients waits for further requests, so that they can share "
+     "messages and disk syncs. Use 0 to disable the delay.",
      set_number<&Config::batch_delay_us, 0, 10'000>, print_number<&Config::batch_delay_us>},
     {"request-timeout-ms", "MILLISECONDS", "1000", kRuntime, kOnce,
      "How long a request waits for its quorum.",
      set_number<&Config::request_timeout_ms, 1, 3'600'000>, print_number<&Config::request_timeout_ms>},
     {"tombstone-grace-ms", "MILLISECONDS", "86400000", kRuntime, kOnce,
-   "Minimum age at which tombstones are removed, once all replicas agree. Expired keys qualify after at most one "
-   "minute. Cleanup runs every anti-entropy-interval-ms, or at least every 10 s if that is 0. Any value is safe; "
-   "higher values only save work.",
+     "Minimum age at which tombstones are removed, once all replicas agree. Expired keys qualify after at most one "
+     "minute. Cleanup runs every anti-entropy-interval-ms, or at least every 10 s if that is 0. Any value is safe; "
+     "higher values only save work.",
      set_number<&Config::tombstone_grace_ms, 0, 31'536'000'000>, print_number<&Config::tombstone_grace_ms>},
     {"anti-entropy-interval-ms", "MILLISECONDS", "10000", kRuntime, kOnce,
-   "Interval at which replicas compare their Merkle trees and repair differences. Use 0 to disable this; "
-   "tombstones are then kept for as long as replicas differ.",
+     "Interval at which replicas compare their Merkle trees and repair differences. Use 0 to disable this; "
+     "tombstones are then kept for as long as replicas differ.",
      set_number<&Config::anti_entropy_interval_ms, 0, 86'400'000>, print_number<&Config::anti_entropy_interval_ms>},
     {"max-siblings", "NUMBER", "100", kRuntime, kOnce,
-   "Maximum number of siblings (concurrent versions) of a key. A DPUT that would exceed it is rejected.",
+     "Maximum number of siblings (concurrent versions) of a key. A DPUT that would exceed it is rejected.",
      set_number<&Config::max_siblings, 1, 100'000>, print_number<&Config::max_siblings>},
-    {"keyspace", "PATTERN OPTIONS", "", kStart, kRepeatable,
-   "Settings for the keys that match a pattern, in KEYSPACE SET syntax. They apply only when this node forms a new "
-   "cluster. Use KEYSPACE SET afterwards.", add_keyspace, print_keyspaces},
+    {"keyspace", "PATTERN OPTIONS", "", kStart, clear_list<&Config::keyspaces>,
+     "Settings for the keys that match a pattern, in KEYSPACE SET syntax. They apply only when this node forms a new "
+     "cluster. Use KEYSPACE SET afterwards.", add_keyspace, print_keyspaces},
     {"workers", "NUMBER", "0", kStart, kOnce,
-   "Number of worker threads, each serving a share of the partitions. Use 0 to derive it from the number of CPU "
-   "cores.",
+     "Number of worker threads, each serving a share of the partitions. Use 0 to derive it from the number of CPU "
+     "cores.",
      set_number<&Config::workers, 0, 64>, print_number<&Config::workers>},
     {"maxclients", "NUMBER", "10000", kRuntime, kOnce,
-   "Maximum number of simultaneous client connections.",
+     "Maximum number of simultaneous client connections.",
      set_number<&Config::maxclients, 1, 1'000'000>, print_number<&Config::maxclients>},
     {"proto-max-bulk-len", "SIZE", "512mb", kRuntime, kOnce,
-   "Maximum size of a value or argument, up to 1022mb.",
+     "Maximum size of a value or argument, up to 1022mb.",
      set_bulk_limit, print_number<&Config::proto_max_bulk_len_bytes>},
     {"client-query-buffer-limit", "SIZE", "1gb", kRuntime, kOnce,
-   "Maximum unprocessed input per client. This covers an incomplete request and commands that are waiting because "
-   "the client is not reading its replies.",
+     "Maximum unprocessed input per client. This covers an incomplete request and commands that are waiting because "
+     "the client is not reading its replies.",
      set_size<&Config::client_query_buffer_limit_bytes, 1 << 20>, print_number<&Config::client_query_buffer_limit_bytes>},
     {"client-output-buffer-limit", "CLASS HARD-SIZE SOFT-SIZE SOFT-SECONDS ...",
      "normal 2147483648 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60", kRuntime, kOnce,
-   "Limits on a client's unread replies. The client is disconnected above the hard size, or after SOFT-SECONDS "
-   "above the soft size. Use 0 for no limit. The classes are `pubsub` for subscribers and `normal` for other "
-   "clients; `replica`, or `slave`, has no effect. If `normal` has no soft size and no hard size below 1gb, a "
-   "client's commands are paused while its unread replies exceed its pending input.",
+     "Limits on a client's unread replies. The client is disconnected above the hard size, or after SOFT-SECONDS "
+     "above the soft size. Use 0 for no limit. The classes are `pubsub` for subscribers and `normal` for other "
+     "clients; `replica`, or `slave`, has no effect. If `normal` has no soft size and no hard size below 1gb, a "
+     "client's commands are paused while its unread replies exceed its pending input.",
      set_output_limits, print_output_limits},
     {"maxmemory-clients", "SIZE|PERCENT%", "25%", kRuntime, kOnce,
-   "Maximum memory for all client buffers, including pending commands, unread replies and MULTI queues. Above it "
-   "the largest clients are disconnected, except those with CLIENT NO-EVICT ON. A percentage refers to the "
-   "machine's memory or the cgroup limit. Use 0 for no limit.", set_client_memory, print_client_memory},
+     "Maximum memory for all client buffers, including pending commands, unread replies and MULTI queues. Above it "
+     "the largest clients are disconnected, except those with CLIENT NO-EVICT ON. A percentage refers to the "
+     "machine's memory or the cgroup limit. Use 0 for no limit.", set_client_memory, print_client_memory},
     {"timeout", "SECONDS", "0", kRuntime, kOnce,
-   "Idle time after which a client is disconnected. Use 0 to keep idle clients.",
+     "Idle time after which a client is disconnected. Use 0 to keep idle clients.",
      set_number<&Config::timeout_s, 0, INT32_MAX>, print_number<&Config::timeout_s>},
     {"tcp-keepalive", "SECONDS", "300", kRuntime, kOnce,
-   "Idle time before TCP keepalive probes are sent to a client. Use 0 to disable them. A change affects only new "
-   "connections.", set_number<&Config::tcp_keepalive_s, 0, 32'767>, print_number<&Config::tcp_keepalive_s>},
+     "Idle time before TCP keepalive probes are sent to a client. Use 0 to disable them. A change affects only new "
+     "connections.", set_number<&Config::tcp_keepalive_s, 0, 32'767>, print_number<&Config::tcp_keepalive_s>},
     {"requirepass", "PASSWORD", "", kRuntime, kOnce,
-   "Password that clients must send with AUTH. If it is empty, no password is required.",
+     "Password that clients must send with AUTH. If it is empty, no password is required.",
      set_text<&Config::requirepass>, print_text<&Config::requirepass>},
-    {"user", "NAME RULES", "", kStart, kRepeatable,
-   "Defines an ACL user, in ACL SETUSER syntax. It cannot be combined with aclfile.", add_user, nullptr},
+    {"user", "NAME RULES", "", kStart, clear_list<&Config::users>,
+     "Defines an ACL user, in ACL SETUSER syntax. It cannot be combined with aclfile.", add_user, nullptr},
     {"aclfile", "PATH", "", kStart, kOnce,
-   "File of `user` lines. It is read at startup and by ACL LOAD, and written by ACL SAVE.",
+     "File of `user` lines. It is read at startup and by ACL LOAD, and written by ACL SAVE.",
      set_text<&Config::aclfile>, print_text<&Config::aclfile>},
     {"protected-mode", "yes|no", "yes", kRuntime, kOnce,
-   "Whether to reject clients from other machines while the default user has no password.",
+     "Whether to reject clients from other machines while the default user has no password.",
      set_choice<&Config::protected_mode, kYesOrNo>, print_choice<&Config::protected_mode, kYesOrNo>},
     {"tls-port", "PORT", "0", kStart, kOnce,
-   "Port for clients that use TLS 1.2 or later. Use 0 to disable it.",
+     "Port for clients that use TLS 1.2 or later. Use 0 to disable it.",
      set_number<&Config::tls_port, 0, 65535>, print_number<&Config::tls_port>},
     {"tls-cert-file", "PATH", "", kRuntime, kOnce,
-   "PEM file with the node's certificate chain. All TLS files are reloaded on SIGHUP and when CONFIG SET sets any "
-   "TLS directive.", set_text<&Config::tls_cert_file>, print_text<&Config::tls_cert_file>},
+     "PEM file with the node's certificate chain. All TLS files are reloaded on SIGHUP and when CONFIG SET sets any "
+     "TLS directive.", set_text<&Config::tls_cert_file>, print_text<&Config::tls_cert_file>},
     {"tls-key-file", "PATH", "", kRuntime, kOnce,
-   "PEM file with the certificate's private key.",
+     "PEM file with the certificate's private key.",
      set_text<&Config::tls_key_file>, print_text<&Config::tls_key_file>},
     {"tls-key-file-pass", "PASSWORD", "", kRuntime, kOnce,
-   "Passphrase of the private key.",
+     "Passphrase of the private key.",
      set_text<&Config::tls_key_file_pass>, nullptr},
     {"tls-ca-cert-file", "PATH", "", kRuntime, kOnce,
-   "PEM file with the CA certificates used to verify clients and peers.",
+     "PEM file with the CA certificates used to verify clients and peers.",
      set_text<&Config::tls_ca_cert_file>, print_text<&Config::tls_ca_cert_file>},
     {"tls-ca-cert-dir", "PATH", "", kRuntime, kOnce,
-   "Directory of trusted CA certificates, one per file, named by hash as OpenSSL expects.",
+     "Directory of trusted CA certificates, one per file, named by hash as OpenSSL expects.",
      set_text<&Config::tls_ca_cert_dir>, print_text<&Config::tls_ca_cert_dir>},
     {"tls-auth-clients", "yes|no|optional", "yes", kRuntime, kOnce,
-   "Whether TLS clients must present a certificate.",
+     "Whether TLS clients must present a certificate.",
      set_choice<&Config::tls_auth_clients, kTlsClients>, print_choice<&Config::tls_auth_clients, kTlsClients>},
     {"tls-peers", "yes|no", "no", kStart, kOnce,
-   "Whether connections between nodes use mutual TLS. It must be the same on all nodes.",
+     "Whether connections between nodes use mutual TLS. It must be the same on all nodes.",
      set_choice<&Config::tls_peers, kYesOrNo>, print_choice<&Config::tls_peers, kYesOrNo>},
     {"notify-keyspace-events", "CLASSES", "", kRuntime, kOnce,
-   "Keyspace notifications to publish, using Redis's flags: K for keyspace and E for keyevent channels, A or any "
-   "of g$lshzxt for event classes, n for new keys and m for misses. An empty value disables them. CONFIG SET "
-   "applies to all nodes.",
+     "Keyspace notifications to publish, using Redis's flags: K for keyspace and E for keyevent channels, A or any "
+     "of g$lshzxt for event classes, n for new keys and m for misses. An empty value disables them. CONFIG SET "
+     "applies to all nodes.",
      set_notify_events, print_notify_events},
     {"pubsub-scope", "cluster|node", "cluster", kRuntime, kOnce,
-   "Whether keyspace events, PUBSUB and the count returned by PUBLISH cover the whole cluster or only this node. "
-   "Use `node` for cluster clients that combine the results of all nodes themselves.",
+     "Whether keyspace events, PUBSUB and the count returned by PUBLISH cover the whole cluster or only this node. "
+     "Use `node` for cluster clients that combine the results of all nodes themselves.",
      set_choice<&Config::is_pubsub_of_cluster, kClusterOrNode>, print_choice<&Config::is_pubsub_of_cluster, kClusterOrNode>},
     {"tracking-table-max-keys", "NUMBER", "1000000", kRuntime, kOnce,
-   "Maximum number of keys tracked for client-side caching. Above it, some keys are invalidated early. Use 0 for "
-   "no limit.",
+     "Maximum number of keys tracked for client-side caching. Above it, some keys are invalidated early. Use 0 for "
+     "no limit.",
      set_number<&Config::tracking_table_max_keys, 0, UINT32_MAX>, print_number<&Config::tracking_table_max_keys>},
     {"slowlog-log-slower-than", "MICROSECONDS", "10000", kRuntime, kOnce,
-   "Commands that take longer than this from start to reply enter the slow log. Use 0 to log every command, or -1 "
-   "to log none.",
-     set_slow_from, print_slow_from},
+     "Commands that take longer than this from start to reply enter the slow log. Use 0 to log every command, or -1 "
+     "to log none.",
+     set_slowlog_threshold, print_number<&Config::slowlog_log_slower_than_us>},
     {"slowlog-max-len", "NUMBER", "128", kRuntime, kOnce,
-   "Maximum number of entries in the slow log.",
+     "Maximum number of entries in the slow log.",
      set_number<&Config::slowlog_max_len, 0, 1'000'000>, print_number<&Config::slowlog_max_len>},
     {"acllog-max-len", "NUMBER", "128", kRuntime, kOnce,
-   "Maximum number of entries in ACL LOG.",
+     "Maximum number of entries in ACL LOG.",
      set_number<&Config::acllog_max_len, 0, 1'000'000>, print_number<&Config::acllog_max_len>},
     {"busy-reply-threshold", "MILLISECONDS", "5000", kRuntime, kOnce,
-   "Running time after which a script can be stopped by SCRIPT KILL or FUNCTION KILL, and atomic commands on its "
-   "partition fail with BUSY.",
+     "Running time after which a script can be stopped by SCRIPT KILL or FUNCTION KILL, and atomic commands on its "
+     "partition fail with BUSY.",
      set_number<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>, print_number<&Config::busy_reply_threshold_ms>},
     {"lua-time-limit", "MILLISECONDS", "5000", kRuntime, kOnce, "The older name of `busy-reply-threshold`.",
      set_number<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>, print_number<&Config::busy_reply_threshold_ms>,
      "busy-reply-threshold"},
     {"loglevel", "debug|verbose|notice|warning", "notice", kRuntime, kOnce,
-   "Minimum severity of the messages to log.",
+     "Minimum severity of the messages to log.",
      set_choice<&Config::loglevel, kLogLevels>, print_choice<&Config::loglevel, kLogLevels>},
     {"logfile", "PATH", "", kStart, kOnce,
-   "Path of the log file. If it is empty, the node logs to standard output.",
+     "Path of the log file. If it is empty, the node logs to standard output.",
      set_text<&Config::logfile>, print_text<&Config::logfile>},
     {"pidfile", "PATH", "", kStart, kOnce, "A file that holds the process id while the node runs.",
      set_text<&Config::pidfile>, print_text<&Config::pidfile>},
 };
 // clang-format on
+
+bool matches(std::string_view name, const std::vector<std::string>& globs) {
+  return std::any_of(globs.begin(), globs.end(), [name](const std::string& glob) {
+    return glob_match(glob, name, GlobCase::kInsensitive);
+  });
+}
+
+std::vector<std::string> split_value(const std::string& text) {
+  std::vector<std::string> words;
+  for (size_t begin = text.find_first_not_of(' '); begin != std::string::npos;) {
+    const size_t end = std::min(text.find(' ', begin), text.size());
+    words.push_back(text.substr(begin, end - begin));
+    begin = text.find_first_not_of(' ', end);
+  }
+  return words;
+}
+
+std::string refused_setting(const std::string& name, const std::string& why) {
+  return "ERR CONFIG SET failed (possibly related to argument '" + name + "') - " + why;
+}
 
 }  // namespace
 
@@ -451,14 +463,14 @@ QuorumConfigError quorum_above_replicas(const Config& config) {
   }
   for (const Keyspace& keyspace : config.keyspaces) {
     const uint32_t most = std::max(keyspace.read, keyspace.write);
-    if (keyspace.copies == 0 && most > config.replicas) {
+    if (keyspace.replicas == 0 && most > config.replicas) {
       return {"keyspace", "asks for " + std::to_string(most) + " replicas of '" + keyspace.pattern +
                               "', more than the " + std::to_string(config.replicas) +
                               " replicas configured"};
     }
   }
   const auto own =
-      std::ranges::count_if(config.keyspaces, [](const Keyspace& one) { return one.copies != 0; });
+      std::ranges::count_if(config.keyspaces, [](const Keyspace& one) { return one.replicas != 0; });
   const uint32_t most_layers = layers_max(config.ring_partitions);
   if (own >= static_cast<std::ptrdiff_t>(most_layers)) {
     return {"keyspace", "gives more than " + std::to_string(most_layers - 1) +
@@ -478,8 +490,112 @@ std::string set_directive(Config& config, std::string_view name,
   if (words.empty()) {
     return subject + "needs a value: " + std::string(directive->argument);
   }
-  const std::string wrong = directive->set(config, words);
-  return wrong.empty() ? "" : subject + wrong;
+  const std::string error = directive->set(config, words);
+  return error.empty() ? "" : subject + error;
+}
+
+std::string set_at_runtime(Config& config,
+                           const std::vector<std::pair<std::string, std::string>>& settings) {
+  Config changed = config;
+  for (size_t i = 0; i < settings.size(); ++i) {
+    const auto& [name, value] = settings[i];
+    if (const FixedDirective* fixed = find_fixed_directive(name)) {
+      if (lower_case(value) != fixed->value) {
+        return refused_setting(
+            name, "it is always '" + std::string(fixed->value) + "': " + std::string(fixed->why));
+      }
+      continue;
+    }
+    const Directive* directive = find_directive(name);
+    if (directive == nullptr) {
+      return "ERR Unknown option or number of arguments for CONFIG SET - '" + name + "'";
+    }
+    const bool twice = std::any_of(
+        settings.begin(), settings.begin() + static_cast<std::ptrdiff_t>(i),
+        [&](const auto& earlier) { return lower_case(earlier.first) == directive->name; });
+    if (twice) {
+      return refused_setting(name, "duplicate parameter");
+    }
+    if (!directive->settable_at_runtime) {
+      return refused_setting(name, "can't set immutable config");
+    }
+    std::vector<std::string> words = {value};
+    if (directive->argument.find(' ') != std::string_view::npos) {
+      words = split_value(value);
+    }
+    const std::string error = directive->set(changed, words);
+    if (!error.empty()) {
+      return refused_setting(name, error);
+    }
+  }
+  const QuorumConfigError quorum = quorum_above_replicas(changed);
+  if (!quorum.name.empty()) {
+    return refused_setting(std::string(quorum.name), quorum.why);
+  }
+  config = std::move(changed);
+  return "";
+}
+
+std::vector<std::pair<std::string, std::string>> matching_directives(
+    const Config& config, const std::vector<std::string>& globs) {
+  std::vector<std::pair<std::string, std::string>> found;
+  for (const Directive& directive : directives()) {
+    if (directive.print != nullptr && matches(directive.name, globs)) {
+      found.emplace_back(directive.name, directive.print(config));
+    }
+  }
+  for (const FixedDirective& fixed : fixed_directives()) {
+    if (matches(fixed.name, globs)) {
+      found.emplace_back(fixed.name, fixed.value);
+    }
+  }
+  return found;
+}
+
+std::string directives_help() {
+  std::string out;
+  for (const Directive& directive : directives()) {
+    std::string left = "  --" + std::string(directive.name) + " " + std::string(directive.argument);
+    left.resize(std::max<size_t>(left.size() + 2, 46), ' ');
+    out += left + std::string(directive.summary);
+    if (!directive.default_text.empty()) {
+      out += " [" + std::string(directive.default_text) + "]";
+    }
+    out += '\n';
+  }
+  return out;
+}
+
+std::string directives_page() {
+  std::string out =
+      "# Configuration\n\n"
+      "Start a node with `kindred-server [FILE.conf] [--directive value ...]`. The file "
+      "uses redis.conf syntax: each line holds one directive, lines that start with `#` "
+      "are comments, and values may be quoted. Every directive is also a command-line "
+      "flag, and flags override the file. If a directive is unknown or malformed, the "
+      "server exits with code 1 and reports the file, line and directive.\n\n"
+      "This page is generated from the server's directive table (`kindred-server "
+      "--directives-page`).\n\n"
+      "| directive | value | default | CONFIG SET | what it does |\n"
+      "|---|---|---|---|---|\n";
+  const auto escaped = [](std::string_view text) {
+    std::string safe;
+    for (const char c : text) {
+      safe += c == '|' ? std::string("\\|") : std::string(1, c);
+    }
+    return safe;
+  };
+  const auto code = [](std::string_view text) {
+    return text.empty() ? std::string() : "`" + std::string(text) + "`";
+  };
+  for (const Directive& directive : directives()) {
+    out += "| `" + std::string(directive.name) + "`" +
+           (directive.repeatable() ? " (repeatable)" : "") + " | " + escaped(directive.argument) +
+           " | " + code(directive.default_text) + " | " +
+           (directive.settable_at_runtime ? "yes" : "") + " | " + escaped(directive.summary) +
+           " |\n";
+  }
+  return out;
 }
 
 }  // namespace kindred

@@ -17,7 +17,8 @@ struct Directive {
   std::string_view argument;      // The argument syntax shown in help.
   std::string_view default_text;  // The default value shown in help.
   bool settable_at_runtime = false;
-  bool repeatable = false;
+  /// Empties the list that a repeatable directive appends to. Null for other directives.
+  void (*clear)(Config& config) = nullptr;
   std::string_view summary;
   /// Applies the arguments. Returns an empty string on success, or an error worded to follow
   /// "directive 'name' ".
@@ -26,6 +27,8 @@ struct Directive {
   std::string (*print)(const Config& config) = nullptr;
   /// The canonical directive name if this entry is an alias, otherwise empty.
   std::string_view alias_of = {};
+
+  bool repeatable() const { return clear != nullptr; }
 };
 
 std::span<const Directive> directives();

@@ -8,7 +8,6 @@
 #include <set>
 #include <sstream>
 
-#include "protocol/resp/ascii.h"
 #include "protocol/resp/inline_request.h"
 #include "server/config/directives.h"
 #include "server/config/value_text.h"
@@ -19,7 +18,7 @@ namespace kindred {
 namespace {
 
 // The parsed command line. As in redis.conf, the last value of a non-repeatable directive wins. The
-// flags --seed, --plugin and --user replace the corresponding lists from the file.
+// flags for a repeatable directive, such as --seed, replace its entire list from the file.
 struct Flags {
   std::vector<std::pair<std::string, std::vector<std::string>>> directives;
   std::string file;
@@ -48,21 +47,12 @@ std::string parse_flags(const std::vector<std::string>& arguments, Flags* flags,
   return "";
 }
 
-void clear_repeatable(const std::string& name, Config* config) {
-  if (name == "seed") {
-    config->seeds.clear();
-  } else if (name == "plugin") {
-    config->plugins.clear();
-  } else if (name == "user") {
-    config->users.clear();
-  }
-}
-
 std::string apply_flags(const Flags& flags, Config* config) {
-  std::set<std::string> begun;
+  std::set<const Directive*> cleared;
   for (const auto& [name, words] : flags.directives) {
-    if (begun.insert(lower_case(name)).second) {
-      clear_repeatable(lower_case(name), config);
+    const Directive* const directive = find_directive(name);
+    if (directive != nullptr && directive->repeatable() && cleared.insert(directive).second) {
+      directive->clear(*config);
     }
     const std::string wrong = set_directive(*config, name, words);
     if (!wrong.empty()) {

@@ -76,9 +76,9 @@ const Directive* directive_in(std::string_view line) {
 std::string rewrite_config(const std::string& file, std::string_view text, const Config& config,
                            std::string* rewritten) {
   Config as_written;
-  std::string wrong = apply_config_text(file, text, &as_written);
-  if (!wrong.empty()) {
-    return wrong;
+  std::string error = apply_config_text(file, text, &as_written);
+  if (!error.empty()) {
+    return error;
   }
   std::map<std::string_view, std::string> changed;  // Maps directive names to their new lines.
   for (const Directive& directive : directives()) {
@@ -88,23 +88,23 @@ std::string rewrite_config(const std::string& file, std::string_view text, const
     }
   }
   rewritten->clear();
-  bool has_end = false;
-  std::vector<std::string_view> said;
+  bool has_marker = false;
+  std::vector<std::string_view> replaced;
   for (const std::string_view line : lines_of(text)) {
-    has_end |= line == kAppended;
+    has_marker |= line == kAppended;
     const Directive* const directive = directive_in(line);
     const auto found = directive != nullptr ? changed.find(directive->name) : changed.end();
     if (found == changed.end()) {
       rewritten->append(line).append("\n");
-    } else if (std::find(said.begin(), said.end(), found->first) == said.end()) {
+    } else if (std::find(replaced.begin(), replaced.end(), found->first) == replaced.end()) {
       rewritten->append(found->second).append("\n");
-      said.push_back(found->first);
+      replaced.push_back(found->first);
     }
   }
   for (const auto& [name, line] : changed) {
-    if (std::find(said.begin(), said.end(), name) == said.end()) {
-      rewritten->append(has_end ? "" : std::string(kAppended) + "\n").append(line).append("\n");
-      has_end = true;
+    if (std::find(replaced.begin(), replaced.end(), name) == replaced.end()) {
+      rewritten->append(has_marker ? "" : std::string(kAppended) + "\n").append(line).append("\n");
+      has_marker = true;
     }
   }
   return "";

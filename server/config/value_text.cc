@@ -37,17 +37,6 @@ std::optional<uint64_t> parse_memory_size(std::string_view text) {
   return std::nullopt;
 }
 
-std::optional<bool> parse_yes_no(std::string_view text) {
-  const std::string word = lower_case(text);
-  if (word == "yes") {
-    return true;
-  }
-  if (word == "no") {
-    return false;
-  }
-  return std::nullopt;
-}
-
 std::optional<SeedAddress> parse_seed(std::string_view text) {
   const size_t colon = text.rfind(':');
   if (colon == std::string_view::npos) {

@@ -1,5 +1,4 @@
 #include "server/io/loop.h"
-#include "server/io/block_cache.h"
 
 #include <uv.h>
 
@@ -62,7 +61,6 @@ Loop::~Loop() {
 }
 
 void Loop::run() {
-  BlockCache blocks;
   uv_run(loop_.get(), UV_RUN_DEFAULT);
 }
 

@@ -52,9 +52,9 @@ struct TcpConnection::Handle {
   uv_stream_t* stream() { return reinterpret_cast<uv_stream_t*>(&raw); }
 
   void end(int error) {
-    if (TcpHandler* told = std::exchange(handler, nullptr)) {
+    if (TcpHandler* receiver = std::exchange(handler, nullptr)) {
       uv_read_stop(stream());
-      told->closed(error == UV_EOF ? "closed by the other side" : uv_strerror(error));
+      receiver->closed(error == UV_EOF ? "closed by the other side" : uv_strerror(error));
     }
   }
 
@@ -78,15 +78,15 @@ struct TcpConnection::Handle {
     if (handler == nullptr || !reading) {
       return false;
     }
-    const std::span<char> room = handler->read_buffer();
-    if (room.empty()) {
+    const std::span<char> buffer = handler->read_buffer();
+    if (buffer.empty()) {
       end(UV_ENOBUFS);
       return false;
     }
-    const ssize_t size = ::recv(descriptor(), room.data(), room.size(), 0);
+    const ssize_t size = ::recv(descriptor(), buffer.data(), buffer.size(), 0);
     if (size > 0) {
       handler->received(static_cast<size_t>(size));
-      return static_cast<size_t>(size) == room.size();
+      return static_cast<size_t>(size) == buffer.size();
     }
     if (size == 0) {
       uv_read_stop(stream());

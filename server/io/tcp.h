@@ -128,7 +128,7 @@ class TcpListener {
 /// Returns the remote address of a connected socket. The host is empty on failure.
 SocketAddress peer_of(int socket);
 
-/// Rejects a connection by sending `farewell` without blocking and closing the socket.
-void refuse_socket(int socket, std::string_view farewell);
+/// Rejects a connection by sending `message` without blocking and closing the socket.
+void refuse_socket(int socket, std::string_view message);
 
 }  // namespace kindred

@@ -95,8 +95,8 @@ TcpListener::~TcpListener() {
            [](uv_handle_t* closed) { delete static_cast<Handle*>(closed->data); });
 }
 
-void refuse_socket(int socket, std::string_view farewell) {
-  static_cast<void>(::send(socket, farewell.data(), farewell.size(), MSG_NOSIGNAL | MSG_DONTWAIT));
+void refuse_socket(int socket, std::string_view message) {
+  static_cast<void>(::send(socket, message.data(), message.size(), MSG_NOSIGNAL | MSG_DONTWAIT));
   ::close(socket);
 }
 

@@ -22,7 +22,6 @@ class Log {
   void set_level(LogVerbosity level);
   void write(LogVerbosity level, std::string_view text);
   void debug(std::string_view text) { write(LogVerbosity::kDebug, text); }
-  void verbose(std::string_view text) { write(LogVerbosity::kVerbose, text); }
   void notice(std::string_view text) { write(LogVerbosity::kNotice, text); }
   void warning(std::string_view text) { write(LogVerbosity::kWarning, text); }
 

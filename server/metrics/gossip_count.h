@@ -31,8 +31,8 @@ class GossipCount {
       return;
     }
     if (sampled_us_ != 0) {
-      sent_a_second_.messages = (sent_.messages - sampled_.messages) * 1'000'000 / passed_us;
-      sent_a_second_.bytes = (sent_.bytes - sampled_.bytes) * 1'000'000 / passed_us;
+      sent_per_second_.messages = (sent_.messages - sampled_.messages) * 1'000'000 / passed_us;
+      sent_per_second_.bytes = (sent_.bytes - sampled_.bytes) * 1'000'000 / passed_us;
     }
     sampled_ = sent_;
     sampled_us_ = now_us;
@@ -40,12 +40,12 @@ class GossipCount {
 
   const Sum& all_sent() const { return sent_; }
   const Sum& all_received() const { return received_; }
-  const Sum& sent_a_second() const { return sent_a_second_; }
+  const Sum& sent_per_second() const { return sent_per_second_; }
 
  private:
   Sum sent_;
   Sum received_;
-  Sum sent_a_second_;
+  Sum sent_per_second_;
   Sum sampled_;
   uint64_t sampled_us_ = 0;
 };

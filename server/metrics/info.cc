@@ -13,9 +13,10 @@
 #include "protocol/command/command_table.h"
 #include "protocol/resp/ascii.h"
 #include "server/config/value_text.h"
+#include "server/io/allocator.h"
 #include "server/metrics/metrics.h"
 #include "server/metrics/process_metrics.h"
-#include "server/session/cluster_text.h"
+#include "server/session/diagnostics/cluster_text.h"
 
 namespace kindred {
 
@@ -61,13 +62,13 @@ void overhead_lines(std::string* out, const std::string& name, uint64_t outer, u
   line(out, name + "_bytes", std::to_string(static_cast<int64_t>(outer - inner)));
 }
 
-void server_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+void server_section(const NodeMetrics& metrics, std::string* out) {
   utsname system{};
   ::uname(&system);
   line(out, "redis_version", kRedisVersion);
   line(out, "redis_git_sha1", "00000000");
   line(out, "redis_git_dirty", uint64_t{0});
-  line(out, "kindred_version", metrics_snapshot.version);
+  line(out, "kindred_version", metrics.version);
   line(out, "redis_mode", "cluster");
   line(out, "os", std::string(system.sysname) + " " + system.release + " " + system.machine);
   line(out, "arch_bits", uint64_t{64});
@@ -78,31 +79,31 @@ void server_section(const NodeMetrics& metrics_snapshot, std::string* out) {
            std::to_string(__GNUC_PATCHLEVEL__));
   line(out, "process_id", static_cast<uint64_t>(::getpid()));
   line(out, "process_supervised", ::getenv("NOTIFY_SOCKET") != nullptr ? "systemd" : "no");
-  line(out, "run_id", hex(metrics_snapshot.node_id) + hex(metrics_snapshot.node_id) + "00000000");
-  line(out, "tcp_port", metrics_snapshot.port);
-  line(out, "server_time_usec", metrics_snapshot.unix_ms * 1000);
-  line(out, "uptime_in_seconds", metrics_snapshot.uptime_s);
-  line(out, "uptime_in_days", metrics_snapshot.uptime_s / 86400);
-  line(out, "io_threads_active", uint64_t{metrics_snapshot.workers > 1});
+  line(out, "run_id", hex(metrics.node_id) + hex(metrics.node_id) + "00000000");
+  line(out, "tcp_port", metrics.port);
+  line(out, "server_time_usec", metrics.unix_ms * 1000);
+  line(out, "uptime_in_seconds", metrics.uptime_s);
+  line(out, "uptime_in_days", metrics.uptime_s / 86400);
+  line(out, "io_threads_active", uint64_t{metrics.workers > 1});
   std::error_code unknown;
   line(out, "executable", std::filesystem::read_symlink("/proc/self/exe", unknown).string());
-  line(out, "config_file", metrics_snapshot.config_file);
+  line(out, "config_file", metrics.config_file);
 }
 
-void clients_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  line(out, "connected_clients", metrics_snapshot.sum.clients);
+void clients_section(const NodeMetrics& metrics, std::string* out) {
+  line(out, "connected_clients", metrics.sum.clients);
   line(out, "cluster_connections", uint64_t{0});
-  line(out, "maxclients", metrics_snapshot.maxclients);
-  line(out, "client_recent_max_input_buffer", metrics_snapshot.sum.input_bytes_max);
-  line(out, "client_recent_max_output_buffer", metrics_snapshot.sum.output_bytes_max);
-  line(out, "blocked_clients", metrics_snapshot.sum.waiting_clients);
-  line(out, "tracking_clients", metrics_snapshot.sum.tracking.clients);
+  line(out, "maxclients", metrics.maxclients);
+  line(out, "client_recent_max_input_buffer", metrics.sum.input_bytes_max);
+  line(out, "client_recent_max_output_buffer", metrics.sum.output_bytes_max);
+  line(out, "blocked_clients", metrics.sum.waiting_clients);
+  line(out, "tracking_clients", metrics.sum.tracking.clients);
   line(out, "clients_in_timeout_table", uint64_t{0});
 }
 
-void memory_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  const ProcessMetrics process = process_metrics(metrics_snapshot.sum.engine.mapped_bytes);
-  const uint64_t overhead_bytes = metrics_snapshot.startup_bytes + metrics_snapshot.client_bytes;
+void memory_section(const NodeMetrics& metrics, std::string* out) {
+  const ProcessMetrics process = process_metrics();
+  const uint64_t overhead_bytes = metrics.startup_bytes + metrics.client_bytes;
   line(out, "used_memory", process.used_bytes);
   line(out, "used_memory_human", human_bytes(process.used_bytes));
   line(out, "used_memory_rss", process.resident_bytes);
@@ -112,33 +113,33 @@ void memory_section(const NodeMetrics& metrics_snapshot, std::string* out) {
   line(out, "used_memory_peak_perc",
        ratio(100 * process.resident_bytes, process.resident_peak_bytes) + "%");
   line(out, "used_memory_overhead", overhead_bytes);
-  line(out, "used_memory_startup", metrics_snapshot.startup_bytes);
-  line(out, "used_memory_dataset", metrics_snapshot.sum.engine.data_bytes);
-  line(out, "used_memory_dataset_perc",
-       ratio(100 * std::min(metrics_snapshot.sum.engine.data_bytes, process.used_bytes),
-             process.used_bytes) +
-           "%");
+  line(out, "used_memory_startup", metrics.startup_bytes);
+  line(out, "used_memory_dataset", metrics.sum.engine.data_bytes);
+  line(
+      out, "used_memory_dataset_perc",
+      ratio(100 * std::min(metrics.sum.engine.data_bytes, process.used_bytes), process.used_bytes) +
+          "%");
   line(out, "allocator_allocated", process.used_bytes);
-  line(out, "allocator_active", process.held_bytes);
-  line(out, "allocator_resident", std::min(process.held_bytes, process.resident_bytes));
-  overhead_lines(out, "allocator_frag", process.held_bytes, process.used_bytes);
-  line(out, "used_memory_lua", metrics_snapshot.sum.lua_bytes);
-  line(out, "used_memory_lua_human", human_bytes(metrics_snapshot.sum.lua_bytes));
-  line(out, "used_memory_vm_total", metrics_snapshot.sum.lua_bytes);
-  line(out, "used_memory_vm_total_human", human_bytes(metrics_snapshot.sum.lua_bytes));
-  line(out, "number_of_cached_scripts", metrics_snapshot.scripts);
-  line(out, "number_of_functions", metrics_snapshot.functions);
-  line(out, "number_of_libraries", metrics_snapshot.libraries);
+  line(out, "allocator_active", process.active_bytes);
+  line(out, "allocator_resident", process.held_bytes);
+  overhead_lines(out, "allocator_frag", process.active_bytes, process.used_bytes);
+  line(out, "used_memory_lua", metrics.sum.lua_bytes);
+  line(out, "used_memory_lua_human", human_bytes(metrics.sum.lua_bytes));
+  line(out, "used_memory_vm_total", metrics.sum.lua_bytes);
+  line(out, "used_memory_vm_total_human", human_bytes(metrics.sum.lua_bytes));
+  line(out, "number_of_cached_scripts", metrics.scripts);
+  line(out, "number_of_functions", metrics.functions);
+  line(out, "number_of_libraries", metrics.libraries);
   line(out, "total_system_memory", process.machine_bytes);
   line(out, "total_system_memory_human", human_bytes(process.machine_bytes));
   line(out, "maxmemory", uint64_t{0});
   line(out, "maxmemory_human", human_bytes(0));
   line(out, "maxmemory_policy", "noeviction");
-  line(out, "maxmemory_clients", metrics_snapshot.client_bytes_max);
+  line(out, "maxmemory_clients", metrics.client_bytes_max);
   line(out, "mem_clients_slaves", uint64_t{0});
-  line(out, "mem_clients_normal", metrics_snapshot.client_bytes);
+  line(out, "mem_clients_normal", metrics.client_bytes);
   overhead_lines(out, "mem_fragmentation", process.resident_bytes, process.used_bytes);
-  line(out, "mem_allocator", "libc");
+  line(out, "mem_allocator", allocator_name());
 }
 
 std::string_view storage_word(StorageFault storage_fault) {
@@ -155,19 +156,19 @@ std::string_view storage_word(StorageFault storage_fault) {
   return "failing";
 }
 
-void persistence_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  line(out, "loading", uint64_t{metrics_snapshot.loading});
+void persistence_section(const NodeMetrics& metrics, std::string* out) {
+  line(out, "loading", uint64_t{metrics.loading});
   line(out, "async_loading", uint64_t{0});
-  const SaveMetrics& saves = metrics_snapshot.saves;
+  const SaveMetrics& saves = metrics.saves;
   const bool any_saved = saves.count > 0 || saves.last_failed;
   // This is always 0 because durability does not depend on snapshots.
   line(out, "rdb_changes_since_last_save", uint64_t{0});
   line(out, "rdb_bgsave_in_progress", uint64_t{saves.begun_us != 0});
   line(out, "rdb_last_save_time", saves.last_save_s);
   line(out, "rdb_last_bgsave_status", saves.last_failed ? "err" : "ok");
-  line(out, "rdb_last_bgsave_time_sec", any_saved ? std::to_string(saves.last_took_s) : "-1");
+  line(out, "rdb_last_bgsave_time_sec", any_saved ? std::to_string(saves.last_duration_s) : "-1");
   line(out, "rdb_current_bgsave_time_sec",
-       saves.begun_us != 0 ? std::to_string(metrics_snapshot.save_runs_s) : "-1");
+       saves.begun_us != 0 ? std::to_string(metrics.save_elapsed_s) : "-1");
   line(out, "rdb_saves", saves.count);
   line(out, "aof_enabled", uint64_t{0});
   line(out, "aof_rewrite_in_progress", uint64_t{0});
@@ -176,53 +177,53 @@ void persistence_section(const NodeMetrics& metrics_snapshot, std::string* out) 
   line(out, "aof_current_rewrite_time_sec", "-1");
   line(out, "aof_last_bgrewrite_status", "ok");
   line(out, "aof_last_write_status", "ok");
-  line(out, "storage_engine", metrics_snapshot.engine);
-  line(out, "storage_durability", metrics_snapshot.durability);
-  line(out, "storage_disk_bytes", metrics_snapshot.sum.engine.disk_bytes);
-  line(out, "storage_failed_writes", metrics_snapshot.sum.failed_writes);
-  line(out, "storage_status", storage_word(metrics_snapshot.storage_trouble));
-  line(out, "storage_error", metrics_snapshot.storage_error);
+  line(out, "storage_engine", metrics.engine);
+  line(out, "storage_durability", metrics.durability);
+  line(out, "storage_disk_bytes", metrics.sum.engine.disk_bytes);
+  line(out, "storage_failed_writes", metrics.sum.failed_writes);
+  line(out, "storage_status", storage_word(metrics.storage_fault));
+  line(out, "storage_error", metrics.storage_error);
 }
 
-void stats_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  const SessionStats& sessions = metrics_snapshot.sum.sessions;
+void stats_section(const NodeMetrics& metrics, std::string* out) {
+  const SessionStats& sessions = metrics.sum.sessions;
   line(out, "total_connections_received", sessions.connections_received);
   line(out, "total_commands_processed", sessions.commands_processed);
   line(out, "instantaneous_ops_per_sec", sessions.commands_per_s);
   line(out, "total_net_input_bytes", sessions.bytes_received);
   line(out, "total_net_output_bytes", sessions.bytes_sent);
-  line(out, "total_net_repl_input_bytes", metrics_snapshot.links.bytes_received);
-  line(out, "total_net_repl_output_bytes", metrics_snapshot.links.bytes_sent);
+  line(out, "total_net_repl_input_bytes", metrics.links.bytes_received);
+  line(out, "total_net_repl_output_bytes", metrics.links.bytes_sent);
   line(out, "instantaneous_input_kbps", kilobytes(sessions.received_bytes_per_s));
   line(out, "instantaneous_output_kbps", kilobytes(sessions.sent_bytes_per_s));
-  line(out, "rejected_connections", metrics_snapshot.rejected_connections);
-  line(out, "expired_keys", metrics_snapshot.sum.expired_keys);
+  line(out, "rejected_connections", metrics.rejected_connections);
+  line(out, "expired_keys", metrics.sum.expired_keys);
   line(out, "evicted_keys", uint64_t{0});
   line(out, "evicted_clients", sessions.evicted_clients);
   line(out, "exec_not_isolated", sessions.exec_not_isolated);
   line(out, "whole_store_not_isolated", sessions.whole_store_not_isolated);
   line(out, "keyspace_hits", sessions.keyspace_hits);
   line(out, "keyspace_misses", sessions.keyspace_misses);
-  line(out, "pubsub_channels", metrics_snapshot.sum.listened_count(SubscriptionKind::kChannel));
-  line(out, "pubsub_patterns", metrics_snapshot.sum.listened_count(SubscriptionKind::kPattern));
+  line(out, "pubsub_channels", metrics.sum.subscription_count(SubscriptionKind::kChannel));
+  line(out, "pubsub_patterns", metrics.sum.subscription_count(SubscriptionKind::kPattern));
   line(out, "pubsubshard_channels",
-       metrics_snapshot.sum.listened_count(SubscriptionKind::kShardChannel));
-  line(out, "tracking_total_keys", metrics_snapshot.sum.tracking.keys);
-  line(out, "tracking_total_items", metrics_snapshot.sum.tracking.items);
-  line(out, "tracking_total_prefixes", metrics_snapshot.sum.tracking.prefixes);
+       metrics.sum.subscription_count(SubscriptionKind::kShardChannel));
+  line(out, "tracking_total_keys", metrics.sum.tracking.keys);
+  line(out, "tracking_total_items", metrics.sum.tracking.items);
+  line(out, "tracking_total_prefixes", metrics.sum.tracking.prefixes);
   line(out, "total_error_replies", sessions.error_replies);
   line(out, "total_reads_processed", sessions.reads);
   line(out, "total_writes_processed", sessions.writes);
-  line(out, "peer_input_bytes", metrics_snapshot.links.bytes_received);
-  line(out, "peer_output_bytes", metrics_snapshot.links.bytes_sent);
-  line(out, "peer_frames_received", metrics_snapshot.links.frames_received);
-  line(out, "peer_frames_sent", metrics_snapshot.links.frames_sent);
-  line(out, "peer_frames_dropped", metrics_snapshot.links.frames_dropped);
-  line(out, "operations_in_flight", metrics_snapshot.sum.operations_in_flight);
+  line(out, "peer_input_bytes", metrics.links.bytes_received);
+  line(out, "peer_output_bytes", metrics.links.bytes_sent);
+  line(out, "peer_frames_received", metrics.links.frames_received);
+  line(out, "peer_frames_sent", metrics.links.frames_sent);
+  line(out, "peer_frames_dropped", metrics.links.frames_dropped);
+  line(out, "operations_in_flight", metrics.sum.operations_in_flight);
 }
 
-void replication_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  const ShardMetrics& shard = metrics_snapshot.sum.shard;
+void replication_section(const NodeMetrics& metrics, std::string* out) {
+  const ShardMetrics& shard = metrics.sum.shard;
   line(out, "role", "master");
   line(out, "connected_slaves", uint64_t{0});
   line(out, "master_failover_state", "no-failover");
@@ -243,20 +244,20 @@ void replication_section(const NodeMetrics& metrics_snapshot, std::string* out) 
   line(out, "catch_ups", shard.catch_ups);
   line(out, "catch_up_bytes", shard.catch_up_bytes);
   line(out, "read_repairs", shard.read_repairs);
-  line(out, "read_repairs_left", shard.read_repairs_left);
+  line(out, "read_repairs_left", shard.read_repairs_skipped);
   line(out, "quorum_failures", shard.quorum_failures);
   line(out, "hedged_reads", shard.hedged_reads);
   line(out, "overload_refusals", shard.overload_refusals);
-  line(out, "hints_stored", metrics_snapshot.sum.hint_counts.stored);
-  line(out, "hints_delivered", metrics_snapshot.sum.hint_counts.delivered);
-  line(out, "hints_superseded", metrics_snapshot.sum.hint_counts.superseded);
-  line(out, "hints_expired", metrics_snapshot.sum.hint_counts.expired);
-  line(out, "hints_pending", metrics_snapshot.sum.hints_pending);
+  line(out, "hints_stored", metrics.sum.hint_counts.stored);
+  line(out, "hints_delivered", metrics.sum.hint_counts.delivered);
+  line(out, "hints_superseded", metrics.sum.hint_counts.superseded);
+  line(out, "hints_expired", metrics.sum.hint_counts.expired);
+  line(out, "hints_pending", metrics.sum.hints_pending);
   line(out, "hints_refused", shard.hints_refused);
   line(out, "fallback_coordinated", shard.fallback_coordinated);
   line(out, "restamped_writes", shard.restamped_writes);
-  line(out, "whole_copies", metrics_snapshot.sum.whole_copies);
-  line(out, "filling_copies", metrics_snapshot.sum.filling_copies);
+  line(out, "whole_copies", metrics.sum.whole_copies);
+  line(out, "filling_copies", metrics.sum.filling_copies);
 }
 
 void cpu_section(const NodeMetrics&, std::string* out) {
@@ -292,13 +293,8 @@ void command_line(const CommandSpec& spec, const SessionStats& stats, std::strin
   line(out, "cmdstat_" + std::string(spec.name), text);
 }
 
-void commandstats_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  for (const CommandSpec* spec : all_commands()) {
-    command_line(*spec, metrics_snapshot.sum.sessions, out);
-    for (const CommandSpec& subcommand : spec->subcommands) {
-      command_line(subcommand, metrics_snapshot.sum.sessions, out);
-    }
-  }
+void commandstats_section(const NodeMetrics& metrics, std::string* out) {
+  for_each_command([&](const CommandSpec& spec) { command_line(spec, metrics.sum.sessions, out); });
 }
 
 void latency_line(const CommandSpec& spec, const SessionStats& stats, std::string* out) {
@@ -314,17 +310,12 @@ void latency_line(const CommandSpec& spec, const SessionStats& stats, std::strin
   line(out, "latency_percentiles_usec_" + std::string(spec.name), text);
 }
 
-void latencystats_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  for (const CommandSpec* spec : all_commands()) {
-    latency_line(*spec, metrics_snapshot.sum.sessions, out);
-    for (const CommandSpec& subcommand : spec->subcommands) {
-      latency_line(subcommand, metrics_snapshot.sum.sessions, out);
-    }
-  }
+void latencystats_section(const NodeMetrics& metrics, std::string* out) {
+  for_each_command([&](const CommandSpec& spec) { latency_line(spec, metrics.sum.sessions, out); });
 }
 
-void errorstats_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  for (const SessionStats::Error& error : metrics_snapshot.sum.sessions.errors) {
+void errorstats_section(const NodeMetrics& metrics, std::string* out) {
+  for (const SessionStats::Error& error : metrics.sum.sessions.errors) {
     line(out, "errorstat_" + error.prefix, "count=" + std::to_string(error.count));
   }
 }
@@ -333,9 +324,9 @@ void cluster_section(const NodeMetrics&, std::string* out) {
   line(out, "cluster_enabled", uint64_t{1});
 }
 
-void keyspace_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+void keyspace_section(const NodeMetrics& metrics, std::string* out) {
   for (size_t number = 0; number < kDatabases; ++number) {
-    if (const KeyMetrics& own = metrics_snapshot.sum.databases[number]; own.keys > 0) {
+    if (const KeyMetrics& own = metrics.sum.databases[number]; own.keys > 0) {
       line(out, "db" + std::to_string(number),
            "keys=" + std::to_string(own.keys) + ",expires=" + std::to_string(own.expiring) +
                ",avg_ttl=" +
@@ -344,72 +335,72 @@ void keyspace_section(const NodeMetrics& metrics_snapshot, std::string* out) {
   }
 }
 
-void kindred_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  line(out, "kindred_version", metrics_snapshot.version);
-  line(out, "node_name", metrics_snapshot.node_name);
-  line(out, "node_id", hex(metrics_snapshot.node_id));
-  line(out, "actor", hex(metrics_snapshot.sum.actor));
-  line(out, "cluster_id", hex(metrics_snapshot.cluster_id));
-  line(out, "ring_epoch", metrics_snapshot.ring_epoch);
-  line(out, "ring_hash", hex(metrics_snapshot.ring_hash));
-  line(out, "members_up", metrics_snapshot.members_up);
-  line(out, "members_down", metrics_snapshot.members_down);
-  line(out, "clock_offset_ms", std::to_string(metrics_snapshot.clock_offset_ms));
-  line(out, "clock_error_ms", std::to_string(metrics_snapshot.clock_error_ms));
-  line(out, "gossip_messages_sent", metrics_snapshot.gossip.all_sent().messages);
-  line(out, "gossip_messages_received", metrics_snapshot.gossip.all_received().messages);
-  line(out, "gossip_bytes_sent", metrics_snapshot.gossip.all_sent().bytes);
-  line(out, "gossip_bytes_received", metrics_snapshot.gossip.all_received().bytes);
-  line(out, "gossip_messages_sent_per_sec", metrics_snapshot.gossip.sent_a_second().messages);
-  line(out, "gossip_bytes_sent_per_sec", metrics_snapshot.gossip.sent_a_second().bytes);
-  line(out, "gossip_suspicions", metrics_snapshot.swim.suspicions);
-  line(out, "gossip_refutations", metrics_snapshot.swim.refutations);
-  line(out, "gossip_rejected", metrics_snapshot.swim.rejected);
+void kindred_section(const NodeMetrics& metrics, std::string* out) {
+  line(out, "kindred_version", metrics.version);
+  line(out, "node_name", metrics.node_name);
+  line(out, "node_id", hex(metrics.node_id));
+  line(out, "actor", hex(metrics.sum.actor));
+  line(out, "cluster_id", hex(metrics.cluster_id));
+  line(out, "ring_epoch", metrics.ring_epoch);
+  line(out, "ring_hash", hex(metrics.ring_hash));
+  line(out, "members_up", metrics.members_up);
+  line(out, "members_down", metrics.members_down);
+  line(out, "clock_offset_ms", std::to_string(metrics.clock_offset_ms));
+  line(out, "clock_error_ms", std::to_string(metrics.clock_error_ms));
+  line(out, "gossip_messages_sent", metrics.gossip.all_sent().messages);
+  line(out, "gossip_messages_received", metrics.gossip.all_received().messages);
+  line(out, "gossip_bytes_sent", metrics.gossip.all_sent().bytes);
+  line(out, "gossip_bytes_received", metrics.gossip.all_received().bytes);
+  line(out, "gossip_messages_sent_per_sec", metrics.gossip.sent_per_second().messages);
+  line(out, "gossip_bytes_sent_per_sec", metrics.gossip.sent_per_second().bytes);
+  line(out, "gossip_suspicions", metrics.swim.suspicions);
+  line(out, "gossip_refutations", metrics.swim.refutations);
+  line(out, "gossip_rejected", metrics.swim.rejected);
 }
 
 std::string histogram_text(const LiveCount::SiblingHistogram& histogram) {
-  static constexpr std::string_view kSizes[] = {"1", "2", "3-4", "5-8", "9-16", "17+"};
   std::string text;
-  for (size_t i = 0; i < std::size(kSizes); ++i) {
-    text += (i == 0 ? "" : ",") + std::string(kSizes[i]) + "=" + std::to_string(histogram[i + 1]);
+  for (size_t i = 0; i < std::size(kSizeBucketNames); ++i) {
+    text += (i == 0 ? "" : ",") + std::string(kSizeBucketNames[i]) + "=" +
+            std::to_string(histogram[i + 1]);
   }
   return text;
 }
 
-void versions_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  const LiveCount::SiblingHistogram& keys = metrics_snapshot.sum.by_siblings;
+void versions_section(const NodeMetrics& metrics, std::string* out) {
+  const LiveCount::SiblingHistogram& keys = metrics.sum.by_siblings;
   line(out, "keys_with_siblings", std::accumulate(keys.begin() + 2, keys.end(), uint64_t{0}));
   line(out, "siblings_histogram", histogram_text(keys));
-  line(out, "clock_sizes_histogram", histogram_text(metrics_snapshot.sum.by_clock));
-  line(out, "conflicts_hidden", metrics_snapshot.sum.shard.conflicts_hidden);
-  line(out, "stale_reads", metrics_snapshot.sum.shard.stale_reads);
+  line(out, "clock_sizes_histogram", histogram_text(metrics.sum.by_clock));
+  line(out, "conflicts_hidden", metrics.sum.shard.conflicts_hidden);
+  line(out, "stale_reads", metrics.sum.shard.stale_reads);
   line(out, "tombstones", keys[0]);
-  const ShardMetrics& shard_counts = metrics_snapshot.sum.shard;
+  const ShardMetrics& shard_counts = metrics.sum.shard;
   line(out, "reap_rounds", shard_counts.reap_rounds);
   line(out, "reaped_keys", shard_counts.reaped_keys);
   line(out, "pruned_keys", shard_counts.pruned_keys);
   line(out, "reap_waiting_partitions", shard_counts.reap_waiting);
-  line(out, "reap_held_up_by", metrics_snapshot.reap_held_up_by);
-  line(out, "emptied_copies", shard_counts.emptied_copies);
-  line(out, "reap_rounds_disbelieved", shard_counts.rounds_disbelieved);
+  line(out, "reap_held_up_by", metrics.reap_held_up_by);
+  line(out, "emptied_copies", shard_counts.emptied_replicas);
+  line(out, "reap_rounds_disbelieved", shard_counts.future_rounds_ignored);
 }
 
-void anti_entropy_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  const ShardMetrics& shard = metrics_snapshot.sum.shard;
+void anti_entropy_section(const NodeMetrics& metrics, std::string* out) {
+  const ShardMetrics& shard = metrics.sum.shard;
   line(out, "exchanges", shard.exchanges);
   line(out, "exchanges_failed", shard.failed_exchanges);
   line(out, "keys_compared", shard.exchanged_keys);
   line(out, "keys_repaired", shard.exchange_repairs);
   line(out, "bytes", shard.exchanged_bytes);
   line(out, "last_full_cycle_ms", shard.last_full_cycle_ms);
-  line(out, "tree_bytes", metrics_snapshot.sum.tree_bytes);
-  line(out, "copies_restored", shard.restored_copies);
-  line(out, "copies_checked", shard.checked_copies);
-  line(out, "copies_mended", shard.mended_copies);
+  line(out, "tree_bytes", metrics.sum.tree_bytes);
+  line(out, "copies_restored", shard.restored_replicas);
+  line(out, "copies_checked", shard.verified_replicas);
+  line(out, "copies_mended", shard.corrected_replicas);
 }
 
-void background_section(const NodeMetrics& metrics_snapshot, std::string* out) {
-  const BudgetMetrics& budget = metrics_snapshot.sum.background;
+void background_section(const NodeMetrics& metrics, std::string* out) {
+  const BudgetMetrics& budget = metrics.sum.background;
   line(out, "background_rate", budget.bytes_per_s);
   line(out, "background_rate_max", budget.bytes_per_s_max);
   line(out, "background_p99_us", budget.p99_us);
@@ -422,17 +413,15 @@ void background_section(const NodeMetrics& metrics_snapshot, std::string* out) {
   }
 }
 
-void integrity_section(const NodeMetrics& metrics_snapshot, std::string* out) {
+void integrity_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "checksum_failures_disk",
-       metrics_snapshot.inventory_damaged + metrics_snapshot.sum.shard.quarantined_records);
+       metrics.inventory_damaged + metrics.sum.shard.quarantined_records);
   line(out, "checksum_failures_wire",
-       metrics_snapshot.links.checksum_failures +
-           metrics_snapshot.sum.shard.damaged_records_received);
-  line(out, "unproven_links", metrics_snapshot.links.unproven_links);
-  line(out, "rejected_frames",
-       metrics_snapshot.links.rejected_frames + metrics_snapshot.membership_rejected);
-  line(out, "rejected_contexts", metrics_snapshot.sum.sessions.rejected_contexts);
-  line(out, "quarantined_records", metrics_snapshot.sum.shard.quarantined_records);
+       metrics.links.checksum_failures + metrics.sum.shard.damaged_records_received);
+  line(out, "unproven_links", metrics.links.unproven_links);
+  line(out, "rejected_frames", metrics.links.rejected_frames + metrics.membership_rejected);
+  line(out, "rejected_contexts", metrics.sum.sessions.rejected_contexts);
+  line(out, "quarantined_records", metrics.sum.shard.quarantined_records);
 }
 
 struct Section {
@@ -475,8 +464,7 @@ bool is_wanted(const Section& section, const std::vector<std::string>& names) {
 
 }  // namespace
 
-std::string info_text(const NodeMetrics& metrics_snapshot,
-                      const std::vector<std::string>& sections) {
+std::string info_text(const NodeMetrics& metrics, const std::vector<std::string>& sections) {
   std::string out;
   for (const Section& section : kSections) {
     if (is_wanted(section, sections)) {
@@ -484,7 +472,7 @@ std::string info_text(const NodeMetrics& metrics_snapshot,
         out += "\r\n";
       }
       out.append("# ").append(section.title).append("\r\n");
-      section.write(metrics_snapshot, &out);
+      section.write(metrics, &out);
     }
   }
   return out;

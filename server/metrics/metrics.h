@@ -7,19 +7,34 @@
 #include <vector>
 
 #include "plugins/api/engine.h"
-#include "replication/membership/swim.h"
+#include "protocol/command/command_table.h"
+#include "replication/membership/gossip/swim.h"
 #include "replication/shard/shard.h"
 #include "server/metrics/gossip_count.h"
 #include "server/metrics/peer_link_metrics.h"
-#include "server/session/channels.h"
-#include "server/session/stats.h"
-#include "server/session/tracking.h"
+#include "server/session/diagnostics/stats.h"
+#include "server/session/pubsub/channels.h"
+#include "server/session/pubsub/tracking.h"
 
 namespace kindred {
 
 /// The names used in INFO and metric labels, indexed by BackgroundWork.
 inline constexpr std::string_view kBackgroundWorkNames[kBackgroundWorks] = {
     "transfers", "hints", "anti_entropy", "read_repair", "tree_rebuilds", "sweeps", "reaping"};
+
+/// The names of the buckets of a LiveCount::SiblingHistogram, starting with bucket 1.
+inline constexpr std::string_view kSizeBucketNames[] = {"1", "2", "3-4", "5-8", "9-16", "17+"};
+
+/// Visits every command and subcommand.
+template <typename Visit>
+void for_each_command(Visit visit) {
+  for (const CommandSpec* spec : all_commands()) {
+    visit(*spec);
+    for (const CommandSpec& subcommand : spec->subcommands) {
+      visit(subcommand);
+    }
+  }
+}
 
 /// Statistics about the live keys stored on this node.
 struct KeyMetrics {
@@ -59,13 +74,12 @@ struct WorkerMetrics {
   uint64_t whole_copies = 0;
   uint64_t tree_bytes = 0;
   uint64_t failed_writes = 0;
-  uint64_t dropped_messages = 0;
   plugins::EngineStats engine;
   /// Sorted hashes of the subscribed channels and patterns, indexed by SubscriptionKind. They let
   /// the node count a channel once even if several workers have subscribers to it.
   std::array<std::vector<uint64_t>, static_cast<size_t>(SubscriptionKind::kCount)> subscriptions;
 
-  size_t listened_count(SubscriptionKind kind) const {
+  size_t subscription_count(SubscriptionKind kind) const {
     return subscriptions[static_cast<size_t>(kind)].size();
   }
   KeyMetrics all_databases() const {
@@ -84,7 +98,7 @@ struct SaveMetrics {
   uint64_t last_save_s = 0;  // The Unix time of the last save, or of startup if there was none.
   /// The duration of the last save in seconds. It is valid only if `count` > 0 or `last_failed` is
   /// set.
-  uint64_t last_took_s = 0;
+  uint64_t last_duration_s = 0;
   uint64_t count = 0;  // The number of successful saves.
   bool last_failed = false;
 };
@@ -124,16 +138,15 @@ struct NodeMetrics {
   uint32_t workers = 1;
   std::string config_file;
   bool loading = false;
-  StorageFault storage_trouble = StorageFault::kNone;
+  StorageFault storage_fault = StorageFault::kNone;
   std::string storage_error;  // The storage engine's error message.
   SaveMetrics saves;
-  uint64_t save_runs_s = 0;  // The elapsed time of the running save.
+  uint64_t save_elapsed_s = 0;  // The elapsed time of the running save.
 };
 
 /// Returns the INFO text for `sections`, which holds section names, "all", "default" or
 /// "everything". An empty list selects the default sections.
 /// Source: the INFO page of Redis's command reference.
-std::string info_text(const NodeMetrics& metrics_snapshot,
-                      const std::vector<std::string>& sections);
+std::string info_text(const NodeMetrics& metrics, const std::vector<std::string>& sections);
 
 }  // namespace kindred

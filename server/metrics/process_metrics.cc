@@ -1,11 +1,12 @@
 #include "server/metrics/process_metrics.h"
 
-#include <malloc.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 #include <algorithm>
 #include <fstream>
+
+#include "server/io/allocator.h"
 
 namespace kindred {
 
@@ -29,23 +30,24 @@ uint64_t microseconds(const timeval& time) {
 
 }  // namespace
 
-ProcessMetrics process_metrics(uint64_t mapped_bytes) {
-  const struct mallinfo2 heap = ::mallinfo2();
+ProcessMetrics process_metrics() {
+  const AllocatorStats heap = allocator_stats();
   rusage usage{};
   ::getrusage(RUSAGE_SELF, &usage);
-  ProcessMetrics metrics_snapshot;
-  metrics_snapshot.used_bytes = heap.uordblks + heap.hblkhd + mapped_bytes;
-  metrics_snapshot.resident_bytes = resident_bytes();
-  metrics_snapshot.resident_peak_bytes =
-      std::max(metrics_snapshot.resident_bytes, static_cast<uint64_t>(usage.ru_maxrss) * 1024);
-  metrics_snapshot.machine_bytes = static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES)) * page_bytes();
-  metrics_snapshot.user_cpu_us = microseconds(usage.ru_utime);
-  metrics_snapshot.system_cpu_us = microseconds(usage.ru_stime);
-  metrics_snapshot.held_bytes = heap.arena + heap.hblkhd + mapped_bytes;
+  ProcessMetrics metrics;
+  metrics.used_bytes = heap.allocated_bytes;
+  metrics.resident_bytes = resident_bytes();
+  metrics.resident_peak_bytes =
+      std::max(metrics.resident_bytes, static_cast<uint64_t>(usage.ru_maxrss) * 1024);
+  metrics.machine_bytes = static_cast<uint64_t>(::sysconf(_SC_PHYS_PAGES)) * page_bytes();
+  metrics.user_cpu_us = microseconds(usage.ru_utime);
+  metrics.system_cpu_us = microseconds(usage.ru_stime);
+  metrics.held_bytes = heap.resident_bytes;
+  metrics.active_bytes = heap.active_bytes;
   ::getrusage(RUSAGE_THREAD, &usage);
-  metrics_snapshot.thread_user_cpu_us = microseconds(usage.ru_utime);
-  metrics_snapshot.thread_system_cpu_us = microseconds(usage.ru_stime);
-  return metrics_snapshot;
+  metrics.thread_user_cpu_us = microseconds(usage.ru_utime);
+  metrics.thread_system_cpu_us = microseconds(usage.ru_stime);
+  return metrics;
 }
 
 }  // namespace kindred

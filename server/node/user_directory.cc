@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-#include "server/node/node_directory.h"
+#include "server/node/disk/node_directory.h"
 
 namespace kindred {
 
@@ -42,11 +42,11 @@ std::string UserDirectory::load() {
   return "";
 }
 
-std::shared_ptr<const Users> UserDirectory::effective_users(const ClusterConfig* document) const {
-  if (document == nullptr || document->users.empty()) {
+std::shared_ptr<const Users> UserDirectory::effective_users(const ClusterConfig* cluster_config) const {
+  if (cluster_config == nullptr || cluster_config->users.empty()) {
     return local_users_;
   }
-  Users users = with_committed(*local_users_, document->users);
+  Users users = with_committed(*local_users_, cluster_config->users);
   if (users_ != nullptr) {
     keep_meters(*users_, &users);
   }
@@ -54,7 +54,7 @@ std::shared_ptr<const Users> UserDirectory::effective_users(const ClusterConfig*
 }
 
 void UserDirectory::refresh() {
-  set_users(effective_users(ports_.document().get()), acl_loads_ > 0, [] {});
+  set_users(effective_users(ports_.cluster_config().get()), acl_loads_ > 0, [] {});
 }
 
 std::string UserDirectory::load_acl_file(Users* users) {
@@ -132,7 +132,7 @@ void UserDirectory::load_users_for_all(const Done& answer) {
         return commit_users(*loaded, names, &next->users) ? "" : std::string(kTooManyUsers);
       },
       [this, answer](std::string_view failure, uint64_t /*epoch*/) {
-        set_users(effective_users(ports_.document().get()), true,
+        set_users(effective_users(ports_.cluster_config().get()), true,
                   [answer, text = std::string(failure)] { answer(text, 0); });
         --acl_loads_;
       });

@@ -18,7 +18,7 @@ class UserDirectoryPorts {
  public:
   virtual ~UserDirectoryPorts() = default;
   /// Returns the cluster configuration, or null if the node has not joined a cluster.
-  virtual std::shared_ptr<const ClusterConfig> document() = 0;
+  virtual std::shared_ptr<const ClusterConfig> cluster_config() = 0;
   virtual void edit_cluster_config(
       std::function<std::string(ClusterConfig*)> edit,
       std::function<void(std::string_view error, uint64_t epoch)> done) = 0;
@@ -55,7 +55,7 @@ class UserDirectory {
   void execute(const UserChange& change, const Done& answer);
 
  private:
-  std::shared_ptr<const Users> effective_users(const ClusterConfig* document) const;
+  std::shared_ptr<const Users> effective_users(const ClusterConfig* cluster_config) const;
   std::string load_acl_file(Users* users);
   void load_users_for_all(const Done& answer);
   void save_acl_file(const Done& answer);

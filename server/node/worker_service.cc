@@ -1,206 +1,176 @@
 #include "server/node/worker_service.h"
 
-#include <utility>
-
 #include "server/config/directives.h"
-#include "server/node/worker.h"
 
 namespace kindred {
 
-void WorkerService::at_node(std::function<void()> run) {
-  worker_.other(0).post_job(std::move(run));
-}
-
 void WorkerService::submit(ClientToken token, const Operation& operation) {
-  worker_.submit(token, operation);
+  worker_.requests().submit(token, operation);
 }
 
 void WorkerService::submit_scan(ClientToken token, const ScanRequest& request) {
-  worker_.submit_scan(token, request);
+  worker_.requests().submit_scan(token, request);
 }
 
 void WorkerService::await(ClientToken token, const Await& wait) {
-  worker_.await(token, wait);
+  worker_.requests().await(token, wait);
 }
 
 void WorkerService::count_keys(ClientToken token, DatabaseId database) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}, database] {
-    node.count_keys(requester, database);
-  });
+  on_main([=, this] { node_.queries.count_keys(requester(token), database); });
 }
 
 void WorkerService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) {
-  worker_.list_slot_keys(token, slot, limit);
+  if (cluster() == nullptr) {
+    return worker_.hub().keys_done(token, {});
+  }
+  const auto partition = static_cast<uint16_t>(cluster()->ring.partition_of(slot));
+  const auto answer = [this, token](std::vector<std::string>&& keys) {
+    workers_.reply(requester(token), &ServiceClient::keys_done, std::move(keys));
+  };
+  Worker& owner = workers_[worker_.state().worker_of(partition)];
+  owner.post_job([&owner, partition, slot, limit, answer] {
+    if (owner.driver() == nullptr) {
+      return answer({});
+    }
+    owner.driver()->scans().list_slot_keys(partition, slot, limit, answer);
+  });
 }
 
 void WorkerService::name_actors(ClientToken token, std::vector<ActorId> actors) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           wanted = std::move(actors)] { node.name_actors(requester, wanted); });
+  on_main([=, this] { node_.queries.name_actors(requester(token), actors); });
 }
 
 void WorkerService::flush(ClientToken token, DatabaseSet databases) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}, databases] {
-    node.flush(requester, databases);
-  });
+  on_main([=, this] { node_.membership.flush(requester(token), databases); });
 }
 
 void WorkerService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}, one, other] {
-    node.swap_databases(requester, one, other);
-  });
+  on_main([=, this] { node_.keyspaces.swap_databases(requester(token), one, other); });
 }
 
 void WorkerService::info(ClientToken token, std::vector<std::string> sections) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           wanted = std::move(sections)] { node.report_info(requester, wanted); });
+  on_main([=, this] { node_.status.report_info(requester(token), sections); });
 }
 
 void WorkerService::drain(ClientToken token) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}] {
-    node.drain_node(requester);
-  });
+  on_main([=, this] { node_.views.drain(requester(token)); });
 }
 
 void WorkerService::clear_gossip(ClientToken token) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}] {
-    node.clear_gossip(requester);
-  });
+  on_main([=, this] { node_.membership.clear_gossip(requester(token)); });
 }
 
 void WorkerService::change_ring(ClientToken token, RingRequest request) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           wanted = std::move(request)] { node.ask_ring_change(requester, wanted); });
+  on_main([=, this] { node_.membership.change_ring(request, number_reply(token)); });
 }
 
 void WorkerService::ring_metrics(ClientToken token) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}] {
-    node.report_ring_metrics(requester);
-  });
+  on_main([=, this] { sum_ring_metrics(workers_, metrics_reply(token)); });
 }
 
 void WorkerService::repair(ClientToken token, std::optional<PartitionIndex> partition) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}, partition] {
-    node.repair(requester, partition);
-  });
-}
-
-void WorkerService::backup(ClientToken token, BackupRequest request) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           wanted = std::move(request)] { node.backup(requester, wanted); });
-}
-
-void WorkerService::save(ClientToken token, bool in_background) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           in_background] { node.save(requester, in_background); });
-}
-
-uint64_t WorkerService::last_save_s() {
-  return worker_.shared().last_save_s.load(std::memory_order_relaxed);
-}
-
-void WorkerService::change_users(ClientToken token, UserChange change) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           wanted = std::move(change)] { node.change_users(requester, wanted); });
+  on_main([=, this] { repair_partitions(workers_, partition, metrics_reply(token)); });
 }
 
 void WorkerService::change_keyspaces(ClientToken token, KeyspaceRequest request) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           wanted = std::move(request)] { node.change_keyspaces(requester, wanted); });
+  on_main([=, this] { node_.keyspaces.change_keyspaces(requester(token), request); });
+}
+
+void WorkerService::backup(ClientToken token, BackupRequest request) {
+  on_main([=, this] { node_.queries.backup(request, metrics_reply(token)); });
+}
+
+void WorkerService::save(ClientToken token, bool in_background) {
+  on_main([=, this] {
+    node_.checkpoints.save(in_background, [this, token](const std::string& error) {
+      workers_.reply_status(requester(token), error);
+    });
+  });
+}
+
+uint64_t WorkerService::last_save_s() {
+  return worker_.state().shared.last_save_s.load(std::memory_order_relaxed);
+}
+
+void WorkerService::change_users(ClientToken token, UserChange change) {
+  on_main([=, this] { node_.users.execute(change, number_reply(token)); });
 }
 
 void WorkerService::config_set(ClientToken token,
                                std::vector<std::pair<std::string, std::string>> settings) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           wanted = std::move(settings)] { node.set_config(requester, wanted); });
+  on_main([=, this] { node_.config.set(requester(token), settings); });
 }
 
 void WorkerService::rewrite_config(ClientToken token) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token}] {
-    node.rewrite_config(requester);
-  });
+  on_main([=, this] { node_.config.rewrite(requester(token)); });
 }
 
 std::vector<std::pair<std::string, std::string>> WorkerService::config_get(
     const std::vector<std::string>& patterns) {
-  return matching_directives(worker_.config(), patterns);
+  return matching_directives(*worker_.state().config, patterns);
 }
 
 void WorkerService::visit_hubs(ClientToken token, HubVisit visit) {
-  worker_.visit_hubs(token, visit);
+  workers_.gather<std::string>(
+      [visit](Worker& worker, const auto& answer) { answer(visit(worker.hub())); },
+      [this, token](std::vector<std::string> texts) {
+        worker_.hub().keys_done(token, std::move(texts));
+      },
+      worker_.index());
 }
 
 void WorkerService::run_at_hubs(std::function<void(SessionHub&)> run) {
-  worker_.run_at_hubs(run);
+  workers_.post_to_all([run](Worker& worker) { run(worker.hub()); });
 }
 
-void WorkerService::keep_script(std::shared_ptr<const Script> script) {
-  at_node([&node = worker_.control(), kept = std::move(script)] { node.keep_script(*kept); });
-}
-
-void WorkerService::replicate_script_flush() {
-  at_node([&node = worker_.control()] { node.replicate_script_flush(); });
-}
-
-void WorkerService::replicate_libraries(ClientToken token,
-                                        std::shared_ptr<const LibraryUpdate> update) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           told = std::move(update)] { node.replicate_libraries(requester, *told); });
-}
-
-void WorkerService::poll(ClientToken token, PollQuery question) {
-  at_node([&node = worker_.control(), requester = Requester{worker_.index(), token},
-           asked = std::move(question)]() mutable { node.poll(requester, std::move(asked)); });
-}
-
-void WorkerService::publish_changes(Changes changes) {
-  worker_.post_changed_keys(changes);
-  at_node([&node = worker_.control(), told = std::move(changes)]() mutable {
-    node.publish_changes(std::move(told));
+void WorkerService::poll(ClientToken token, PollQuery query) {
+  on_main([this, token, query = std::move(query)]() mutable {
+    node_.notifications.poll(requester(token), std::move(query));
   });
 }
 
-void WorkerService::shut_down() {
-  at_node([&node = worker_.control()] { node.stop(); });
+void WorkerService::publish_changes(Changes changes) {
+  worker_.key_changes().post_changed_keys(changes);
+  on_main([this, changes = std::move(changes)]() mutable {
+    node_.notifications.publish_changes(std::move(changes));
+  });
 }
 
-std::shared_ptr<const ClusterConfig> WorkerService::cluster() {
-  return worker_.view().document;
+void WorkerService::replicate_scripts(const CatalogUpdate& update) {
+  on_main([=, this] { node_.catalog.replicate(update); });
 }
 
-NodeId WorkerService::self() {
-  return worker_.view().self;
-}
-
-std::vector<MemberStatus> WorkerService::member_statuses() {
-  return worker_.shared().member_statuses();
-}
-
-std::vector<NodeId> WorkerService::first_live_holders() {
-  return worker_.view().first_live_holders;
-}
-
-uint64_t WorkerService::cluster_now_ms() {
-  return worker_.now().cluster_ms;
-}
-
-uint64_t WorkerService::mono_us() {
-  return worker_.now().mono_us;
-}
-
-void WorkerService::end_pause_after(uint64_t ms) {
-  worker_.end_pause_after(ms);
-}
-
-bool WorkerService::ready() {
-  return worker_.view().ready;
+void WorkerService::replicate_libraries(ClientToken token,
+                                        std::shared_ptr<const CatalogUpdate> update) {
+  on_main([=, this] {
+    node_.catalog.replicate(*update, [this, token](const std::string& error) {
+      workers_.reply_status(
+          requester(token),
+          error.empty()
+              ? ""
+              : "ERR the change was applied, but this node could not save it to disk: " + error);
+    });
+  });
 }
 
 void WorkerService::run_in_background(ClientToken token, std::function<void()> job) {
-  worker_.run_in_background(std::move(job), [this, token] { worker_.hub().number_done(token, 0); });
+  worker_.shard_host().run_in_background(std::move(job),
+                                         [this, token] { worker_.hub().number_done(token, 0); });
 }
 
-void WorkerService::prefetch(std::span<const KeyRef> keys) {
-  worker_.prefetch(keys);
+std::vector<MemberStatus> WorkerService::member_statuses() {
+  return worker_.state().shared.member_statuses();
+}
+
+std::function<void(std::string_view, uint64_t)> WorkerService::number_reply(ClientToken token) {
+  return std::bind_front(&WorkerPool::reply_number, &workers_, requester(token));
+}
+
+MetricsAnswer WorkerService::metrics_reply(ClientToken token) {
+  return [this, token](RingMetrics&& sum) {
+    workers_.reply(requester(token), &ServiceClient::ring_metrics_done, std::move(sum));
+  };
 }
 
 }  // namespace kindred

@@ -1,16 +1,49 @@
 #pragma once
 
-#include "server/session/node_service.h"
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "server/node/catalog_service.h"
+#include "server/node/cluster/cluster_queries.h"
+#include "server/node/cluster/keyspace_changes.h"
+#include "server/node/cluster/membership_host.h"
+#include "server/node/cluster/view_publisher.h"
+#include "server/node/disk/checkpoints.h"
+#include "server/node/node_status.h"
+#include "server/node/notification_service.h"
+#include "server/node/runtime_config.h"
+#include "server/node/user_directory.h"
+#include "server/worker/reports.h"
 
 namespace kindred {
 
-class Worker;
-
-/// The NodeService for one worker's sessions. It passes key operations to the worker and node-level
-/// requests to the node.
+/// The NodeService for one worker's sessions. It passes key operations to the worker, and other
+/// requests to the responsible part of the node on the main thread.
 class WorkerService final : public NodeService {
  public:
-  explicit WorkerService(Worker& worker) : worker_(worker) {}
+  /// These may be used only on the main thread.
+  struct NodeParts {
+    MembershipHost& membership;
+    ViewPublisher& views;
+    ClusterQueries& queries;
+    KeyspaceChanges& keyspaces;
+    NotificationService& notifications;
+    Checkpoints& checkpoints;
+    UserDirectory& users;
+    RuntimeConfig& config;
+    NodeStatus& status;
+    CatalogService& catalog;
+    std::function<void()> stop;
+  };
+
+  WorkerService(Worker& worker, WorkerPool& workers, const NodeParts& node)
+      : worker_(worker), workers_(workers), node_(node) {}
 
   void submit(ClientToken token, const Operation& operation) override;
   void submit_scan(ClientToken token, const ScanRequest& request) override;
@@ -38,30 +71,34 @@ class WorkerService final : public NodeService {
       const std::vector<std::string>& patterns) override;
   void visit_hubs(ClientToken token, HubVisit visit) override;
   void run_at_hubs(std::function<void(SessionHub&)> run) override;
-  void poll(ClientToken token, PollQuery question) override;
-  void announce(PollQuery question) override { poll(0, std::move(question)); }
+  void poll(ClientToken token, PollQuery query) override;
+  void announce(PollQuery query) override { poll(0, std::move(query)); }
   void publish_changes(Changes changes) override;
-  void keep_script(std::shared_ptr<const Script> script) override;
-  void replicate_script_flush() override;
-  void replicate_libraries(ClientToken token, std::shared_ptr<const LibraryUpdate> update) override;
-  void shut_down() override;
-
-  std::shared_ptr<const ClusterConfig> cluster() override;
-  NodeId self() override;
-  std::vector<MemberStatus> member_statuses() override;
-  std::vector<NodeId> first_live_holders() override;
-  uint64_t cluster_now_ms() override;
-  uint64_t mono_us() override;
-  void end_pause_after(uint64_t ms) override;
-  bool ready() override;
-  void prefetch(std::span<const KeyRef> keys) override;
+  void replicate_scripts(const CatalogUpdate& update) override;
+  void replicate_libraries(ClientToken token, std::shared_ptr<const CatalogUpdate> update) override;
   void run_in_background(ClientToken token, std::function<void()> job) override;
+  void shut_down() override { on_main(node_.stop); }
+  std::shared_ptr<const ClusterConfig> cluster() override { return view().cluster_config; }
+  NodeId self() override { return view().self; }
+  bool ready() override { return view().ready; }
+  std::vector<NodeId> first_live_holders() override { return view().first_live_holders; }
+  std::vector<MemberStatus> member_statuses() override;
+  uint64_t cluster_now_ms() override { return worker_.state().now.cluster_ms; }
+  uint64_t mono_us() override { return worker_.state().now.mono_us; }
+  void end_pause_after(uint64_t ms) override { worker_.end_pause_after(ms); }
+  void prefetch(std::span<const KeyRef> keys) override { worker_.prefetch(keys); }
 
  private:
-  /// Posts `run` to worker 0's thread.
-  void at_node(std::function<void()> run);
+  const ClusterView& view() { return *worker_.state().view; }
+  void on_main(std::function<void()> job) { workers_.main().post_job(std::move(job)); }
+  Requester requester(ClientToken token) const { return {worker_.index(), token}; }
+  // These return callbacks that complete the request `token` from any thread.
+  std::function<void(std::string_view, uint64_t)> number_reply(ClientToken token);
+  MetricsAnswer metrics_reply(ClientToken token);
 
   Worker& worker_;
+  WorkerPool& workers_;
+  const NodeParts node_;
 };
 
 }  // namespace kindred

@@ -1,8 +1,8 @@
 #include "server/session/call.h"
 
 #include "replication/types/mutation.h"
-#include "server/session/outcome_text.h"
-#include "server/session/script_session.h"
+#include "server/session/scripting/script_session.h"
+#include "server/session/service/outcome_text.h"
 
 namespace kindred {
 
@@ -81,11 +81,11 @@ void Call::submit(const Operation& operation, OutcomeRenderer render) {
 void Call::send(const Operation& operation, uint32_t part) {
   session_.count_request();
   if (operation.value.size() < kLargeValueBytes || operation.value.is_owned()) [[likely]] {
-    return hub().submit(token(part), spec(), operation);
+    return hub().gateway().submit(token(part), session_.info().id, spec(), operation);
   }
   Operation shared = operation;
   shared.value = Value::traced(operation.value.bytes());
-  hub().submit(token(part), spec(), shared);
+  hub().gateway().submit(token(part), session_.info().id, spec(), shared);
 }
 
 void Call::start(std::unique_ptr<Task> task) {
@@ -95,13 +95,13 @@ void Call::start(std::unique_ptr<Task> task) {
 }
 
 bool Call::stall_until_first() {
-  stalled_ = !session_.is_first(sequence_);
+  stalled_ = !session_.replies().is_first(sequence_);
   return stalled_;
 }
 
 void Call::ask(const Operation& operation, uint32_t part, bool is_last_write) {
-  if (session_.is_in_procedure()) {
-    return session_.script_->execute(operation, part);
+  if (session_.internal().is_in_procedure) {
+    return session_.internal_.owner->execute(operation, part);
   }
   if (is_write(operation.kind) && is_last_write) {
     session_.last_write().note_submitted(operation.key, parts(part));

@@ -8,7 +8,7 @@
 #include <utility>
 #include <vector>
 
-#include "replication/types/string_change.h"
+#include "replication/types/string/string_change.h"
 #include "server/session/hub.h"
 #include "server/session/session.h"
 #include "server/session/task.h"
@@ -39,7 +39,8 @@ class Call {
   /// Returns the cluster time in Unix milliseconds. The time stands still while a script,
   /// transaction or multi-key command runs atomically, so that no key expires halfway through.
   uint64_t now_ms() {
-    return session_.script_began_ms_ != 0 ? session_.script_began_ms_ : service().cluster_now_ms();
+    return session_.internal_.frozen_now_ms != 0 ? session_.internal_.frozen_now_ms
+                                                 : service().cluster_now_ms();
   }
 
   /// Returns the command name followed by its arguments. The span is empty in completion callbacks.
@@ -47,7 +48,7 @@ class Call {
   std::string_view arg(size_t index) const { return args_[index]; }
   size_t arg_count() const { return args_.size(); }
   /// Returns the id of the database that the session has selected.
-  DatabaseId database_id() { return hub().layout().id_of(session_.database()); }
+  DatabaseId database_id() { return hub().gateway().layout().id_of(session_.database()); }
   /// Returns the key named by argument `index`.
   KeyRef key(size_t index);
 
@@ -96,7 +97,8 @@ class Call {
   /// Returns whether the command may hand work to a background thread and wait for it. It may not
   /// if a Lua script called it, or if a CommandRunner is running it non-atomically.
   bool may_wait() {
-    return !session_.is_internal() || (session_.is_in_procedure() && !session_.is_lua_call());
+    return !session_.is_internal() ||
+           (session_.internal().is_in_procedure && !session_.internal().is_lua_call);
   }
   /// Runs `job` on a background thread and then calls the task's number_done(). Requires
   /// may_wait().

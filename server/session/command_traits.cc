@@ -4,7 +4,6 @@
 
 #include "protocol/command/introspection.h"
 #include "protocol/resp/ascii.h"
-#include "server/session/transaction.h"
 
 namespace kindred {
 
@@ -97,6 +96,20 @@ bool is_mergeable_write(const CommandSpec& spec, std::span<const std::string_vie
     default:
       return is_on_versions(spec) && spec.has(CommandFlag::kWrite);
   }
+}
+
+bool is_on_keys(const CommandSpec& spec) {
+  return spec.keys.first != 0 && !spec.keys.flags.has(KeyFlag::kNotKey);
+}
+
+bool runs_script(const CommandSpec& spec) {
+  return spec.id == CommandId::kEval || spec.id == CommandId::kEvalsha ||
+         spec.id == CommandId::kFcall;
+}
+
+bool has_effect(const CommandSpec& spec) {
+  return spec.has(CommandFlag::kWrite) || spec.has(CommandFlag::kAdmin) || runs_script(spec) ||
+         spec.id == CommandId::kPublish || spec.id == CommandId::kSpublish;
 }
 
 }  // namespace kindred

@@ -29,4 +29,27 @@ bool may_block(const CommandSpec& spec, std::span<const std::string_view> args);
 /// LeaderlessWrites::may_run_leaderless().
 bool is_mergeable_write(const CommandSpec& spec, std::span<const std::string_view> args);
 
+/// Returns whether the command takes keys. Shard channels are hashed like keys, but do not count.
+bool is_on_keys(const CommandSpec& spec);
+
+/// Returns whether the command runs a script that may write.
+bool runs_script(const CommandSpec& spec);
+
+/// Returns whether the command can have effects that other connections see.
+bool has_effect(const CommandSpec& spec);
+
+/// Returns whether the command is EVAL, FCALL or one of their variants, including the read-only
+/// ones.
+inline bool is_script_call(const CommandSpec& spec) {
+  return spec.keys.count_at != 0 && spec.categories.has(AclCategory::kScripting);
+}
+/// Returns whether the command is one of Kindred's versioned commands, such as DGET and DPUT, which
+/// can specify their own quorums.
+inline bool is_on_versions(const CommandSpec& spec) {
+  return spec.group == "kindred";
+}
+inline bool publishes(const CommandSpec& spec) {
+  return spec.id == CommandId::kPublish || spec.id == CommandId::kSpublish;
+}
+
 }  // namespace kindred

@@ -1,11 +1,12 @@
 #include "server/session/hub.h"
 
-#include <algorithm>
 #include <functional>
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "server/lua/library_store.h"
+#include "server/scripting/shared_catalog.h"
+#include "server/session/admission.h"
+#include "server/session/task.h"
 
 namespace kindred {
 
@@ -13,47 +14,27 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
     : settings_(settings),
       counters_(counters),
       random_(prng_seed),
+      scheduler_(sessions_, settings, [this] { return service_->mono_ms(); }),
       blocked_(std::bind_front(&SessionHub::notify_waiter, this)),
+      gateway_(settings, counters.wanted_changes,
+               std::bind_front(&SessionHub::deliver_outcome, this)),
       pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this)) {
-  share_scripts(std::make_shared<ScriptStore>(), std::make_shared<LibraryStore>(),
-                [](int, std::string_view) {});
+  share_scripts(std::make_shared<SharedCatalog>(), [](int, std::string_view) {});
 }
 
 /// Destruction order matters: client sessions use `scripts_`, which uses the internal sessions.
 SessionHub::~SessionHub() {
-  for (SessionCell& cell : sessions_) {
-    if (cell.session != nullptr && !cell.session->is_internal()) {
-      cell.session.reset();
-    }
-  }
+  sessions_.destroy_clients();
   scripts_.reset();
 }
 
-void SessionHub::share_scripts(std::shared_ptr<ScriptStore> store,
-                               std::shared_ptr<LibraryStore> libraries, ScriptEngine::Log log) {
-  scripts_ = std::make_unique<WorkerScripts>(*this, std::move(store), std::move(libraries),
-                                             std::move(log));
+void SessionHub::share_scripts(std::shared_ptr<SharedCatalog> store, ScriptEngine::Log log) {
+  scripts_ = std::make_unique<WorkerScripts>(*this, std::move(store), std::move(log));
 }
 
-Session* SessionHub::add_session(ClientInfo info) {
-  if (free_indexes_.empty()) {
-    if (sessions_.size() == kSessionsMax) {
-      return nullptr;
-    }
-    free_indexes_.push_back(static_cast<uint32_t>(sessions_.size()));
-    sessions_.emplace_back();
-  }
-  const uint32_t index = free_indexes_.front();
-  free_indexes_.pop_front();
-  SessionCell& cell = sessions_[index];
-  cell.session =
-      std::make_unique<Session>(*this, SessionId{index, cell.generation}, std::move(info));
-  return cell.session.get();
-}
-
-void SessionHub::close_internal(Session& session) {
-  session.closed_ = true;
-  release_if_finished(session);
+void SessionHub::set_users(std::shared_ptr<const Users> users, bool end_changed) {
+  users_ = std::move(users);
+  sessions_.for_each([&](Session& session) { update_user(session, *users_, end_changed); });
 }
 
 Session* SessionHub::open(std::string peer_address, std::string local_address,
@@ -64,348 +45,209 @@ Session* SessionHub::open(std::string peer_address, std::string local_address,
   info.peer_address = std::move(peer_address);
   info.local_address = std::move(local_address);
   info.file_descriptor = file_descriptor;
-  info.created_ms = now_ms_;
-  info.last_active_ms = now_ms_;
-  Session* const session = add_session(std::move(info));
+  info.created_ms = gateway_.now_ms();
+  info.last_active_ms = gateway_.now_ms();
+  Session* const session = sessions_.add(*this, std::move(info));
   if (session != nullptr) {
-    ++open_count_;
     ++stats().connections_received;
   }
   return session;
 }
 
-Session* SessionHub::find(SessionId id) {
-  if (id.index >= sessions_.size()) {
-    return nullptr;
-  }
-  SessionCell& cell = sessions_[id.index];
-  const bool open =
-      cell.session != nullptr && cell.generation == id.generation && !cell.session->closed_;
-  return open ? cell.session.get() : nullptr;
-}
-
 void SessionHub::close(SessionId id) {
-  Session* session = find(id);
-  if (session == nullptr) {
-    return;
-  }
-  KINDRED_ASSERT(session->depth_ == 0, "a session must not be closed from within its own handler");
-  --open_count_;
-  session->unsubscribe_all();
-  tracking_.note_closed(*session);
-  session->closed_ = true;
-  count_memory(*session);
-  session->closing_ = true;
-  session->auth_.end_login_delay();
-  session->replies_.drop_output();
-  session->notify_waiter([](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kGone); });
-  blocked_.set_timer(id, 0);
-  if (session->transaction_.running()) {
-    note_stall_ended(*session);
-  }
-  release_if_finished(*session);
-}
-
-/// Unlike find(), this also returns a closed session that still has work to finish.
-Session* SessionHub::find_running(SessionId id) {
-  SessionCell& cell = sessions_[id.index];
-  const bool runs = cell.session != nullptr && cell.generation == id.generation &&
-                    (!cell.session->closed_ || cell.session->must_finish());
-  return runs ? cell.session.get() : nullptr;
-}
-
-bool SessionHub::any_unfinished() {
-  return std::ranges::any_of(sessions_, [](const SessionCell& cell) {
-    return cell.session != nullptr && cell.session->must_finish();
-  });
-}
-
-void SessionHub::release_if_finished(Session& session) {
-  if (session.closed_ && session.depth_ == 0 && session.outstanding_ == 0 &&
-      !session.must_finish()) {
-    release(session.id());
+  if (Session* session = sessions_.find(id)) {
+    session->disconnect();
+    sessions_.release_if_finished(*session);
   }
 }
 
-/// Destroys a session. It must have no outstanding requests, or a late response could reach the
-/// session that reuses its index.
-void SessionHub::release(SessionId id) {
-  SessionCell& cell = sessions_[id.index];
-  cell.session.reset();
-  ++cell.generation;
-  free_indexes_.push_back(id.index);
+void SessionHub::start_stop() {
+  is_stopping_ = true;
+  blocked_.notify_all(
+      [](Waiter& waiter, Call& call) { waiter.end_wait(call, WaitEnd::kStopping); });
 }
 
-Session* SessionHub::awaiting(const TokenParts& token) {
-  KINDRED_ASSERT(token.session.index < sessions_.size(),
-                 "a response must carry a token that was issued");
-  SessionCell& cell = sessions_[token.session.index];
-  KINDRED_ASSERT(cell.session != nullptr && cell.generation == token.session.generation,
-                 "a session must outlive its outstanding requests");
-  Session& session = *cell.session;
-  --session.outstanding_;
-  --outstanding_;
-  ++answers_;
-  if (!session.closed_ || session.must_finish()) {
-    return &session;
+// --- the event loop ---
+
+void SessionHub::refresh() {
+  gateway_.refresh([this] { tracking_.invalidate_all(); });
+  if (gateway_.now_ms() >= rates_due_ms_) {
+    metrics_.sample_rates(service_->mono_ms());
+    rates_due_ms_ = gateway_.now_ms() + 1000;
   }
-  release_if_finished(session);
-  return nullptr;
 }
+
+void SessionHub::begin_iteration() {
+  for (const auto& job : std::exchange(jobs_, {})) {
+    job();
+  }
+  for (const ClientToken token : std::exchange(tasks_to_wake_, {})) {
+    scheduler_.count_request();
+    number_done(token, 0);
+  }
+  scheduler_.end_yields();
+}
+
+void SessionHub::resume() {
+  scheduler_.resume();
+  if (gateway_.router().is_migrating()) {
+    gateway_.router().advance(service_->mono_ms());
+  }
+  if (!gateway_.gathered_changes().empty()) {
+    // Notify this worker's own tracking clients directly, so that a client receives an invalidation
+    // together with the reply to its own write, as in Redis.
+    Changes changes = std::exchange(gateway_.gathered_changes(), {});
+    tracking_.invalidate(changes);
+    service_->publish_changes(std::move(changes));
+  }
+  tracking_.end_iteration();
+}
+
+void SessionHub::pause(uint64_t for_ms, bool only_writes) {
+  const uint64_t now_ms = service_->mono_ms();
+  service_->end_pause_after(pause_.extend(now_ms + for_ms, only_writes) - now_ms);
+}
+
+void SessionHub::end_pause() {
+  pause_.end(sessions_, scheduler_);
+  renew_waits();
+}
+
+// --- responses from the service ---
 
 template <typename Deliver>
 void SessionHub::dispatch_to_session(ClientToken token, Deliver deliver) {
   const TokenParts parts = TokenParts::unpack(token);
-  if (Session* session = awaiting(parts)) {
-    deliver(*session, parts);
-    release_if_finished(*session);
+  Session& session = sessions_.requester(parts.session);
+  session.count_response();
+  if (!session.lifecycle().is_closed() || session.must_finish()) {
+    deliver(session, parts);
   }
+  sessions_.release_if_finished(session);
 }
 
-void SessionHub::note_slow(SlowCommand command) {
-  command.id = counters_.slow_commands.fetch_add(1, std::memory_order_relaxed);
-  slow_log_.add(std::move(command), settings_.slow_log_length_max);
+template <typename Parameter, typename Response>
+void SessionHub::dispatch_to_task(ClientToken token, void (Task::*done)(Call&, Parameter),
+                                  Response& response) {
+  dispatch_to_session(token, [&](Session& session, const TokenParts& parts) {
+    session.continue_command(
+        parts, [&](Call& call, ReplySlot& slot) { std::invoke(done, *slot.task, call, response); });
+  });
 }
 
-void SessionHub::pause(uint64_t for_ms, bool only_writes) {
-  pauses_only_writes_ = only_writes;
-  const uint64_t now_ms = service_->mono_ms();
-  pause_ends_ms_ = std::max(pause_ends_ms_, now_ms + for_ms);
-  service_->end_pause_after(pause_ends_ms_ - now_ms);
-}
-
-void SessionHub::wait_for_pause_end(Session& session) {
-  if (!std::exchange(session.waits_for_pause_end_, true)) {
-    paused_.push_back(session.id());
-  }
-}
-
-void SessionHub::end_pause() {
-  pause_ends_ms_ = 0;
-  for (const SessionId id : std::exchange(paused_, {})) {
-    if (Session* session = find(id)) {
-      session->waits_for_pause_end_ = false;
-      note_stall_ended(*session);
-    }
-  }
-  renew_waits();
-}
-
-void SessionHub::show_to_monitors(std::string line) {
-  service_->run_at_hubs(
-      [shown = std::move(line)](SessionHub& hub) { hub.pubsub().send_to_monitors(shown); });
-}
-
-static_assert(TokenParts{{kSessionsMax, 0}, 0, 0}.pack() == kFirstRouterToken);
-
-void SessionHub::operation_done(ClientToken token, Outcome&& outcome) {
-  if (token >= kFirstRouterToken) [[unlikely]] {
-    return router_.migrator().answered(token, std::move(outcome));
-  }
-  router_.note_answer(token);
-  finish(token, outcome);
-}
-
-void SessionHub::finish(ClientToken token, Outcome& outcome) {
-  if (const uint32_t wanted = wanted_changes(); wanted != 0 || notifications_.any_in_flight())
-      [[unlikely]] {
-    notifications_.answered(wanted, token, outcome);
-  }
+void SessionHub::deliver_outcome(ClientToken token, Outcome& outcome) {
   dispatch_to_session(token, [&](Session& session, const TokenParts& parts) {
     session.operation_done(parts, outcome);
   });
 }
 
-void SessionHub::prefetch_keys_of(const Session& session) {
-  prefetched_.clear();
-  session.reader().list_keys(&prefetched_);
-  if (!prefetched_.empty()) {
-    service_->prefetch(prefetched_);
-  }
-}
-
 void SessionHub::scan_done(ClientToken token, ScanPage&& page) {
   if (token >= kFirstRouterToken) {
-    return router_.migrator().scanned(token, std::move(page));
+    return gateway_.router().migrator().scanned(token, std::move(page));
   }
-  dispatch_to_session(
-      token, [&](Session& session, const TokenParts& parts) { session.scan_done(parts, page); });
+  dispatch_to_task(token, &Task::scan_done, page);
 }
 
 void SessionHub::number_done(ClientToken token, uint64_t number) {
   if (token >= kFirstRouterToken) [[unlikely]] {
-    return router_.migrator().answered(token, Outcome());
+    return gateway_.router().migrator().answered(token, Outcome());
   }
-  dispatch_to_session(token, [&](Session& session, const TokenParts& parts) {
-    session.number_done(parts, number);
-  });
+  dispatch_to_task(token, &Task::number_done, number);
 }
 
 void SessionHub::keys_done(ClientToken token, std::vector<std::string>&& keys) {
-  dispatch_to_session(
-      token, [&](Session& session, const TokenParts& parts) { session.keys_done(parts, keys); });
+  dispatch_to_task(token, &Task::keys_done, keys);
 }
 
 void SessionHub::text_done(ClientToken token, std::string&& text) {
-  dispatch_to_session(
-      token, [&](Session& session, const TokenParts& parts) { session.text_done(parts, text); });
+  dispatch_to_task(token, &Task::text_done, text);
 }
 
 void SessionHub::status_done(ClientToken token, std::string&& error) {
-  dispatch_to_session(
-      token, [&](Session& session, const TokenParts& parts) { session.status_done(parts, error); });
+  dispatch_to_task(token, &Task::status_done, error);
 }
 
 void SessionHub::ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) {
-  dispatch_to_session(token, [&](Session& session, const TokenParts& parts) {
-    session.ring_metrics_done(parts, metrics_snapshot);
+  dispatch_to_task(token, &Task::ring_metrics_done, metrics_snapshot);
+}
+
+// --- cluster-wide queries and key changes ---
+
+void SessionHub::push_to(SessionId id, const PubSub::Write& write) {
+  Session* const session = sessions_.find(id);
+  KINDRED_ASSERT(session != nullptr, "A closed session must not be a subscriber or a monitor.");
+  session->push(std::cref(write));
+}
+
+Tally SessionHub::answer(const PollQuery& query) {
+  const std::vector<std::string>& words = query.words;
+  Tally tally;
+  switch (query.kind) {
+    case PollQuery::Kind::kNothing:
+      if (!words.empty() && !scripts().catalog().is_loaded(words[0])) {
+        tally[""] = 1;
+      }
+      break;
+    case PollQuery::Kind::kKillScripts:
+    case PollQuery::Kind::kBusyFunctions:
+    case PollQuery::Kind::kScriptRuns:
+    case PollQuery::Kind::kScriptVerdict:
+      return scripts().answer(query);
+    case PollQuery::Kind::kPublish:
+    case PollQuery::Kind::kReceivers:
+    case PollQuery::Kind::kChannels:
+    case PollQuery::Kind::kListeners:
+    case PollQuery::Kind::kPatterns:
+      return pubsub_.answer(query);
+    case PollQuery::Kind::kState:
+      tally[worker_state::kBehind] =
+          gateway_.cluster() == nullptr || gateway_.cluster()->epoch < query.number ? 1 : 0;
+      tally[worker_state::kWrites] = gateway_.router().is_drained() ? 0 : 1;
+      break;
+  }
+  return tally;
+}
+
+void SessionHub::deliver_changes(const Changes& changes, bool with_keys) {
+  if (with_keys) {
+    tracking_.invalidate(changes);
+  }
+  pubsub_.publish_events(changes, settings_.notify_events);
+}
+
+// --- blocked clients ---
+
+void SessionHub::wake(ClientToken token) {
+  const TokenParts parts = TokenParts::unpack(token);
+  if (Session* session = sessions_.find(parts.session);
+      session != nullptr && !session->lifecycle().killed()) {
+    session->woken(parts);
+  }
+}
+
+void SessionHub::renew_waits() {
+  blocked_.notify_all([](Waiter& waiter, Call& call) { waiter.owners_changed(call); });
+}
+
+bool SessionHub::notify_waiter(SessionId id, const BlockedClients::Event& event) {
+  Session* const session = sessions_.find(id);
+  if (session != nullptr) {
+    session->notify_waiter(event);
+  }
+  return session != nullptr;
+}
+
+bool SessionHub::unblock_client(uint64_t client_id, WaitEnd end) {
+  Session* wanted = nullptr;
+  sessions_.for_each([&](Session& session) {
+    if (session.info().id == client_id && session.is_waiting()) {
+      wanted = &session;
+    }
   });
-}
-
-void SessionHub::wait_for_capacity(Session& session) {
-  if (!session.waits_for_capacity_) {
-    session.waits_for_capacity_ = true;
-    waiting_.push_back(session.id());
+  if (wanted != nullptr) {
+    wanted->notify_waiter([end](Waiter& waiter, Call& call) { waiter.end_wait(call, end); });
   }
-}
-
-/// Resumes queued sessions in arrival order until the limit on operations in flight is reached.
-void SessionHub::admit_waiting() {
-  while (!waiting_.empty() && outstanding_ < settings_.operations_max) {
-    Session* session = find_running(waiting_.front());
-    waiting_.pop_front();
-    if (session != nullptr) {
-      session->waits_for_capacity_ = false;
-      admitted_ = session;
-      session->process();
-      admitted_ = nullptr;
-      release_if_finished(*session);
-    }
-  }
-}
-
-void SessionHub::set_users(std::shared_ptr<const Users> users, bool end_changed) {
-  users_ = std::move(users);
-  for_each([&](Session& session) { session.update_user(*users_, end_changed); });
-}
-
-void SessionHub::schedule_login_delay(Session& session, uint64_t delay_ms) {
-  login_delays_.emplace(service_->mono_ms() + delay_ms, session.id());
-}
-
-uint64_t SessionHub::next_login_delay_ms() {
-  if (login_delays_.empty()) {
-    return 0;
-  }
-  const uint64_t now_ms = service_->mono_ms();
-  return login_delays_.begin()->first > now_ms ? login_delays_.begin()->first - now_ms : 1;
-}
-
-void SessionHub::end_login_delays() {
-  const uint64_t now_ms = service_->mono_ms();
-  while (!login_delays_.empty() && login_delays_.begin()->first <= now_ms) {
-    if (Session* session = find(login_delays_.begin()->second)) {
-      session->end_login_delay();
-    }
-    login_delays_.erase(login_delays_.begin());
-  }
-}
-
-void SessionHub::maintain_sessions() {
-  std::erase_if(watched_, [&](SessionId id) {
-    Session* const session = find(id);
-    return session == nullptr || !session->run_maintenance();
-  });
-}
-
-void SessionHub::begin_turn() {
-  for (const auto& job : std::exchange(jobs_, {})) {
-    job();
-  }
-  for (const ClientToken token : std::exchange(tasks_to_wake_, {})) {
-    ++outstanding_;
-    number_done(token, 0);
-  }
-  for (const SessionId id : std::exchange(yielding_, {})) {
-    if (Session* session = find_running(id)) {
-      session->yields_ = false;
-      note_stall_ended(*session);
-    }
-  }
-}
-
-void SessionHub::resume() {
-  // Sessions that stall again during this loop wait for the next event loop iteration.
-  std::swap(to_resume_, resuming_);
-  for (const SessionId id : resuming_) {
-    if (Session* session = find_running(id)) {
-      session->resume_noted_ = false;
-      session->process();
-      release_if_finished(*session);
-    }
-  }
-  resuming_.clear();
-  admit_waiting();
-  if (router_.is_migrating()) {
-    router_.go_on(service_->mono_ms());
-  }
-  if (!notifications_.gathered().empty()) {
-    publish_changes();
-  }
-  tracking_.end_turn();
-}
-
-void SessionHub::take_changed(std::vector<SessionId>* ids) {
-  ids->clear();
-  for (const SessionId id : changed_) {
-    if (Session* session = find(id)) {
-      session->changed_ = false;
-      ids->push_back(id);
-    }
-  }
-  changed_.clear();
-}
-
-void SessionHub::note_changed(Session& session) {
-  changed_.push_back(session.id());
-}
-
-void SessionHub::note_stall_ended(Session& session) {
-  if (!session.resume_noted_) {
-    session.resume_noted_ = true;
-    to_resume_.push_back(session.id());
-  }
-}
-
-void SessionHub::refresh() {
-  ready_ = service_->ready();
-  now_ms_ = service_->cluster_now_ms();
-  if (now_ms_ >= rates_due_ms_) {
-    sample_rates();
-    rates_due_ms_ = now_ms_ + 1000;
-  }
-  std::shared_ptr<const ClusterConfig> cluster = service_->cluster();
-  if (cluster == cluster_) {
-    return;
-  }
-  const auto before = std::exchange(cluster_, std::move(cluster));
-  ++config_changes_;
-  contexts_.reset();
-  if (cluster_ != nullptr) {
-    contexts_.emplace(cluster_->cluster_id, cluster_->tag_keys);
-    if (before != nullptr && (before->flush_stamp != cluster_->flush_stamp ||
-                              before->databases != cluster_->databases)) {
-      tracking_.invalidate_all();
-    }
-    router_.set_cluster(cluster_);
-  }
-}
-
-const Keyspace* SessionHub::keyspace_of(const KeyRef& key) const {
-  if (cluster_ == nullptr || cluster_->keyspaces.empty()) {
-    return nullptr;
-  }
-  return find_keyspace(cluster_->keyspaces, full_pattern(layout().id_of(key.database), key.key));
+  return wanted != nullptr;
 }
 
 }  // namespace kindred

@@ -27,8 +27,8 @@ struct SessionSettings {
   OutputLimit pubsub_output_limit{size_t{32} << 20, size_t{8} << 20, 60};
   /// The output limit for unauthenticated clients, including replies in transit.
   size_t unauthenticated_output_bytes_max = size_t{64} << 10;
-  /// Commands wait while the unsent output exceeds this size. Session::output_is_full() has the
-  /// exceptions.
+  /// Commands wait while the unsent output exceeds this size. OutputLimiter::output_is_full() has
+  /// the exceptions.
   size_t output_backlog_bytes = size_t{1} << 20;
   /// The value of maxmemory-clients for the whole node, or 0 for no limit.
   size_t client_bytes_max = 0;

@@ -3,8 +3,8 @@
 #include <atomic>
 #include <cstdint>
 
-#include "server/session/client_memory.h"
-#include "server/session/together_advisor.h"
+#include "server/session/clients/client_memory.h"
+#include "server/session/transactions/together_advisor.h"
 
 namespace kindred {
 

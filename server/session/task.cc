@@ -5,31 +5,31 @@
 namespace kindred {
 
 namespace {
-void unasked() {
-  KINDRED_ASSERT(false, "a task received a kind of response that it did not request");
+void fail_unexpected_response() {
+  KINDRED_ASSERT(false, "A task must handle every kind of response that it requests.");
 }
 }  // namespace
 
 void Task::operation_done(Call&, uint32_t, Outcome&) {
-  unasked();
+  fail_unexpected_response();
 }
 void Task::scan_done(Call&, ScanPage&) {
-  unasked();
+  fail_unexpected_response();
 }
 void Task::number_done(Call&, uint64_t) {
-  unasked();
+  fail_unexpected_response();
 }
 void Task::keys_done(Call&, std::vector<std::string>&) {
-  unasked();
+  fail_unexpected_response();
 }
 void Task::text_done(Call&, std::string&) {
-  unasked();
+  fail_unexpected_response();
 }
 void Task::status_done(Call&, std::string&) {
-  unasked();
+  fail_unexpected_response();
 }
 void Task::ring_metrics_done(Call&, RingMetrics&) {
-  unasked();
+  fail_unexpected_response();
 }
 
 }  // namespace kindred

@@ -3,7 +3,7 @@
 #include "protocol/record/collection_record.h"
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
-#include "replication/types/collection.h"
+#include "replication/types/collections/collection.h"
 
 #include <algorithm>
 
@@ -43,7 +43,7 @@ void DirectStore::supersede_pending_encodes() {
 
 LoadStatus DirectStore::try_load(const KeyRef& key, State* state) {
   encode_stored_key(key, &stored_key_);
-  if (!pending_encodes_.empty() && is_being_encoded(stored_key_)) [[unlikely]] {
+  if (is_being_encoded(stored_key_)) [[unlikely]] {
     return LoadStatus::kPending;
   }
   switch (engine_.try_get(stored_key_, &pinned_)) {
@@ -75,9 +75,7 @@ StoreStatus DirectStore::store(const KeyRef& key, std::string_view record, Durab
     ++failed_writes_;
     return StoreStatus::kFailed;
   }
-  if (!pending_encodes_.empty()) [[unlikely]] {
-    supersede_pending_encodes();
-  }
+  supersede_pending_encodes();
   if (!collections_.empty()) [[unlikely]] {
     collections_.erase(stored_key_);
   }
@@ -85,28 +83,28 @@ StoreStatus DirectStore::store(const KeyRef& key, std::string_view record, Durab
 }
 
 StoreStatus DirectStore::store_collection(const KeyRef& key,
-                                          const std::shared_ptr<const Collection>& all,
+                                          const std::shared_ptr<const Collection>& collection,
                                           Durability durability, StoreToken token) {
   if (!keeps_collections_) {
-    return StateStore::store_unencoded(key, all->full_state(), durability, token);
+    return StateStore::store_unencoded(key, collection->full_state(), durability, token);
   }
   encode_stored_key(key, &stored_key_);
   if (const auto kept = collections_.find(stored_key_); kept != collections_.end()) {
-    kept->second = all;
+    kept->second = collection;
     supersede_pending_encodes();
     return StoreStatus::kDone;
   }
   const StoreStatus status = store(key, kRecordOmitted, durability, token);
   if (status == StoreStatus::kDone) {
-    collections_.emplace(stored_key_, all);
+    collections_.emplace(stored_key_, collection);
   }
   return status;
 }
 
 void DirectStore::add_own_metrics(plugins::EngineStats* stats) const {
-  for (const auto& [stored_key, all] : collections_) {
-    stats->data_bytes += all->value_bytes();
-    stats->memory_bytes += all->memory_bytes();
+  for (const auto& [stored_key, collection] : collections_) {
+    stats->data_bytes += collection->value_bytes();
+    stats->memory_bytes += collection->memory_bytes();
   }
 }
 
@@ -186,7 +184,7 @@ void DirectStore::flush() {
 }
 
 bool DirectStore::deliver(StoreClient& client) {
-  const bool has_stored = !pending_encodes_.empty() && deliver_encoded(client);
+  const bool has_stored = deliver_encoded(client);
   const bool has_loaded = !loads_.empty() && deliver_loads(client);
   const bool has_read = (!ranges_.empty() || !checking_.empty()) && deliver_ranges(client);
   return has_stored || has_loaded || has_read;
@@ -205,10 +203,11 @@ bool DirectStore::deliver_encoded(StoreClient& client) {
     }
     if (KeyRef key; !ok && decode_stored_key(stored_key, partitions_, &key)) {
       ++failed_writes_;
-      State shown;
-      const bool is_shown = try_load(key, &shown) == LoadStatus::kLoaded;
-      shown.own();
-      client.lost(key, /*was_promised=*/false, pending->state, is_shown ? &shown : nullptr);
+      State current;
+      const bool is_current_known = try_load(key, &current) == LoadStatus::kLoaded;
+      current.own();
+      client.lost(key, /*was_acknowledged=*/false, pending->state,
+                  is_current_known ? &current : nullptr);
     }
     client.stored(pending->token, ok);
     has_delivered = true;
@@ -223,10 +222,11 @@ bool DirectStore::deliver_collection(const Load& load, StoreClient& client) {
   if (kept == collections_.end()) {
     return false;
   }
-  const auto all = std::make_shared<const Collection>(*kept->second);
-  const bool lives = client.loaded_collection(load.key, all);
+  const auto collection = std::make_shared<const Collection>(*kept->second);
+  const bool is_live = client.loaded_collection(load.key, collection);
   if (!client.loaded_in_memory(load.token, load.key)) {
-    client.loaded(load.token, LoadStatus::kLoaded, lives ? all->full_state() : all->head());
+    client.loaded(load.token, LoadStatus::kLoaded,
+                  is_live ? collection->full_state() : collection->head());
   }
   return true;
 }

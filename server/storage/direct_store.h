@@ -13,7 +13,7 @@
 #include "plugins/api/engine.h"
 #include "server/storage/key_prefetcher.h"
 #include "server/storage/range_scan.h"
-#include "server/storage/split_records.h"
+#include "server/storage/split/split_records.h"
 #include "server/storage/state_store.h"
 
 namespace kindred {
@@ -21,10 +21,10 @@ namespace kindred {
 /// A StateStore for non-blocking engines. It calls the engine directly on the worker thread.
 class DirectStore final : public StateStore {
  public:
-  /// Runs `job` on a background thread. Afterwards, the callback `then` runs from the worker's
+  /// Runs `job` on a background thread. Afterwards, the callback `on_done` runs from the worker's
   /// event loop.
   using RunInBackground =
-      std::function<void(std::function<void()> job, std::function<void()> then)>;
+      std::function<void(std::function<void()> job, std::function<void()> on_done)>;
 
   /// `engine` must outlive the store. `wake` requests another deliver() call in a later event loop
   /// iteration. `run_in_background` encodes and verifies large records in the background; if it is
@@ -43,7 +43,7 @@ class DirectStore final : public StateStore {
                                             Durability durability, StoreToken token) override;
   [[nodiscard]] bool is_storing(const KeyRef& key) override;
   [[nodiscard]] StoreStatus store_collection(const KeyRef& key,
-                                             const std::shared_ptr<const Collection>& all,
+                                             const std::shared_ptr<const Collection>& collection,
                                              Durability durability, StoreToken token) override;
   [[nodiscard]] StoreStatus amend(const KeyRef& key, std::string_view change, Durability durability,
                                   StoreToken token) override;

@@ -5,7 +5,7 @@
 
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
-#include "server/storage/split_records.h"
+#include "server/storage/split/split_records.h"
 
 namespace kindred {
 
@@ -18,7 +18,7 @@ constexpr char kQuarantinedMark = '\x7d';
 // A collection that is returned only as the marker `kRecordOmitted` counts as this many bytes of
 // the page. This keeps the number of markers per page small, because the receiver may have to load
 // each of those collections.
-constexpr size_t kLeftOutBytes = 64 << 10;
+constexpr size_t kOmittedRecordBytes = 64 << 10;
 constexpr uint64_t kRecordsBetweenProgress = 100'000;
 
 // Strips the values from a record, for readers that need only keys and metadata. A corrupt record
@@ -38,13 +38,12 @@ std::string without_values(const KeyRef& key, std::string_view record) {
 
 }  // namespace
 
-bool RangeContent::entries(const KeyPartitions& partitions, LargeRecords* in_hand,
+void RangeContent::entries(const KeyPartitions& partitions, LargeRecords* verified,
                            std::vector<RangeEntry>* out) const {
   for (const CheckedRecord& checked : large) {
-    in_hand->add(checked);
+    verified->add(checked);
   }
   out->clear();
-  bool all_sound = true;
   std::string_view rest = bytes;
   for (const Piece& piece : pieces) {
     RangeEntry entry;
@@ -55,17 +54,15 @@ bool RangeContent::entries(const KeyPartitions& partitions, LargeRecords* in_han
       if (is_of_all_layers || entry.key.partition == partition) {
         out->push_back(entry);
       }
-    } else {
-      all_sound = false;
     }
     rest.remove_prefix(piece.key_size + (follows ? piece.record_size : 0));
   }
-  return all_sound;
 }
 
 void RangeRead::add(std::string_view stored_key, std::string_view record,
                     const KeyPartitions& partitions) {
-  content_bytes_ += stored_key.size() + (record == kRecordOmitted ? kLeftOutBytes : record.size());
+  content_bytes_ +=
+      stored_key.size() + (record == kRecordOmitted ? kOmittedRecordBytes : record.size());
   content_.bytes.append(stored_key);
   content_.pieces.push_back({stored_key.size(), record.size()});
   KeyRef key;
@@ -108,7 +105,7 @@ bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions
   size_t others = 0;
   bool is_full = false;
   bool pauses = false;
-  const auto look = [&](std::string_view stored_key, std::string_view record) {
+  const auto visit = [&](std::string_view stored_key, std::string_view record) {
     std::string bare;
     KeyRef key;
     const bool is_readable =
@@ -120,7 +117,7 @@ bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions
       }
       return !pauses;
     }
-    if (record == kRecordOmitted && !range.takes_outlines && record_of) {
+    if (record == kRecordOmitted && !range.accepts_summaries && record_of) {
       record_of(stored_key, &bare);
       record = bare;
     }
@@ -137,9 +134,9 @@ bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions
     add(stored_key, record, partitions);
     return true;
   };
-  auto* const split = range.takes_outlines ? dynamic_cast<SplitRecords*>(&engine) : nullptr;
-  content_.status = split != nullptr ? split->scan_without_huge(begin, bounds.end, look)
-                                     : engine.scan(begin, bounds.end, look);
+  auto* const split = range.accepts_summaries ? dynamic_cast<SplitRecords*>(&engine) : nullptr;
+  content_.status = split != nullptr ? split->scan_without_huge(begin, bounds.end, visit)
+                                     : engine.scan(begin, bounds.end, visit);
   content_.done = content_.status.ok() && !is_full && !pauses;
   return !pauses || !content_.status.ok();
 }
@@ -152,7 +149,7 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
   // There is one entry per layer: the default partitions, and those of each keyspace with its own
   // replica count.
   std::vector<bool> known(partitions.layers());
-  const auto look = [&](std::string_view stored_key, std::string_view record) {
+  const auto visit = [&](std::string_view stored_key, std::string_view record) {
     KeyRef key;
     if (!decode_stored_key(stored_key, partitions, &key)) {
       ++inventory.damaged;
@@ -180,14 +177,14 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
     }
     if (std::find(known.begin(), known.end(), false) != known.end()) {
       const StoredKeyRange bounds = partition_range(slots, partitions);
-      inventory.status = engine.scan(bounds.begin, bounds.end, look);
+      inventory.status = engine.scan(bounds.begin, bounds.end, visit);
     }
   }
   known.assign(known.size(), false);
   for (const StoredKeyRange& range :
        {all_round_marks_range(), all_log_records_range(), all_hints_range()}) {
     if (inventory.status.ok()) {
-      inventory.status = engine.scan(range.begin, range.end, look);
+      inventory.status = engine.scan(range.begin, range.end, visit);
     }
   }
   return inventory;

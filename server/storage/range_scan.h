@@ -38,9 +38,8 @@ struct RangeContent {
   void check_large();
 
   /// Sets `out` to views of the records that belong to the partition, and adds the large ones to
-  /// the cache `in_hand`. Returns false if any record was skipped because its engine key is
-  /// corrupt.
-  bool entries(const KeyPartitions& partitions, LargeRecords* in_hand,
+  /// the cache `verified`. Records with a corrupt engine key are skipped.
+  void entries(const KeyPartitions& partitions, LargeRecords* verified,
                std::vector<RangeEntry>* out) const;
 };
 
@@ -53,7 +52,7 @@ class RangeRead {
   /// The number of keys of other partitions that the read skips before it pauses.
   static constexpr size_t kOthersAtOnceMax = 4096;
 
-  explicit RangeRead(const FetchRange& asked) : range_(asked), after_key_(asked.after_key) {}
+  explicit RangeRead(const FetchRange& request) : range_(request), after_key_(request.after_key) {}
 
   /// Serializes a large collection that is kept in memory outside the engine. It is called for keys
   /// under which the engine stores only the marker `kRecordOmitted`.

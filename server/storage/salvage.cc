@@ -30,12 +30,12 @@ std::string rename_dir(const std::string& from, const std::string& to) {
 /// Returns an unused directory name for the corrupt files.
 std::string unused_quarantine_dir(const std::string& dir) {
   const std::string wanted = dir + ".damaged-" + std::to_string(std::time(nullptr));
-  std::string place = wanted;
+  std::string candidate = wanted;
   std::error_code failure;
-  for (int number = 2; fs::exists(place, failure); ++number) {
-    place = wanted + "-" + std::to_string(number);
+  for (int number = 2; fs::exists(candidate, failure); ++number) {
+    candidate = wanted + "-" + std::to_string(number);
   }
-  return place;
+  return candidate;
 }
 
 /// Copies records from one engine to another, range by range.
@@ -80,17 +80,17 @@ class EngineCopier {
 };
 
 void copy_everything(plugins::Engine& from, plugins::Engine& to, Salvage* salvage) {
-  EngineCopier copying(from, to, salvage);
+  EngineCopier copier(from, to, salvage);
   for (uint32_t slot = 0; slot < kSlotCount && salvage->error.empty(); ++slot) {
-    copying.copy(partition_range(slot, kSlotCount));
+    copier.copy(partition_range(slot, kSlotCount));
   }
   for (const StoredKeyRange& range : {all_hints_range(), all_round_marks_range(),
                                       all_log_records_range(), all_elements_range()}) {
     if (salvage->error.empty()) {
-      copying.copy(range);
+      copier.copy(range);
     }
   }
-  copying.finish();
+  copier.finish();
 }
 
 }  // namespace
@@ -125,8 +125,8 @@ Salvage salvage_engine(const plugins::Registry& registry, const std::string& eng
     salvage.error = closed.text();
   }
   if (salvage.error.empty()) {
-    salvage.aside = unused_quarantine_dir(options.dir);
-    salvage.error = rename_dir(options.dir, salvage.aside);
+    salvage.quarantine_dir = unused_quarantine_dir(options.dir);
+    salvage.error = rename_dir(options.dir, salvage.quarantine_dir);
   }
   if (salvage.error.empty()) {
     salvage.error = rename_dir(target.dir, options.dir);

@@ -10,9 +10,9 @@ namespace kindred {
 /// The result of salvaging a corrupt engine directory. `error` is empty on success.
 struct Salvage {
   std::string error;
-  std::string aside;         // The directory to which the corrupt files were moved.
-  uint64_t records = 0;      // The number of records recovered.
-  uint64_t ranges_lost = 0;  // The number of key ranges that could not be read completely.
+  std::string quarantine_dir;  // The directory to which the corrupt files were moved.
+  uint64_t records = 0;        // The number of records recovered.
+  uint64_t ranges_lost = 0;    // The number of key ranges that could not be read completely.
 };
 
 /// Rebuilds a corrupt engine directory from its readable data, and moves the old files to another

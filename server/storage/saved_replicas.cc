@@ -28,8 +28,8 @@ plugins::Status save_replicas(
   std::string bytes;
   for (uint32_t p = 0; p < mark.partition_count && status.ok(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    if (const std::optional<SavedReplica> copy = saved(partition); copy) {
-      encode_saved_replica(mark.id, partition, *copy, &bytes);
+    if (const std::optional<SavedReplica> replica = saved(partition); replica) {
+      encode_saved_replica(mark.id, partition, *replica, &bytes);
       status = put_saved(engine, saved_replica_key(partition), bytes);
     }
   }
@@ -61,21 +61,21 @@ TakenShutdownMarker take_shutdown_marker(plugins::Engine& engine) {
   return taken;
 }
 
-bool fits(const ShutdownMarker& mark, const ClusterConfig& document) {
-  return mark.partition_count == document.ring.partition_count() &&
-         mark.flush_stamp == document.flush_stamp;
+bool fits(const ShutdownMarker& mark, const ClusterConfig& config) {
+  return mark.partition_count == config.ring.partition_count() &&
+         mark.flush_stamp == config.flush_stamp;
 }
 
 bool load_saved_replica(plugins::Engine& engine, const ShutdownMarker& mark, uint16_t partition,
-                        SavedReplica* copy) {
+                        SavedReplica* replica) {
   std::string bytes;
   return engine.get(saved_replica_key(partition), &bytes).ok() &&
-         decode_saved_replica(bytes, mark.id, partition, copy);
+         decode_saved_replica(bytes, mark.id, partition, replica);
 }
 
 plugins::Status drop_saved_replicas(plugins::Engine& engine) {
-  const StoredKeyRange all = all_saved_range();
-  return engine.erase(all.begin, all.end);
+  const StoredKeyRange collection = all_saved_range();
+  return engine.erase(collection.begin, collection.end);
 }
 
 }  // namespace kindred

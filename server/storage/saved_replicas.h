@@ -36,12 +36,12 @@ struct TakenShutdownMarker {
 
 /// Returns true if the state saved at shutdown still applies to the cluster configuration, which
 /// requires that the partition count and the time of the last database flush are unchanged.
-[[nodiscard]] bool fits(const ShutdownMarker& mark, const ClusterConfig& document);
+[[nodiscard]] bool fits(const ShutdownMarker& mark, const ClusterConfig& config);
 
 /// Loads a replica's saved Merkle tree and key counts. Returns false if they are missing or
 /// corrupt.
 [[nodiscard]] bool load_saved_replica(plugins::Engine& engine, const ShutdownMarker& mark,
-                                      uint16_t partition, SavedReplica* copy);
+                                      uint16_t partition, SavedReplica* replica);
 
 /// Deletes all saved Merkle trees and key counts, and the clean-shutdown marker.
 [[nodiscard]] plugins::Status drop_saved_replicas(plugins::Engine& engine);

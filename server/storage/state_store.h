@@ -20,11 +20,11 @@ class StoreClient {
   virtual ~StoreClient() = default;
   virtual void stored(StoreToken token, bool ok) = 0;
   /// Reports that the engine rejected a write that loads could already see while it was pending.
-  /// `was_promised` is true if store() had already reported success (kDone). `shown` is the state
-  /// that loads see from now on, or null if that is unknown or a later write is pending. This is
-  /// called before stored() for the same write.
-  virtual void lost(const KeyRef& key, bool was_promised, const State& lost,
-                    const State* shown) = 0;
+  /// `was_acknowledged` is true if store() had already reported success (kDone). `current` is the
+  /// state that loads see from now on, or null if that is unknown or a later write is pending. This
+  /// is called before stored() for the same write.
+  virtual void lost(const KeyRef& key, bool was_acknowledged, const State& lost,
+                    const State* current) = 0;
   virtual void loaded(StoreToken token, LoadStatus status, const State& state) = 0;
   /// Lets the client complete a load from its own cached collection. If this returns false,
   /// loaded() is called instead.
@@ -78,9 +78,9 @@ class StateStore {
   }
   /// Like store(), but takes a large collection as an in-memory object. See
   /// LargeRecordPorts::store_collection().
-  [[nodiscard]] virtual StoreStatus store_collection(const KeyRef& key,
-                                                     const std::shared_ptr<const Collection>& all,
-                                                     Durability durability, StoreToken token) = 0;
+  [[nodiscard]] virtual StoreStatus store_collection(
+      const KeyRef& key, const std::shared_ptr<const Collection>& collection, Durability durability,
+      StoreToken token) = 0;
   virtual bool keeps_collections() const { return false; }
   /// Adds data that the store holds outside the engine to `stats`.
   virtual void add_own_metrics(plugins::EngineStats* /*stats*/) const {}

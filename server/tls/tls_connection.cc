@@ -19,8 +19,8 @@ constexpr size_t kTakenBytesMax = TcpConnection::kHeldBytesMax / 2;
 /// Returns the receive buffer for ciphertext. It is emptied after each read, so all connections of
 /// a thread share it.
 std::span<char> cipher_buffer() {
-  static thread_local std::array<char, 16 * 1024> room;
-  return room;
+  static thread_local std::array<char, 16 * 1024> buffer;
+  return buffer;
 }
 
 bool has_bytes(BIO* bio) {
@@ -34,7 +34,7 @@ void TlsConnection::FreeState::operator()(ssl_st* state) const {
 }
 
 TlsConnection::TlsConnection(Loop& loop, TcpHandler& handler, const TlsContext& context, bool dials)
-    : handler_(&handler), state_(context.new_state(dials)), later_(loop, [this] {
+    : handler_(&handler), state_(context.new_state(dials)), timer_(loop, [this] {
         if (established_) {
           deliver();
         } else {
@@ -43,27 +43,28 @@ TlsConnection::TlsConnection(Loop& loop, TcpHandler& handler, const TlsContext& 
       }) {
   if (state_ != nullptr) {
     SSL_set_bio(state_.get(), BIO_new(BIO_s_mem()), BIO_new(BIO_s_mem()));
-    later_.start(kHandshakeMsMax);
+    timer_.start(kHandshakeMsMax);
   }
 }
 
 std::unique_ptr<Connection> TlsConnection::adopt(Loop& loop, int socket, TcpHandler& handler,
                                                  const TlsContext& context, uint32_t keepalive_s) {
-  std::unique_ptr<TlsConnection> made(new TlsConnection(loop, handler, context, false));
-  made->tcp_ = TcpConnection::adopt(loop, socket, *made, keepalive_s);
-  return made->tcp_ != nullptr && made->state_ != nullptr ? std::move(made) : nullptr;
+  std::unique_ptr<TlsConnection> connection(new TlsConnection(loop, handler, context, false));
+  connection->tcp_ = TcpConnection::adopt(loop, socket, *connection, keepalive_s);
+  return connection->tcp_ != nullptr && connection->state_ != nullptr ? std::move(connection)
+                                                                      : nullptr;
 }
 
 std::unique_ptr<Connection> TlsConnection::dial(Loop& loop, const std::string& local_host,
                                                 const SocketAddress& remote, TcpHandler& handler,
                                                 const TlsContext& context, std::string* error) {
-  std::unique_ptr<TlsConnection> made(new TlsConnection(loop, handler, context, true));
-  if (made->state_ == nullptr) {
+  std::unique_ptr<TlsConnection> connection(new TlsConnection(loop, handler, context, true));
+  if (connection->state_ == nullptr) {
     *error = "no memory for TLS";
     return nullptr;
   }
-  made->tcp_ = TcpConnection::dial(loop, local_host, remote, *made, error);
-  return made->tcp_ != nullptr ? std::move(made) : nullptr;
+  connection->tcp_ = TcpConnection::dial(loop, local_host, remote, *connection, error);
+  return connection->tcp_ != nullptr ? std::move(connection) : nullptr;
 }
 
 TlsConnection::~TlsConnection() {
@@ -88,7 +89,7 @@ void TlsConnection::start_reading() {
   // Deliver buffered input from a timer, to avoid re-entering the caller.
   if (established_ && (tcp_input_ended_ || SSL_pending(state_.get()) > 0 ||
                        has_bytes(SSL_get_rbio(state_.get())))) {
-    later_.start(0);
+    timer_.start(0);
   }
 }
 
@@ -167,7 +168,7 @@ void TlsConnection::continue_handshake() {
   flush();
   if (done == 1) {
     established_ = true;
-    later_.stop();
+    timer_.stop();
     bool destroyed = false;
     destroyed_ = &destroyed;
     handler_->connected();
@@ -189,10 +190,10 @@ void TlsConnection::deliver() {
   bool destroyed = false;
   destroyed_ = &destroyed;
   while (reading_ && handler_ != nullptr) {
-    const std::span<char> room = handler_->read_buffer();
+    const std::span<char> buffer = handler_->read_buffer();
     ERR_clear_error();
-    const int size = SSL_read(state_.get(), room.data(),
-                              static_cast<int>(std::min<size_t>(room.size(), 1U << 30)));
+    const int size = SSL_read(state_.get(), buffer.data(),
+                              static_cast<int>(std::min<size_t>(buffer.size(), 1U << 30)));
     if (size <= 0) {
       const int error = SSL_get_error(state_.get(), size);
       destroyed_ = nullptr;
@@ -227,8 +228,9 @@ void TlsConnection::flush() {
     return;
   }
   while (sent > 0) {
-    std::array<char, 4096> gone;
-    const int piece = BIO_read(out, gone.data(), static_cast<int>(std::min(sent, gone.size())));
+    std::array<char, 4096> discarded;
+    const int piece =
+        BIO_read(out, discarded.data(), static_cast<int>(std::min(sent, discarded.size())));
     sent -= static_cast<size_t>(std::max(piece, 1));
   }
 }
@@ -254,10 +256,10 @@ void TlsConnection::fail() {
 }
 
 void TlsConnection::end(std::string_view reason) {
-  later_.stop();
-  if (TcpHandler* told = std::exchange(handler_, nullptr)) {
+  timer_.stop();
+  if (TcpHandler* receiver = std::exchange(handler_, nullptr)) {
     tcp_->stop_reading();
-    told->closed(reason);
+    receiver->closed(reason);
   }
 }
 

@@ -58,7 +58,7 @@ class TlsConnection final : public Connection, private TcpHandler {
   std::unique_ptr<TcpConnection> tcp_;
   /// Enforces the handshake timeout. After the handshake, it delivers buffered input when reading
   /// resumes.
-  Timer later_;
+  Timer timer_;
   bool established_ = false;
   bool reading_ = true;
   bool tcp_input_ended_ = false;  // TCP input has ended, but buffered data may remain.

@@ -8,22 +8,22 @@ namespace kindred::transfer {
 std::optional<Bookmark::ResumePoint> Bookmark::read() const {
   std::ifstream file(path_);
   std::string identity;
-  ResumePoint place;
-  if (!(file >> identity >> place.position) || identity != identity_) {
+  ResumePoint resume_point;
+  if (!(file >> identity >> resume_point.position) || identity != identity_) {
     return std::nullopt;
   }
   for (uint64_t position = 0; file >> position;) {
-    place.left_over.insert(position);
+    resume_point.left_over.insert(position);
   }
-  return place;
+  return resume_point;
 }
 
-bool Bookmark::write(const ResumePoint& place) const {
+bool Bookmark::write(const ResumePoint& resume_point) const {
   // Replace the file atomically, because a truncated offset would still parse as a number.
   const std::string written = path_ + ".new";
   std::ofstream file(written);
-  file << identity_ << ' ' << place.position << '\n';
-  for (const uint64_t position : place.left_over) {
+  file << identity_ << ' ' << resume_point.position << '\n';
+  for (const uint64_t position : resume_point.left_over) {
     file << position << '\n';
   }
   file.close();

@@ -23,7 +23,7 @@ class Bookmark {
 
   /// Returns the saved progress, or nullopt if there is none for this import.
   [[nodiscard]] std::optional<ResumePoint> read() const;
-  [[nodiscard]] bool write(const ResumePoint& place) const;
+  [[nodiscard]] bool write(const ResumePoint& resume_point) const;
   void remove() const;
 
  private:

@@ -16,7 +16,7 @@ constexpr size_t kBytesMax = 32 << 20;
 constexpr size_t kGatheredMax = 500;
 
 /// The maximum number of attempts. With backoff they take about a minute.
-constexpr int kTimesMax = 12;
+constexpr int kAttemptsMax = 12;
 constexpr std::chrono::milliseconds kFirstPause(100);
 constexpr std::chrono::milliseconds kLongestPause(10'000);
 
@@ -30,10 +30,11 @@ bool is_transient_error(std::string_view error) {
 /// Returns the target's proto-max-bulk-len. Sending a longer argument would close the connection.
 uint64_t max_bulk_length(Connection& target) {
   constexpr uint64_t kUsual = 512ULL << 20;
-  const Reply reply = target.ask({"CONFIG", "GET", "proto-max-bulk-len"});
-  const bool is_told = reply != nullptr && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2;
-  const uint64_t told = is_told ? std::strtoull(reply->element[1]->str, nullptr, 10) : 0;
-  return told != 0 ? told : kUsual;
+  const Reply reply = target.call({"CONFIG", "GET", "proto-max-bulk-len"});
+  const bool is_known =
+      reply != nullptr && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2;
+  const uint64_t limit = is_known ? std::strtoull(reply->element[1]->str, nullptr, 10) : 0;
+  return limit != 0 ? limit : kUsual;
 }
 
 /// Returns true if the RESTORE command creates a key of type string, according to the type byte of
@@ -45,14 +46,14 @@ bool makes_string(const std::vector<std::string>& words) {
 
 }  // namespace
 
-CommandSender::CommandSender(Connection& target, Progress& progress, Retries repeats,
-                             Bookmark::ResumePoint place)
+CommandSender::CommandSender(Connection& target, Progress& progress, Retries retries,
+                             Bookmark::ResumePoint resume_point)
     : target_(target),
       progress_(progress),
-      repeats_(repeats),
+      retries_(retries),
       word_bytes_max_(max_bulk_length(target)),
-      next_position_(place.position),
-      left_over_(std::move(place.left_over)) {}
+      next_position_(resume_point.position),
+      left_over_(std::move(resume_point.left_over)) {}
 
 void CommandSender::fail(const Command& command, std::string_view why) {
   left_over_.insert(command.position);
@@ -64,7 +65,7 @@ bool CommandSender::select(const std::string& database) {
   if (std::exchange(database_, database) == database) {
     return true;
   }
-  const Reply reply = finish() ? target_.ask({"SELECT", database}) : nullptr;
+  const Reply reply = finish() ? target_.call({"SELECT", database}) : nullptr;
   const bool is_refused = reply != nullptr && reply->type == REDIS_REPLY_ERROR;
   database_error_ = is_refused ? "database " + database + ": " + std::string(text_of(*reply)) : "";
   return reply != nullptr;
@@ -91,7 +92,7 @@ bool CommandSender::send(std::vector<std::string> words, uint64_t position) {
   gathered_bytes_ += command.bytes;
   kind.push_back(std::move(command));
   const bool is_enough =
-      repeats_ == Retries::kNo || kind.size() >= kGatheredMax || gathered_bytes_ >= kBytesMax;
+      retries_ == Retries::kNo || kind.size() >= kGatheredMax || gathered_bytes_ >= kBytesMax;
   const bool is_busy = retry_queue_.size() >= kCommandsMax || retry_bytes_ >= kBytesMax;
   return !is_enough || (send_gathered() && (!is_busy || finish()));
 }
@@ -104,7 +105,7 @@ bool CommandSender::send_gathered() {
       gathered_bytes_ -= kind.front().bytes;
       send(std::move(kind.front()));
       kind.pop_front();
-      if (!make_room()) {
+      if (!drain_if_full()) {
         return false;
       }
     }
@@ -113,14 +114,14 @@ bool CommandSender::send_gathered() {
 }
 
 /// Reads replies if too many commands are in flight. Returns false if the connection fails.
-bool CommandSender::make_room() {
+bool CommandSender::drain_if_full() {
   const bool is_full = in_flight_.size() >= kCommandsMax || bytes_ >= kBytesMax;
   return !is_full || drain(kCommandsMax / 2, kBytesMax / 2);
 }
 
 void CommandSender::send(Command command) {
   target_.append({command.words.begin(), command.words.end()});
-  ++command.times_sent;
+  ++command.attempts;
   bytes_ += command.bytes;
   in_flight_.push_back(std::move(command));
 }
@@ -135,7 +136,7 @@ bool CommandSender::take_reply() {
   bytes_ -= command.bytes;
   if (reply->type != REDIS_REPLY_ERROR) {
     progress_.moved(command.bytes);
-  } else if (repeats_ == Retries::kYes && command.times_sent < kTimesMax &&
+  } else if (retries_ == Retries::kYes && command.attempts < kAttemptsMax &&
              is_transient_error(text_of(*reply))) {
     retry_bytes_ += command.bytes;
     retry_queue_.push_back(std::move(command));
@@ -170,7 +171,7 @@ bool CommandSender::finish() {
       retry_queue_.pop_front();
       retry_bytes_ -= command.bytes;
       send(std::move(command));
-      if (!make_room()) {
+      if (!drain_if_full()) {
         return false;
       }
     }
@@ -178,15 +179,17 @@ bool CommandSender::finish() {
   return false;
 }
 
-Bookmark::ResumePoint CommandSender::place() const {
-  Bookmark::ResumePoint place{next_position_, left_over_};
-  const auto note = [&place](const Command& command) { place.left_over.insert(command.position); };
+Bookmark::ResumePoint CommandSender::resume_point() const {
+  Bookmark::ResumePoint resume_point{next_position_, left_over_};
+  const auto note = [&resume_point](const Command& command) {
+    resume_point.left_over.insert(command.position);
+  };
   for (const std::deque<Command>& kind : gathered_) {
     std::for_each(kind.begin(), kind.end(), note);
   }
   std::for_each(in_flight_.begin(), in_flight_.end(), note);
   std::for_each(retry_queue_.begin(), retry_queue_.end(), note);
-  return place;
+  return resume_point;
 }
 
 }  // namespace kindred::transfer

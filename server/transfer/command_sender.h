@@ -24,9 +24,9 @@ class CommandSender {
   /// NOQUORUM.
   enum class Retries : uint8_t { kNo, kYes };
 
-  /// `place` is the saved progress if an import is being resumed.
-  CommandSender(Connection& target, Progress& progress, Retries repeats,
-                Bookmark::ResumePoint place = {});
+  /// `resume_point` is the saved progress if an import is being resumed.
+  CommandSender(Connection& target, Progress& progress, Retries retries,
+                Bookmark::ResumePoint resume_point = {});
 
   /// Queues a command that came from file offset `position`. If the target rejected the last
   /// SELECT, the command is recorded as failed and is not sent. Returns false if the connection
@@ -36,27 +36,27 @@ class CommandSender {
   [[nodiscard]] bool finish();
 
   /// Returns the progress to save for resuming, including failed and unacknowledged commands.
-  Bookmark::ResumePoint place() const;
+  Bookmark::ResumePoint resume_point() const;
 
  private:
   struct Command {
     std::vector<std::string> words;
     uint64_t position = 0;
     size_t bytes = 0;
-    int times_sent = 0;
+    int attempts = 0;
   };
 
   [[nodiscard]] bool select(const std::string& database);
   [[nodiscard]] bool send_gathered();
   void send(Command command);
   void fail(const Command& command, std::string_view why);
-  bool make_room();
+  bool drain_if_full();
   bool take_reply();
   bool drain(size_t commands_left, size_t bytes_left);
 
   Connection& target_;
   Progress& progress_;
-  Retries repeats_;
+  Retries retries_;
   /// The unsent commands for strings (index 0) and other types (index 1).
   std::array<std::deque<Command>, 2> gathered_;
   size_t gathered_bytes_ = 0;

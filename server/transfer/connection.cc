@@ -17,9 +17,9 @@ std::unique_ptr<Connection> Connection::open(const Endpoint& endpoint, std::stri
     return nullptr;
   }
   std::unique_ptr<Connection> connection(new Connection(context));
-  const std::string place = endpoint.host + ":" + std::to_string(endpoint.port);
+  const std::string address = endpoint.host + ":" + std::to_string(endpoint.port);
   if (context->err != 0 || redisSetTimeout(context, kAnswerTimeout) != REDIS_OK) {
-    *error = "can't connect to " + place + ": " + context->errstr;
+    *error = "can't connect to " + address + ": " + context->errstr;
     return nullptr;
   }
   if (!endpoint.password.empty()) {
@@ -28,9 +28,9 @@ std::unique_ptr<Connection> Connection::open(const Endpoint& endpoint, std::stri
       words.emplace_back(endpoint.user);
     }
     words.emplace_back(endpoint.password);
-    const Reply reply = connection->ask(words);
+    const Reply reply = connection->call(words);
     if (reply == nullptr || reply->type == REDIS_REPLY_ERROR) {
-      *error = place + " rejected authentication: " +
+      *error = address + " rejected authentication: " +
                (reply == nullptr ? connection->error() : std::string(text_of(*reply)));
       return nullptr;
     }
@@ -62,7 +62,7 @@ Reply Connection::read() {
   return Reply(static_cast<redisReply*>(reply));
 }
 
-Reply Connection::ask(const std::vector<std::string_view>& words) {
+Reply Connection::call(const std::vector<std::string_view>& words) {
   append(words);
   return read();
 }

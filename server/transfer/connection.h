@@ -42,7 +42,8 @@ class Connection {
   /// Reads the next reply. If the connection has failed, returns null and error() gives the reason.
   Reply read();
   /// Sends one command and waits for the next reply.
-  Reply ask(const std::vector<std::string_view>& words);
+  Reply call(const std::vector<std::string_view>& words);
+  bool has_failed() const { return context_->err != 0; }
   std::string error() const { return context_->errstr; }
 
  private:

@@ -51,11 +51,12 @@ bool send_commands(redisReader& reader, CommandSender& sender, Progress& progres
 }  // namespace
 
 bool export_keys(Connection& source, const Selection& selection, std::FILE* out) {
-  const SourceDatabases holdings = list_source_databases(source, selection);
-  Progress progress(holdings.keys);
+  const SourceDatabases contents = list_source_databases(source, selection);
+  Progress progress(contents.keys);
   std::string bytes;
+  bool is_written = true;
   const bool is_read = read_keys(
-      source, selection, holdings, progress,
+      source, selection, contents, progress,
       [&](const Command& command) {
         const size_t before = bytes.size();
         append_command(command, &bytes);
@@ -64,19 +65,18 @@ bool export_keys(Connection& source, const Selection& selection, std::FILE* out)
         }
       },
       [&] {
-        const bool is_written = std::fwrite(bytes.data(), 1, bytes.size(), out) == bytes.size();
+        is_written = std::fwrite(bytes.data(), 1, bytes.size(), out) == bytes.size();
         bytes.clear();
-        if (!is_written) {
-          progress.failed("could not write to the output");
-        }
         return is_written;
       });
-  if (!is_read) {
+  if (source.has_failed()) {
     progress.failed("could not read from the source: " + source.error());
   }
-  const bool is_flushed = std::fflush(out) == 0;
+  if (!is_written || std::fflush(out) != 0) {
+    progress.failed("could not write to the output");
+  }
   progress.finish();
-  return is_read && is_flushed && progress.failures() == 0;
+  return is_read && progress.failures() == 0;
 }
 
 bool import_keys(std::FILE* in, Connection& target) {
@@ -93,33 +93,37 @@ bool import_keys(std::FILE* in, Connection& target) {
     keep_going = redisReaderFeed(reader.get(), bytes.data(), size) == REDIS_OK &&
                  send_commands(*reader, sender, progress);
   }
-  if (keep_going && (reader->pos < reader->len || reader->ridx >= 0)) {
+  if (std::ferror(in) != 0) {
+    progress.failed("could not read the input");
+  } else if (keep_going && (reader->pos < reader->len || reader->ridx >= 0)) {
     progress.failed("the input ends in the middle of a command");
   }
-  if (!sender.finish() || !keep_going) {
+  if (!sender.finish() || target.has_failed()) {
     progress.failed("could not send to the target: " + target.error());
   }
   progress.finish();
-  return progress.failures() == 0;
+  return keep_going && progress.failures() == 0;
 }
 
 bool copy_keys(Connection& source, const Selection& selection, Connection& target) {
-  const SourceDatabases holdings = list_source_databases(source, selection);
-  Progress progress(holdings.keys);
+  const SourceDatabases contents = list_source_databases(source, selection);
+  Progress progress(contents.keys);
   CommandSender sender(target, progress, CommandSender::Retries::kYes);
-  bool target_lives = true;
+  bool is_target_connected = true;
   const bool is_read = read_keys(
-      source, selection, holdings, progress,
-      [&](Command command) { target_lives = target_lives && sender.send(std::move(command)); },
-      [&] { return target_lives; });
-  target_lives = target_lives && sender.finish();
-  if (!target_lives) {
+      source, selection, contents, progress,
+      [&](Command command) {
+        is_target_connected = is_target_connected && sender.send(std::move(command));
+      },
+      [&] { return is_target_connected; });
+  is_target_connected = is_target_connected && sender.finish();
+  if (!is_target_connected) {
     progress.failed("could not send to the target: " + target.error());
-  } else if (!is_read) {
+  } else if (source.has_failed()) {
     progress.failed("could not read from the source: " + source.error());
   }
   progress.finish();
-  return progress.failures() == 0;
+  return is_read && progress.failures() == 0;
 }
 
 }  // namespace kindred::transfer

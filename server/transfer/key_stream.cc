@@ -8,7 +8,7 @@ namespace kindred::transfer {
 
 namespace {
 
-constexpr std::string_view kKeysAPage = "1000";
+constexpr std::string_view kKeysPerPage = "1000";
 /// The number of pipelined DUMP commands. It is small because the source buffers their replies.
 constexpr size_t kKeysAtOnce = 32;
 
@@ -27,24 +27,24 @@ bool read_some(Connection& source, const redisReply& keys, size_t first, size_t 
   }
   for (size_t i = first; i < end; ++i) {
     const Reply payload = source.read();
-    const Reply lifetime = source.read();
-    if (payload == nullptr || lifetime == nullptr) {
+    const Reply expiry = source.read();
+    if (payload == nullptr || expiry == nullptr) {
       return false;
     }
     const std::string_view key = text_of(*keys.element[i]);
     constexpr int64_t kNoKey = -2;
     const bool is_gone = payload->type == REDIS_REPLY_NIL ||
-                         (lifetime->type == REDIS_REPLY_INTEGER && lifetime->integer == kNoKey);
+                         (expiry->type == REDIS_REPLY_INTEGER && expiry->integer == kNoKey);
     if (is_gone) {
       continue;  // The key was deleted or expired after the SCAN.
     }
-    if (payload->type != REDIS_REPLY_STRING || lifetime->type != REDIS_REPLY_INTEGER) {
-      progress.failed(key, text_of(payload->type != REDIS_REPLY_STRING ? *payload : *lifetime));
+    if (payload->type != REDIS_REPLY_STRING || expiry->type != REDIS_REPLY_INTEGER) {
+      progress.failed(key, text_of(payload->type != REDIS_REPLY_STRING ? *payload : *expiry));
       continue;
     }
     const uint64_t now_ms = expiry_command == kExpireTimeCommand ? 0 : unix_ms();
     const uint64_t expire_at_ms =
-        lifetime->integer < 0 ? 0 : now_ms + static_cast<uint64_t>(lifetime->integer);
+        expiry->integer < 0 ? 0 : now_ms + static_cast<uint64_t>(expiry->integer);
     take(restore_command(std::string(key), std::string(text_of(*payload)), expire_at_ms));
   }
   return true;
@@ -52,8 +52,8 @@ bool read_some(Connection& source, const redisReply& keys, size_t first, size_t 
 
 bool read_database(Connection& source, const std::string& pattern, Progress& progress,
                    const std::function<void(Command)>& take,
-                   const std::function<bool()>& some_done) {
-  const Reply time = source.ask({kExpireTimeCommand, ""});
+                   const std::function<bool()>& on_batch_done) {
+  const Reply time = source.call({kExpireTimeCommand, ""});
   if (time == nullptr) {
     return false;
   }
@@ -61,7 +61,7 @@ bool read_database(Connection& source, const std::string& pattern, Progress& pro
       time->type == REDIS_REPLY_INTEGER ? kExpireTimeCommand : kTtlCommand;
   std::string cursor = "0";
   do {
-    const Reply page = source.ask({"SCAN", cursor, "MATCH", pattern, "COUNT", kKeysAPage});
+    const Reply page = source.call({"SCAN", cursor, "MATCH", pattern, "COUNT", kKeysPerPage});
     if (page == nullptr) {
       return false;
     }
@@ -74,7 +74,8 @@ bool read_database(Connection& source, const std::string& pattern, Progress& pro
     const redisReply& keys = *page->element[1];
     for (size_t first = 0; first < keys.elements; first += kKeysAtOnce) {
       const size_t end = std::min(keys.elements, first + kKeysAtOnce);
-      if (!read_some(source, keys, first, end, expiry_command, progress, take) || !some_done()) {
+      if (!read_some(source, keys, first, end, expiry_command, progress, take) ||
+          !on_batch_done()) {
         return false;
       }
     }
@@ -85,7 +86,7 @@ bool read_database(Connection& source, const std::string& pattern, Progress& pro
 /// Selects `database` on the source. Returns an error message, or an empty string on success.
 std::string select_database(Connection& source, uint64_t database, uint64_t* chosen) {
   if (database != *chosen) {
-    const Reply reply = source.ask({"SELECT", std::to_string(database)});
+    const Reply reply = source.call({"SELECT", std::to_string(database)});
     if (reply == nullptr || reply->type == REDIS_REPLY_ERROR) {
       return reply == nullptr ? "the connection broke" : std::string(text_of(*reply));
     }
@@ -113,7 +114,7 @@ Command restore_command(std::string key, std::string payload, uint64_t expire_at
 
 SourceDatabases list_source_databases(Connection& source, const Selection& selection) {
   constexpr uint64_t kLastDatabase = 65'535;
-  SourceDatabases holdings;
+  SourceDatabases contents;
   uint64_t chosen = 0;
   for (uint64_t database = selection.database.value_or(0);
        database <= selection.database.value_or(kLastDatabase); ++database) {
@@ -122,30 +123,30 @@ SourceDatabases list_source_databases(Connection& source, const Selection& selec
       // unsupported. After any other error, keep the database in the list, so that read_keys()
       // reports the failure.
       if (!error.starts_with("ERR")) {
-        holdings.databases.push_back(database);
+        contents.databases.push_back(database);
       }
       break;
     }
-    const Reply size = source.ask({"DBSIZE"});
-    const bool is_told = size != nullptr && size->type == REDIS_REPLY_INTEGER;
+    const Reply size = source.call({"DBSIZE"});
+    const bool is_known = size != nullptr && size->type == REDIS_REPLY_INTEGER;
     // Include the database even if DBSIZE is 0, because a Kindred node reports too few keys while
     // it is rebuilding its key counts.
-    holdings.databases.push_back(database);
-    holdings.keys += is_told ? static_cast<uint64_t>(size->integer) : 0;
+    contents.databases.push_back(database);
+    contents.keys += is_known ? static_cast<uint64_t>(size->integer) : 0;
   }
   select_database(source, 0, &chosen);
   if (selection.database) {
     // List the requested database even if SELECT failed, so that read_keys() reports the error.
-    holdings.databases = {*selection.database};
+    contents.databases = {*selection.database};
   }
-  return holdings;
+  return contents;
 }
 
-bool read_keys(Connection& source, const Selection& selection, const SourceDatabases& holdings,
+bool read_keys(Connection& source, const Selection& selection, const SourceDatabases& contents,
                Progress& progress, const std::function<void(Command)>& take,
-               const std::function<bool()>& some_done) {
+               const std::function<bool()>& on_batch_done) {
   uint64_t chosen = 0;
-  for (const uint64_t database : holdings.databases) {
+  for (const uint64_t database : contents.databases) {
     if (const std::string error = select_database(source, database, &chosen); !error.empty()) {
       progress.failed("database " + std::to_string(database), error);
       return false;
@@ -157,7 +158,7 @@ bool read_keys(Connection& source, const Selection& selection, const SourceDatab
       }
       take(std::move(restore));
     };
-    if (!read_database(source, selection.pattern, progress, take_key, some_done)) {
+    if (!read_database(source, selection.pattern, progress, take_key, on_batch_done)) {
       return false;
     }
   }

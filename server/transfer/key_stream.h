@@ -40,12 +40,12 @@ struct SourceDatabases {
 [[nodiscard]] Command restore_command(std::string key, std::string payload, uint64_t expire_at_ms);
 
 /// Reads the selected keys with SCAN and DUMP, and passes SELECT and RESTORE commands to `take`. A
-/// key may appear more than once, and concurrent writes may be missed. `some_done` is called after
-/// each batch and returns false to stop. Returns false if the read failed or was stopped.
+/// key may appear more than once, and concurrent writes may be missed. `on_batch_done` is called
+/// after each batch and returns false to stop. Returns false if the read failed or was stopped.
 [[nodiscard]] bool read_keys(Connection& source, const Selection& selection,
-                             const SourceDatabases& holdings, Progress& progress,
+                             const SourceDatabases& contents, Progress& progress,
                              const std::function<void(Command)>& take,
-                             const std::function<bool()>& some_done);
+                             const std::function<bool()>& on_batch_done);
 
 /// Appends the RESP encoding of `command` to `out`.
 void append_command(const Command& command, std::string* out);

@@ -50,17 +50,17 @@ void Progress::finish() {
 void Progress::show(bool is_last) {
   shown_ = Clock::now();
   const double seconds = std::max(std::chrono::duration<double>(shown_ - started_).count(), 0.001);
-  const double keys_a_second = static_cast<double>(keys_) / seconds;
+  const double keys_per_second = static_cast<double>(keys_) / seconds;
   std::fprintf(stderr, "%s%llu keys", is_last ? "done: " : "",
                static_cast<unsigned long long>(keys_));
   if (!is_last && expected_ > 0) {
     std::fprintf(stderr, " of about %llu", static_cast<unsigned long long>(expected_));
   }
   std::fprintf(stderr, ", %llu bytes, %.0f keys/s, %llu failed",
-               static_cast<unsigned long long>(bytes_), keys_a_second,
+               static_cast<unsigned long long>(bytes_), keys_per_second,
                static_cast<unsigned long long>(failures_));
   if (!is_last && expected_ > keys_) {
-    const double left = static_cast<double>(expected_ - keys_) / keys_a_second;
+    const double left = static_cast<double>(expected_ - keys_) / keys_per_second;
     std::fprintf(stderr, ", %s left", format_duration(static_cast<uint64_t>(left)).c_str());
   }
   std::fputc('\n', stderr);

@@ -3,7 +3,6 @@
 #include <chrono>
 #include <optional>
 #include <utility>
-#include <vector>
 
 #include "protocol/rdb/crc64.h"
 #include "protocol/rdb/file_reader.h"
@@ -63,7 +62,7 @@ class Import {
     Next next = Next::kKey;
     Clock::time_point shown = Clock::now();
     while ((next = reader.next(&key)) == Next::kKey) {
-      survey.keys += is_wanted(key) && is_left(key, from) ? 1 : 0;
+      survey.keys += is_wanted(key) && is_remaining(key, from) ? 1 : 0;
       if (is_over_a_second(&shown)) {
         std::fprintf(stderr, "checked: %llu MB\n",
                      static_cast<unsigned long long>(reader.position() >> 20));
@@ -82,20 +81,21 @@ class Import {
     rdb::FileKey key;
     Next next = Next::kKey;
     bool is_connected = true;
-    Clock::time_point kept = Clock::now();
+    Clock::time_point saved = Clock::now();
     while (is_connected && (next = reader.next(&key)) == Next::kKey) {
-      if (!is_left(key, from) || !is_wanted(key)) {
+      if (!is_remaining(key, from) || !is_wanted(key)) {
         continue;
       }
       is_connected = take(&key, sender, progress);
-      if (bookmark != nullptr && is_over_a_second(&kept)) {
-        can_keep_ = bookmark->write(sender.place()) && can_keep_;
+      if (bookmark != nullptr && is_over_a_second(&saved)) {
+        has_saved_progress_ = bookmark->write(sender.resume_point()) && has_saved_progress_;
       }
     }
     is_connected = is_connected && sender.finish();
     is_interrupted_ = !is_connected;
     if (!is_connected) {
-      can_keep_ = bookmark != nullptr && bookmark->write(sender.place()) && can_keep_;
+      has_saved_progress_ =
+          bookmark != nullptr && bookmark->write(sender.resume_point()) && has_saved_progress_;
       progress.failed("could not send to the target: " + target.error());
     } else if (next == Next::kDamaged) {
       progress.failed(defect_of(reader, file_));
@@ -104,21 +104,22 @@ class Import {
   }
 
   bool is_interrupted() const { return is_interrupted_; }
-  bool can_keep() const { return can_keep_; }
+  bool has_saved_progress() const { return has_saved_progress_; }
 
   void print_skipped() const {
-    const auto tell = [](uint64_t count, const std::string& what) {
+    const auto print_count = [](uint64_t count, const std::string& what) {
       if (count > 0) {
         std::fprintf(stderr, "skipped: %llu %s\n", static_cast<unsigned long long>(count),
                      what.c_str());
       }
     };
-    tell(expired_, "keys that have expired");
-    tell(functions_, "function libraries; copy them with FUNCTION DUMP and FUNCTION RESTORE");
+    print_count(expired_, "keys that have expired");
+    print_count(functions_,
+                "function libraries; copy them with FUNCTION DUMP and FUNCTION RESTORE");
   }
 
  private:
-  static bool is_left(const rdb::FileKey& key, const Bookmark::ResumePoint& from) {
+  static bool is_remaining(const rdb::FileKey& key, const Bookmark::ResumePoint& from) {
     return key.position >= from.position || from.left_over.contains(key.position);
   }
   bool is_wanted(const rdb::FileKey& key) const {
@@ -148,12 +149,12 @@ class Import {
   uint64_t expired_ = 0;
   uint64_t functions_ = 0;
   bool is_interrupted_ = false;
-  bool can_keep_ = true;
+  bool has_saved_progress_ = true;
 };
 
 /// Identifies the target by its Kindred cluster_id or its Redis run_id.
 std::string cluster_of(Connection& target) {
-  const Reply reply = target.ask({"INFO"});
+  const Reply reply = target.call({"INFO"});
   const std::string_view info = reply != nullptr ? text_of(*reply) : std::string_view();
   for (const std::string_view field : {"\ncluster_id:", "\nrun_id:"}) {
     const size_t at = info.find(field);
@@ -170,16 +171,17 @@ std::string identity_of(std::FILE* file, const ImportOptions& options, Connectio
   constexpr size_t kBeginning = 512;
   std::string beginning(kBeginning, '\0');
   beginning.resize(std::fread(beginning.data(), 1, beginning.size(), file));
-  std::string told(sizeof(uint64_t), '\0');
-  if (std::fseek(file, -static_cast<long>(told.size()), SEEK_END) == 0) {
-    told.resize(std::fread(told.data(), 1, told.size(), file));
+  std::string fingerprint(sizeof(uint64_t), '\0');
+  if (std::fseek(file, -static_cast<long>(fingerprint.size()), SEEK_END) == 0) {
+    fingerprint.resize(std::fread(fingerprint.data(), 1, fingerprint.size(), file));
   }
-  told += std::to_string(std::ftell(file)) + " " +
-          std::to_string(options.keys.database.value_or(UINT64_MAX)) + " " +
-          std::to_string(options.keys.to_database.value_or(UINT64_MAX)) + " " +
-          options.keys.pattern + " " + options.prefix + " " + cluster_of(target) + " " + beginning;
+  fingerprint += std::to_string(std::ftell(file)) + " " +
+                 std::to_string(options.keys.database.value_or(UINT64_MAX)) + " " +
+                 std::to_string(options.keys.to_database.value_or(UINT64_MAX)) + " " +
+                 options.keys.pattern + " " + options.prefix + " " + cluster_of(target) + " " +
+                 beginning;
   std::rewind(file);
-  return std::to_string(rdb::crc64(0, told));
+  return std::to_string(rdb::crc64(0, fingerprint));
 }
 
 }  // namespace
@@ -192,9 +194,9 @@ bool import_rdb(std::FILE* file, const std::string& path, const ImportOptions& o
   Survey survey;
   if (!path.empty()) {
     bookmark.emplace(path, identity_of(file, options, target));
-    const auto kept = options.resume ? bookmark->read() : std::nullopt;
-    from = kept.value_or(from);
-    if (options.resume && !kept) {
+    const auto saved = options.resume ? bookmark->read() : std::nullopt;
+    from = saved.value_or(from);
+    if (options.resume && !saved) {
       std::fprintf(stderr, "no saved progress was found; importing from the beginning\n");
     }
     survey = import.survey(from);
@@ -213,7 +215,7 @@ bool import_rdb(std::FILE* file, const std::string& path, const ImportOptions& o
     bookmark->remove();
   } else if (bookmark) {
     std::fprintf(stderr,
-                 import.can_keep()
+                 import.has_saved_progress()
                      ? "run again with --resume to continue\n"
                      : "could not save progress next to the input file; the next import will start "
                        "from the beginning\n");

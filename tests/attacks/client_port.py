@@ -12,18 +12,18 @@ from harness.cluster import Cluster
 from harness.memory import resident_bytes
 from harness.wait import wait_for_time, wait_until
 
-STRANGERS = pathlib.Path(__file__).resolve().parent / "strangers.py"
+ATTACKERS = pathlib.Path(__file__).resolve().parent / "attackers.py"
 PASSWORD = "a long password of the clients"
 CLIENTS = 4
 # Each client has a fixed rate, so the load is the same with and without attackers.
-REQUESTS_A_SECOND = 100
-SECONDS_TO_GATHER = 5
-BYTES_A_STRANGER = 64 << 10
+REQUESTS_PER_SECOND = 100
+CONNECT_S = 5
+BYTES_PER_ATTACKER = 64 << 10
 SLACK_BYTES = 16 << 20
 
 
 def latencies_ms(port, seconds):
-    """The time that each request of a paced load took; an answer that is wrong is an error."""
+    """Returns the latency of each request of a fixed-rate load. Raises on a wrong reply."""
     found, errors = [], []
 
     def load(number):
@@ -31,8 +31,8 @@ def latencies_ms(port, seconds):
         client.set(f"key-{number}", number)
         begun = time.time()
         try:
-            for request in range(int(seconds * REQUESTS_A_SECOND)):
-                wait_for_time(begun + request / REQUESTS_A_SECOND)
+            for request in range(int(seconds * REQUESTS_PER_SECOND)):
+                wait_for_time(begun + request / REQUESTS_PER_SECOND)
                 started = time.monotonic()
                 if client.get(f"key-{number}") != str(number).encode():
                     raise AssertionError("another answer")
@@ -70,8 +70,8 @@ class Findings:
         self.crowd = ""
 
     def ratio(self):
-        without, with_strangers = (statistics.median(side) for side in zip(*self.p99_ms))
-        return with_strangers / without
+        without, with_attackers = (statistics.median(side) for side in zip(*self.p99_ms))
+        return with_attackers / without
 
 
 def one_round(node, connections, seconds, findings):
@@ -79,18 +79,18 @@ def one_round(node, connections, seconds, findings):
     before = resident_bytes(node.pid)
     calm = latencies_ms(node.port, seconds)
     # All attackers connect before the measurement starts.
-    crowd = subprocess.Popen([sys.executable, STRANGERS, str(node.port), str(connections),
-                              str(seconds + SECONDS_TO_GATHER)], text=True, stdout=subprocess.PIPE)
+    crowd = subprocess.Popen([sys.executable, ATTACKERS, str(node.port), str(connections),
+                              str(seconds + CONNECT_S)], text=True, stdout=subprocess.PIPE)
     try:
-        wait_until(lambda: connected(client) > connections * 0.7, 60, "the crowd is there")
-        stormy = latencies_ms(node.port, seconds)
+        wait_until(lambda: connected(client) > connections * 0.7, 60, "the attackers have connected")
+        under_attack = latencies_ms(node.port, seconds)
         findings.grown_bytes = max(findings.grown_bytes, resident_bytes(node.pid) - before)
         findings.crowd = crowd.communicate(timeout=60)[0].strip()
     finally:
         crowd.kill()
-    findings.p99_ms.append((p99(calm), p99(stormy)))
-    findings.slowest_ms = max(findings.slowest_ms, *stormy)
-    wait_until(lambda: connected(client) <= CLIENTS + 1, 60, "the crowd is gone")
+    findings.p99_ms.append((p99(calm), p99(under_attack)))
+    findings.slowest_ms = max(findings.slowest_ms, *under_attack)
+    wait_until(lambda: connected(client) <= CLIENTS + 1, 60, "the attackers have disconnected")
 
 
 def attack(connections, seconds, rounds):

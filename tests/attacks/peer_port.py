@@ -38,7 +38,7 @@ class Relay:
         self._chance = random.Random(3)
         self._recorded_frame = b""
         self._next = None
-        self._spoilt = set()  # links to the member that got a tampered frame, one each
+        self._spoilt = set()  # The links that have received a tampered frame.
         self.recorded = b""  # what a member sent at the start of a link
         self.tampered = 0
         self.links_ended = 0  # The number of links closed after a tampered frame.
@@ -110,18 +110,18 @@ class Relay:
                     kept = frame
                     number += 1
                     continue
-                self._spoil(writer)
+                self._corrupt(writer)
                 frame = self._tampered(frame, how)
             elif kept:
                 frame, kept = frame + kept, b""
-                self._spoil(writer)
+                self._corrupt(writer)
             elif number >= HANDSHAKE_FRAMES:
                 self._recorded_frame = frame
             number += 1
             writer.write(frame)
             await writer.drain()
 
-    def _spoil(self, writer):
+    def _corrupt(self, writer):
         self._spoilt.add(writer)
         self.tampered += 1
 
@@ -184,14 +184,14 @@ def tamper_until_over(cluster, relay, seconds):
     """Runs relay and outside attacks together. Returns the number of outside attackers."""
     found = []
     ports = [node.peer_port for node in cluster.nodes]
-    strangers = threading.Thread(target=lambda: found.append(asyncio.run(
+    attackers = threading.Thread(target=lambda: found.append(asyncio.run(
         outsiders(ports, relay, seconds, random.Random(5)))))
-    strangers.start()
+    attackers.start()
     turn = 0
-    while strangers.is_alive():
+    while attackers.is_alive():
         relay.tamper(TAMPERINGS[turn % len(TAMPERINGS)])
         turn += 1
-        strangers.join(SECONDS_BETWEEN_TAMPERINGS)
+        attackers.join(SECONDS_BETWEEN_TAMPERINGS)
     return found[0]
 
 

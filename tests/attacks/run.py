@@ -21,9 +21,9 @@ P99_RATIO_MAX = 2.0
 
 def attack_client_port(connections, seconds):
     found = client_port.attack(connections, seconds / (2 * ROUNDS), ROUNDS)
-    bound = connections * client_port.BYTES_A_STRANGER + client_port.SLACK_BYTES
-    for calm, stormy in found.p99_ms:
-        print(f"clients' p99: {calm:.2f} ms, with {connections} strangers {stormy:.2f} ms")
+    bound = connections * client_port.BYTES_PER_ATTACKER + client_port.SLACK_BYTES
+    for calm, under_attack in found.p99_ms:
+        print(f"clients' p99: {calm:.2f} ms, with {connections} attackers {under_attack:.2f} ms")
     print(f"ratio of the medians {found.ratio():.2f}, slowest answer {found.slowest_ms:.1f} ms; memory "
           f"grew by {found.grown_bytes >> 20} MB of at most {bound >> 20}; {found.crowd}", flush=True)
     return found.ratio() <= P99_RATIO_MAX and found.grown_bytes <= bound

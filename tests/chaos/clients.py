@@ -9,10 +9,10 @@ import redis
 from harness.wait import wait_for_time
 
 AVOID_S = 20.0
-# A node answers within request-timeout-ms and 250 ms, so one that is silent for longer is gone.
+# A healthy node replies within request-timeout-ms plus 250 ms.
 TIMEOUT_S = 1.5
 TRIES_MAX = 3
-KEYS_A_CLIENT = 20
+KEYS_PER_CLIENT = 20
 CART_ITEMS_MAX = 40
 
 # One request as its client saw it. `seconds` covers all attempts. `error` is the last attempt's
@@ -49,7 +49,7 @@ class Client(threading.Thread):
 
     def run(self):
         due = time.time() + self._random.random() * self._interval_s
-        number = self._random.randrange(10)  # clients are not in step
+        number = self._random.randrange(10)  # Stagger the clients.
         while due < self._stop_at:
             wait_for_time(due)
             number += 1
@@ -57,7 +57,7 @@ class Client(threading.Thread):
             due += self._interval_s
 
     def _once(self, number):
-        key = f"{self._name}-{number % KEYS_A_CLIENT}"
+        key = f"{self._name}-{number % KEYS_PER_CLIENT}"
         step = number % 10
         if step == 9:
             self._timed(True, lambda: self._add_item(number))

@@ -16,7 +16,7 @@ class Firewall:
 
     def __enter__(self):
         if shutil.which("nft") is None:
-            raise SystemExit("cuts need nft; install Debian's package nftables")
+            raise SystemExit("network partitions need nft; install Debian's package nftables")
         self._run(f"add table {self._table}")
         self._run(f"add chain {self._table} cut "
                   "{ type filter hook output priority 0; policy accept; }")

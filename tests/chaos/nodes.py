@@ -35,7 +35,7 @@ class Node(Process):
                            socket_connect_timeout=timeout_s)
 
     def kindred(self):
-        """INFO's sections of Kindred, as one dictionary."""
+        """Returns the Kindred-specific INFO sections as one dictionary."""
         client = self.client()
         return {**client.info("kindred"), **client.info("replication")}
 
@@ -50,11 +50,11 @@ class Node(Process):
 class Nodes:
     """A cluster that grows and shrinks. A context manager: leaves nothing behind."""
 
-    def __init__(self, founders, directives):
+    def __init__(self, initial_nodes, directives):
         self._folder = tempfile.mkdtemp(prefix="kindred-chaos-")
         self._port, self._peer_port = free_port(), free_port()
         self._directives = directives
-        self._founders = founders
+        self._founders = initial_nodes
         self.all = {}
 
     def __enter__(self):
@@ -72,7 +72,7 @@ class Nodes:
         shutil.rmtree(self._folder, ignore_errors=True)
 
     def add(self, number, seeds=None, **directives):
-        """Starts a node; without seeds named, it joins by the nodes that run."""
+        """Starts a node. Its seeds default to the running nodes."""
         seeds = seeds or [node.host for node in self.running()]
         named = {name.replace("_", "-"): value for name, value in directives.items()}
         node = Node(number, f"{self._folder}/{number}", self._port, self._peer_port, seeds,
@@ -94,7 +94,7 @@ class Nodes:
         return f"{host_of(number)}:{self._peer_port}"
 
     def settle(self, members, timeout_s=60):
-        """Waits until every running node sees all members up, and nothing moves or waits."""
+        """Waits until every running node sees all members up, and no transfers are pending."""
         def settled():
             for node in self.running():
                 try:
@@ -106,4 +106,4 @@ class Nodes:
                 except redis.RedisError:
                     return False
             return True
-        wait_until(settled, timeout_s, f"{members} members up everywhere, nothing on its way")
+        wait_until(settled, timeout_s, f"{members} members up everywhere, no transfers pending")

@@ -35,7 +35,7 @@ def percentile(values, part):
     return ordered[min(len(ordered) - 1, int(len(ordered) * part))] if ordered else 0.0
 
 
-def figures(phases, samples):
+def metrics(phases, samples):
     """Returns one row per phase: requests, write success rate, latencies in ms and the time of the
     last error.
     """
@@ -45,7 +45,7 @@ def figures(phases, samples):
         here = [sample for sample in samples if begin <= sample.when < end]
         writes = [sample for sample in here if sample.is_write]
         failed = [sample for sample in writes if has_failed(sample, phase)]
-        # A request is counted where it began; its error shows when it ended.
+        # A request belongs to the phase in which it began, but its error is timed at its end.
         errors_end = max((sample.when + sample.seconds for sample in here
                           if has_failed(sample, phase)), default=begin)
         good = [sample.seconds * 1000 for sample in here if not sample.error]
@@ -82,12 +82,12 @@ def most_common(errors):
     return collections.Counter(error for error in errors if error).most_common(5)
 
 
-def promised_end_s(phase):
+def error_deadline_s(phase):
     return next((limit for word, limit in ERRORS_END_S.items() if word in phase), None)
 
 
 def verdicts(result):
-    """(promise, whether it held) pairs."""
+    """Returns (guarantee, whether it held) pairs."""
     yield f"no acknowledged write is lost ({len(result['lost'])} are)", not result["lost"]
     writes = sum(row["writes"] for row in result["phases"])
     failed = sum(row["writes_failed"] for row in result["phases"])
@@ -95,7 +95,7 @@ def verdicts(result):
     yield (f"{percent} % of {writes} writes succeed in all, at least {WRITES_MIN_PERCENT}",
            percent >= WRITES_MIN_PERCENT)
     for row in result["phases"]:
-        limit = promised_end_s(row["phase"])
+        limit = error_deadline_s(row["phase"])
         if limit is not None:
             yield (f"{row['phase']}: {row['writes_ok_percent']} % of writes succeed, at least "
                    f"{WRITES_MIN_PERCENT}", row["writes_ok_percent"] >= WRITES_MIN_PERCENT)
@@ -103,13 +103,13 @@ def verdicts(result):
                    row["errors_end_s"] <= limit)
 
 
-def judge(result):
+def check(result):
     return all(held for _, held in verdicts(result))
 
 
 def show(result):
-    print("writes: at first as their client tried them first; ok: also those whose own node was gone, "
-          "tried elsewhere")
+    print("writes: 'at first' counts first attempts; 'ok' also counts retries on another node "
+          "after a node failure")
     print(f"\n{'phase':20} {'requests':>8} {'at first %':>10} {'failed':>6} {'ok %':>8} {'p50':>7} "
           f"{'p99':>8} {'p99.9 ms':>9} {'errors end s':>12}")
     for row in result["phases"]:
@@ -131,7 +131,7 @@ def show(result):
 
 
 def list_errors(phases, samples, path):
-    """A line for each request that failed at first, by its time in the run."""
+    """Lists the requests whose first attempt failed, in time order."""
     began = phases[0].begin
     with path.open("w") as lines:
         for sample in sorted(samples):

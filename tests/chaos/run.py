@@ -27,7 +27,7 @@ from nodes import Nodes  # noqa: E402
 
 CLIENTS = 40
 CLIENT_PROCESSES = 4
-FOUNDERS = 5
+INITIAL_NODES = 5
 
 
 class Plan:
@@ -35,11 +35,11 @@ class Plan:
 
     def __init__(self, nodes, firewall, seconds, addresses):
         self._nodes, self._firewall = nodes, firewall
-        self._addresses = addresses  # that clients know
+        self._addresses = addresses  # The addresses that clients use.
         self._began = time.time()
         self._seconds = seconds
         self.phases = []
-        self.members = FOUNDERS
+        self.members = INITIAL_NODES
 
     def at(self, part):
         """Waits until that part of the run is over."""
@@ -150,7 +150,7 @@ def main():
     parser.add_argument("--errors", type=pathlib.Path, help="list failed attempts in this file")
     options = parser.parse_args()
     directives = {"storage-engine": options.engine, "workers": options.workers}
-    with Firewall(f"kindred_chaos_{os.getpid()}") as firewall, Nodes(FOUNDERS, directives) as nodes:
+    with Firewall(f"kindred_chaos_{os.getpid()}") as firewall, Nodes(INITIAL_NODES, directives) as nodes:
         sys.exit(run(options, firewall, nodes))
 
 
@@ -174,17 +174,17 @@ def run(options, firewall, nodes):
     nodes.settle(plan.members, timeout_s=120)
     lost = report.lost_writes(nodes, collected)
     samples = [sample for client in collected for sample in client[5]]
-    figures = report.figures(plan.phases, samples)
-    figures["lost"] = lost
-    figures["load_average"] = [round(each, 1) for each in os.getloadavg()]
-    report.show(figures)
+    metrics = report.metrics(plan.phases, samples)
+    metrics["lost"] = lost
+    metrics["load_average"] = [round(each, 1) for each in os.getloadavg()]
+    report.show(metrics)
     if options.json:
-        options.json.write_text(json.dumps(figures, indent=1) + "\n")
+        options.json.write_text(json.dumps(metrics, indent=1) + "\n")
     if options.picture:
         report.draw(plan.phases, samples, options.picture)
     if options.errors:
         report.list_errors(plan.phases, samples, options.errors)
-    return 0 if report.judge(figures) else 1
+    return 0 if report.check(metrics) else 1
 
 
 if __name__ == "__main__":

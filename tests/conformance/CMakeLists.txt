@@ -3,11 +3,9 @@ foreach(engine memory rocksdb)
   target_link_libraries(exported_${engine} PRIVATE kindred_${engine})
 endforeach()
 
-kindred_test(engine_conformance
-  SOURCES conformance_test.cc durability_test.cc engine_cases.cc model_test.cc
-  DEPENDS kindred_buffer kindred_large_values kindred_plugin_api kindred_lmdb kindred_memory kindred_redis
-    kindred_redis_server kindred_rocksdb kindred_decorators
-  TIMEOUT 300)
+kindred_test(engine_conformance SOURCES conformance_test.cc durability_test.cc engine_cases.cc model_test.cc DEPENDS
+  kindred_buffer kindred_large kindred_lmdb kindred_memory kindred_redis kindred_rocksdb kindred_decorators
+  kindred_redis_server)
 target_compile_definitions(engine_conformance PRIVATE
   KINDRED_EXPORTED_MEMORY_SO="$<TARGET_FILE:exported_memory>"
   KINDRED_EXPORTED_ROCKSDB_SO="$<TARGET_FILE:exported_rocksdb>")
@@ -37,9 +35,7 @@ add_test(NAME engine_conformance_out_of_tree
     -P ${CMAKE_CURRENT_SOURCE_DIR}/out_of_tree.cmake)
 set_tests_properties(engine_conformance_out_of_tree PROPERTIES TIMEOUT 300)
 
-kindred_test(resolver_conformance
-  SOURCES resolver_conformance_test.cc
-  DEPENDS kindred_plugin_api kindred_resolvers)
+kindred_test(resolver_conformance SOURCES resolver_conformance_test.cc DEPENDS kindred_resolvers)
 add_test(NAME resolver_conformance_out_of_tree
   COMMAND ${CMAKE_COMMAND}
     -DBUILD_DIR=${PROJECT_BINARY_DIR}

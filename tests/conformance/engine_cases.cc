@@ -7,13 +7,13 @@
 
 #include "plugins/api/loader.h"
 #include "plugins/buffer/buffered_engine.h"
-#include "plugins/decorators/counting_engine.h"
-#include "plugins/decorators/fault_engine.h"
 #include "plugins/large/large_values.h"
 #include "plugins/lmdb/lmdb_engine.h"
 #include "plugins/memory/memory_engine.h"
 #include "plugins/redis/redis_engine.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
+#include "tests/decorators/counting_engine.h"
+#include "tests/decorators/fault_engine.h"
 #include "tests/harness/redis_server.h"
 
 namespace kindred::plugins {
@@ -75,9 +75,10 @@ const Registry& engine_registry() {
 
 std::vector<EngineCase> engine_cases() {
   if (const char* path = std::getenv("KINDRED_CONFORMANCE_SO")) {
-    LoadedPlugin loaded = load_plugin(path);
-    require(loaded.status);
-    return {{"plugin", loaded.name, {}, {}}};
+    Registry engines;
+    ResolverRegistry resolvers;
+    require(register_plugin(path, &engines, &resolvers));
+    return {{"plugin", engines.names().at(0), {}, {}}};
   }
   return {
       {"memory", "memory", {}, {}},

@@ -6,7 +6,7 @@ from differential.geo import LENIENT, GeoCommands
 from differential.hyperloglogs import LOG_KEYS, HyperLogLogCommands
 from differential.lists import ListCommands
 from differential.replies import in_order, in_order_by_pairs, some_error
-from differential.sorted_sets import EVEN_KEYS, SortedSetCommands
+from differential.sorted_sets import EQUAL_SCORE_KEYS, SortedSetCommands
 from differential.streams import StreamCommands
 
 KEYS = [b"k%d" % i for i in range(12)]
@@ -48,7 +48,7 @@ def pairs_page(reply):
     return (kind, [content[0], in_order_by_pairs(content[1])])
 
 
-def without_near_end(words):
+def without_early_expiry(words):
     """The servers get a command at different times, so no key may expire during a run."""
     if words[0] in (b"EXPIRE", b"PEXPIRE") and len(words) > 2 and words[2].isdigit() and 0 < int(words[2]) < FAR_MS:
         return [*words[:2], b"%d" % FAR_MS, *words[3:]]
@@ -74,25 +74,26 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
     def next(self):
         words, compared = self._random.choice(self._makers)()
         # A corrupted lexicographic command could run on members with different scores.
-        is_by_name = any(word in EVEN_KEYS for word in words[1:3])
+        is_by_name = any(word in EQUAL_SCORE_KEYS for word in words[1:3])
         if self._random.random() < 0.02 and words[0] not in ANY_ELEMENT + LENIENT and not is_by_name:
-            return without_lowest_rank(without_near_end(self._spoil(words))), lambda reply: some_error(compared(reply))
+            return (without_lowest_rank(without_early_expiry(self._corrupt(words))),
+                    lambda reply: some_error(compared(reply)))
         return without_lowest_rank(words), compared
 
-    def _spoil(self, words):
+    def _corrupt(self, words):
         """Corrupts a command by adding, removing or replacing an argument."""
         words = list(words)
         which = self._random.randrange(3)
         wrong = self._value()
         if wrong[:1] in (b"", b"\0", b" "):  # some commands of Redis read these as the number 0
             wrong = b"x"
-        if words[0] in WAITING:  # any number may become the time to wait
+        if words[0] in WAITING:  # Corruption could turn any number into the timeout.
             return [*words, b"x"]
         if which == 0:
             words.append(wrong)
         elif which == 1 and len(words) > 1:
             words.pop()
-        elif len(words) > 1 and words[1] not in LOG_KEYS:  # a HyperLogLog stays where its bytes are not compared
+        elif len(words) > 1 and words[1] not in LOG_KEYS:  # HyperLogLog bytes must never be compared.
             words[self._random.randrange(1, len(words))] = wrong
         return words
 
@@ -204,7 +205,7 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
         options = self._random.choice([[b"ALPHA"], [b"ALPHA", b"DESC"], [], [b"LIMIT", b"0", b"2"],
                                        [b"ALPHA", b"GET", b"#", b"GET", b"k*"],
                                        [b"ALPHA", b"BY", b"k*->f1", b"GET", b"k*->f2"]])
-        compared = in_order if b"BY" in options else sorted_texts  # those of one weight in any order
+        compared = in_order if b"BY" in options else sorted_texts  # Elements of equal weight have no defined order.
         return [self._random.choice([b"SORT", b"SORT_RO"]), self._key(), *options], compared
 
     # all types
@@ -212,10 +213,10 @@ class Commands(SortedSetCommands, ListCommands, StreamCommands, GeoCommands, Hyp
     def make_any(self):
         name = self._random.choice([b"TYPE", b"DEL", b"EXISTS", b"HLEN", b"SCARD", b"PERSIST", b"UNLINK",
                                     b"STRLEN", b"GET", b"TTL", b"INCR"])
-        return [name, self._key()], self._about if name == b"TTL" else exactly
+        return [name, self._key()], self._approximate_ttl if name == b"TTL" else exactly
 
     @staticmethod
-    def _about(reply):
+    def _approximate_ttl(reply):
         """Approximates a TTL, because the two servers are queried at different times."""
         kind, number = reply
         return (kind, b"many") if kind == b":" and int(number) > 0 else reply

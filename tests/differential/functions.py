@@ -1,4 +1,4 @@
-"""Random libraries of functions and calls of them, beside some other commands on the same keys."""
+"""Generates random function libraries and calls, mixed with other commands on the same keys."""
 
 from differential.commands import Commands, exactly
 from differential.replies import in_order

@@ -6,7 +6,7 @@ GEO_KEYS = [b"g0", b"g1", b"g2"]
 UNITS = [b"m", b"km", b"FT", b"mi"]
 LENGTHS = [b"0", b"1", b"500", b"3000.5", b"100000", b"1e7", b"inf"]
 PLACES = [b"p%d" % i for i in range(40)]
-# Redis ignores their radius where there is no key.
+# Redis does not validate these commands' radius if the key is missing.
 LENIENT = (b"GEORADIUSBYMEMBER", b"GEORADIUSBYMEMBER_RO")
 
 
@@ -63,12 +63,12 @@ class GeoCommands:
         return [*self._maybe(self._random.choice([b"ASC", b"DESC"])),
                 *self._maybe(b"COUNT", self._random.choice([b"1", b"3", b"100", b"0"]), *self._maybe(b"ANY"))]
 
-    def _told(self):
+    def _reply_options(self):
         return [*self._maybe(b"WITHDIST"), *self._maybe(b"WITHCOORD"), *self._maybe(b"WITHHASH")]
 
     def make_geosearch(self):
         return [b"GEOSEARCH", self._geo_key(), *self._center(), *self._shape(), *self._order(),
-                *self._told()], some_error
+                *self._reply_options()], some_error
 
     def make_geosearch_any(self):
         """Searches sorted sets with arbitrary scores, many of which decode to nearby points."""
@@ -85,4 +85,4 @@ class GeoCommands:
         store = [] if read_only else self._maybe(self._random.choice([b"STORE", b"STOREDIST"]), self._key())
         return [name + b"_RO" if read_only else name, self._geo_key(), *center,
                 self._random.choice(LENGTHS), self._random.choice(UNITS), *self._order(),
-                *(self._told() if self._random.random() < 0.7 or not store else []), *store], some_error
+                *(self._reply_options() if self._random.random() < 0.7 or not store else []), *store], some_error

@@ -2,10 +2,10 @@
 
 from differential.commands import Commands
 from differential.replies import some_error
-from differential.sorted_sets import EVEN_KEYS
+from differential.sorted_sets import EQUAL_SCORE_KEYS
 
 ADD_ENTRIES = b"for i = 1, 300 do redis.call('XADD', KEYS[1], ARGV[1] .. '-' .. i, 'f', i) end"
-ELEMENTS = 600  # all commands that tell random or unordered elements ask for more than that
+ELEMENTS = 600  # Commands that return random or unordered elements always request more than this.
 
 
 def exactly(reply):
@@ -31,8 +31,8 @@ class LargeCommands(Commands):
         first = self._random.randrange(ELEMENTS // 2)
         names = [b"g%d" % i for i in range(first, first + self._random.randint(200, ELEMENTS // 2))]
         kind = self._random.choice([b"HSET", b"SADD", b"ZADD", b"ZADD", b"RPUSH", b"LPUSH"])
-        key = self._random.choice(EVEN_KEYS) if kind == b"ZADD" and self._random.random() < 0.3 else self._key()
-        score = b"1" if key in EVEN_KEYS else None
+        key = self._random.choice(EQUAL_SCORE_KEYS) if kind == b"ZADD" and self._random.random() < 0.3 else self._key()
+        score = b"1" if key in EQUAL_SCORE_KEYS else None
         if kind == b"HSET":
             words = [word for name in names for word in (name, self._value())]
         elif kind == b"ZADD":

@@ -33,7 +33,7 @@ def command(words):
 
 
 def in_order(reply):
-    """The same reply with its elements sorted, for those whose order Redis leaves open."""
+    """Sorts the elements of a reply whose order Redis does not define."""
     kind, content = reply
     if not isinstance(content, list):
         return reply

@@ -5,7 +5,7 @@
                               [--databases] [--events] [--watched]
 
 With --scripted each command is called by a script; with --functions many load functions and call them; with
---large many collections have hundreds of elements; with --databases keys lie in several. --events compares
+--large many collections have hundreds of elements; with --databases keys are in several databases. --events compares
 the keyspace events in place of the replies. --watched sends the commands in transactions, after WATCH.
 Where they differ it prints the command and both replies, and the seed that repeats it."""
 
@@ -65,10 +65,10 @@ class Watched:
         replies = []
         for start in range(0, len(commands), self.QUEUED):
             queue = commands[start:start + self.QUEUED]
-            replies += self._as_one(queue) or self._server.ask(queue)
+            replies += self._run_transaction(queue) or self._server.ask(queue)
         return replies
 
-    def _as_one(self, queue):
+    def _run_transaction(self, queue):
         """Runs a transaction. Returns None if a command affects the whole store or is rejected when
         queued.
         """

@@ -6,9 +6,9 @@ from differential.replies import in_order
 
 SCORES = [b"0", b"1", b"2", b"2", b"-1", b"3.5", b"1e3", b"inf", b"-inf", b"0.1", b"nan", b"x", b"",
           b"9007199254740993"]
-SCORE_ENDS = [b"-inf", b"+inf", b"0", b"(1", b"(2", b"2", b"3.5", b"-1", b"(x", b"nan"]
-LEX_ENDS = [b"-", b"+", b"[f1", b"(f1", b"[f5", b"(f5", b"[", b"(", b"f", b"+x"]
-EVEN_KEYS = [b"l0", b"l1", b"l2"]  # all members have the same score, as ranges by name want
+SCORE_BOUNDS = [b"-inf", b"+inf", b"0", b"(1", b"(2", b"2", b"3.5", b"-1", b"(x", b"nan"]
+LEX_BOUNDS = [b"-", b"+", b"[f1", b"(f1", b"[f5", b"(f5", b"[", b"(", b"f", b"+x"]
+EQUAL_SCORE_KEYS = [b"l0", b"l1", b"l2"]  # Lexicographic ranges require all members to have the same score.
 INDEXES = [b"0", b"-1", b"1", b"2", b"-3", b"100", b"-100", b"x"]
 
 
@@ -17,7 +17,7 @@ def exactly(reply):
 
 
 def with_exponents(page):
-    """Redis's ZSCAN writes a whole score of 18 or 19 digits in full or with an exponent, by how it stores the set."""
+    """Normalizes scores of 18 or 19 digits, whose format in Redis's ZSCAN depends on the set's encoding."""
     kind, content = page
     if kind != b"*" or not isinstance(content, list) or len(content) != 2:
         return page
@@ -67,36 +67,36 @@ class SortedSetCommands:
     def make_zcount(self):
         return self._random.choice([
             [b"ZCARD", self._key()],
-            [b"ZCOUNT", self._key(), *self._ends(SCORE_ENDS)],
-            [b"ZLEXCOUNT", self._random.choice(EVEN_KEYS), *self._ends(LEX_ENDS)],
+            [b"ZCOUNT", self._key(), *self._ends(SCORE_BOUNDS)],
+            [b"ZLEXCOUNT", self._random.choice(EQUAL_SCORE_KEYS), *self._ends(LEX_BOUNDS)],
         ]), exactly
 
     def make_zadd_even(self):
-        return [b"ZADD", self._random.choice(EVEN_KEYS), b"0", self._field()], exactly
+        return [b"ZADD", self._random.choice(EQUAL_SCORE_KEYS), b"0", self._field()], exactly
 
     def _key_for(self, ends):
-        return self._random.choice(EVEN_KEYS) if ends is LEX_ENDS else self._key()
+        return self._random.choice(EQUAL_SCORE_KEYS) if ends is LEX_BOUNDS else self._key()
 
     def make_zrange(self):
-        by, ends = self._random.choice([([], INDEXES), ([b"BYSCORE"], SCORE_ENDS), ([b"BYLEX"], LEX_ENDS)])
+        by, ends = self._random.choice([([], INDEXES), ([b"BYSCORE"], SCORE_BOUNDS), ([b"BYLEX"], LEX_BOUNDS)])
         return [b"ZRANGE", self._key_for(ends), *self._ends(ends), *by, *self._maybe(b"REV"),
                 *self._maybe(b"LIMIT", b"1", b"2"), *self._maybe(b"WITHSCORES")], exactly
 
     def make_zrange_old(self):
         name, ends = self._random.choice([
-            (b"ZREVRANGE", INDEXES), (b"ZRANGEBYSCORE", SCORE_ENDS), (b"ZREVRANGEBYSCORE", SCORE_ENDS),
-            (b"ZRANGEBYLEX", LEX_ENDS), (b"ZREVRANGEBYLEX", LEX_ENDS)])
+            (b"ZREVRANGE", INDEXES), (b"ZRANGEBYSCORE", SCORE_BOUNDS), (b"ZREVRANGEBYSCORE", SCORE_BOUNDS),
+            (b"ZRANGEBYLEX", LEX_BOUNDS), (b"ZREVRANGEBYLEX", LEX_BOUNDS)])
         return [name, self._key_for(ends), *self._ends(ends), *self._maybe(b"WITHSCORES"),
                 *self._maybe(b"LIMIT", b"1", b"-1")], exactly
 
     def make_zrangestore(self):
-        by, ends = self._random.choice([([], INDEXES), ([b"BYSCORE"], SCORE_ENDS), ([b"BYLEX"], LEX_ENDS)])
+        by, ends = self._random.choice([([], INDEXES), ([b"BYSCORE"], SCORE_BOUNDS), ([b"BYLEX"], LEX_BOUNDS)])
         return [b"ZRANGESTORE", self._key(), self._key_for(ends), *self._ends(ends), *by,
                 *self._maybe(b"REV")], exactly
 
     def make_zremrange(self):
-        name, ends = self._random.choice([(b"ZREMRANGEBYRANK", INDEXES), (b"ZREMRANGEBYSCORE", SCORE_ENDS),
-                                          (b"ZREMRANGEBYLEX", LEX_ENDS)])
+        name, ends = self._random.choice([(b"ZREMRANGEBYRANK", INDEXES), (b"ZREMRANGEBYSCORE", SCORE_BOUNDS),
+                                          (b"ZREMRANGEBYLEX", LEX_BOUNDS)])
         return [name, self._key_for(ends), *self._ends(ends)], exactly
 
     def make_zpop(self):

@@ -7,7 +7,7 @@ CONSUMERS = [b"c0", b"c1", b"c2"]
 NEVER_MS, LONG_MS, LONGER_MS = b"100000000", b"1000000", b"5000000"
 UNIX_MS_MIN = 10 ** 12
 # These fields depend on timing or on Redis's memory layout.
-VAGUE = (b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes")
+UNSTABLE_FIELDS = (b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes")
 
 
 def exactly(reply):
@@ -18,16 +18,16 @@ def without_times(reply):
     """Removes time-dependent values from an XINFO reply."""
     kind, content = reply
     if kind == b"%":
-        return (kind, [(name, None if name[1] in VAGUE else without_times(value)) for name, value in content])
+        return (kind, [(name, None if name[1] in UNSTABLE_FIELDS else without_times(value)) for name, value in content])
     if kind == b"*" and content is not None:
         names = [None, *content[:-1]]
-        return (kind, [None if name is not None and name[1] in VAGUE else without_times(item)
+        return (kind, [None if name is not None and name[1] in UNSTABLE_FIELDS else without_times(item)
                        for name, item in zip(names, content)])
     return (kind, b"time") if kind == b":" and int(content) >= UNIX_MS_MIN else reply
 
 
 def without_idle(reply):
-    """XPENDING's entries: id, consumer, idle time, deliveries."""
+    """Removes the idle time from XPENDING's entries (id, consumer, idle time, deliveries)."""
     kind, content = reply
     if kind != b"*":
         return reply

@@ -43,24 +43,24 @@ def plain(port):
     return connection
 
 
-def answer_and_end(connection):
+def read_until_closed(connection):
     """Reads until the server closes the connection and returns the data."""
-    said = b""
+    printed = b""
     with contextlib.suppress(ConnectionResetError):
         while chunk := connection.recv(65536):
-            said += chunk
-    return said
+            printed += chunk
+    return printed
 
 
 def exchange(port, request):
     """Sends the bytes and returns the node's entire response."""
     with plain(port) as connection:
         connection.sendall(request)
-        return answer_and_end(connection)
+        return read_until_closed(connection)
 
 
-def status_of(said):
-    return int(said.split(b" ", 2)[1])
+def status_of(printed):
+    return int(printed.split(b" ", 2)[1])
 
 
 def values(text):
@@ -99,27 +99,27 @@ class PagesTest(unittest.TestCase):
         checked = subprocess.run(["promtool", "check", "metrics"], input=text, text=True,
                                  stdout=subprocess.PIPE, stderr=subprocess.STDOUT, timeout=TIMEOUT_S)
         self.assertEqual((checked.returncode, checked.stdout), (0, ""))
-        told = values(text)
+        reported = values(text)
         info = self.client.info()
-        self.assertEqual(told["kindred_members_up"], 3)
-        self.assertEqual(told["kindred_keys"], info["db0"]["keys"])
-        self.assertEqual(told["kindred_ring_epoch"], info["ring_epoch"])
-        self.assertGreaterEqual(told["kindred_coordinated_writes_total"], 1)
-        self.assertEqual(told['kindred_command_calls_total{command="get"}'], 50)
-        buckets = [value for name, value in told.items() if name.startswith(
+        self.assertEqual(reported["kindred_members_up"], 3)
+        self.assertEqual(reported["kindred_keys"], info["db0"]["keys"])
+        self.assertEqual(reported["kindred_ring_epoch"], info["ring_epoch"])
+        self.assertGreaterEqual(reported["kindred_coordinated_writes_total"], 1)
+        self.assertEqual(reported['kindred_command_calls_total{command="get"}'], 50)
+        buckets = [value for name, value in reported.items() if name.startswith(
             'kindred_command_duration_seconds_bucket{command="get",')]
         self.assertEqual(buckets, sorted(buckets))
         self.assertEqual(buckets[-1], 50)
-        self.assertEqual(told['kindred_command_duration_seconds_count{command="get"}'], 50)
-        self.assertGreater(told['kindred_command_duration_seconds_sum{command="set"}'], 0)
+        self.assertEqual(reported['kindred_command_duration_seconds_count{command="get"}'], 50)
+        self.assertGreater(reported['kindred_command_duration_seconds_sum{command="set"}'], 0)
 
     def test_ring_page_matches_ring_status(self):
         status, headers, text = get(self.admin, "/ring")
         self.assertEqual((status, headers["Content-Type"]), (200, "application/json"))
         ring = json.loads(text)
         for word in ("epoch", "ring_hash", "partitions", "replicas", "write_quorum", "hints"):
-            said = redis_cli(self.cluster.ports[0], "RING", "STATUS").splitlines()
-            self.assertEqual(str(ring[word]), said[said.index(word) + 1], word)
+            printed = redis_cli(self.cluster.ports[0], "RING", "STATUS").splitlines()
+            self.assertEqual(str(ring[word]), printed[printed.index(word) + 1], word)
         self.assertEqual(sorted((member["node"], member["state"]) for member in ring["members"]),
                          [(f"node-{number}", "up") for number in (1, 2, 3)])
 
@@ -140,16 +140,16 @@ class PagesTest(unittest.TestCase):
                 self.assertEqual(response.status, 200)
                 self.assertFalse(response.will_close)
                 response.read()
-        said = exchange(self.admin, b"GET /healthz HTTP/1.1\r\n\r\n" * 2000 +
-                        b"GET /metrics HTTP/1.1\r\n\r\nGET /healthz HTTP/1.1\r\nConnection: close\r\n\r\n")
-        self.assertEqual(said.count(b"HTTP/1.1 200 OK\r\n"), 2002)
-        self.assertTrue(said.endswith(b"\r\n\r\nok\n"))
+        printed = exchange(self.admin, b"GET /healthz HTTP/1.1\r\n\r\n" * 2000 +
+                           b"GET /metrics HTTP/1.1\r\n\r\nGET /healthz HTTP/1.1\r\nConnection: close\r\n\r\n")
+        self.assertEqual(printed.count(b"HTTP/1.1 200 OK\r\n"), 2002)
+        self.assertTrue(printed.endswith(b"\r\n\r\nok\n"))
 
     def test_half_closed_client_receives_all_replies(self):
         with plain(self.admin) as connection:
             connection.sendall(b"GET /metrics HTTP/1.1\r\nHost: a\r\n\r\n" * 2)
             connection.shutdown(socket.SHUT_WR)
-            self.assertEqual(answer_and_end(connection).count(b"HTTP/1.1 200 OK"), 2)
+            self.assertEqual(read_until_closed(connection).count(b"HTTP/1.1 200 OK"), 2)
 
     def test_unsupported_requests_are_rejected(self):
         self.assertEqual(get(self.admin, "/nothing")[0], 404)
@@ -213,7 +213,7 @@ class ReadinessTest(unittest.TestCase):
             self.assertEqual(node.stop(), 0)
 
 
-class StrangersTest(unittest.TestCase):
+class AbuseTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.admin = free_port()
@@ -243,10 +243,10 @@ class StrangersTest(unittest.TestCase):
                 with contextlib.suppress(ConnectionResetError, BrokenPipeError):
                     connection.sendall(request)
                     connection.shutdown(socket.SHUT_WR)
-                said = answer_and_end(connection)
-                if said:
-                    self.assertRegex(said, rb"\AHTTP/1\.1 \d{3} ")
-                    statuses.add(status_of(said))
+                printed = read_until_closed(connection)
+                if printed:
+                    self.assertRegex(printed, rb"\AHTTP/1\.1 \d{3} ")
+                    statuses.add(status_of(printed))
         self.assertTrue({200, 400, 404, 431} <= statuses, statuses)
         self.assertEqual(get(self.admin, "/metrics")[0], 200)
         self.assertLess(resident_bytes(pid) - before, 8 << 20)
@@ -268,13 +268,13 @@ class StrangersTest(unittest.TestCase):
         with plain(self.admin) as connection:
             connection.settimeout(1)
             sent = 0
-            said = None
-            while said is None and sent < 30:  # a byte a second, without an end
+            printed = None
+            while printed is None and sent < 30:  # Send one byte per second and never finish.
                 connection.sendall(b"G" if sent == 0 else b"E")
                 sent += 1
                 with contextlib.suppress(TimeoutError):
-                    said = connection.recv(100)
-            self.assertEqual(said, b"")
+                    printed = connection.recv(100)
+            self.assertEqual(printed, b"")
             self.assertLess(sent, 15)
 
     def test_shutdown_does_not_wait_for_connections(self):

@@ -88,9 +88,9 @@ class AntiEntropyTest(unittest.TestCase):
 
     def assert_counted(self, node, before, rows):
         """Asserts that the INFO counters match the result of RING REPAIR."""
-        told = [sum(row[name] for row in rows)
-                for name in (b"exchanges", b"keys_compared", b"keys_repaired", b"bytes")]
-        self.assertEqual([now - then for now, then in zip(self.counts(node), before)], told)
+        reported = [sum(row[name] for row in rows)
+                    for name in (b"exchanges", b"keys_compared", b"keys_repaired", b"bytes")]
+        self.assertEqual([now - then for now, then in zip(self.counts(node), before)], reported)
 
     def partition_count(self):
         return len(redis.Redis(port=self.cluster.ports[0]).execute_command("RING", "OWNERS"))
@@ -112,10 +112,10 @@ class AntiEntropyTest(unittest.TestCase):
         *present, absent = self.cluster.nodes
         keys = [f"key:{number}" for number in range(KEYS)]
         collections = KnownCollections(absent)
-        collections.wait_for_copies(self.cluster.nodes)
+        collections.wait_for_replicas(self.cluster.nodes)
         self.write_while_it_is_down(absent, present, keys, collections)
         wait_until(lambda: self.count_held(absent, b"new", keys) == KEYS, 60, "all is there")
-        collections.wait_for_copies([absent])
+        collections.wait_for_replicas([absent])
         self.assertGreaterEqual(sum(self.repaired()), KEYS)
         self.assert_nothing_else_repaired()
         self.assert_quiet(cycles=2)
@@ -157,28 +157,28 @@ class AntiEntropyTest(unittest.TestCase):
 
     def test_externally_deleted_records_are_restored(self):
         self.start(interval_ms=NEVER)
-        *present, robbed = self.cluster.nodes
+        *present, victim = self.cluster.nodes
         keys = [f"key:{number}" for number in range(2000)]
         self.write(present[0], b"v", keys[:1000])
-        wait_until(lambda: self.count_held(robbed, b"v", keys[:1000]) == 1000, 30, "it has the first ones")
-        self.assertEqual(robbed.stop(), 0)
-        earlier = robbed.data.with_name("earlier")
-        shutil.copytree(robbed.data, earlier)
-        robbed.start()
-        robbed.wait_ready()
+        wait_until(lambda: self.count_held(victim, b"v", keys[:1000]) == 1000, 30, "it has the first ones")
+        self.assertEqual(victim.stop(), 0)
+        earlier = victim.data.with_name("earlier")
+        shutil.copytree(victim.data, earlier)
+        victim.start()
+        victim.wait_ready()
         self.cluster.settle()
         self.write(present[0], b"v", keys[1000:])
-        wait_until(lambda: self.count_held(robbed, b"v", keys) == len(keys), 30, "it has all")
-        self.assertEqual(robbed.stop(), 0)
-        shutil.rmtree(robbed.data)
-        earlier.rename(robbed.data)
-        robbed.start()
-        robbed.wait_ready()
+        wait_until(lambda: self.count_held(victim, b"v", keys) == len(keys), 30, "it has all")
+        self.assertEqual(victim.stop(), 0)
+        shutil.rmtree(victim.data)
+        earlier.rename(victim.data)
+        victim.start()
+        victim.wait_ready()
         self.cluster.settle()
-        self.assertEqual(self.count_held(robbed, b"v", keys), 1000)
-        found = self.repair(robbed)
+        self.assertEqual(self.count_held(victim, b"v", keys), 1000)
+        found = self.repair(victim)
         self.assertEqual(sum(row[b"keys_repaired"] for row in found), 1000)
-        self.assertEqual(self.count_held(robbed, b"v", keys), len(keys))
+        self.assertEqual(self.count_held(victim, b"v", keys), len(keys))
 
     def test_deletes_and_expiries_leave_nothing_to_repair(self):
         self.start(interval_ms=500)
@@ -188,7 +188,7 @@ class AntiEntropyTest(unittest.TestCase):
         self.in_batches(self.cluster.nodes[2], [("PEXPIRE", key, 400) for key in keys[500:1500]])
         wait_until(lambda: self.count_held(self.cluster.nodes[0], b"v", keys) == 500, 30,
                    "they have expired")
-        self.assert_quiet(cycles=1)  # exchanges that began beside the last write have ended
+        self.assert_quiet(cycles=1)  # Let exchanges that overlapped the last write finish.
         compared = [self.counts(node)[1] for node in self.cluster.nodes]
         self.assert_quiet(cycles=2)
         self.assertEqual([self.counts(node)[1] for node in self.cluster.nodes], compared)
@@ -222,7 +222,7 @@ class AntiEntropyTest(unittest.TestCase):
         self.write(present[0], b"v", keys)
         collections = KnownCollections(present[0], (SMALL, LARGE, HUGE))
         collections.change(present[1])
-        collections.wait_for_copies(present)
+        collections.wait_for_replicas(present)
         wiped.kill()
         shutil.rmtree(wiped.data)
         wiped.data.mkdir()

@@ -12,7 +12,7 @@ ADD = "return redis.call('INCRBY', KEYS[1], ARGV[1])"
 
 
 def execute(client, *commands, watch=None):
-    """The replies of EXEC as they came, errors among them."""
+    """Runs a transaction and returns the raw replies of EXEC, including errors."""
     connection = client.connection_pool.get_connection("EXEC")
     try:
         before = [("WATCH", watch)] if watch else []
@@ -25,7 +25,7 @@ def execute(client, *commands, watch=None):
         client.connection_pool.release(connection)
 
 
-class AtomicQueuesTest(unittest.TestCase):
+class AtomicTransactionsTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(3, {"workers": 2, "request-timeout-ms": 10000, "max-siblings": 2})
@@ -69,8 +69,8 @@ class AtomicQueuesTest(unittest.TestCase):
         listener.subscribe("news")
         listener.get_message(timeout=10)
         wait_until(lambda: self.mine.pubsub_numsub("news") == [(b"news", 1)], 10, "the subscription is known")
-        tells = "return redis.call('PUBLISH', 'news', 'second')"
-        replies = execute(self.mine, ("PUBLISH", "news", "first"), ("EVAL", tells, 1, "d"),
+        publish_script = "return redis.call('PUBLISH', 'news', 'second')"
+        replies = execute(self.mine, ("PUBLISH", "news", "first"), ("EVAL", publish_script, 1, "d"),
                           ("PUBLISH", "news", "third"), ("SET", "d", "written"), watch="d")
         self.assertEqual(replies, [1, 1, 1, b"OK"])
         self.assertEqual([listener.get_message(timeout=10)["data"] for _ in range(3)], [b"first", b"second", b"third"])
@@ -132,7 +132,7 @@ class AtomicQueuesTest(unittest.TestCase):
         self.other.execute_command("DPUT", "{i}v", context, "after")
         self.assertEqual(self.other.execute_command("DGET", "{i}v")[1], [b"before", b"after"])
 
-    def test_a_version_that_is_refused_is_seen_by_nobody(self):
+    def test_a_rejected_version_is_never_visible(self):
         for value in ("first", "second"):
             self.mine.execute_command("DPUT", "{l}v", "", value)
         refused, seen = execute(self.mine, ("DPUT", "{l}v", "", "third"),

@@ -1,6 +1,5 @@
 """RING BACKUP, SAVE and --restore."""
 
-import pathlib
 import shutil
 import unittest
 
@@ -66,13 +65,13 @@ class BackupTest(unittest.TestCase):
         write(client_of(nodes[0]), after)
         client_of(nodes[0]).hset(f"hash:{HUGE}", "after", "the backup")
         self.assertIn("already", self.backup(nodes[2], "first")[0]["result"])
-        places = {row["node"]: row["directory"] for row in rows}
+        backup_paths = {row["node"]: row["directory"] for row in rows}
         self.assertEqual(self.cluster.stop(), [0, 0, 0])
         for node in nodes:
-            aside = node.folder / "aside"
-            shutil.copytree(places[node.name], aside)
+            backup_copy = node.folder / "aside"
+            shutil.copytree(backup_paths[node.name], backup_copy)
             shutil.rmtree(node.data)
-            node.command += ["--restore", str(aside)]
+            node.command += ["--restore", str(backup_copy)]
         for restart in range(2):
             self.cluster.start()
             for node in nodes:
@@ -96,13 +95,13 @@ class BackupTest(unittest.TestCase):
         expected = {f"{name}:{number}": b"before-%d" % number
                     for name in ("cart", "k") for number in range(KEYS // 4)}
         write(client_of(nodes[0]), expected)
-        places = {row["node"]: row["directory"] for row in self.backup(nodes[2], "first")}
+        backup_paths = {row["node"]: row["directory"] for row in self.backup(nodes[2], "first")}
         client_of(nodes[0]).execute_command("KEYSPACE", "SET", "cart:*", "n", 2)
 
-        def wait_until_whole():
+        def wait_until_bootstrapped():
             for node in nodes:
                 wait_until(lambda at=node: redis_cli(at.port, "RING", "TRANSFERS") == "", 60, "whole")
-        wait_until_whole()
+        wait_until_bootstrapped()
         since = {key: b"since" for key in list(expected)[::3]}
         gone = list(expected)[1::3]
         write(client_of(nodes[1]), since)
@@ -111,12 +110,12 @@ class BackupTest(unittest.TestCase):
         expected.update({key: None for key in gone})
         restored = nodes[3]
         self.assertEqual(restored.stop(), 0)
-        aside = restored.folder / "aside"
-        shutil.copytree(places[restored.name], aside)
+        backup_copy = restored.folder / "aside"
+        shutil.copytree(backup_paths[restored.name], backup_copy)
         shutil.rmtree(restored.data)
-        restored.start(extra=["--restore", str(aside)])
+        restored.start(extra=["--restore", str(backup_copy)])
         restored.wait_ready()
-        wait_until_whole()
+        wait_until_bootstrapped()
         for node in nodes:
             self.assertEqual(read(client_of(node), list(expected)), expected)
             wait_until(lambda at=node: client_of(at).dbsize() == len(expected) - len(gone), 30,
@@ -143,10 +142,10 @@ class BackupTest(unittest.TestCase):
         wait_until(lambda: len(list(saves.iterdir())) == 1, 10, "the older one to go")
         write(client, {"k": b"since"})
         self.assertEqual(self.cluster.stop(), [0])
-        aside = node.folder / "aside"
-        shutil.move(next(saves.iterdir()), aside)
+        backup_copy = node.folder / "aside"
+        shutil.move(next(saves.iterdir()), backup_copy)
         shutil.rmtree(node.data)
-        node.command += ["--restore", str(aside)]
+        node.command += ["--restore", str(backup_copy)]
         self.cluster.start()
         self.assertEqual(read(client_of(node), ["k"]), {"k": b"second"})
 
@@ -165,7 +164,7 @@ class BackupTest(unittest.TestCase):
         place = self.backup(node, "b")[0]["directory"]
         self.assertEqual(node.stop(), 0)
         node.start(extra=["--restore", place])
-        self.assertEqual(node.wait_end(), 1)
+        self.assertEqual(node.wait_for_exit(), 1)
         self.assertIn("already", node.log())
 
 

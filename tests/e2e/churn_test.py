@@ -6,7 +6,7 @@ from endure.churn import churn, footprint, footprint_at_rest
 from harness.cluster import Cluster
 
 JOBS = 1_000_000
-BYTES_A_JOB_MAX = 8  # This is less than the size of a job's name.
+BYTES_PER_JOB_MAX = 8  # This is less than the size of a job's name.
 
 
 class ChurnTest(unittest.TestCase):
@@ -15,7 +15,7 @@ class ChurnTest(unittest.TestCase):
             before = footprint(cluster)
             self.assertTrue(list(churn(cluster, JOBS)))
             for first, last in zip(before, footprint_at_rest(cluster)):
-                self.assertLess(last - first, JOBS * BYTES_A_JOB_MAX)
+                self.assertLess(last - first, JOBS * BYTES_PER_JOB_MAX)
 
 
 if __name__ == "__main__":

@@ -36,7 +36,7 @@ class ClientLibrariesTest(unittest.TestCase):
             self.skipTest(f"{package} is not installed")
 
     def assert_serves(self, command, mode, protocol):
-        """Runs a client's program; in its middle the first node, which it talks to, is killed."""
+        """Runs a client program against the first node, and kills that node midway."""
         environment = {**os.environ, "NODE_PACKAGES": str(NODE_PACKAGES)}
         words = [*command, mode, str(protocol), *map(str, self.cluster.ports)]
         with subprocess.Popen(words, cwd=HERE, env=environment, text=True, stdin=subprocess.PIPE,
@@ -128,9 +128,9 @@ class ClientLibrariesPageTest(unittest.TestCase):
     def test_documentation_matches_the_client_programs(self):
         shown = re.findall(r"^```\w+\n(.*?)\n```$", PAGE.read_text(), re.DOTALL | re.MULTILINE)
         programs = [path for path in sorted(HERE.iterdir()) if path.suffix != ".json"]
-        self.assertCountEqual(shown, [self.part_for_the_page(path) for path in programs])
+        self.assertCountEqual(shown, [self.documented_snippet(path) for path in programs])
 
-    def part_for_the_page(self, path):
+    def documented_snippet(self, path):
         lines = path.read_text().splitlines()
         first, last = [number for number, line in enumerate(lines)
                        if line.strip("#/* ") in ("snippet", "end of snippet")]

@@ -23,7 +23,9 @@ class ClocksTest(unittest.TestCase):
         self.cluster = Cluster(nodes, {"storage-engine": "memory"})
         self.addCleanup(self.cluster.destroy)
         [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-        self.cluster.nodes[0].command[:0] = ["env", f"LD_PRELOAD={library}", "FAKETIME_NO_CACHE=1",
+        # libfaketime and jemalloc call each other at startup and deadlock, so use libc's malloc here.
+        self.cluster.nodes[0].command[:0] = ["env", f"LD_PRELOAD={library}:libc.so.6", "FAKETIME_NO_CACHE=1",
+                                             "MALLOC_CONF=background_thread:false",
                                              "FAKETIME_DONT_FAKE_MONOTONIC=1",
                                              f"FAKETIME_TIMESTAMP_FILE={self.setting}"]
         self.cluster.start()
@@ -31,16 +33,16 @@ class ClocksTest(unittest.TestCase):
 
     def set_clock(self, ahead_s):
         """Sets the first node's wall clock."""
-        aside = self.setting.with_suffix(".new")
-        aside.write_text(f"{ahead_s:+d}\n")
-        aside.replace(self.setting)
+        temporary = self.setting.with_suffix(".new")
+        temporary.write_text(f"{ahead_s:+d}\n")
+        temporary.replace(self.setting)
 
     def test_a_lock_keeps_its_ttl_when_two_clocks_disagree(self):
         self.start(2, ahead_s=2)
         fast, slow = self.clients
         wait_until(lambda: all(client.info("kindred")["clock_error_ms"] > 1500 for client in self.clients), 30,
                    "both have measured it")
-        locks = [f"lock:{number}" for number in range(10)]  # some are served by each node
+        locks = [f"lock:{number}" for number in range(10)]  # Each node serves some of these keys.
         began = time.monotonic()
         taken = [lock for lock in locks if slow.set(lock, "mine", nx=True, px=3000)]
         self.assertEqual(taken, locks)
@@ -59,7 +61,7 @@ class ClocksTest(unittest.TestCase):
             for _ in range(100):
                 with contextlib.suppress(redis.RedisError):
                     pipeline = redis.Redis(port=node.port).pipeline(transaction=False)
-                    for key in keys:  # some are served by each node
+                    for key in keys:  # Each node serves some of these keys.
                         pipeline.set(key, "v", ex=600)
                     return pipeline.execute()
             return False
@@ -76,7 +78,7 @@ class ClocksTest(unittest.TestCase):
     def test_clock_changes_do_not_affect_locks_or_ttls(self):
         self.start(3, ahead_s=0)
         first = self.clients[0]
-        locks = [f"lock:{number}" for number in range(30)]  # some are served by each node
+        locks = [f"lock:{number}" for number in range(30)]  # Each node serves some of these keys.
         for lock in locks:
             self.assertTrue(self.clients[1].set(lock, "mine", nx=True, ex=600))
 

@@ -62,7 +62,7 @@ class CollectionsTest(unittest.TestCase):
             node.pause()
         self.wait_for_side(first)
         removed = {"a": self.change(client, "first", "a")}
-        self.assertGreater(len(removed["a"]), 2 * KEYS)  # ZREM needs two of a key's nodes
+        self.assertGreater(len(removed["a"]), 2 * KEYS)  # ZREM needs two of the key's replicas.
         for node in first:
             node.pause()
         for node in second:

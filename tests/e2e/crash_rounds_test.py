@@ -15,16 +15,16 @@ SEED = 1
 LARGE_BUFFER = (64 << 20,)
 
 
-def findings(rounds, harm, **options):
+def findings(rounds, fault, **options):
     tally = collections.Counter()
-    return [finding for found in play(SEED, rounds, tally, [harm], **options) for finding in found], tally
+    return [finding for found in play(SEED, rounds, tally, [fault], **options) for finding in found], tally
 
 
 class CrashRoundsTest(unittest.TestCase):
-    def check(self, rounds, harm, **options):
-        found, tally = findings(rounds, harm, **options)
+    def check(self, rounds, fault, **options):
+        found, tally = findings(rounds, fault, **options)
         self.assertEqual(found, [])
-        self.assertEqual(tally[harm], rounds)
+        self.assertEqual(tally[fault], rounds)
 
     def test_kills(self):
         self.check(1, "kill-one")
@@ -36,7 +36,7 @@ class CrashRoundsTest(unittest.TestCase):
 
     def test_losses_with_async_durability_are_detected(self):
         found, _ = findings(1, "power-all", durability="async", buffer_bytes=LARGE_BUFFER)
-        self.assertIn("copies", [finding.promise for finding in found])
+        self.assertIn("copies", [finding.guarantee for finding in found])
 
     def test_a_bit_flipped_within_a_log(self):
         self.check(1, "flip", buffer_bytes=LARGE_BUFFER)
@@ -47,7 +47,7 @@ class CrashRoundsTest(unittest.TestCase):
     def test_a_bit_flipped_in_the_last_records_of_a_log(self):
         self.check(1, "flip-end", buffer_bytes=LARGE_BUFFER)
 
-    def test_a_log_that_is_cut_short(self):
+    def test_a_truncated_log(self):
         self.check(1, "cut", buffer_bytes=LARGE_BUFFER)
 
     def test_a_write_spanning_two_logs_survives_a_power_failure(self):
@@ -76,7 +76,7 @@ class CrashRoundsTest(unittest.TestCase):
         node, = cluster.nodes
         disk = ShimmedDisk(node)
         cluster.start()
-        for number in range(10):  # each fills the buffer, so the next begins a log
+        for number in range(10):  # Each write fills the buffer, so the next starts a new log.
             ask(node, ("SET", number, "v" * 5000))
         log = logs_of(node)[-1]
         ask(node, ("SET", "next", "v"))

@@ -7,7 +7,7 @@ import redis
 from harness.cluster import Cluster
 from harness.wait import wait_until
 
-WRITERS_A_NODE = 4
+WRITERS_PER_NODE = 4
 ACKNOWLEDGED_BEFORE_THE_KILL = 3000
 
 
@@ -45,7 +45,7 @@ class CrashTest(unittest.TestCase):
     def write_and_kill(self, round_number):
         """Kills all nodes while writers run; returns what was acknowledged."""
         writers = [Writer(f"r{round_number}-{port}-{number}", port, versioned=number % 2 == 1)
-                   for port in self.cluster.ports for number in range(WRITERS_A_NODE)]
+                   for port in self.cluster.ports for number in range(WRITERS_PER_NODE)]
         for writer in writers:
             writer.start()
         wait_until(lambda: sum(len(writer.acknowledged) for writer in writers)

@@ -17,7 +17,8 @@ class DatabasesTest(unittest.TestCase):
 
     def wait_for_sizes(self, sizes):
         """Waits until all replicas have the expected numbers of keys."""
-        wait_until(lambda: all({int(name[2:]): told["keys"] for name, told in self.client(node, 0).info("keyspace").items()}
+        wait_until(lambda: all({int(name[2:]): reported["keys"]
+                                for name, reported in self.client(node, 0).info("keyspace").items()}
                                == sizes for node in range(3)), 30, f"all nodes hold {sizes}")
         for database in range(16):
             self.assertEqual(self.client(database % 3, database).dbsize(), sizes.get(database, 0))
@@ -87,7 +88,7 @@ class DatabasesTest(unittest.TestCase):
             second.execute_command("DDEL", "k", context)
 
     def test_no_name_reaches_into_another_database(self):
-        forged = b"\xff\xfeKdb\x01{\0\0}"  # what the key "" of database 1 is stored as
+        forged = b"\xff\xfeKdb\x01{\0\0}"  # The stored name of the empty key in database 1.
         self.client(0, 1).set("", "secret")
         client = redis.Redis(port=self.cluster.ports[0])
         self.assertEqual(client.pipeline().set(forged, "own", get=True).set("", "").execute()[0], None)

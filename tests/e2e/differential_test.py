@@ -36,7 +36,7 @@ class DifferentialTest(unittest.TestCase):
             self.assertEqual(compare(ours, theirs, seed, self.COMMANDS // 6, kind=DatabaseCommands), [])
 
     def test_sums_of_scores_are_redis_sums(self):
-        """Random commands meet these about once in a million."""
+        """Only about one random command in a million hits these cases."""
         commands = [line.encode().split() for line in (
             "ZADD large 9007199254740992 m 0 zero 5 other", "ZADD small 1 m", "ZADD endless inf m 1 other",
             "ZUNION 3 large small small WITHSCORES", "ZINTER 3 large small small WITHSCORES",

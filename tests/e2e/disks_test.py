@@ -70,7 +70,7 @@ class DisksTest(unittest.TestCase):
         wait_until(is_equal, timeout_s, f"{node.name} holds everything")
 
     def write_until(self, node, prefix, size, is_over):
-        """SETs at the node; returns the acknowledged ones and the errors."""
+        """Sends SETs to the node and returns the acknowledged writes and the errors."""
         client, acknowledged, errors = client_of(node), {}, []
         for number in range(4000):
             key, value = f"{prefix}-{number}", random.randbytes(size)
@@ -84,7 +84,7 @@ class DisksTest(unittest.TestCase):
         return acknowledged, errors
 
 
-class TroubleTest(DisksTest):
+class StorageErrorTest(DisksTest):
     @unittest.skipUnless(may_mount(), "mounting a small file system takes root")
     def test_a_full_disk_of_64_mib(self):
         nodes = self.make(3)
@@ -92,14 +92,14 @@ class TroubleTest(DisksTest):
         self.addCleanup(disk.unmount)
         self.cluster.start()
         disk.fill(leave_mib=6)
-        told = []
+        reported = []
 
         def is_over(errors, number):
-            if not told and storage_status(nodes[2]) == "full":
-                told.append(number)
-            return bool(told) and number > told[0] + 50
+            if not reported and storage_status(nodes[2]) == "full":
+                reported.append(number)
+            return bool(reported) and number > reported[0] + 50
         acknowledged, errors = self.write_until(nodes[0], "a", 50_000, is_over)
-        self.assertTrue(told, "the disk was never full")
+        self.assertTrue(reported, "the disk was never full")
         self.assertEqual(errors, [], "two others keep the writes")
         more, errors = self.write_until(nodes[2], "b", 50_000, lambda _, number: number > 20)
         self.assertEqual(errors, [], "a node whose disk is full passes writes on")
@@ -210,7 +210,7 @@ class TroubleTest(DisksTest):
 
 @unittest.skipUnless(may_mount(), "mounting a small file system takes root")
 class StartTest(DisksTest):
-    """Nodes that start on a disk that takes no writes."""
+    """Tests startup on a disk that rejects writes."""
 
     def make_with_disk(self, size, directives=None):
         """The last node's disk is a small one, and all nodes hold 2,000 keys."""
@@ -293,10 +293,10 @@ class SmallFilesTest(DisksTest):
                         node.wait_ready()
                         self.assert_values(node, wanted)
                         continue
-                    self.assertEqual(node.wait_end(), 1)
-                    told = [line for line in node.log().splitlines() if str(path) in line]
-                    self.assertEqual(len(told), 1, node.log())
-                    self.assertIn("start with an empty one", told[0])
+                    self.assertEqual(node.wait_for_exit(), 1)
+                    reported = [line for line in node.log().splitlines() if str(path) in line]
+                    self.assertEqual(len(reported), 1, node.log())
+                    self.assertIn("start with an empty one", reported[0])
                     path.write_bytes(sound)
                     node.start()
                     node.wait_ready()
@@ -422,7 +422,7 @@ class DamageTest(DisksTest):
         self.check_healed(victim, wanted)
         self.damage_and_restart(
             victim, lambda: self.data_files(victim, "*.sst", "*.log", "MANIFEST-*"), flips=20)
-        collections.wait_for_copies([victim])
+        collections.wait_for_replicas([victim])
         collections.assert_read_through(victim)
         self.check_healed(victim, wanted)
 
@@ -454,14 +454,14 @@ class DamageTest(DisksTest):
             self.wait_equal(node, wanted, 30)
         for node in [victim, *others]:
             self.assertEqual(node.stop(), 0)
-        says_whole = (victim.data / "node").read_bytes()
+        stale_node_record = (victim.data / "node").read_bytes()
         data = victim.data / "data-lmdb" / "data.mdb"
         data.write_bytes(data.read_bytes().replace(b"that rots", b"that rats"))
         victim.start()
         victim.wait_ready()
         wait_until(lambda: info(victim, "integrity")["quarantined_records"] == 1, 60, "the damage is found")
         self.assertEqual(victim.stop(), 0)
-        (victim.data / "node").write_bytes(says_whole)
+        (victim.data / "node").write_bytes(stale_node_record)
         victim.start()
         victim.wait_ready()
         self.assertEqual(info(victim, "everything")["filling_copies"], 1)
@@ -475,14 +475,14 @@ class DamageTest(DisksTest):
         self.cluster.start()
         collections = KnownCollections(victim)
         collections.change(victim)
-        collections.wait_for_copies(self.cluster.nodes)
+        collections.wait_for_replicas(self.cluster.nodes)
         self.assertEqual(victim.stop(), 0)
         data = victim.data / "data-lmdb" / "data.mdb"
         data.write_bytes(data.read_bytes().replace(b"old:4", b"rot:4"))
         self.cluster.start()
         wait_until(lambda: info(victim, "integrity")["quarantined_records"] >= len(collections.keys), 60,
                    "the damage is found")
-        collections.wait_for_copies([victim])
+        collections.wait_for_replicas([victim])
         wait_until(lambda: info(victim, "everything")["filling_copies"] == 0, 60, "its copies are whole")
         others[0].kill()
         collections.assert_read_through(victim)

@@ -1,4 +1,4 @@
-"""The storage engines behind a whole node: what clients see, and what a restart keeps."""
+"""Tests each storage engine in a real node, including persistence across restarts."""
 
 import pathlib
 import tempfile
@@ -53,7 +53,7 @@ class EnginesTest(unittest.TestCase):
             self.assertEqual(client.execute_command("DGET", "k")[1], [b"v"])
 
     def with_redis(self):
-        """The directives of a node whose data lies in a Redis server of this test."""
+        """Starts a redis-server and returns the directives that make a node store its data there."""
         folder = tempfile.TemporaryDirectory(prefix="kindred-redis-")
         self.addCleanup(folder.cleanup)
         socket = pathlib.Path(folder.name) / "socket"

@@ -1,4 +1,4 @@
-"""Keyspace events: a listener at any node hears of each change once, whichever node made it."""
+"""Keyspace events: a subscriber on any node is notified of each change once, whichever node made it."""
 
 import collections
 import itertools
@@ -45,7 +45,7 @@ class EventsTest(unittest.TestCase):
             events.append((0, "rpush", f"{name}:list:{number}"))
         return events
 
-    def assert_each_heard(self, listeners, events, after_ms=1000):
+    def assert_each_received(self, listeners, events, after_ms=1000):
         # Events are unordered across keys, so the first marker may overtake some after a stall.
         heard = self.heard(listeners, after_ms=after_ms)
         if any(len(some) < len(events) for some in heard):
@@ -55,26 +55,27 @@ class EventsTest(unittest.TestCase):
 
     def test_each_event_reaches_each_node_once_across_a_crash(self):
         self.start("EA")
-        self.assert_each_heard(self.listeners, self.write(self.clients, "before"))
-        events = self.write(self.clients[:2], "dying")  # many of these expire as the node goes
+        self.assert_each_received(self.listeners, self.write(self.clients, "before"))
+        events = self.write(self.clients[:2], "dying")  # Many of these expire around the crash.
         self.cluster.nodes[2].kill()
         for client in self.clients[:2]:
             wait_until(lambda: client.info("kindred")["members_up"] == 2, 20, "its death is noticed")
-        self.assert_each_heard(self.listeners[:2], events + self.write(self.clients[:2], "away"))
+        self.assert_each_received(self.listeners[:2], events + self.write(self.clients[:2], "away"))
         self.cluster.start()
         wait_until(lambda: self.clients[2].config_get("notify-*") == {"notify-keyspace-events": "AE"}, 20,
                    "it has the setting of the others")
         self.listeners[2] = self.listen(self.cluster.ports[2])
-        self.assert_each_heard(self.listeners, self.write(self.clients, "back"))
+        self.assert_each_received(self.listeners, self.write(self.clients, "back"))
 
-    def test_each_expiry_is_heard_once_while_partitions_move(self):
+    def test_each_expiry_is_notified_once_while_partitions_move(self):
         self.start("Ex")
         with self.clients[0].pipeline(transaction=False) as pipeline:
             for number in range(600):
                 pipeline.set(f"k:{number}", "v", px=200 + 10 * number)
             pipeline.execute()
         self.cluster.add_node().start()
-        self.assert_each_heard(self.listeners, [(0, "expired", f"k:{number}") for number in range(600)], after_ms=7000)
+        self.assert_each_received(self.listeners, [(0, "expired", f"k:{number}") for number in range(600)],
+                                  after_ms=7000)
         self.assertEqual(self.clients[0].info("kindred")["members_up"], 4)
 
     def test_a_key_that_nobody_touches_is_expired_within_a_second_and_not_deleted(self):

@@ -1,4 +1,4 @@
-"""Libraries of functions: the same bytes as redis-server's, and one set of them for the cluster."""
+"""Tests that function commands reply as in redis-server, and that all nodes share the same libraries."""
 
 import contextlib
 import threading
@@ -88,8 +88,8 @@ def returning(name, function, value):
     return library(name, f"{REGISTER}('{function}', function() return '{value}' end)")
 
 
-class LikeRedisTest(unittest.TestCase):
-    """Commands in their order, at a node and at Debian's redis-server: equal bytes."""
+class RedisCompatibilityTest(unittest.TestCase):
+    """Sends the same commands to a node and to redis-server, and expects identical replies."""
 
     def setUp(self):
         self.stack = contextlib.ExitStack()
@@ -186,7 +186,7 @@ class FunctionsTest(unittest.TestCase):
         cls.cluster.start()
         cls.clients = [redis.Redis(port=port) for port in cls.cluster.ports]
 
-    def tells(self, client, function, value):
+    def wait_for_result(self, client, function, value):
         """Waits until the function returns the expected value or, for None, no longer exists."""
         def does():
             try:
@@ -206,7 +206,7 @@ class FunctionsTest(unittest.TestCase):
         first, second, third = self.clients
         first.function_load(returning("known", "known", "one"))
         for client in (second, third):
-            self.tells(client, "known", b"one")
+            self.wait_for_result(client, "known", b"one")
         node = self.cluster.nodes[2]
         node.kill()
         second.function_load(returning("known", "known", "two"), replace=True)
@@ -214,13 +214,13 @@ class FunctionsTest(unittest.TestCase):
         second.function_delete("more")
         node.start()
         node.wait_ready()
-        self.tells(third, "known", b"two")
+        self.wait_for_result(third, "known", b"two")
         self.assertNotIn("more", self.names(third))
         for node in self.cluster.nodes:
             node.kill()
         self.cluster.start()
         for client in self.clients:
-            self.tells(client, "known", b"two")
+            self.wait_for_result(client, "known", b"two")
 
     def test_cluster_clients_ask_every_node(self):
         client = RedisCluster(startup_nodes=[ClusterNode("127.0.0.1", self.cluster.ports[0])])
@@ -236,14 +236,14 @@ class FunctionsTest(unittest.TestCase):
     def test_what_was_deleted_does_not_come_back(self):
         first, _, third = self.clients
         third.function_load(returning("gone", "gone", 1))
-        self.tells(first, "gone", b"1")
+        self.wait_for_result(first, "gone", b"1")
         node = self.cluster.nodes[2]
         node.kill()
         first.function_delete("gone")
         node.start()
         node.wait_ready()
-        self.tells(third, "gone", None)
-        self.tells(first, "gone", None)
+        self.wait_for_result(third, "gone", None)
+        self.wait_for_result(first, "gone", None)
 
     def test_concurrent_loads_converge(self):
         def load(number):
@@ -260,10 +260,10 @@ class FunctionsTest(unittest.TestCase):
         for thread in threads:
             thread.join()
 
-        def told(client):
+        def reported(client):
             return [client.function_dump(), self.names(client)]
 
-        wait_until(lambda: told(self.clients[0]) == told(self.clients[1]) == told(self.clients[2]),
+        wait_until(lambda: reported(self.clients[0]) == reported(self.clients[1]) == reported(self.clients[2]),
                    20, "all nodes have the same libraries")
 
     def test_isolated_on_keys_of_one_partition(self):

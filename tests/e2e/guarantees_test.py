@@ -5,7 +5,7 @@ import unittest
 
 import redis
 from harness.clients import connect, metric, race, repeat_during
-from harness.cuts import CuttableCluster
+from harness.network_partitions import PartitionableCluster
 from harness.placement import Placement
 from harness.wait import wait_until
 
@@ -19,7 +19,7 @@ class FiveNodesCase(unittest.TestCase):
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = cls.enterClassContext(CuttableCluster(5, {"request-timeout-ms": 5000}))
+        cls.cluster = cls.enterClassContext(PartitionableCluster(5, {"request-timeout-ms": 5000}))
         cls.large, cls.small = cls.cluster.nodes[:3], cls.cluster.nodes[3:]
         cls.placement = Placement(cls.cluster)
 
@@ -32,7 +32,7 @@ class FiveNodesCase(unittest.TestCase):
         self.first, self.second = connect(nodes[0]), connect(nodes[-1])
 
     def split(self):
-        self.cluster.cut_off(self.small)
+        self.cluster.isolate(self.small)
         for side in (self.large, self.small):
             for node in side:
                 self.cluster.wait_for_members(node, len(side))

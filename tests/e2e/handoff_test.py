@@ -1,4 +1,4 @@
-"""Hinted handoff: what was written while a node was down is in its own store soon after it is back."""
+"""Tests that hinted handoff delivers a node's missed writes soon after it returns."""
 
 import unittest
 
@@ -9,7 +9,7 @@ from harness.wait import wait_until
 
 NODES = 5
 KEYS = 10_000
-KEYS_AT_A_NODE_MIN = KEYS // 3  # N=3 of five nodes: about 6,000
+KEYS_PER_NODE_MIN = KEYS // 3  # N=3 of five nodes: about 6,000
 BATCH = 500
 DELIVERED_WITHIN_S = 60
 
@@ -69,7 +69,7 @@ class HandoffTest(unittest.TestCase):
         *others, absent = self.cluster.nodes
         changed = [KnownCollections(absent, prefix=f"changed:{number}:") for number in range(3)]
         for collections in changed:
-            collections.wait_for_copies(self.cluster.nodes, 3)
+            collections.wait_for_replicas(self.cluster.nodes, 3)
         absent.kill()
         wait_until(lambda: all(self.sees(node, NODES - 1) for node in others), 30,
                    "all others take it for down")
@@ -83,7 +83,7 @@ class HandoffTest(unittest.TestCase):
             for key in keys[number * share:(number + 1) * share]:  # A pipeline could go through the leaders.
                 client.set(key, "of " + key)
         kept = sum(hints(node)["pending"] for node in others)
-        self.assertGreater(kept, KEYS_AT_A_NODE_MIN)
+        self.assertGreater(kept, KEYS_PER_NODE_MIN)
         for node in others:
             self.assertEqual(self.ring_hints(node), {absent.name: hints(node)["pending"]})
 
@@ -101,12 +101,12 @@ class HandoffTest(unittest.TestCase):
                    "all hints are delivered")
         values = self.local_values(absent, keys)
         held = {key: value for key, value in zip(keys, values) if value is not None}
-        self.assertGreater(len(held), KEYS_AT_A_NODE_MIN)
+        self.assertGreater(len(held), KEYS_PER_NODE_MIN)
         missing = [key for key, value in held.items() if value != [("of " + key).encode()]]
         self.assertEqual(missing, [])
         # A leader's writes leave no hints. The node catches up by anti-entropy, without a command.
         for collections in changed + made:
-            collections.wait_for_copies(self.cluster.nodes, 3)
+            collections.wait_for_replicas(self.cluster.nodes, 3)
             collections.assert_read_through(absent)
         for group in (changed, made):
             self.assertTrue(any(collections.held_by(absent) for collections in group))

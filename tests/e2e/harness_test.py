@@ -6,7 +6,7 @@ import sys
 import unittest
 
 TESTS = pathlib.Path(__file__).resolve().parents[1]
-# All of these draw the same numbers. Each keeps its port until its input ends.
+# These processes share a random seed, so they try the same ports. Each holds its port until stdin closes.
 TAKE_A_PORT = ("import random, sys; from harness.process import free_port; "
                "random.seed(1); print(free_port(), flush=True); sys.stdin.read()")
 

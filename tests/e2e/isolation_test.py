@@ -1,4 +1,4 @@
-"""Transactions and scripts of many clients on the same keys, and Dynamo's commands in transactions."""
+"""Transactions and scripts of many clients on the same keys, and versioned commands in transactions."""
 
 import concurrent.futures
 import contextlib

@@ -72,7 +72,7 @@ class KeyspacesTest(unittest.TestCase):
         cluster = Cluster(1, {**MEMORY, "keyspace": ("a*", "resolver", "nosuch")})
         self.addCleanup(cluster.destroy)
         cluster.nodes[0].start()
-        self.assertEqual(cluster.nodes[0].wait_end(), 1)
+        self.assertEqual(cluster.nodes[0].wait_for_exit(), 1)
         self.assertIn("directive 'keyspace': unknown resolver 'nosuch'", cluster.nodes[0].log())
 
     def test_sets_without_registers_follow_each_other(self):
@@ -111,7 +111,7 @@ def owners_of(node, key):
     return [row["node"] for row in rows if row["role"] == "primary"]
 
 
-def set_while_n_falls(node, key, value):
+def set_while_n_decreases(node, key, value):
     """Writes while N decreases. The outcome is unknown if the node drops its replica at that moment
     (docs/keyspaces.md).
     """
@@ -123,11 +123,11 @@ def set_while_n_falls(node, key, value):
         node.set(key, value)
 
 
-def copies_of(node, key):
+def replicas_of(node, key):
     return len(fields(node.execute_command("DEXPLAIN", key))["replicas"])
 
 
-class CopiesTest(unittest.TestCase):
+class ReplicationFactorTest(unittest.TestCase):
     def wait_settled(self, cluster, node, key, copies):
         wait_until(lambda: settled(cluster) and len(owners_of(node, key)) == copies, 30,
                    f"{copies} copies of {key}")
@@ -144,17 +144,17 @@ class CopiesTest(unittest.TestCase):
                 more = ("R", 3, "W", 3) if copies == 5 else ()
                 self.assertTrue(nodes[0].execute_command(
                     "KEYSPACE", "SET", f"{pattern}:*", "N", copies, *more))
-                set_while_n_falls(nodes[1], f"{pattern}:meanwhile", "written")
+                set_while_n_decreases(nodes[1], f"{pattern}:meanwhile", "written")
                 collections[pattern].change(cluster.nodes[1], may_be_unknown=copies == 2)
             for pattern, copies in patterns.items():
                 self.wait_settled(cluster, nodes[0], f"{pattern}:1", copies)
-                collections[pattern].wait_for_copies(cluster.nodes, copies)
+                collections[pattern].wait_for_replicas(cluster.nodes, copies)
                 collections[pattern].assert_read_through(cluster.nodes[2])
             for pattern, copies in {**patterns, "usual": 3}.items():
                 for number in range(50):
                     key = f"{pattern}:{number}"
                     self.assertEqual(nodes[(number + 1) % 5].get(key), str(number))
-                    self.assertEqual(copies_of(nodes[2], key), copies)
+                    self.assertEqual(replicas_of(nodes[2], key), copies)
                 if pattern != "usual":
                     self.assertEqual(nodes[3].get(f"{pattern}:meanwhile"), "written")
             count = 4 * 50 + 3 + sum(len(each.keys) for each in collections.values())
@@ -182,12 +182,12 @@ class CopiesTest(unittest.TestCase):
             self.assertEqual(nodes[0].execute_command("KEYSPACE", "DEL", "two:*", "all:*"), 2)
             for pattern in ("two", "all"):
                 self.wait_settled(cluster, nodes[1], f"{pattern}:1", 3)
-                collections[pattern].wait_for_copies(cluster.nodes, 3)
+                collections[pattern].wait_for_replicas(cluster.nodes, 3)
                 collections[pattern].assert_read_through(cluster.nodes[4])
                 for number in range(50):
                     key = f"{pattern}:{number}"
                     self.assertEqual(nodes[number % 4].get(key), str(number))
-                    self.assertEqual(copies_of(nodes[2], key), 3)
+                    self.assertEqual(replicas_of(nodes[2], key), 3)
 
     def test_settings_incompatible_with_n_are_rejected(self):
         with Cluster(3, {**MEMORY, "ring-partitions": 16}) as cluster:
@@ -221,13 +221,13 @@ class CopiesTest(unittest.TestCase):
                 node.execute_command("KEYSPACE", "SET", "last:*", "N", 2)
 
     def test_layers_belong_to_the_workers_of_their_slots(self):
-        """Three workers: a number that no partition count is a multiple of."""
+        """Uses three workers, so that the partitions never divide evenly among them."""
         few = {"workers": 3, "ring-partitions": 16, "durability": "async"}
         with Cluster(3, few) as cluster:
             nodes = [client(node) for node in cluster.nodes]
             nodes[0].execute_command("KEYSPACE", "SET", "two:*", "N", 2)
             for number in range(200):
-                set_while_n_falls(nodes[number % 3], f"two:{number}", number)
+                set_while_n_decreases(nodes[number % 3], f"two:{number}", number)
                 nodes[number % 3].set(f"usual:{number}", number)
             self.wait_settled(cluster, nodes[0], "two:1", 2)
             for _ in range(2):
@@ -246,7 +246,7 @@ class CopiesTest(unittest.TestCase):
                                      "a clean stop saves the trees of all layers")
 
 
-class UsersOfTheClusterTest(unittest.TestCase):
+class ClusterUsersTest(unittest.TestCase):
     def test_acl_changes_reach_every_node_and_survive_restarts(self):
         with Cluster(3, MEMORY) as cluster:
             first, second, third = map(client, cluster.nodes)

@@ -1,4 +1,4 @@
-"""Collections of thousands of elements on real nodes: what their users do with them, also while nodes die."""
+"""Tests typical uses of collections with thousands of elements, including during node failures."""
 
 import subprocess
 import threading
@@ -53,7 +53,7 @@ class LargeCollectionsTest(CollectionsCase):
                    f"all copies of {key} are equal")
 
     def test_redis_benchmark_as_it_is(self):
-        """Its lists, sets and hashes are one key each, and all its requests go there."""
+        """redis-benchmark sends all requests of a collection type to a single key."""
         for size, directives in ((3, {}), (1, {"storage-engine": "memory"})):
             cluster = self.start(size, directives)
             wait_until(lambda: all(len(line.split()) > 8 for port in cluster.ports
@@ -199,7 +199,7 @@ class VeryLongTest(CollectionsCase):
     """
 
     KEY = f"hash:{VERY_LONG}"
-    CATCH_UP_BYTES_MAX = 100_000  # the key has some 2 MB
+    CATCH_UP_BYTES_MAX = 100_000  # The key holds about 2 MB.
     PEER_BYTES_MAX = 500_000  # This includes gossip and Merkle tree traffic.
     SLOWER_MAX = 10  # the keys are 1,000 times as long
 
@@ -208,7 +208,7 @@ class VeryLongTest(CollectionsCase):
         row = self.client(cluster.nodes[0]).execute_command("RING", "PREFLIST", self.KEY)[-1]
         *present, absent = sorted(cluster.nodes, key=lambda node: node.name in row)
         known = KnownCollections(present[0], [VERY_LONG])
-        known.wait_for_copies(cluster.nodes)
+        known.wait_for_replicas(cluster.nodes)
         self.assertEqual(absent.stop(), 0)
         for node in present:
             cluster.wait_for_members(node, 2)
@@ -216,7 +216,7 @@ class VeryLongTest(CollectionsCase):
             known.change(present[0])
         cluster.start()
         # The node learns from the leader that it has skipped entries, and starts an exchange.
-        known.wait_for_copies([absent])
+        known.wait_for_replicas([absent])
         self.assert_caught_up_cheaply(self.client(absent))
         present[0].kill()
         known.assert_read_through(absent)
@@ -231,7 +231,7 @@ class VeryLongTest(CollectionsCase):
 
     def test_scan_finds_the_key_after_a_restart(self):
         cluster = self.start(3)
-        KnownCollections(cluster.nodes[0], [VERY_LONG]).wait_for_copies(cluster.nodes)
+        KnownCollections(cluster.nodes[0], [VERY_LONG]).wait_for_replicas(cluster.nodes)
         self.assertEqual(cluster.stop(), [0, 0, 0])
         cluster.start()
         for client in map(self.client, cluster.nodes):

@@ -87,7 +87,7 @@ ELEMENTS = {
 
 
 class WatchedCluster(unittest.TestCase):
-    NODES = 4  # one of them holds no copy of a key
+    NODES = 4  # For each key, one node is not a replica.
     DIRECTIVES = {}
 
     def setUp(self):
@@ -131,7 +131,7 @@ class RocksDbTest(WatchedCluster):
         with self.without_copies("while it hangs, and after"):
             self.cluster.nodes[3].pause()
             wait_until(lambda: all(" is down" in node.log() for node in self.cluster.nodes[:3]), TIMEOUT_S,
-                       "it is taken for down")
+                       "the node is marked down")
             for key in keys:
                 self.clients[0].set(key, A)
             self.cluster.nodes[3].resume()
@@ -142,12 +142,12 @@ class RocksDbTest(WatchedCluster):
                        TIMEOUT_S, "all hints are delivered")
 
     def test_siblings_at_a_fallback(self):
-        def has_copy(client):
+        def has_replica(client):
             with contextlib.suppress(redis.ResponseError):
                 return versions("d", "LOCAL")(client) == []
             return False
 
-        fallback = next(client for client in self.clients if not has_copy(client))
+        fallback = next(client for client in self.clients if not has_replica(client))
         owners = [node for node, client in zip(self.cluster.nodes, self.clients) if client is not fallback]
         for node in owners:
             node.pause()

@@ -10,7 +10,7 @@ from harness.wait import wait_until
 TIMEOUT_S = 120
 
 
-def set_as_one(client, values):
+def set_atomically(client, values):
     pipeline = client.pipeline()
     for key, value in values.items():
         pipeline.set(key, value)
@@ -23,7 +23,7 @@ class LargeTransactionsTest(unittest.TestCase):
         self.cluster = self.enterContext(Cluster(size, {"ring-partitions": 16, **directives}))
         self.clients = [redis.Redis(port=port, socket_timeout=TIMEOUT_S) for port in self.cluster.ports]
 
-    def test_a_queue_with_too_many_keys_applies_nothing(self):
+    def test_a_transaction_with_too_many_keys_applies_nothing(self):
         self.start(1, {})
         with self.assertRaisesRegex(redis.ResponseError, "too large to run atomically.*nothing was applied"):
             self.clients[0].pipeline().set("a", 1).delete(*["b"] * (1 << 20)).execute()
@@ -33,7 +33,7 @@ class LargeTransactionsTest(unittest.TestCase):
         self.start(3, {"request-timeout-ms": 10000})
         keys = [f"{{t}}{number}" for number in range(1000)]
         writing = self.pool.submit(
-            lambda: [set_as_one(self.clients[turn % 3], dict.fromkeys(keys, turn)) for turn in range(20)])
+            lambda: [set_atomically(self.clients[turn % 3], dict.fromkeys(keys, turn)) for turn in range(20)])
         while not writing.done():
             first, last = self.clients[0].pipeline().get(keys[0]).get(keys[-1]).execute()
             self.assertEqual(first, last)
@@ -42,10 +42,10 @@ class LargeTransactionsTest(unittest.TestCase):
     def test_100_mb_beside_small_transactions_of_the_same_partition(self):
         self.start(4, {"large-value-rate": "64mb"})
         values = {"{t}a": b"a" * (50 << 20), "{t}b": b"b" * (50 << 20), "{t}small": b"s"}
-        writing = self.pool.submit(set_as_one, self.clients[0], values)
+        writing = self.pool.submit(set_atomically, self.clients[0], values)
         while not concurrent.futures.wait([writing], 0.02).done:
             for client in self.clients:
-                self.assertEqual(set_as_one(client, {"{t}x": 1, "{t}y": 2}), [True, True])
+                self.assertEqual(set_atomically(client, {"{t}x": 1, "{t}y": 2}), [True, True])
         self.assertEqual(writing.result(), [True] * 3)
         self.assertTrue(self.clients[1].mget(values) == list(values.values()))
         self.assertEqual([node.name for node in self.cluster.nodes if " is down" in node.log()], [])
@@ -74,7 +74,7 @@ class LargeTransactionsTest(unittest.TestCase):
     def test_a_lone_node_dies_between_two_large_values(self):
         self.start(1, {})
         client, size = self.clients[0], 20 << 20
-        self.pool.submit(set_as_one, client, {"{t}small": "s", "{t}a": b"a" * size, "{t}b": b"b" * size})
+        self.pool.submit(set_atomically, client, {"{t}small": "s", "{t}a": b"a" * size, "{t}b": b"b" * size})
         wait_until(lambda: client.get("{t}small"), TIMEOUT_S, "the first write shows")
         client.set("{t}synced", "with it")
         self.cluster.kill()

@@ -48,7 +48,7 @@ class LargeValuesTest(unittest.TestCase):
     def hints_pending(self, nodes=range(3)):
         return sum(self.clients[node].info("replication")["hints_pending"] for node in nodes)
 
-    def downs_told(self, node):
+    def down_reports(self, node):
         return [line for line in node.log().splitlines() if " is down" in line]
 
     def test_any_node_stores_and_serves_large_values(self):
@@ -58,7 +58,7 @@ class LargeValuesTest(unittest.TestCase):
             for client in self.clients:
                 self.assertTrue(client.get(f"large-{key}") == value_of(key))
         for node in self.cluster.nodes:
-            self.assertEqual(self.downs_told(node), [])
+            self.assertEqual(self.down_reports(node), [])
 
     def value_files(self):
         return [len(list(node.data.glob("data-rocksdb/large-values/*")))
@@ -89,7 +89,7 @@ class LargeValuesTest(unittest.TestCase):
         for key in keys:
             self.assertTrue(self.clients[key % 2].get(f"large-{key}") == value_of(key, size))
         for node in self.cluster.nodes[:2]:
-            self.assertEqual([line for line in self.downs_told(node) if "node-3" not in line], [])
+            self.assertEqual([line for line in self.down_reports(node) if "node-3" not in line], [])
         wait_until(lambda: self.hints_pending([0, 1]) >= len(keys), TIMEOUT_S, "hints are kept for it")
         self.cluster.nodes[2].resume()
         self.cluster.settle()
@@ -152,11 +152,11 @@ class ProgressTest(unittest.TestCase):
         self.start(3, {"anti-entropy-interval-ms": 0, "large-value-rate": "16mb"})
         holder, target, value = self.clients[0], self.cluster.nodes[2], value_of(1, self.BYTES)
 
-        def halt_target():
+        def pause_target():
             downs = self.cluster.nodes[0].log().count(" is down")
             target.pause()
             wait_until(lambda: self.cluster.nodes[0].log().count(" is down") > downs, TIMEOUT_S,
-                       "it is taken for down")
+                       "the node is marked down")
 
         def received():
             return self.clients[2].info("stats")["total_net_repl_input_bytes"]
@@ -164,7 +164,7 @@ class ProgressTest(unittest.TestCase):
         def hints():
             return holder.info("replication")["hints_pending"]
 
-        halt_target()
+        pause_target()
         self.assertTrue(holder.set("k", value))
         wait_until(hints, TIMEOUT_S, "the hint is kept")
         # The PINGs keep hint delivery throttled, even during a disk stall. Otherwise it could
@@ -177,7 +177,7 @@ class ProgressTest(unittest.TestCase):
         self.cluster.settle()
         while received() < self.BYTES // 2:
             self.assertGreater(hints(), 0)
-        halt_target()
+        pause_target()
         target.resume()
         self.cluster.settle()
         while hints() > 0 and received() < 2 * self.BYTES:
@@ -186,7 +186,7 @@ class ProgressTest(unittest.TestCase):
         self.assertTrue(self.clients[2].execute_command("DGET", "k", "LOCAL")[1] == [value])
 
 
-class EveryWayTest(unittest.TestCase):
+class SharedBufferTest(unittest.TestCase):
     """Tests that code paths which share a large value's buffer never modify it."""
 
     BYTES = 1_200_000  # enough for a file of its own
@@ -225,11 +225,11 @@ class EveryWayTest(unittest.TestCase):
         def received(client):
             return client.info("stats")["total_net_repl_input_bytes"]
 
-        def has_copy(client):
+        def has_replica(client):
             with contextlib.suppress(redis.ResponseError):
                 return client.execute_command("DGET", "k", "LOCAL")
 
-        [client] = [client for client in self.clients if not has_copy(client)]
+        [client] = [client for client in self.clients if not has_replica(client)]
         before = received(client)
         self.assertEqual(client.strlen("k"), self.BYTES)
         usage = client.memory_usage("k")

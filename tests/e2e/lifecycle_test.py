@@ -120,7 +120,7 @@ class LifecycleTest(unittest.TestCase):
 
     def test_errors_name_the_configured_timeout(self):
         with Cluster(3, {"storage-engine": "memory", "request-timeout-ms": 200}) as cluster:
-            def told():
+            def read_fails():
                 """A read waits for the full timeout until the hung nodes are marked down."""
                 cluster.settle()
                 for node in cluster.nodes[1:]:
@@ -129,7 +129,7 @@ class LifecycleTest(unittest.TestCase):
                 for node in cluster.nodes[1:]:
                     node.resume()
                 return "NOQUORUM read R=2 answered=1 within 200 ms" in answer
-            wait_until(told, 60, "a read fails for want of answers")
+            wait_until(read_fails, 60, "a read fails with too few replies")
 
     def test_memory_engine_serves(self):
         with Cluster(3, {"storage-engine": "memory"}) as cluster:

@@ -25,13 +25,13 @@ def connect(port):
     return connection
 
 
-def answer_and_end(connection):
+def read_until_closed(connection):
     """Reads until the server closes the connection and returns the data."""
-    said = b""
+    printed = b""
     with contextlib.suppress(ConnectionResetError):
         while chunk := connection.recv(65536):
-            said += chunk
-    return said
+            printed += chunk
+    return printed
 
 
 def keepalive_ticks(port):
@@ -76,10 +76,10 @@ class LimitsTest(unittest.TestCase):
         self.set("maxclients", 3)
         rejected = self.client.info("stats")["rejected_connections"]
         with connect(self.port) as second, connect(self.port), connect(self.port) as fourth:
-            self.assertEqual(answer_and_end(fourth), b"-ERR max number of clients reached\r\n")
+            self.assertEqual(read_until_closed(fourth), b"-ERR max number of clients reached\r\n")
             self.assertEqual(self.client.info("stats")["rejected_connections"], rejected + 1)
             second.close()
-            wait_until(lambda: self.clients() == 2, 20, "there is room")
+            wait_until(lambda: self.clients() == 2, 20, "the count is below the limit")
             with connect(self.port) as fifth:
                 fifth.sendall(b"PING\r\n")
                 self.assertEqual(fifth.recv(100), b"+PONG\r\n")
@@ -89,7 +89,7 @@ class LimitsTest(unittest.TestCase):
         with connect(self.port) as sender:
             with contextlib.suppress(ConnectionResetError, BrokenPipeError):
                 sender.sendall(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$10000000\r\n" + b"x" * (8 << 20))
-            self.assertEqual(answer_and_end(sender), b"")
+            self.assertEqual(read_until_closed(sender), b"")
         self.assertIsNone(self.client.get("k"))
         self.check_closed_for("a request is too long; client-query-buffer-limit is 1048576")
 
@@ -97,7 +97,7 @@ class LimitsTest(unittest.TestCase):
         self.set("proto-max-bulk-len", "1mb")
         with connect(self.port) as sender:
             sender.sendall(b"*3\r\n$3\r\nSET\r\n$1\r\nk\r\n$2000000\r\n")
-            self.assertEqual(answer_and_end(sender),
+            self.assertEqual(read_until_closed(sender),
                              b"-ERR Protocol error: invalid bulk length\r\n")
         self.check_closed_for("an argument of 2000000 bytes; proto-max-bulk-len is 1048576")
 
@@ -109,7 +109,7 @@ class LimitsTest(unittest.TestCase):
     def test_inline_requests_are_short(self):
         with connect(self.port) as sender:
             sender.sendall(b"x" * (65 << 10))
-            self.assertEqual(answer_and_end(sender),
+            self.assertEqual(read_until_closed(sender),
                              b"-ERR Protocol error: too big inline request\r\n")
 
     def has_ended(self, connection):
@@ -207,17 +207,17 @@ class LimitsTest(unittest.TestCase):
         with connect(self.port) as sender:
             sender.sendall(b"SET a 1\r\nGET a\r\n")
             sender.shutdown(socket.SHUT_WR)
-            self.assertEqual(answer_and_end(sender), b"+OK\r\n$1\r\n1\r\n")
+            self.assertEqual(read_until_closed(sender), b"+OK\r\n$1\r\n1\r\n")
         self.client.set("large", b"x" * (1 << 20))
         with connect(self.port) as sender:
             sender.sendall(b"GET large\r\n" * 20)
             sender.shutdown(socket.SHUT_WR)
-            self.assertEqual(len(answer_and_end(sender)), 20 * ((1 << 20) + 12))
+            self.assertEqual(len(read_until_closed(sender)), 20 * ((1 << 20) + 12))
         with connect(self.port) as sender:
             self.client.execute_command("CLIENT", "PAUSE", 300)
             sender.sendall(b"MULTI\r\nINCR paused\r\nEXEC\r\n")
             sender.shutdown(socket.SHUT_WR)
-            self.assertEqual(answer_and_end(sender), b"+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
+            self.assertEqual(read_until_closed(sender), b"+OK\r\n+QUEUED\r\n*1\r\n:1\r\n")
         wait_until(lambda: self.clients() == 1, 20, "none of them is left")
 
     def test_shutdown_delivers_replies_to_completed_commands(self):
@@ -227,9 +227,9 @@ class LimitsTest(unittest.TestCase):
             sender.sendall(b"INCR n\r\nGET long\r\n" * 25)
             wait_until(lambda: client.get("n") == b"25", 20, "all are done")
             os.kill(node.pid, signal.SIGTERM)
-            wait_for_time(time.time() + 0.5)  # a client that is slow to read, and sends on
+            wait_for_time(time.time() + 0.5)  # The client reads slowly and keeps sending.
             sender.sendall(b"PING\r\n")
-            self.assertEqual(answer_and_end(sender).count(b":"), 25)
+            self.assertEqual(read_until_closed(sender).count(b":"), 25)
 
     def test_unauthenticated_clients_are_limited_to_64_kb_of_unread_replies(self):
         cluster = Cluster(1, {"storage-engine": "memory", "requirepass": "secret"})
@@ -237,13 +237,13 @@ class LimitsTest(unittest.TestCase):
         node = cluster.nodes[0]
         node.start()
         node.wait_ready()
-        with connect(node.port) as stranger:
-            stranger.sendall(b"PING\r\n" * 5000)
+        with connect(node.port) as attacker:
+            attacker.sendall(b"PING\r\n" * 5000)
             node.wait_for_log("has not logged in", 20)
-            self.assertLessEqual(len(answer_and_end(stranger)), 64 << 10)
-        with connect(node.port) as stranger, stranger.makefile("rb") as replies:
+            self.assertLessEqual(len(read_until_closed(attacker)), 64 << 10)
+        with connect(node.port) as attacker, attacker.makefile("rb") as replies:
             for _ in range(50):
-                stranger.sendall(b"PING\r\n" * 100)
+                attacker.sendall(b"PING\r\n" * 100)
                 self.assertEqual({replies.readline()[:7] for _ in range(100)}, {b"-NOAUTH"})
 
     def test_a_burst_of_connections_is_accepted(self):

@@ -80,7 +80,7 @@ class ListsTest(unittest.TestCase):
                 self.assertEqual(self.client(node).lrange(f"jobs:{number}", 0, -1), left)
 
     def test_each_job_is_moved_once(self):
-        """Workers at different nodes move from the same list, whose keys are and are not of one partition."""
+        """Workers at different nodes move jobs from the same list, within and across partitions."""
         cluster = self.start(3)
         first, last = self.keys_of_two_partitions(self.client(cluster.nodes[0]))
         for source, target in ((first, last), ("{q}:from", "{q}:to")):

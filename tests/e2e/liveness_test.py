@@ -11,7 +11,7 @@ from harness.wait import wait_until
 
 DEATH_SEEN_S = 1
 HANG_SEEN_S = 3
-PATIENCE_S = 30
+WAIT_TIMEOUT_S = 30
 OWN_PAUSE_S = 6  # This is longer than the timeout for stalled peer links.
 
 
@@ -40,7 +40,7 @@ class LivenessTest(unittest.TestCase):
         others = [number for number in range(5) if number != subject]
         began = time.monotonic()
         wait_until(lambda: all(self.shown_by(observer, subject) == is_shown
-                               for observer in others), PATIENCE_S, what)
+                               for observer in others), WAIT_TIMEOUT_S, what)
         return time.monotonic() - began
 
     def members(self, observer):
@@ -78,9 +78,9 @@ class LivenessTest(unittest.TestCase):
         hung.resume()
         self.wait_shown(3, True, "all show the node that runs again")
         self.cluster.settle()
-        said = hung.log()[len(before):]
-        self.assertNotIn("stopped answering", said)
-        self.assertNotIn("report it as unresponsive", said)
+        printed = hung.log()[len(before):]
+        self.assertNotIn("stopped answering", printed)
+        self.assertNotIn("report it as unresponsive", printed)
         wait_until(lambda: self.members(0)["node-4"]["gossip"] == "alive", 10,
                    "the accusation is refuted")
         self.assertGreater(int(self.members(0)["node-4"]["incarnation"]), 1)

@@ -19,7 +19,7 @@ TIMEOUT_S = 60
 
 
 def fetched(url):
-    """The text at `url`, or nothing while nobody answers there."""
+    """Returns the text at `url`, or an empty result if the server is not up."""
     try:
         with urllib.request.urlopen(url, timeout=10) as reply:
             return reply.read().decode()
@@ -102,6 +102,6 @@ class SystemdUnitTest(unittest.TestCase):
             done = subprocess.run(["systemd-analyze", "verify", unit], stdin=subprocess.DEVNULL,
                                   text=True, stdout=subprocess.PIPE, stderr=subprocess.STDOUT,
                                   timeout=TIMEOUT_S)
-        # Other units of the machine may be complained about as well.
+        # The output may also contain warnings about unrelated units.
         self.assertEqual([line for line in done.stdout.splitlines() if "kindred" in line], [])
         self.assertEqual(done.returncode, 0, done.stdout)

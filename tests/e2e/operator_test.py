@@ -83,7 +83,7 @@ class KeyCountTest(unittest.TestCase):
     KEYS = 300
 
     def setUp(self):
-        # Each write waits for all three copies: whichever node is asked has counted it.
+        # Each write waits for all three replicas, so every node's key count includes it.
         self.cluster = Cluster(3, {"storage-engine": "memory", "workers": 2, "write-quorum": 3,
                                    "request-timeout-ms": 4000})
         self.addCleanup(self.cluster.destroy)

@@ -1,4 +1,4 @@
-"""The Debian package: what is in it runs, and finds its configuration."""
+"""Tests that the programs in the Debian package run and find their configuration."""
 
 import pathlib
 import subprocess

@@ -15,7 +15,7 @@ PACE_S = 0.007  # At this pace the run far outlasts the timeout for an unrespons
 
 class PipelineOrderTest(unittest.TestCase):
     def setUp(self):
-        # One of four holds no copy of a key.
+        # For each key, one of the four nodes is not a replica.
         self.cluster = self.enterContext(Cluster(4, {"storage-engine": "memory", "request-timeout-ms": 10000}))
         self.client = redis.Redis(port=self.cluster.ports[0], decode_responses=True)
 

@@ -11,9 +11,9 @@ import redis
 from harness.cluster import ROOT, Cluster, redis_cli
 from harness.process import Process, free_port
 from harness.wait import wait_until
-from redis_tools_test import PATIENT, benchmark
+from redis_tools_test import LONG_TIMEOUT_DIRECTIVES, benchmark
 
-CLIENTS = 6  # some of them at the node that dies
+CLIENTS = 6  # Enough that some connect to the node that is killed.
 WRITES_BEFORE = 100
 WATCHED_S = 4
 WINDOW_MAX_MS = 3000  # measured: docs/proxies.md
@@ -40,7 +40,7 @@ class Load(threading.Thread):
     def run(self):
         while not self.stopped:
             try:
-                # Names that differ in their last digit alone all hash to one node at twemproxy.
+                # twemproxy hashes keys that differ only in their last digit to the same node.
                 self._client.set(f"{self.written % 100}-probe", self.written)
                 self.written += 1
             except redis.RedisError:
@@ -78,7 +78,7 @@ class ProxyMixin:
     """Tests shared by all proxies. command(folder, nodes) runs the proxy on self.port."""
 
     def setUp(self):
-        self.cluster = Cluster(3, PATIENT)
+        self.cluster = Cluster(3, LONG_TIMEOUT_DIRECTIVES)
         self.addCleanup(self.cluster.destroy)
         self.cluster.start()
         self.start_proxy(self.cluster.ports)
@@ -96,7 +96,7 @@ class ProxyMixin:
             wait_until(lambda: answers(client), 10, "the proxy answers")
 
     def configuration(self, name, port, nodes):
-        """The file of conf/, for this proxy's port and these nodes."""
+        """Adapts the file from conf/ to this proxy's port and these nodes."""
         text, replaced = re.subn(rf"127\.0\.0\.1:{port}\b", f"127.0.0.1:{self.port}",
                                  (ROOT / "conf" / name).read_text())
         self.assertEqual(replaced, 1)

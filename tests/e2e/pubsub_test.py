@@ -34,8 +34,8 @@ class PubsubTest(unittest.TestCase):
 
     def test_a_message_reaches_listeners_at_every_node_once(self):
         listeners = [self.listen(client, "news", patterns=["n*"]) for client in self.clients]
-        told = self.clients[1].publish("news", "hello")
-        self.assertEqual(told, 6)
+        reported = self.clients[1].publish("news", "hello")
+        self.assertEqual(reported, 6)
         for listener in listeners:
             found = [self.next_message(listener) for _ in range(2)]
             self.assertEqual(sorted((message["type"], message["channel"], message["data"])
@@ -56,17 +56,17 @@ class PubsubTest(unittest.TestCase):
 
     def test_info_counts_what_this_nodes_clients_listen_to(self):
         def counts(client):
-            told = client.info("stats")
-            return told["pubsub_channels"], told["pubsub_patterns"]
+            reported = client.info("stats")
+            return reported["pubsub_channels"], reported["pubsub_patterns"]
 
         wait_until(lambda: [counts(client) for client in self.clients[:2]] == [(0, 0)] * 2, 10,
                    "clients that listened before are gone")
-        for _ in range(3):  # of several workers, which know the same channels
+        for _ in range(3):  # Several workers then have the same channels.
             self.listen(self.clients[0], "counted:1", "counted:2", patterns=["counted:*"])
         self.assertEqual(counts(self.clients[0]), (2, 1))
         self.assertEqual(counts(self.clients[1]), (0, 0))
 
-    def test_large_messages_arrive_whole(self):
+    def test_large_messages_arrive_intact(self):
         listener = self.listen(self.clients[2], "large")
         message = bytes(range(256)) * 4096
         self.clients[0].publish("large", message)

@@ -49,7 +49,7 @@ class PythonClientsTest(unittest.TestCase):
         for key, value in values.items():
             client.set(key, value)
         self.assertEqual({key: client.get(key) for key in values}, values)
-        # Every node speaks for the whole store, so a key may come more than once.
+        # Every node scans the whole cluster, so a key may be returned more than once.
         self.assertEqual({key.decode() for key in client.scan_iter(count=100)}, set(values))
 
     def test_many_keys_across_slots_at_any_node(self):

@@ -1,4 +1,4 @@
-"""What redis-cli does beyond single commands, and redis-benchmark's threads, at three nodes."""
+"""Tests redis-cli's special modes and multi-threaded redis-benchmark on three nodes."""
 
 import json
 import os

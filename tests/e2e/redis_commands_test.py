@@ -1,5 +1,4 @@
-"""The same commands at three nodes, each at another one in turn, and at Debian's redis-server: equal
-answers, by python3-redis."""
+"""Sends the same commands to three nodes in rotation and to redis-server, and compares the replies."""
 
 import unittest
 
@@ -80,7 +79,7 @@ class OracleTest(unittest.TestCase):
 
     @staticmethod
     def answer(client, words):
-        """What a command answers, as RESP2 has it."""
+        """Returns the command's RESP2 reply."""
         connection = client.connection_pool.get_connection(words[0])
         try:
             connection.send_command(*words)

@@ -9,10 +9,10 @@ from harness.cluster import Cluster, redis_cli
 from harness.wait import wait_until
 
 WORDS = pathlib.Path("/usr/share/dict/american-english")
-WORDS_A_BATCH = 1000
+WORDS_PER_BATCH = 1000
 BENCHMARK_TESTS = "get,set,incr,mset,ping"
 # On a busy machine, thousands of pipelined requests can take seconds.
-PATIENT = {"request-timeout-ms": 10000}
+LONG_TIMEOUT_DIRECTIVES = {"request-timeout-ms": 10000}
 
 
 def benchmark(port, *options, requests=20000):
@@ -37,7 +37,7 @@ class ToolsMixin:
 
     @classmethod
     def setUpClass(cls):
-        cls.cluster = Cluster(cls.SIZE, PATIENT)
+        cls.cluster = Cluster(cls.SIZE, LONG_TIMEOUT_DIRECTIVES)
         cls.addClassCleanup(cls.cluster.destroy)
         cls.cluster.start()
 
@@ -118,8 +118,8 @@ class ThreeNodesToolsTest(ToolsMixin, unittest.TestCase):
             self.assert_words_read(redis.Redis(port=port), words)
 
     def assert_words_read(self, client, words):
-        for start in range(0, len(words), WORDS_A_BATCH):
-            batch = words[start:start + WORDS_A_BATCH]
+        for start in range(0, len(words), WORDS_PER_BATCH):
+            batch = words[start:start + WORDS_PER_BATCH]
             pipeline = client.pipeline(transaction=False)
             for word in batch:
                 pipeline.get(f"word:{word}")

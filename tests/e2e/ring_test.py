@@ -13,7 +13,7 @@ PARTITIONS = 256
 
 
 def maps(reply):
-    """An array of maps as RESP2 gives it, as dicts."""
+    """Converts a RESP2 array of flattened maps to dictionaries."""
     return [dict(zip(fields[::2], fields[1::2])) for fields in reply]
 
 
@@ -24,7 +24,7 @@ def written(client, key):
         return False
 
 
-class RingQuestionsTest(unittest.TestCase):
+class RingQueriesTest(unittest.TestCase):
     @classmethod
     def setUpClass(cls):
         cls.cluster = Cluster(NODES, {"storage-engine": "memory", "workers": 2})
@@ -50,8 +50,8 @@ class RingQuestionsTest(unittest.TestCase):
         self.assertEqual(sum(member["partitions"] for member in members), 3 * PARTITIONS)
 
     def test_every_node_reports_the_same_replicas(self):
-        told = [redis_cli(port, "RING", "OWNERS") for port in self.cluster.ports]
-        self.assertEqual(len(set(told)), 1)
+        reported = [redis_cli(port, "RING", "OWNERS") for port in self.cluster.ports]
+        self.assertEqual(len(set(reported)), 1)
         owners = self.ring("OWNERS")
         self.assertEqual(len(owners), PARTITIONS)
         self.assertEqual((owners[0]["first_slot"], owners[-1]["last_slot"]), (0, 16383))
@@ -119,7 +119,7 @@ class RingQuestionsTest(unittest.TestCase):
 
 
 class Load(threading.Thread):
-    """Writes keys through one node until told to end; remembers what was acknowledged."""
+    """Writes keys through one node until stopped, and records the acknowledged writes."""
 
     def __init__(self, port):
         super().__init__(daemon=True)
@@ -226,7 +226,7 @@ class GrowAndShrinkTest(unittest.TestCase):
         finally:
             for load in loads:
                 load.finish()
-        collections.wait_for_copies(self.nodes)
+        collections.wait_for_replicas(self.nodes)
         collections.assert_read_through(self.nodes[-1])
         for load in loads:
             self.assertIsNone(load.error)
@@ -238,13 +238,13 @@ class GrowAndShrinkTest(unittest.TestCase):
                     self.assertEqual(client.get(key), value, f"{key} at {node.name}")
 
     def test_collections_survive_joins_and_leaves(self):
-        """The founder leaves, and so does an owner of the largest key: all copies at the end have moved."""
+        """The initial node and a replica of the largest key leave, so all remaining data has been transferred."""
         collections = KnownCollections(self.nodes[0], (SMALL, LARGE, HUGE))
         self.grow_to(5)
-        collections.wait_for_copies(self.nodes, 3)
+        collections.wait_for_replicas(self.nodes, 3)
         collections.change(self.nodes[-1])
-        founder, *joined = self.nodes
-        self.nodes = [*sorted(joined, key=lambda node: f"hash:{HUGE}" in collections.held_by(node)), founder]
+        initial_node, *joined = self.nodes
+        self.nodes = [*sorted(joined, key=lambda node: f"hash:{HUGE}" in collections.held_by(node)), initial_node]
         self.shrink_to(3)
         for node in self.nodes:
             self.assertEqual(collections.held_by(node), collections.keys, node.name)

@@ -1,5 +1,5 @@
 #!/usr/bin/python3
-"""Runs the end-to-end tests. Closes with 'N passed, N failed, N skipped'."""
+"""Runs the end-to-end tests. The last line is 'N passed, N failed, N skipped'."""
 
 import argparse
 import concurrent.futures
@@ -16,11 +16,14 @@ from gate import tally  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
 
 FILES = "*_test.py"
+# A plain `./kindred test` runs these files, which cover each main feature in a minute or two.
+CORE_FILES = {f"{name}_test.py" for name in """
+    atomic_queues backup crash databases engines functions guarantees isolation lifecycle lists liveness operator
+    pipeline_order pubsub python_clients reaping redis_commands scripts streams tls transactions watch workers""".split()}
 
 
 class Result(unittest.TextTestResult):
-    """Prints each test with its time, and counts those that passed: an error of a whole class is a
-    failure of no test."""
+    """Prints each test's duration. Counts passes explicitly, because a class-level error belongs to no test."""
 
     passed = 0
 
@@ -44,19 +47,20 @@ def discover(patterns, folder, files):
 
 
 def run_here(patterns, folder, files):
-    Cluster.USUAL = {"workers": 2}  # Requests must pass between workers, even on a small machine.
+    Cluster.DEFAULT_DIRECTIVES = {"workers": 2}  # Requests must pass between workers, even on a small machine.
     runner = unittest.TextTestRunner(stream=sys.stdout, verbosity=2, resultclass=Result)
     result = runner.run(discover(patterns, folder, files))
     return tally.Tally(result.passed, len(result.failures) + len(result.errors), len(result.skipped))
 
 
-def run_in_parallel(patterns, jobs):
+def run_in_parallel(patterns, jobs, group):
     """Runs each file in a process of its own. The output of the files that failed comes last."""
     def run(name):
         return subprocess.run([sys.executable, __file__, "--file", name, *patterns], check=False, text=True,
                               errors="replace", stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT)
 
     names = [path.name for path in sorted(HERE.glob(FILES)) if discover(patterns, HERE, path.name).countTestCases()]
+    names = [name for name in names if group in (None, "core" if name in CORE_FILES else "extended")]
     total, failures = tally.Tally(), []
     pool = concurrent.futures.ThreadPoolExecutor(jobs)
     try:
@@ -91,7 +95,10 @@ if __name__ == "__main__":
     parser.add_argument("patterns", nargs="*", metavar="PATTERN", help="run tests whose name contains this text")
     parser.add_argument("--jobs", type=int, default=1, help="files that run at once (1)")
     parser.add_argument("--file", help="only this file, such as ring_test.py")
+    parser.add_argument("--group", choices=("core", "extended"), help="only the core files, or only the others")
     options = parser.parse_args()
     if options.file:
         sys.exit(report(run_here(options.patterns, HERE, options.file), may_skip_all=True))
-    sys.exit(report(run_in_parallel(options.patterns, options.jobs)) if options.jobs > 1 else main(options.patterns))
+    if options.jobs > 1 or options.group:
+        sys.exit(report(run_in_parallel(options.patterns, options.jobs, options.group)))
+    sys.exit(main(options.patterns))

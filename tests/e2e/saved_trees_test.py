@@ -38,7 +38,7 @@ class SavedTreesTest(unittest.TestCase):
                 pipeline.set(f"key:{number}", "v", ex=1000 if number % 3 == 0 else None)
             pipeline.execute()
 
-    def figures(self):
+    def metrics(self):
         """Returns the metrics that must be the same whether the trees were loaded or rebuilt."""
         keys = redis_cli(self.node.port, "INFO", "keyspace")
         versions = redis_cli(self.node.port, "INFO", "versions")
@@ -56,32 +56,32 @@ class SavedTreesTest(unittest.TestCase):
         self.cluster.settle()
 
     def checked(self):
-        figures = info(self.node, "antientropy")
-        self.assertEqual(figures["copies_mended"], "0")
-        return int(figures["copies_checked"])
+        metrics = info(self.node, "antientropy")
+        self.assertEqual(metrics["copies_mended"], "0")
+        return int(metrics["copies_checked"])
 
     def take_over(self):
         self.write()
         self.client().delete(*[f"key:{number}" for number in range(100)])
-        before = self.figures()
+        before = self.metrics()
         self.assertEqual(self.node.stop(), 0)
         # Trees are saved per replica, so the number of workers may change.
         self.start_again("--workers", "3")
         self.assertEqual(self.restored(), self.partitions)
-        self.assertEqual(self.figures(), before)
+        self.assertEqual(self.metrics(), before)
         wait_until(lambda: self.checked() == self.partitions, 30, "all are compared with records")
-        self.assertEqual(self.figures(), before)
+        self.assertEqual(self.metrics(), before)
 
     def test_rocksdb(self):
         self.start(**{"storage-engine": "rocksdb"})
         self.take_over()
         # These writes are not covered by any saved tree.
         self.write(KEYS, 2 * KEYS)
-        before = self.figures()
+        before = self.metrics()
         self.node.kill()
         self.start_again()
         self.assertEqual(self.restored(), 0)
-        self.assertEqual(self.figures(), before)
+        self.assertEqual(self.metrics(), before)
 
     def test_lmdb(self):
         self.start(**{"storage-engine": "lmdb"})

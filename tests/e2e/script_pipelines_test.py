@@ -10,14 +10,14 @@ import redis
 from harness.cluster import Cluster
 from harness.side_by_side import SideBySide, encoded
 
-# Each key holds a number that depends on the order of all that was done to it.
+# Each key holds a number that depends on the order of all operations on it.
 MIX = """local function mix(key)
   local number = (tonumber(redis.call('GET', key) or 0) * 31 + ARGV[1]) % 1000003
   redis.call('SET', key, number)
   return number
 end """
-TAGS, KEYS_A_TAG = 4, 3
-ROUNDS, COMMANDS_A_ROUND = 40, 150
+TAGS, KEYS_PER_TAG = 4, 3
+ROUNDS, COMMANDS_PER_ROUND = 40, 150
 
 
 def random_command(chance, keys, number):
@@ -25,7 +25,7 @@ def random_command(chance, keys, number):
     key.
     """
     key, other = chance.choice(keys), chance.choice(keys)
-    tagged = key[:-1] + str(chance.randrange(KEYS_A_TAG))
+    tagged = key[:-1] + str(chance.randrange(KEYS_PER_TAG))
 
     def script(text, named, unnamed=""):
         return ["EVAL", MIX + text, len(named), *named, number, unnamed]
@@ -48,7 +48,7 @@ def random_command(chance, keys, number):
 
 @contextlib.contextmanager
 def scripts_of_others(ports, keys):
-    """At each port scripts begin with the same keys, and change others: they share log entries."""
+    """Runs competing scripts on each port. They declare the same keys, so share log entries, but write others."""
     is_over, failures = threading.Event(), []
 
     def run(port):
@@ -75,7 +75,7 @@ def scripts_of_others(ports, keys):
 class ScriptPipelinesTest(unittest.TestCase):
     def compare(self, cluster, seed):
         chance = random.Random(seed)
-        all_keys = [f"{{tag{tag}}}{number}" for tag in range(TAGS) for number in range(KEYS_A_TAG)]
+        all_keys = [f"{{tag{tag}}}{number}" for tag in range(TAGS) for number in range(KEYS_PER_TAG)]
         with SideBySide(cluster) as both, scripts_of_others(both.cluster.ports[:1], all_keys), \
                 redis.Redis(port=both.ports[0]).pubsub() as listener:
             listener.subscribe("news")
@@ -85,7 +85,7 @@ class ScriptPipelinesTest(unittest.TestCase):
                 at_redis.get_message(timeout=30)
                 for _ in range(ROUNDS):
                     keys = chance.sample(all_keys, chance.choice([1, 2, 4, len(all_keys)]))
-                    commands = [random_command(chance, keys, number) for number in range(COMMANDS_A_ROUND)]
+                    commands = [random_command(chance, keys, number) for number in range(COMMANDS_PER_ROUND)]
                     for words, (ours, theirs) in zip(commands, both.ask_all(commands)):
                         self.assertEqual(ours, theirs, words)
                     for _ in [words for words in commands if "PUBLISH" in words[1]]:

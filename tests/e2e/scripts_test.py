@@ -281,8 +281,8 @@ KEYS = ["{t}a", "{t}b", "{t}c"]
 ARGS = ["7", "x", "3.5"]
 
 
-class LikeRedisTest(unittest.TestCase):
-    """Scripts in their order, at any node, and at Debian's redis-server: equal bytes."""
+class RedisCompatibilityTest(unittest.TestCase):
+    """Runs the same scripts on Kindred and on redis-server, and expects identical replies."""
 
     def compare(self, version):
         with SideBySide() as both:
@@ -321,7 +321,7 @@ if count > tonumber(ARGV[1]) then return 0 end
 redis.call('ZADD', KEYS[1] .. ':log', now[1], count)
 return 1
 """
-# From one list of jobs to another, as queues on sets do.
+# Moves a job between two collections, as set-based job queues do.
 TAKE_JOB = """
 local job = redis.call('ZRANGE', KEYS[1], 0, 0)[1]
 if not job then return false end
@@ -340,7 +340,7 @@ class ScriptsTest(unittest.TestCase):
         cls.clients = [redis.Redis(port=port) for port in cls.cluster.ports]
 
     def in_parallel(self, count, run):
-        """run(client, number), each with a connection of its own, at all nodes in turn."""
+        """Calls run(client, number) concurrently on separate connections, spread over all nodes."""
         failures = []
 
         def guarded(number):

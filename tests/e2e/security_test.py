@@ -48,8 +48,8 @@ class UsersTest(unittest.TestCase):
 
     def test_a_client_that_pipelines_many_wrong_passwords_is_disconnected(self):
         node = self.cluster({"requirepass": "secret"}).nodes[0]
-        with socket.create_connection(("127.0.0.1", node.port)) as stranger:
-            stranger.sendall(b"AUTH x\r\n" * 1000)
+        with socket.create_connection(("127.0.0.1", node.port)) as attacker:
+            attacker.sendall(b"AUTH x\r\n" * 1000)
         client = redis.Redis(port=node.port, password="secret")
         wait_until(lambda: client.execute_command("ACL", "LOG"), 20, "its first one was refused")
         wait_until(lambda: client.info("clients")["connected_clients"] == 1, 20, "it is gone")
@@ -85,8 +85,8 @@ class UsersTest(unittest.TestCase):
         self.assertNotIn("operator", cluster.nodes[0].log())
 
     def test_an_acl_file_that_is_wrong_or_missing_stops_the_start(self):
-        for text, told in (("user app on +nocmd\n", "users.acl:1"), ("", "is empty: restore its users"),
-                           (None, "opening file")):
+        for text, expected_message in (("user app on +nocmd\n", "users.acl:1"), ("", "is empty: restore its users"),
+                                       (None, "opening file")):
             if text is None:
                 self.acl_file.unlink()
             else:
@@ -94,8 +94,8 @@ class UsersTest(unittest.TestCase):
             cluster = Cluster(1, {"storage-engine": "memory", "aclfile": self.acl_file})
             self.addCleanup(cluster.destroy)
             cluster.nodes[0].start()
-            self.assertEqual(cluster.nodes[0].wait_end(), 1)
-            self.assertIn(told, cluster.nodes[0].log())
+            self.assertEqual(cluster.nodes[0].wait_for_exit(), 1)
+            self.assertIn(expected_message, cluster.nodes[0].log())
 
 
 SECRET = "a secret of the cluster's nodes"
@@ -108,21 +108,21 @@ class ClusterSecretTest(unittest.TestCase):
             self.assertEqual(redis_cli(cluster.ports[2], "GET", "k"), "v")
             members = redis_cli(cluster.ports[0], "RING", "MEMBERS")
             for secret in ("another secret altogether", None):
-                stranger = cluster.add_node()
+                attacker = cluster.add_node()
                 if secret is None:
-                    at = stranger.command.index("--cluster-secret")
-                    del stranger.command[at:at + 2]
+                    at = attacker.command.index("--cluster-secret")
+                    del attacker.command[at:at + 2]
                 else:
-                    stranger.command += ["--cluster-secret", secret]
-                stranger.start()
-                stranger.wait_for_log("cluster-secret", 20)
-                self.assertNotIn("Ready to accept", stranger.log())
-                stranger.kill()
-                cluster.nodes.remove(stranger)
+                    attacker.command += ["--cluster-secret", secret]
+                attacker.start()
+                attacker.wait_for_log("cluster-secret", 20)
+                self.assertNotIn("Ready to accept", attacker.log())
+                attacker.kill()
+                cluster.nodes.remove(attacker)
             names = [line for line in members.splitlines() if line.startswith("node-")]
             now = redis_cli(cluster.ports[0], "RING", "MEMBERS").splitlines()
             self.assertEqual([line for line in now if line.startswith("node-")], names)
-            self.assertLess(cluster.nodes[0].log().count("cluster-secret"), 4, "told once")
+            self.assertLess(cluster.nodes[0].log().count("cluster-secret"), 4, "the error is logged once")
             for node in cluster.nodes:
                 self.assertNotIn(SECRET, node.log())
             self.assertNotIn(SECRET, redis_cli(cluster.ports[0], "CONFIG", "GET", "*"))
@@ -143,7 +143,7 @@ class AttackTest(unittest.TestCase):
         found = client_port.attack(connections, seconds=4, rounds=1)
         self.assertLess(found.slowest_ms, 2000)
         self.assertLess(found.grown_bytes,
-                        connections * client_port.BYTES_A_STRANGER + client_port.SLACK_BYTES)
+                        connections * client_port.BYTES_PER_ATTACKER + client_port.SLACK_BYTES)
 
     def test_unauthenticated_clients_that_never_read_are_disconnected(self):
         count = 300
@@ -155,18 +155,18 @@ class AttackTest(unittest.TestCase):
         client = redis.Redis(port=node.port, password="secret")
         client.ping()
         before = resident_bytes(node.pid)
-        strangers = [socket.create_connection(("127.0.0.1", node.port)) for _ in range(count)]
+        attackers = [socket.create_connection(("127.0.0.1", node.port)) for _ in range(count)]
         for _ in range(20):
-            for stranger in strangers:
+            for attacker in attackers:
                 with contextlib.suppress(OSError):
-                    stranger.send(b"PING\r\n" * 10_000, socket.MSG_DONTWAIT)
+                    attacker.send(b"PING\r\n" * 10_000, socket.MSG_DONTWAIT)
         wait_until(lambda: client.info("clients")["connected_clients"] == 1, 20,
                    "all of them are gone")
         self.assertLess(resident_bytes(node.pid) - before, count * (64 << 10) + (8 << 20))
         self.assertRegex(node.log(), r"Client closed: 127.0.0.1:\d+ \(id \d+, user default\): \d+ "
                                      r"bytes of replies unread; a client that has not logged in")
-        for stranger in strangers:
-            stranger.close()
+        for attacker in attackers:
+            attacker.close()
 
     def test_a_client_that_never_reads_is_throttled_and_can_be_disconnected(self):
         with Cluster(1, {"storage-engine": "memory"}) as cluster:
@@ -197,7 +197,7 @@ class AttackTest(unittest.TestCase):
                 for number in range(requests):
                     reader.sendall(f"GET large:{number % count}\r\n".encode())
                 wait_until(lambda: unsent_of(client) > size, 20, "replies wait")
-                wait_until(lambda: reader_is_still(client), 20,
+                wait_until(lambda: reader_is_stalled(client), 20,
                            "no more is asked for")
                 grown = [resident_bytes(node.pid) - begin
                          for node, begin in zip(cluster.nodes, before)]
@@ -210,10 +210,10 @@ class AttackTest(unittest.TestCase):
 
 
 def unsent_of(client):
-    """The bytes that wait for a connection that sent GET last."""
+    """Returns the unsent reply bytes of the connection whose last command was GET."""
     return sum(int(found["obl"]) for found in client.client_list() if found["cmd"] == "get")
 
 
-def reader_is_still(client):
+def reader_is_stalled(client):
     """Returns whether the unsent byte count stays constant over several checks."""
     return len({unsent_of(client) for _ in range(20)}) == 1

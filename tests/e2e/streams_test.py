@@ -1,4 +1,4 @@
-"""Streams on real nodes: producers and groups of consumers go on while a node dies, and nothing is lost."""
+"""Streams on real nodes: producers and consumer groups continue while a node dies, and nothing is lost."""
 
 import itertools
 import threading
@@ -16,7 +16,7 @@ IDLE_MS = 1500
 
 
 class Consumer(threading.Thread):
-    """Reads new entries of its group and acknowledges them; takes over what others left."""
+    """Reads new entries of its group and acknowledges them; claims entries that others abandoned."""
 
     def __init__(self, ports, group, name, stopped):
         super().__init__(daemon=True)
@@ -66,24 +66,24 @@ class StreamsTest(unittest.TestCase):
             client.execute_command(*command.split())
             self.assertRaisesRegex(redis.ResponseError, error, consumer.read_response)
 
-    def add(self, port, number, told):
+    def add(self, port, number, acknowledged):
         """Returns False if the entry was not acknowledged, although it may have been added."""
         client = redis.Redis(port=port, decode_responses=True, socket_timeout=5)
         try:
-            told[client.xadd("jobs", {"number": number}, maxlen=5000)] = str(number)
+            acknowledged[client.xadd("jobs", {"number": number}, maxlen=5000)] = str(number)
             return True
         except (redis.ConnectionError, redis.TimeoutError, redis.ResponseError):
             return False
 
     def produce(self, ports, stopped_from, kill):
-        """Adds all numbers, each until that is acknowledged. Returns the ids that were told."""
-        told = {}
+        """Adds all numbers, retrying each until it is acknowledged. Returns the acknowledged IDs."""
+        acknowledged = {}
         turns = itertools.cycle(ports)
         for number in range(ENTRIES):
             if number == stopped_from:
                 kill()
-            wait_until(lambda: self.add(next(turns), number, told), 30, f"number {number} is added")
-        return told
+            wait_until(lambda: self.add(next(turns), number, acknowledged), 30, f"number {number} is added")
+        return acknowledged
 
     def test_groups_handle_every_entry_though_a_node_dies(self):
         cluster = self.start(3)
@@ -96,18 +96,18 @@ class StreamsTest(unittest.TestCase):
         consumers = {group: [Consumer(ports, group, name, stopped) for name in CONSUMERS] for group in GROUPS}
         for consumer in sum(consumers.values(), []):
             consumer.start()
-        told = self.produce(ports, ENTRIES // 2, cluster.nodes[1].kill)
-        self.assertEqual(len(told), ENTRIES)  # no id was given twice
-        self.assertEqual(sorted(told, key=self.parts), list(told))  # The IDs never decrease.
+        acknowledged = self.produce(ports, ENTRIES // 2, cluster.nodes[1].kill)
+        self.assertEqual(len(acknowledged), ENTRIES)  # no id was given twice
+        self.assertEqual(sorted(acknowledged, key=self.parts), list(acknowledged))  # The IDs never decrease.
 
         def all_handled():
-            return all({number for one in members for _, number in one.handled} >= set(told.values())
+            return all({number for one in members for _, number in one.handled} >= set(acknowledged.values())
                        and client.xpending("jobs", group)["pending"] == 0
                        for group, members in consumers.items())
 
         wait_until(all_handled, DONE_WITHIN_S, "both groups handled and acknowledged all")
         entries = dict((entry_id, fields["number"]) for entry_id, fields in client.xrange("jobs"))
-        for entry_id, number in told.items():
+        for entry_id, number in acknowledged.items():
             self.assertEqual(entries.get(entry_id), number)
 
     @staticmethod

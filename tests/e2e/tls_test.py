@@ -31,7 +31,7 @@ class Authority:
         subprocess.run(["openssl", *map(str, arguments)], check=True, capture_output=True)
 
     def sign(self, name):
-        """(certificate, key), files."""
+        """Returns the paths of a new certificate and its key."""
         certificate, key = self.folder / f"{name}.crt", self.folder / f"{name}.key"
         request = self.folder / f"{name}.csr"
         self._openssl("req", "-new", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256",
@@ -93,7 +93,7 @@ class TlsTest(unittest.TestCase):
         self.assertEqual(redis_cli(node.port, "CONFIG", "SET", "tls-auth-clients", "no"), "OK")
         self.assertEqual(self.cli(port, "GET", "k"), "v")
 
-    def test_large_values_and_pipelines_pass_whole(self):
+    def test_large_values_and_pipelines_arrive_intact(self):
         node, port = self.node()
         value = os.urandom(5 << 20)
         with self.connect(port) as link:
@@ -120,11 +120,11 @@ class TlsTest(unittest.TestCase):
             self.assertEqual(heard[:12], b"+OK\r\n$1\r\n1\r\n")
             self.assertEqual(len(heard), 12 + 5 * ((1 << 20) + 12))
             self.assertEqual(link.recv(1), b"", "then it ends")
-        said = subprocess.run(
+        printed = subprocess.run(
             ["openssl", "s_client", "-quiet", "-connect", f"127.0.0.1:{port}", "-cert",
              self.certificate, "-key", self.key, "-CAfile", self.authority.certificate],
             input=b"SET a 2\r\nGET a\r\nQUIT\r\n", capture_output=True, timeout=20, check=False)
-        self.assertEqual(said.stdout, b"+OK\r\n$1\r\n2\r\n+OK\r\n")
+        self.assertEqual(printed.stdout, b"+OK\r\n$1\r\n2\r\n+OK\r\n")
 
     def test_old_versions_are_refused(self):
         _, port = self.node()
@@ -155,13 +155,13 @@ class TlsTest(unittest.TestCase):
             self.assertEqual(early.recv(100), b"+PONG\r\n")
 
     def test_a_wrong_or_missing_certificate_stops_the_start(self):
-        for name, told in ((self.folder / "none", "tls-cert-file"),
-                           (self.authority.certificate, "key values mismatch")):
+        for name, expected_message in ((self.folder / "none", "tls-cert-file"),
+                                       (self.authority.certificate, "key values mismatch")):
             cluster = Cluster(1, {**self.directives(tls_port=free_port()), "tls-cert-file": name})
             self.addCleanup(cluster.destroy)
             cluster.nodes[0].start()
-            self.assertEqual(cluster.nodes[0].wait_end(), 1)
-            self.assertIn(told, cluster.nodes[0].log())
+            self.assertEqual(cluster.nodes[0].wait_for_exit(), 1)
+            self.assertIn(expected_message, cluster.nodes[0].log())
 
     def test_a_stalled_handshake_blocks_nobody(self):
         _, port = self.node()
@@ -182,17 +182,17 @@ class TlsTest(unittest.TestCase):
                     continue
                 other = Authority(self.folder, "elsewhere")
                 certificate, key = other.sign("stranger")
-                stranger = cluster.add_node({"tls-cert-file": certificate, "tls-key-file": key,
+                attacker = cluster.add_node({"tls-cert-file": certificate, "tls-key-file": key,
                                              "tls-ca-cert-file": other.certificate})
                 plain = cluster.add_node({"tls-peers": "no"})
-                for node in (stranger, plain):
+                for node in (attacker, plain):
                     node.start()
-                wait_until(lambda: "TLS" in stranger.log(), 20, "the stranger hears why")
+                wait_until(lambda: "TLS" in attacker.log(), 20, "the stranger hears why")
                 wait_until(lambda: any("TLS" in node.log() for node in cluster.nodes[:3]), 20,
-                           "members tell of it")
-                for node in (stranger, plain):
+                           "the members report it")
+                for node in (attacker, plain):
                     self.assertNotIn("Ready to accept", node.log())
                     node.kill()
                     cluster.nodes.remove(node)
-                self.assertIn("TLS", stranger.log())
+                self.assertIn("TLS", attacker.log())
                 self.assertIn("members_up:3", redis_cli(cluster.ports[0], "INFO", "kindred"))

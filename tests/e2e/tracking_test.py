@@ -48,8 +48,8 @@ class TrackingTest(unittest.TestCase):
         cache, writers = self.connect("ON", "BCAST"), [self.connect() for _ in range(4)]
         for number in range(1000):
             writers[number % 4].ask("SET", f"k{number}", 1)
-            told = cache.pushes()
-            self.assertTrue(any(keys is None or f"k{number}" in keys for _, keys in told), number)
+            reported = cache.pushes()
+            self.assertTrue(any(keys is None or f"k{number}" in keys for _, keys in reported), number)
 
     def test_expiry_invalidates(self):
         self.writer.set("k", "v", px=1500)

@@ -1,4 +1,4 @@
-"""EXEC runs to its end, whatever becomes of its client or node."""
+"""Tests that EXEC completes even if its client disconnects or its node shuts down."""
 
 import contextlib
 import os
@@ -59,12 +59,12 @@ KEYS = {"one partition": [f"{{tag}}{number}" for number in range(5)],
         "any": [f"key{number}" for number in range(6)]}
 
 
-class LikeRedisTest(unittest.TestCase):
+class RedisCompatibilityTest(unittest.TestCase):
     """Compares the replies to random transactions with redis-server. KINDRED_SEED sets the seed."""
 
     ROUNDS = 600
 
-    def test_random_queues(self):
+    def test_random_transactions(self):
         seed = int(os.environ.get("KINDRED_SEED", 1))
         numbers = random.Random(seed)
         with Cluster(3, {"workers": 2, "request-timeout-ms": 10000}) as cluster, contextlib.ExitStack() as stack:
@@ -80,7 +80,7 @@ class LikeRedisTest(unittest.TestCase):
                        for connection in (*ours, *theirs)}
             for number in range(self.ROUNDS):
                 kind = numbers.choice(list(KEYS))
-                commands = self.some_queue(numbers, kind)
+                commands = self.random_transaction(numbers, kind)
                 mine = ours[number % len(ours)]
                 for connection in (mine, theirs[0]):
                     connection.sendall(encoded(commands))
@@ -89,8 +89,8 @@ class LikeRedisTest(unittest.TestCase):
                                      f"seed {seed}, round {number}, {words} of {commands}")
 
     @staticmethod
-    def some_queue(numbers, kind):
-        """A transaction or a plain pipeline, and what it left."""
+    def random_transaction(numbers, kind):
+        """Returns a random transaction or plain pipeline, followed by reads of the resulting data."""
         values = {"K": lambda: numbers.choice(KEYS[kind]), "V": lambda: str(numbers.randrange(100))}
         queue = [[values[word]() if word in values else word
                   for word in numbers.choice(COMMANDS).split()]
@@ -124,20 +124,20 @@ class TransactionsTest(unittest.TestCase):
     def written(self, name):
         return self.other.exists(*(f"{name}:{number}" for number in range(WRITES)))
 
-    def check_whole(self, name):
+    def check_complete(self, name):
         wait_until(lambda: self.written(name) == WRITES, 20, f"all of {name} is written")
 
     def test_exec_completes_when_its_client_dies(self):
         for attempt in range(3):
             self.begin(f"killed{attempt}").send_signal(signal.SIGKILL)
-            self.check_whole(f"killed{attempt}")
+            self.check_complete(f"killed{attempt}")
 
     def test_exec_completes_after_client_kill(self):
         client = self.begin("ended")
         killer = redis.Redis(port=self.nodes[0].port)
         killer.execute_command("CLIENT", "KILL", "TYPE", "normal")
         client.wait(10)
-        self.check_whole("ended")
+        self.check_complete("ended")
 
     def test_writes_after_a_flush_are_kept(self):
         """In one pipeline, as redis-cli --pipe and test suites send it."""
@@ -160,12 +160,12 @@ class TransactionsTest(unittest.TestCase):
                 self.assertEqual(node.stop(), 0)
                 answers = [replies.readline() for _ in range(WRITES)]
             self.assertEqual(set(answers), {b"+OK\r\n"})
-            self.check_whole("stopped")
+            self.check_complete("stopped")
         finally:
             self.cluster.start()
 
 
-class ScriptsInQueuesTest(unittest.TestCase):
+class ScriptsInTransactionsTest(unittest.TestCase):
     """Each test covers a multi-partition and a single-partition transaction."""
 
     # ARGV holds the message to log on starting and the number of loop iterations.
@@ -210,7 +210,7 @@ class ScriptsInQueuesTest(unittest.TestCase):
     def test_an_endless_script_keeps_no_node_from_stopping(self):
         self.addCleanup(self.cluster.start)
         redis.Redis(port=self.node.port).config_set("busy-reply-threshold", 1500)
-        apart, as_one = (self.begin(prefix, self.ENDLESS) for prefix in ("endless:", "{endless}"))
+        cross_partition, single_partition = (self.begin(prefix, self.ENDLESS) for prefix in ("endless:", "{endless}"))
         self.assertEqual(self.node.stop(), 0)
-        self.assertEqual(self.other.mget(apart), [None] * 4)
-        self.assertEqual(self.other.mget(as_one), [None] * 4)
+        self.assertEqual(self.other.mget(cross_partition), [None] * 4)
+        self.assertEqual(self.other.mget(single_partition), [None] * 4)

@@ -1,4 +1,4 @@
-"""A cluster of the version before becomes one of this version, node by node under load, and goes back.
+"""Tests a rolling upgrade from the previous version and a rollback, both under load.
 
 At each stage nodes of both versions run together. Nothing that was acknowledged may be lost, no answer be wrong,
 and no request fail that a restart alone would not fail.
@@ -24,7 +24,7 @@ WRITERS = 6
 # Anti-entropy runs throughout the test.
 DIRECTIVES = {"storage-engine": "rocksdb", "durability": "group", "sloppy-quorum": "no",
               "anti-entropy-interval-ms": 500, "request-timeout-ms": 5000}
-REQUESTS_A_SECOND = 60  # The rate of each writer.
+REQUESTS_PER_SECOND = 60  # The rate of each writer.
 MIXED_S = 2.0
 COLLECTIONS = 50
 MANY = 1000  # A collection of this size stores its elements in separate records.
@@ -39,7 +39,7 @@ class UpgradeTest(unittest.TestCase):
             node.use_program(BASELINE)
         self.cluster.start()
         self.away = {}
-        self.writers = [Writer(number, self.cluster.nodes, self.away, REQUESTS_A_SECOND)
+        self.writers = [Writer(number, self.cluster.nodes, self.away, REQUESTS_PER_SECOND)
                         for number in range(WRITERS)]
         for writer in self.writers:
             writer.start()
@@ -65,9 +65,9 @@ class UpgradeTest(unittest.TestCase):
             del self.away[node]
             self.let_them_write()
             self.assert_no_failures(f"with {node.name} on {name}")
-            self.assert_versions_get_along()
+            self.assert_versions_interoperate()
 
-    def assert_versions_get_along(self):
+    def assert_versions_interoperate(self):
         """Asserts that nodes of both versions exchange messages."""
         clients = [redis.Redis(port=port, socket_timeout=10) for port in self.cluster.ports]
         with clients[0].pubsub() as listener:

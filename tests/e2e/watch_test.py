@@ -72,7 +72,7 @@ class WatchTest(unittest.TestCase):
         self.assertEqual(int(self.clients[1].get("sum")), CLIENTS * INCREMENTS)
 
     def test_keys_of_one_hash_tag_move_together(self):
-        """Clients at different nodes move amounts between accounts: nothing is made or lost."""
+        """Clients at different nodes move amounts between accounts: the total must not change."""
         accounts = ["{bank}:" + name for name in "abc"]
         for account in accounts:
             self.clients[0].set(account, 100)

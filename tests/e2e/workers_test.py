@@ -18,13 +18,13 @@ LOADS = (  # options of one redis-benchmark each, all at the same time
     ("-t", "set,get,incr,mset", "-P", "16"),
     ("-t", "set,get,incr", "-P", "1"),
 )
-REQUESTS_A_COMMAND = 4000
+REQUESTS_PER_COMMAND = 4000
 TOO_SLOW = re.compile("NOQUORUM|NOREPLICAS|TRYAGAIN|NOMAJORITY")
-PATIENT = {"workers": WORKERS, "storage-engine": "memory", "request-timeout-ms": 30000}
+LONG_TIMEOUT_DIRECTIVES = {"workers": WORKERS, "storage-engine": "memory", "request-timeout-ms": 30000}
 
 
 class Operator(threading.Thread):
-    """Asks one node for everything that concerns all workers, over and over until told to end."""
+    """Repeatedly sends one node the commands that involve all its workers, until stopped."""
 
     def __init__(self, port):
         super().__init__(daemon=True)
@@ -69,11 +69,11 @@ class Operator(threading.Thread):
 
 class WorkersTest(unittest.TestCase):
     def setUp(self):
-        self.cluster = Cluster(3, PATIENT)
+        self.cluster = Cluster(3, LONG_TIMEOUT_DIRECTIVES)
         self.addCleanup(self.cluster.destroy)
         self.cluster.start()
 
-    def assert_stop_in_order(self):
+    def assert_clean_shutdown(self):
         for node in self.cluster.nodes:
             self.assertEqual(node.stop(), 0, node.log()[-6000:])
 
@@ -88,7 +88,7 @@ class WorkersTest(unittest.TestCase):
         outcomes = []
         operators = [Operator(port) for port in self.cluster.ports[:2]]
         loads = [threading.Thread(target=lambda port=port, options=options: outcomes.append(
-                     benchmark(port, *options, requests=REQUESTS_A_COMMAND)))
+                     benchmark(port, *options, requests=REQUESTS_PER_COMMAND)))
                  for port in self.cluster.ports for options in LOADS]
         for thread in operators + loads:
             thread.start()
@@ -103,7 +103,7 @@ class WorkersTest(unittest.TestCase):
         self.assertEqual(len(outcomes), len(loads))
         for code, output in outcomes:
             self.assert_served(code, output)
-        self.assert_stop_in_order()
+        self.assert_clean_shutdown()
 
     def test_a_node_dies_and_comes_back_under_load(self):
         first = redis.Redis(port=self.cluster.ports[0], socket_timeout=60)
@@ -114,14 +114,14 @@ class WorkersTest(unittest.TestCase):
             wait_until(lambda: written(first, key), 60, "two of three nodes take a write")
             victim.start()
             code, output = benchmark(self.cluster.ports[1], "-t", "set,get", "-P", "4",
-                                     requests=REQUESTS_A_COMMAND)
+                                     requests=REQUESTS_PER_COMMAND)
             self.assert_served(code, output)
             victim.wait_ready()
             self.cluster.settle()
             back = redis.Redis(port=victim.port, socket_timeout=60)
             wait_until(lambda: read(back, key) == b"1", 60, "the node that is back reads it")
         self.assert_alive()
-        self.assert_stop_in_order()
+        self.assert_clean_shutdown()
 
 
 def written(client, key):

@@ -18,7 +18,7 @@ from harness.memory import resident_bytes  # noqa: E402
 
 BACKLOG = 50  # the queue is never empty, and so never deleted
 WAVE = 50_000  # The number of jobs in a wave.
-PILED = 5_000  # The jobs that each wave pushes before it pops any.
+BURST_JOBS = 5_000  # The jobs that each wave pushes before it pops any.
 AT_ONCE = 50  # The batch size in which the remaining jobs are pushed and popped.
 PUSH, POP = command([b"LPUSH", b"mylist", b"j" * 100]), command([b"RPOP", b"mylist"])
 GROWTH_MAX = 1.25
@@ -29,13 +29,13 @@ LEFT_BYTES_MAX = 32 << 20
 def disk_bytes(folder):
     total = 0
     for path in folder.rglob("*"):
-        with contextlib.suppress(FileNotFoundError):  # a compaction took it
+        with contextlib.suppress(FileNotFoundError):  # A compaction deleted the file.
             total += path.stat().st_blocks * 512
     return total
 
 
 def footprint(cluster):
-    """The bytes on disk and in memory of the node that has most."""
+    """Returns the highest disk and memory use among the nodes, in bytes."""
     return (max(disk_bytes(node.folder) for node in cluster.nodes),
             max(resident_bytes(node.pid) for node in cluster.nodes))
 
@@ -60,8 +60,8 @@ def churn(cluster, jobs):
     for _ in range(jobs // WAVE):
         with socket.create_connection(("127.0.0.1", port), timeout=60) as connection:
             replies = connection.makefile("rb")
-            send(connection, replies, PUSH * PILED + POP * PILED)
-            send(connection, replies, (PUSH * AT_ONCE + POP * AT_ONCE) * ((WAVE - PILED) // AT_ONCE))
+            send(connection, replies, PUSH * BURST_JOBS + POP * BURST_JOBS)
+            send(connection, replies, (PUSH * AT_ONCE + POP * AT_ONCE) * ((WAVE - BURST_JOBS) // AT_ONCE))
         if (left := int(redis_cli(port, "LLEN", "mylist"))) != BACKLOG:
             raise RuntimeError(f"{left} jobs are left, not {BACKLOG}")
         yield footprint(cluster)

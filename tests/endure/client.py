@@ -14,7 +14,7 @@ MAYBE_APPLIED = ("broken", "NOQUORUM")
 
 
 class Failed(Exception):
-    """`kind` is the first word of an error reply, or what became of the connection."""
+    """`kind` is the first word of an error reply, or the type of connection failure."""
 
     def __init__(self, text):
         super().__init__(text)

@@ -9,8 +9,8 @@ from trial import repeated
 
 CLIENTS = 30
 COUNTERS = [f"counter:{number}" for number in range(12)]
-TRIES_A_LOCK = 5
-LOCK_MS = 600_000  # far longer than any request is under way
+TRIES_PER_LOCK = 5
+LOCK_MS = 600_000  # Far longer than any request takes.
 ANSWERED_MIN = 0.95
 
 
@@ -35,14 +35,14 @@ class Counters:
 
     async def _lock(self, client):
         token = next(self._tries)
-        key = f"lock:{token // TRIES_A_LOCK}"
+        key = f"lock:{token // TRIES_PER_LOCK}"
         try:
             if await client.ask("SET", key, token, "NX", "PX", LOCK_MS):
                 self._locks.append(key)
         except Failed:
             pass
 
-    async def judge(self):
+    async def check(self):
         trial, wrong = self._trial, set()
         for client, (key, numbers) in itertools.product(trial.clients(3), self._numbers.items()):
             value = int(await client.insist("GET", key) or 0)
@@ -50,10 +50,10 @@ class Counters:
             if not least <= value <= most:
                 wrong.add(f"{key} is {value}, not {least} to {most}")
         increments = sum(map(len, self._numbers.values()))
-        trial.judge(increments and self._locks, f"{increments} increments, {len(self._locks)} locks")
-        trial.judge_none([(key, number) for key in COUNTERS for number in repeated(self._numbers[key])],
-                         "numbers answered twice")
-        trial.judge_none(wrong, "counters that lost or gained increments")
-        trial.judge_none(repeated(self._locks), "locks with two owners")
+        trial.check(increments and self._locks, f"{increments} increments, {len(self._locks)} locks")
+        trial.check_none([(key, number) for key in COUNTERS for number in repeated(self._numbers[key])],
+                         "numbers returned twice")
+        trial.check_none(wrong, "counters that lost or gained increments")
+        trial.check_none(repeated(self._locks), "locks with two owners")
         if trial.rate:
-            trial.judge_answers(ANSWERED_MIN)
+            trial.check_replies(ANSWERED_MIN)

@@ -14,7 +14,7 @@ import redis
 
 sys.path.insert(0, str(pathlib.Path(__file__).resolve().parents[1]))
 
-from endure.ledger import WRITERS, Ledger, Load, ask, is_for_lack_of_members, told  # noqa: E402
+from endure.ledger import WRITERS, Ledger, Load, ask, is_quorum_error, abbreviate  # noqa: E402
 from endure.log_damage import DAMAGES, damage, logs_of  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
 from harness.disk import ShimmedDisk  # noqa: E402
@@ -22,22 +22,22 @@ from harness.process import ServerFailed  # noqa: E402
 from harness.wait import wait_for_time, wait_until  # noqa: E402
 
 # The relative frequency of each fault.
-HARMS = {"kill-one": 3, "kill-all": 2, "power-one": 3, "power-all": 8, **dict.fromkeys(DAMAGES, 1)}
+FAULT_WEIGHTS = {"kill-one": 3, "kill-all": 2, "power-one": 3, "power-all": 8, **dict.fromkeys(DAMAGES, 1)}
 BUFFER_BYTES = (4096, 16384, 65536, 64 << 20)
 # Anti-entropy is off, because it would repair a loss before the test could detect it.
 DIRECTIVES = {"request-timeout-ms": 10000, "ring-partitions": 16, "anti-entropy-interval-ms": 0}
 WRITE_QUORUM = 2
 TIMEOUT_S = 60
-PROMISES = {
-    "runs": "nodes start, take writes, and end only when they are told to",
-    "copies": "after each start two copies hold what was acknowledged; one, where another's log was damaged",
+GUARANTEES = {
+    "runs": "nodes start, accept writes and never exit unexpectedly",
+    "copies": "after each start, two replicas hold every acknowledged write (one if a log was corrupted)",
     "reads": "reads and increments show what was acknowledged, from the start on",
-    "repair": "repair makes all copies equal, with what was acknowledged",
+    "repair": "repair makes all replicas equal and keeps acknowledged writes",
     "agree": "the engine alone, after an orderly stop, holds what engine and log showed together",
-    "sound": "no copy holds what nobody wrote, and no crash is taken for damage",
-    "told": "a node names the log that was damaged",
+    "sound": "no replica holds a value that was never written, and no crash is mistaken for corruption",
+    "reported": "a node names the log that was damaged",
 }
-Finding = collections.namedtuple("Finding", "promise harm text")
+Finding = collections.namedtuple("Finding", "guarantee fault text")
 
 
 class Crashes:
@@ -50,7 +50,7 @@ class Crashes:
         self._nodes = self.cluster.nodes
         self._disks = {node: ShimmedDisk(node) for node in self._nodes}
         self._ledger = None
-        self._harm = self._damaged_log = self._how_damaged = None
+        self._fault = self._damaged_log = self._how_damaged = None
         self._findings = []
 
     def __enter__(self):
@@ -59,10 +59,10 @@ class Crashes:
     def __exit__(self, *_):
         self.cluster.destroy()
 
-    def round(self, number, harms):
+    def round(self, number, faults):
         """Runs one round and returns the problems found."""
         self._chance = random.Random(f"{self._seed}:{number}")
-        self._harm, = self._chance.choices(harms, [HARMS[harm] for harm in harms])
+        self._fault, = self._chance.choices(faults, [FAULT_WEIGHTS[fault] for fault in faults])
         self._findings = []
         try:
             if self._ledger is None:
@@ -72,28 +72,28 @@ class Crashes:
             self._play(f"{self._seed}:{number}")
         except (ServerFailed, TimeoutError, redis.RedisError) as error:
             self._find("runs", [f"{type(error).__name__}: {error}"])
-        self._tally[self._harm] += 1
+        self._tally[self._fault] += 1
         return self._findings
 
     def _play(self, name):
-        victims = self._chance.sample(self._nodes, 1 if self._harm.endswith("-one") else 3)
+        victims = self._chance.sample(self._nodes, 1 if self._fault.endswith("-one") else 3)
         self._crash_under_load(victims, [random.Random(f"{name}:{writer}") for writer in range(WRITERS)])
-        damaged = self._damage(victims, random.Random(f"{name}:damage")) if self._harm in DAMAGES else None
-        if self._chance.random() < 0.2 and self._harm not in DAMAGES:
+        damaged = self._damage(victims, random.Random(f"{name}:damage")) if self._fault in DAMAGES else None
+        if self._chance.random() < 0.2 and self._fault not in DAMAGES:
             self._crash_while_starting(victims)
         self._start(victims)
-        self._check_copies(damaged)
+        self._check_replicas(damaged)
         watched = damaged or victims[0]
         self._check_reads(watched)
         self._check_engine_alone(watched, self._check_repair())
         for node in self._nodes:
-            for aside in node.data.glob("*.damaged-*"):
-                shutil.rmtree(aside)
+            for quarantined in node.data.glob("*.damaged-*"):
+                shutil.rmtree(quarantined)
 
-    def _find(self, promise, cases):
+    def _find(self, guarantee, cases):
         if cases:
             more = f" (and {len(cases) - 1} more)" if len(cases) > 1 else ""
-            self._findings.append(Finding(promise, self._harm, cases[0] + more))
+            self._findings.append(Finding(guarantee, self._fault, cases[0] + more))
 
     # ---- faults ----
 
@@ -113,7 +113,8 @@ class Crashes:
         self.cluster.settle()
 
     def _crash(self, nodes):
-        self._find("runs", [f"{node.name} ended by itself: {node.log()[-1000:]}" for node in nodes if not node.alive()])
+        self._find("runs",
+                   [f"{node.name} exited unexpectedly: {node.log()[-1000:]}" for node in nodes if not node.alive()])
         for node in filter(lambda node: node.alive(), nodes):
             node.pause()  # Pausing first makes all nodes stop at the same moment.
         for node in nodes:
@@ -121,8 +122,9 @@ class Crashes:
 
     def _cut_power(self, nodes):
         """Discards unsynced data, including any that survived a kill in an earlier round."""
-        if not self._harm.startswith("kill"):
-            self._tally["cuts that took bytes"] += sum(self._disks[node].lose_unsynced() > 0 for node in nodes)
+        if not self._fault.startswith("kill"):
+            self._tally["power failures that lost bytes"] += sum(self._disks[node].lose_unsynced() > 0
+                                                                 for node in nodes)
 
     def _crash_under_load(self, victims, chances):
         """Crashes nodes under load. In half of the rounds one crashes early, so later writes have
@@ -155,46 +157,46 @@ class Crashes:
     def _damage(self, nodes, chance):
         """Corrupts the log of the first node that has one, and returns that node."""
         for node in nodes:
-            if done := damage(node, self._harm, chance):
+            if done := damage(node, self._fault, chance):
                 self._damaged_log, self._how_damaged = done
                 return node
-        self._harm = "power-all"
+        self._fault = "power-all"
         return None
 
     # ---- checks ----
 
-    def _own_copies(self):
+    def _local_values(self):
         """Returns the three replicas' values for each key or field."""
         return list(zip(*(self._ledger.read(node, "LOCAL") for node in self._nodes)))
 
     @staticmethod
-    def _case(place, *found):
-        return (f"{place.name} is {', '.join(map(told, found))}, "
-                f"and should be {' or '.join(sorted(map(told, place.may_hold)))}")
+    def _case(cell, *found):
+        return (f"{cell.name} is {', '.join(map(abbreviate, found))}, "
+                f"and should be {' or '.join(sorted(map(abbreviate, cell.may_hold)))}")
 
-    def _check_copies(self, damaged):
+    def _check_replicas(self, damaged):
         """Checks the replicas before read repair can change them."""
-        copies = list(zip(self._ledger.places, self._own_copies()))
-        self._find("copies", [self._case(place, *held) for place, held in copies
-                              if sum(each in place.may_hold for each in held) < WRITE_QUORUM - bool(damaged)])
-        self._find("sound", [self._case(place, *held) for place, held in copies
-                             if any((value,) not in place.ever_sent
+        copies = list(zip(self._ledger.cells, self._local_values()))
+        self._find("copies", [self._case(cell, *held) for cell, held in copies
+                              if sum(each in cell.may_hold for each in held) < WRITE_QUORUM - bool(damaged)])
+        self._find("sound", [self._case(cell, *held) for cell, held in copies
+                             if any((value,) not in cell.ever_sent
                                     for each in held if isinstance(each, tuple) for value in each)])
         self._find("sound", [f"{node.name}: {line}" for node in self._nodes if node is not damaged
                              for line in node.log().splitlines() if "damaged" in line.lower()])
         if damaged and self._damaged_log not in damaged.log():
-            self._find("told", [f"{damaged.name} says nothing of {self._damaged_log}, {self._how_damaged}"])
+            self._find("reported", [f"{damaged.name} did not report {self._damaged_log}, {self._how_damaged}"])
 
     def _check_reads(self, node):
         found = self._ledger.read(node)
-        if any(map(is_for_lack_of_members, found)):
-            self._tally["reads asked again"] += 1
+        if any(map(is_quorum_error, found)):
+            self._tally["reads retried"] += 1
             self.cluster.settle()
-            found = [again if is_for_lack_of_members(first) else first
+            found = [again if is_quorum_error(first) else first
                      for first, again in zip(found, self._ledger.read(node))]
-        self._find("reads", [f"at {node.name} " + self._case(place, held)
-                             for place, held in zip(self._ledger.places, found)
-                             if held not in place.may_hold])
+        self._find("reads", [f"at {node.name} " + self._case(cell, held)
+                             for cell, held in zip(self._ledger.cells, found)
+                             if held not in cell.may_hold])
 
     def _check_repair(self):
         """Checks that the replicas converge and returns their contents."""
@@ -202,9 +204,9 @@ class Crashes:
             replies = [ask(node, ("RING", "REPAIR"))[0] for node in self._nodes]
             return all(isinstance(reply, list) and all(b"complete" in row for row in reply) for reply in replies)
         wait_until(is_repaired, TIMEOUT_S, "RING REPAIR completes")
-        copies = self._own_copies()
-        self._find("repair", [self._case(place, *held) for place, held in zip(self._ledger.places, copies)
-                              if len(set(held)) > 1 or held[0] not in place.may_hold])
+        copies = self._local_values()
+        self._find("repair", [self._case(cell, *held) for cell, held in zip(self._ledger.cells, copies)
+                              if len(set(held)) > 1 or held[0] not in cell.may_hold])
         return copies
 
     def _check_engine_alone(self, node, copies):
@@ -212,13 +214,13 @@ class Crashes:
             self._find("agree", [f"{node.name} stopped with {code} and left {len(logs_of(node))} logs"])
         self._start([node])
         column = self._nodes.index(node)
-        self._find("agree", [f"at {node.name} {place.name} was {told(before[column])} and is {told(held)}"
-                             for place, before, held in zip(self._ledger.places, copies,
-                                                            self._ledger.read(node, "LOCAL"))
+        self._find("agree", [f"at {node.name} {cell.name} was {abbreviate(before[column])} and is {abbreviate(held)}"
+                             for cell, before, held in zip(self._ledger.cells, copies,
+                                                           self._ledger.read(node, "LOCAL"))
                              if held != before[column]])
 
 
-def play(seed, rounds, tally, harms=tuple(HARMS), durability="group", buffer_bytes=BUFFER_BYTES, keep=None):
+def play(seed, rounds, tally, faults=tuple(FAULT_WEIGHTS), durability="group", buffer_bytes=BUFFER_BYTES, keep=None):
     """Yields the problems of each round, and starts a new cluster after a failed round. `keep` is a
     directory in which to save a failed round's files.
     """
@@ -228,7 +230,7 @@ def play(seed, rounds, tally, harms=tuple(HARMS), durability="group", buffer_byt
             findings = []
             while number < rounds and not findings:
                 number += 1
-                findings = crashes.round(number, harms)
+                findings = crashes.round(number, faults)
                 if findings and keep:
                     crashes.cluster.kill()
                     shutil.copytree(crashes.cluster.nodes[0].folder.parent, keep / f"{seed}-{number}",
@@ -240,26 +242,27 @@ def main():
     parser = argparse.ArgumentParser(prog="./kindred endure crashes", description=__doc__)
     parser.add_argument("--rounds", type=int, default=1000)
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 32))
-    parser.add_argument("--harm", choices=HARMS, action="append", help="inject only this fault; may be repeated")
+    parser.add_argument("--fault", choices=FAULT_WEIGHTS, action="append",
+                        help="inject only this fault; may be repeated")
     parser.add_argument("--durability", choices=("group", "async", "none"), default="group",
                         help="durability mode; power failures lose writes unless it is group")
     parser.add_argument("--keep", type=pathlib.Path, help="a directory for the files of rounds that fail")
     options = parser.parse_args()
     print(f"seed {options.seed}", flush=True)
     tally, broken, began = collections.Counter(), collections.defaultdict(collections.Counter), time.monotonic()
-    for number, findings in enumerate(play(options.seed, options.rounds, tally, options.harm or tuple(HARMS),
+    for number, findings in enumerate(play(options.seed, options.rounds, tally, options.fault or tuple(FAULT_WEIGHTS),
                                            options.durability, keep=options.keep), 1):
         for finding in findings:
-            print(f"round {number}, {finding.harm}: FAILED {finding.promise}: {finding.text}", flush=True)
-        for promise, harm in {finding[:2] for finding in findings}:
-            broken[promise][harm] += 1
+            print(f"round {number}, {finding.fault}: FAILED {finding.guarantee}: {finding.text}", flush=True)
+        for guarantee, fault in {finding[:2] for finding in findings}:
+            broken[guarantee][fault] += 1
         if number % 25 == 0:
             print(f"{number:6} rounds in {time.monotonic() - began:4.0f} s, {tally['writes']:,} writes", flush=True)
     print(f"seed {options.seed}: " + ", ".join(f"{count} {what}" for what, count in sorted(tally.items())))
-    for promise, text in PROMISES.items():
-        rounds = ", ".join(f"{count} {harm}" for harm, count in sorted(broken.get(promise, {}).items()))
+    for guarantee, text in GUARANTEES.items():
+        rounds = ", ".join(f"{count} {fault}" for fault, count in sorted(broken.get(guarantee, {}).items()))
         print(f"FAILED  {text} (rounds: {rounds})" if rounds else f"ok      {text}")
-    print(f"{len(PROMISES) - len(broken)} passed, {len(broken)} failed")
+    print(f"{len(GUARANTEES) - len(broken)} passed, {len(broken)} failed")
     return 1 if broken else 0
 
 

@@ -1,4 +1,4 @@
-"""Writers that record acknowledgements to track the valid values of each key or field (a place)."""
+"""Writers that record acknowledgements to track the valid values of each cell (a string key or a hash field)."""
 
 import itertools
 import threading
@@ -36,7 +36,7 @@ def ask(node, *commands):
         connection.disconnect()
 
 
-def is_for_lack_of_members(reply, errors=("NOREPLICAS", "NOQUORUM")):
+def is_quorum_error(reply, errors=("NOREPLICAS", "NOQUORUM")):
     """Returns whether the error reports too few nodes, which a machine stall can also cause."""
     return isinstance(reply, Exception) and str(reply).startswith(errors)
 
@@ -51,7 +51,7 @@ class String:
         self.read = ("DGET", key)
         self._numbers = itertools.count(1)
         self._sent = NOTHING
-        self.may_hold = {NOTHING}  # what was acknowledged last, and what was sent since
+        self.may_hold = {NOTHING}  # The last acknowledged value and all values sent since.
         self.ever_sent = {NOTHING}
 
     def write(self, chance, may_remove):
@@ -93,7 +93,7 @@ class Field(String):
 
 class WholeHash(String):
     """A large hash that is made by one command and deleted by another: its elements are written ahead of its head.
-    One field stands for all, as a copy that lacks any counts as damaged."""
+    One field stands for all, because an incomplete replica counts as corrupt."""
 
     WEIGHT, REMOVALS, SIZES = 3, 0.5, (10,)
 
@@ -126,7 +126,7 @@ class Counter:
         return self.may_hold <= self._next
 
 
-def told(held):
+def abbreviate(held):
     """Abbreviates values to their numbers for reports."""
     if isinstance(held, Exception):
         return str(held)
@@ -142,18 +142,18 @@ class Ledger:
                         *(Counter(f"counter:{writer}:{number}") for number in range(COUNTERS)),
                         *(Field(HASH, f"{writer}:{number}") for number in range(FIELDS))]
                        for writer in range(WRITERS)]
-        self.places = [place for share in self.shares for place in share]
+        self.cells = [cell for share in self.shares for cell in share]
 
     def fill(self, node, chance):
-        replies = ask(node, *(place.write(chance, False) for place in self.places))
-        for place, reply in zip(self.places, replies):
+        replies = ask(node, *(cell.write(chance, False) for cell in self.cells))
+        for cell, reply in zip(self.cells, replies):
             if isinstance(reply, Exception):
                 raise reply
-            place.acknowledge(reply)
+            cell.acknowledge(reply)
 
     def read(self, node, *options):
         """Reads each key or field through the node and returns its value or error."""
-        replies = ask(node, *((*place.read, *options) for place in self.places))
+        replies = ask(node, *((*cell.read, *options) for cell in self.cells))
         return [reply if isinstance(reply, Exception) else tuple(reply[1]) for reply in replies]
 
 
@@ -188,28 +188,28 @@ class Load:
 
     def _write(self, share, node, chance):
         connection = connect(node)
-        weights = [place.WEIGHT for place in share]
+        weights = [cell.WEIGHT for cell in share]
         try:
             while not self._is_over:
                 drawn = chance.choices(share, weights, k=chance.randint(1, PIPELINE_MAX))
-                places = [place for place in dict.fromkeys(drawn) if place not in self._failed]
-                commands = [place.write(chance, True) for place in places]
-                for reply, place in zip(exchange(connection, commands), places):
-                    self._note(place, reply)
+                cells = [cell for cell in dict.fromkeys(drawn) if cell not in self._failed]
+                commands = [cell.write(chance, True) for cell in cells]
+                for reply, cell in zip(exchange(connection, commands), cells):
+                    self._note(cell, reply)
         except redis.ConnectionError as error:
             self._last_error = error
         finally:
             connection.disconnect()
 
-    def _note(self, place, reply):
+    def _note(self, cell, reply):
         if isinstance(reply, Exception):
             self._last_error = reply
             # NOREPLICAS means that nothing was written.
-            if not is_for_lack_of_members(reply, ("NOREPLICAS",)):
-                self._failed.add(place)
+            if not is_quorum_error(reply, ("NOREPLICAS",)):
+                self._failed.add(cell)
             return
-        if not place.acknowledge(reply):
-            self.wrong_replies.append(f"{place.name} was answered {reply}")
+        if not cell.acknowledge(reply):
+            self.wrong_replies.append(f"{cell.name} was answered {reply}")
         with self._changed:
             self.acknowledged += 1
             self._changed.notify()

@@ -28,27 +28,28 @@ def records_in(content):
     return records
 
 
-def shows_a_flip(content, record):
+def is_flip_detectable(content, record):
     """Returns whether a bit flip is detectable: no sector's share of the data may be within one bit
     of all zeros.
     """
-    cuts = [record.begin, *range(record.begin - record.begin % SECTOR_BYTES + SECTOR_BYTES, record.end, SECTOR_BYTES),
-            record.end]
-    return all(int.from_bytes(content[begin:end]).bit_count() > 1 for begin, end in zip(cuts, cuts[1:]))
+    bounds = [record.begin, *range(record.begin - record.begin % SECTOR_BYTES + SECTOR_BYTES, record.end, SECTOR_BYTES),
+              record.end]
+    return all(int.from_bytes(content[begin:end]).bit_count() > 1 for begin, end in zip(bounds, bounds[1:]))
 
 
-def stretches(content, kind):
+def eligible_ranges(content, kind):
     """Returns the (begin, end) byte ranges that are eligible for this kind of damage."""
     records = records_in(content)
-    vouched = max((record.synced for record in records), default=0)
-    if vouched <= FILE_HEAD_BYTES:
+    synced_bytes = max((record.synced for record in records), default=0)
+    if synced_bytes <= FILE_HEAD_BYTES:
         return []
     if kind == "flip":
-        return [(FILE_HEAD_BYTES, vouched)]
+        return [(FILE_HEAD_BYTES, synced_bytes)]
     if kind == "flip-head":
-        return [(0, FILE_HEAD_BYTES)] if shows_a_flip(content, records[0]) else []
+        return [(0, FILE_HEAD_BYTES)] if is_flip_detectable(content, records[0]) else []
     if kind == "flip-end":
-        return [record[:2] for record in records if record.begin >= vouched and shows_a_flip(content, record)]
+        return [record[:2]
+                for record in records if record.begin >= synced_bytes and is_flip_detectable(content, record)]
     return [(cut.begin, min(cut.end, before.synced + MARGIN_BYTES)) for before, cut in zip(records, records[1:])
             if before.synced != 0 and cut.begin < before.synced + MARGIN_BYTES]
 
@@ -59,7 +60,7 @@ def damage(node, kind, chance):
     """
     for path in reversed(logs_of(node)):
         content = bytearray(path.read_bytes())
-        if not (places := stretches(content, kind)):
+        if not (places := eligible_ranges(content, kind)):
             continue
         place = chance.randrange(*chance.choice(places))
         if kind == "cut":

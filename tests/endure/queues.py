@@ -1,6 +1,6 @@
 """20 producers fill two queues. 20 consumers empty one by BLMOVE, and 20 the other by BRPOP.
 
-No push is sent again and no consumer is taken for dead, so no job may be done twice.
+Pushes are never retried and jobs are never requeued, so no job may run twice.
 """
 
 import asyncio
@@ -84,17 +84,17 @@ class Queues:
             except Failed as failure:
                 self._unsure_pops += failure.maybe_applied
 
-    async def judge(self):
+    async def check(self):
         trial, self._draining = self._trial, True
         await asyncio.wait_for(self._consumers, DRAIN_TIMEOUT_S)
         [client] = trial.clients(1)
-        trial.judge_none(await client.insist("KEYS", "*"), "lists left when consumers found nothing more")
+        trial.check_none(await client.insist("KEYS", "*"), "lists left when consumers found nothing more")
         for command, queue in (("BLMOVE", self._moved), ("BRPOP", self._popped)):
             jobs = queue.done.values()
-            trial.judge_progress([times[0][0] for times in jobs], 1, 10, f"jobs done by {command}")
-            trial.judge_none([times for times in jobs if len(times) > 1], "of them done twice")
-            trial.judge_none(set(queue.done) - queue.pushed - queue.unsure, "of them refused when pushed")
-        trial.judge_none(self._moved.lost(), "jobs lost by BLMOVE")
+            trial.check_progress([times[0][0] for times in jobs], 1, 10, f"jobs done by {command}")
+            trial.check_none([times for times in jobs if len(times) > 1], "of them done twice")
+            trial.check_none(set(queue.done) - queue.pushed - queue.unsure, "of them refused when pushed")
+        trial.check_none(self._moved.lost(), "jobs lost by BLMOVE")
         lost = len(self._popped.lost())
-        trial.judge(lost <= self._unsure_pops,
+        trial.check(lost <= self._unsure_pops,
                     f"{lost} jobs lost by BRPOP, with {self._unsure_pops} broken connections or NOQUORUM")

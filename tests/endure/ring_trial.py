@@ -1,4 +1,4 @@
-"""A trial whose faults include network partitions, joins and leaves. It needs a CuttableCluster."""
+"""A trial whose faults include network partitions, joins and leaves. It needs a PartitionableCluster."""
 
 import math
 import random
@@ -12,7 +12,7 @@ from trial import FAULTS, Trial
 RING_FAULTS = (*FAULTS, "partition", "resize")
 NODES = 5
 QUIET_S = 2
-AWAY_S = (0.3, 1, 3, 5)
+DOWNTIME_S = (0.3, 1, 3, 5)
 HANDOFF_TIMEOUT_S = 180
 
 
@@ -29,17 +29,17 @@ class RingTrial(Trial):
             self._clients[number, node] = Client(node, self._record)
         return self._clients[number, node]
 
-    def do_harm(self, faults):
+    def inject_faults(self, faults):
         """Injects every fault once, in random order, and repeats that until the time is over."""
         pending = []
-        while self.now_s() + QUIET_S + max(AWAY_S) < self._seconds:
+        while self.now_s() + QUIET_S + max(DOWNTIME_S) < self._seconds:
             wait_for_time(time.time() + QUIET_S)
             pending = pending or random.sample(faults, len(faults))
             fault, nodes = pending.pop(), self._cluster.nodes
             if fault == "partition":
-                self._partition(random.sample(nodes, random.randint(1, 2)), random.choice(AWAY_S))
+                self._partition(random.sample(nodes, random.randint(1, 2)), random.choice(DOWNTIME_S))
             elif fault != "resize":
-                self._interrupt(random.choice(nodes), fault, random.choice(AWAY_S))
+                self._interrupt(random.choice(nodes), fault, random.choice(DOWNTIME_S))
             elif len(nodes) == NODES:
                 self._join()
             else:
@@ -49,7 +49,7 @@ class RingTrial(Trial):
 
     def _partition(self, nodes, seconds):
         self._log(f"network partition around {' and '.join(node.name for node in nodes)} for {seconds} s")
-        self._cluster.cut_off(nodes)
+        self._cluster.isolate(nodes)
         wait_for_time(time.time() + seconds)
         self._cluster.heal()
 
@@ -67,5 +67,5 @@ class RingTrial(Trial):
         self._log(f"{node.name} leaves")
         self._running_since[node] = math.inf
         client.execute_command("RING", "LEAVE", "NOW")
-        assert node.wait_end(HANDOFF_TIMEOUT_S) == 0, node.log()[-3000:]
+        assert node.wait_for_exit(HANDOFF_TIMEOUT_S) == 0, node.log()[-3000:]
         self._cluster.nodes.remove(node)

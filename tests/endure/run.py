@@ -1,6 +1,6 @@
-"""Clients count, take locks or work off queues at three nodes, which are restarted, killed and halted
+"""Runs counter, lock or queue workloads on three nodes, which are restarted, killed and paused
 in turn. The transactions workload runs on five nodes and adds network partitions, joins and leaves (resize).
-Closes with what was promised and whether it held."""
+Finally reports whether each guarantee held."""
 
 import argparse
 import asyncio
@@ -12,7 +12,7 @@ sys.path[:0] = [str(HERE), str(HERE.parent)]
 
 from counters import Counters  # noqa: E402
 from harness.cluster import Cluster  # noqa: E402
-from harness.cuts import CuttableCluster  # noqa: E402
+from harness.network_partitions import PartitionableCluster  # noqa: E402
 from locks import Locks  # noqa: E402
 from queues import Queues  # noqa: E402
 from ring_trial import NODES, RING_FAULTS, RingTrial  # noqa: E402
@@ -24,12 +24,12 @@ WORKLOADS = {"counters": Counters, "locks": Locks, "queue": Queues, "transaction
 
 async def endure(trial, workload, faults):
     try:
-        await asyncio.gather(workload.work(), asyncio.to_thread(trial.do_harm, faults))
+        await asyncio.gather(workload.work(), asyncio.to_thread(trial.inject_faults, faults))
     except BaseException:
         trial.give_up()
         raise
-    await workload.judge()
-    trial.judge_errors()
+    await workload.check()
+    trial.check_errors()
 
 
 def main():
@@ -42,8 +42,8 @@ def main():
     parser.add_argument("--engine", default="rocksdb")
     options = parser.parse_args()
     if options.minutes < 0.5:
-        parser.error("less than half a minute has no room for faults")
-    make_cluster, size, make_trial, faults = ((CuttableCluster, NODES, RingTrial, RING_FAULTS)
+        parser.error("a run needs at least half a minute to inject faults")
+    make_cluster, size, make_trial, faults = ((PartitionableCluster, NODES, RingTrial, RING_FAULTS)
                                               if options.workload == "transactions" else (Cluster, 3, Trial, FAULTS))
     if not set(options.fault or ()) <= set(faults):
         parser.error(f"the faults of this workload are {', '.join(faults)}")

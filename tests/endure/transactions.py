@@ -150,14 +150,14 @@ class Transactions:
         await asyncio.gather(*(read(self._trial.client(number)) for number in range(CLIENTS)))
         return final
 
-    async def judge(self):
+    async def check(self):
         trial = self._trial
         self._check_total(await trial.client(0).insist("EVAL", AUDIT, len(ACCOUNTS), *ACCOUNTS))
-        trial.judge_none(self._wrong_totals, "audits with a wrong total (time, total)")
+        trial.check_none(self._wrong_totals, "audits with a wrong total (time, total)")
         anomalies = find_anomalies(self._history, await self._final_lists())
         outcomes = collections.Counter(transaction.outcome for transaction in self._history)
-        trial.judge(not anomalies, f"the history of the lists is strictly serializable: {dict(outcomes)}")
+        trial.check(not anomalies, f"the history of the lists is strictly serializable: {dict(outcomes)}")
         for kind, examples in anomalies.items():
             print(f"        {kind} ({len(examples)}): {str(examples[0])[:3000]}")
         for step, times in self._commit_times.items():
-            trial.judge_progress(times, 1, PROGRESS_WINDOW_S, "commits of" + step.__name__.replace("_", " "))
+            trial.check_progress(times, 1, PROGRESS_WINDOW_S, "commits of" + step.__name__.replace("_", " "))

@@ -11,7 +11,7 @@ from harness.wait import wait_for_time
 
 FAULTS = {"restart": ("stop", "start"), "kill": ("kill", "start"), "halt": ("pause", "resume")}
 QUIET_S = 6
-AWAY_S = (3, 8, 0.5, 4)
+DOWNTIME_S = (3, 8, 0.5, 4)
 
 
 class Trial:
@@ -32,7 +32,7 @@ class Trial:
         return self.now_s() >= self._seconds
 
     def give_up(self):
-        """No further fault begins."""
+        """Stops injecting new faults."""
         self._seconds = 0
 
     def clients(self, count):
@@ -54,10 +54,10 @@ class Trial:
             for client in self.clients(clients):
                 tasks.create_task(drive(client))
 
-    def do_harm(self, faults):
+    def inject_faults(self, faults):
         """Injects each fault into each node in turn, repeatedly. Call this on a separate thread."""
         nodes = self._cluster.nodes
-        for turn, away_s in enumerate(itertools.cycle(AWAY_S)):
+        for turn, away_s in enumerate(itertools.cycle(DOWNTIME_S)):
             if self.now_s() + QUIET_S + away_s > self._seconds:
                 return
             wait_for_time(time.time() + QUIET_S)
@@ -80,31 +80,31 @@ class Trial:
     def _log(self, text):
         print(f"{self.now_s():6.1f} s  {text}", flush=True)
 
-    def judge(self, held, text):
+    def check(self, held, text):
         self.verdicts.append(bool(held))
         print(f"{'ok    ' if held else 'FAILED'}  {text}", flush=True)
 
-    def judge_none(self, cases, text):
-        self.judge(not cases, f"{len(cases)} {text}" + (f", such as {sorted(cases)[:5]}" if cases else ""))
+    def check_none(self, cases, text):
+        self.check(not cases, f"{len(cases)} {text}" + (f", such as {sorted(cases)[:5]}" if cases else ""))
 
-    def judge_progress(self, moments_s, least, window_s, text):
+    def check_progress(self, moments_s, least, window_s, text):
         counts = collections.Counter(int(moment_s // window_s) for moment_s in moments_s)
         fewest = min(counts[window] for window in range(max(1, int(self._seconds // window_s))))
-        self.judge(fewest >= least, f"{len(moments_s)} {text}, {fewest} in the worst {window_s} s")
+        self.check(fewest >= least, f"{len(moments_s)} {text}, {fewest} in the worst {window_s} s")
 
-    def judge_answers(self, least):
+    def check_replies(self, least):
         share = min(self._answered[minute] / asked for minute, asked in self._asked.items())
-        self.judge(share >= least, f"{self._asked.total()} requests to running nodes, "
+        self.check(share >= least, f"{self._asked.total()} requests to running nodes, "
                                    f"{share:.2%} without an error in the worst minute")
 
-    def judge_errors(self):
+    def check_errors(self):
         self._check_alive()
-        self.judge(set(self._failures) <= {*NOT_APPLIED, *MAYBE_APPLIED},
+        self.check(set(self._failures) <= {*NOT_APPLIED, *MAYBE_APPLIED},
                    f"errors are of the expected kinds: {dict(self._failures)}")
 
     def _check_alive(self):
         for node in self._cluster.nodes:
-            assert node.alive(), f"{node.name} ended by itself:\n{node.log()[-3000:]}"
+            assert node.alive(), f"{node.name} exited unexpectedly:\n{node.log()[-3000:]}"
 
     def _record(self, node, asked, failure):
         if failure:

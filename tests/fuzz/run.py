@@ -25,8 +25,8 @@ def fuzzers():
     programs = {path.name: path for path in BUILD.rglob("*") if path.is_file()
                 and os.access(path, os.X_OK)}
     lines = (BUILD / "fuzzers.txt").read_text().splitlines()
-    return {name: (programs[name], ROOT / "tests" / "fuzz" / room / "corpus")
-            for name, room in (line.split() for line in lines)}
+    return {name: (programs[name], ROOT / "tests" / "fuzz" / module / "corpus")
+            for name, module in (line.split() for line in lines)}
 
 
 def fuzz(name, program, kept, seconds):

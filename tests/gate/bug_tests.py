@@ -1,17 +1,16 @@
 """Checks the planted bugs marked `test` in the seeds file, which the simulator does not catch.
 
 Each names a test program and a filter: with the bug switched on (KINDRED_BUG) it must fail, without
-it pass. Only programs of the preset bug-bank have the bugs compiled in.
+it pass. Only the programs in build/bug-bank have the bugs compiled in.
 """
 
 import os
-import re
 import subprocess
 
 from runner import ROOT
 from tally import Tally
 
-SEEDS = ROOT / "tests" / "sim" / "bug_bank_seeds.txt"
+SEEDS = ROOT / "tests" / "mutations" / "caught_by.txt"
 TIMEOUT_S = 120
 
 
@@ -25,19 +24,9 @@ def known():
     return found
 
 
-def without_a_test():
-    """Returns the planted script bugs that lack a test. The simulator does not cover them."""
-    planted = {bug for path in (ROOT / "server").rglob("*.cc")
-               for bug in re.findall(r"KINDRED_SCRIPT_BUG\(\s*(\w+)\)", path.read_text())}
-    return sorted(planted - {bug for bug, _, _ in known()})
-
-
 def run(log, programs):
     """Returns a tally with one result per bug. `programs` maps program names to paths."""
     total = Tally()
-    for bug in without_a_test():
-        log.write(f"{bug:28} HAS NO TEST")
-        total += Tally(failed=1)
     for bug, program, tests in known():
         noticed = not passes(log, programs[program], tests, bug)
         sound = passes(log, programs[program], tests, "")

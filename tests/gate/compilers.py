@@ -16,8 +16,8 @@ import sys
 import sysconfig
 
 DEFAULT_COMPILERS = ("g++-13", "g++-14")
-SERVER_OBJECT = re.compile(r"CMakeFiles/(kindred_(hot|warm|cold|catching)|kindred-server)\.dir/")
-KEPT_OPTION = re.compile(r"-(D|I|std=|W(?!error|invalid-pch)|fno-exceptions)")
+SERVER_OBJECT = re.compile(r" -o (replication|protocol|plugins|server)/")
+KEPT_OPTION = re.compile(r"-(D|I|std=|W(?!error))")
 # A compiler with its own sysroot, such as conda-forge's, does not search the system's libraries by itself.
 SYSTEM_HEADERS = ["-idirafter", "/usr/include", "-idirafter", f"/usr/include/{sysconfig.get_config_var('MULTIARCH')}"]
 

@@ -1,9 +1,7 @@
-"""Everything a change must pass, in stages: ./kindred test [--list | --full | STAGE ...].
+"""Runs the tests in stages: ./kindred test [--all | --slow | --list | STAGE ...].
 
-The default stages are those of CI. --full adds the slow ones (docs/design/build.md).
-
-Each stage returns a Tally; the run closes with the sum, 'N passed, N failed', and its exit code
-says whether anything failed. A stage whose subject is not built yet counts as skipped.
+docs/design/build.md describes the stages. The last line of output is 'N passed, N failed', and the exit status is
+non-zero if anything failed.
 """
 
 import json
@@ -73,11 +71,6 @@ def ctest_programs(preset, *selection):
     return [test["name"] for test in json.loads(out)["tests"]]
 
 
-def test_paths(preset, names):
-    """Returns the path of each test program by name."""
-    return {name: next((ROOT / "build" / preset / "tests").rglob(name)) for name in names}
-
-
 def ctest(log, preset, *selection, environment=None):
     reports = RESULTS / f"ctest-{preset}"
     shutil.rmtree(reports, ignore_errors=True)
@@ -131,7 +124,7 @@ def stage_build(log):
 
 
 def stage_units(log):
-    """Runs all CTest tests: unit, engine conformance, scenario and structure."""
+    """Runs the unit, conformance, scenario and structure tests, and a short simulation."""
     if not build(log, "release"):
         return Tally(failed=1)
     return ctest(log, "release")
@@ -165,25 +158,31 @@ def stage_compilers(log):
 
 def stage_bug_bank(log):
     """Checks that each planted bug is caught by its recorded seed or test."""
-    if configure(log, "bug-bank") != 0:
+    names = sorted({name for _, name, _ in bug_tests.known()})
+    output = ROOT / "build/bug-bank/build/release"
+    steps = ([PYTHON, "tests/mutations/instrument.py"],
+             ["cmake", "-S", "build/bug-bank", "--preset", "release", "--log-level=WARNING"],
+             ["ninja", "-C", output, "kindred-sim", *names])
+    if any(runner.run(log, step)[0] != 0 for step in steps):
         return Tally(failed=1)
-    if "kindred-sim" not in known_targets(log, "bug-bank"):
-        return Tally(skipped=1)
-    names = sorted({program for _, program, _ in bug_tests.known()})
-    if not build(log, "bug-bank", ["kindred-sim", *names]):
-        return Tally(failed=1)
-    return (simulate(log, "bug-bank", ["--replay-bug-bank"])
-            + bug_tests.run(log, test_paths("bug-bank", names)))
+    return (tally.of_exit_code(runner.run(log, [output / "kindred-sim", "--replay-bug-bank"])[0])
+            + bug_tests.run(log, {name: next((output / "tests").rglob(name)) for name in names}))
 
 
-def stage_e2e(log):
-    """Runs the end-to-end tests with real servers and clients."""
+def end_to_end(log, group):
     if not build(log, "release"):
         return Tally(failed=1)
-    if not program("release", "kindred-server").exists():
-        return Tally(skipped=1)
-    code, output = runner.run(log, [PYTHON, "tests/e2e/run.py", "--jobs", E2E_JOBS])
-    return tally.of_closing_line(code, output)
+    return tally.of_closing_line(*runner.run(log, [PYTHON, "tests/e2e/run.py", "--jobs", E2E_JOBS, "--group", group]))
+
+
+def stage_e2e_core(log):
+    """Runs the core end-to-end tests, with real servers and clients."""
+    return end_to_end(log, "core")
+
+
+def stage_e2e_extended(log):
+    """Runs the remaining end-to-end tests."""
+    return end_to_end(log, "extended")
 
 
 def stage_instructions(log):
@@ -191,8 +190,6 @@ def stage_instructions(log):
     if not build(log, "release"):
         return Tally(failed=1)
     baseline = ROOT / "bench" / "baselines" / "instructions.json"
-    if not baseline.exists() or not program("release", "kindred-server").exists():
-        return Tally(skipped=1)
     code, output = runner.run(log, [PYTHON, "bench/instructions.py", "--check", baseline])
     return tally.of_closing_line(code, output)
 
@@ -230,17 +227,16 @@ def stage_tsan(log):
     return ctest(log, preset, *selection) + tally.of_closing_line(code, output)
 
 
-DEFAULT_STAGES = {
+CORE_STAGES = {"build": stage_build, "units": stage_units, "e2e-core": stage_e2e_core}
+CI_STAGES = {
     "format": stage_format,
     "docs": stage_docs,
-    "build": stage_build,
-    "units": stage_units,
+    **CORE_STAGES,
     "simulator": stage_simulator,
-    "e2e": stage_e2e,
+    "e2e-extended": stage_e2e_extended,
     "instructions": stage_instructions,
 }
-STAGES = {
-    **DEFAULT_STAGES,
+SLOW_STAGES = {
     "compilers": stage_compilers,
     "tidy": stage_tidy,
     "simulator-long": stage_simulator_long,
@@ -248,6 +244,8 @@ STAGES = {
     ASAN: stage_asan,
     "tsan": stage_tsan,
 }
+STAGES = {**CI_STAGES, **SLOW_STAGES}
+GROUPS = {"--all": CI_STAGES, "--slow": SLOW_STAGES}
 
 
 def run_stage(name):
@@ -270,16 +268,16 @@ def run_stage(name):
 def main(arguments):
     if arguments == ["--list"]:
         for name, stage in STAGES.items():
-            print(f"{name:16}{'' if name in DEFAULT_STAGES else '--full':8}{stage.__doc__}")
+            option = "" if name in CORE_STAGES else "--all" if name in CI_STAGES else "--slow"
+            print(f"{name:16}{option:8}{stage.__doc__}")
         return 0
-    if arguments == ["--full"]:
-        arguments = list(STAGES)
+    arguments = [name for argument in arguments for name in GROUPS.get(argument, [argument])]
     unknown = [name for name in arguments if name not in STAGES]
     if unknown:
         print(f"unknown stage {unknown[0]}; choose from: {' '.join(STAGES)}", file=sys.stderr)
         return 2
     total = Tally()
-    for name in arguments or DEFAULT_STAGES:
+    for name in arguments or CORE_STAGES:
         total += run_stage(name)
     print(total)
     return 0 if total.failed == 0 and total.passed > 0 else 1

@@ -1,1 +1,1 @@
-kindred_library(kindred_redis_server SOURCES redis_server.cc)
+add_library(kindred_redis_server STATIC redis_server.cc)

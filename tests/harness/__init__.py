@@ -1,1 +1,1 @@
-"""Servers on loopback for tests and measurements: started, watched and ended by pid."""
+"""Starts, monitors and stops local servers for tests and benchmarks."""

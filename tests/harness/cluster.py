@@ -66,12 +66,12 @@ class Cluster:
     ports: the client port and the peer port of each node; free ones by default.
     """
 
-    USUAL = {}  # The default directives for all clusters in this process.
+    DEFAULT_DIRECTIVES = {}  # The default directives for all clusters in this process.
 
     def __init__(self, size, directives=None, prefix=(), ready_timeout_s=READY_TIMEOUT_S, ports=None):
         self._folder = pathlib.Path(tempfile.mkdtemp(prefix="kindred-"))
         self._ready_timeout_s = ready_timeout_s
-        self._directives = {**self.USUAL, **(directives or {})}
+        self._directives = {**self.DEFAULT_DIRECTIVES, **(directives or {})}
         self._prefix = prefix
         self._added_numbers = itertools.count(size + 1)
         ports = ports or [(free_port(), free_port()) for _ in range(size)]
@@ -85,7 +85,7 @@ class Cluster:
                     {**self._directives, **directives}, self._prefix)
 
     def add_node(self, directives=None):
-        """One more node, not started yet, that finds the cluster through the first one."""
+        """Adds a node whose seed is the first node, without starting it."""
         node = self._make_node(next(self._added_numbers), free_port(), free_port(),
                                [self.nodes[0].peer_port], directives or {})
         self.nodes.append(node)
@@ -103,7 +103,7 @@ class Cluster:
         return [node.port for node in self.nodes]
 
     def start(self):
-        """Starts the nodes that don't run, and waits until all are ready and see each other."""
+        """Starts the stopped nodes, and waits until all are ready and see each other."""
         for node in self.nodes:
             if not node.alive():
                 node.start()
@@ -137,7 +137,7 @@ class Cluster:
             node.kill()
 
     def stop(self):
-        """Stops all nodes in order; returns their exit codes."""
+        """Stops all nodes gracefully and returns their exit codes."""
         return [node.stop() for node in self.nodes]
 
     def destroy(self):

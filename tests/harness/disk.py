@@ -41,7 +41,7 @@ class SmallDisk:
 
 
 class _File:
-    """What is known of a file's syncs."""
+    """Tracks which parts of a file have been synced."""
 
     def __init__(self):
         self.size = 0
@@ -83,9 +83,9 @@ class ShimmedDisk:
 
     def turn(self, state):
         """Sets the disk's state: full, read-only, failing or sound."""
-        aside = self._control.with_suffix(".new")
-        aside.write_text(state)
-        aside.rename(self._control)
+        temporary = self._control.with_suffix(".new")
+        temporary.write_text(state)
+        temporary.rename(self._control)
 
     def was_synced(self, path):
         return any(line.startswith("synced ") and line.endswith(f" {path}")

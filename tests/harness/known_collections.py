@@ -57,11 +57,11 @@ class KnownCollections:
                 raise AssertionError(f"{key} at {node.name} differs in {len(wrong)} elements: {wrong[:5]}")
 
     def held_by(self, node):
-        """The keys whose copy at that node has the right count and the last change. Repairs nothing."""
+        """Returns the keys whose replica on that node has the right size and the last change, without read repair."""
         client = _client(node)
         return [key for key in self.keys if self._is_held(client, key)]
 
-    def wait_for_copies(self, nodes, copies=None):
+    def wait_for_replicas(self, nodes, copies=None):
         """Waits until the given number of nodes, by default all, hold each key."""
         copies = copies or len(nodes)
         clients = [_client(node) for node in nodes]

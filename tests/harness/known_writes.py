@@ -8,7 +8,7 @@ import time
 import redis
 from harness.wait import wait_for_time
 
-KEYS_A_CLIENT = 30
+KEYS_PER_CLIENT = 30
 SIBLINGS_MAX = 3
 TIMEOUT_S = 10.0  # This is longer than a node takes to report a failure.
 UNCHECKED = [("INCR", "{}:counter"), ("APPEND", "{}:text", "x"), ("SET", "{}:lock", "me", "NX", "PX", "50"),
@@ -54,7 +54,7 @@ class Writer(threading.Thread):
         self._clients = {}
         self._asked = ()  # The last request, for error messages.
         self._numbers = itertools.count()
-        self._written = [self._new_key() for _ in range(KEYS_A_CLIENT)]
+        self._written = [self._new_key() for _ in range(KEYS_PER_CLIENT)]
         self._uncertain = []  # Keys whose last write has an unknown outcome.
         self._stopping = threading.Event()
         self.requests = 0
@@ -100,7 +100,7 @@ class Writer(threading.Thread):
             action(self._client(node))
         except redis.RedisError as error:
             if (may_fail or node in self._away
-                    or self._was_passed_on(began, error)):
+                    or self._was_forwarded(began, error)):
                 self.forgiven += 1
             else:
                 self.failures.append(f"{' '.join(self._asked)} at {node.name}, {time.monotonic() - began:.3f} s: "
@@ -109,7 +109,7 @@ class Writer(threading.Thread):
         self.slowest_s = max(self.slowest_s, time.monotonic() - began)
         return True
 
-    def _was_passed_on(self, began, error):
+    def _was_forwarded(self, began, error):
         """Returns whether the write may have been forwarded to a node that then stopped. Such a
         write is not retried.
         """

@@ -60,11 +60,11 @@ def reserved_ports(ports):
 
 
 class ServerFailed(Exception):
-    """A server ended by itself; the message holds the end of its log."""
+    """A server exited unexpectedly; the message holds the end of its log."""
 
 
 class Process:
-    """A child process; ended at the latest when this one exits."""
+    """A child process that is killed if it is still running when its parent exits."""
 
     def __init__(self, name, command, folder):
         self.name = name
@@ -80,7 +80,7 @@ class Process:
         return self._child.pid
 
     def start(self, extra=()):
-        """Starts the process; its log goes on where an earlier run's ended."""
+        """Starts the process, appending to the log of earlier runs."""
         self.check_no_crash()
         with self.log_path.open("ab") as log:
             self._log_start = log.tell()
@@ -144,8 +144,8 @@ class Process:
             raise ServerFailed(f"{self.name} did not stop within {STOP_TIMEOUT_S} s:\n"
                                + self.log()[-3000:]) from None
 
-    def wait_end(self, timeout_s=STOP_TIMEOUT_S):
-        """The exit code of a process that ends by itself."""
+    def wait_for_exit(self, timeout_s=STOP_TIMEOUT_S):
+        """Waits for the process to exit and returns its exit code."""
         return self._child.wait(timeout_s)
 
     def cpu_ticks(self):

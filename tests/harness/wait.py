@@ -2,7 +2,7 @@
 
 import time
 
-SECONDS_BETWEEN_LOOKS = 0.02
+POLL_INTERVAL_S = 0.02
 
 
 def wait_until(condition, timeout_s, what):
@@ -14,7 +14,7 @@ def wait_until(condition, timeout_s, what):
             return value
         if time.monotonic() > deadline:
             raise TimeoutError(f"timed out after {timeout_s} s waiting for: {what}")
-        time.sleep(SECONDS_BETWEEN_LOOKS)
+        time.sleep(POLL_INTERVAL_S)
 
 
 def wait_for_time(when):

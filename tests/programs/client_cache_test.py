@@ -22,9 +22,9 @@ class ClientCacheTest(ProgramCase):
         self.wait_until_warm()
 
     def wait_for_more(self, word, count):
-        goal = len(self.cache.told(word)) + count
+        goal = len(self.cache.reported(word)) + count
         with self.logs_on_timeout(self.cache):
-            wait_until(lambda: len(self.cache.told(word)) >= goal or not self.cache.alive(),
+            wait_until(lambda: len(self.cache.reported(word)) >= goal or not self.cache.alive(),
                        TIMEOUT_S, f"the cache says '{word}'")
         self.assertTrue(self.cache.alive(), self.cache.log()[-3000:])
 
@@ -33,8 +33,8 @@ class ClientCacheTest(ProgramCase):
 
     def assert_ages(self, phase, bound_s):
         """Checks the age of the values served since the last call."""
-        ages_ms = self.cache.told("oldest_ms")[self.reports_seen:]
-        hits = sum(self.cache.told("hits")[self.reports_seen:])
+        ages_ms = self.cache.reported("oldest_ms")[self.reports_seen:]
+        hits = sum(self.cache.reported("hits")[self.reports_seen:])
         self.reports_seen += len(ages_ms)
         print(f"{phase}: {hits} hits, the oldest value {max(ages_ms)} ms, "
               f"allowed {bound_s * 1000:.0f} ms", flush=True)
@@ -48,12 +48,12 @@ class ClientCacheTest(ProgramCase):
         self.wait_for_more("written", 20)
         self.assert_ages("no cut", AGE_MAX_S)
 
-    def test_client_cache_while_links_are_cut(self):
+    def test_client_cache_during_network_partitions(self):
         self.need_npm()
         if self.on_redis:
             self.skipTest("one redis-server has no links to cut")
         if not succeeds("nft", "list", "tables"):
-            self.skipTest("cuts need nftables, and root")
+            self.skipTest("network partitions need nftables, and root")
         nodes = self.enterContext(Nodes(3, {"workers": 2}))
         reader, second, third = nodes.all.values()
         firewall = self.enterContext(Firewall(f"kindred_programs_{os.getpid()}", reader.peer_port))
@@ -65,7 +65,7 @@ class ClientCacheTest(ProgramCase):
                 firewall.drop(reader.host, other.host)
             began = time.time()
             if bound_s is None:
-                wait_until(lambda: reader.kindred()["members_up"] == 1, 30, "the cut is noticed")
+                wait_until(lambda: reader.kindred()["members_up"] == 1, 30, "the network partition is detected")
                 bound_s = AGE_MAX_S + time.time() - began
             self.wait_for_more("written", 2)
             wait_for_time(time.time() + bound_s + BEYOND_THE_BOUND_S)

@@ -7,7 +7,7 @@ from program_case import APPS, TIMEOUT_S, ProgramCase
 class MessagesTest(ProgramCase):
     def test_socket_io(self):
         self.need_npm()
-        self.assert_ends_well(self.start_app("socket_io.js", *self.start_nodes()))
+        self.assert_exits_cleanly(self.start_app("socket_io.js", *self.start_nodes()))
 
     def test_action_cable(self):
         self.need_ruby("actioncable", "puma", "redis")
@@ -18,4 +18,4 @@ class MessagesTest(ProgramCase):
         for server in servers:
             server.wait_for_log("Listening on", TIMEOUT_S)
         with self.logs_on_timeout(*servers):
-            self.assert_ends_well(self.start_app("action_cable_guests.js", *ports.values()))
+            self.assert_exits_cleanly(self.start_app("action_cable_guests.js", *ports.values()))

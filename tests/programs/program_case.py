@@ -26,24 +26,24 @@ TIMEOUT_S = 120
 
 
 class Program(Process):
-    """A process that tells what it does in lines such as 'done 17'. Its children end with it."""
+    """A process that reports progress in lines such as 'done 17'. Killing it also kills its children."""
 
     def __init__(self, name, command, folder, environment):
         settings = [f"{variable}={value}" for variable, value in environment.items()]
         super().__init__(name, ["setsid", "env", *settings, *command], folder)
 
-    def told(self, word):
+    def reported(self, word):
         """The numbers that it has printed after this word, in all its runs."""
         log = self.log_path.read_text(errors="replace")
         return [int(number) for number in re.findall(rf"^{word} (\d+)\n", log, re.MULTILINE)]
 
-    def tell(self, news):
+    def notify(self, event):
         """Signals the program by creating a file with this name."""
-        (self.folder / news).touch()
+        (self.folder / event).touch()
 
     def kill(self):
         if self.alive():
-            with contextlib.suppress(ProcessLookupError):  # it has no group of its own yet
+            with contextlib.suppress(ProcessLookupError):  # The process group does not exist yet.
                 os.killpg(self.pid, signal.SIGKILL)
         super().kill()
 
@@ -85,10 +85,10 @@ class ProgramCase(unittest.TestCase):
     def start_app(self, name, *arguments):
         return self.start(INTERPRETERS[(APPS / name).suffix], APPS / name, *arguments)
 
-    def assert_ends_well(self, program):
+    def assert_exits_cleanly(self, program):
         with self.logs_on_timeout(program):
             wait_until(lambda: not program.alive(), TIMEOUT_S, f"{program.name} has ended")
-        self.assertEqual(program.wait_end(), 0, program.log()[-4000:])
+        self.assertEqual(program.wait_for_exit(), 0, program.log()[-4000:])
 
     @contextlib.contextmanager
     def logs_on_timeout(self, *programs):
@@ -133,7 +133,7 @@ class ProgramCase(unittest.TestCase):
         """
         self.start_nodes()
         if together and not self.on_redis:
-            self._keep_together(*together)
+            self._colocate(*together)
         self.put_leader_first(key)
         proxy = self._start_haproxy([node.port for node in self.nodes])
         self.environment["REDIS_URL"] = f"redis://127.0.0.1:{proxy.port}"
@@ -143,16 +143,16 @@ class ProgramCase(unittest.TestCase):
         with self.logs_on_timeout(program):
             program.wait_for_log("midway", TIMEOUT_S)
         self.nodes[0].kill()
-        program.tell("killed")
+        program.notify("killed")
 
     def assert_outlives_its_node(self, app, key="any"):
         self.start_behind_proxy(key)
         program = self.start_app(app)
         self.kill_node_midway(program)
-        self.assert_ends_well(program)
+        self.assert_exits_cleanly(program)
         print(program.log().splitlines()[-1], flush=True)
 
-    def _keep_together(self, pattern, parts):
+    def _colocate(self, pattern, parts):
         self.client(0).execute_command("KEYSPACE", "SET", pattern, "TOGETHER", parts)
         wait_until(lambda: len({redis_cli(node.port, "KEYSPACE", "LIST") for node in self.nodes}) == 1,
                    TIMEOUT_S, "every node knows the keyspace")

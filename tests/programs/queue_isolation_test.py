@@ -18,14 +18,14 @@ class HealthyTests(BullmqTests):
     def run_bullmq(self, scenario):
         self.need_npm()
         urls = self.start_nodes(self.NODES, self.WORKERS)
-        self.assert_ends_well(self.start_app("bullmq_isolation.js", scenario, *urls))
+        self.assert_exits_cleanly(self.start_app("bullmq_isolation.js", scenario, *urls))
 
     def test_rq_jobs_succeed(self):
         self.need_python("rq")
         for url in (self.start_nodes(self.NODES, self.WORKERS) * 2)[:2]:
             self.environment["REDIS_URL"] = url
             self.start_app("rq_jobs.py", "work")
-        self.assert_ends_well(self.start_app("rq_jobs.py", "batch"))
+        self.assert_exits_cleanly(self.start_app("rq_jobs.py", "batch"))
 
 
 class OneNode(HealthyTests, ProgramCase):
@@ -53,4 +53,4 @@ class NodeKilled(BullmqTests, ProgramCase):
         self.environment["AWAIT_KILL"] = 1
         program = self.start_app("bullmq_isolation.js", scenario, *self.urls()[1:])
         self.kill_node_midway(program)
-        self.assert_ends_well(program)
+        self.assert_exits_cleanly(program)

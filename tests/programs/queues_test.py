@@ -18,20 +18,20 @@ class QueuesTest(ProgramCase):
             if supervised and not worker.alive():
                 print("the worker ended and is started again", flush=True)
                 worker.start()
-            done = set(worker.told("done"))
+            done = set(worker.reported("done"))
             return max(queued) in done and len(queued - done) <= lost_max
 
         with self.logs_on_timeout(worker, producer):
-            wait_until(lambda: len(worker.told("done")) >= DONE_BEFORE_THE_KILL or not producer.alive()
+            wait_until(lambda: len(worker.reported("done")) >= DONE_BEFORE_THE_KILL or not producer.alive()
                        or "TRYAGAIN" in worker.log(), TIMEOUT_S, "the first jobs are done")
             self.assertNotIn("TRYAGAIN", worker.log())
-            self.assertEqual(producer.told("unsure"), [], producer.log()[-3000:])
+            self.assertEqual(producer.reported("unsure"), [], producer.log()[-3000:])
             self.kill_node_midway(producer)
-            self.assert_ends_well(producer)
-            queued, unsure = set(producer.told("queued")), set(producer.told("unsure"))
+            self.assert_exits_cleanly(producer)
+            queued, unsure = set(producer.reported("queued")), set(producer.reported("unsure"))
             self.assertGreater(max(queued), max(unsure, default=0), "the producer has recovered")
             wait_until(finished, TIMEOUT_S, f"all jobs but {lost_max} are done")
-        done = worker.told("done")
+        done = worker.reported("done")
         twice = len(done) - len(set(done))
         print(f"{len(queued)} jobs, {len(queued - set(done))} lost, {twice} done twice, "
               f"{len(unsure)} errors at the producer", flush=True)
@@ -47,7 +47,7 @@ class QueuesTest(ProgramCase):
         # The interrupted BRPOP may lose a job. A producer retry and a lost acknowledgement may each
         # duplicate one.
         self.assert_jobs_are_done(worker, self.start_app("celery_jobs.py"), lost_max=1, twice_max=2)
-        self.assert_ends_well(self.start_app("celery_jobs.py", *worker.told("done")))
+        self.assert_exits_cleanly(self.start_app("celery_jobs.py", *worker.reported("done")))
 
     def test_sidekiq(self):
         self.need_ruby("sidekiq")
@@ -56,7 +56,7 @@ class QueuesTest(ProgramCase):
         worker.wait_for_log("working", TIMEOUT_S)
         # The interrupted BRPOP may lose a job, and a retry by redis-rb may duplicate one.
         self.assert_jobs_are_done(worker, self.start_app("sidekiq_jobs.rb"), lost_max=1, twice_max=1)
-        self.assert_ends_well(self.start_app("sidekiq_jobs.rb", "later"))
+        self.assert_exits_cleanly(self.start_app("sidekiq_jobs.rb", "later"))
         worker.wait_for_log("the scheduled job was retried", TIMEOUT_S)
 
     def test_rq(self):
@@ -67,7 +67,7 @@ class QueuesTest(ProgramCase):
         # A job that the worker had popped but not started may be lost.
         self.assert_jobs_are_done(worker, self.start_app("rq_jobs.py", "produce"), lost_max=1,
                                   twice_max=0, supervised=True)
-        self.assert_ends_well(self.start_app("rq_jobs.py", "depend"))
+        self.assert_exits_cleanly(self.start_app("rq_jobs.py", "depend"))
 
     def run_bullmq(self, prefix, together):
         self.need_npm()
@@ -77,7 +77,7 @@ class QueuesTest(ProgramCase):
         # The active job may run twice if BullMQ considers it stalled.
         self.assert_jobs_are_done(worker, self.start_app("bullmq_jobs.js", "produce", prefix),
                                   lost_max=0, twice_max=1)
-        self.assert_ends_well(self.start_app("bullmq_jobs.js", "later", prefix))
+        self.assert_exits_cleanly(self.start_app("bullmq_jobs.js", "later", prefix))
 
     def test_bullmq_with_default_settings(self):
         self.run_bullmq("bull", None)
@@ -91,7 +91,7 @@ class QueuesTest(ProgramCase):
     def run_bullmq_on_all_nodes(self, prefix, jobs):
         self.need_npm()
         self.environment["REDIS_URLS"] = ",".join(self.start_nodes())
-        self.assert_ends_well(self.start_app("bullmq_jobs.js", "spread", prefix, jobs))
+        self.assert_exits_cleanly(self.start_app("bullmq_jobs.js", "spread", prefix, jobs))
         for number in range(3):
             errors = self.client(number).info("errorstats")
             for kind in ("TRYAGAIN", "NOQUORUM", "NOREPLICAS"):
@@ -110,7 +110,7 @@ class QueuesTest(ProgramCase):
             program = self.start_app("bullmq_jobs.js", "backlog", prefix)
             for phase in ("drained", "cleaned", "obliterated", "delayed"):
                 program.wait_for_log(phase, TIMEOUT_S)
-            self.assert_ends_well(program)
+            self.assert_exits_cleanly(program)
 
     def test_bullmq_with_a_backlog_of_50000_beside_a_producer(self):
         self.need_npm()
@@ -119,17 +119,17 @@ class QueuesTest(ProgramCase):
         with self.logs_on_timeout(program):
             for count in range(5000, 50001, 5000):  # a script for each job: minutes in all
                 program.wait_for_log(f"for {count} jobs", TIMEOUT_S)
-        self.assert_ends_well(program)
+        self.assert_exits_cleanly(program)
         print(program.log(), end="", flush=True)
 
-    def test_bullmq_worker_gets_its_turn_beside_a_busy_producer(self):
+    def test_bullmq_worker_is_not_starved_by_a_busy_producer(self):
         self.need_npm()
         self.start_behind_proxy()
         worker = self.start_app("bullmq_jobs.js", "work", "bull")
         worker.wait_for_log("working", TIMEOUT_S)
         producer = self.start_app("bullmq_jobs.js", "produce", "bull")
         producer.wait_for_log("queued 500", TIMEOUT_S)
-        done, queued = len(worker.told("done")), len(producer.told("queued"))
+        done, queued = len(worker.reported("done")), len(producer.reported("queued"))
         print(f"{done} jobs done while {queued} were queued", flush=True)
         self.assertNotIn("TRYAGAIN", worker.log())
         self.assertGreaterEqual(done, queued / 10)

@@ -1,4 +1,4 @@
-"""Runs real programs on three nodes. Closes with 'N passed, N failed, N skipped'."""
+"""Runs real programs on three nodes. The last line is 'N passed, N failed, N skipped'."""
 
 import argparse
 import pathlib

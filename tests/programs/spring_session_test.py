@@ -39,14 +39,14 @@ class Application:
         self.client.publish(CREATED + session, user)
         self.touch(session, LONG_MS)
 
-    def touch(self, session, lifetime_ms):
-        self.client.hset(SESSION + session, "maxInactiveInterval", lifetime_ms // 1000)
-        minute = EXPIRATIONS + str(int(time.time() + lifetime_ms / 1000) // 60 + 1)
+    def touch(self, session, ttl_ms):
+        self.client.hset(SESSION + session, "maxInactiveInterval", ttl_ms // 1000)
+        minute = EXPIRATIONS + str(int(time.time() + ttl_ms / 1000) // 60 + 1)
         self.client.sadd(minute, "expires:" + session)
-        self.client.pexpire(minute, lifetime_ms + GRACE_MS)
-        self.client.pexpire(SESSION + session, lifetime_ms + GRACE_MS)
+        self.client.pexpire(minute, ttl_ms + GRACE_MS)
+        self.client.pexpire(SESSION + session, ttl_ms + GRACE_MS)
         self.client.append(MARKER + session, "")
-        self.client.pexpire(MARKER + session, lifetime_ms)
+        self.client.pexpire(MARKER + session, ttl_ms)
 
     def change_id(self, old, new):
         for prefix in (SESSION, MARKER):
@@ -72,18 +72,18 @@ class Application:
 
 
 class SpringSessionTest(ProgramCase):
-    def assert_all_hear(self, applications, expected):
+    def assert_all_receive(self, applications, expected):
         def heard():
             for application in applications:
                 application.listen()
             return all(set(application.heard) >= set(expected) for application in applications)
         try:
-            wait_until(heard, 30, "every application has heard everything")
+            wait_until(heard, 30, "every application has received all events")
         finally:
             for application in applications:
                 self.assertCountEqual(application.heard, expected)
 
-    def test_spring_session_ends_are_heard_once_everywhere(self):
+    def test_spring_session_ends_are_notified_once_on_every_node(self):
         self.start_nodes()
         applications = [Application(self.client(number)) for number in range(3)]
         expected, living, due = [], set(), {}
@@ -105,7 +105,7 @@ class SpringSessionTest(ProgramCase):
                 another.touch(session, SHORT_MS)
                 due[session] = time.monotonic() + SHORT_MS / 1000
                 expected.append(("expired", session))
-        self.assert_all_hear(applications, expected)
+        self.assert_all_receive(applications, expected)
         late_s = max(each.heard_at[session] - due[session] for each in applications for session in due)
         print(f"expiries were handled at most {late_s:.2f} s late", flush=True)
 
@@ -114,5 +114,5 @@ class SpringSessionTest(ProgramCase):
             self.assertEqual([each.client.exists(MARKER + session) for each in applications], [0] * 3)
         last = living.pop()
         applications[0].touch(last, SHORT_MS)
-        self.assert_all_hear(applications, [*expected, ("expired", last)])
+        self.assert_all_receive(applications, [*expected, ("expired", last)])
         self.assertEqual(applications[1].client.smembers(INDEX + "ada"), living)

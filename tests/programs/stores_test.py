@@ -23,7 +23,7 @@ class StoresTest(ProgramCase):
 
 
 class OwnSuitesTest(ProgramCase):
-    """These suites take a broken connection for a failure. So the test in which the node dies may run
+    """These suites treat a broken connection as a failure. So the test in which the node dies may run
     again, and no other."""
 
     def setUp(self):
@@ -41,18 +41,18 @@ class OwnSuitesTest(ProgramCase):
         vitest = self.start("node", MODULES / "vitest" / "vitest.mjs", "run", "--root", self.suite,
                             "--testTimeout", TIMEOUT_S * 1000,
                             KILL_PID=self.nodes[0].pid, KILL_AT_SET=kill_at_set)
-        self.assert_ends_well(vitest)
-        self.assertEqual(vitest.told("killed"), [kill_at_set], vitest.log())
+        self.assert_exits_cleanly(vitest)
+        self.assertEqual(vitest.reported("killed"), [kill_at_set], vitest.log())
         self.assertFalse(self.nodes[0].alive())
-        self.assertEqual(vitest.told("unexcused"), [], vitest.log())
+        self.assertEqual(vitest.reported("unexcused"), [], vitest.log())
         print(re.search(r"Tests +(\d+) passed \(\1\)", vitest.log())[1], "of its tests pass,",
-              len(vitest.told("repeated")), "at the second try", flush=True)
+              len(vitest.reported("repeated")), "at the second try", flush=True)
 
     def test_connect_redis(self):
         package = MODULES / "connect-redis"
         shutil.copy(package / "index.ts", self.suite)
         # The suite writes 1,000 sessions that live for a second, one by one, and wants to count them
-        # all. A busy machine is too slow for that, so they live longer here; their end is not tested.
+        # all. A busy machine is too slow for that, so they live longer here; their expiry is not tested.
         text, second = (package / "index_test.ts").read_text(), "Date.now() + 1000)"
         self.assertEqual(text.count(second), 1)
         # node-redis reconnects only if it has an error listener.

@@ -23,22 +23,22 @@ TAGS = ("-needs:debug -needs:repl -needs:save -needs:config-maxmemory -needs:con
         "-needs:pfdebug -needs:reset")
 BASE_PORT = 25000
 UNIT_TIMEOUT_S = 120
-# How Redis lays out small values is of no concern here; the tests set it all the time.
+# The tests often configure Redis's encodings of small values, which do not apply to Kindred.
 ENCODING_SETTING = re.compile(r"\b(?:r config set|config_set) "
                               r"(?:(?:hash|set|list|zset|stream-node)-max-\S+|list-compress-depth) \S+"
                               r"|\"(?:hash|set|list|zset|stream-node)-max-\S+\" \S+")
 COLOURS = re.compile(r"\x1b\[[0-9;]*m")
 
-# Why a test fails, by unit and the start of its name; the page "What differs
+# Why a test fails, by unit and the start of its name; the page "Differences
 # from Redis" says the same.
 NO_DATASET_COUNTER = "there is no counter of changes since the last save"
-NO_BUSY = "a slow script is only in the way of its own keys' partition"
+NO_BUSY = "a slow script blocks only its own keys' partition"
 NO_MAXMEMORY = "there is no maxmemory to set"
 NO_DEBUG = "there is no DEBUG"
 OWN_SERVER = "the rest of the unit wants a server that it configures itself"
-SERVED_LATER = "who waits is served a moment after the push is answered"
-HUNDREDS = "~ trims whole hundreds"
-BUFFERS = "buffers of connections are kept and told in another way"
+SERVED_LATER = "a blocked client is served shortly after the reply to the push"
+HUNDREDS = "~ trims in multiples of 100"
+BUFFERS = "connection buffers are managed and reported differently"
 EXPLAINED = {
     "unit/bitops": {"SETBIT/BITFIELD only increase dirty": NO_DATASET_COUNTER},
     "unit/keyspace": {"Regression for pattern matching very long nested loops":
@@ -71,7 +71,7 @@ EXPLAINED = {
         "reject script": NO_MAXMEMORY,
     },
     "unit/auth": {
-        "Arbitrary command": "fails on Redis too: the tests' own connection was in already",
+        "Arbitrary command": "fails on Redis too: the test connection is already authenticated",
         "hentication required": OWN_SERVER,
     },
     "integration/redis-benchmark": {
@@ -92,7 +92,7 @@ UNITS = {"unit/tracking": 51, "unit/other": 10, "unit/type/string": 75, "unit/ty
          "unit/type/list-2": 2, "unit/type/list-3": 11, "unit/hyperloglog": 16, "unit/geo": 59,
          "integration/redis-cli": 28, "integration/redis-benchmark": 9}
 # These tests are skipped because their failures would block later tests.
-LEFT_OUT = "/" + "|".join((
+SKIPPED = "/" + "|".join((
     "^Timedout (read-only|script does not)",  # NO_BUSY
     "^FUNCTION - test (function|script) kill($| not working)",  # NO_BUSY
 ))
@@ -120,7 +120,7 @@ def run_unit(checkout, port, unit):
     """What Redis's runner prints about one unit."""
     command = ["./runtest", "--host", "127.0.0.1", "--port", str(port), "--baseport",
                str(BASE_PORT), "--durable", "--ignore-encoding",
-               "--ignore-digest", "--tags", TAGS, "--skiptest", LEFT_OUT, "--single", unit]
+               "--ignore-digest", "--tags", TAGS, "--skiptest", SKIPPED, "--single", unit]
     # Use a new process group, because tclsh and its clients outlive the script and hold the port.
     runner = subprocess.Popen(command, cwd=checkout, stdin=subprocess.DEVNULL, text=True,
                               stdout=subprocess.PIPE, stderr=subprocess.STDOUT, errors="replace",
@@ -133,8 +133,8 @@ def run_unit(checkout, port, unit):
     return COLOURS.sub("", output)
 
 
-def misses_of(output):
-    """(name, what was said) of each test that failed, or that ended the unit."""
+def failures_of(output):
+    """Returns (name, message) for each test that failed or aborted the unit."""
     body = output.split("!!! WARNING")[0]
     for part in re.split(r"^(?=\[(?:ok|err|exception|skip|ignore|ready|done|testing)\])", body,
                          flags=re.MULTILINE):
@@ -157,14 +157,14 @@ def run_and_explain(checkout, unit):
         output = run_unit(checkout, cluster.ports[0], unit)
     passed = len(re.findall("^.ok.: ", output, re.MULTILINE))
     print(f"{unit}: {passed} passed of {UNITS.get(unit, '?')}", flush=True)
-    misses = list(misses_of(output))
+    misses = list(failures_of(output))
     if passed == 0 and not misses:
         misses.append(("did not run", output))
         print(output[-1000:])
-    for name, said in misses:
+    for name, printed in misses:
         reason = explanation(unit, name)
         unexplained += reason is None
-        print(f"    {name}: {reason}" if reason else f"    UNEXPLAINED {said[:400].strip()}", flush=True)
+        print(f"    {name}: {reason}" if reason else f"    UNEXPLAINED {printed[:400].strip()}", flush=True)
     return unexplained
 
 

@@ -6,7 +6,7 @@
 
 #include "protocol/peer/message_bytes.h"
 #include "replication/types/element_request.h"
-#include "replication/types/fingerprint.h"
+#include "replication/types/execution/fingerprint.h"
 #include "tests/unit/node/exchange_world.h"
 
 namespace kindred::catch_up_test {

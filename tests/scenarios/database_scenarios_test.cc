@@ -5,11 +5,12 @@
 #include <utility>
 #include <vector>
 
+#include "protocol/record/key_codec.h"
 #include "protocol/record/node_file.h"
 #include "protocol/record/saved_replica.h"
-#include "replication/membership/key_edits.h"
-#include "server/notifications/expiry_votes.h"
-#include "server/routing/key_layout.h"
+#include "replication/colocation/key_layout.h"
+#include "replication/membership/changes/key_edits.h"
+#include "replication/notifications/expiry_votes.h"
 #include "tests/unit/node/exchange_world.h"
 
 namespace kindred {
@@ -45,14 +46,14 @@ class Databases : public testing::Test {
     return run(key, OpKind::kRead).state.has_live_sibling(world_.now.cluster_ms);
   }
   void flush(DatabaseSet databases) {
-    ++world_.document.epoch;
-    flush_databases(databases, stamp_at_ms(++world_.now.cluster_ms), &world_.document);
-    world_.install(world_.document.flush_stamp);
+    ++world_.cluster_config.epoch;
+    flush_databases(databases, stamp_at_ms(++world_.now.cluster_ms), &world_.cluster_config);
+    world_.install(world_.cluster_config.flush_stamp);
   }
   uint64_t count(DatabaseId database) {
     uint64_t keys = 0;
     for (uint16_t partition = 0; partition < exchange_test::kPartitions; ++partition) {
-      keys += world_.peer(2).shard().copies().at(partition).count.of(database).live(
+      keys += world_.peer(2).shard().replicas().at(partition).count.of(database).live(
           world_.now.cluster_ms);
     }
     return keys;
@@ -82,7 +83,7 @@ TEST_F(Databases, KeyCountsAreSavedAtShutdown) {
   write(name);
   write(key_in(7, name), 60'000);
   world_.pass_ms(1000);
-  const SavedReplica saved = world_.peer(1).shard().saved_copy(exchange_test::kPartition).value();
+  const SavedReplica saved = world_.peer(1).shard().saved_replica(exchange_test::kPartition).value();
   EXPECT_EQ(saved.other_counts.at(7).expiring, 1U);
   std::string bytes;
   encode_saved_replica(1, 1, saved, &bytes);
@@ -92,26 +93,26 @@ TEST_F(Databases, KeyCountsAreSavedAtShutdown) {
 }
 
 TEST_F(Databases, ConfigurationUsesTheOlderFormatIfPossible) {
-  ClusterConfig& document = world_.document;
-  const auto version = [&document] {
+  ClusterConfig& cluster_config = world_.cluster_config;
+  const auto version = [&cluster_config] {
     std::string bytes;
-    encode_cluster(document, &bytes);
+    encode_cluster(cluster_config, &bytes);
     ClusterConfig read;
     EXPECT_EQ(decode_cluster(bytes, &read), ClusterBytes::kValid);
-    EXPECT_TRUE(read == document);
+    EXPECT_TRUE(read == cluster_config);
     return bytes[8];
   };
   flush(only_database(3));
   EXPECT_EQ(version(), 5);
   flush(kAllDatabases);
   EXPECT_EQ(version(), 4);
-  const ClusterConfig seen = document;
+  const ClusterConfig seen = cluster_config;
   for (int tries = 0; tries < 2; ++tries) {
-    EXPECT_EQ(swap_databases(0, 3, seen, &document), "");
-    EXPECT_EQ(document.database_numbered(0), 3);
+    EXPECT_EQ(swap_databases(0, 3, seen, &cluster_config), "");
+    EXPECT_EQ(cluster_config.database_numbered(0), 3);
   }
-  EXPECT_NE(swap_databases(0, 4, seen, &document), "");
-  ASSERT_EQ(begin_key_migration({{.pattern = "k*", .together = 2}}, 1, &document), "");
+  EXPECT_NE(swap_databases(0, 4, seen, &cluster_config), "");
+  ASSERT_EQ(begin_key_migration({{.pattern = "k*", .together = 2}}, 1, &cluster_config), "");
   EXPECT_EQ(version(), 5);
 }
 
@@ -148,11 +149,11 @@ class MigratedVersions : public Databases {
     return run_at(2, key, read).state;
   }
   void begin() {
-    ClusterConfig& document = world_.document;
-    ++document.epoch;
-    ASSERT_EQ(begin_key_migration({{.pattern = "k*", .together = 0}}, 1, &document), "");
-    ASSERT_EQ(begin_migrating_keys(document.epoch++, &document), "");
-    world_.install(document.flush_stamp);
+    ClusterConfig& cluster_config = world_.cluster_config;
+    ++cluster_config.epoch;
+    ASSERT_EQ(begin_key_migration({{.pattern = "k*", .together = 0}}, 1, &cluster_config), "");
+    ASSERT_EQ(begin_migrating_keys(cluster_config.epoch++, &cluster_config), "");
+    world_.install(cluster_config.flush_stamp);
   }
 };
 
@@ -163,7 +164,7 @@ TEST_F(MigratedVersions, WriteDoesNotCoverAnUnseenMigratedVersion) {
   }
   run_at(3, name, put("old"));
   begin();
-  const std::string moved = KeyLayout(world_.document).full_key(0, name);
+  const std::string moved = KeyLayout(kKeyCodec, world_.cluster_config).full_key(0, name);
   ASSERT_NE(moved, name);
   std::string record;
   encode_record(ref(moved), state_of(name), &record);
@@ -174,9 +175,9 @@ TEST_F(MigratedVersions, WriteDoesNotCoverAnUnseenMigratedVersion) {
 }
 
 TEST_F(MigratedVersions, ScanFindsWritesOfTheOldQuorum) {
-  world_.document.keyspaces = {{.pattern = "k*", .write = 1}};
-  ++world_.document.epoch;
-  world_.install(world_.document.flush_stamp);
+  world_.cluster_config.keyspaces = {{.pattern = "k*", .write = 1}};
+  ++world_.cluster_config.epoch;
+  world_.install(world_.cluster_config.flush_stamp);
   world_.drops = [](NodeId, NodeId, const Message& message) {
     return std::holds_alternative<Replicate>(message);
   };
@@ -206,14 +207,14 @@ class Expiry : public Databases {
   /// Returns the expired keys that a subscriber is notified of within `ms`.
   Names told_within(uint64_t ms) {
     Names told;
-    for (uint64_t passed = 0; passed < ms; passed += Shard::kExpiryLookMs) {
-      world_.now.cluster_ms += Shard::kExpiryLookMs;
-      world_.pass_ms(Shard::kExpiryLookMs);
+    for (uint64_t passed = 0; passed < ms; passed += Shard::kExpiryPollMs) {
+      world_.now.cluster_ms += Shard::kExpiryPollMs;
+      world_.pass_ms(Shard::kExpiryPollMs);
       for (NodeId id = 1; id <= 3; ++id) {
         Shard& shard = world_.peer(id).shard();
-        shard.look_for_expired(world_.now);
+        shard.poll_expired(world_.now);
         for (const auto& one : std::exchange(shard.notifications().expired, {})) {
-          if (votes_.add(id, {0, one.key, one.at_ms, one.copies_needed}, world_.now.cluster_ms)) {
+          if (votes_.add(id, {0, one.key, one.at_ms, one.replicas_needed}, world_.now.cluster_ms)) {
             told.push_back(one.key);
           }
         }
@@ -241,10 +242,10 @@ TEST_F(Expiry, LaggingScanReportsMissedKeys) {
   write("k", 200);
   watch();
   Shard& shard = world_.peer(1).shard();
-  shard.look_for_expired(world_.now);
+  shard.poll_expired(world_.now);
   EXPECT_FALSE(shard.notifications().misses_expired);
   world_.now.cluster_ms += 1500;  // The engine has still not answered.
-  shard.look_for_expired(world_.now);
+  shard.poll_expired(world_.now);
   EXPECT_TRUE(std::exchange(shard.notifications().misses_expired, false));
   EXPECT_EQ(told_within(3000), Names{"k"});
   EXPECT_FALSE(shard.notifications().misses_expired);
@@ -298,7 +299,7 @@ TEST_F(Expiry, NotifiesForAKeyRewrittenJustAfterExpiry) {
 
 TEST(FullExpiryIndex, KeepsTheEarliestKeysAndReportsItsHorizon) {
   ExpiryIndex index(1200);
-  index.turn(true);
+  index.set_enabled(true);
   for (uint64_t end = 100; end > 0; --end) {
     index.note_change({.key = "k", .hash = end}, {}, {.live = true, .expiry_time_ms = end}, 0);
   }

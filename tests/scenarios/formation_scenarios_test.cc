@@ -1,4 +1,4 @@
-// Tests cluster formation (docs/design/founding.md) with complete membership state machines in
+// Tests cluster formation (docs/design/cluster-formation.md) with complete membership state machines in
 // virtual time.
 
 #include <gmock/gmock.h>
@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "protocol/peer/frame.h"
-#include "protocol/peer/frame_reader.h"
+#include "protocol/peer/framing/frame.h"
+#include "protocol/peer/framing/frame_reader.h"
 #include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
@@ -35,7 +35,7 @@ class FormationScenarios : public testing::Test {
   bool are_one_cluster(const Nodes& nodes, uint64_t ms_max = 5'000) {
     return world_.run_until([&] { return world_.is_one_cluster(nodes); }, ms_max);
   }
-  ClusterId cluster_of(std::size_t node) { return world_.machine(node).document()->cluster_id; }
+  ClusterId cluster_of(std::size_t node) { return world_.machine(node).cluster_config()->cluster_id; }
   std::string fatal_of(std::size_t node) { return world_.driver(node).fatal.value_or(""); }
   void set_seeds(std::size_t node, const Nodes& seeds) {
     world_.config(node).seeds.clear();
@@ -57,8 +57,8 @@ TEST_F(FormationScenarios, WaitsForALateSeed) {
   add({0, 1, 2}, {0, 1, 2});
   start({0, 1});
   world_.run_ms(60'000);
-  EXPECT_FALSE(world_.machine(0).document());
-  EXPECT_FALSE(world_.machine(1).document());
+  EXPECT_FALSE(world_.machine(0).cluster_config());
+  EXPECT_FALSE(world_.machine(1).cluster_config());
   start({2});
   EXPECT_TRUE(are_one_cluster({0, 1, 2}, 2'000));
 }
@@ -69,7 +69,7 @@ TEST_F(FormationScenarios, UnreachableSeedBlocksFormationUntilRemoved) {
   start({0, 1, 2});
   world_.run_ms(60'000);
   for (const std::size_t node : {0, 1, 2}) {
-    EXPECT_FALSE(world_.machine(node).document());
+    EXPECT_FALSE(world_.machine(node).cluster_config());
     EXPECT_TRUE(world_.has_logged(node, World::text(kNobody)));
     EXPECT_TRUE(world_.disk(node)->promised_to.is_none()) << "a waiting node makes no promise";
   }
@@ -94,7 +94,7 @@ TEST_F(FormationScenarios, AFounderThatLosesItsDiskAtAnyPointLeavesOneCluster) {
       founder = world.machine(node).self() < world.machine(founder).self() ? node : founder;
     }
     world.run_until([&] { return world.has_logged(founder, "Forming cluster"); }, 5'000);
-    world.run_ms(after_ms);  // By the last value, all nodes have the configuration.
+    world.run_ms(after_ms);  // The last value is late enough for all nodes to have the configuration.
     world.wipe(founder);
     world.run_ms(1'000);
     world.start(founder);
@@ -155,7 +155,7 @@ TEST_F(FormationScenarios, MessagesFromAnotherClusterAreRejected) {
   ASSERT_TRUE(are_one_cluster({0, 1}));
   ASSERT_TRUE(are_one_cluster({2}));
   world_.run_ms(1'000);
-  const ClusterConfig before = *world_.machine(0).document();
+  const ClusterConfig before = *world_.machine(0).cluster_config();
   const uint64_t refused = world_.machine(0).metrics().foreign_messages;
 
   Gossip gossip;
@@ -164,7 +164,7 @@ TEST_F(FormationScenarios, MessagesFromAnotherClusterAreRejected) {
   gossip.message.kind = SwimKind::kPing;
   gossip.message.incarnation = 1;
   gossip.message.rumours = {{world_.machine(1).self(), 7, SwimState::kDead, 0}};
-  auto later = std::make_shared<ClusterConfig>(*world_.machine(2).document());
+  auto later = std::make_shared<ClusterConfig>(*world_.machine(2).cluster_config());
   later->epoch = 99;
   const Ballot ballot{7, world_.machine(2).self()};
   const ConfigNumber next = number_after(before);
@@ -178,7 +178,7 @@ TEST_F(FormationScenarios, MessagesFromAnotherClusterAreRejected) {
   EXPECT_GE(world_.machine(0).metrics().foreign_messages, refused + 6);
   EXPECT_TRUE(world_.has_logged(
       0, "Refused a message from a member of another cluster at " + World::text(2)));
-  EXPECT_EQ(*world_.machine(0).document(), before);
+  EXPECT_EQ(*world_.machine(0).cluster_config(), before);
   EXPECT_FALSE(world_.machine(0).progress().contains(world_.machine(2).self()));
   EXPECT_EQ(world_.machine(0).members_up(), 2u);
   EXPECT_FALSE(world_.driver(0).fatal);

@@ -9,9 +9,9 @@
 #include <string>
 #include <vector>
 
-#include "protocol/membership/message_codec.h"
-#include "protocol/peer/frame.h"
-#include "protocol/peer/frame_reader.h"
+#include "protocol/peer/membership/message_codec.h"
+#include "protocol/peer/framing/frame.h"
+#include "protocol/peer/framing/frame_reader.h"
 
 namespace kindred {
 namespace {
@@ -62,7 +62,7 @@ class Bob {
   std::vector<Rumour> words() const {
     std::vector<Rumour> words;
     for (const SwimPeer& peer : swim_.peers()) {
-      words.push_back(peer.word);
+      words.push_back(peer.gossip);
     }
     return words;
   }

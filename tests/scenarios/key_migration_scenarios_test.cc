@@ -1,5 +1,5 @@
 // Randomised tests that increment counters while colocation changes migrate their keys
-// (docs/design/together.md).
+// (docs/design/colocation.md).
 #include <gtest/gtest.h>
 
 #include <algorithm>
@@ -13,8 +13,9 @@
 #include <utility>
 #include <vector>
 
-#include "server/routing/key_router.h"
-#include "server/routing/migration_driver.h"
+#include "protocol/record/key_codec.h"
+#include "replication/colocation/key_router.h"
+#include "replication/colocation/migration_driver.h"
 #include "tests/unit/node/exchange_world.h"
 
 namespace kindred {
@@ -80,12 +81,12 @@ class RoutedCluster {
     Routed(RoutedCluster& of, NodeId self) : cluster(of), id(self), peer(of.world.peer(self)) {}
 
     void install() {
-      known = std::make_shared<ClusterConfig>(cluster.world.document);
-      cluster.world.install_document(peer);
+      known = std::make_shared<ClusterConfig>(cluster.world.cluster_config);
+      cluster.world.install_config(peer);
       router.set_cluster(known);
     }
     void take_turn() {
-      if (known->epoch < cluster.world.document.epoch && id != cluster.away_ &&
+      if (known->epoch < cluster.world.cluster_config.epoch && id != cluster.away_ &&
           cluster.world.random() % 4 == 0) {
         install();
       }
@@ -100,7 +101,7 @@ class RoutedCluster {
       for (auto& [token, page] : std::exchange(peer.pages, {})) {
         router.migrator().scanned(token, std::move(page));
       }
-      router.go_on(cluster.now_ms());
+      router.advance(cluster.now_ms());
       regrouper.tick(cluster.now_ms());
     }
     void increment(uint64_t key) {
@@ -127,7 +128,7 @@ class RoutedCluster {
       FAIL() << "no value is large";
     }
     uint8_t write_quorum() override { return 2; }
-    std::shared_ptr<const ClusterConfig> document() override { return known; }
+    std::shared_ptr<const ClusterConfig> cluster_config() override { return known; }
     NodeId driver_for(NodeId named) override {
       return named != cluster.away_ ? named : named % kRoutedNodes + 1;
     }
@@ -143,11 +144,11 @@ class RoutedCluster {
     }
     void edit_cluster_config(Edit edit,
                              std::function<void(std::string_view, uint64_t)> done) override {
-      ClusterConfig next = cluster.world.document;
+      ClusterConfig next = cluster.world.cluster_config;
       ++next.epoch;
       const std::string error = id == cluster.away_ ? "NOMAJORITY" : edit(&next);
       if (error.empty()) {
-        cluster.world.document = next;
+        cluster.world.cluster_config = next;
         install();
       }
       done(error, next.epoch);
@@ -161,7 +162,7 @@ class RoutedCluster {
     NodeId id;
     exchange_test::Peer& peer;
     std::shared_ptr<const ClusterConfig> known;
-    KeyRouter router{*this};
+    KeyRouter router{*this, kKeyCodec};
     MigrationDriver regrouper{id, *this};
   };
 

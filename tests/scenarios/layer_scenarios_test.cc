@@ -6,7 +6,8 @@
 #include <string>
 #include <vector>
 
-#include "replication/membership/ring_plan.h"
+#include "replication/membership/changes/move_progress.h"
+#include "replication/membership/changes/ring_plan.h"
 #include "tests/scenarios/reaping.h"
 #include "tests/unit/node/exchange_world.h"
 
@@ -56,21 +57,21 @@ std::string get(World& world, NodeId node, const KeyRef& key) {
 
 /// Sets N for the keys that start with k in the configuration. 0 selects the cluster's default.
 void want_copies(World& world, uint8_t copies, uint8_t quorum = 0) {
-  ++world.document.epoch;
+  ++world.cluster_config.epoch;
   Keyspace row;
   row.pattern = "k*";
-  row.copies = copies;
+  row.replicas = copies;
   row.read = quorum;
   row.write = quorum;
-  ASSERT_TRUE(put_keyspace(world.document.keyspaces, row));
-  ASSERT_EQ(add_layers(&world.document), "");
-  start_moves(&world.document);
+  ASSERT_TRUE(put_keyspace(world.cluster_config.keyspaces, row));
+  ASSERT_EQ(add_layers(&world.cluster_config), "");
+  start_moves(&world.cluster_config);
 }
 
 Progress progress_of(World& world) {
   Progress progress;
   for (NodeId id = 1; id <= world.peers.size(); ++id) {
-    progress[id].epoch = world.document.epoch;
+    progress[id].epoch = world.cluster_config.epoch;
     for (const Transfer& transfer : world.peer(id).shard().transfers()) {
       if (transfer.state != ReplicaState::kHandingOff) {
         progress[id].not_bootstrapped.push_back(transfer.partition);
@@ -83,16 +84,16 @@ Progress progress_of(World& world) {
 /// Advances the moves in a new epoch. Returns false if none can advance.
 bool step(World& world) {
   const Progress progress = progress_of(world);
-  ++world.document.epoch;
-  if (!advance_moves(progress, 2, &world.document)) {
-    --world.document.epoch;
+  ++world.cluster_config.epoch;
+  if (!advance_moves(progress, 2, &world.cluster_config)) {
+    --world.cluster_config.epoch;
     return false;
   }
   return true;
 }
 
 void install_everywhere(World& world) {
-  world.install(world.document.flush_stamp);
+  world.install(world.cluster_config.flush_stamp);
 }
 
 /// Runs until no partition is moving, and calls `between` at each stage.
@@ -109,7 +110,7 @@ void move_on(World& world, Between between) {
   }
   world.pass_ms(500);
   world.settle();
-  ASSERT_TRUE(world.document.moves.empty());
+  ASSERT_TRUE(world.cluster_config.moves.empty());
 }
 
 std::vector<NodeId> holders(World& world, const KeyRef& key) {
@@ -123,7 +124,7 @@ std::vector<NodeId> holders(World& world, const KeyRef& key) {
 }
 
 std::vector<NodeId> owners(const World& world, PartitionIndex partition) {
-  const auto list = world.document.ring.owners(partition);
+  const auto list = world.cluster_config.ring.owners(partition);
   std::vector<NodeId> nodes(list.begin(), list.end());
   std::sort(nodes.begin(), nodes.end());
   return nodes;
@@ -140,7 +141,7 @@ class LayerScenarios : public testing::TestWithParam<Change> {};
 // the keys, and anti-entropy must find nothing to repair.
 TEST_P(LayerScenarios, NoWriteIsLostWhileTheReplicaCountChanges) {
   World world(31, GetParam().nodes, 3);
-  world.pulls_documents = true;
+  world.pulls_configs = true;
   const KeyRef other = make_key("other", kPartitions);
   set(world, 1, other, "stays");
   for (uint64_t i = 0; i < 5; ++i) {
@@ -177,12 +178,12 @@ TEST_P(LayerScenarios, NoWriteIsLostWhileTheReplicaCountChanges) {
       EXPECT_EQ(owners(world, kLayer).size(), wanted);
     }
     for (const NodeId id : owners(world, kLayer)) {
-      LocalReplica& copy = world.peer(id).shard().copies().at(kLayer);
+      LocalReplica& copy = world.peer(id).shard().replicas().at(kLayer);
       EXPECT_EQ(copy.count.live(world.now.cluster_ms), expected.size() + 1) << "at " << id;
       EXPECT_TRUE(copy.tree.is_exact());
       EXPECT_EQ(
           copy.tree.tree().root(),
-          world.peer(owners(world, kLayer)[0]).shard().copies().at(kLayer).tree.tree().root());
+          world.peer(owners(world, kLayer)[0]).shard().replicas().at(kLayer).tree.tree().root());
     }
     exchange(world);
     for (auto& peer : world.peers) {
@@ -204,12 +205,12 @@ TEST(LayerScenarios, QuorumMustAgreeOnTheKeysPartition) {
   const KeyRef key = world.key(1);
   set(world, 1, key, "old");
   want_copies(world, 2);
-  world.install_document(world.peer(2));
-  world.install_document(world.peer(3));
+  world.install_config(world.peer(2));
+  world.install_config(world.peer(3));
   const ClientToken token = submit(world, 1, operation_on(key, OpKind::kSet, "new"));
   world.deliver_all();
   ASSERT_FALSE(world.peer(1).outcomes.contains(token)) << "two replicas reject the old epoch";
-  world.install_document(world.peer(1));
+  world.install_config(world.peer(1));
   world.settle();
   ASSERT_TRUE(world.peer(1).outcomes.contains(token));
   EXPECT_EQ(world.peer(1).outcomes.at(token).code, OutcomeCode::kOk);
@@ -219,13 +220,13 @@ TEST(LayerScenarios, QuorumMustAgreeOnTheKeysPartition) {
 TEST(LayerScenarios, SplitReplicaInheritsTheBootstrapState) {
   World world(33, 3);
   set(world, 1, world.key(1), "v");
-  world.peer(3).shard().copies().at(kPartition).state = ReplicaState::kBootstrapping;
+  world.peer(3).shard().replicas().at(kPartition).state = ReplicaState::kBootstrapping;
   want_copies(world, 2);
-  world.install_document(world.peer(3));
-  EXPECT_EQ(world.peer(3).shard().copies().at(kLayer).state, ReplicaState::kBootstrapping);
-  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, ReplicaState::kBootstrapping);
-  world.install_document(world.peer(1));
-  EXPECT_EQ(world.peer(1).shard().copies().at(kLayer).state, ReplicaState::kBootstrapped);
+  world.install_config(world.peer(3));
+  EXPECT_EQ(world.peer(3).shard().replicas().at(kLayer).state, ReplicaState::kBootstrapping);
+  EXPECT_EQ(world.peer(3).shard().replicas().at(kPartition).state, ReplicaState::kBootstrapping);
+  world.install_config(world.peer(1));
+  EXPECT_EQ(world.peer(1).shard().replicas().at(kLayer).state, ReplicaState::kBootstrapped);
 }
 
 // A node that knows the new layer omits its keys from the original partition's pages. A replica
@@ -233,21 +234,21 @@ TEST(LayerScenarios, SplitReplicaInheritsTheBootstrapState) {
 TEST(LayerScenarios, BootstrapRejectsPagesWithoutTheLayersKeys) {
   World world(36, 3);
   const KeyRef key = world.key(1);
-  ++world.document.epoch;
-  start_moves(&world.document);
-  ASSERT_TRUE(world.document.moves.empty()) << "the ring is already balanced";
+  ++world.cluster_config.epoch;
+  start_moves(&world.cluster_config);
+  ASSERT_TRUE(world.cluster_config.moves.empty()) << "the ring is already balanced";
   install_everywhere(world);
   set(world, 1, key, "v");
   want_copies(world, 4);
   world.peer(3).shard().found_corrupt(key);
-  world.install_document(world.peer(1));
-  world.install_document(world.peer(2));
+  world.install_config(world.peer(1));
+  world.install_config(world.peer(2));
   world.pass_ms(200);
-  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, ReplicaState::kBootstrapping);
-  world.install_document(world.peer(3));
+  EXPECT_EQ(world.peer(3).shard().replicas().at(kPartition).state, ReplicaState::kBootstrapping);
+  world.install_config(world.peer(3));
   world.pass_ms(200);
-  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, ReplicaState::kBootstrapped);
-  EXPECT_EQ(world.peer(3).shard().copies().at(kLayer).state, ReplicaState::kBootstrapped);
+  EXPECT_EQ(world.peer(3).shard().replicas().at(kPartition).state, ReplicaState::kBootstrapped);
+  EXPECT_EQ(world.peer(3).shard().replicas().at(kLayer).state, ReplicaState::kBootstrapped);
   EXPECT_FALSE(held(world.peer(3), key).never_written());
 }
 
@@ -260,7 +261,7 @@ TEST(LayerScenarios, KeyIsCountedInItsNewPartitionAfterASplit) {
   world.pass_ms(200);
   set(world, 1, key, "w");
   for (auto& peer : world.peers) {
-    LocalReplicas& copies = peer->shard().copies();
+    LocalReplicas& copies = peer->shard().replicas();
     EXPECT_EQ(copies.at(kPartition).tree.tree().keys(), 0U);
     EXPECT_EQ(copies.at(kLayer).tree.tree().keys(), 1U);
     EXPECT_EQ(copies.at(kLayer).count.live(world.now.cluster_ms), 1U);
@@ -282,7 +283,7 @@ TEST(LayerScenarios, NewLayerInheritsTheRoundMark) {
   want_copies(world, 2);
   install_everywhere(world);
   const auto mark_of = [&](NodeId id, uint16_t partition) {
-    return world.peer(id).shard().copies().at(partition).mark;
+    return world.peer(id).shard().replicas().at(partition).mark;
   };
   EXPECT_EQ(mark_of(1, kLayer).round, agreed);
   world.restart(1);
@@ -300,7 +301,7 @@ TEST(LayerScenarios, NewLayerInheritsTheRoundMark) {
     write.id = 1;
     write.key = key;
     write.key.partition = kLayer;
-    write.epoch = world.document.epochs[kLayer];
+    write.epoch = world.cluster_config.epochs[kLayer];
     write.rounds = {agreed, agreed};
     std::string record;
     encode_record(key, tombstone, &record);
@@ -337,7 +338,7 @@ TEST(LayerScenarios, ReadQuorumsOverlapWritesWhileNShrinks) {
   set(world, 1, key, "v");
   want_copies(world, 3, 2);
   install_everywhere(world);
-  EXPECT_EQ(world.document.find_move(kLayer)->phase, MovePhase::kReadOld);
+  EXPECT_EQ(world.cluster_config.find_move(kLayer)->phase, MovePhase::kReadOld);
   const ClientToken token = submit(world, 5, operation_on(key, OpKind::kRead));
   world.pass_ms(3'000);
   ASSERT_TRUE(world.peer(5).outcomes.contains(token));
@@ -357,12 +358,12 @@ TEST(LayerScenarios, WriteQuorumsOverlapBeforeNShrinks) {
   want_copies(world, 5, 3);
   install_everywhere(world);
   move_on(world, [](int) {});
-  ++world.document.epoch;
+  ++world.cluster_config.epoch;
   Keyspace row;
   row.pattern = "k*";
-  row.copies = row.read = row.write = 2;
-  ASSERT_TRUE(put_keyspace(world.document.keyspaces, row));
-  ASSERT_EQ(add_layers(&world.document), "");
+  row.replicas = row.read = row.write = 2;
+  ASSERT_TRUE(put_keyspace(world.cluster_config.keyspaces, row));
+  ASSERT_EQ(add_layers(&world.cluster_config), "");
   install_everywhere(world);
   world.is_cut = [](NodeId from, NodeId to) { return (from <= 3) != (to <= 3); };
   const ClientToken of_three = submit(world, 1, operation_on(key, OpKind::kSet, "v"));
@@ -395,19 +396,19 @@ TEST(LayerScenarios, LoweringNAfterARemovalLosesNoWrite) {
     write.id = 1;
     write.key = key;
     write.key.partition = kLayer;
-    write.epoch = world.document.epochs[kLayer];
+    write.epoch = world.cluster_config.epochs[kLayer];
     std::string record;
     encode_record(key, held, &record);
     write.record = record;
     world.peer(id).shard().receive(id, write, world.now);
   }
   gone(world, 4);
-  ++world.document.epoch;
+  ++world.cluster_config.epoch;
   StagedChange removal;
   removal.kind = ChangeKind::kRemove;
   removal.node = 4;
-  ASSERT_EQ(apply_change(removal, false, &world.document), "");
-  start_moves(&world.document);
+  ASSERT_EQ(apply_change(removal, false, &world.cluster_config), "");
+  start_moves(&world.cluster_config);
   install_everywhere(world);
   gone(world, 4);
   move_on(world, [](int) {});
@@ -468,22 +469,22 @@ TEST(LayerScenarios, NewReplicaInALayerIsNotErasedFirst) {
   State state;
   state.context.raise(1, agreed);
   state.context.raise(2, agreed);
-  for (const NodeId id : world.document.ring.owners(kPartition)) {
+  for (const NodeId id : world.cluster_config.ring.owners(kPartition)) {
     world.peer(id).hold(KeyRef::round_mark(kPartition, kPartitions), state, world.now);
   }
   want_copies(world, 4);
-  const Move* move = world.document.find_move(kLayer);
+  const Move* move = world.cluster_config.find_move(kLayer);
   ASSERT_NE(move, nullptr);
   Shard& arriving = world.peer(move->new_replicas.back()).shard();
-  ASSERT_EQ(arriving.copies().at(kPartition).state, ReplicaState::kNone);
+  ASSERT_EQ(arriving.replicas().at(kPartition).state, ReplicaState::kNone);
   install_everywhere(world);
   world.deliver_all();
-  EXPECT_TRUE(arriving.copies().at(kLayer).knows_round);
-  EXPECT_EQ(arriving.copies().at(kLayer).mark.round, agreed);
-  EXPECT_EQ(arriving.copies().at(kLayer).state, ReplicaState::kArriving);
+  EXPECT_TRUE(arriving.replicas().at(kLayer).knows_round);
+  EXPECT_EQ(arriving.replicas().at(kLayer).mark.round, agreed);
+  EXPECT_EQ(arriving.replicas().at(kLayer).state, ReplicaState::kArriving);
   world.pass_ms(200);
-  EXPECT_EQ(arriving.copies().at(kLayer).state, ReplicaState::kBootstrapped);
-  EXPECT_EQ(arriving.metrics().emptied_copies, 0U);
+  EXPECT_EQ(arriving.replicas().at(kLayer).state, ReplicaState::kBootstrapped);
+  EXPECT_EQ(arriving.metrics().emptied_replicas, 0U);
 }
 
 // If a key moves to a new layer while its hint waits for the engine, that layer's reap rounds apply
@@ -504,13 +505,13 @@ TEST(LayerScenarios, HintPendingDuringASplitObeysTheNewLayersRounds) {
   install_everywhere(world);
   RoundCall bar;
   bar.id = 1;
-  bar.part = RoundPart::kBar;
+  bar.part = RoundStep::kFenceHints;
   bar.partition = kLayer;
-  bar.document = world.document.epoch;
-  bar.epoch = world.document.epochs[kLayer];
+  bar.config_version = world.cluster_config.epoch;
+  bar.epoch = world.cluster_config.epochs[kLayer];
   bar.round = stamp_at_ms(world.now.cluster_ms);
   world.peer(4).shard().receive(1, bar, world.now);
-  ASSERT_EQ(world.peer(4).shard().copies().at(kLayer).mark.bar, bar.round);
+  ASSERT_EQ(world.peer(4).shard().replicas().at(kLayer).mark.hint_round_min, bar.round);
   world.deliver_all();
   EXPECT_EQ(world.peer(4).shard().hints().pending_count(), 0U)
       << "the node has reported having no hints";

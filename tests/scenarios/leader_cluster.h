@@ -58,7 +58,7 @@ class LeaderCluster : public testing::Test {
   /// `owners` may list three other replicas for each partition.
   explicit LeaderCluster(const std::vector<NodeId>& owners = {}) {
     if (!owners.empty()) {
-      world_.document.ring = Ring::make(exchange_test::kPartitions, 3, 3, owners).value();
+      world_.cluster_config.ring = Ring::make(exchange_test::kPartitions, 3, 3, owners).value();
       for (NodeId node = 1; node <= kNodes; ++node) {
         world_.restart(node);
       }
@@ -229,9 +229,9 @@ class LeaderCluster : public testing::Test {
   }
   /// Installs the configuration on all nodes with a new epoch for every partition.
   void advance_epoch() {
-    world_.document.epochs.assign(exchange_test::kPartitions, ++world_.document.epoch);
+    world_.cluster_config.epochs.assign(exchange_test::kPartitions, ++world_.cluster_config.epoch);
     for (auto& peer : world_.peers) {
-      world_.install_document(*peer);
+      world_.install_config(*peer);
     }
   }
 

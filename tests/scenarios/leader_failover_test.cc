@@ -21,7 +21,7 @@ class Failover : public LeaderCluster {
     run(1, operation);
   }
   void begin_move(std::vector<NodeId> replicas) {
-    Move& move = world_.document.moves.emplace_back();
+    Move& move = world_.cluster_config.moves.emplace_back();
     move.partition = kPartition;
     move.phase = MovePhase::kReadOld;
     move.new_replicas = std::move(replicas);
@@ -288,7 +288,7 @@ TEST_F(Failover, BootstrapWaitsForTheLog) {
   delay([](const Message& message) { return std::holds_alternative<LeaderMessage>(message); });
   restart_with_empty_disk(2);
   pass_ms(3000);
-  EXPECT_EQ(shard(2).copies().at(kPartition).state, ReplicaState::kBootstrapping);
+  EXPECT_EQ(shard(2).replicas().at(kPartition).state, ReplicaState::kBootstrapping);
   heal();
   EXPECT_TRUE(run_until([&] { return shard(2).transfers().empty(); }));
 }

@@ -36,10 +36,10 @@ TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
 
 TEST_F(LeaderRules, NewMemberIsUpBeforeTheFailureDetectorReportsIt) {
   shard(1).set_alive(5, false, world_.now);
-  const Member member = world_.document.members.back();
-  world_.document.members.pop_back();
+  const Member member = world_.cluster_config.members.back();
+  world_.cluster_config.members.pop_back();
   advance_epoch();
-  world_.document.members.push_back(member);
+  world_.cluster_config.members.push_back(member);
   world_.set_owners({1, 2, 5});
   advance_epoch();
   bool is_sent = false;

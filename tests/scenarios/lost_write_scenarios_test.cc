@@ -90,24 +90,24 @@ class Store : public World {
       return (is_in(side, from) && is_in(other, to)) || (is_in(other, from) && is_in(side, to));
     };
   }
-  /// Puts all partitions into this phase of a move. Nodes learn of it through install_document().
+  /// Puts all partitions into this phase of a move. Nodes learn of it through install_config().
   void plan_move(const std::vector<NodeId>& to, MovePhase phase) {
-    ++document.epoch;
-    document.epochs.assign(kPartitions, document.epoch);
-    document.moves.clear();
+    ++cluster_config.epoch;
+    cluster_config.epochs.assign(kPartitions, cluster_config.epoch);
+    cluster_config.moves.clear();
     for (uint16_t partition = 0; partition < kPartitions; ++partition) {
-      document.moves.push_back({partition, phase, to});
+      cluster_config.moves.push_back({partition, phase, to});
     }
   }
   void plan_end_of_move(const std::vector<NodeId>& to) {
-    ++document.epoch;
-    document.epochs.assign(kPartitions, document.epoch);
-    document.moves.clear();
+    ++cluster_config.epoch;
+    cluster_config.epochs.assign(kPartitions, cluster_config.epoch);
+    cluster_config.moves.clear();
     set_owners(to);
   }
   void install_everywhere() {
     for (auto& one : peers) {
-      install_document(*one);
+      install_config(*one);
     }
     settle();
   }
@@ -123,12 +123,12 @@ class Store : public World {
 TEST(LostWriteScenarios, ReplicaThatLostARecordBecomesANewActor) {
   Store store(1, /*nodes=*/3);
   ASSERT_EQ(store.run(1, store.put({}, "acknowledged")).code, OutcomeCode::kOk);
-  const ActorId before = store.peer(1).shard().copies().at(kPartition).actor;
+  const ActorId before = store.peer(1).shard().replicas().at(kPartition).actor;
   store.peer(1).shard().found_corrupt(store.key(1));
   ASSERT_EQ(store.peer(1).engine().count(store.stored_key()), 0U) << "the record is quarantined";
   ASSERT_EQ(store.run(1, store.put({}, "blind")).code, OutcomeCode::kOk);
   store.settle();
-  EXPECT_NE(store.peer(1).shard().copies().at(kPartition).actor, before);
+  EXPECT_NE(store.peer(1).shard().replicas().at(kPartition).actor, before);
   store.repair_all();
   for (const NodeId node : {1, 2, 3}) {
     EXPECT_THAT(store.read(node), UnorderedElementsAre("acknowledged", "blind")) << node;
@@ -191,14 +191,14 @@ TEST(LostWriteScenarios, LateTombstoneDoesNotDeleteANewerWrite) {
 // a DPUT, and it replicates the resulting state.
 TEST(LostWriteScenarios, WriteDuringAMoveCreatesOneVersion) {
   Store store(4, /*nodes=*/5, /*copies=*/3);
-  store.pulls_documents = true;
+  store.pulls_configs = true;
   ClientContext context;
   int number = 0;
-  const auto update_while_documents_spread = [&] {
+  const auto update_while_configs_spread = [&] {
     for (const NodeId node : {1, 5, 4, 2, 3}) {
       const std::string value = std::to_string(++number);
       const ClientToken token = store.submit(5, store.put(context, value));
-      store.install_document(store.peer(node));
+      store.install_config(store.peer(node));
       store.settle();
       const Outcome* ended = store.outcome(5, token);
       ASSERT_NE(ended, nullptr);
@@ -208,11 +208,11 @@ TEST(LostWriteScenarios, WriteDuringAMoveCreatesOneVersion) {
     }
   };
   store.plan_move({4, 2, 3}, MovePhase::kReadOld);
-  update_while_documents_spread();
+  update_while_configs_spread();
   store.plan_move({4, 2, 3}, MovePhase::kReadNew);
-  update_while_documents_spread();
+  update_while_configs_spread();
   store.plan_end_of_move({4, 2, 3});
-  update_while_documents_spread();
+  update_while_configs_spread();
   EXPECT_EQ(number, 15);
 }
 
@@ -239,7 +239,7 @@ TEST(LostWriteScenarios, ForwardedWriteIsNotRepeatedOverANewerOne) {
 }
 
 // A join could lose writes that only the old replicas acknowledge while reads already use the new
-// ones. A moving partition therefore needs W of both lists.
+// ones. A moving partition therefore needs W old and W new replicas.
 TEST(LostWriteScenarios, OldReplicasAloneCannotAcknowledgeDuringAMove) {
   Store store(6, /*nodes=*/5, /*copies=*/3);
   store.plan_move({1, 4, 5}, MovePhase::kReadOld);
@@ -338,7 +338,7 @@ TEST(LostWriteScenarios, SetKeepsAdditionsFromBothSidesOfANetworkPartition) {
   clients[1].add(++number, &acknowledged);
   clients[3].add(++number, &acknowledged);
   store.is_cut = nullptr;
-  store.install(store.document.flush_stamp);  // This also marks all nodes as up.
+  store.install(store.cluster_config.flush_stamp);  // This also marks all nodes as up.
   store.settle();
   store.repair_all();
   EXPECT_EQ(acknowledged.size(), 74U);

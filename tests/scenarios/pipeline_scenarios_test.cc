@@ -97,7 +97,7 @@ class PipelinedCluster {
     if (one_in(150)) {
       std::swap(owners_.front(), owners_[world_.random() % owners_.size()]);
       world_.set_owners(owners_);
-      world_.document.epochs.assign(exchange_test::kPartitions, ++world_.document.epoch);
+      world_.cluster_config.epochs.assign(exchange_test::kPartitions, ++world_.cluster_config.epoch);
     }
     if (harm_.nodes_hang && !hangs(hanging_) && one_in(200)) {
       hanging_ = world_.random() % kNodes + 1;
@@ -123,8 +123,8 @@ class PipelinedCluster {
         continue;
       }
       Shard& shard = world_.peer(node).shard();
-      if (shard.cluster().epoch < world_.document.epoch && one_in(8)) {
-        world_.install_document(world_.peer(node));
+      if (shard.cluster().epoch < world_.cluster_config.epoch && one_in(8)) {
+        world_.install_config(world_.peer(node));
       }
       shard.tick(world_.now);
       world_.peer(node).end_turn();

@@ -33,14 +33,14 @@ KeyRef mark_key() {
   return KeyRef::round_mark(kPartition, kPartitions);
 }
 const LocalReplica& copy(World& world, NodeId id) {
-  return world.peer(id).shard().copies().at(kPartition);
+  return world.peer(id).shard().replicas().at(kPartition);
 }
 
 /// Restarts a node with an empty engine and its replicas in the state `copies`.
 Peer& begin_anew(World& world, NodeId id, ReplicaState copies) {
   world.peers[id - 1] = std::make_unique<Peer>(world, id);
   Peer& peer = world.peer(id);
-  peer.shard().set_cluster(std::make_shared<ClusterConfig>(world.document), copies, world.now);
+  peer.shard().set_cluster(std::make_shared<ClusterConfig>(world.cluster_config), copies, world.now);
   return peer;
 }
 void see_all(World& world, Peer& peer) {
@@ -56,7 +56,7 @@ TEST(ReapMarks, BootstrappingReplicaDiscardsItsEarlierVote) {
   hold_everywhere(world, key, tombstone(world));
   world.drops = [](NodeId, NodeId to, const Message& message) {
     const auto* call = std::get_if<RoundCall>(&message);
-    return call != nullptr && call->part == RoundPart::kCommit && to == 3;
+    return call != nullptr && call->part == RoundStep::kCommit && to == 3;
   };
   reap(world);
   world.drops = nullptr;

@@ -36,7 +36,7 @@ State tombstone(World& world, uint64_t ms = kLongAgoMs) {
   return state;
 }
 const RoundMark& mark(World& world, NodeId id) {
-  return world.peer(id).shard().copies().at(kPartition).mark;
+  return world.peer(id).shard().replicas().at(kPartition).mark;
 }
 void configure(World& world, uint64_t grace_ms, bool sloppy, uint8_t write = 2) {
   for (auto& one : world.peers) {
@@ -56,7 +56,7 @@ Operation set_of(const KeyRef& key, std::string_view value) {
 }
 auto lose_commits_to_others = [](NodeId, NodeId, const Message& message) {
   const auto* call = std::get_if<RoundCall>(&message);
-  return call != nullptr && call->part == RoundPart::kCommit;
+  return call != nullptr && call->part == RoundStep::kCommit;
 };
 
 // A tombstone left on one replica must not hide a SET that the others acknowledged after reaping
@@ -70,7 +70,7 @@ TEST(ReapRaces, AnAckedSetIsNotHiddenByATombstoneThatWasReaped) {
   // The commit does not reach node 3: it is down by then.
   world.drops = [](NodeId, NodeId to, const Message& message) {
     const auto* call = std::get_if<RoundCall>(&message);
-    return call != nullptr && call->part == RoundPart::kCommit && to == 3;
+    return call != nullptr && call->part == RoundStep::kCommit && to == 3;
   };
   reap(world);
   world.drops = nullptr;
@@ -104,22 +104,22 @@ TEST(ReapRaces, AnAckedSetIsNotHiddenByATombstoneThatWasReaped) {
 }
 
 void install_members(World& world, Peer& one, uint64_t epoch, NodeId members) {
-  auto document = std::make_shared<ClusterConfig>();
-  document->epoch = epoch;
-  document->flush_stamp = 1;
+  auto cluster_config = std::make_shared<ClusterConfig>();
+  cluster_config->epoch = epoch;
+  cluster_config->flush_stamp = 1;
   std::vector<NodeId> flat;
   for (NodeId id = 1; id <= members; ++id) {
     Member member;
     member.id = id;
     member.name = std::to_string(id);
-    document->members.push_back(member);
+    cluster_config->members.push_back(member);
   }
   for (uint32_t p = 0; p < kPartitions; ++p) {
     flat.insert(flat.end(), {1, 2, 3});
   }
-  document->replicas = 3;
-  document->ring = Ring::make(kPartitions, 3, 3, flat).value();
-  one.shard().set_cluster(document, ReplicaState::kBootstrapped, world.now);
+  cluster_config->replicas = 3;
+  cluster_config->ring = Ring::make(kPartitions, 3, 3, flat).value();
+  one.shard().set_cluster(cluster_config, ReplicaState::kBootstrapped, world.now);
 }
 
 // A fallback node that knows only an old round creates hints that the replicas reject. It must not
@@ -148,8 +148,8 @@ TEST(ReapRaces, AHintWrittenAfterARoundIsNotDroppedUndelivered) {
     world.peer(id).shard().set_alive(3, true, world.now);
   }
   world.settle();
-  ASSERT_TRUE(world.peer(4).shard().copies().at(kPartition).knows_round);
-  ASSERT_TRUE(world.peer(5).shard().copies().at(kPartition).knows_round);
+  ASSERT_TRUE(world.peer(4).shard().replicas().at(kPartition).knows_round);
+  ASSERT_TRUE(world.peer(5).shard().replicas().at(kPartition).knows_round);
   world.drops = nullptr;
   world.peer(1).shard().submit(9, set_of(world.key(3), "another"), world.now);
   world.settle();  // The replicas learn of the round.
@@ -329,7 +329,7 @@ TEST(ReapRaces, QuarantiningATombstoneInvalidatesTheVote) {
   hold_everywhere(world, key, tombstone(world));
   world.drops = [](NodeId, NodeId to, const Message& message) {
     const auto* call = std::get_if<RoundCall>(&message);
-    return call != nullptr && call->part == RoundPart::kCommit && to == 3;
+    return call != nullptr && call->part == RoundStep::kCommit && to == 3;
   };
   reap(world);
   world.drops = nullptr;
@@ -347,7 +347,7 @@ TEST(ReapRaces, QuarantiningATombstoneInvalidatesTheVote) {
   world.peer(3).shard().receive(2, late, world.now);
   world.settle();
   exchange(world);
-  ASSERT_EQ(world.peer(3).shard().copies().at(kPartition).state, ReplicaState::kBootstrapped);
+  ASSERT_EQ(world.peer(3).shard().replicas().at(kPartition).state, ReplicaState::kBootstrapped);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;
   }
@@ -361,7 +361,7 @@ TEST(ReapRaces, CommitFromANonReplicaIsIgnored) {
   hold_everywhere(world, key, deleted);
   RoundCall commit;
   commit.id = 1;
-  commit.part = RoundPart::kCommit;
+  commit.part = RoundStep::kCommit;
   commit.epoch = world.peer(1).shard().cluster().epoch_of(kPartition);
   commit.partition = kPartition;
   commit.round = stamp_at_ms(world.now.cluster_ms);
@@ -373,7 +373,7 @@ TEST(ReapRaces, CommitFromANonReplicaIsIgnored) {
   world.settle();
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_EQ(mark(world, id).round, 0U);
-    EXPECT_EQ(world.peer(id).shard().copies().at(kPartition).state, ReplicaState::kBootstrapped);
+    EXPECT_EQ(world.peer(id).shard().replicas().at(kPartition).state, ReplicaState::kBootstrapped);
     EXPECT_FALSE(held(world.peer(id), key).never_written()) << "gone at node " << id;
   }
 }
@@ -402,7 +402,7 @@ TEST(ReapRaces, BootstrapPageReadAcrossACommitFails) {
   Digest item_digest = 0;
   world.drops = [&](NodeId, NodeId, const Message& message) {
     const auto* call = std::get_if<RoundCall>(&message);
-    if (call != nullptr && call->part == RoundPart::kCommit) {
+    if (call != nullptr && call->part == RoundStep::kCommit) {
       round = call->round;
       item_digest = call->items.front().digest;
       return true;
@@ -421,7 +421,7 @@ TEST(ReapRaces, BootstrapPageReadAcrossACommitFails) {
         world.later([&] {
           RoundCall commit;
           commit.id = 1;
-          commit.part = RoundPart::kCommit;
+          commit.part = RoundStep::kCommit;
           commit.partition = kPartition;
           commit.round = round;
           const ReapItem items[] = {{key, item_digest, true}};
@@ -462,7 +462,7 @@ TEST(ReapRaces, LostCommitIsResent) {
   int told = 0;
   world.drops = [&](NodeId, NodeId to, const Message& message) {
     const auto* call = std::get_if<RoundCall>(&message);
-    return call != nullptr && call->part == RoundPart::kCommit && to == 3 && ++told <= 2;
+    return call != nullptr && call->part == RoundStep::kCommit && to == 3 && ++told <= 2;
   };
   reap(world);
   world.pass_ms(1000);

@@ -130,7 +130,7 @@ TEST(ReapScenarios, ReapedTombstoneIsNotStoredAgain) {
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
   reap(world);
-  const Rounds rounds = {0, world.peer(1).shard().copies().at(kPartition).mark.round};
+  const Rounds rounds = {0, world.peer(1).shard().replicas().at(kPartition).mark.round};
   deliver(world, 1, key, tombstone(world), rounds);  // The sender has voted but not yet reaped.
   EXPECT_FALSE(has(world.peer(1), key));
   exchange(world);
@@ -179,8 +179,8 @@ TEST(ReapScenarios, ReplicaFromBeforeARoundIsErasedBeforeItMerges) {
     EXPECT_FALSE(has(world.peer(id), key)) << "at node " << id;
     EXPECT_TRUE(has(world.peer(id), other)) << "at node " << id;
   }
-  EXPECT_EQ(metrics(world, 3).emptied_copies, 1U);
-  EXPECT_EQ(world.peer(3).shard().copies().at(kPartition).state, ReplicaState::kBootstrapped);
+  EXPECT_EQ(metrics(world, 3).emptied_replicas, 1U);
+  EXPECT_EQ(world.peer(3).shard().replicas().at(kPartition).state, ReplicaState::kBootstrapped);
 }
 
 // With `durability none`, the engine may fail to store an acknowledged tombstone. The deleted value
@@ -191,18 +191,18 @@ TEST(ReapScenarios, FailedTombstoneStoreInvalidatesTheVote) {
   hold_everywhere(world, key, tombstone(world));
   reap(world);
   Peer& unlucky = world.peer(3);
-  ASSERT_NE(unlucky.shard().copies().at(kPartition).mark.clean, 0U);
+  ASSERT_NE(unlucky.shard().replicas().at(kPartition).mark.clean, 0U);
   const State shown = old_value(world);
   encode_record(key, shown, &unlucky.engine()[stored_name(key)]);
   unlucky.shard().lost(key, /*was_promised=*/true, tombstone(world), &shown, world.now);
-  EXPECT_EQ(unlucky.shard().copies().at(kPartition).mark.clean, 0U);
+  EXPECT_EQ(unlucky.shard().replicas().at(kPartition).mark.clean, 0U);
   world.settle();
   exchange(world);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_FALSE(has(world.peer(id), key)) << "at node " << id;
   }
-  EXPECT_EQ(unlucky.shard().copies().at(kPartition).state, ReplicaState::kBootstrapped);
-  EXPECT_EQ(metrics(world, 3).emptied_copies, 1U);
+  EXPECT_EQ(unlucky.shard().replicas().at(kPartition).state, ReplicaState::kBootstrapped);
+  EXPECT_EQ(metrics(world, 3).emptied_replicas, 1U);
 }
 
 // Salvaging damaged files can lose a key, but never restores an older version. The mark alone makes
@@ -221,7 +221,7 @@ TEST(ReapScenarios, SalvagedReplicaStillRejectsReapedData) {
   EXPECT_FALSE(has(world.peer(3), key));
   exchange(world);
   EXPECT_FALSE(has(world.peer(1), key));
-  EXPECT_EQ(metrics(world, 3).emptied_copies, 0U);
+  EXPECT_EQ(metrics(world, 3).emptied_replicas, 0U);
 }
 
 // A node that holds a hint goes down, and the key is deleted. If the tombstone were reaped, the
@@ -407,7 +407,7 @@ TEST(ReapScenarios, ReapsExpiredKeysButNotLiveOnes) {
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_FALSE(has(world.peer(id), world.key(1)));
     EXPECT_TRUE(has(world.peer(id), world.key(2)));
-    EXPECT_EQ(world.peer(id).shard().copies().at(kPartition).count.dead(world.now.cluster_ms), 0U);
+    EXPECT_EQ(world.peer(id).shard().replicas().at(kPartition).count.dead(world.now.cluster_ms), 0U);
   }
 }
 
@@ -488,7 +488,7 @@ TEST(ReapScenarios, AWriteAfterTheVoteIsKept) {
   bool is_written = false;
   world.observe = [&](NodeId, const Message& message) {
     const auto* call = std::get_if<RoundCall>(&message);
-    if (call == nullptr || call->part != RoundPart::kCommit || is_written) {
+    if (call == nullptr || call->part != RoundStep::kCommit || is_written) {
       return;
     }
     is_written = true;

@@ -93,7 +93,7 @@ TEST(RepairScenarios, WrongTreeIsRebuiltInsteadOfComparedForever) {
       }
     }
     const KeyRef key = world.key(7);
-    ReplicaTree& tree = world.peer(wrong).shard().copies().at(kPartition).tree;
+    ReplicaTree& tree = world.peer(wrong).shard().replicas().at(kPartition).tree;
     tree.change({key.slot, key.hash}, 0x5eed, 0xbad);
     for (int cycle = 0; cycle < 6; ++cycle) {
       run_cycle(world);

@@ -30,7 +30,7 @@ using Saves = std::map<uint16_t, std::string>;  // The saved tree and counts of 
 Saves save(Peer& peer) {
   Saves saves;
   for (uint16_t p = 0; p < kPartitions; ++p) {
-    if (const auto copy = peer.shard().saved_copy(p); copy) {
+    if (const auto copy = peer.shard().saved_replica(p); copy) {
       encode_saved_replica(kSaveId, p, *copy, &saves[p]);
     }
   }
@@ -70,7 +70,7 @@ Peer& start(World& world, const Saves& saves) {
 /// Returns a reference node that has scanned all records of kStopped.
 std::unique_ptr<Peer> counted(World& world) {
   auto peer = std::make_unique<Peer>(world, kStopped);
-  world.install_document(*peer);
+  world.install_config(*peer);
   for (const auto& [stored, record] : world.peer(kStopped).engine()) {
     KeyRef key;
     State state;
@@ -85,8 +85,8 @@ std::unique_ptr<Peer> counted(World& world) {
 
 void expect_as_counted(World& world) {
   const auto reference = counted(world);
-  LocalReplica& expected = reference->shard().copies().at(kPartition);
-  LocalReplica& found = world.peer(kStopped).shard().copies().at(kPartition);
+  LocalReplica& expected = reference->shard().replicas().at(kPartition);
+  LocalReplica& found = world.peer(kStopped).shard().replicas().at(kPartition);
   EXPECT_GE(expected.tree.tree().keys(), kKeys);
   EXPECT_TRUE(found.tree.is_exact());
   EXPECT_EQ(found.tree.tree().keys(), expected.tree.tree().keys());
@@ -131,9 +131,9 @@ TEST(SavedTrees, RestoredTreeMatchesAFullScan) {
   ASSERT_EQ(saves.size(), kPartitions);
   world.now.cluster_ms += 200;  // More keys expire while the node is down.
   Peer& back = start(world, saves);
-  EXPECT_EQ(back.shard().metrics().restored_copies, kPartitions);
+  EXPECT_EQ(back.shard().metrics().restored_replicas, kPartitions);
   expect_as_counted(world);
-  ReplicaKeyCounts count = back.shard().copies().at(kPartition).count;
+  ReplicaKeyCounts count = back.shard().replicas().at(kPartition).count;
   EXPECT_NE(count.of(0).by_siblings()[0], 0U) << "tombstones";
   EXPECT_NE(count.of(0).by_siblings()[2], 0U) << "keys of two siblings";
   EXPECT_EQ(world.repair(1).keys_compared, 0U);
@@ -156,15 +156,15 @@ TEST(SavedTrees, RestoredTreesAreVerifiedOnceDuringWrites) {
   write_all_kinds(world);
   world.peer(kStopped).shard().seal();
   Peer& back = start(world, save(world.peer(kStopped)));
-  ASSERT_TRUE(back.shard().copies().at(kPartition).tree.is_unchecked());
+  ASSERT_TRUE(back.shard().replicas().at(kPartition).tree.is_unchecked());
   for (uint64_t i = 0; i < 40; ++i) {
     write(world, 1, world.key(i * 25), i % 3 == 0 ? OpKind::kModify : OpKind::kSet);
     write(world, 1, world.key(2 * kKeys + i), OpKind::kSet, 10'000);
     world.pass_ms(5);
   }
   world.pass_ms(2000);
-  EXPECT_EQ(back.shard().metrics().checked_copies, kPartitions);
-  EXPECT_EQ(back.shard().metrics().mended_copies, 0U);
+  EXPECT_EQ(back.shard().metrics().verified_replicas, kPartitions);
+  EXPECT_EQ(back.shard().metrics().corrected_replicas, 0U);
   EXPECT_FALSE(back.shard().needs_tick());
   expect_as_counted(world);
 }
@@ -184,7 +184,7 @@ TEST(SavedTrees, StaleTreeAndCountsAreRebuilt) {
   Peer& back = start(world, early);
   write(world, 1, world.key(5), OpKind::kSet);
   world.pass_ms(3000);
-  EXPECT_EQ(back.shard().metrics().mended_copies, 1U);
+  EXPECT_EQ(back.shard().metrics().corrected_replicas, 1U);
   expect_as_counted(world);
   EXPECT_EQ(world.repair(1).keys_compared, 0U);
 }
@@ -196,12 +196,12 @@ TEST(SavedTrees, VerificationYieldsToRebuilds) {
   world.peer(kStopped).shard().seal();
   Peer& back = start(world, save(world.peer(kStopped)));
   world.pass_ms(10);
-  ASSERT_TRUE(back.shard().copies().at(kPartition).tree.is_unchecked())
+  ASSERT_TRUE(back.shard().replicas().at(kPartition).tree.is_unchecked())
       << "verification is still running";
   back.shard().set_storage(StorageFault::kFailing);
   back.shard().set_storage(StorageFault::kNone);
   world.settle();
-  EXPECT_LE(back.shard().metrics().checked_copies, 1U) << "only an empty partition was verified";
+  EXPECT_LE(back.shard().metrics().verified_replicas, 1U) << "only an empty partition was verified";
   expect_as_counted(world);
 }
 
@@ -210,7 +210,7 @@ TEST(SavedTrees, InexactTreesAreNotSaved) {
   World world(46);
   write_all_kinds(world);
   Peer& peer = world.peer(kStopped);
-  peer.shard().copies().at(kPartition).tree.doubt();
+  peer.shard().replicas().at(kPartition).tree.invalidate();
   EXPECT_EQ(save(peer).count(kPartition), 0U);
   EXPECT_EQ(save(peer).size(), kPartitions - 1);
   peer.shard().found_corrupt(world.key(1));

@@ -1,5 +1,5 @@
 // Failures during two-phase commit (docs/design/two-phase-commit.md).
-#include "replication/membership/ring_plan.h"
+#include "replication/membership/changes/ring_plan.h"
 #include "tests/scenarios/transaction_cluster.h"
 
 namespace kindred::leader_test {
@@ -9,19 +9,19 @@ class TransactionRecovery : public TransactionCluster {
  protected:
   /// Gives the key an N of its own, which splits its partition.
   void split_off(size_t key) {
-    ++world_.document.epoch;
+    ++world_.cluster_config.epoch;
     Keyspace row;
     row.pattern = get(key).key.key;
-    row.copies = 4;
-    ASSERT_TRUE(put_keyspace(world_.document.keyspaces, row));
-    ASSERT_EQ(add_layers(&world_.document), "");
+    row.replicas = 4;
+    ASSERT_TRUE(put_keyspace(world_.cluster_config.keyspaces, row));
+    ASSERT_EQ(add_layers(&world_.cluster_config), "");
     for (auto& peer : world_.peers) {
-      world_.install_document(*peer);
+      world_.install_config(*peer);
     }
   }
   /// Moves the partition through all phases, each after its bootstraps have ended.
   void move_partition(uint16_t partition, std::vector<NodeId> replicas) {
-    Move& move = world_.document.moves.emplace_back();
+    Move& move = world_.cluster_config.moves.emplace_back();
     move.partition = partition;
     move.phase = MovePhase::kReadOld;
     move.new_replicas = replicas;
@@ -29,16 +29,16 @@ class TransactionRecovery : public TransactionCluster {
     pass_ms(100);
     ASSERT_TRUE(run_until([&] {
       return std::ranges::all_of(replicas, [&](NodeId node) {
-        return shard(node).copies().at(partition).state == ReplicaState::kBootstrapped;
+        return shard(node).replicas().at(partition).state == ReplicaState::kBootstrapped;
       });
     }));
     std::vector<NodeId> owners;
     for (uint16_t other = 0; other < exchange_test::kPartitions; ++other) {
-      std::ranges::copy(other == partition ? replicas : world_.document.ring.owners(other),
+      std::ranges::copy(other == partition ? replicas : world_.cluster_config.ring.owners(other),
                         std::back_inserter(owners));
     }
-    world_.document.moves.clear();
-    world_.document.ring = Ring::make(exchange_test::kPartitions, 3, 3, owners).value();
+    world_.cluster_config.moves.clear();
+    world_.cluster_config.ring = Ring::make(exchange_test::kPartitions, 3, 3, owners).value();
     advance_epoch();
   }
   /// The transaction is committed, and no step arrives until heal(). All nodes stay up.

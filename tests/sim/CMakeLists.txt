@@ -2,20 +2,24 @@
 execute_process(COMMAND git -C ${PROJECT_SOURCE_DIR} rev-parse --short HEAD
   OUTPUT_VARIABLE kindred_commit OUTPUT_STRIP_TRAILING_WHITESPACE ERROR_QUIET)
 
-kindred_library(kindred_order SOURCES append_history.cc dependency_graph.cc linearizability.cc serial_history.cc)
-kindred_library(kindred_sim
-  SOURCES cart_checker.cc client.cc client_reads.cc cluster.cc workload_boards.cc workload_carts.cc workload_client.cc workload_counters.cc workload_checker.cc
-          workload_locks.cc workload_plan.cc workload_queues.cc workload_transfers.cc workload_visitors.cc final_checks.cc faults.cc membership_checker.cc
-          network.cc node.cc node_membership.cc node_requests.cc operator.cc oracle.cc oracle_final.cc
-          bank_checker.cc workload_bank.cc workload_serial.cc message_text.cc program.cc serial_checker.cc
-          oracle_reads.cc plan.cc queue_checker.cc routing.cc shard_host.cc shard_seen_writes.cc
-  DEPENDS kindred_boot kindred_context kindred_membership kindred_membership_codec kindred_shard kindred_order kindred_peer
-    kindred_record kindred_resolvers kindred_routing)
-add_executable(kindred-sim main.cc progress.cc)
-target_link_libraries(kindred-sim PRIVATE kindred_sim)
+# These history checkers share no code with the product, and have their own unit tests.
+set(order_sources
+  checkers/append_history.cc
+  checkers/dependency_graph.cc
+  checkers/linearizability.cc
+  checkers/serial_history.cc)
+add_library(kindred_order STATIC ${order_sources})
+
+file(GLOB sim_sources CONFIGURE_DEPENDS RELATIVE ${CMAKE_CURRENT_SOURCE_DIR}
+  checkers/*.cc workloads/*.cc world/*.cc)
+list(REMOVE_ITEM sim_sources ${order_sources})
+add_library(kindred_sim STATIC ${sim_sources})
+target_link_libraries(kindred_sim PUBLIC
+  kindred_colocation kindred_context kindred_order kindred_peer kindred_resolvers kindred_shard)
+kindred_program(kindred-sim SOURCES main.cc progress.cc DEPENDS kindred_colocation kindred_context kindred_peer
+  kindred_shard kindred_sim)
 target_compile_definitions(kindred-sim PRIVATE KINDRED_COMMIT="${kindred_commit}"
-  KINDRED_BUG_SEEDS="${CMAKE_CURRENT_SOURCE_DIR}/bug_bank_seeds.txt")
-set_target_properties(kindred-sim PROPERTIES RUNTIME_OUTPUT_DIRECTORY ${PROJECT_BINARY_DIR})
+  KINDRED_BUG_SEEDS="${PROJECT_SOURCE_DIR}/tests/mutations/caught_by.txt")
 
 add_test(NAME sim_smoke_test COMMAND kindred-sim --seeds 30 --seconds 10)
 set_tests_properties(sim_smoke_test PROPERTIES TIMEOUT 120)

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "replication/causal/bug_bank.h"
-#include "tests/sim/cluster.h"
 #include "tests/sim/progress.h"
+#include "tests/sim/world/cluster.h"
 
 #ifndef KINDRED_COMMIT
 #define KINDRED_COMMIT "unknown"
@@ -235,16 +235,16 @@ int replay_bug_bank(const Options& options) {
                 (good ? with_bug : without).substr(0, 110).c_str());
     std::fflush(stdout);
   }
-  for (const BugName& bug : kBugs) {  // The file also lists bugs planted in scripts.
+  for (const BugName& bug : kBugs) {
     if (const std::string name(bug.name); !replayed.contains(name)) {
-      std::printf("%-28s IS MISSING FROM bug_bank_seeds.txt\n", name.c_str());
+      std::printf("%-28s IS MISSING FROM caught_by.txt\n", name.c_str());
       ++failures;
     }
   }
   return failures == 0 ? 0 : 1;
 }
 
-/// The same seed must give the same run, event by event.
+/// Runs a seed twice, and returns true if both runs produce the same events.
 bool repeats(uint64_t seed, uint32_t seconds) {
   Probes unused;
   uint64_t hashes[2];

@@ -37,7 +37,7 @@ def page_links(tree):
                 yield f"{name}: {target}: {page} has no such heading"
 
 
-def index_is_whole(tree):
+def index_is_complete(tree):
     """Rule: the index leads to every page."""
     if INDEX not in tree.files:
         return

@@ -10,9 +10,9 @@ import structure_test
 CLEAN = {
     "replication/ring/ring.h": "// Why.\n#pragma once\n#include <vector>\n",
     "replication/ring/ring.cc": '#include "replication/ring/ring.h"\n#include <boost/x.hpp>\n',
-    "protocol/peer/frame.h": "#pragma once\n#include <xxhash.h>\n"
+    "protocol/peer/framing/frame.h": "#pragma once\n#include <xxhash.h>\n"
                              '#include "replication/ring/ring.h"\n',
-    "protocol/peer/frame.cc": 'auto kWhole = "a step";  // put together\nint round, around;\n',
+    "protocol/peer/framing/frame.cc": 'auto kWhole = "a step";  // put together\nint round, around;\n',
     "plugins/api/engine.h": "#pragma once\n#include <dlfcn.h>\n",
     "plugins/rocksdb/a.cc": '#include <rocksdb/db.h>\n#include "plugins/api/engine.h"\n',
     "server/io/loop.h": '#pragma once\n#include <uv.h>\n#include "plugins/api/engine.h"\n',
@@ -20,41 +20,41 @@ CLEAN = {
     "tests/harness/wait.py": "import time\ntime.sleep(0.01)\n",
     "docs/index.md": "# A page\n[here](#a-page) and [there](../README.md), `slave0:`\n",
     "tests/e2e/a_test.py": "class A:\n    def test_a(self): pass\n",
+    "tests/mutations/a.mutations": "@ protocol/peer/framing/frame.cc\n- int round ,\n+ long round,\n",
     "README.md": "# Kindred\n",
     "CMakeLists.txt": "find_package(GTest REQUIRED)\n",
-    "conf/packages.txt": "[build]\ng++\nlibgtest-dev\nlibxxhash-dev\n[test]\npython3\n",
+    "conf/packages.txt": "[build]\ng++\nlibgtest-dev\nlibrocksdb-dev\nlibxxhash-dev\n[test]\npython3\n",
 }
 
 OWN_WEIGHT = "namespace {\nint weight_of(int size) { return size; }\n}  // namespace\n"
 
 # (rule that must complain, the files that differ from the clean tree)
 BREACHES = [
-    ("include_arrows", {"replication/ring/a.cc": '#include "protocol/peer/frame.h"\n'}),
-    ("include_arrows", {"replication/ring/a.cc": "#include <uv.h>\n"}),
-    ("include_arrows", {"replication/ring/a.cc": "#include <mutex>\n"}),
-    ("include_arrows", {"replication/ring/a.cc": "#include <unistd.h>\n"}),
-    ("include_arrows", {"replication/ring/a.cc": "#include <openssl/hmac.h>\n"}),
-    ("include_arrows", {"protocol/peer/a.cc": '#include "server/io/loop.h"\n'}),
-    ("include_arrows", {"protocol/peer/a.cc": '#include "plugins/api/engine.h"\n'}),
-    ("include_arrows", {"protocol/peer/a.cc": "#include <unheard/of.h>\n"}),
-    ("include_arrows", {"plugins/api/a.cc": '#include "replication/ring/ring.h"\n'}),
-    ("include_arrows", {"plugins/memory/b.h": "#pragma once\n",
+    ("includes_follow_layers", {"replication/ring/a.cc": '#include "protocol/peer/framing/frame.h"\n'}),
+    ("includes_follow_layers", {"replication/ring/a.cc": "#include <uv.h>\n"}),
+    ("includes_follow_layers", {"replication/ring/a.cc": "#include <mutex>\n"}),
+    ("includes_follow_layers", {"replication/ring/a.cc": "#include <unistd.h>\n"}),
+    ("includes_follow_layers", {"replication/ring/a.cc": "#include <openssl/hmac.h>\n"}),
+    ("includes_follow_layers", {"protocol/peer/a.cc": '#include "server/io/loop.h"\n'}),
+    ("includes_follow_layers", {"protocol/peer/a.cc": '#include "plugins/api/engine.h"\n'}),
+    ("includes_follow_layers", {"protocol/peer/a.cc": "#include <unheard/of.h>\n"}),
+    ("includes_follow_layers", {"plugins/api/a.cc": '#include "replication/ring/ring.h"\n'}),
+    ("includes_follow_layers", {"plugins/memory/b.h": "#pragma once\n",
                         "plugins/rocksdb/b.cc": '#include "plugins/memory/b.h"\n'}),
-    ("include_arrows", {"plugins/memory/a.cc": "#include <rocksdb/db.h>\n"}),
-    ("include_arrows", {"server/session/a.cc": "#include <uv.h>\n"}),
-    ("include_arrows", {"bench/a.cc": '#include "server/io/loop.h"\n'}),
-    ("include_arrows", {"replication/ring/b.cc": '#include "ring.h"\n'}),
-    ("rooms_have_floors", {"replication/quorum/a.h": '#pragma once\n#include "replication/ring/b.h"\n',
+    ("includes_follow_layers", {"plugins/memory/a.cc": "#include <rocksdb/db.h>\n"}),
+    ("includes_follow_layers", {"server/session/a.cc": "#include <uv.h>\n"}),
+    ("includes_follow_layers", {"bench/a.cc": '#include "server/io/loop.h"\n'}),
+    ("includes_follow_layers", {"replication/ring/b.cc": '#include "ring.h"\n'}),
+    ("modules_are_acyclic", {"replication/quorum/a.h": '#pragma once\n#include "replication/ring/b.h"\n',
                            "replication/ring/b.h": '#pragma once\n#include "replication/quorum/a.h"\n'}),
-    ("own_functions_differ", {"server/io/CMakeLists.txt": "kindred_room(io WARM a.cc b.cc)\n",
-                              "server/io/a.cc": OWN_WEIGHT, "server/io/b.cc": OWN_WEIGHT}),
-    ("own_functions_differ", {"server/io/CMakeLists.txt": "kindred_room(io WARM a.cc)\n", "server/io/a.cc": OWN_WEIGHT,
+    ("local_functions_are_unique", {"server/io/a.cc": OWN_WEIGHT, "server/io/b.cc": OWN_WEIGHT}),
+    ("local_functions_are_unique", {"server/io/a.cc": OWN_WEIGHT,
                               "server/io/b.h": "#pragma once\nint weight_of(long size);\n"}),
-    ("rooms_are_drawn", {"docs/img/rooms.svg": "<svg/>"}),
+    ("diagram_is_current", {"docs/img/modules.svg": "<svg/>"}),
     ("guarantees_are_tested", {"docs/index.md": "[a](guarantees.md)\n", "docs/guarantees.md": "`A.test_b`\n"}),
     ("guarantees_are_tested", {"docs/index.md": "[a](guarantees.md)\n",
                                "docs/guarantees.md": "||a|b|\n|-|-|-|\n|GET|`A.test_a`|untested|\n"}),
-    ("index_is_whole", {"docs/index.md": "# Index\n", "docs/design/a.md": "# A\n"}),
+    ("index_is_complete", {"docs/index.md": "# Index\n", "docs/design/a.md": "# A\n"}),
     ("page_links", {"docs/index.md": "[gone](gone.md)\n"}),
     ("page_links", {"docs/index.md": "[gone](../README.md#gone)\n"}),
     ("page_links", {"README.md": "![picture](docs/img/gone.svg)\n"}),
@@ -65,6 +65,7 @@ BREACHES = [
     ("package_list", {"tests/CMakeLists.txt": "target_link_libraries(a GTest::gmock)\n"}),
     ("package_list", {"server/a.cc": "#include <nlohmann/json.hpp>\n"}),
     ("clockless_decisions", {"replication/ring/a.cc": "auto t = steady_clock::now();\n"}),
+    ("mutations_apply", {"tests/mutations/a.mutations": "@ protocol/peer/framing/frame.cc\n- int gone;\n+ long gone;\n"}),
     ("machine_paths", {"conf/a.conf": "dir /home/somebody/data\n"}),
     ("pragma_once", {"server/a.h": "// A comment.\n#include <vector>\n"}),
     ("retired_words", {"server/a.cc": "int master_count;\n"}),
@@ -86,7 +87,7 @@ def lay_out(root, files):
 def rules_broken_by(files):
     with tempfile.TemporaryDirectory() as root:
         lay_out(root, {**CLEAN, **files})
-        return {rule for rule, _ in structure_test.complaints(root)}
+        return {rule for rule, _ in structure_test.violations(root)}
 
 
 class StructureSelfTest(unittest.TestCase):

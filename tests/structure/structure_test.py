@@ -3,36 +3,40 @@
 import pathlib
 import sys
 
-import arrows
-import draw_rooms
-import floors
+import cycles
+import draw_modules
 import guarantees
-import joined
+import layers
 import links
 import packages
 import rules
+import unity
 from tree import Tree
 
+sys.path.append(str(pathlib.Path(__file__).resolve().parents[1]))
+
+from mutations import instrument  # noqa: E402
+
 RULES = (
-    arrows.include_arrows, draw_rooms.rooms_are_drawn, floors.rooms_have_floors, links.index_is_whole, links.page_links,
-    guarantees.guarantees_are_tested, joined.own_functions_differ, packages.package_list, rules.clockless_decisions,
+    layers.includes_follow_layers, draw_modules.diagram_is_current, cycles.modules_are_acyclic, links.index_is_complete, links.page_links,
+    guarantees.guarantees_are_tested, unity.local_functions_are_unique, packages.package_list, rules.clockless_decisions,
     rules.machine_paths, rules.pragma_once, rules.retired_words,
-    rules.sleeping_tests, rules.top_level, rules.unfinished,
+    rules.sleeping_tests, rules.top_level, rules.unfinished, instrument.mutations_apply,
 )
 
 
-def complaints(root):
-    """[(rule's name, complaint)] about the tree at `root`."""
+def violations(root):
+    """[(rule's name, violation)] about the tree at `root`."""
     tree = Tree(root)
     return [(rule.__name__, text) for rule in RULES for text in rule(tree)]
 
 
 def main():
     root = pathlib.Path(__file__).resolve().parents[2]
-    found = complaints(root)
+    found = violations(root)
     for rule, text in found:
         print(f"{rule}: {text}")
-    print(f"{len(RULES)} rules, {len(found)} complaints")
+    print(f"{len(RULES)} rules, {len(found)} violations")
     return 1 if found else 0
 
 

@@ -75,7 +75,7 @@ const steps = {
 
   async scan(client) {
     const found = new Set();
-    for (const node of mode === 'cluster' ? client.nodes('master') : [client]) // Each scans all keys.
+    for (const node of mode === 'cluster' ? client.nodes('master') : [client]) // Each node scans the whole cluster.
       for await (const keys of node.scanStream({ match: 'io:*', count: 50 }))
         for (const key of keys) found.add(key);
     assert.equal(found.size, 100);

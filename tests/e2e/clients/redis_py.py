@@ -8,7 +8,7 @@ from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException
 
 KEYS = 60
-PATIENCE_S = 20
+WAIT_TIMEOUT_S = 20
 
 
 # snippet
@@ -70,7 +70,7 @@ def expiry(client):
     client.set("py", "1", ex=100)
     check(client.ttl("py") in range(90, 101), True)
     client.pexpire("py", 1)
-    deadline = time.monotonic() + PATIENCE_S
+    deadline = time.monotonic() + WAIT_TIMEOUT_S
     while client.exists("py"):
         check(time.monotonic() < deadline, True)
 
@@ -97,10 +97,10 @@ def survive(client, connect, ports):
                 break
             except (redis.RedisError, RedisClusterException) as error:
                 errors += 1
-                if time.monotonic() - started > PATIENCE_S:
+                if time.monotonic() - started > WAIT_TIMEOUT_S:
                     raise
                 print(f"tried again after: {error}")
-                # redis-py 4.3 may fail to learn the nodes anew, where the dead one is asked first.
+                # redis-py 4.3 may fail to refresh its node list if it queries the dead node first.
                 if connect is any_node or isinstance(error, RedisClusterException):
                     client = connect(ports)
     for number in range(KEYS):

@@ -3,7 +3,7 @@ require 'redis'
 require 'set'
 
 KEYS = 60
-PATIENCE_S = 20
+WAIT_TIMEOUT_S = 20
 
 # snippet
 # Connects to the first node that responds. Any node can serve any key.
@@ -66,7 +66,7 @@ def expiry(client)
   client.set('rb', '1', ex: 100)
   check((90..100).include?(client.ttl('rb')), true)
   client.pexpire('rb', 1)
-  deadline = now + PATIENCE_S
+  deadline = now + WAIT_TIMEOUT_S
   check(now < deadline, true) while client.exists?('rb')
 end
 
@@ -90,7 +90,7 @@ def survive(client, mode, ports)
   KEYS.times do |number|
     client.set("rb:after:#{number}", number)
   rescue Redis::BaseError => e
-    raise if now - started > PATIENCE_S
+    raise if now - started > WAIT_TIMEOUT_S
 
     errors += 1
     puts "tried again after: #{e.message.lines.first}"

@@ -23,7 +23,7 @@ void check(std::string_view text) {
   const std::string error = apply_config_text("file", text, &config);
   require(error.empty() || error.starts_with("file, line "));
   for (const Directive& directive : directives()) {
-    if (directive.print == nullptr || directive.repeatable ||
+    if (directive.print == nullptr || directive.repeatable() ||
         directive.argument.find(' ') != std::string_view::npos) {
       continue;
     }

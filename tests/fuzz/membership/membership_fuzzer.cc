@@ -8,7 +8,7 @@
 #include <variant>
 #include <vector>
 
-#include "protocol/membership/message_codec.h"
+#include "protocol/peer/membership/message_codec.h"
 
 namespace kindred {
 namespace {

@@ -9,10 +9,10 @@
 #include <string>
 #include <string_view>
 
-#include "protocol/peer/frame_builder.h"
-#include "protocol/peer/frame_reader.h"
+#include "protocol/peer/framing/frame_builder.h"
+#include "protocol/peer/framing/frame_reader.h"
 #include "protocol/peer/message_reader.h"
-#include "protocol/peer/part_reader.h"
+#include "protocol/peer/framing/part_reader.h"
 
 namespace kindred {
 namespace {

@@ -13,7 +13,7 @@
 #include "protocol/record/record.h"
 #include "protocol/record/saved_replica.h"
 #include "protocol/record/state_bytes.h"
-#include "replication/atomic/log_record.h"
+#include "replication/atomic/log/log_record.h"
 
 namespace kindred {
 namespace {

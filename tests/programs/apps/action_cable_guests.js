@@ -26,7 +26,7 @@ run(async (...ports) => {
   guests.forEach(({ send }, from) => send("message", JSON.stringify({ action: "speak", from, lines: LINES })));
   for (const { heard } of guests) {
     await until(() => heard.every((lines) => lines.length >= LINES.length));
-    // Action Cable passes messages on by a pool of threads, in any order.
+    // Action Cable delivers messages from a thread pool, so their order is undefined.
     for (const lines of heard) assert.deepEqual(lines.sort((a, b) => a - b), LINES);
   }
 });

@@ -13,7 +13,7 @@ async function double(job) {
 
 const roles = {
   async work(options) {
-    // A job that was handed out on the connection that broke comes back once its lock has ended.
+    // A job that was fetched on the broken connection is requeued when its lock expires.
     const patience = { lockDuration: 10000, stalledInterval: 2000 };
     const worker = new Worker("mail", double, { ...options, ...patience, autorun: false });
     await worker.on("error", tell).waitUntilReady();

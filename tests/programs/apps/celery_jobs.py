@@ -9,7 +9,7 @@ import redis
 from rounds import produce, say
 
 app = celery.Celery(broker=os.environ["REDIS_URL"], backend=os.environ["REDIS_URL"])
-# What a worker had reserved when its connection broke comes back after this time, not after an hour.
+# Jobs reserved on a broken connection are requeued after this time. The default is an hour.
 app.conf.broker_transport_options = {"visibility_timeout": 10}
 
 
@@ -28,7 +28,7 @@ def check(numbers):
     broken = 0
     for number in set(numbers):
         result = app.AsyncResult(f"job-{number}").get(timeout=60, propagate=False)
-        # Where the connection breaks while Celery stores a result, it stores that error instead.
+        # If the connection breaks while Celery stores a result, it stores that error instead.
         if isinstance(result, redis.ConnectionError):
             broken += 1
         else:

@@ -1,4 +1,4 @@
-"""A shop that keeps baskets in Flask-Session. A browser asks again where a connection broke."""
+"""A shop that keeps baskets in Flask-Session. The browser retries after a broken connection."""
 
 import os
 

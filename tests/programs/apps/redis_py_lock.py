@@ -1,4 +1,4 @@
-"""Three threads take turns by redis-py's Lock."""
+"""Three threads compete for a redis-py Lock."""
 
 import concurrent.futures
 import os

@@ -1,21 +1,21 @@
-// Three clients take turns by redlock, which is given the cluster as its one server.
+// Three clients compete for a lock using redlock, which treats the cluster as a single server.
 const assert = require("node:assert/strict");
 const Redis = require("ioredis");
 const { default: Redlock } = require("redlock");
 const { rounds, run } = require("./rounds");
 
-const LIFETIME_MS = 10000;
+const TTL_MS = 10000;
 let inside = 0;
 let held = 0;
 let unsure = 0;
 
 async function hold(redlock) {
-  let lock = await redlock.acquire(["lock"], LIFETIME_MS, { retryCount: -1 });
+  let lock = await redlock.acquire(["lock"], TTL_MS, { retryCount: -1 });
   assert.equal(++inside, 1, "the lock has two holders");
-  lock = await lock.extend(LIFETIME_MS);
+  lock = await lock.extend(TTL_MS);
   inside--;
   held++;
-  // A release that ioredis sends again, as its reply was lost, finds no lock.
+  // If ioredis retries a release whose reply was lost, the lock is already gone.
   await lock.release().catch(() => unsure++);
 }
 

@@ -2,11 +2,11 @@
 const fs = require("node:fs");
 const { setTimeout: pause } = require("node:timers/promises");
 
-const ROUNDS_A_SIDE = 50;
+const ROUNDS_PER_PHASE = 50;
 
 exports.rounds = function* () {
-  for (let number = 1, left = ROUNDS_A_SIDE; left > 0; number++) {
-    if (number === ROUNDS_A_SIDE) console.log("midway");
+  for (let number = 1, left = ROUNDS_PER_PHASE; left > 0; number++) {
+    if (number === ROUNDS_PER_PHASE) console.log("midway");
     yield number;
     if (fs.existsSync("killed")) left--;
   }

@@ -3,19 +3,19 @@
 import itertools
 import os
 
-ROUNDS_A_SIDE = 50
+ROUNDS_PER_PHASE = 50
 TRIES = 5
 
 
 def say(*words):
-    """One write, so that lines of threads and children don't mix."""
+    """Prints a line with a single write, so that concurrent output does not interleave."""
     os.write(1, (" ".join(map(str, words)) + "\n").encode())
 
 
 def rounds():
-    left = ROUNDS_A_SIDE
+    left = ROUNDS_PER_PHASE
     for number in itertools.count(1):
-        if number == ROUNDS_A_SIDE:
+        if number == ROUNDS_PER_PHASE:
             say("midway")
         yield number
         left -= os.path.exists("killed")

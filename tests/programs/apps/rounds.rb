@@ -1,11 +1,11 @@
 # Keeps a program running before, during and after the failure of its node.
 $stdout.sync = true
-ROUNDS_A_SIDE = 50
+ROUNDS_PER_PHASE = 50
 
 def rounds
-  left = ROUNDS_A_SIDE
+  left = ROUNDS_PER_PHASE
   (1..).each do |number|
-    puts "midway" if number == ROUNDS_A_SIDE
+    puts "midway" if number == ROUNDS_PER_PHASE
     yield number
     left -= 1 if File.exist?("killed")
     return number if left.zero?

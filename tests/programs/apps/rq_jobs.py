@@ -20,7 +20,7 @@ def main(role):
     queue = rq.Queue(connection=redis.Redis.from_url(os.environ["REDIS_URL"]))
 
     def enqueue(number):
-        wait_until(lambda: os.path.exists("killed") or queue.count < WAITING_MAX, 60, "there is room")
+        wait_until(lambda: os.path.exists("killed") or queue.count < WAITING_MAX, 60, "the count is below the limit")
         queue.enqueue("rq_jobs.double", number)
 
     if role == "work":

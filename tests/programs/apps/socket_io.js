@@ -1,4 +1,4 @@
-// A socket.io server and one guest for each URL of a node.
+// Runs a socket.io server and one client for each node URL.
 const assert = require("node:assert/strict");
 const { once } = require("node:events");
 const http = require("node:http");

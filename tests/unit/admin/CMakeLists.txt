@@ -1,3 +1,1 @@
-kindred_test(admin_test
-  SOURCES http_request_test.cc metrics_test.cc pages_test.cc
-  DEPENDS kindred_admin)
+kindred_test(admin_test DEPENDS kindred_admin)

@@ -1,4 +1,4 @@
-#include "server/admin/metrics.h"
+#include "server/metrics/prometheus.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -118,19 +118,19 @@ TEST(Metrics, CoverEveryNumericInfoField) {
 }
 
 TEST(Metrics, AreOneFamilyEach) {
-  NodeMetrics metrics_snapshot;
-  metrics_snapshot.version = "1.2.3";
-  metrics_snapshot.node_name = "a\"b\\c\nd";
-  metrics_snapshot.clock_offset_ms = -250;
-  auto& get = metrics_snapshot.sum.sessions.of(CommandId::kGet);
+  NodeMetrics metrics;
+  metrics.version = "1.2.3";
+  metrics.node_name = "a\"b\\c\nd";
+  metrics.clock_offset_ms = -250;
+  auto& get = metrics.sum.sessions.of(CommandId::kGet);
   get.calls = 3;
   get.failed = 1;
   for (const uint64_t us : {1, 5, 20'000'000}) {
     get.latency.note(us);
   }
-  metrics_snapshot.sum.sessions.count_error("NOQUORUM read");
-  metrics_snapshot.sum.by_siblings = {7, 0, 0, 2, 0, 0, 0};
-  const std::string text = metrics_text(metrics_snapshot);
+  metrics.sum.sessions.count_error("NOQUORUM read");
+  metrics.sum.by_siblings = {7, 0, 0, 2, 0, 0, 0};
+  const std::string text = metrics_text(metrics);
   for (const std::string_view line :
        {"kindred_node_info{version=\"1.2.3\",node=\"a\\\"b\\\\c\\nd\",engine=\"\",durability=\"\"} "
         "1",

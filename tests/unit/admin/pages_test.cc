@@ -80,7 +80,7 @@ TEST_F(AdminRoutes, AcceptOnlyGetAndHeadWithoutABody) {
   EXPECT_EQ(ask("GET", "/metrics", true), "413");
 }
 
-TEST_F(AdminRoutes, WantAUserWhoMayRunTheCommand) {
+TEST_F(AdminRoutes, RequirePermissionForTheCommand) {
   needs_login_ = true;
   const std::string right = "Basic ZGVmYXVsdDpyaWdodA==";  // default:right
   const std::string wrong = "Basic ZGVmYXVsdDp3cm9uZw==";  // default:wrong

@@ -138,7 +138,7 @@ TEST(ContextOfPut, LeavesOutDotsThatTheCoordinatorKnows) {
   EXPECT_TRUE(context.covered.covers({77, 9}));
 }
 
-TEST(ContextOfPut, AlwaysHasRoomForItsOwnDot) {
+TEST(ContextOfPut, AlwaysIncludesItsOwnDot) {
   ClientContext given;
   for (ActorId actor = 1; actor <= kClientContextEntriesMax; ++actor) {
     given.covered.raise(actor, 5);

@@ -7,6 +7,8 @@
 #include <string>
 #include <vector>
 
+#include "protocol/command/missing_commands.h"
+
 namespace kindred {
 namespace {
 
@@ -26,11 +28,25 @@ TEST(CommandTable, EveryIdHasExactlyOneCommand) {
   for (const CommandSpec* spec : all_with_subcommands()) {
     EXPECT_TRUE(ids.insert(spec->id).second) << spec->name;
   }
-  EXPECT_EQ(ids.size(), static_cast<size_t>(CommandId::kCount));
+  EXPECT_EQ(ids.size(), static_cast<size_t>(*ids.rbegin()) + 1);
+}
+
+TEST(CommandTable, FillsInOmittedFields) {
+  EXPECT_TRUE(find_command("get")->needs_cluster);
+  EXPECT_TRUE(find_command_by_full_name("object|freq")->needs_cluster);
+  EXPECT_FALSE(find_command("ping")->needs_cluster);
+  EXPECT_FALSE(find_command("spublish")->needs_cluster);
+  EXPECT_EQ(find_command_by_full_name("config|get")->group, "server");
+}
+
+TEST(CommandTable, NoCommandIsListedAsMissing) {
+  for (const CommandSpec* spec : all_commands()) {
+    EXPECT_FALSE(is_missing_command(spec->name)) << spec->name;
+  }
 }
 
 // Case-insensitive lookup relies on the table's names being lowercase.
-TEST(CommandTable, NamesAreOfLowerCaseLetters) {
+TEST(CommandTable, NamesAreLowerCase) {
   for (const CommandSpec* spec : all_with_subcommands()) {
     const std::string_view name = short_name(*spec);
     EXPECT_TRUE(std::all_of(name.begin(), name.end(), [](char c) {
@@ -66,7 +82,7 @@ TEST(CommandTable, FindsEveryCommandInAnyCase) {
   }
 }
 
-TEST(CommandTable, FindsNothingElse) {
+TEST(CommandTable, RejectsUnknownNames) {
   for (const char* name :
        {"", "g", "ge", "gett", "ge\x14", "get ", "GETGETGETGETGET", "GETGETGETGETGETGETGET",
         "config|get", "lpushy", "bitfield\x7fro", "BITFIELD RO"}) {

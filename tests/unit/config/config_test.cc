@@ -156,6 +156,17 @@ TEST(CommandLine, FlagsWinOverTheFile) {
   EXPECT_EQ(loaded.config.seeds, (std::vector<SeedAddress>{{"127.0.0.1", 3}, {"127.0.0.1", 4}}));
 }
 
+TEST(CommandLine, FlagsReplaceTheFilesKeyspacesAndEngineSettings) {
+  const auto file = std::filesystem::path(testing::TempDir()) / "kindred_config_lists_test.conf";
+  std::ofstream(file) << "keyspace a:* r 1\nstorage-engine-setting old 1\n";
+  const LoadedConfig loaded = load_config(
+      {file.string(), "--keyspace", "a:*", "r", "2", "--storage-engine-setting", "new", "2"});
+  std::filesystem::remove(file);
+  ASSERT_EQ(loaded.error, "");
+  EXPECT_EQ(loaded.config.keyspaces.size(), 1U);
+  EXPECT_THAT(loaded.config.engine_settings, testing::ElementsAre(testing::Pair("new", "2")));
+}
+
 TEST(CommandLine, ErrorsAreOneLineThatNamesTheFlag) {
   EXPECT_EQ(error_of_flags({"--prot", "1"}),
             "command line, --prot: unknown directive 'prot' (kindred-server --help lists them)");
@@ -205,7 +216,7 @@ TEST(DirectiveTable, NamesAreUniqueAndDefaultsAreTheConfigs) {
   for (const Directive& directive : directives()) {
     EXPECT_TRUE(names.insert(directive.name).second) << directive.name;
     EXPECT_FALSE(directive.summary.empty()) << directive.name;
-    if (directive.print == nullptr || directive.name == "peer-port" || directive.repeatable) {
+    if (directive.print == nullptr || directive.name == "peer-port" || directive.repeatable()) {
       continue;
     }
     const std::string printed = directive.print(config);
@@ -248,7 +259,7 @@ TEST(ConfigAtRuntime, UsesRedisErrorMessages) {
             "parameter");
 }
 
-TEST(ConfigGet, MatchesGlobsAndAnswersWhatToolsAsk) {
+TEST(ConfigGet, MatchesGlobsAndIncludesFixedDirectives) {
   const Config config;
   using Pairs = std::vector<std::pair<std::string, std::string>>;
   EXPECT_EQ(matching_directives(config, {"save"}), (Pairs{{"save", ""}}));
@@ -365,7 +376,7 @@ std::string rewritten(std::string_view text,
   return result;
 }
 
-TEST(ConfigRewrite, KeepsCommentsOrderAndWhatIsStillTrue) {
+TEST(ConfigRewrite, KeepsCommentsOrderAndUnchangedLines) {
   constexpr std::string_view kText =
       "# mine\n"
       "port 7001\n"

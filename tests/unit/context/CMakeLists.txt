@@ -1,1 +1,1 @@
-kindred_test(context_test SOURCES context_test.cc DEPENDS kindred_context)
+kindred_test(context_test DEPENDS kindred_context)

@@ -4,15 +4,15 @@
 
 #include <set>
 
-#include "tests/unit/entropy/copy.h"
+#include "tests/unit/entropy/test_replica.h"
 
 namespace kindred {
 namespace {
 
-using entropy_test::Copy;
 using entropy_test::kSlots;
 using entropy_test::random_digest;
 using entropy_test::random_key;
+using entropy_test::TestReplica;
 
 struct Result {
   std::vector<KeySpan> spans;
@@ -22,21 +22,21 @@ struct Result {
   bool assumed_all_differ = false;
 };
 
-uint64_t keys_in(const Copy& copy, const KeySpan& span) {
-  return static_cast<uint64_t>(
-      std::distance(copy.digests().lower_bound(span.first), copy.digests().upper_bound(span.last)));
+uint64_t keys_in(const TestReplica& replica, const KeySpan& span) {
+  return static_cast<uint64_t>(std::distance(replica.digests().lower_bound(span.first),
+                                             replica.digests().upper_bound(span.last)));
 }
 
-Result descend(const Copy& mine, const Copy& theirs) {
+Result descend(const TestReplica& mine, const TestReplica& theirs) {
   Result result;
   MerkleDescent descent;
-  while (const TreeNodesQuery* question = descent.next(mine.tree())) {
-    EXPECT_LE(question->nodes.size(), MerkleDescent::kNodesMax);
-    EXPECT_TRUE(std::is_sorted(question->nodes.begin(), question->nodes.end()));
+  while (const TreeNodesQuery* query = descent.next(mine.tree())) {
+    EXPECT_LE(query->nodes.size(), MerkleDescent::kNodesMax);
+    EXPECT_TRUE(std::is_sorted(query->nodes.begin(), query->nodes.end()));
     ++result.rounds;
     std::vector<uint64_t> hashes;
-    for (uint32_t node : question->nodes) {
-      hashes.push_back(theirs.tree().node(question->level, node));
+    for (uint32_t node : query->nodes) {
+      hashes.push_back(theirs.tree().node(query->level, node));
     }
     EXPECT_TRUE(descent.answer(mine.tree(), {theirs.tree().level(), theirs.tree().keys(), hashes}));
   }
@@ -50,7 +50,7 @@ Result descend(const Copy& mine, const Copy& theirs) {
   return result;
 }
 
-void expect_all_found(const Copy& a, const Copy& b, const Result& result) {
+void expect_all_found(const TestReplica& a, const TestReplica& b, const Result& result) {
   std::set<KeyPosition> keys;
   for (const auto& [key, digest] : a.digests()) {
     keys.insert(key);
@@ -69,7 +69,8 @@ void expect_all_found(const Copy& a, const Copy& b, const Result& result) {
 }
 
 // Gives both replicas the same keys, then makes `differing` writes that each reach only one.
-void differ(Copy& a, Copy& b, uint64_t keys, uint64_t differing, std::mt19937_64& random) {
+void differ(TestReplica& a, TestReplica& b, uint64_t keys, uint64_t differing,
+            std::mt19937_64& random) {
   std::vector<KeyPosition> all;
   for (uint64_t i = 0; i < keys; ++i) {
     const KeyPosition key = random_key(random);
@@ -79,7 +80,7 @@ void differ(Copy& a, Copy& b, uint64_t keys, uint64_t differing, std::mt19937_64
     all.push_back(key);
   }
   for (uint64_t i = 0; i < differing; ++i) {
-    Copy& side = random() % 2 == 0 ? a : b;
+    TestReplica& side = random() % 2 == 0 ? a : b;
     const bool is_new = all.empty() || random() % 3 == 0;
     const Digest digest = random() % 4 == 0 ? 0 : random_digest(random);
     side.write(is_new ? random_key(random) : all[random() % all.size()], digest);
@@ -88,8 +89,8 @@ void differ(Copy& a, Copy& b, uint64_t keys, uint64_t differing, std::mt19937_64
 
 TEST(MerkleDescent, EqualReplicasCostOneNode) {
   std::mt19937_64 random(1);
-  Copy a;
-  Copy b;
+  TestReplica a;
+  TestReplica b;
   differ(a, b, 5000, 0, random);
   a.fit();
   b.fit();
@@ -101,8 +102,8 @@ TEST(MerkleDescent, EqualReplicasCostOneNode) {
 TEST(MerkleDescent, FindsAllDifferencesOfTreesOfAnyDepth) {
   for (uint64_t prng_seed = 1; prng_seed <= 300; ++prng_seed) {
     std::mt19937_64 random(prng_seed);
-    Copy a;
-    Copy b;
+    TestReplica a;
+    TestReplica b;
     differ(a, b, random() % 3000, random() % 60, random);
     a.fit(static_cast<uint8_t>(6 + random() % 8));
     b.fit(static_cast<uint8_t>(6 + random() % 8));
@@ -113,8 +114,8 @@ TEST(MerkleDescent, FindsAllDifferencesOfTreesOfAnyDepth) {
 TEST(MerkleDescent, CostsInProportionToWhatDiffers) {
   std::mt19937_64 random(7);
   for (uint64_t differing : {1U, 10U, 100U}) {
-    Copy a;
-    Copy b;
+    TestReplica a;
+    TestReplica b;
     differ(a, b, 100'000, differing, random);
     a.fit();
     b.fit();
@@ -130,8 +131,8 @@ TEST(MerkleDescent, CostsInProportionToWhatDiffers) {
 
 TEST(MerkleDescent, ListsKeysDirectlyIfMostDiffer) {
   std::mt19937_64 random(8);
-  Copy a;
-  Copy b;
+  TestReplica a;
+  TestReplica b;
   differ(a, b, 100'000, 50'000, random);
   a.fit();
   b.fit();
@@ -143,8 +144,8 @@ TEST(MerkleDescent, ListsKeysDirectlyIfMostDiffer) {
 
 TEST(MerkleDescent, StopsAtTheRootForAnEmptyReplica) {
   std::mt19937_64 random(9);
-  Copy a;
-  Copy b;
+  TestReplica a;
+  TestReplica b;
   for (int i = 0; i < 5000; ++i) {
     a.write(random_key(random), random_digest(random));
   }
@@ -158,8 +159,8 @@ TEST(MerkleDescent, StopsAtTheRootForAnEmptyReplica) {
 
 TEST(MerkleDescent, ListsSmallReplicasImmediately) {
   std::mt19937_64 random(10);
-  Copy a;
-  Copy b;
+  TestReplica a;
+  TestReplica b;
   differ(a, b, 10, 2, random);
   const Result result = descend(a, b);
   expect_all_found(a, b, result);
@@ -167,7 +168,7 @@ TEST(MerkleDescent, ListsSmallReplicasImmediately) {
 }
 
 TEST(MerkleDescent, RejectsInvalidReplies) {
-  Copy a;
+  TestReplica a;
   a.write({kSlots.first, 1}, 1);
   const uint64_t hash = 5;
   MerkleDescent descent;

@@ -4,52 +4,53 @@
 
 #include <iterator>
 
-#include "tests/unit/entropy/copy.h"
+#include "tests/unit/entropy/test_replica.h"
 
 namespace kindred {
 namespace {
 
-using entropy_test::Copy;
 using entropy_test::kSlots;
 using entropy_test::random_digest;
 using entropy_test::random_key;
+using entropy_test::TestReplica;
 
-void write_both(Copy& copy, TreeBuild& build, std::mt19937_64& random) {
+void write_both(TestReplica& replica, TreeBuild& build, std::mt19937_64& random) {
   KeyPosition key = random_key(random);
-  if (random() % 2 == 0 && !copy.digests().empty()) {
-    key = std::next(copy.digests().begin(), static_cast<long>(random() % copy.digests().size()))
-              ->first;
+  if (random() % 2 == 0 && !replica.digests().empty()) {
+    key =
+        std::next(replica.digests().begin(), static_cast<long>(random() % replica.digests().size()))
+            ->first;
   }
-  const Digest before = copy.digest_of(key);
+  const Digest before = replica.digest_of(key);
   const Digest after = random() % 4 == 0 ? 0 : random_digest(random);
-  copy.write(key, after);
+  replica.write(key, after);
   build.note(key, before, after);
 }
 
 // A page may reflect the store at any time between request and reply. This picks a random time.
 void build_under_writes(uint64_t prng_seed) {
   std::mt19937_64 random(prng_seed);
-  Copy copy;
+  TestReplica replica;
   for (int i = 0; i < 300; ++i) {
-    copy.write(random_key(random), random_digest(random));
+    replica.write(random_key(random), random_digest(random));
   }
   TreeBuild build(kSlots, 9);
   bool is_first = true;
   KeyPosition read_to;
   while (!build.complete()) {
-    write_both(copy, build, random);
+    write_both(replica, build, random);
     build.begin_page();
     for (uint64_t i = random() % 10; i > 0; --i) {
-      write_both(copy, build, random);
+      write_both(replica, build, random);
     }
-    auto place = is_first ? copy.digests().begin() : copy.digests().upper_bound(read_to);
+    auto it = is_first ? replica.digests().begin() : replica.digests().upper_bound(read_to);
     std::vector<std::pair<KeyPosition, Digest>> page;
-    for (; place != copy.digests().end() && page.size() < 1 + random() % 40; ++place) {
-      page.push_back(*place);
+    for (; it != replica.digests().end() && page.size() < 1 + random() % 40; ++it) {
+      page.push_back(*it);
     }
-    const bool done = place == copy.digests().end();
+    const bool done = it == replica.digests().end();
     for (uint64_t i = random() % 10; i > 0; --i) {
-      write_both(copy, build, random);
+      write_both(replica, build, random);
     }
     if (random() % 5 == 0) {
       continue;  // Simulate a failed read, which is retried.
@@ -65,8 +66,8 @@ void build_under_writes(uint64_t prng_seed) {
       build.end_page(read_to);
     }
   }
-  write_both(copy, build, random);
-  ASSERT_EQ(build.take(), copy.built(9)) << "prng_seed " << prng_seed;
+  write_both(replica, build, random);
+  ASSERT_EQ(build.take(), replica.built(9)) << "prng_seed " << prng_seed;
 }
 
 TEST(TreeBuild, IsExactWhileWritesContinue) {

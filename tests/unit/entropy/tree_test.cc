@@ -2,15 +2,15 @@
 
 #include <gtest/gtest.h>
 
-#include "tests/unit/entropy/copy.h"
+#include "tests/unit/entropy/test_replica.h"
 
 namespace kindred {
 namespace {
 
-using entropy_test::Copy;
 using entropy_test::kSlots;
 using entropy_test::random_digest;
 using entropy_test::random_key;
+using entropy_test::TestReplica;
 
 bool holds(const KeySpan& span, KeyPosition key) {
   return span.first <= key && key <= span.last;
@@ -18,8 +18,8 @@ bool holds(const KeySpan& span, KeyPosition key) {
 
 TEST(MerkleTree, EqualStoresHaveEqualTreesHoweverTheyWereWritten) {
   std::mt19937_64 random(1);
-  Copy forward;
-  Copy backward;
+  TestReplica forward;
+  TestReplica backward;
   std::vector<std::pair<KeyPosition, Digest>> writes;
   for (int i = 0; i < 2000; ++i) {
     writes.emplace_back(random_key(random), random_digest(random));
@@ -39,29 +39,29 @@ TEST(MerkleTree, EqualStoresHaveEqualTreesHoweverTheyWereWritten) {
 
 TEST(MerkleTree, AnyKeyChangeAltersTheRoot) {
   std::mt19937_64 random(2);
-  Copy copy;
+  TestReplica replica;
   for (int i = 0; i < 100; ++i) {
-    copy.write(random_key(random), random_digest(random));
+    replica.write(random_key(random), random_digest(random));
   }
-  const MerkleTree before = copy.tree();
+  const MerkleTree before = replica.tree();
   const KeyPosition key = random_key(random);
-  copy.write(key, random_digest(random));
-  const uint64_t one = copy.tree().root();
+  replica.write(key, random_digest(random));
+  const uint64_t one = replica.tree().root();
   EXPECT_NE(one, before.root());
-  copy.write(key, random_digest(random));
-  EXPECT_NE(copy.tree().root(), one);
-  copy.write(key, 0);
-  EXPECT_EQ(copy.tree(), before);
+  replica.write(key, random_digest(random));
+  EXPECT_NE(replica.tree().root(), one);
+  replica.write(key, 0);
+  EXPECT_EQ(replica.tree(), before);
 }
 
 TEST(MerkleTree, NodesAreTheSameAtAnyDepth) {
   std::mt19937_64 random(3);
-  Copy copy;
+  TestReplica replica;
   for (int i = 0; i < 3000; ++i) {
-    copy.write(random_key(random), random_digest(random));
+    replica.write(random_key(random), random_digest(random));
   }
-  const MerkleTree deep = copy.built(13);
-  const MerkleTree shallow = copy.built(8);
+  const MerkleTree deep = replica.built(13);
+  const MerkleTree shallow = replica.built(8);
   for (uint8_t level = 0; level <= shallow.level(); ++level) {
     for (uint32_t index = 0; index < uint32_t{1} << level; ++index) {
       ASSERT_EQ(deep.node(level, index), shallow.node(level, index)) << int{level} << " " << index;
@@ -74,13 +74,13 @@ TEST(MerkleTree, NodesAreTheSameAtAnyDepth) {
 
 TEST(MerkleTree, WritesContinueAfterAFold) {
   std::mt19937_64 random(4);
-  Copy copy(kSlots, 12);
+  TestReplica replica(kSlots, 12);
   const KeyPosition key = random_key(random);
-  copy.write(key, 5);
-  copy.tree().fold(7);
-  copy.write(key, 9);
-  copy.write(random_key(random), random_digest(random));
-  EXPECT_EQ(copy.tree(), copy.built(7));
+  replica.write(key, 5);
+  replica.tree().fold(7);
+  replica.write(key, 9);
+  replica.write(random_key(random), random_digest(random));
+  EXPECT_EQ(replica.tree(), replica.built(7));
 }
 
 void expect_spans_cut_the_order(SlotRange slots) {
@@ -140,11 +140,12 @@ TEST(MerkleTree, DepthScalesWithKeysWithinTheMemoryLimit) {
 
 TEST(MerkleTree, IsRestoredFromItsLeaves) {
   std::mt19937_64 random(6);
-  Copy copy(kSlots, 9);
+  TestReplica replica(kSlots, 9);
   for (int i = 0; i < 500; ++i) {
-    copy.write(random_key(random), random_digest(random));
+    replica.write(random_key(random), random_digest(random));
   }
-  EXPECT_EQ(MerkleTree::restored(kSlots, copy.tree().leaves(), copy.tree().keys()), copy.tree());
+  EXPECT_EQ(MerkleTree::restored(kSlots, replica.tree().leaves(), replica.tree().keys()),
+            replica.tree());
 }
 
 }  // namespace

@@ -22,9 +22,9 @@ class End final : public TcpHandler {
     is_connected = true;
     on_change_(*this);
   }
-  std::span<char> read_buffer() override { return room_; }
+  std::span<char> read_buffer() override { return buffer_; }
   void received(size_t bytes) override {
-    read.append(room_, bytes);
+    read.append(buffer_, bytes);
     on_change_(*this);
   }
   void drained() override {
@@ -69,7 +69,7 @@ class End final : public TcpHandler {
 
  private:
   std::function<void(End&)> on_change_;
-  char room_[4096];
+  char buffer_[4096];
 };
 
 class TcpTest : public testing::Test {
@@ -125,7 +125,7 @@ TEST_F(TcpTest, BytesArriveInOrderHoweverManyThereAre) {
   EXPECT_TRUE(server_->read == sent);
 }
 
-TEST_F(TcpTest, ADialComesFromTheAddressAsked) {
+TEST_F(TcpTest, ConnectsFromTheRequestedAddress) {
   listen([](End&) {});
   dial("127.0.0.3", [&](End& end) {
     if (end.is_connected) {
@@ -171,7 +171,7 @@ TEST_F(TcpTest, PeerIsNotifiedOfClose) {
   EXPECT_EQ(server_->close_reason, "closed by the other side");
 }
 
-TEST_F(TcpTest, AStoppedReaderHearsNothingUntilItStartsAgain) {
+TEST_F(TcpTest, NothingIsReceivedWhileReadingIsStopped) {
   listen([&](End& end) {
     if (end.read == "first") {
       end.connection->stop_reading();
@@ -225,7 +225,7 @@ TEST_F(TcpTest, HalfClosedConnectionStillReceives) {
   EXPECT_EQ(server_->close_reason, "");
 }
 
-TEST_F(TcpTest, AnInputThatHasEndedWakesTheLoopNoMore) {
+TEST_F(TcpTest, EndOfInputWakesTheLoopOnlyOnce) {
   int turns = 0;
   const IterationHook counter(loop_, [&] { ++turns; });
   later_.emplace(loop_, [&] { loop_.stop(); });

@@ -1,1 +1,1 @@
-kindred_test(keyspace_test SOURCES keyspace_test.cc DEPENDS kindred_keyspace)
+kindred_test(keyspace_test DEPENDS kindred_keyspace)

@@ -156,19 +156,19 @@ TEST(KeyspaceWordsTest, ANumberOfReplicasBoundsTheQuorums) {
   Keyspace keyspace;
   EXPECT_EQ(parse_keyspace(std::vector<std::string_view>{"a*", "R", "4", "N", "5"}, 3, &keyspace),
             "");
-  EXPECT_EQ(keyspace.copies, 5);
+  EXPECT_EQ(keyspace.replicas, 5);
   EXPECT_EQ(keyspace_text(keyspace), "a* n 5 r 4");
 }
 
-Keyspace with_copies(std::string pattern, uint8_t copies) {
+Keyspace with_replicas(std::string pattern, uint8_t copies) {
   Keyspace keyspace;
   keyspace.pattern = std::move(pattern);
-  keyspace.copies = copies;
+  keyspace.replicas = copies;
   return keyspace;
 }
 
 TEST(KeyspaceTable, NarrowerPatternsInheritN) {
-  const Keyspaces table = {with_copies("a*", 2), with_copies("ab", 5), with_copies("ab*", 0)};
+  const Keyspaces table = {with_replicas("a*", 2), with_replicas("ab", 5), with_replicas("ab*", 0)};
   EXPECT_EQ(replication_factor_for(table, "ab", 3), 5U);
   EXPECT_EQ(replication_factor_for(table, "ab*", 3), 2U);
   EXPECT_EQ(replication_factor_for(table, "abc", 3), 2U);

@@ -1,4 +1,4 @@
-#include "server/lua/call_site.h"
+#include "server/scripting/runtime/call_site.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "server/lua/library.h"
+#include "protocol/scripts/library.h"
 
 #include <gtest/gtest.h>
 
@@ -7,8 +7,8 @@
 #include <string_view>
 #include <vector>
 
-#include "server/lua/engine.h"
-#include "server/lua/runner.h"
+#include "server/scripting/runtime/engine.h"
+#include "server/scripting/runtime/runner.h"
 
 namespace kindred {
 namespace {

@@ -1,4 +1,4 @@
-#include "server/lua/runner.h"
+#include "server/scripting/runtime/runner.h"
 
 #include <gtest/gtest.h>
 
@@ -8,7 +8,7 @@
 #include <string_view>
 #include <vector>
 
-#include "server/lua/engine.h"
+#include "server/scripting/runtime/engine.h"
 
 namespace kindred {
 namespace {
@@ -56,6 +56,11 @@ class RunnerTest : public testing::Test {
   ScriptRunner* runner_ = engine_.make_runner();
   std::vector<std::string> commands_;
 };
+
+TEST_F(RunnerTest, PcallReducesAnErrorTableOnlyIfItHasAMessage) {
+  EXPECT_EQ(run("return select(2, pcall(error, {err = 'x'}))"), "$1\r\nx\r\n");
+  EXPECT_EQ(run("return select(2, pcall(error, {code = 7})).code"), ":7\r\n");
+}
 
 TEST_F(RunnerTest, ReturnsWhatTheScriptDoes) {
   EXPECT_EQ(run("return {1, 'x', {KEYS[2], ARGV[1]}, false}"),

@@ -1,4 +1,4 @@
-#include "replication/membership/cluster_clock.h"
+#include "replication/membership/clock/cluster_clock.h"
 
 #include <gtest/gtest.h>
 
@@ -129,8 +129,8 @@ TEST_F(WrongClock, KeepsItsOffsetOverARestartAlone) {
 
 TEST_F(WrongClock, ClusterTimeIsStableWhenTheClockIsCorrected) {
   world_.set_clock_ahead_ms(0, 0);
-  for (int look = 0; look < 200; ++look) {
-    ASSERT_LE(std::abs(error_ms(0)), 5) << look;
+  for (int step = 0; step < 200; ++step) {
+    ASSERT_LE(std::abs(error_ms(0)), 5) << step;
     world_.run_ms(10);
   }
   EXPECT_LE(std::abs(world_.disk(0)->clock_offset_ms), 5);

@@ -2,8 +2,8 @@
 
 #include <random>
 
-#include "protocol/membership/message_codec.h"
-#include "protocol/membership/node_record_codec.h"
+#include "protocol/peer/membership/message_codec.h"
+#include "protocol/peer/membership/node_record_codec.h"
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 #include "protocol/record/node_file.h"
@@ -32,7 +32,7 @@ TEST(MembershipCodec, EveryMessageRoundTrips) {
     if (const auto* offer = std::get_if<ConfigOffer>(&message)) {
       const auto& other = std::get<ConfigOffer>(*decoded);
       EXPECT_EQ(other.sender, offer->sender);
-      EXPECT_EQ(*other.document, *offer->document);
+      EXPECT_EQ(*other.cluster_config, *offer->cluster_config);
     } else if (const auto* hello = std::get_if<Hello>(&message)) {
       EXPECT_EQ(std::get<Hello>(*decoded), *hello);
     } else if (const auto* gossip = std::get_if<Gossip>(&message)) {
@@ -172,10 +172,10 @@ TEST(MembershipCodec, OverlongTextsAndCountsAreRefused) {
 }
 
 TEST(NodeRecordCodec, RoundTrips) {
-  for (const bool has_document : {false, true}) {
+  for (const bool has_config : {false, true}) {
     NodeRecord record = sample_record();
-    if (!has_document) {
-      record.document = nullptr;
+    if (!has_config) {
+      record.cluster_config = nullptr;
     }
     NodeRecord decoded;
     ASSERT_EQ(decode_node_record(bytes_of(record), &decoded), NodeRecordBytes::kValid);
@@ -189,10 +189,10 @@ TEST(NodeRecordCodec, RoundTrips) {
     EXPECT_EQ(decoded.acceptor.instance, record.acceptor.instance);
     EXPECT_EQ(decoded.acceptor.promised, record.acceptor.promised);
     EXPECT_EQ(decoded.acceptor.accepted, record.acceptor.accepted);
-    EXPECT_EQ(*decoded.acceptor.document, *record.acceptor.document);
-    ASSERT_EQ(decoded.document != nullptr, has_document);
-    if (has_document) {
-      EXPECT_EQ(*decoded.document, *record.document);
+    EXPECT_EQ(*decoded.acceptor.cluster_config, *record.acceptor.cluster_config);
+    ASSERT_EQ(decoded.cluster_config != nullptr, has_config);
+    if (has_config) {
+      EXPECT_EQ(*decoded.cluster_config, *record.cluster_config);
     }
   }
 }
@@ -211,16 +211,16 @@ TEST(NodeRecordCodec, ARecordFromBeforeThereWereVotesIsRead) {
   writer.u64(7);
   writer.boolean(true);
   writer.boolean(true);
-  std::string document;
-  encode_cluster(*sample_document(), &document);
-  writer.sized(document);
+  std::string cluster_config;
+  encode_cluster(*sample_config(), &cluster_config);
+  writer.sized(cluster_config);
   writer.u64(hash64(bytes));
   NodeRecord decoded;
   ASSERT_EQ(decode_node_record(bytes, &decoded), NodeRecordBytes::kValid);
   EXPECT_EQ(decoded.name, "willow");
   EXPECT_EQ(decoded.promised_to, (Promise{2, 1002, {"127.0.0.1", 17002}, 0}));
   EXPECT_EQ(decoded.clock_offset_ms, 7);
-  EXPECT_EQ(*decoded.document, *sample_document());
+  EXPECT_EQ(*decoded.cluster_config, *sample_config());
   EXPECT_EQ(decoded.acceptor, Acceptor{});
   EXPECT_FALSE(decoded.must_erase_data);
 }

@@ -2,13 +2,15 @@
 
 #include <gtest/gtest.h>
 
-#include "replication/membership/admissions.h"
-#include "replication/membership/change_queue.h"
-#include "replication/membership/clock_sync.h"
-#include "replication/membership/config_proposer.h"
-#include "replication/membership/flush_coordinator.h"
-#include "replication/membership/joiner.h"
-#include "replication/membership/move_driver.h"
+#include "replication/membership/changes/admissions.h"
+#include "replication/membership/changes/change_queue.h"
+#include "replication/membership/changes/move_driver.h"
+#include "replication/membership/clock/clock_sync.h"
+#include "replication/membership/consensus/config_proposer.h"
+#include "replication/membership/flush/flush_coordinator.h"
+#include "replication/membership/formation/joiner.h"
+#include "replication/membership/record_store.h"
+#include "replication/ring/claim.h"
 #include "tests/unit/membership/samples.h"
 
 namespace kindred::membership_test {
@@ -35,7 +37,7 @@ struct ComponentPorts final : MembershipPorts {
 class MembershipComponents : public testing::Test {
  protected:
   NodeRecord record_ = sample_record();
-  LocalMember self_{&record_, &record_.document};
+  LocalMember self_{&record_, &record_.cluster_config};
   Liveness liveness_;
   ComponentPorts ports_;
 };
@@ -74,6 +76,27 @@ TEST_F(MembershipComponents, ProposerSendsPrepareOnlyAfterItsOwnPromiseIsSynced)
   ASSERT_EQ(votes.size(), 1U);
   proposer.receive(std::get<Prepared>(votes[0]));
   EXPECT_EQ(ports_.sent.size(), 2U);
+}
+
+TEST_F(MembershipComponents, RecordStoreRunsAnActionOnlyAfterItsSyncAndWhileRunning) {
+  RecordStore store(ports_, [] { return 0; });
+  store.open(record_);
+  int actions = 0;
+  store.persist([&](LocalTime) { ++actions; });
+  store.persist([&](LocalTime) { ++actions; });
+  EXPECT_EQ(actions, 0);
+  store.persisted(1, {});
+  EXPECT_EQ(actions, 1);
+  store.leave({}, false, "removed");
+  store.persisted(2, {});
+  EXPECT_EQ(actions, 1);
+}
+
+TEST_F(MembershipComponents, ConfigWithAnOversizedReplicationFactorIsInvalid) {
+  ClusterConfig config = self_.config();
+  ASSERT_TRUE(is_valid(config));
+  config.replicas = kReplicasMax + 1;
+  EXPECT_FALSE(is_valid(config));
 }
 
 TEST_F(MembershipComponents, JoinerFailsAnUnansweredRequestAtItsDeadline) {

@@ -26,7 +26,7 @@ class Edits : public testing::Test {
       return put_keyspace(next->keyspaces, keyspace) ? "" : "ERR too many";
     });
   }
-  const ClusterConfig& document(std::size_t node) { return *world_.driver(node).installed; }
+  const ClusterConfig& cluster_config(std::size_t node) { return *world_.driver(node).installed; }
 
   World world_{77};
 };
@@ -49,9 +49,9 @@ TEST_F(Edits, AreCommittedAndKnownToAll) {
   found();
   const ChangeToken asked = put(1, with_resolver("a*"));
   EXPECT_EQ(world_.change_outcome(1, asked), "ok");
-  EXPECT_EQ(document(1).keyspaces, Keyspaces{with_resolver("a*")});
+  EXPECT_EQ(cluster_config(1).keyspaces, Keyspaces{with_resolver("a*")});
   EXPECT_TRUE(world_.run_until(
-      [&] { return document(0).keyspaces.size() == 1 && document(2).keyspaces.size() == 1; },
+      [&] { return cluster_config(0).keyspaces.size() == 1 && cluster_config(2).keyspaces.size() == 1; },
       2'000));
 }
 
@@ -61,15 +61,15 @@ TEST_F(Edits, ConcurrentEditsBothApply) {
   const ChangeToken second = put(2, with_resolver("b*"));
   EXPECT_EQ(world_.change_outcome(0, first), "ok");
   EXPECT_EQ(world_.change_outcome(2, second), "ok");
-  EXPECT_TRUE(world_.run_until([&] { return document(1).keyspaces.size() == 2; }, 2'000));
+  EXPECT_TRUE(world_.run_until([&] { return cluster_config(1).keyspaces.size() == 2; }, 2'000));
 }
 
 TEST_F(Edits, NoOpKeepsTheEpoch) {
   found();
   EXPECT_EQ(world_.change_outcome(0, put(0, with_resolver("a*"))), "ok");
-  const uint64_t epoch = document(0).epoch;
+  const uint64_t epoch = cluster_config(0).epoch;
   EXPECT_EQ(world_.change_outcome(0, put(0, with_resolver("a*"))), "ok");
-  EXPECT_EQ(document(0).epoch, epoch);
+  EXPECT_EQ(cluster_config(0).epoch, epoch);
 }
 
 TEST_F(Edits, WithoutAMajorityNothingChanges) {
@@ -78,7 +78,7 @@ TEST_F(Edits, WithoutAMajorityNothingChanges) {
   world_.crash(2);
   world_.run_ms(3'000);
   EXPECT_THAT(world_.change_outcome(0, put(0, with_resolver("a*"))), StartsWith("NOMAJORITY "));
-  EXPECT_TRUE(document(0).keyspaces.empty());
+  EXPECT_TRUE(cluster_config(0).keyspaces.empty());
 }
 
 TEST_F(Edits, RejectedEditReturnsItsError) {
@@ -92,17 +92,17 @@ TEST_F(Edits, RejectedEditReturnsItsError) {
 TEST_F(Edits, QuorumChangeAdvancesEveryPartitionEpoch) {
   found();
   EXPECT_EQ(world_.change_outcome(0, put(0, with_resolver("a*"))), "ok");
-  EXPECT_LT(document(0).epoch_of(0), document(0).epoch) << "a resolver asks nothing of replicas";
+  EXPECT_LT(cluster_config(0).epoch_of(0), cluster_config(0).epoch) << "a resolver asks nothing of replicas";
   EXPECT_EQ(world_.change_outcome(0, put(0, with_write_quorum("b*"))), "ok");
-  for (PartitionIndex p = 0; p < document(0).ring.partition_count(); ++p) {
-    EXPECT_EQ(document(0).epoch_of(p), document(0).epoch);
+  for (PartitionIndex p = 0; p < cluster_config(0).ring.partition_count(); ++p) {
+    EXPECT_EQ(cluster_config(0).epoch_of(p), cluster_config(0).epoch);
   }
 }
 
 TEST_F(Edits, NewClusterUsesTheConfiguredKeyspaces) {
   found({with_resolver("a*")});
   for (std::size_t node = 0; node < 3; ++node) {
-    EXPECT_EQ(document(node).keyspaces, Keyspaces{with_resolver("a*")});
+    EXPECT_EQ(cluster_config(node).keyspaces, Keyspaces{with_resolver("a*")});
   }
 }
 

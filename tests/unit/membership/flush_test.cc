@@ -44,7 +44,7 @@ TEST_F(FlushOfThree, TimestampIsHighestAndDurableOnAllNodes) {
   for (std::size_t node = 0; node < 3; ++node) {
     EXPECT_GT(stamp_of(node), stamp_at_ms(now_ms + 30'000) + 7);
     EXPECT_EQ(stamp_of(node), stamp_of(0));
-    EXPECT_EQ(world_.disk(node)->document->flush_stamp, stamp_of(0)) << "answered, not synced";
+    EXPECT_EQ(world_.disk(node)->cluster_config->flush_stamp, stamp_of(0)) << "answered, not synced";
   }
   EXPECT_LT(stamp_of(0), stamp_at_ms(now_ms + 40'000));
 }
@@ -117,7 +117,7 @@ TEST_F(FlushOfThree, SurvivesACrashInTheSecondPhase) {
   world_.start(1);
   EXPECT_TRUE(
       world_.run_until([&] { return stamp_of(1) != 0 && stamp_of(1) == stamp_of(0); }, 2'000));
-  EXPECT_TRUE(world_.run_until([&] { return world_.disk(1)->document->flush_stamp == stamp_of(1); },
+  EXPECT_TRUE(world_.run_until([&] { return world_.disk(1)->cluster_config->flush_stamp == stamp_of(1); },
                                1'000));
 }
 
@@ -132,7 +132,7 @@ TEST_F(FlushOfThree, ClocksADayApartAreRefused) {
 
 TEST_F(FlushOfThree, TimestampFarAheadFromAMemberIsRejected) {
   found();
-  auto flushed = std::make_shared<ClusterConfig>(next_config(*world_.machine(0).document()));
+  auto flushed = std::make_shared<ClusterConfig>(next_config(*world_.machine(0).cluster_config()));
   flushed->flush_stamp = UINT64_MAX - 1;
   world_.inject(0, World::address(1),
                 Accept{world_.sender(1), number_of(*flushed), {9, world_.driver(1).self}, flushed});

@@ -41,10 +41,10 @@ void disturb(World& world, std::size_t count) {
       world.wipe(node);
       break;
     case 3:
-      world.cut(node, world.prng()() % count, true);
+      world.set_partitioned(node, world.prng()() % count, true);
       break;
     case 4:
-      world.cut(node, world.prng()() % count, false);
+      world.set_partitioned(node, world.prng()() % count, false);
       break;
     default:
       if (!world.is_running(node)) {
@@ -67,7 +67,7 @@ void calm(World& world, std::size_t count) {
   world.set_loss(0);
   for (std::size_t a = 0; a < count; ++a) {
     for (std::size_t b = 0; b <= a; ++b) {
-      world.cut(a, b, false);
+      world.set_partitioned(a, b, false);
     }
   }
   for (std::size_t node = 0; node < count; ++node) {
@@ -99,7 +99,7 @@ TEST(FormationRandom, ConnectedNodesFormExactlyOneCluster) {
     }
     disturb_for_a_while(world, count);
     founded_early += std::ranges::any_of(
-        all, [&](std::size_t node) { return world.disk(node) && world.disk(node)->document; });
+        all, [&](std::size_t node) { return world.disk(node) && world.disk(node)->cluster_config; });
     calm(world, count);
     ASSERT_TRUE(world.run_until([&] { return world.all_see_each_other(all); }, 30'000));
     ASSERT_EQ(world.violation(), "");

@@ -1,7 +1,7 @@
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
 
-#include "replication/membership/formation.h"
+#include "replication/membership/formation/formation.h"
 
 namespace kindred::membership_test {
 namespace {

@@ -48,14 +48,14 @@ TEST(Formation, NodeWithoutSeedsFormsItsOwnCluster) {
   world.add({});
   world.start(0);
   ASSERT_TRUE(runs_until_one_cluster(world, {0}, 50));
-  const ClusterConfig& document = *world.driver(0).installed;
-  EXPECT_EQ(document.epoch, 1u);
-  EXPECT_NE(document.cluster_id, 0u);
-  ASSERT_EQ(document.tag_keys.size(), 1u);
-  EXPECT_NE(document.tag_keys[0].secret, TagKey{}.secret);
-  EXPECT_EQ(document.ring.partition_count(), 16u);
-  EXPECT_TRUE(document.ring.owns(0, world.machine(0).self()));
-  EXPECT_FALSE(world.driver(0).is_filling);
+  const ClusterConfig& cluster_config = *world.driver(0).installed;
+  EXPECT_EQ(cluster_config.epoch, 1u);
+  EXPECT_NE(cluster_config.cluster_id, 0u);
+  ASSERT_EQ(cluster_config.tag_keys.size(), 1u);
+  EXPECT_NE(cluster_config.tag_keys[0].secret, TagKey{}.secret);
+  EXPECT_EQ(cluster_config.ring.partition_count(), 16u);
+  EXPECT_TRUE(cluster_config.ring.owns(0, world.machine(0).self()));
+  EXPECT_FALSE(world.driver(0).is_bootstrapping);
   EXPECT_EQ(world.machine(0).next_deadline_us(), Liveness::kNever);
 }
 
@@ -74,8 +74,8 @@ TEST(Formation, MutualSeedsFormOneCluster) {
     ASSERT_TRUE(runs_until_one_cluster(world, all, 2'000)) << count;
     ASSERT_TRUE(world.run_until([&] { return world.all_see_each_other(all); }, 1'000)) << count;
     for (const std::size_t node : all) {
-      EXPECT_FALSE(world.driver(node).is_filling);
-      EXPECT_EQ(*world.driver(node).installed, *world.disk(node)->document);
+      EXPECT_FALSE(world.driver(node).is_bootstrapping);
+      EXPECT_EQ(*world.driver(node).installed, *world.disk(node)->cluster_config);
     }
   }
 }
@@ -85,7 +85,7 @@ TEST(Formation, WaitsForAMissingSeedAndLogsIt) {
   const Nodes all = add_all_naming_all(world, 3);
   start_all(world, {0, 1});
   world.run_ms(20'000);
-  EXPECT_FALSE(world.machine(0).document());
+  EXPECT_FALSE(world.machine(0).cluster_config());
   EXPECT_TRUE(world.has_logged(0, "no answer yet from 127.0.0.3:17000"));
   EXPECT_THAT(std::string(world.machine(1).waiting_reason()), HasSubstr("127.0.0.3:17000"));
   EXPECT_GE(world.driver(0).log.size(), 4u);  // every 5 s
@@ -111,7 +111,7 @@ TEST(Formation, MutualSeedsDoNotWaitForAnUnlistedNode) {
   world.add({0});
   start_all(world, {0, 1, 2});
   ASSERT_TRUE(runs_until_one_cluster(world, {0, 1}));
-  EXPECT_FALSE(world.machine(2).document());
+  EXPECT_FALSE(world.machine(2).cluster_config());
   ASSERT_TRUE(world.run_until([&] { return world.is_one_cluster({0, 1, 2}); }, 5'000)) << "joined";
 }
 
@@ -122,7 +122,7 @@ TEST(Formation, OneAddressUnderTwoNamesIsOneMember) {
   world.start(0);
   world.start(1);
   world.run_ms(3'000);
-  ASSERT_FALSE(world.machine(0).document());
+  ASSERT_FALSE(world.machine(0).cluster_config());
   // The driver dials localhost:17000 and the node hears itself.
   Hello hello;
   hello.sender = {world.machine(0).self(), world.machine(0).record().directory_id, 0};
@@ -146,7 +146,7 @@ TEST(Formation, FounderThatDiesWhileStoringStartsOver) {
     world.crash(founder);  // The configuration may or may not have reached the disk.
     world.run_ms(2'000);
     for (const std::size_t node : all) {
-      EXPECT_TRUE(node == founder || !world.machine(node).document());
+      EXPECT_TRUE(node == founder || !world.machine(node).cluster_config());
     }
     world.start(founder);
     ASSERT_TRUE(runs_until_one_cluster(world, all)) << prng_seed;
@@ -159,15 +159,15 @@ TEST(Formation, FounderThatDiesAfterStoringHandsItOverLater) {
   const Nodes all = add_all_naming_all(world, 3);
   start_all(world, all);
   const std::size_t founder = lowest_of(world, all);
-  ASSERT_TRUE(world.run_until([&] { return world.machine(founder).document() != nullptr; }, 5'000));
-  const ClusterId cluster = world.machine(founder).document()->cluster_id;
+  ASSERT_TRUE(world.run_until([&] { return world.machine(founder).cluster_config() != nullptr; }, 5'000));
+  const ClusterId cluster = world.machine(founder).cluster_config()->cluster_id;
   world.crash(founder);
   world.set_loss(1);
   world.run_ms(3'000);
   world.set_loss(0);
   world.start(founder);
   ASSERT_TRUE(runs_until_one_cluster(world, all));
-  EXPECT_EQ(world.machine(founder).document()->cluster_id, cluster);
+  EXPECT_EQ(world.machine(founder).cluster_config()->cluster_id, cluster);
 }
 
 TEST(Formation, PromisesToALostDirectoryAreGivenAgain) {
@@ -197,29 +197,29 @@ TEST(Formation, FounderWithALostDiskComesBackAsTheMemberItWas) {
   const std::size_t founder = lowest_of(world, all);
   const NodeId id = world.machine(founder).self();
   const DirectoryId directory = world.machine(founder).record().directory_id;
-  const ClusterId cluster = world.machine(founder).document()->cluster_id;
+  const ClusterId cluster = world.machine(founder).cluster_config()->cluster_id;
   world.wipe(founder);
   world.start(founder);
   ASSERT_TRUE(world.run_until([&] { return world.all_see_each_other(all); }, 10'000));
   EXPECT_EQ(world.machine(founder).self(), id);
   EXPECT_EQ(world.driver(founder).self, id);
   EXPECT_NE(world.machine(founder).record().directory_id, directory);
-  EXPECT_EQ(world.machine(founder).document()->cluster_id, cluster);
-  EXPECT_TRUE(world.driver(founder).is_filling);
+  EXPECT_EQ(world.machine(founder).cluster_config()->cluster_id, cluster);
+  EXPECT_TRUE(world.driver(founder).is_bootstrapping);
 
   world.restart(founder);  // Bootstrap has not finished yet.
   world.run_ms(100);
-  EXPECT_TRUE(world.driver(founder).is_filling);
+  EXPECT_TRUE(world.driver(founder).is_bootstrapping);
   world.step(founder, [](Membership& m, LocalTime now) { m.set_bootstrapped(true, now); });
   world.run_ms(100);
   world.restart(founder);
   world.run_ms(100);
-  EXPECT_FALSE(world.driver(founder).is_filling);
+  EXPECT_FALSE(world.driver(founder).is_bootstrapping);
   world.step(founder, [](Membership& m, LocalTime now) { m.set_bootstrapped(false, now); });
   world.run_ms(100);
   world.restart(founder);  // Restart during the bootstrap that follows a corrupt record.
   world.run_ms(100);
-  EXPECT_TRUE(world.driver(founder).is_filling);
+  EXPECT_TRUE(world.driver(founder).is_bootstrapping);
 }
 
 TEST(Formation, MemberNeedsNoSeedToComeBack) {
@@ -232,8 +232,8 @@ TEST(Formation, MemberNeedsNoSeedToComeBack) {
     world.config(node).seeds.clear();
   }
   world.start(1);
-  EXPECT_TRUE(world.machine(1).document());
-  EXPECT_FALSE(world.driver(1).is_filling);
+  EXPECT_TRUE(world.machine(1).cluster_config());
+  EXPECT_FALSE(world.driver(1).is_bootstrapping);
   EXPECT_EQ(world.machine(1).members_up(), 1u);
   world.start(0);
   world.start(2);
@@ -247,7 +247,7 @@ TEST(Formation, KeepsItsNameAndTakesAConfiguredOne) {
   world.run_ms(100);
   const std::string name = world.machine(0).record().name;
   EXPECT_THAT(name, testing::StartsWith("node-"));
-  EXPECT_EQ(world.machine(0).document()->members[0].name, name);
+  EXPECT_EQ(world.machine(0).cluster_config()->members[0].name, name);
   world.restart(0);
   EXPECT_EQ(world.machine(0).record().name, name);
   world.config(0).name = "willow";
@@ -288,8 +288,8 @@ TEST(Formation, SeedOfAnotherClusterIsFatalAndNamesBoth) {
   world.add({});
   start_all(world, {0, 1});
   world.run_ms(100);
-  const std::string first = id_text(world.machine(0).document()->cluster_id);
-  const std::string second = id_text(world.machine(1).document()->cluster_id);
+  const std::string first = id_text(world.machine(0).cluster_config()->cluster_id);
+  const std::string second = id_text(world.machine(1).cluster_config()->cluster_id);
   world.config(0).seeds = {World::address(1)};
   world.restart(0);
   ASSERT_TRUE(world.run_until([&] { return world.driver(0).fatal.has_value(); }, 2'000));
@@ -303,14 +303,14 @@ TEST(Formation, AddressInTwoClustersIsFatalForItsNodeAlone) {
   const Nodes all = add_all_naming_all(world, 3);
   start_all(world, all);
   ASSERT_TRUE(runs_until_one_cluster(world, all));
-  const std::string first = id_text(world.machine(0).document()->cluster_id);
+  const std::string first = id_text(world.machine(0).cluster_config()->cluster_id);
   world.wipe(2);
   world.config(2).seeds.clear();  // Without seeds, the node forms its own cluster.
   world.set_loss(1);
   world.start(2);
   world.run_ms(1'000);
-  ASSERT_TRUE(world.machine(2).document());
-  const std::string second = id_text(world.machine(2).document()->cluster_id);
+  ASSERT_TRUE(world.machine(2).cluster_config());
+  const std::string second = id_text(world.machine(2).cluster_config()->cluster_id);
   world.set_loss(0);
   ASSERT_TRUE(world.run_until([&] { return world.driver(2).fatal.has_value(); }, 3'000));
   EXPECT_THAT(fatal_of(world, 2), HasSubstr(first));
@@ -335,15 +335,15 @@ TEST(Formation, ConfigOfALostDirectoryIsNotTaken) {
   lost.peer_address = World::address(1);
   world.run_ms(20);
   world.wipe(1);
-  auto document = std::make_shared<ClusterConfig>();
-  document->cluster_id = 5;
-  document->epoch = 1;
-  document->members = {lost};
-  document->members.push_back(lost);
-  document->members[1].id = world.machine(0).self();
-  document->members[1].peer_address = World::address(0);
-  document->ring = *Ring::make(1, 1, 1, {lost.id});
-  document->tag_keys.push_back({});
+  auto cluster_config = std::make_shared<ClusterConfig>();
+  cluster_config->cluster_id = 5;
+  cluster_config->epoch = 1;
+  cluster_config->members = {lost};
+  cluster_config->members.push_back(lost);
+  cluster_config->members[1].id = world.machine(0).self();
+  cluster_config->members[1].peer_address = World::address(0);
+  cluster_config->ring = *Ring::make(1, 1, 1, {lost.id});
+  cluster_config->tag_keys.push_back({});
   world.inject(0, World::address(1),
                Hello{{lost.id, lost.directory, 0}, true, World::address(1), lost, {}, {}});
   world.start(1);
@@ -355,9 +355,9 @@ TEST(Formation, ConfigOfALostDirectoryIsNotTaken) {
            world.disk(0)->promised_to.node == id;
   };
   ASSERT_TRUE(world.run_until(hears_the_new_one, 1'000));
-  world.inject(0, World::address(1), ConfigOffer{{lost.id, lost.directory, 5}, document});
+  world.inject(0, World::address(1), ConfigOffer{{lost.id, lost.directory, 5}, cluster_config});
   ASSERT_TRUE(runs_until_one_cluster(world, {0, 1}));
-  EXPECT_NE(world.machine(0).document()->cluster_id, 5u);
+  EXPECT_NE(world.machine(0).cluster_config()->cluster_id, 5u);
 }
 
 TEST(Formation, NonMembersDoNotGetTheTagKeys) {
@@ -374,7 +374,7 @@ TEST(Formation, NonMembersDoNotGetTheTagKeys) {
       },
       2'000));
   world.run_ms(5'000);
-  EXPECT_FALSE(world.disk(stranger)->document);
+  EXPECT_FALSE(world.disk(stranger)->cluster_config);
 }
 
 }  // namespace

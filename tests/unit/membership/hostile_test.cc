@@ -14,7 +14,7 @@ uint64_t pick_id(World& world, std::size_t node) {
     case 1:
       return world.driver(0).self;
     case 2:
-      return world.machine(node).document() ? world.machine(node).document()->cluster_id : 0;
+      return world.machine(node).cluster_config() ? world.machine(node).cluster_config()->cluster_id : 0;
     case 3:
       return UINT64_MAX;
     default:
@@ -43,10 +43,10 @@ MembershipMessage random_message(World& world, std::size_t node) {
     hello->seeds = {pick_address(world), pick_address(world)};
     hello->promised_to = {pick_id(world, node), pick_id(world, node), pick_address(world)};
   } else if (auto* offer = std::get_if<ConfigOffer>(&message)) {
-    auto document = std::make_shared<ClusterConfig>(*offer->document);
-    document->cluster_id = pick_id(world, node);
-    document->epoch = world.prng()() % 3;
-    offer->document = world.prng()() % 8 == 0 ? nullptr : document;
+    auto cluster_config = std::make_shared<ClusterConfig>(*offer->cluster_config);
+    cluster_config->cluster_id = pick_id(world, node);
+    cluster_config->epoch = world.prng()() % 3;
+    offer->cluster_config = world.prng()() % 8 == 0 ? nullptr : cluster_config;
   } else if (auto* gossip = std::get_if<Gossip>(&message)) {
     gossip->unix_ms = pick_id(world, node);
     gossip->message.sequence = pick_id(world, node);
@@ -67,7 +67,7 @@ TEST(HostileMessages, LeaveAClusterAsItIs) {
     world.start(node);
   }
   ASSERT_TRUE(world.run_until([&] { return world.all_see_each_other({0, 1, 2}); }, 5'000));
-  const ClusterConfig before = *world.machine(1).document();
+  const ClusterConfig before = *world.machine(1).cluster_config();
   for (int i = 0; i < 20'000; ++i) {
     MembershipMessage message = random_message(world, 1);
     const Sender& sender = std::visit([](auto& each) -> Sender& { return each.sender; }, message);
@@ -78,7 +78,7 @@ TEST(HostileMessages, LeaveAClusterAsItIs) {
     world.inject(1, pick_address(world), message);
   }
   world.run_ms(2'000);
-  EXPECT_EQ(*world.machine(1).document(), before);
+  EXPECT_EQ(*world.machine(1).cluster_config(), before);
   EXPECT_FALSE(world.driver(1).fatal);
   EXPECT_TRUE(world.all_see_each_other({0, 1, 2}));
   EXPECT_GT(world.machine(1).metrics().rejected_messages, 0u);
@@ -96,7 +96,7 @@ TEST(HostileMessages, DoNotDisruptClusterFormation) {
       world.inject(0, pick_address(world), random_message(world, 0));
       world.run_ms(world.prng()() % 20);
     }
-    EXPECT_FALSE(world.machine(0).document()) << "founded with a node that is not there";
+    EXPECT_FALSE(world.machine(0).cluster_config()) << "founded with a node that is not there";
   }
 }
 

@@ -55,12 +55,12 @@ TEST_F(LivenessOfThree, HangIsSeenWithinThreeSeconds) {
 }
 
 TEST_F(LivenessOfThree, NetworkPartitionIsSeenOnBothSidesAndOnlyThere) {
-  world_.cut(0, 2, true);
+  world_.set_partitioned(0, 2, true);
   EXPECT_LE(ms_until(0, 2, false), 2'100u);
   EXPECT_LE(ms_until(2, 0, false), 1'000u);
   EXPECT_TRUE(sees(1, 0));
   EXPECT_TRUE(sees(1, 2));
-  world_.cut(0, 2, false);
+  world_.set_partitioned(0, 2, false);
   EXPECT_LE(ms_until(0, 2, true), 1'000u);
 }
 
@@ -86,7 +86,7 @@ TEST_F(LivenessOfThree, StaleAcksDoNotMarkANodeUp) {
   world_.crash(2);
   ms_until(0, 2, false);
   Gossip stale;
-  stale.sender = {other, 1, world_.machine(0).document()->cluster_id};
+  stale.sender = {other, 1, world_.machine(0).cluster_config()->cluster_id};
   stale.message.kind = SwimKind::kAck;
   stale.message.subject = other;
   stale.message.incarnation = 1;
@@ -101,7 +101,7 @@ TEST_F(LivenessOfThree, BootstrapStatusIsGossiped) {
   world_.step(2, [](Membership& machine, LocalTime now) { machine.set_bootstrapped(true, now); });
   world_.run_ms(1'000);
   for (const MemberView& view : world_.machine(0).others()) {
-    EXPECT_EQ(view.is_whole, view.id == world_.driver(2).self);
+    EXPECT_EQ(view.is_bootstrapped, view.id == world_.driver(2).self);
     EXPECT_NE(view.pong_received_ms, 0u);
   }
 }
@@ -112,7 +112,7 @@ TEST_F(LivenessOfThree, ARestartedNodesOldFlagsAreGoneWithinARound) {
   world_.restart(2);
   world_.run_ms(1'000);
   for (const MemberView& view : world_.machine(0).others()) {
-    EXPECT_FALSE(view.is_whole);
+    EXPECT_FALSE(view.is_bootstrapped);
   }
 }
 
@@ -122,18 +122,18 @@ TEST_F(LivenessOfThree, ClearingGossipTakesNobodyDown) {
   world_.run_ms(5'000);
   EXPECT_TRUE(world_.all_see_each_other({0, 1, 2}));
   for (const MemberView& view : world_.machine(0).others()) {
-    EXPECT_EQ(view.word.state, SwimState::kAlive);
+    EXPECT_EQ(view.gossip.state, SwimState::kAlive);
   }
 }
 
 class LivenessAlone : public testing::Test {
  protected:
-  LivenessAlone() { liveness_.set_members(*sample_document(), 1, 7); }
+  LivenessAlone() { liveness_.set_members(*sample_config(), 1, 7); }
 
   /// Probes member 2, which replies immediately. The reply is read `read_later_ms` later.
   void ask_and_answer(uint64_t read_later_ms) {
     SwimEffects effects;
-    liveness_.look_at(2, now_, &effects);
+    liveness_.probe_unless_up(2, now_, &effects);
     ASSERT_EQ(effects.sends.size(), 1u);
     Gossip answer;
     answer.sender = {2, 1002, 77};

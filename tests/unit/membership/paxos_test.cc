@@ -1,4 +1,4 @@
-#include "replication/membership/paxos.h"
+#include "replication/membership/consensus/paxos.h"
 
 #include <gtest/gtest.h>
 
@@ -11,9 +11,9 @@
 namespace kindred::membership_test {
 namespace {
 
-using DocumentPointer = std::shared_ptr<const ClusterConfig>;
+using ConfigPointer = std::shared_ptr<const ClusterConfig>;
 
-DocumentPointer document_after(const ClusterConfig& before, uint64_t mark) {
+ConfigPointer config_after(const ClusterConfig& before, uint64_t mark) {
   auto next = std::make_shared<ClusterConfig>(before);
   ++next->epoch;
   next->flush_stamp = mark;
@@ -83,7 +83,7 @@ class Instance {
     if (!node.acceptor.prepare(number_after(before_), ballot)) {
       return;
     }
-    node.proposer.emplace(before_, ballot, document_after(before_, ++last_mark_));
+    node.proposer.emplace(before_, ballot, config_after(before_, ++last_mark_));
     send_prepares(at);
   }
 
@@ -95,11 +95,11 @@ class Instance {
         if (!acceptor.prepare(number_after(before_), ballot)) {
           return;
         }
-        const Acceptor told = acceptor;
+        const Acceptor reply = acceptor;
         const Voter voter = nodes_[to].voter;
-        network_.push_back([this, from, voter, ballot, told] {
+        network_.push_back([this, from, voter, ballot, reply] {
           auto& proposer = nodes_[from].proposer;
-          if (proposer && proposer->prepared(voter, ballot, told.accepted, told.document)) {
+          if (proposer && proposer->prepared(voter, ballot, reply.accepted, reply.cluster_config)) {
             send_accepts(from);
           }
         });
@@ -109,17 +109,17 @@ class Instance {
 
   void send_accepts(std::size_t from) {
     const Ballot ballot = nodes_[from].proposer->ballot();
-    const DocumentPointer document = nodes_[from].proposer->document();
+    const ConfigPointer cluster_config = nodes_[from].proposer->cluster_config();
     for (std::size_t to = 0; to < nodes_.size(); ++to) {
-      network_.push_back([this, from, to, ballot, document] {
-        if (!nodes_[to].acceptor.accept(number_after(before_), ballot, document)) {
+      network_.push_back([this, from, to, ballot, cluster_config] {
+        if (!nodes_[to].acceptor.accept(number_after(before_), ballot, cluster_config)) {
           return;
         }
         const Voter voter = nodes_[to].voter;
         network_.push_back([this, from, voter, ballot] {
           auto& proposer = nodes_[from].proposer;
           if (proposer && proposer->accepted(voter, ballot)) {
-            chosen_.insert(proposer->document()->flush_stamp);
+            chosen_.insert(proposer->cluster_config()->flush_stamp);
           }
         });
       });
@@ -184,25 +184,25 @@ TEST(Paxos, WipedDirectoryDoesNotVoteAndChangesNothing) {
 }
 
 TEST(Paxos, AcceptorRefusesBelowItsPromiseAndForgetsEarlierInstances) {
-  const DocumentPointer before = sample_document();
-  const DocumentPointer next = document_after(*before, 1);
+  const ConfigPointer before = sample_config();
+  const ConfigPointer next = config_after(*before, 1);
   Acceptor acceptor;
   EXPECT_TRUE(acceptor.prepare({1, 2}, {5, 2}));
   EXPECT_FALSE(acceptor.prepare({1, 2}, {5, 1}));
   EXPECT_FALSE(acceptor.accept({1, 2}, {4, 9}, next));
-  EXPECT_EQ(acceptor.document, nullptr);
+  EXPECT_EQ(acceptor.cluster_config, nullptr);
   EXPECT_TRUE(acceptor.accept({1, 2}, {5, 2}, next));
   EXPECT_EQ(acceptor.accepted, (Ballot{5, 2}));
   EXPECT_TRUE(acceptor.prepare({1, 3}, {1, 1}));
   EXPECT_TRUE(acceptor.accepted.is_none());
-  EXPECT_EQ(acceptor.document, nullptr);
+  EXPECT_EQ(acceptor.cluster_config, nullptr);
 }
 
 TEST(Paxos, ProposerTakesTheConfigOfTheHighestBallotMet) {
-  const DocumentPointer before = sample_document();
-  const auto own = document_after(*before, 1);
-  const auto low = document_after(*before, 2);
-  const auto high = document_after(*before, 3);
+  const ConfigPointer before = sample_config();
+  const auto own = config_after(*before, 1);
+  const auto low = config_after(*before, 2);
+  const auto high = config_after(*before, 3);
   Proposer proposer(*before, {9, 1}, own);
   EXPECT_EQ(proposer.majority(), 2u);
   EXPECT_FALSE(proposer.prepared({1, 1001}, {9, 1}, {3, 3}, high));
@@ -211,7 +211,7 @@ TEST(Paxos, ProposerTakesTheConfigOfTheHighestBallotMet) {
   EXPECT_FALSE(proposer.prepared({2, 1002}, {8, 1}, {}, nullptr)) << "an older attempt's";
   EXPECT_FALSE(proposer.accepted({2, 1002}, {9, 1})) << "nothing was proposed yet";
   EXPECT_TRUE(proposer.prepared({2, 1002}, {9, 1}, {2, 2}, low));
-  EXPECT_EQ(proposer.document(), high);
+  EXPECT_EQ(proposer.cluster_config(), high);
   EXPECT_EQ(proposer.awaited().size(), 3u);
   EXPECT_FALSE(proposer.accepted({3, 1003}, {9, 1}));
   EXPECT_FALSE(proposer.accepted({3, 1003}, {9, 1})) << "the same voter twice";

@@ -45,7 +45,7 @@ class Turmoil {
         }
         break;
       case 3:
-        world_.cut(node, below(count_), below(2) == 0);
+        world_.set_partitioned(node, below(count_), below(2) == 0);
         break;
       case 4:
       case 5:
@@ -67,7 +67,7 @@ class Turmoil {
     world_.set_loss(0);
     for (std::size_t a = 0; a < count_; ++a) {
       for (std::size_t b = 0; b <= a; ++b) {
-        world_.cut(a, b, false);
+        world_.set_partitioned(a, b, false);
       }
       if (!world_.is_running(a)) {
         world_.start(a);
@@ -149,7 +149,7 @@ TEST(RingChangeRandom, EachEpochHasOneConfigThatFollowsFromTheOneBefore) {
     }
     calm += turmoil.calms_down();
     epochs += turmoil.epoch();
-    ASSERT_EQ(turmoil.world().document_violation(), "");
+    ASSERT_EQ(turmoil.world().config_violation(), "");
   }
   EXPECT_GT(epochs, 1'000u);
   EXPECT_GT(calm, 165u);
@@ -185,7 +185,7 @@ TEST(RingChangeRandom, ProcessesThatDieAroundTheirVotesChooseOneConfig) {
         world.restart(world.prng()() % 3);
       }
       world.run_ms(world.prng()() % 1'500);
-      ASSERT_EQ(world.document_violation(), "") << round;
+      ASSERT_EQ(world.config_violation(), "") << round;
     }
     epochs += world.driver(0).installed->epoch;
   }

@@ -36,7 +36,7 @@ class RingChanges : public testing::Test {
  protected:
   ~RingChanges() override {
     EXPECT_EQ(world_.violation(), "");
-    EXPECT_EQ(world_.document_violation(), "");
+    EXPECT_EQ(world_.config_violation(), "");
   }
 
   /// Forms a cluster of `count` nodes that list each other as seeds.
@@ -65,9 +65,9 @@ class RingChanges : public testing::Test {
   bool settles(const Nodes& nodes, uint64_t ms_max = 15'000) {
     return world_.run_until([&] { return world_.is_settled(nodes); }, ms_max);
   }
-  const ClusterConfig& document(std::size_t node) { return *world_.driver(node).installed; }
-  std::size_t places_of(std::size_t node) {
-    const auto owners = document(node).ring.flat_replicas();
+  const ClusterConfig& cluster_config(std::size_t node) { return *world_.driver(node).installed; }
+  std::size_t replicas_on(std::size_t node) {
+    const auto owners = cluster_config(node).ring.flat_replicas();
     return static_cast<std::size_t>(std::ranges::count(owners, world_.machine(node).self()));
   }
   /// Returns the node with the lowest id, which proposes the phases of partition moves.
@@ -76,13 +76,13 @@ class RingChanges : public testing::Test {
                                      [&](std::size_t node) { return world_.machine(node).self(); });
   }
   /// Stops the node's automatic progress reports, so that the test controls them.
-  void tell_by_hand(std::size_t node) {
+  void report_manually(std::size_t node) {
     world_.step(node, [](Membership& machine, LocalTime now) { machine.set_progress({}, now); });
   }
   /// Node 0 proposes a staged change and crashes before it learns that a peer accepted it.
   void crash_proposer_once_accepted() {
     const auto has_accepted = [&](std::size_t node) {
-      return world_.disk(node)->acceptor.document != nullptr;
+      return world_.disk(node)->acceptor.cluster_config != nullptr;
     };
     world_.request_change(0, change(ChangeKind::kLeave, World::text(2), false));
     ASSERT_TRUE(world_.run_until([&] { return has_accepted(1) || has_accepted(2); }, 1'000));
@@ -90,8 +90,8 @@ class RingChanges : public testing::Test {
     EXPECT_FALSE(has_staged(1) || has_staged(2));
   }
   bool has_staged(std::size_t node) {
-    const auto& document = world_.driver(node).installed;
-    return document != nullptr && !document->staged.empty();
+    const auto& cluster_config = world_.driver(node).installed;
+    return cluster_config != nullptr && !cluster_config->staged.empty();
   }
 
   World world_{61};
@@ -102,8 +102,8 @@ TEST_F(RingChanges, ANodeWithASeedJoinsAndGetsItsShare) {
   found(3);
   const std::size_t joining = start_newcomer();
   ASSERT_TRUE(settles({0, 1, 2, 3}, 5'000));
-  EXPECT_EQ(places_of(joining), 12u);
-  EXPECT_FALSE(world_.driver(joining).is_filling);
+  EXPECT_EQ(replicas_on(joining), 12u);
+  EXPECT_FALSE(world_.driver(joining).is_bootstrapping);
   EXPECT_TRUE(world_.run_until([&] { return world_.all_see_each_other({0, 1, 2, 3}); }, 1'000));
   EXPECT_TRUE(world_.disk(joining)->promised_to.is_none());
 }
@@ -113,20 +113,21 @@ TEST_F(RingChanges, NewMemberIsUpUntilItCrashes) {
   found(3);
   const std::size_t joining = start_newcomer();
   const NodeId newcomer = world_.machine(joining).self();
-  const auto told_up = [&](std::size_t node) {
-    const auto told = world_.driver(node).alive.find(newcomer);
-    return told != world_.driver(node).alive.end() && told->second;
+  const auto is_reported_up = [&](std::size_t node) {
+    const auto reported = world_.driver(node).alive.find(newcomer);
+    return reported != world_.driver(node).alive.end() && reported->second;
   };
   for (const std::size_t node : {0, 1, 2}) {
     ASSERT_TRUE(
-        world_.run_until([&] { return document(node).find_member(newcomer) != nullptr; }, 5'000));
+        world_.run_until([&] { return cluster_config(node).find_member(newcomer) != nullptr; }, 5'000));
     EXPECT_TRUE(world_.driver(node).alive.contains(newcomer)) << "node " << node;
     if (node == 0) {
-      EXPECT_TRUE(told_up(0));
+      EXPECT_TRUE(is_reported_up(0));
       world_.crash(joining);
     }
   }
-  EXPECT_TRUE(world_.run_until([&] { return !told_up(0) && !told_up(1) && !told_up(2); }, 10'000));
+  EXPECT_TRUE(world_.run_until(
+      [&] { return !is_reported_up(0) && !is_reported_up(1) && !is_reported_up(2); }, 10'000));
 }
 
 // A member that hung for long may not have heard that the node at this address was removed.
@@ -153,7 +154,7 @@ TEST_F(RingChanges, TwoThatJoinAtOnceGoInTogether) {
   start_newcomer();
   start_newcomer();
   ASSERT_TRUE(settles({0, 1, 2}));
-  EXPECT_EQ(document(0).epoch, 4u) << "one for both, two for the steps";
+  EXPECT_EQ(cluster_config(0).epoch, 4u) << "one for both, two for the steps";
 }
 
 TEST_F(RingChanges, FiveJoinOneAfterTheOther) {
@@ -184,7 +185,7 @@ TEST_F(RingChanges, WithoutAutoJoinANodeWaitsForRingJoinAtAMember) {
   found(3);
   const std::size_t waiting = start_newcomer(false);
   world_.run_ms(4'000);
-  EXPECT_FALSE(world_.machine(waiting).document());
+  EXPECT_FALSE(world_.machine(waiting).cluster_config());
   ASSERT_EQ(world_.machine(0).waiting_nodes().size(), 1u);
   const auto asked = world_.request_change(2, change(ChangeKind::kJoin, World::text(waiting)));
   EXPECT_EQ(world_.change_outcome(2, asked), "ok") << "though it has not spoken to this one yet";
@@ -199,8 +200,8 @@ TEST_F(RingChanges, AWaitingNodeIsAdmittedByRingJoinAtItself) {
       world_.request_change(waiting, change(ChangeKind::kJoin, World::text(2), false));
   EXPECT_EQ(world_.change_outcome(waiting, staged), "ok");
   world_.run_ms(1'000);
-  EXPECT_EQ(document(0).staged.size(), 1u);
-  EXPECT_FALSE(world_.machine(waiting).document());
+  EXPECT_EQ(cluster_config(0).staged.size(), 1u);
+  EXPECT_FALSE(world_.machine(waiting).cluster_config());
   EXPECT_EQ(world_.change_outcome(1, world_.commit_staged(1)), "ok");
   EXPECT_TRUE(settles({0, 1, 2, 3}));
 }
@@ -212,8 +213,9 @@ TEST_F(RingChanges, JoinGetsAReplyEvenIfTheConfigArrivesFirst) {
   const auto asked = world_.request_change(waiting, change(ChangeKind::kJoin, World::text(2)));
   const auto is_proposing = [&] { return world_.disk(2)->acceptor.accepted != Ballot{}; };
   ASSERT_TRUE(world_.run_until(is_proposing, 500));
-  world_.cut(2, waiting, true);  // The reply is lost, but peers deliver the configuration.
-  const auto is_member = [&] { return world_.machine(waiting).document() != nullptr; };
+  world_.set_partitioned(2, waiting,
+                         true);  // The reply is lost, but peers deliver the configuration.
+  const auto is_member = [&] { return world_.machine(waiting).cluster_config() != nullptr; };
   ASSERT_TRUE(world_.run_until(is_member, 900));
   EXPECT_THAT(world_.change_outcome(waiting, asked), HasSubstr("may still take effect"));
 }
@@ -225,7 +227,7 @@ TEST_F(RingChanges, LeavingMemberHandsOffAndExits) {
   ASSERT_TRUE(world_.run_until([&] { return world_.driver(3).left.has_value(); }, 5'000));
   EXPECT_FALSE(world_.driver(3).restarts_empty);
   EXPECT_TRUE(settles({0, 1, 2}));
-  EXPECT_FALSE(world_.disk(3)->document);
+  EXPECT_FALSE(world_.disk(3)->cluster_config);
   EXPECT_TRUE(world_.disk(3)->must_erase_data);
   world_.restart(3);
   EXPECT_TRUE(settles({0, 1, 2, 3})) << "it starts anew, as an empty node";
@@ -234,20 +236,20 @@ TEST_F(RingChanges, LeavingMemberHandsOffAndExits) {
 TEST_F(RingChanges, ALeavingMemberStaysWhileItHoldsSomething) {
   found(4);
   world_.step(3, [&](Membership& machine, LocalTime now) {
-    machine.set_progress({machine.document()->epoch, {}, true}, now);
+    machine.set_progress({machine.cluster_config()->epoch, {}, true}, now);
   });
   const auto asked = world_.request_change(0, change(ChangeKind::kLeave, World::text(3)));
   EXPECT_EQ(world_.change_outcome(0, asked), "ok");
   for (int i = 0; i < 50; ++i) {
     world_.run_ms(100);
     world_.step(3, [&](Membership& machine, LocalTime now) {
-      machine.set_progress({machine.document()->epoch, {}, true}, now);
+      machine.set_progress({machine.cluster_config()->epoch, {}, true}, now);
     });
   }
   EXPECT_FALSE(world_.driver(3).left.has_value());
-  EXPECT_EQ(places_of(3), 0u);
+  EXPECT_EQ(replicas_on(3), 0u);
   world_.step(3, [&](Membership& machine, LocalTime now) {
-    machine.set_progress({machine.document()->epoch, {}, false}, now);
+    machine.set_progress({machine.cluster_config()->epoch, {}, false}, now);
   });
   EXPECT_TRUE(world_.run_until([&] { return world_.driver(3).left.has_value(); }, 2'000));
 }
@@ -255,24 +257,24 @@ TEST_F(RingChanges, ALeavingMemberStaysWhileItHoldsSomething) {
 TEST_F(RingChanges, BootstrappingReplicasBlockTheNextPhase) {
   found(3);
   const std::size_t joining = start_newcomer();
-  tell_by_hand(joining);
+  report_manually(joining);
   ASSERT_TRUE(world_.run_until([&] { return world_.is_one_cluster({0, 1, 2, 3}); }, 5'000));
   const std::vector<PartitionIndex> all = {0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15};
-  const auto tell = [&](const std::vector<PartitionIndex>& not_bootstrapped) {
+  const auto report = [&](const std::vector<PartitionIndex>& not_bootstrapped) {
     world_.step(joining, [&](Membership& machine, LocalTime now) {
-      machine.set_progress({machine.document()->epoch, not_bootstrapped, false}, now);
+      machine.set_progress({machine.cluster_config()->epoch, not_bootstrapped, false}, now);
     });
   };
-  tell(all);
+  report(all);
   for (int i = 0; i < 30; ++i) {
     world_.run_ms(100);
-    tell(all);
+    report(all);
   }
-  EXPECT_EQ(document(0).moves.size(), 12u);
-  EXPECT_EQ(document(0).moves[0].phase, MovePhase::kReadOld);
+  EXPECT_EQ(cluster_config(0).moves.size(), 12u);
+  EXPECT_EQ(cluster_config(0).moves[0].phase, MovePhase::kReadOld);
   for (int i = 0; i < 30; ++i) {
     world_.run_ms(100);
-    tell({});
+    report({});
   }
   EXPECT_TRUE(world_.is_settled({0, 1, 2, 3}));
 }
@@ -282,52 +284,52 @@ TEST_F(RingChanges, MembersReportTheirReadQuorum) {
   const std::size_t other = driver == 0 ? 1 : 0;
   world_.step(other, [](Membership& machine, LocalTime now) { machine.set_read_quorum(1, now); });
   const std::size_t joining = start_newcomer();
-  const auto is_told = [&] {
+  const auto is_reported = [&] {
     // The one that joins may have the lowest id.
     return std::ranges::any_of(Nodes{driver, joining}, [&](std::size_t node) {
       const Progress& progress = world_.machine(node).progress();
-      const auto told = progress.find(world_.machine(other).self());
-      return told != progress.end() && told->second.read_quorum == 1;
+      const auto reported = progress.find(world_.machine(other).self());
+      return reported != progress.end() && reported->second.read_quorum == 1;
     });
   };
-  EXPECT_TRUE(world_.run_until(is_told, 5'000));
+  EXPECT_TRUE(world_.run_until(is_reported, 5'000));
 }
 
 TEST_F(RingChanges, BootstrapProgressReportsAreBatched) {
   partition_count_ = 4'096;
   const Nodes members = {0, 1, 2, found(3).size()};
   for (const std::size_t member : {0, 1}) {
-    tell_by_hand(member);
+    report_manually(member);
   }
   start_newcomer();
   ASSERT_TRUE(world_.run_until([&] { return world_.is_one_cluster(members); }, 5'000));
   const std::size_t driver = driver_of(members);
-  const std::size_t teller = driver == 0 ? 1 : 0;
+  const std::size_t reporter = driver == 0 ? 1 : 0;
   std::vector<PartitionIndex> not_bootstrapped(2'000);
   std::ranges::generate(not_bootstrapped, [next = PartitionIndex{0}]() mutable { return next++; });
-  const auto tell = [&] {
-    world_.step(teller, [&](Membership& machine, LocalTime now) {
-      machine.set_progress({machine.document()->epoch, not_bootstrapped, false}, now);
+  const auto report = [&] {
+    world_.step(reporter, [&](Membership& machine, LocalTime now) {
+      machine.set_progress({machine.cluster_config()->epoch, not_bootstrapped, false}, now);
     });
   };
-  tell();
+  report();
   world_.run_ms(1'000);
-  const auto told = [&] {
-    return world_.machine(driver).progress().at(world_.machine(teller).self());
+  const auto reported = [&] {
+    return world_.machine(driver).progress().at(world_.machine(reporter).self());
   };
-  EXPECT_EQ(told().not_bootstrapped, not_bootstrapped);
-  const uint64_t before = world_.driver(teller).progress_reports_sent;
+  EXPECT_EQ(reported().not_bootstrapped, not_bootstrapped);
+  const uint64_t before = world_.driver(reporter).progress_reports_sent;
   for (int copies = 0; copies < 1'999; ++copies) {
     not_bootstrapped.pop_back();
-    tell();
+    report();
     world_.run_ms(1);
   }
-  EXPECT_LE(told().not_bootstrapped.size(), 150u) << "nothing waits for long";
-  EXPECT_LE(world_.driver(teller).progress_reports_sent - before, 40u);
+  EXPECT_LE(reported().not_bootstrapped.size(), 150u) << "reports are delayed only briefly";
+  EXPECT_LE(world_.driver(reporter).progress_reports_sent - before, 40u);
   not_bootstrapped.clear();
-  tell();
+  report();
   world_.run_ms(5);
-  EXPECT_TRUE(told().not_bootstrapped.empty()) << "the last one makes a step due";
+  EXPECT_TRUE(reported().not_bootstrapped.empty()) << "the final report is sent at once";
 }
 
 TEST_F(RingChanges, ADeadMemberIsRemovedAndGoesWhenItComesBack) {
@@ -345,13 +347,13 @@ TEST_F(RingChanges, ADeadMemberIsRemovedAndGoesWhenItComesBack) {
 TEST_F(RingChanges, ADeadMemberIsReplacedOneForOne) {
   found(4);
   const std::size_t next = start_newcomer(false);
-  const std::size_t places = places_of(2);
+  const std::size_t replica_count = replicas_on(2);
   world_.crash(2);
   world_.run_ms(3'000);
   const auto asked = world_.request_change(0, replacement(World::text(2), World::text(next)));
   EXPECT_EQ(world_.change_outcome(0, asked), "ok");
   ASSERT_TRUE(settles({0, 1, 3, next}));
-  EXPECT_EQ(places_of(next), places);
+  EXPECT_EQ(replicas_on(next), replica_count);
 }
 
 TEST_F(RingChanges, AWipedMemberIsReadmittedAndVotesAgain) {
@@ -361,11 +363,11 @@ TEST_F(RingChanges, AWipedMemberIsReadmittedAndVotesAgain) {
   world_.start(2);
   const auto is_readmitted = [&] {
     return world_.is_running(2) && world_.driver(2).installed != nullptr &&
-           document(2).find_member(id)->directory == world_.machine(2).record().directory_id;
+           cluster_config(2).find_member(id)->directory == world_.machine(2).record().directory_id;
   };
   ASSERT_TRUE(world_.run_until(is_readmitted, 5'000));
   EXPECT_EQ(world_.machine(2).self(), id);
-  EXPECT_TRUE(world_.driver(2).is_filling);
+  EXPECT_TRUE(world_.driver(2).is_bootstrapping);
   world_.crash(1);
   world_.run_ms(2'000);
   const auto asked = world_.request_change(0, change(ChangeKind::kLeave, World::text(1), false));
@@ -376,11 +378,11 @@ TEST_F(RingChanges, LateGossipOfALostDirectoryTakesNoVoteAway) {
   found(3);
   Gossip late;
   late.sender = world_.sender(2);
-  late.version.generation = document(2).generation;
-  late.version.epoch = document(2).epoch;
+  late.version.generation = cluster_config(2).generation;
+  late.version.epoch = cluster_config(2).epoch;
   world_.wipe(2);
   world_.start(2);
-  const auto listed = [&] { return document(0).find_member(late.sender.node)->directory; };
+  const auto listed = [&] { return cluster_config(0).find_member(late.sender.node)->directory; };
   ASSERT_TRUE(world_.run_until([&] { return listed() != late.sender.directory; }, 5'000));
   world_.hang(2, true);
   world_.run_ms(100);
@@ -396,7 +398,7 @@ TEST_F(RingChanges, AWipedMemberDoesNotVoteBeforeItIsReadmitted) {
   world_.wipe(2);
   world_.start(2);
   world_.run_ms(5'000);
-  EXPECT_EQ(document(0).epoch, 1u) << "one of three directories is no majority";
+  EXPECT_EQ(cluster_config(0).epoch, 1u) << "one of three directories is no majority";
   const auto asked = world_.request_change(0, change(ChangeKind::kRemove, World::text(1)));
   EXPECT_THAT(world_.change_outcome(0, asked), StartsWith("NOMAJORITY "));
 }
@@ -412,7 +414,7 @@ TEST_F(RingChanges, WithoutAMajorityNothingChangesAndTheErrorSaysSo) {
             "was changed");
   world_.start(1);
   world_.run_ms(5'000);
-  EXPECT_EQ(document(0).members.size(), 3u);
+  EXPECT_EQ(cluster_config(0).members.size(), 3u);
 }
 
 TEST_F(RingChanges, RefusalsAreAnsweredAtOnce) {
@@ -443,7 +445,7 @@ TEST_F(RingChanges, ConcurrentProposersMakeProgress) {
   }
   EXPECT_EQ(staged, 4u) << "somebody has to stay";
   world_.run_ms(2'000);
-  EXPECT_EQ(document(0).staged.size(), 4u);
+  EXPECT_EQ(cluster_config(0).staged.size(), 4u);
 }
 
 TEST_F(RingChanges, TheDriverDiesAtAnyPoint) {
@@ -472,7 +474,7 @@ TEST_F(RingChanges, TheDriverDiesAtAnyPoint) {
         },
         10'000))
         << after_ms;
-    ASSERT_EQ(world.document_violation(), "");
+    ASSERT_EQ(world.config_violation(), "");
   }
 }
 
@@ -499,8 +501,8 @@ TEST_F(RingChanges, JoinDuringANetworkPartitionGoesThroughOnTheMajoritysSide) {
   world_.start(joining);
   world_.part({0, 1}, {joining}, true);
   world_.run_ms(5'000);
-  EXPECT_EQ(document(2).members.size(), 6u);
-  EXPECT_EQ(document(0).members.size(), 5u);
+  EXPECT_EQ(cluster_config(2).members.size(), 6u);
+  EXPECT_EQ(cluster_config(0).members.size(), 5u);
   world_.part({0, 1}, {2, 3, 4, joining}, false);
   EXPECT_TRUE(settles({0, 1, 2, 3, 4, joining}));
 }
@@ -511,8 +513,8 @@ TEST_F(RingChanges, ForceNeedsNoMajorityAndTheOthersFollow) {
   world_.crash(2);
   world_.run_ms(3'000);
   EXPECT_EQ(world_.change_outcome(0, world_.request_change(0, forced(World::text(1)))), "ok");
-  EXPECT_GT(document(0).generation, 1u);
-  EXPECT_EQ(document(0).members.size(), 2u);
+  EXPECT_GT(cluster_config(0).generation, 1u);
+  EXPECT_EQ(cluster_config(0).members.size(), 2u);
   world_.start(2);
   ASSERT_TRUE(settles({0, 2}));
   world_.start(1);
@@ -536,7 +538,7 @@ TEST_F(RingChanges, ForcedRemovalResetsTheDivergedSide) {
   EXPECT_TRUE(world_.driver(2).restarts_empty) << "still a member, but with what this side gave up";
   world_.restart(2);
   ASSERT_TRUE(settles({0, 2}));
-  EXPECT_TRUE(world_.driver(2).is_filling);
+  EXPECT_TRUE(world_.driver(2).is_bootstrapping);
   EXPECT_EQ(world_.change_outcome(
                 0, world_.request_change(0, change(ChangeKind::kLeave, World::text(2), false))),
             "ok")
@@ -555,7 +557,7 @@ TEST_F(RingChanges, ForceOnBothSidesEndsInOneGeneration) {
   std::set<uint32_t> generations;
   for (std::size_t node = 0; node < 4; ++node) {
     if (!world_.driver(node).left) {
-      generations.insert(document(node).generation);
+      generations.insert(cluster_config(node).generation);
     }
   }
   EXPECT_EQ(generations.size(), 1u);
@@ -579,8 +581,8 @@ TEST_F(RingChanges, AnotherWeightOrZoneIsCommittedAfterARestart) {
   world_.config(1).zone = "east";
   world_.restart(1);
   ASSERT_TRUE(world_.run_until(
-      [&] { return document(0).find_member(world_.machine(1).self())->weight == 4; }, 3'000));
-  EXPECT_EQ(document(0).find_member(world_.machine(1).self())->zone, "east");
+      [&] { return cluster_config(0).find_member(world_.machine(1).self())->weight == 4; }, 3'000));
+  EXPECT_EQ(cluster_config(0).find_member(world_.machine(1).self())->zone, "east");
   EXPECT_TRUE(settles({0, 1, 2}));
 }
 

@@ -1,4 +1,4 @@
-#include "replication/membership/ring_plan.h"
+#include "replication/membership/changes/ring_plan.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -106,13 +106,13 @@ TEST(RingPlan, LowerNAppliesOnceAllReplicasCatchUp) {
 }
 
 TEST(RingPlan, APartitionsNumberHas16Bits) {
-  ClusterConfig document = founded(3, kSlotCount, 3);
+  ClusterConfig cluster_config = founded(3, kSlotCount, 3);
   for (const char* pattern : {"a*", "b*", "c*"}) {
-    document = settled(with_row(document, pattern, 2));
+    cluster_config = settled(with_row(cluster_config, pattern, 2));
   }
-  EXPECT_EQ(settled(with_row(document, "a*", 1)).ring.owners(kSlotCount).size(), 1u);
-  ClusterConfig next = next_config(document);
-  ASSERT_TRUE(put_keyspace(next.keyspaces, with_copies("d*", 2)));
+  EXPECT_EQ(settled(with_row(cluster_config, "a*", 1)).ring.owners(kSlotCount).size(), 1u);
+  ClusterConfig next = next_config(cluster_config);
+  ASSERT_TRUE(put_keyspace(next.keyspaces, with_replicas("d*", 2)));
   const ClusterConfig before = next;
   EXPECT_THAT(
       add_layers(&next),
@@ -120,8 +120,8 @@ TEST(RingPlan, APartitionsNumberHas16Bits) {
           "ERR at most 3 patterns can have their own replication factor (n); already used by: "
           "a* b* c* "));
   EXPECT_EQ(next, before);
-  next = next_config(document);
-  ASSERT_TRUE(put_keyspace(next.keyspaces, with_copies("d*", 3)));
+  next = next_config(cluster_config);
+  ASSERT_TRUE(put_keyspace(next.keyspaces, with_replicas("d*", 3)));
   EXPECT_EQ(add_layers(&next), "") << "the cluster's own N needs none";
 }
 

@@ -1,4 +1,5 @@
-#include "replication/membership/ring_plan.h"
+#include "replication/membership/changes/move_progress.h"
+#include "replication/membership/changes/ring_plan.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -17,19 +18,19 @@ class RandomChanges {
  public:
   explicit RandomChanges(uint64_t prng_seed) : prng_(prng_seed) {
     const auto members = 1 + below(6);
-    document_ = founded(members, 16 << below(2), static_cast<uint32_t>(1 + below(4)));
+    cluster_config_ = founded(members, 16 << below(2), static_cast<uint32_t>(1 + below(4)));
     next_id_ = members + 1;
-    for (Member& member : document_.members) {
+    for (Member& member : cluster_config_.members) {
       member.zone = std::to_string(below(3));
       member.weight = static_cast<uint32_t>(1 + below(3));
     }
   }
 
   void act() {
-    ClusterConfig next = next_config(document_);
+    ClusterConfig next = next_config(cluster_config_);
     bool changes = false;
     if (below(12) == 0) {
-      changes = change_copies(&next);
+      changes = change_replicas(&next);
     } else if (below(3) == 0) {
       changes = apply_change(random_change(), below(4) == 0, &next).empty();
     } else if (below(4) == 0) {
@@ -46,33 +47,33 @@ class RandomChanges {
 
   void settle() {
     for (int epoch = 0; epoch < 100; ++epoch) {
-      ClusterConfig next = next_config(document_);
+      ClusterConfig next = next_config(cluster_config_);
       start_moves(&next);
-      if (!next.moves.empty() || next.ring != document_.ring) {
+      if (!next.moves.empty() || next.ring != cluster_config_.ring) {
         install(next);
-      } else if (advance_moves(all_done(document_), 2, &next)) {
+      } else if (advance_moves(all_done(cluster_config_), 2, &next)) {
         install(next);
       } else {
         break;
       }
-      next = next_config(document_);
-      if (document_.moves.empty() || !advance_moves(all_done(document_), 2, &next)) {
+      next = next_config(cluster_config_);
+      if (cluster_config_.moves.empty() || !advance_moves(all_done(cluster_config_), 2, &next)) {
         continue;
       }
       install(next);
     }
   }
 
-  const ClusterConfig& document() const { return document_; }
+  const ClusterConfig& cluster_config() const { return cluster_config_; }
 
  private:
   uint64_t below(uint64_t bound) { return prng_() % bound; }
 
-  bool change_copies(ClusterConfig* next) {
+  bool change_replicas(ClusterConfig* next) {
     constexpr const char* kPatterns[] = {"a*", "ab*", "abc", "b*"};
     const Keyspaces before = next->keyspaces;
     EXPECT_TRUE(put_keyspace(next->keyspaces,
-                             with_copies(kPatterns[below(4)], static_cast<uint8_t>(below(6)))));
+                             with_replicas(kPatterns[below(4)], static_cast<uint8_t>(below(6)))));
     if (!add_layers(next).empty()) {
       next->keyspaces = before;
       return false;
@@ -80,7 +81,7 @@ class RandomChanges {
     return next->keyspaces != before;
   }
 
-  NodeId random_member() { return document_.members[below(document_.members.size())].id; }
+  NodeId random_member() { return cluster_config_.members[below(cluster_config_.members.size())].id; }
 
   Member newcomer() {
     Member member = sample_member(next_id_++);
@@ -104,16 +105,16 @@ class RandomChanges {
 
   Progress random_progress() {
     Progress progress;
-    for (const Member& member : document_.members) {
+    for (const Member& member : cluster_config_.members) {
       if (below(8) == 0) {
         continue;
       }
-      MemberProgress& told = progress[member.id];
-      told.epoch = document_.epoch - std::min(document_.epoch - 1, below(2) * below(4));
-      told.is_departing = below(2) == 0;
-      for (PartitionIndex p = 0; p < document_.ring.partition_count(); ++p) {
+      MemberProgress& reported = progress[member.id];
+      reported.epoch = cluster_config_.epoch - std::min(cluster_config_.epoch - 1, below(2) * below(4));
+      reported.is_handing_off = below(2) == 0;
+      for (PartitionIndex p = 0; p < cluster_config_.ring.partition_count(); ++p) {
         if (below(8) == 0) {
-          told.not_bootstrapped.push_back(p);
+          reported.not_bootstrapped.push_back(p);
         }
       }
     }
@@ -122,17 +123,17 @@ class RandomChanges {
 
   void install(ClusterConfig next) {
     start_moves(&next);
-    ASSERT_TRUE(may_follow(document_, next));
+    ASSERT_TRUE(may_follow(cluster_config_, next));
     check_layers_added(next);
-    for (PartitionIndex p = 0; p < document_.ring.partition_count(); ++p) {
+    for (PartitionIndex p = 0; p < cluster_config_.ring.partition_count(); ++p) {
       ASSERT_FALSE(next.ring.owners(p).empty());
       ASSERT_FALSE(next.serving_replicas(p).empty());
-      const bool is_touched = !std::ranges::equal(next.ring.owners(p), document_.ring.owners(p)) ||
-                              !is_same_move(next.find_move(p), document_.find_move(p));
+      const bool is_touched = !std::ranges::equal(next.ring.owners(p), cluster_config_.ring.owners(p)) ||
+                              !is_same_move(next.find_move(p), cluster_config_.find_move(p));
       ASSERT_TRUE(!is_touched || next.epoch_of(p) == next.epoch) << "partition " << p;
       check_quorum_kept(next, p);
     }
-    document_ = std::move(next);
+    cluster_config_ = std::move(next);
   }
 
   /// Checks that a new layer starts with the owners of its enclosing layer, and that the partition
@@ -143,7 +144,7 @@ class RandomChanges {
     for (const Layer& layer : next.layers) {
       patterns.push_back(layer.pattern);
     }
-    for (PartitionIndex p = document_.ring.partition_count(); p < next.ring.partition_count();
+    for (PartitionIndex p = cluster_config_.ring.partition_count(); p < next.ring.partition_count();
          ++p) {
       const std::size_t added = p / count - 1;
       const uint32_t around = enclosing_layer(std::span(patterns).first(added), patterns[added]);
@@ -162,15 +163,15 @@ class RandomChanges {
   /// all previous owners were removed.
   void check_quorum_kept(const ClusterConfig& next, PartitionIndex p) {
     for (const NodeId node : next.serving_replicas(p)) {
-      const bool is_gift = std::ranges::none_of(document_.ring.owners(p), [&](NodeId owner) {
+      const bool is_gift = std::ranges::none_of(cluster_config_.ring.owners(p), [&](NodeId owner) {
         return next.find_member(owner) != nullptr;
       });
-      ASSERT_TRUE(document_.holds(p, node) || is_gift) << "serves what it never held";
+      ASSERT_TRUE(cluster_config_.holds(p, node) || is_gift) << "serves what it never held";
     }
   }
 
   std::mt19937_64 prng_;
-  ClusterConfig document_;
+  ClusterConfig cluster_config_;
   NodeId next_id_ = 1;
 };
 
@@ -185,7 +186,7 @@ TEST(RingPlanRandom, ChangesAndStepsAlwaysEndAtTheClaimWithNoMoves) {
       }
     }
     world.settle();
-    const ClusterConfig& end = world.document();
+    const ClusterConfig& end = world.cluster_config();
     ASSERT_TRUE(end.moves.empty());
     for (PartitionIndex p = 0; p < end.ring.partition_count(); ++p) {
       ASSERT_EQ(end.max_replicas_of(p), end.replicas_of(p)) << "all have caught up";
@@ -198,9 +199,9 @@ TEST(RingPlanRandom, ChangesAndStepsAlwaysEndAtTheClaimWithNoMoves) {
     const auto able = static_cast<std::size_t>(
         std::ranges::count_if(claims, [](const ClaimMember& one) { return one.weight != 0; }));
     const uint32_t count = end.ring.slot_partitions();
-    const auto flat = end.ring.flat_replicas().first(std::size_t{count} * end.ring.copies());
+    const auto flat = end.ring.flat_replicas().first(std::size_t{count} * end.ring.list_length());
     const Ring first =
-        *Ring::make(count, end.ring.replicas(), end.ring.copies(), {flat.begin(), flat.end()});
+        *Ring::make(count, end.ring.replicas(), end.ring.list_length(), {flat.begin(), flat.end()});
     const Ring wanted = BalancedClaim().place(&first, claims, {count, end.replicas});
     for (PartitionIndex p = 0; p < end.ring.partition_count(); ++p) {
       const auto owners = end.ring.owners(p);

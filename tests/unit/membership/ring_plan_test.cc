@@ -1,4 +1,5 @@
-#include "replication/membership/ring_plan.h"
+#include "replication/membership/changes/ring_plan.h"
+#include "replication/membership/changes/move_progress.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -31,7 +32,7 @@ TEST(RingPlan, JoinTakesThreeEpochsAndEndsBalanced) {
   ClusterConfig done = next_config(read_new);
   ASSERT_TRUE(advance_moves(all_done(read_new), 2, &done));
   EXPECT_TRUE(done.moves.empty());
-  EXPECT_EQ(places_of(done, 4), 12u);
+  EXPECT_EQ(replicas_on(done, 4), 12u);
   EXPECT_FALSE(advance_moves(all_done(done), 2, &done));
 }
 
@@ -111,22 +112,22 @@ TEST(RingPlan, RemovedMemberDoesNotRollBackWhenNewOwnersAreRead) {
 }
 
 TEST(RingPlan, LeavingMemberGoesOnceItHoldsNothing) {
-  ClusterConfig document = after(founded(4, 16, 3), leave_of(2));
-  EXPECT_TRUE(document.find_member(2)->is_leaving);
+  ClusterConfig cluster_config = after(founded(4, 16, 3), leave_of(2));
+  EXPECT_TRUE(cluster_config.find_member(2)->is_leaving);
   Progress progress;
   for (int epoch = 0; epoch < 6; ++epoch) {
-    progress = all_done(document);
-    progress[2].is_departing = true;
-    ClusterConfig next = next_config(document);
+    progress = all_done(cluster_config);
+    progress[2].is_handing_off = true;
+    ClusterConfig next = next_config(cluster_config);
     if (advance_moves(progress, 2, &next)) {
-      document = next;
+      cluster_config = next;
     }
   }
-  EXPECT_TRUE(document.moves.empty());
-  EXPECT_EQ(places_of(document, 2), 0u);
-  ASSERT_NE(document.find_member(2), nullptr) << "it has copies to hand over";
-  document = settled(document);
-  EXPECT_EQ(document.find_member(2), nullptr);
+  EXPECT_TRUE(cluster_config.moves.empty());
+  EXPECT_EQ(replicas_on(cluster_config, 2), 0u);
+  ASSERT_NE(cluster_config.find_member(2), nullptr) << "it has copies to hand over";
+  cluster_config = settled(cluster_config);
+  EXPECT_EQ(cluster_config.find_member(2), nullptr);
 }
 
 TEST(RingPlan, RemovedMemberIsOffTheListsAtOnceAndItsMovesAreRolledBack) {
@@ -143,7 +144,7 @@ TEST(RingPlan, RemovedMemberIsOffTheListsAtOnceAndItsMovesAreRolledBack) {
     EXPECT_FALSE(without_one.holds(partition, 1));
     EXPECT_GE(without_one.ring.owners(partition).size(), 2u);
   }
-  EXPECT_EQ(settled(without_one).ring.copies(), 3u);
+  EXPECT_EQ(settled(without_one).ring.list_length(), 3u);
 }
 
 TEST(RingPlan, ReplacementInheritsTheReplicaAssignments) {
@@ -163,9 +164,9 @@ TEST(RingPlan, ReplacementInheritsTheReplicaAssignments) {
 TEST(RingPlan, RefusalsSayWhatIsWrongAndWhatToDo) {
   const ClusterConfig three = founded(3, 16, 3);
   EXPECT_THAT(refusal(three, leave_of(8)), HasSubstr("members are node-1 (127.0.0.1:17001), "));
-  Member same_place = sample_member(2);
-  same_place.id = 9;
-  EXPECT_THAT(refusal(three, {ChangeKind::kJoin, 0, same_place}),
+  Member same_address = sample_member(2);
+  same_address.id = 9;
+  EXPECT_THAT(refusal(three, {ChangeKind::kJoin, 0, same_address}),
               HasSubstr("node-2 (127.0.0.1:17002) is a member already; RING REMOVE"));
   const ClusterConfig alone = founded(1, 16, 3);
   EXPECT_THAT(refusal(alone, leave_of(1)), HasSubstr("the last member that can hold data"));
@@ -180,7 +181,7 @@ TEST(RingPlan, GivenUpPartitionsGetOwnersAtOnce) {
   ASSERT_EQ(apply_change(remove_of(1), true, &next), "");
   start_moves(&next);
   EXPECT_TRUE(may_follow(start, next));
-  EXPECT_EQ(places_of(next, 2), 16u);
+  EXPECT_EQ(replicas_on(next, 2), 16u);
 }
 
 TEST(RingPlan, StagedChangesShowTheirPlanAndAreAppliedTogether) {
@@ -223,13 +224,13 @@ TEST(RingPlan, ReportsReplicasThatShareANodeOrZone) {
 }
 
 TEST(RingPlan, NamesFindMembersUnlessTwoHaveThem) {
-  ClusterConfig document = founded(3, 16, 3);
-  EXPECT_EQ(find_named(document, "node-2")->id, 2u);
-  EXPECT_EQ(find_named(document, "127.0.0.1:17003")->id, 3u);
-  EXPECT_EQ(find_named(document, id_text(1))->id, 1u);
-  EXPECT_EQ(find_named(document, "node-4"), nullptr);
-  document.members[0].name = "node-2";
-  EXPECT_EQ(find_named(document, "node-2"), nullptr);
+  ClusterConfig cluster_config = founded(3, 16, 3);
+  EXPECT_EQ(find_named(cluster_config, "node-2")->id, 2u);
+  EXPECT_EQ(find_named(cluster_config, "127.0.0.1:17003")->id, 3u);
+  EXPECT_EQ(find_named(cluster_config, id_text(1))->id, 1u);
+  EXPECT_EQ(find_named(cluster_config, "node-4"), nullptr);
+  cluster_config.members[0].name = "node-2";
+  EXPECT_EQ(find_named(cluster_config, "node-2"), nullptr);
 }
 
 }  // namespace

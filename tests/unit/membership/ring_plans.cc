@@ -22,75 +22,75 @@ StagedChange replace_of(NodeId gone, NodeId next) {
 }
 
 ClusterConfig founded(std::size_t members, uint32_t partitions, uint32_t replicas) {
-  ClusterConfig document;
-  document.cluster_id = 77;
-  document.epoch = 1;
-  document.replicas = replicas;
+  ClusterConfig cluster_config;
+  cluster_config.cluster_id = 77;
+  cluster_config.epoch = 1;
+  cluster_config.replicas = replicas;
   std::vector<ClaimMember> claims;
   for (NodeId id = 1; id <= members; ++id) {
-    document.members.push_back(sample_member(id));
+    cluster_config.members.push_back(sample_member(id));
     claims.push_back({id, 1, "default"});
   }
-  document.ring = BalancedClaim().place(nullptr, claims, {partitions, replicas});
-  document.tag_keys.push_back({1, {9, 8, 7}});
-  return document;
+  cluster_config.ring = BalancedClaim().place(nullptr, claims, {partitions, replicas});
+  cluster_config.tag_keys.push_back({1, {9, 8, 7}});
+  return cluster_config;
 }
 
-ClusterConfig after(const ClusterConfig& document, const StagedChange& change) {
-  ClusterConfig next = next_config(document);
+ClusterConfig after(const ClusterConfig& cluster_config, const StagedChange& change) {
+  ClusterConfig next = next_config(cluster_config);
   EXPECT_EQ(apply_change(change, false, &next), "");
   start_moves(&next);
-  EXPECT_TRUE(may_follow(document, next));
+  EXPECT_TRUE(may_follow(cluster_config, next));
   return next;
 }
 
-std::string refusal(const ClusterConfig& document, const StagedChange& change) {
-  ClusterConfig next = next_config(document);
+std::string refusal(const ClusterConfig& cluster_config, const StagedChange& change) {
+  ClusterConfig next = next_config(cluster_config);
   const ClusterConfig before = next;
   std::string error = apply_change(change, false, &next);
   EXPECT_EQ(next, before) << "refused and changed";
   return error;
 }
 
-Progress all_done(const ClusterConfig& document) {
+Progress all_done(const ClusterConfig& cluster_config) {
   Progress progress;
-  for (const Member& member : document.members) {
-    progress[member.id].epoch = document.epoch;
+  for (const Member& member : cluster_config.members) {
+    progress[member.id].epoch = cluster_config.epoch;
   }
   return progress;
 }
 
-ClusterConfig settled(ClusterConfig document) {
+ClusterConfig settled(ClusterConfig cluster_config) {
   for (int epoch = 0; epoch < 100; ++epoch) {
-    ClusterConfig next = next_config(document);
-    if (!advance_moves(all_done(document), 2, &next)) {
-      return document;
+    ClusterConfig next = next_config(cluster_config);
+    if (!advance_moves(all_done(cluster_config), 2, &next)) {
+      return cluster_config;
     }
-    EXPECT_TRUE(may_follow(document, next));
-    document = next;
+    EXPECT_TRUE(may_follow(cluster_config, next));
+    cluster_config = next;
   }
   ADD_FAILURE() << "steps without an end";
-  return document;
+  return cluster_config;
 }
 
-std::size_t places_of(const ClusterConfig& document, NodeId node) {
-  return static_cast<std::size_t>(std::ranges::count(document.ring.flat_replicas(), node));
+std::size_t replicas_on(const ClusterConfig& cluster_config, NodeId node) {
+  return static_cast<std::size_t>(std::ranges::count(cluster_config.ring.flat_replicas(), node));
 }
 
-Keyspace with_copies(std::string pattern, uint8_t copies) {
+Keyspace with_replicas(std::string pattern, uint8_t copies) {
   Keyspace row;
   row.pattern = std::move(pattern);
-  row.copies = copies;
+  row.replicas = copies;
   return row;
 }
 
-ClusterConfig with_row(const ClusterConfig& document, std::string pattern, uint8_t copies) {
-  ClusterConfig next = next_config(document);
-  EXPECT_TRUE(put_keyspace(next.keyspaces, with_copies(std::move(pattern), copies)));
+ClusterConfig with_row(const ClusterConfig& cluster_config, std::string pattern, uint8_t copies) {
+  ClusterConfig next = next_config(cluster_config);
+  EXPECT_TRUE(put_keyspace(next.keyspaces, with_replicas(std::move(pattern), copies)));
   EXPECT_EQ(add_layers(&next), "");
   start_moves(&next);
   EXPECT_TRUE(is_valid(next));
-  EXPECT_TRUE(may_follow(document, next));
+  EXPECT_TRUE(may_follow(cluster_config, next));
   return next;
 }
 

@@ -2,7 +2,7 @@
 
 #include <string>
 
-#include "replication/membership/ring_plan.h"
+#include "replication/membership/changes/ring_plan.h"
 
 // Shared helpers for the tests of ring change planning.
 
@@ -17,22 +17,22 @@ StagedChange replace_of(NodeId gone, NodeId next);
 ClusterConfig founded(std::size_t members, uint32_t partitions, uint32_t replicas);
 
 /// Returns the configuration after `change`. Fails the test if the change is refused.
-ClusterConfig after(const ClusterConfig& document, const StagedChange& change);
+ClusterConfig after(const ClusterConfig& cluster_config, const StagedChange& change);
 
 /// Returns why `change` is refused. Fails the test if the configuration is modified anyway.
-std::string refusal(const ClusterConfig& document, const StagedChange& change);
+std::string refusal(const ClusterConfig& cluster_config, const StagedChange& change);
 
 /// Returns progress in which all members have stored the configuration and finished all transfers.
-Progress all_done(const ClusterConfig& document);
+Progress all_done(const ClusterConfig& cluster_config);
 
 /// Returns the configuration after all its moves have completed.
-ClusterConfig settled(ClusterConfig document);
+ClusterConfig settled(ClusterConfig cluster_config);
 
-std::size_t places_of(const ClusterConfig& document, NodeId node);
+std::size_t replicas_on(const ClusterConfig& cluster_config, NodeId node);
 
-Keyspace with_copies(std::string pattern, uint8_t copies);
+Keyspace with_replicas(std::string pattern, uint8_t copies);
 
 /// Returns the configuration after KEYSPACE SET. Fails the test if that is refused.
-ClusterConfig with_row(const ClusterConfig& document, std::string pattern, uint8_t copies);
+ClusterConfig with_row(const ClusterConfig& cluster_config, std::string pattern, uint8_t copies);
 
 }  // namespace kindred::membership_test

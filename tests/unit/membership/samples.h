@@ -19,19 +19,19 @@ inline Member sample_member(NodeId id) {
   return member;
 }
 
-inline std::shared_ptr<const ClusterConfig> sample_document() {
-  auto document = std::make_shared<ClusterConfig>();
-  document->cluster_id = 77;
-  document->epoch = 1;
+inline std::shared_ptr<const ClusterConfig> sample_config() {
+  auto cluster_config = std::make_shared<ClusterConfig>();
+  cluster_config->cluster_id = 77;
+  cluster_config->epoch = 1;
   std::vector<ClaimMember> claims;
   for (NodeId id = 1; id <= 3; ++id) {
-    document->members.push_back(sample_member(id));
+    cluster_config->members.push_back(sample_member(id));
     claims.push_back({id, 1, "default"});
   }
-  document->ring = BalancedClaim().place(nullptr, claims, {8, 3});
-  document->flush_stamp = 12345;
-  document->tag_keys.push_back({1, {9, 8, 7}});
-  return document;
+  cluster_config->ring = BalancedClaim().place(nullptr, claims, {8, 3});
+  cluster_config->flush_stamp = 12345;
+  cluster_config->tag_keys.push_back({1, {9, 8, 7}});
+  return cluster_config;
 }
 
 inline Hello sample_hello() {
@@ -76,7 +76,7 @@ inline SwimMessage sample_exchange() {
 inline std::vector<MembershipMessage> sample_messages() {
   const Sender sender{1, 1001, 77};
   return {sample_hello(),
-          ConfigOffer{sender, sample_document()},
+          ConfigOffer{sender, sample_config()},
           ConfigRequest{sender},
           Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_ping()},
           Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_digest()},
@@ -87,8 +87,8 @@ inline std::vector<MembershipMessage> sample_messages() {
           FlushAck{sender, 6},
           Prepare{sender, {1, 2}, {3, 1}},
           Prepared{sender, {1, 2}, {3, 1}, {}, nullptr},
-          Prepared{sender, {1, 2}, {3, 1}, {2, 4}, sample_document()},
-          Accept{sender, {1, 2}, {3, 1}, sample_document()},
+          Prepared{sender, {1, 2}, {3, 1}, {2, 4}, sample_config()},
+          Accept{sender, {1, 2}, {3, 1}, sample_config()},
           Accepted{sender, {1, 2}, {3, 1}},
           Refused{sender, {1, 2}, {3, 1}, {4, 2}},
           ProgressReport{sender, {5, {0, 1, 7}, true, 2}},
@@ -101,10 +101,10 @@ inline NodeRecord sample_record() {
           1001,
           "willow",
           {2, 1002, {"127.0.0.1", 17002}},
-          sample_document(),
+          sample_config(),
           -12,
           true,
-          {{1, 2}, {3, 1}, {2, 4}, sample_document()},
+          {{1, 2}, {3, 1}, {2, 4}, sample_config()},
           true};
 }
 

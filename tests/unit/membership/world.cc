@@ -4,8 +4,8 @@
 
 #include <algorithm>
 
-#include "protocol/membership/message_codec.h"
-#include "protocol/membership/node_record_codec.h"
+#include "protocol/peer/membership/message_codec.h"
+#include "protocol/peer/membership/node_record_codec.h"
 
 namespace kindred::membership_test {
 namespace {
@@ -40,11 +40,11 @@ class World::Ports final : public MembershipPorts {
   void persist(const NodeRecord& record, PersistToken token) override {
     world_.sync_later(self_, record, token);
   }
-  void installed(std::shared_ptr<const ClusterConfig> document, NodeId self,
+  void installed(std::shared_ptr<const ClusterConfig> cluster_config, NodeId self,
                  bool replicas_bootstrapping) override {
-    driver().installed = std::move(document);
+    driver().installed = std::move(cluster_config);
     driver().self = self;
-    driver().is_filling = replicas_bootstrapping;
+    driver().is_bootstrapping = replicas_bootstrapping;
   }
   void alive_changed(NodeId member, bool is_up) override {
     const auto before = driver().alive.find(member);
@@ -156,42 +156,47 @@ void World::hang(std::size_t node, bool hangs) {
   nodes_[node].is_hung = hangs;
 }
 
-void World::cut(std::size_t a, std::size_t b, bool is_cut) {
+void World::set_partitioned(std::size_t a, std::size_t b, bool is_partitioned) {
   const auto link = std::minmax(a, b);
-  is_cut ? (void)cuts_.insert(link) : (void)cuts_.erase(link);
+  is_partitioned ? (void)partitioned_.insert(link) : (void)partitioned_.erase(link);
 }
 
 void World::part(const std::vector<std::size_t>& side, const std::vector<std::size_t>& other,
-                 bool is_cut) {
+                 bool is_partitioned) {
   for (const std::size_t a : side) {
     for (const std::size_t b : other) {
-      cut(a, b, is_cut);
+      set_partitioned(a, b, is_partitioned);
     }
   }
 }
 
 ChangeToken World::request_change(std::size_t node, const RingChange& change) {
   const ChangeToken token = ++last_change_;
-  step(node,
-       [&](Membership& machine, LocalTime now) { machine.request_change(token, change, now); });
+  step(node, [&](Membership& machine, LocalTime now) {
+    machine.changes().request_change(token, change, now);
+  });
   return token;
 }
 
-ChangeToken World::request_edit(std::size_t node, const Membership::ConfigEdit& edit) {
+ChangeToken World::request_edit(std::size_t node, const ChangeRequests::ConfigEdit& edit) {
   const ChangeToken token = ++last_change_;
-  step(node, [&](Membership& machine, LocalTime now) { machine.request_edit(token, edit, now); });
+  step(node, [&](Membership& machine, LocalTime now) {
+    machine.changes().request_edit(token, edit, now);
+  });
   return token;
 }
 
 ChangeToken World::commit_staged(std::size_t node) {
   const ChangeToken token = ++last_change_;
-  step(node, [&](Membership& machine, LocalTime now) { machine.commit_staged(token, now); });
+  step(node,
+       [&](Membership& machine, LocalTime now) { machine.changes().commit_staged(token, now); });
   return token;
 }
 
 ChangeToken World::clear_staged(std::size_t node) {
   const ChangeToken token = ++last_change_;
-  step(node, [&](Membership& machine, LocalTime now) { machine.clear_staged(token, now); });
+  step(node,
+       [&](Membership& machine, LocalTime now) { machine.changes().clear_staged(token, now); });
   return token;
 }
 
@@ -248,7 +253,7 @@ void World::inject(std::size_t node, const Address& from, const MembershipMessag
 Sender World::sender(std::size_t node) {
   const Membership& sending = machine(node);
   return {sending.self(), sending.record().directory_id,
-          sending.document() != nullptr ? sending.document()->cluster_id : 0};
+          sending.cluster_config() != nullptr ? sending.cluster_config()->cluster_id : 0};
 }
 
 void World::step(std::size_t node, const std::function<void(Membership&, LocalTime)>& call) {
@@ -262,10 +267,10 @@ bool World::is_one_cluster(const std::vector<std::size_t>& nodes) {
     if (!is_running(node) || driver(node).installed == nullptr) {
       return false;
     }
-    const ClusterConfig& document = *driver(node).installed;
-    clusters.insert(document.cluster_id);
-    if (document.members.size() != nodes.size() ||
-        document.find_peer_address(address(node)) == nullptr) {
+    const ClusterConfig& cluster_config = *driver(node).installed;
+    clusters.insert(cluster_config.cluster_id);
+    if (cluster_config.members.size() != nodes.size() ||
+        cluster_config.find_peer_address(address(node)) == nullptr) {
       return false;
     }
   }
@@ -274,9 +279,9 @@ bool World::is_one_cluster(const std::vector<std::size_t>& nodes) {
 
 bool World::is_settled(const std::vector<std::size_t>& nodes) {
   return is_one_cluster(nodes) && std::ranges::all_of(nodes, [&](std::size_t node) {
-           const ClusterConfig& document = *driver(node).installed;
-           return document == *driver(nodes.front()).installed && document.moves.empty() &&
-                  document.staged.empty();
+           const ClusterConfig& cluster_config = *driver(node).installed;
+           return cluster_config == *driver(nodes.front()).installed && cluster_config.moves.empty() &&
+                  cluster_config.staged.empty();
          });
 }
 
@@ -299,7 +304,7 @@ void World::at(uint64_t time_us, std::function<void()> call) {
 /// Checks that a vote is sent only after it is synced or its Paxos instance is decided.
 void World::check_vote(std::size_t from, ConfigNumber instance, Ballot ballot, bool is_accepted) {
   const NodeRecord& record = *disk(from);
-  const bool is_over = record.document != nullptr && number_of(*record.document) >= instance;
+  const bool is_over = record.cluster_config != nullptr && number_of(*record.cluster_config) >= instance;
   const Ballot synced = is_accepted ? record.acceptor.accepted : record.acceptor.promised;
   EXPECT_TRUE(is_over || (record.acceptor.instance == instance && synced >= ballot))
       << "voted before it was synced";
@@ -312,14 +317,15 @@ void World::send(std::size_t from, const Address& to, const MembershipMessage& m
     check_vote(from, accepted->instance, accepted->ballot, true);
   }
   if (const auto* hello = std::get_if<Hello>(&message); hello && !hello->promised_to.is_none()) {
-    EXPECT_EQ(hello->promised_to, disk(from)->promised_to) << "told before it was synced";
+    EXPECT_EQ(hello->promised_to, disk(from)->promised_to)
+        << "the promise was sent before it was synced";
   }
   for (std::size_t node = 0; node < nodes_.size(); ++node) {
     if (address(node) != to || !is_running(node)) {
       continue;
     }
     const bool is_lost = static_cast<double>(below(1'000'000)) < settings_.loss * 1'000'000;
-    if (is_lost || cuts_.contains(std::minmax(from, node))) {
+    if (is_lost || partitioned_.contains(std::minmax(from, node))) {
       return;
     }
     uint64_t& last_us = last_delivery_us_[{from, node}];  // a link keeps its order
@@ -352,9 +358,9 @@ void World::sync_next(std::size_t node) {
   const Write write = std::move(writing.unsynced.front());
   writing.unsynced.erase(writing.unsynced.begin());
   writing.disk = from_disk(write.bytes);
-  look_for_two_clusters();
-  if (writing.disk->document != nullptr) {
-    look_at_document(*writing.disk->document);
+  check_single_cluster();
+  if (writing.disk->cluster_config != nullptr) {
+    check_config(*writing.disk->cluster_config);
   }
   step(node, [&](Membership& machine, LocalTime now) { machine.persisted(write.token, now); });
 }
@@ -398,15 +404,15 @@ bool World::run_one(uint64_t end_us) {
   return true;
 }
 
-void World::look_for_two_clusters() {
+void World::check_single_cluster() {
   for (const Node& one : nodes_) {
     for (const Node& other : nodes_) {
-      if (!one.disk || !other.disk || !one.disk->document || !other.disk->document ||
-          one.disk->document->cluster_id == other.disk->document->cluster_id) {
+      if (!one.disk || !other.disk || !one.disk->cluster_config || !other.disk->cluster_config ||
+          one.disk->cluster_config->cluster_id == other.disk->cluster_config->cluster_id) {
         continue;
       }
-      for (const Member& member : one.disk->document->members) {
-        if (other.disk->document->find_peer_address(member.peer_address) != nullptr) {
+      for (const Member& member : one.disk->cluster_config->members) {
+        if (other.disk->cluster_config->find_peer_address(member.peer_address) != nullptr) {
           violation_ = "two clusters list " + address_text(member.peer_address);
         }
       }
@@ -414,17 +420,17 @@ void World::look_for_two_clusters() {
   }
 }
 
-void World::look_at_document(const ClusterConfig& document) {
+void World::check_config(const ClusterConfig& cluster_config) {
   const auto key = [&](uint64_t epoch) {
-    return std::tuple(document.cluster_id, document.generation, epoch);
+    return std::tuple(cluster_config.cluster_id, cluster_config.generation, epoch);
   };
-  const auto [at, is_new] = documents_.emplace(key(document.epoch), document);
-  if (!is_new && at->second != document) {
-    document_violation_ = "two documents of epoch " + std::to_string(document.epoch);
+  const auto [at, is_new] = configs_.emplace(key(cluster_config.epoch), cluster_config);
+  if (!is_new && at->second != cluster_config) {
+    config_violation_ = "two configurations of epoch " + std::to_string(cluster_config.epoch);
   }
-  const auto before = documents_.find(key(document.epoch - 1));
-  if (is_new && before != documents_.end() && !may_follow(before->second, document)) {
-    document_violation_ = "epoch " + std::to_string(document.epoch) + " does not follow";
+  const auto before = configs_.find(key(cluster_config.epoch - 1));
+  if (is_new && before != configs_.end() && !may_follow(before->second, cluster_config)) {
+    config_violation_ = "epoch " + std::to_string(cluster_config.epoch) + " does not follow";
   }
 }
 

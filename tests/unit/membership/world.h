@@ -30,7 +30,7 @@ class World {
   struct Driver {
     std::shared_ptr<const ClusterConfig> installed;
     NodeId self = 0;
-    bool is_filling = false;
+    bool is_bootstrapping = false;
     std::map<NodeId, bool> alive;
     std::map<FlushToken, std::string> flushes_done;
     std::map<ChangeToken, std::pair<std::string, uint64_t>> changes_done;  // error, epoch
@@ -62,10 +62,10 @@ class World {
   void wipe(std::size_t node);
   /// Freezes or resumes the node without closing its connections.
   void hang(std::size_t node, bool hangs);
-  void cut(std::size_t a, std::size_t b, bool is_cut);
+  void set_partitioned(std::size_t a, std::size_t b, bool is_partitioned);
   /// Creates or heals a network partition between two groups of nodes.
   void part(const std::vector<std::size_t>& side, const std::vector<std::size_t>& other,
-            bool is_cut);
+            bool is_partitioned);
   void set_loss(double loss) { settings_.loss = loss; }
   /// How far the node's wall clock is ahead of true time.
   void set_clock_ahead_ms(std::size_t node, int64_t ahead_ms);
@@ -86,7 +86,7 @@ class World {
   Sender sender(std::size_t node);
   /// Requests a ring change. Use change_outcome() to get the result.
   ChangeToken request_change(std::size_t node, const RingChange& change);
-  ChangeToken request_edit(std::size_t node, const Membership::ConfigEdit& edit);
+  ChangeToken request_edit(std::size_t node, const ChangeRequests::ConfigEdit& edit);
   ChangeToken commit_staged(std::size_t node);
   ChangeToken clear_staged(std::size_t node);
   /// "ok", the error, or "pending" after `ms_max`.
@@ -105,7 +105,7 @@ class World {
   /// Returns an error if two stored clusters shared a member's address, or else an empty string.
   const std::string& violation() const { return violation_; }
   /// Returns an error if stored configurations conflicted or one was not a valid successor.
-  const std::string& document_violation() const { return document_violation_; }
+  const std::string& config_violation() const { return config_violation_; }
 
   std::mt19937_64& prng() { return prng_; }
 
@@ -136,20 +136,20 @@ class World {
   void sync_next(std::size_t node);
   void deliver_link(std::size_t to, std::size_t about, bool is_up);
   bool run_one(uint64_t end_us);
-  void look_for_two_clusters();
-  void look_at_document(const ClusterConfig& document);
+  void check_single_cluster();
+  void check_config(const ClusterConfig& cluster_config);
 
   Settings settings_;
   std::mt19937_64 prng_;
   uint64_t now_us_ = 1'000'000;
   std::multimap<uint64_t, std::function<void()>> events_;
   std::vector<Node> nodes_;
-  std::set<std::pair<std::size_t, std::size_t>> cuts_;
+  std::set<std::pair<std::size_t, std::size_t>> partitioned_;
   std::map<std::pair<std::size_t, std::size_t>, uint64_t> last_delivery_us_;
-  std::map<std::tuple<ClusterId, uint32_t, uint64_t>, ClusterConfig> documents_;
+  std::map<std::tuple<ClusterId, uint32_t, uint64_t>, ClusterConfig> configs_;
   ChangeToken last_change_ = 0;
   std::string violation_;
-  std::string document_violation_;
+  std::string config_violation_;
 };
 
 }  // namespace kindred::membership_test

@@ -199,7 +199,7 @@ TEST(Fill, IsBootstrappedAfterMergingFromEnoughOthers) {
   answer_range(node, asked[0], {{first, some_state(node)}}, /*done=*/true,
                FetchStatus::kBootstrapping);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
-  EXPECT_EQ(node.shard().metrics().filled_copies, 1U);
+  EXPECT_EQ(node.shard().metrics().bootstrapped_replicas, 1U);
 }
 
 TEST(Fill, CountsAPageOnlyWhenItIsStored) {
@@ -245,14 +245,14 @@ TEST(Fill, ContinuesWithAnotherSourceWhenOneGoesDown) {
 
 TEST(Fill, SoleReplicaFinishesImmediately) {
   Node node({1});
-  node.shard().copies().at(kPartition).state = ReplicaState::kBootstrapping;
+  node.shard().replicas().at(kPartition).state = ReplicaState::kBootstrapping;
   node.pass_ms(5);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
 TEST(Count, FollowsWritesDeletesAndExpiry) {
   Node node({1});
-  LiveCount& count = node.shard().copies().at(kPartition).count.of(0);
+  LiveCount& count = node.shard().replicas().at(kPartition).count.of(0);
   Operation set = Node::set("v");
   set.expire_at_ms = node.now.cluster_ms + 1000;
   node.submit(set);
@@ -276,11 +276,11 @@ TEST(LocalReplicas, LostAcknowledgedWriteForcesANewActorAndBootstrap) {
   const ActorId actor = node.actor();
   const State held = node.ports.held("k");
   const State nothing;
-  ASSERT_EQ(node.shard().copies().at(kPartition).count.live(node.now.cluster_ms), 1U);
+  ASSERT_EQ(node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms), 1U);
   node.shard().lost(Node::key("k"), /*was_promised=*/true, held, &nothing, node.now);
   EXPECT_NE(node.actor(), actor);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
-  EXPECT_EQ(node.shard().copies().at(kPartition).count.live(node.now.cluster_ms), 0U);
+  EXPECT_EQ(node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms), 0U);
 }
 
 TEST(LocalReplicas, LostUnacknowledgedWriteOnlyChangesTheCount) {
@@ -292,7 +292,7 @@ TEST(LocalReplicas, LostUnacknowledgedWriteOnlyChangesTheCount) {
   node.shard().lost(Node::key("k"), /*was_promised=*/false, held, &nothing, node.now);
   EXPECT_EQ(node.actor(), actor);  // Only stored() retires the actor.
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
-  EXPECT_EQ(node.shard().copies().at(kPartition).count.live(node.now.cluster_ms), 0U);
+  EXPECT_EQ(node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms), 0U);
 }
 
 TEST(Replica, DurabilityRespectsLocalConfigAndEngine) {

@@ -1,4 +1,4 @@
-#include "replication/coordinator/leaderless_writes.h"
+#include "replication/coordinator/write/leaderless_writes.h"
 
 #include <gtest/gtest.h>
 
@@ -7,9 +7,9 @@
 #include <vector>
 
 #include "replication/types/element_request.h"
-#include "replication/types/elements.h"
-#include "replication/types/list_commands.h"
-#include "replication/types/sorted_set.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/list/list_commands.h"
+#include "replication/types/zset/sorted_set.h"
 #include "tests/unit/node/node.h"
 
 namespace kindred {

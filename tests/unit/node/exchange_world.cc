@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-#include "protocol/peer/frame_builder.h"
+#include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/collection_record.h"
 
@@ -43,7 +43,7 @@ void World::restart(NodeId id) {
   std::swap(peers[id - 1], restarted);
   ended_peers.push_back(std::move(restarted));
   now.cluster_ms += 100;
-  install_at(peer(id), document.flush_stamp);
+  install_at(peer(id), cluster_config.flush_stamp);
   for (const auto& [stored, record] : peer(id).engine()) {
     KeyRef key;
     State state;
@@ -54,8 +54,8 @@ void World::restart(NodeId id) {
 }
 
 void Peer::request_cluster_config(NodeId) {
-  if (world_.pulls_documents) {
-    world_.later([this] { world_.install_document(world_.peer(id_)); });
+  if (world_.pulls_configs) {
+    world_.later([this] { world_.install_config(world_.peer(id_)); });
   }
 }
 
@@ -77,14 +77,14 @@ uint64_t Peer::random() {
 void Peer::read_range(const FetchRange& range, StoreToken token) {
   const StoredKeyRange bounds = fetch_range(range, partitions);
   world_.later([this, bounds, token, partition = range.partition, is_hints = range.hint_for != 0,
-                entries_max = range.entries_max, takes_outlines = range.takes_outlines] {
+                entries_max = range.entries_max, accepts_summaries = range.accepts_summaries] {
     std::vector<RangeEntry> entries;
     auto place = engine_.lower_bound(bounds.begin);
     for (; place != engine_.end() && place->first < bounds.end && entries.size() < entries_max;
          ++place) {
       RangeEntry entry;
       ASSERT_TRUE(decode_stored_key(place->first, partitions, &entry.key));
-      entry.record = takes_outlines && sibling_count(place->second) >= kManyElements
+      entry.record = accepts_summaries && sibling_count(place->second) >= kManyElements
                          ? kRecordOmitted
                          : std::string_view(place->second);
       if (!entry.record.empty() && (is_hints || entry.key.partition == partition)) {

@@ -41,7 +41,7 @@ class Peer final : public ShardPorts {
   Peer(World& world, NodeId id);
 
   Shard& shard() { return shard_; }
-  const MerkleTree& tree() { return shard_.copies().at(kPartition).tree.tree(); }
+  const MerkleTree& tree() { return shard_.replicas().at(kPartition).tree.tree(); }
   std::map<std::string, std::string>& engine() { return engine_; }
   /// Stores a key as if the node had found it in the engine at startup.
   void hold(const KeyRef& key, const State& state, Now now) {
@@ -135,13 +135,13 @@ class World {
       Member member;
       member.id = id;
       member.name = std::to_string(id);
-      document.members.push_back(member);
+      cluster_config.members.push_back(member);
     }
-    document.epoch = 1;
-    document.replicas = copies == 0 ? nodes : copies;
-    document.epochs.assign(kPartitions, 1);
+    cluster_config.epoch = 1;
+    cluster_config.replicas = copies == 0 ? nodes : copies;
+    cluster_config.epochs.assign(kPartitions, 1);
     std::vector<NodeId> owners;
-    for (NodeId id = 1; id <= document.replicas; ++id) {
+    for (NodeId id = 1; id <= cluster_config.replicas; ++id) {
       owners.push_back(id);
     }
     set_owners(owners);
@@ -155,7 +155,7 @@ class World {
       flat.insert(flat.end(), owners.begin(), owners.end());
     }
     const auto copies = static_cast<uint32_t>(owners.size());
-    document.ring = Ring::make(kPartitions, copies, copies, flat).value();
+    cluster_config.ring = Ring::make(kPartitions, copies, copies, flat).value();
   }
 
   void install(Stamp flush_stamp) {
@@ -164,16 +164,16 @@ class World {
     }
   }
   void install_at(Peer& one, Stamp flush_stamp) {
-    document.flush_stamp = flush_stamp;
-    install_document(one);
+    cluster_config.flush_stamp = flush_stamp;
+    install_config(one);
     for (NodeId id = 1; id <= peers.size(); ++id) {
       one.shard().set_alive(id, true, now);
     }
   }
   /// Installs the current cluster configuration on one node.
-  void install_document(Peer& one) {
-    one.partitions = document.partitions();
-    one.shard().set_cluster(std::make_shared<ClusterConfig>(document), initial_replica_state, now);
+  void install_config(Peer& one) {
+    one.partitions = cluster_config.partitions();
+    one.shard().set_cluster(std::make_shared<ClusterConfig>(cluster_config), initial_replica_state, now);
   }
   /// Restarts the node from its engine's contents, assuming that no data was lost.
   void restart(NodeId id);
@@ -265,10 +265,10 @@ class World {
   /// Schedules the delivery of each message. Calling `arrival` delivers it.
   std::function<void(NodeId from, NodeId to, std::function<void()> arrival)> carry =
       [this](NodeId, NodeId, std::function<void()> arrival) { later(std::move(arrival)); };
-  bool pulls_documents = false;  // Whether requests for a newer configuration are served.
+  bool pulls_configs = false;  // Whether requests for a newer configuration are served.
   ReplicaState initial_replica_state = ReplicaState::kBootstrapped;  // see Shard::set_cluster()
   std::function<std::unique_ptr<Procedure>(const Operation&)> make_procedure;
-  ClusterConfig document;
+  ClusterConfig cluster_config;
   uint64_t randoms = 0;
   std::function<void(NodeId from, const Message&)> observe;  // each message sent
 };

@@ -17,7 +17,7 @@ TEST(Flush, HidesOldWritesAndAdvancesTheClock) {
   const Stamp flush = stamp_ms_from(node.now, 300);
   node.install(ReplicaState::kBootstrapped, flush);
   EXPECT_TRUE(node.outcome(node.submit(Node::read())).state.never_written());
-  EXPECT_EQ(node.shard().copies().at(kPartition).count.live(node.now.cluster_ms), 0U);
+  EXPECT_EQ(node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms), 0U);
   EXPECT_GE(node.shard().highest_stamp(), flush);
   const ClientToken token = node.submit(Node::set("new"));
   EXPECT_GT(node.outcome(token).dot.stamp, flush);
@@ -121,7 +121,7 @@ class SweptNode {
     }
     EXPECT_FALSE(node.shard().needs_tick());
   }
-  uint64_t live() { return node.shard().copies().at(kPartition).count.live(node.now.cluster_ms); }
+  uint64_t live() { return node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms); }
 
  private:
   static KeyRef key(std::string_view name) {

@@ -4,7 +4,7 @@
 #include <vector>
 
 #include "replication/types/element_request.h"
-#include "replication/types/elements.h"
+#include "replication/types/collections/elements.h"
 #include "tests/unit/node/node.h"
 
 // Tests how large collections are loaded, cached and written during a network partition.

@@ -114,12 +114,12 @@ TEST_F(LargeString, ScanWaitsWhileAnyKeyIsInTransfer) {
 TEST_F(LargeString, IsRefusedBeforeAnythingIsStoredWhenTheDiskHasNoRoomForIt) {
   node_.ports.room_bytes = kBytes / 2;
   const std::string value(kBytes, 'v');
-  EXPECT_EQ(node_.outcome(node_.submit(Node::set(value))).code, OutcomeCode::kNoRoomForRecord);
+  EXPECT_EQ(node_.outcome(node_.submit(Node::set(value))).code, OutcomeCode::kNoSpaceForRecord);
   Node leader({1});
   leader.ports.room_bytes = kBytes * 3 / 2;  // The log needs room too.
   const ClientToken conditional = leader.submit(Node::modify(Modification::kSet, 0, value));
   finish_job(leader);
-  EXPECT_EQ(leader.outcome(conditional).code, OutcomeCode::kNoRoomForRecord);
+  EXPECT_EQ(leader.outcome(conditional).code, OutcomeCode::kNoSpaceForRecord);
   EXPECT_TRUE(leader.ports.stores.empty());
   EXPECT_TRUE(node_.ports.stores.empty());
   EXPECT_TRUE(node_.ports.take<Replicate>().empty());

@@ -159,12 +159,12 @@ TEST(Moves, ReplicaRejectsOtherEpochs) {
   const KeyRef key = Node::key("k");
   for (const Epoch epoch : {kMoved - 1, kMoved + 1}) {
     const bool is_older = epoch < kMoved;
-    node.ports.documents_wanted.clear();
+    node.ports.configs_wanted.clear();
     node.shard().receive(2, Replicate{7, epoch, {}, key, record, Durability::kLogged, false},
                          node.now);
     EXPECT_EQ(node.ports.take<ReplicateAck>()[0].as<ReplicateAck>()->status,
               is_older ? AckStatus::kStale : AckStatus::kBehind);
-    EXPECT_EQ(node.ports.documents_wanted,
+    EXPECT_EQ(node.ports.configs_wanted,
               is_older ? std::vector<NodeId>{} : std::vector<NodeId>{2});
     node.shard().receive(2, Fetch{8, epoch, key, true}, node.now);
     EXPECT_EQ(node.ports.take<FetchReply>()[0].as<FetchReply>()->status,
@@ -208,7 +208,7 @@ TEST(Moves, WriteRetriesOnEpochMismatch) {
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   node.ack(writes[0], AckStatus::kBehind);
   node.ack(writes[1], AckStatus::kStale);
-  EXPECT_EQ(node.ports.documents_wanted, (std::vector<NodeId>{writes[1].to}));
+  EXPECT_EQ(node.ports.configs_wanted, (std::vector<NodeId>{writes[1].to}));
   EXPECT_FALSE(node.replied(token));
   node.pass_ms(5);
   EXPECT_TRUE(node.ports.take<Replicate>().empty());
@@ -286,7 +286,7 @@ TEST(Moves, ReadTriesAnotherReplicaThenRetriesOnEpochMismatch) {
   ASSERT_EQ(fetches.size(), 1U);
   EXPECT_EQ(fetches[0].to, 3U);
   node.answer(fetches[0], State{}, FetchStatus::kStale);
-  EXPECT_EQ(node.ports.documents_wanted, (std::vector<NodeId>{3}));
+  EXPECT_EQ(node.ports.configs_wanted, (std::vector<NodeId>{3}));
   EXPECT_FALSE(node.replied(token));
   node.pass_ms(20);
   fetches = node.ports.take<Fetch>();
@@ -332,7 +332,7 @@ TEST(Moves, StaleForwarderWaitsForTheConfig) {
   Node node({2, 3, 4});
   const ClientToken token = node.submit(Node::set("v"));
   refuse(node, node.ports.take<Forward>()[0], ForwardStatus::kStale);
-  EXPECT_EQ(node.ports.documents_wanted, (std::vector<NodeId>{2}));
+  EXPECT_EQ(node.ports.configs_wanted, (std::vector<NodeId>{2}));
   EXPECT_TRUE(node.ports.take<Forward>().empty());
   node.reown({3, 4, 2}, kMoved);
   const std::vector<Sent> passed = node.ports.take<Forward>();

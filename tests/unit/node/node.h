@@ -75,22 +75,22 @@ class Node {
   }
 
   void install(ReplicaState initial_replica_state, Stamp flush_stamp = 0) {
-    auto document = std::make_shared<ClusterConfig>();
-    document->epoch = ++epoch_;
-    document->replicas = static_cast<uint32_t>(std::max<size_t>(3, others_.size()));
-    document->flush_stamp = flush_stamp;
-    document->moves = moves_;
-    document->keyspaces = keyspaces_;
-    document->layers = layers_;
+    auto cluster_config = std::make_shared<ClusterConfig>();
+    cluster_config->epoch = ++epoch_;
+    cluster_config->replicas = static_cast<uint32_t>(std::max<size_t>(3, others_.size()));
+    cluster_config->flush_stamp = flush_stamp;
+    cluster_config->moves = moves_;
+    cluster_config->keyspaces = keyspaces_;
+    cluster_config->layers = layers_;
     const auto layers = static_cast<uint32_t>(1 + layers_.size());
-    document->epochs.assign(size_t{kPartitions} * layers, kEpoch);
-    document->epochs[kPartition] = owners_epoch_;
+    cluster_config->epochs.assign(size_t{kPartitions} * layers, kEpoch);
+    cluster_config->epochs[kPartition] = owners_epoch_;
     for (NodeId node = 1; node <= std::max<size_t>(4, others_.size()); ++node) {
       Member member;
       member.id = node;
       member.name = std::to_string(node);
       member.is_leaving = is_leaving_ && node == kSelf;
-      document->members.push_back(member);
+      cluster_config->members.push_back(member);
     }
     const size_t copies = std::max(owners_.size(), others_.size());
     std::vector<NodeId> flat;
@@ -99,10 +99,10 @@ class Node {
       list.resize(copies);
       flat.insert(flat.end(), list.begin(), list.end());
     }
-    document->ring = Ring::make(kPartitions * layers, document->replicas,
+    cluster_config->ring = Ring::make(kPartitions * layers, cluster_config->replicas,
                                 static_cast<uint32_t>(copies), flat, layers)
                          .value();
-    shard_.set_cluster(std::move(document), initial_replica_state, now);
+    shard_.set_cluster(std::move(cluster_config), initial_replica_state, now);
     if (tells_rounds) {
       tell_rounds();
     }
@@ -193,8 +193,8 @@ class Node {
   }
   bool replied(ClientToken token) const { return ports.replied(token); }
   const Outcome& outcome(ClientToken token) const { return ports.outcome(token); }
-  ActorId actor() { return shard_.copies().at(kPartition).actor; }
-  ReplicaState copy_state() { return shard_.copies().at(kPartition).state; }
+  ActorId actor() { return shard_.replicas().at(kPartition).actor; }
+  ReplicaState copy_state() { return shard_.replicas().at(kPartition).state; }
   Shard& shard() { return shard_; }
 
   RecordingPorts ports;

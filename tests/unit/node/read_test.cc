@@ -147,7 +147,7 @@ TEST(Read, ManyReadsOfOneKeyRepairItOnce) {
     EXPECT_TRUE(nodes.insert(repair.to).second) << "node " << repair.to << " got it twice";
   }
   EXPECT_EQ(node.shard().metrics().read_repairs, repairs.size());
-  EXPECT_EQ(node.shard().metrics().read_repairs_left, 50 - repairs.size());
+  EXPECT_EQ(node.shard().metrics().read_repairs_skipped, 50 - repairs.size());
   node.pass_ms(250);  // The repair may have been lost, so it can now be repeated.
   read_outside_subset(node, State{});
   EXPECT_EQ(node.ports.take<Replicate>().size(), 1U);
@@ -169,7 +169,7 @@ TEST(Read, RepairsOnlyAsMuchAsTheBudgetAllows) {
   // The budget is 10,000 bytes/s for five seconds. A repair costs 128 bytes plus its record.
   EXPECT_GE(repaired, 200U);
   EXPECT_LE(repaired, 430U);
-  EXPECT_EQ(node.shard().metrics().read_repairs_left, 1000 - repaired);
+  EXPECT_EQ(node.shard().metrics().read_repairs_skipped, 1000 - repaired);
 }
 
 TEST(Read, SkipsFailedOrBootstrappingReplicas) {
@@ -338,10 +338,10 @@ TEST(Explain, ReportsEveryOwner) {
   ASSERT_TRUE(node.replied(token));
   const std::vector<ReplicaReport>& replicas = node.outcome(token).replicas;
   ASSERT_EQ(replicas.size(), 3U);
-  EXPECT_TRUE(replicas[0].answered && replicas[0].whole && replicas[0].up);
+  EXPECT_TRUE(replicas[0].answered && replicas[0].is_bootstrapped && replicas[0].up);
   EXPECT_EQ(replicas[0].state, some_state(node));
   EXPECT_TRUE(replicas[1].answered && replicas[1].up);
-  EXPECT_FALSE(replicas[1].whole);
+  EXPECT_FALSE(replicas[1].is_bootstrapped);
   EXPECT_FALSE(replicas[2].answered || replicas[2].up);
   EXPECT_TRUE(node.ports.take<Replicate>().empty()) << "it only looks";
 }

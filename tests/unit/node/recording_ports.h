@@ -70,7 +70,7 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
     const auto found = moved.find(id);
     return found != moved.end() ? found->second : 0;
   }
-  bool has_room_for(size_t bytes) override { return bytes <= room_bytes; }
+  bool has_space_for(size_t bytes) override { return bytes <= room_bytes; }
   bool has_background_threads() const override { return true; }
   void run_in_background(BackgroundComputation&& work) override {
     asides.push_back(std::move(work));
@@ -79,7 +79,7 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   void reply_scan(ClientToken token, ScanPage&& page) override;
   void wake(MessageId wait) override { woken.push_back(wait); }
   void reply_repair(RepairToken token, const RepairReport& report) override;
-  void request_cluster_config(NodeId holder) override { documents_wanted.push_back(holder); }
+  void request_cluster_config(NodeId holder) override { configs_wanted.push_back(holder); }
   void replicas_changed() override { ++copy_changes; }
   /// Implements only the "join" resolver, which joins the values with '+'.
   bool resolve(std::string_view resolver, const KeyRef& key,
@@ -122,7 +122,7 @@ class RecordingPorts : public ShardPorts, public LargeRecordPorts {
   std::vector<MessageId> woken;
   std::vector<std::string> quarantined;
   std::map<RepairToken, RepairReport> repairs;
-  std::vector<NodeId> documents_wanted;
+  std::vector<NodeId> configs_wanted;
   int copy_changes = 0;
   Records records;
 

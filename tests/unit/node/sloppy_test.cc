@@ -287,7 +287,7 @@ TEST_F(Fallback, KeepsAHintApartAndMergesTheNext) {
   EXPECT_EQ(hints.counts().stored, 2U);
   EXPECT_EQ(hints.counts().superseded, 1U);
   EXPECT_EQ(hints.pending_count(), 1U);
-  EXPECT_EQ(node_.shard().copies().at(kPartition).count.live(node_.now.cluster_ms), 0U);
+  EXPECT_EQ(node_.shard().replicas().at(kPartition).count.live(node_.now.cluster_ms), 0U);
 }
 
 TEST_F(Fallback, AnswersReadsFromItsHintsOrSaysThatItHasNone) {

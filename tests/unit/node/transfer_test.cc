@@ -91,9 +91,9 @@ TEST(ArrivalUntold, IsEmptiedWhenAFlushLeftItsTreeInDoubt) {
   reply.rounds.committed = stamp_ms_from(node.now, -1);
   reply.rounds.clean = reply.rounds.committed;
   node.shard().receive(asked.front().to, reply, node.now);
-  const LocalReplica& copy = node.shard().copies().at(kPartition);
+  const LocalReplica& copy = node.shard().replicas().at(kPartition);
   EXPECT_EQ(copy.mark.round, 0U);
-  EXPECT_EQ(copy.empties_to, reply.rounds.committed);
+  EXPECT_EQ(copy.missed_round, reply.rounds.committed);
 }
 
 TEST_F(Arrival, IsBootstrappedAfterMergingFromEnoughOldOwners) {
@@ -176,7 +176,7 @@ TEST_F(Arrival, AsksASourceThatWasBootstrappingAgain) {
 TEST_F(Arrival, PrefersSourcesInTheSameEpoch) {
   node.pass_ms(5);
   fill_from(2, FetchStatus::kStale);
-  EXPECT_EQ(node.ports.documents_wanted, (std::vector<NodeId>{2}));
+  EXPECT_EQ(node.ports.configs_wanted, (std::vector<NodeId>{2}));
   node.pass_ms(5);
   fill_from(3);
   fill_from(4);
@@ -367,7 +367,7 @@ TEST_F(Departing, IsErasedOnceEveryOwnerHasItsData) {
   EXPECT_TRUE(is_erased());
   EXPECT_EQ(node.copy_state(), ReplicaState::kNone);
   EXPECT_EQ(node.ports.copy_changes, 1);
-  EXPECT_EQ(node.shard().metrics().departed_copies, 1U);
+  EXPECT_EQ(node.shard().metrics().handed_off_replicas, 1U);
   node.pass_ms(5);
   EXPECT_FALSE(node.shard().needs_tick());
 }
@@ -394,7 +394,7 @@ TEST_F(Departing, RetriesAfterEpochMismatchOrRefusal) {
     EXPECT_FALSE(give_page());
     node.pass_ms(100);
   }
-  EXPECT_EQ(node.ports.documents_wanted, (std::vector<NodeId>{2}));
+  EXPECT_EQ(node.ports.configs_wanted, (std::vector<NodeId>{2}));
   ASSERT_TRUE(give_page());
   node.answer(fetches()[0], State{});
   node.ack(node.ports.take<Replicate>()[0], AckStatus::kFailed);

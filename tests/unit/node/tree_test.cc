@@ -18,7 +18,7 @@ using node_test::stamp_ms_from;
 const std::vector<std::string> kKeys = {"a", "b", "c", "d"};
 
 const ReplicaTree& tree_of(Node& node) {
-  return node.shard().copies().at(kPartition).tree;
+  return node.shard().replicas().at(kPartition).tree;
 }
 
 MerkleTree expected(Node& node, uint8_t level, Stamp flush_stamp = 0) {

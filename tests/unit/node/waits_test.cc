@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/elements.h"
-#include "replication/types/sorted_set.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/zset/sorted_set.h"
 #include "tests/unit/node/node.h"
 
 // Tests how a shard handles local and remote clients that block on keys.
@@ -17,7 +17,7 @@ using namespace node_test;
 constexpr MessageId kOwnClient = 7;
 constexpr MessageId kOthersClient = 8;
 
-Await wait(MessageId client, AwaitPart part = AwaitPart::kBegin) {
+Await wait(MessageId client, AwaitStatus part = AwaitStatus::kBegin) {
   Await said;
   said.id = client;
   said.part = part;
@@ -135,7 +135,7 @@ TEST_F(WaitsTest, NewClientCannotOvertakeBlockedClients) {
   EXPECT_EQ(node_.ports.outcome(late).code, OutcomeCode::kOk);
   EXPECT_FALSE(node_.ports.outcome(late).applied);
 
-  node_.shard().receive(2, wait(kOthersClient, AwaitPart::kEnd), node_.now);
+  node_.shard().receive(2, wait(kOthersClient, AwaitStatus::kEnd), node_.now);
   EXPECT_TRUE(node_.outcome(node_.submit(pop)).applied);
 }
 
@@ -155,7 +155,7 @@ class WokenAtOnce : public WaitsTest {
   ClientToken pop(uint64_t turn) {
     Operation operation = Node::operation(OpKind::kModify, "");
     operation.modification = Modification::kElements;
-    operation.set_turn(turn);
+    operation.set_blocked_since(turn);
     return node_.submit(operation);
   }
   bool has_begun() {
@@ -175,7 +175,7 @@ TEST_F(WokenAtOnce, TheLaterOneWaitsForTheRequestOfTheFirst) {
 }
 
 TEST_F(WokenAtOnce, LaterClientProceedsIfTheFirstCancels) {
-  node_.shard().receive(2, wait(kFirst, AwaitPart::kEnd), node_.now);
+  node_.shard().receive(2, wait(kFirst, AwaitStatus::kEnd), node_.now);
   EXPECT_TRUE(has_begun());
 }
 

@@ -307,7 +307,7 @@ TEST(Write, AStoreThatFailsAfterTheAnswerRetiresTheActorToo) {
 TEST(Wait, CountsTheOtherReplicas) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
-  Operation spread = Node::operation(OpKind::kSpread);
+  Operation spread = Node::operation(OpKind::kWaitForReplicas);
   spread.integer = 1;
   const ClientToken token = node.submit(spread);
   const std::vector<Sent> writes = node.ports.take<Replicate>();
@@ -321,7 +321,7 @@ TEST(Wait, CountsTheOtherReplicas) {
 TEST(Wait, CountsAllAcksIfTooManyAreRequested) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
-  Operation spread = Node::operation(OpKind::kSpread);
+  Operation spread = Node::operation(OpKind::kWaitForReplicas);
   spread.integer = 5;
   const ClientToken token = node.submit(spread);
   const std::vector<Sent> writes = node.ports.take<Replicate>();
@@ -337,7 +337,7 @@ TEST(Wait, ReturnsThePartialCountOnTimeout) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
   node.shard().set_alive(3, false, node.now);
-  Operation spread = Node::operation(OpKind::kSpread);
+  Operation spread = Node::operation(OpKind::kWaitForReplicas);
   spread.integer = 2;
   spread.quorum.timeout_ms = 100;
   ClientToken token = node.submit(spread);
@@ -373,7 +373,7 @@ TEST(Write, ReportsWhichQuorumWasNotMet) {
 TEST(Wait, CountsOnlyReplicasOfTheWriteItWaitsFor) {
   Node node;
   node.ports.hold("k", register_state({stamp_ms_from(node.now, -5), 9}, "v"));
-  Operation spread = Node::operation(OpKind::kSpread);
+  Operation spread = Node::operation(OpKind::kWaitForReplicas);
   spread.integer = 2;
   spread.context.covered.add_dot({stamp_ms_from(node.now, -5), 9});
   ClientToken token = node.submit(spread);

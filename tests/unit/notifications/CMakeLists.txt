@@ -1,1 +1,1 @@
-kindred_test(news_test SOURCES notifications_test.cc DEPENDS kindred_notifications)
+kindred_test(notifications_test DEPENDS kindred_peer)

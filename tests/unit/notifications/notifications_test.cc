@@ -7,9 +7,9 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/command/keyspace_events.h"
-#include "server/notifications/change_feed.h"
-#include "server/notifications/polls.h"
+#include "protocol/peer/control/notification_bytes.h"
+#include "replication/notifications/change_feed.h"
+#include "replication/notifications/polls.h"
 
 namespace kindred {
 
@@ -19,11 +19,16 @@ constexpr uint32_t kStringEvents = event_class::kKeyevent | event_class::kString
 using Texts = std::vector<std::string>;
 
 /// Three nodes that exchange serialized messages.
-class News : public testing::Test {
+class NotificationsBetweenNodes : public testing::Test {
  protected:
-  struct Desk final : ChangeFeedPorts, PollPorts {
-    Desk(News& of, NodeId self) : test(of), id(self) {}
-    void send_notifications(NodeId to, std::string_view message) override {
+  struct TestNode final : NotificationPorts {
+    TestNode(NotificationsBetweenNodes& of, NodeId self) : test(of), id(self) {}
+    void send(std::span<const NodeId> nodes, const NotificationMessage& message) override {
+      for (const NodeId to : nodes) {
+        send_bytes(to, encode_notifications(message));
+      }
+    }
+    void send_bytes(NodeId to, std::string_view message) {
       ++test.messages_;
       if (id != test.mute_) {
         test.later_.emplace_back(
@@ -42,37 +47,37 @@ class News : public testing::Test {
     }
     void deliver(Changes changes) override {
       for (const KeyEvent& event : changes.events) {
-        heard.push_back(event.name + " " + event.key);
+        delivered.push_back(event.name + " " + event.key);
       }
       for (const ChangedKey& changed : changes.keys) {
-        heard.push_back("drop " + changed.key);
+        delivered.push_back("drop " + changed.key);
       }
-      heard.insert(heard.end(), changes.all_keys ? 1 : 0, "drop all");
+      delivered.insert(delivered.end(), changes.all_keys ? 1 : 0, "drop all");
     }
-    void gather(uint32_t now_wanted) override { wanted = now_wanted; }
+    void set_wanted_changes(uint32_t now_wanted) override { wanted = now_wanted; }
     void adopt_classes(uint32_t set) override { classes = set; }
     bool is_advertised_here(uint8_t, std::string_view) override { return id == 1; }
     void ask_workers(PollQuery, std::function<void(Tally)> done) override {
       test.later_.emplace_back([this, done] { done({{"", id}}); });
     }
 
-    News& test;
+    NotificationsBetweenNodes& test;
     NodeId id;
     std::optional<ChangeFeed> feed;
     Polls polls{*this, 0};
-    Texts heard;
+    Texts delivered;
     uint32_t wanted = 0;
     uint32_t classes = 0;
   };
 
-  News() {
+  NotificationsBetweenNodes() {
     for (NodeId id = 1; id <= 3; ++id) {
-      desks_.emplace_back(*this, id);
+      nodes_.emplace_back(*this, id);
       start(id);
     }
     pass_ms(50);
   }
-  Desk& at(NodeId id) { return desks_[id - 1]; }
+  TestNode& at(NodeId id) { return nodes_[id - 1]; }
   void start(NodeId id) {
     at(id).feed.emplace(at(id), ++runs_);
     see_down(id, 0);
@@ -91,18 +96,19 @@ class News : public testing::Test {
         later_.front()();
       }
       now_ = {now_.mono_us + 50'000, now_.cluster_ms + 50};
-      for (Desk& desk : desks_) {
-        desk.polls.tick(now_.mono_us / 1000);
-        desk.feed->is_idle() ? void() : desk.feed->tick(now_);
+      for (TestNode& node : nodes_) {
+        node.polls.tick(now_.mono_us / 1000);
+        node.feed->is_idle() ? void() : node.feed->tick(now_);
       }
     }
   }
-  Texts heard_within(NodeId id, uint64_t ms) {
+  Texts delivered_within(NodeId id, uint64_t ms) {
     pass_ms(ms);
-    return std::exchange(at(id).heard, {});
+    return std::exchange(at(id).delivered, {});
   }
   void write(NodeId id, bool is_settled = true) {
-    at(id).feed->tell({{}, {{0, "k", "set", event_class::kString}}, {{"k", 7, is_settled}}}, now_);
+    at(id).feed->publish({{}, {{0, "k", "set", event_class::kString}}, {{"k", 7, is_settled}}},
+                         now_);
   }
   void track(NodeId id) {
     at(id).feed->set_tracks(true, now_);
@@ -120,7 +126,7 @@ class News : public testing::Test {
     return polled_;
   }
 
-  std::deque<Desk> desks_;
+  std::deque<TestNode> nodes_;
   std::deque<std::function<void()>> later_;
   Now now_{1'000'000, 1'700'000'000'000};
   NodeId mute_ = 0;
@@ -129,23 +135,23 @@ class News : public testing::Test {
   std::pair<uint64_t, bool> polled_;
 };
 
-TEST_F(News, SendsNothingWithoutSubscribers) {
+TEST_F(NotificationsBetweenNodes, SendsNothingWithoutSubscribers) {
   messages_ = 0;
   write(1);
   pass_ms(10'000);
   EXPECT_EQ(messages_, 0U);
 }
 
-TEST_F(News, NodesReceiveOnlySubscribedEvents) {
+TEST_F(NotificationsBetweenNodes, NodesReceiveOnlySubscribedEvents) {
   at(2).feed->set_classes(kStringEvents, false, now_);
   track(3);
   EXPECT_EQ(at(1).wanted, kStringEvents | kWantChangedKeys);
   write(1);
-  EXPECT_EQ(heard_within(2, 100'000), Texts{"set k"});
-  EXPECT_EQ(heard_within(3, 0), Texts{"drop k"});
+  EXPECT_EQ(delivered_within(2, 100'000), Texts{"set k"});
+  EXPECT_EQ(delivered_within(3, 0), Texts{"drop k"});
 }
 
-TEST_F(News, EventClassesPropagateAndSurviveARestart) {
+TEST_F(NotificationsBetweenNodes, EventClassesPropagateAndSurviveARestart) {
   at(1).feed->set_classes(kStringEvents, true, now_);
   pass_ms(50);
   EXPECT_EQ(at(3).classes, kStringEvents);
@@ -157,38 +163,39 @@ TEST_F(News, EventClassesPropagateAndSurviveARestart) {
   EXPECT_EQ(at(1).wanted | at(2).wanted | at(3).wanted, 0U);
 }
 
-TEST_F(News, ALostReportOrARestartDropsTheCaches) {
+TEST_F(NotificationsBetweenNodes, ALostReportOrARestartDropsTheCaches) {
   track(3);
   mute_ = 1;
   write(1);
   mute_ = 0;
-  EXPECT_EQ(heard_within(3, 2 * ChangeFeed::kBeatMs), Texts{"drop all"});
-  EXPECT_EQ(heard_within(3, 10'000), Texts{"drop all"}) << "once more, for what was not settled";
+  EXPECT_EQ(delivered_within(3, 2 * ChangeFeed::kHeartbeatMs), Texts{"drop all"});
+  EXPECT_EQ(delivered_within(3, 10'000), Texts{"drop all"})
+      << "once more, for what was not settled";
   start(2);
-  EXPECT_EQ(heard_within(3, 50).at(0), "drop all");
+  EXPECT_EQ(delivered_within(3, 50).at(0), "drop all");
 }
 
-TEST_F(News, CachesAreDroppedEachSecondWhileAMemberIsUpAndUnresponsive) {
+TEST_F(NotificationsBetweenNodes, CachesAreDroppedEachSecondWhileAMemberIsUpAndUnresponsive) {
   track(3);
   mute_ = 1;
   for (int second = 0; second < 5; ++second) {
-    EXPECT_EQ(heard_within(3, 1100), Texts{"drop all"});
+    EXPECT_EQ(delivered_within(3, 1100), Texts{"drop all"});
   }
   see_down(3, 1);
-  EXPECT_GE(heard_within(3, 5000).size(), 5U) << "it is up for another node";
+  EXPECT_GE(delivered_within(3, 5000).size(), 5U) << "it is up for another node";
   see_down(2, 1);
-  heard_within(3, 3000);
-  EXPECT_EQ(heard_within(3, 100'000), Texts{});
+  delivered_within(3, 3000);
+  EXPECT_EQ(delivered_within(3, 100'000), Texts{});
 }
 
-TEST_F(News, UnsettledWriteIsInvalidatedTwice) {
+TEST_F(NotificationsBetweenNodes, UnsettledWriteIsInvalidatedTwice) {
   track(3);
   write(1, /*is_settled=*/false);
-  EXPECT_EQ(heard_within(3, 900), Texts{"drop k"});
-  EXPECT_EQ(heard_within(3, 5000), Texts{"drop k"});
+  EXPECT_EQ(delivered_within(3, 900), Texts{"drop k"});
+  EXPECT_EQ(delivered_within(3, 5000), Texts{"drop k"});
 }
 
-TEST_F(News, AnUnresponsiveMemberHoldsUpOnePoll) {
+TEST_F(NotificationsBetweenNodes, AnUnresponsiveMemberHoldsUpOnePoll) {
   EXPECT_EQ(polled_within(50), std::pair(6UL, true));
   mute_ = 3;
   EXPECT_EQ(polled_within(550), std::pair(3UL, false));

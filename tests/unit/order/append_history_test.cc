@@ -1,4 +1,4 @@
-#include "tests/sim/append_history.h"
+#include "tests/sim/checkers/append_history.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "tests/sim/linearizability.h"
+#include "tests/sim/checkers/linearizability.h"
 
 #include <gtest/gtest.h>
 
@@ -13,12 +13,12 @@ using Verdict = LinearizabilityResult::Verdict;
 
 constexpr uint64_t kUnknown = Call::kNever;
 
-Effect effect(Kind kind, int64_t value, std::optional<int64_t> told, uint32_t key = 0) {
+Effect effect(Kind kind, int64_t value, std::optional<int64_t> returned, uint32_t key = 0) {
   Effect result;
   result.kind = kind;
   result.key = key;
   result.value = value;
-  result.told = told;
+  result.returned = returned;
   return result;
 }
 
@@ -30,12 +30,12 @@ Call call(uint64_t began_us, uint64_t ended_us, std::vector<Effect> effects) {
   return result;
 }
 
-Call incr(uint64_t began_us, uint64_t ended_us, int64_t told) {
-  return call(began_us, ended_us, {effect(Kind::kAdd, 1, told)});
+Call incr(uint64_t began_us, uint64_t ended_us, int64_t returned) {
+  return call(began_us, ended_us, {effect(Kind::kAdd, 1, returned)});
 }
 
-Call left(uint64_t at_us, std::optional<int64_t> told) {
-  Call result = call(at_us, at_us, {effect(Kind::kRead, 0, told)});
+Call left(uint64_t at_us, std::optional<int64_t> returned) {
+  Call result = call(at_us, at_us, {effect(Kind::kRead, 0, returned)});
   result.is_last = true;
   return result;
 }
@@ -81,11 +81,11 @@ TEST(Order, LetsAnUnknownOutcomeHappenOnceAtAnyTimeOrNever) {
 }
 
 TEST(Order, AllowsOnlyOneSetIfAbsentToWin) {
-  const auto take = [](uint64_t began_us, uint64_t ended_us, int64_t token, int64_t told) {
-    return call(began_us, ended_us, {effect(Kind::kSetAbsent, token, told)});
+  const auto take = [](uint64_t began_us, uint64_t ended_us, int64_t token, int64_t returned) {
+    return call(began_us, ended_us, {effect(Kind::kSetAbsent, token, returned)});
   };
-  const auto remove = [](uint64_t at_us, int64_t told) {
-    return call(at_us, at_us + 1, {effect(Kind::kDelete, 0, told)});
+  const auto remove = [](uint64_t at_us, int64_t returned) {
+    return call(at_us, at_us + 1, {effect(Kind::kDelete, 0, returned)});
   };
   EXPECT_EQ(judge({take(0, 5, 7, 1), take(1, 4, 8, 0), remove(6, 1), take(8, 9, 9, 1)}),
             Verdict::kLinearizable);
@@ -97,8 +97,8 @@ TEST(Order, AllowsOnlyOneSetIfAbsentToWin) {
 }
 
 TEST(Order, ModelsExpiry) {
-  const auto take = [](uint64_t at_us, int64_t told) {
-    Effect taken = effect(Kind::kSetAbsent, 7, told);
+  const auto take = [](uint64_t at_us, int64_t returned) {
+    Effect taken = effect(Kind::kSetAbsent, 7, returned);
     taken.ttl_us = 100;
     return call(at_us, at_us + 1, {taken});
   };
@@ -142,7 +142,7 @@ TEST(Order, TakesLongHistories) {
     calls.push_back(incr(at_us, is_known ? at_us + 35 : kUnknown, i + 1 - (i + 20) / 40));
   }
   EXPECT_EQ(judge(calls), Verdict::kLinearizable);
-  calls[kCalls / 2 + 1].effects.front().told = 1;
+  calls[kCalls / 2 + 1].effects.front().returned = 1;
   EXPECT_NE(judge(calls), Verdict::kLinearizable);
 }
 

@@ -1,4 +1,4 @@
-#include "tests/sim/serial_history.h"
+#include "tests/sim/checkers/serial_history.h"
 
 #include <gtest/gtest.h>
 

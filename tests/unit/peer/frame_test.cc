@@ -1,4 +1,4 @@
-#include "protocol/peer/frame.h"
+#include "protocol/peer/framing/frame.h"
 
 #include <gtest/gtest.h>
 
@@ -8,8 +8,8 @@
 #include <string>
 #include <vector>
 
-#include "protocol/peer/frame_builder.h"
-#include "protocol/peer/frame_reader.h"
+#include "protocol/peer/framing/frame_builder.h"
+#include "protocol/peer/framing/frame_reader.h"
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 #include "tests/unit/peer/hex.h"

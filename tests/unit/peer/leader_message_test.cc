@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-#include "protocol/peer/large_frame.h"
+#include "protocol/peer/framing/large_frame.h"
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/block_tracing.h"
 #include "protocol/record/hash.h"

@@ -1,10 +1,10 @@
-#include "protocol/peer/link_auth.h"
+#include "protocol/peer/framing/link_auth.h"
 
 #include <gtest/gtest.h>
 
 #include <cstring>
 
-#include "protocol/peer/frame_reader.h"
+#include "protocol/peer/framing/frame_reader.h"
 
 namespace kindred {
 namespace {

@@ -3,7 +3,7 @@
 #include <string>
 #include <string_view>
 
-#include "protocol/peer/frame.h"
+#include "protocol/peer/framing/frame.h"
 #include "protocol/peer/message_bytes.h"
 
 namespace kindred {

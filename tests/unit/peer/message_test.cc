@@ -5,7 +5,7 @@
 #include <string>
 #include <vector>
 
-#include "protocol/peer/frame_builder.h"
+#include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/message_bytes.h"
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/key.h"
@@ -64,7 +64,7 @@ Outcome some_outcome() {
   ReplicaReport report;
   report.node = 5;
   report.up = true;
-  report.whole = true;
+  report.is_bootstrapped = true;
   outcome.replicas.push_back(report);
   report.answered = true;
   report.up = false;
@@ -105,7 +105,7 @@ class MessageTest : public ::testing::Test {
     messages_.emplace_back(TreeReply{20, FetchStatus::kStale, 0, 0, {}});
     items_.push_back({round_key_, 0xd16e57, true});
     items_.push_back({round_key_, 1, false});
-    messages_.emplace_back(RoundCall{21, RoundPart::kCommit, 300, 301, round_key_.partition, 302,
+    messages_.emplace_back(RoundCall{21, RoundStep::kCommit, 300, 301, round_key_.partition, 302,
                                      303, actors_, items_});
     messages_.emplace_back(
         RoundReply{22, RoundStatus::kUnequal, {400, 401}, 402, std::string_view("\1\0", 2)});
@@ -288,7 +288,7 @@ TEST_F(MessageTest, ForwardRepliesRoundTrip) {
     EXPECT_EQ(outcome.replicas[i].node, outcome_.replicas[i].node);
     EXPECT_EQ(outcome.replicas[i].up, outcome_.replicas[i].up);
     EXPECT_EQ(outcome.replicas[i].answered, outcome_.replicas[i].answered);
-    EXPECT_EQ(outcome.replicas[i].whole, outcome_.replicas[i].whole);
+    EXPECT_EQ(outcome.replicas[i].is_bootstrapped, outcome_.replicas[i].is_bootstrapped);
     EXPECT_EQ(outcome.replicas[i].state, outcome_.replicas[i].state);
   }
   const auto refused = passed<ForwardReply>(7);
@@ -349,9 +349,9 @@ TEST_F(MessageTest, TreesAndDigestsRoundTrip) {
 TEST_F(MessageTest, ReapingRoundsRoundTrip) {
   EXPECT_EQ(passed<Replicate>(0).rounds, (Rounds{500, 600}));
   const auto call = passed<RoundCall>(17);
-  EXPECT_EQ(call.part, RoundPart::kCommit);
+  EXPECT_EQ(call.part, RoundStep::kCommit);
   EXPECT_EQ(call.epoch, 300U);
-  EXPECT_EQ(call.document, 301U);
+  EXPECT_EQ(call.config_version, 301U);
   EXPECT_EQ(call.partition, round_key_.partition);
   EXPECT_EQ(call.round, 302U);
   EXPECT_EQ(call.base, 303U);
@@ -371,12 +371,12 @@ TEST_F(MessageTest, ReapingRoundsRoundTrip) {
 TEST_F(MessageTest, Differences) {
   const KeyRef key = key_;
   messages_ = {
-      DifferenceFetch{25, 300, key, DifferencePart::kInvite, 7, 90, "known", "question"},
+      DifferenceFetch{25, 300, key, DifferenceStep::kInvite, 7, 90, "known", "question"},
       DifferenceReply{25, {3, 4}, FetchStatus::kBootstrapping, 7, kTypeSet, 99, "ab", "record"}};
   const auto fetch = passed<DifferenceFetch>(0);
   EXPECT_EQ(std::tuple(fetch.key.key, fetch.part, fetch.page, fetch.dead_up_to, fetch.known,
-                       fetch.question),
-            std::tuple(key.key, DifferencePart::kInvite, 7U, 90U, "known", "question"));
+                       fetch.query),
+            std::tuple(key.key, DifferenceStep::kInvite, 7U, 90U, "known", "question"));
   const auto reply = passed<DifferenceReply>(1);
   EXPECT_EQ(std::tuple(reply.rounds.clean, reply.page, reply.type, reply.digest, reply.verdicts,
                        reply.record),

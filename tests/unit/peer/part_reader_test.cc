@@ -1,11 +1,11 @@
-#include "protocol/peer/part_reader.h"
+#include "protocol/peer/framing/part_reader.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 
-#include "protocol/peer/frame_builder.h"
-#include "protocol/peer/large_frame.h"
+#include "protocol/peer/framing/frame_builder.h"
+#include "protocol/peer/framing/large_frame.h"
 #include "protocol/peer/message_reader.h"
 #include "protocol/record/block_tracing.h"
 #include "protocol/record/hash.h"

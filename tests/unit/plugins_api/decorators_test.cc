@@ -5,10 +5,10 @@
 #include <string>
 #include <vector>
 
-#include "plugins/decorators/counting_engine.h"
-#include "plugins/decorators/fault_engine.h"
-#include "plugins/decorators/null_engine.h"
 #include "plugins/memory/memory_engine.h"
+#include "tests/decorators/counting_engine.h"
+#include "tests/decorators/fault_engine.h"
+#include "tests/decorators/null_engine.h"
 
 namespace kindred::plugins {
 namespace {

@@ -40,7 +40,7 @@ TEST_F(IdentityTest, ANewDirectoryIsClaimedWithAReadableFile) {
   EXPECT_TRUE(claim_directory(dir, memory_).ok());
 }
 
-TEST_F(IdentityTest, AMismatchSaysWhatWasFoundAndExpected) {
+TEST_F(IdentityTest, AMismatchNamesBothIdentities) {
   ASSERT_TRUE(claim_directory(dir_, memory_).ok());
   EXPECT_EQ(claim_directory(dir_, {"rocksdb", 1, 5}).text(),
             "invalid argument: " + dir_ +

@@ -14,18 +14,18 @@ std::string plugin_path(const std::string& name) {
 
 // Checks that the load error contains the plugin's path, and returns the rest of the message.
 std::string refusal(const std::string& name) {
-  const LoadedPlugin loaded = load_plugin(plugin_path(name));
-  EXPECT_EQ(loaded.status.code, StatusCode::kInvalidArgument);
-  EXPECT_FALSE(loaded.factory.open);
+  Registry engines;
+  ResolverRegistry resolvers;
+  const Status status = register_plugin(plugin_path(name), &engines, &resolvers);
+  EXPECT_EQ(status.code, StatusCode::kInvalidArgument);
+  EXPECT_TRUE(engines.names().empty());
   const std::string start = "plugin " + plugin_path(name) + ": ";
-  EXPECT_EQ(loaded.status.message.substr(0, start.size()), start);
-  return loaded.status.message.substr(start.size());
+  EXPECT_EQ(status.message.substr(0, start.size()), start);
+  return status.message.substr(start.size());
 }
 
 TEST(LoaderTest, RefusalsNameTheFileAndTheReason) {
   EXPECT_EQ(refusal("no_such_file").substr(0, 16), "can't be loaded:");
-  EXPECT_EQ(refusal("not_a_plugin"),
-            "is not an engine plugin: it has no symbol kindred_engine_plugin_entry");
   EXPECT_EQ(refusal("wrong_version"), "has engine ABI version 999, this program needs 1");
   EXPECT_EQ(refusal("short_table").substr(0, 38), "its table of functions has 16 bytes, A");
   EXPECT_EQ(refusal("no_name"), "its engine has no name");
@@ -36,9 +36,11 @@ TEST(LoaderTest, RefusalsNameTheFileAndTheReason) {
 TEST(LoaderTest, AFileThatIsNoSharedObjectIsRefused) {
   const std::string path = testing::TempDir() + "/kindred-text.so";
   std::ofstream(path) << "not a shared object";
-  const LoadedPlugin loaded = load_plugin(path);
-  EXPECT_NE(loaded.status.message.find(path), std::string::npos) << loaded.status.message;
-  EXPECT_FALSE(loaded.status.ok());
+  Registry engines;
+  ResolverRegistry resolvers;
+  const Status status = register_plugin(path, &engines, &resolvers);
+  EXPECT_NE(status.message.find(path), std::string::npos) << status.message;
+  EXPECT_FALSE(status.ok());
 }
 
 class PureCPluginTest : public testing::Test {

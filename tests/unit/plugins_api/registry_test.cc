@@ -2,8 +2,8 @@
 
 #include <gtest/gtest.h>
 
-#include "plugins/decorators/null_engine.h"
 #include "plugins/memory/memory_engine.h"
+#include "tests/decorators/null_engine.h"
 
 namespace kindred::plugins {
 namespace {

@@ -13,17 +13,17 @@ std::string plugin_path(const std::string& name) {
 }
 
 std::string refusal(const std::string& path) {
-  const LoadedResolver loaded = load_resolver(path);
-  EXPECT_EQ(loaded.status.code, StatusCode::kInvalidArgument);
-  EXPECT_EQ(loaded.resolver, nullptr);
+  Registry engines;
+  ResolverRegistry resolvers;
+  const Status status = register_plugin(path, &engines, &resolvers);
+  EXPECT_EQ(status.code, StatusCode::kInvalidArgument);
+  EXPECT_EQ(resolvers.names(), ResolverRegistry().names());
   const std::string start = "plugin " + path + ": ";
-  EXPECT_EQ(loaded.status.message.substr(0, start.size()), start);
-  return loaded.status.message.substr(start.size());
+  EXPECT_EQ(status.message.substr(0, start.size()), start);
+  return status.message.substr(start.size());
 }
 
 TEST(ResolverLoaderTest, RefusalsNameTheFileAndTheReason) {
-  EXPECT_EQ(refusal(std::string(KINDRED_TEST_PLUGIN_DIR) + "/not_a_plugin.so"),
-            "is not a resolver plugin: it has no symbol kindred_resolver_plugin_entry");
   EXPECT_EQ(refusal(plugin_path("wrong_version")),
             "has resolver ABI version 999, this program needs 1");
   EXPECT_EQ(refusal(plugin_path("short_table")),

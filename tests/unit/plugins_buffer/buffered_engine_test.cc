@@ -9,8 +9,8 @@
 #include <string>
 #include <vector>
 
-#include "plugins/decorators/fault_engine.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
+#include "tests/decorators/fault_engine.h"
 
 namespace kindred::plugins::buffer {
 namespace {
@@ -139,7 +139,7 @@ TEST_F(BufferedEngineTest, ReturnsTheNewestValue) {
 }
 
 // Recently written or read keys are served without calling the engine.
-TEST_F(BufferedEngineTest, AnswersFromMemoryWhatTheEngineHas) {
+TEST_F(BufferedEngineTest, ServesStoredRecordsFromTheCache) {
   ASSERT_TRUE(put("a", "1").ok());
   ASSERT_TRUE(engine_->erase("x", "y").ok());  // This flushes the buffer and clears the cache.
   EXPECT_EQ(get("a"), "1");

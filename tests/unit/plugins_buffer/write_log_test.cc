@@ -92,7 +92,7 @@ TEST_F(WriteLogTest, EndsWhereACrashLeftOutASector) {
   }
 }
 
-TEST_F(WriteLogTest, EndsWhereACrashCutShortWhatWasNotSynced) {
+TEST_F(WriteLogTest, StopsAtATruncatedUnsyncedTail) {
   const std::vector<uint64_t> ends = write_anew({"a", "b", "c"}, /*syncs=*/false);
   for (uint64_t bytes = ends[2] - 1; bytes >= ends[1]; --bytes) {
     std::filesystem::resize_file(path_, bytes);
@@ -126,7 +126,7 @@ TEST_F(WriteLogTest, ReportsAFlippedBitInItsHeadOrItsLastBatch) {
   EXPECT_EQ(keys(true, &status), "abc") << "what can be read is kept";
 }
 
-TEST_F(WriteLogTest, ReportsDamageBeforeWholeBatches) {
+TEST_F(WriteLogTest, ReportsDamageBeforeIntactBatches) {
   for (uint64_t at = ends_[0]; at < ends_[1]; ++at) {
     damage(at);
     Status status;

@@ -1,2 +1,1 @@
-kindred_test(plugins_large_test SOURCES large_values_test.cc
-  DEPENDS kindred_buffer kindred_decorators kindred_large_values kindred_rocksdb)
+kindred_test(plugins_large_test DEPENDS kindred_buffer kindred_large kindred_rocksdb kindred_decorators)

@@ -12,8 +12,8 @@
 #include <vector>
 
 #include "plugins/buffer/buffered_engine.h"
-#include "plugins/decorators/fault_engine.h"
 #include "plugins/rocksdb/rocksdb_engine.h"
+#include "tests/decorators/fault_engine.h"
 
 namespace kindred::plugins::large {
 namespace {

@@ -43,7 +43,7 @@ class LmdbEngineTest : public testing::Test {
   std::string dir_;
 };
 
-TEST_F(LmdbEngineTest, AFullFileRefusesWholeBatchesAndTakesWritesAgainOnceThereIsRoom) {
+TEST_F(LmdbEngineTest, AFullFileRejectsBatchesUntilSpaceIsFreed) {
   const OpenedEngine opened =
       open({{"map-bytes", "1048576"}, {"file-bytes-max", "4194304"}, {"sync-commits", "no"}});
   ASSERT_TRUE(opened.status.ok()) << opened.status.text();
@@ -108,7 +108,7 @@ TEST_F(LmdbEngineTest, TheMapGrowsWhileOthersReadAndScan) {
   EXPECT_GT(engine.stats().disk_bytes, 15'000'000u);
 }
 
-TEST_F(LmdbEngineTest, AFileLargerThanTheMapAskedForOpens) {
+TEST_F(LmdbEngineTest, OpensAFileLargerThanTheConfiguredMap) {
   {
     const OpenedEngine opened = open({{"sync-commits", "no"}});
     ASSERT_TRUE(put(opened.engine.get(), "big", std::string(8 << 20, 'b')).ok());

@@ -1,7 +1,5 @@
-kindred_test(plugins_memory_test OPTIMISED
-  SOURCES ordered_index_test.cc memory_engine_test.cc
-  DEPENDS kindred_memory kindred_plugin_api)
+kindred_test(plugins_memory_test OPTIMISED SOURCES *_test.cc DEPENDS kindred_memory)
 
 # A manual benchmark of the time and memory per record (docs/design/engines.md).
 add_executable(measure_memory_engine measure_memory_engine.cc)
-target_link_libraries(measure_memory_engine PRIVATE kindred_memory kindred_plugin_api)
+target_link_libraries(measure_memory_engine PRIVATE kindred_memory kindred_api)

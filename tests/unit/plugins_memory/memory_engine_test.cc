@@ -13,7 +13,7 @@ Status put(Engine* engine, std::string_view key, std::string_view value) {
   return engine->apply(batch, Durability::kNone);
 }
 
-TEST(MemoryEngineTest, AFullEngineRefusesPutsWholeAndTakesDeletes) {
+TEST(MemoryEngineTest, AFullEngineRejectsTheEntireBatchButAcceptsDeletes) {
   OpenedEngine opened = open_memory_engine({.settings = {{"memory-bytes-max", "10000"}}});
   ASSERT_TRUE(opened.status.ok()) << opened.status.text();
   Engine& engine = *opened.engine;
@@ -29,6 +29,16 @@ TEST(MemoryEngineTest, AFullEngineRefusesPutsWholeAndTakesDeletes) {
   deletes.remove("a");
   EXPECT_TRUE(engine.apply(deletes, Durability::kNone).ok());
   EXPECT_TRUE(engine.apply(two, Durability::kNone).ok());
+}
+
+TEST(MemoryEngineTest, AFailedAllocationAppliesNothing) {
+  const auto fail = [](std::string_view) -> std::shared_ptr<const void> { throw std::bad_alloc(); };
+  OpenedEngine opened = open_memory_engine({.keep_value = fail});
+  WriteBatch batch;
+  batch.put("small", "value");
+  batch.put("large", std::string(1 << 20, 'x'));
+  EXPECT_EQ(opened.engine->apply(batch, Durability::kNone).code, StatusCode::kNoSpace);
+  EXPECT_EQ(opened.engine->stats().records, 0u);
 }
 
 TEST(MemoryEngineTest, SettingsAreChecked) {
@@ -48,7 +58,6 @@ TEST(MemoryEngineTest, StatsFollowPutsOverwritesAndRemovals) {
   EXPECT_EQ(engine.stats().records, 2u);
   EXPECT_EQ(engine.stats().data_bytes, 3u + 3 + 5 + 1000);
   EXPECT_GT(engine.stats().memory_bytes, 1011u);
-  EXPECT_GT(engine.stats().mapped_bytes, 0u) << "or used_memory would leave small records out";
   ASSERT_TRUE(engine.erase("k", "l").ok());
   EXPECT_EQ(engine.stats().records, 1u);
   EXPECT_EQ(engine.stats().data_bytes, 1005u);

@@ -82,7 +82,7 @@ TEST_F(RedisEngineTest, AServerThatComesBackWithItsDataIsUsedAgain) {
   EXPECT_EQ(get(engine, "key"), "value 2");
 }
 
-TEST_F(RedisEngineTest, AServerThatForgotWhatItAcknowledgedIsRefusedForGood) {
+TEST_F(RedisEngineTest, AServerThatLostAcknowledgedWritesIsRejectedPermanently) {
   RedisServer server;
   {
     const OpenedEngine opened = open(server);

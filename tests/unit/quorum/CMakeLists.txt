@@ -1,1 +1,1 @@
-kindred_test(quorum_test SOURCES quorum_test.cc DEPENDS kindred_quorum)
+kindred_test(quorum_test DEPENDS kindred_core)

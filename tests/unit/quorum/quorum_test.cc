@@ -1,4 +1,4 @@
-#include "replication/quorum/quorum.h"
+#include "replication/core/quorum.h"
 
 #include <gtest/gtest.h>
 
@@ -36,7 +36,7 @@ TEST(Shortfall, NamesTheFirstPartThatIsNotMet) {
   rule.primary = 3;
   rule.durable = 1;
   ASSERT_TRUE(acks.add(ack_of(1)));
-  EXPECT_EQ(shortfall(acks, rule).part, QuorumPart::kCopies);
+  EXPECT_EQ(shortfall(acks, rule).part, QuorumPart::kResponses);
   ASSERT_TRUE(acks.add(ack_of(2, false)));
   const Shortfall primaries = shortfall(acks, rule);
   EXPECT_EQ(primaries.part, QuorumPart::kPrimaries);
@@ -53,7 +53,7 @@ TEST(Shortfall, CountsReachableNodes) {
   rule.durable = 3;
   EXPECT_EQ(shortfall(2, 2, rule).part, QuorumPart::kDurable);
   EXPECT_EQ(shortfall(2, 2, rule).needed, 3);
-  EXPECT_EQ(shortfall(0, 0, rule).part, QuorumPart::kCopies);
+  EXPECT_EQ(shortfall(0, 0, rule).part, QuorumPart::kResponses);
 }
 
 struct QuorumCase {

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""Writes payloads.txt: what DUMP of redis-servers answers for values in every encoding.
+"""Writes payloads.txt: redis-server's DUMP payloads for values in every encoding.
 
     make_payloads.py redis-server /other/redis-server ... > payloads.txt
 
@@ -96,7 +96,7 @@ def fill(client):
 
 
 def fill_streams(client):
-    """Streams with entries of one kind and of several, deleted ones, groups and what is pending."""
+    """Creates streams with uniform and mixed fields, deleted entries, groups and pending entries."""
     config(client, ["stream-node-max-entries"], 4)
     for number in range(1, 11):
         fields = {"temperature": number, "place": "x" * number} if number != 6 else {"other": "-7"}

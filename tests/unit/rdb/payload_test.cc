@@ -8,10 +8,11 @@
 
 #include "protocol/rdb/crc64.h"
 #include "protocol/rdb/value_type.h"
+#include "protocol/record/dump.h"
 #include "protocol/resp/number.h"
-#include "replication/types/elements.h"
-#include "replication/types/sorted_set.h"
-#include "replication/types/stream.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/stream/stream.h"
+#include "replication/types/zset/sorted_set.h"
 #include "tests/unit/rdb/samples.h"
 
 namespace kindred::rdb {
@@ -216,6 +217,16 @@ TEST(PayloadTest, DamagedBytesAreRefusedOrReadWithinLimits) {
       }
     }
   }
+}
+
+TEST(NativeDump, IsUsedForATypeThatRedisLacks) {
+  constexpr uint8_t kNewType = 200;
+  const std::string dumped = encode_payload(kNewType, "items");
+  uint8_t type = 0;
+  std::string_view value;
+  ASSERT_TRUE(decode_native_dump(dumped, &type, &value));
+  EXPECT_EQ(type, kNewType);
+  EXPECT_EQ(value, "items");
 }
 
 }  // namespace

@@ -4,6 +4,7 @@
 
 #include <algorithm>
 #include <string>
+#include <tuple>
 #include <vector>
 
 #include "replication/ring/slot.h"
@@ -11,6 +12,15 @@
 
 namespace kindred {
 namespace {
+
+/// The bytes that an engine key adds to a name of up to 254 bytes.
+constexpr size_t kStoredKeyOverhead = 12;
+
+/// The order that engine keys must have.
+bool comes_before(const KeyRef& a, const KeyRef& b) {
+  return std::tuple(a.hint_for, a.slot, a.hash, a.key.size(), a.key) <
+         std::tuple(b.hint_for, b.slot, b.hash, b.key.size(), b.key);
+}
 
 using testing_record::hex;
 using testing_record::RandomStates;

@@ -1,4 +1,4 @@
-#include "replication/atomic/log_record.h"
+#include "replication/atomic/log/log_record.h"
 
 #include <gtest/gtest.h>
 

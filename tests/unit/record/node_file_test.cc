@@ -118,7 +118,7 @@ TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
   ClusterConfig cluster = small_cluster();
   cluster.layers = {{"a*", 5, 2}};
   cluster.ring =
-      *Ring::make(cluster.ring.partition_count(), cluster.ring.replicas(), cluster.ring.copies(),
+      *Ring::make(cluster.ring.partition_count(), cluster.ring.replicas(), cluster.ring.list_length(),
                   {cluster.ring.flat_replicas().begin(), cluster.ring.flat_replicas().end()},
                   /*layers=*/2);
   ClusterConfig decoded;

@@ -289,7 +289,7 @@ TEST(StateBytesTest, UnsortedSiblingsAreRefused) {
 TEST(StateBytesDeathTest, ASiblingOutsideTheContextEndsTheProcess) {
   State state = register_state("x");
   state.siblings[0].dot.stamp += 1;
-  EXPECT_DEATH((void)encode(state), "context covers every sibling");
+  EXPECT_DEATH((void)encode(state), "covers each of its versions");
 }
 
 // The zero-copy encoder must produce the same bytes as the copying encoder.

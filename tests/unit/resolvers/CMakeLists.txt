@@ -1,1 +1,1 @@
-kindred_test(resolvers_test SOURCES resolvers_test.cc DEPENDS kindred_resolvers)
+kindred_test(resolvers_test DEPENDS kindred_resolvers)

@@ -103,7 +103,7 @@ void check_lists(const Ring& ring, const std::vector<ClaimMember>& members, Coun
     zone_of[member.id] = member.zone;
     zones.insert(member.zone);
   }
-  ASSERT_EQ(ring.copies(), std::min<std::size_t>(ring.replicas(), members.size()));
+  ASSERT_EQ(ring.list_length(), std::min<std::size_t>(ring.replicas(), members.size()));
   for (PartitionIndex partition = 0; partition < ring.partition_count(); ++partition) {
     const auto list = ring.owners(partition);
     std::set<NodeId> nodes;
@@ -121,7 +121,7 @@ void check_lists(const Ring& ring, const std::vector<ClaimMember>& members, Coun
 
 void check_balance(const Ring& ring, const std::vector<ClaimMember>& members, Counts& counts,
                    Tally& tally) {
-  Ideal ideal(members, ring.partition_count(), ring.copies());
+  Ideal ideal(members, ring.partition_count(), ring.list_length());
   double weight_sum = 0;
   for (const ClaimMember& member : members) {
     weight_sum += member.weight;
@@ -139,7 +139,7 @@ void check_balance(const Ring& ring, const std::vector<ClaimMember>& members, Co
 }
 
 std::vector<ShareRange> ideal_shares(const Ring& ring, const std::vector<ClaimMember>& members) {
-  Ideal ideal(members, ring.partition_count(), ring.copies());
+  Ideal ideal(members, ring.partition_count(), ring.list_length());
   std::vector<ShareRange> shares;
   for (const ClaimMember& member : members) {
     const double share = ideal.copies_of(member);

@@ -29,13 +29,13 @@ std::vector<ClaimMember> same_weight(NodeId count) {
 
 TEST(BalancedClaim, ListsAreAsLongAsThereAreNodes) {
   const BalancedClaim claim;
-  EXPECT_EQ(claim.place(nullptr, {}, {16, 3}).copies(), 0u);
+  EXPECT_EQ(claim.place(nullptr, {}, {16, 3}).list_length(), 0u);
   const Ring one = claim.place(nullptr, same_weight(1), {16, 3});
-  EXPECT_EQ(one.copies(), 1u);
+  EXPECT_EQ(one.list_length(), 1u);
   EXPECT_THAT(one.flat_replicas(), SizeIs(16));
   EXPECT_THAT(one.flat_replicas(), Each(1));
   const Ring two = claim.place(&one, same_weight(2), {16, 3});
-  EXPECT_EQ(two.copies(), 2u);
+  EXPECT_EQ(two.list_length(), 2u);
   EXPECT_EQ(two.replicas(), 3u);
   EXPECT_EQ(replicas_to_transfer(one, two), 16u);
 }

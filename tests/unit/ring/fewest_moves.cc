@@ -85,10 +85,10 @@ class Exchanges {
     }
     for (std::size_t zone = 0; zone < zone_count; ++zone) {
       // With enough zones, each holds at most one replica. Otherwise each holds at least one.
-      const bool zones_suffice = zone_count >= ring_.copies();
+      const bool zones_suffice = zone_count >= ring_.list_length();
       const std::size_t least = zones_suffice ? 0 : 1;
       const std::size_t most =
-          zones_suffice ? 1 : std::min(zone_sizes_[zone], ring_.copies() - zone_count + 1);
+          zones_suffice ? 1 : std::min(zone_sizes_[zone], ring_.list_length() - zone_count + 1);
       if (in_zone[zone] > least) {
         arcs_.push_back({zone_vertex(zone), partition_vertex, 0});
       }

@@ -53,7 +53,7 @@ TEST(Ring, CountsReplicasToTransfer) {
 TEST(RingTest, ListsMayDifferInLength) {
   const auto ring = Ring::make(3, 3, 2, {5, 6, 7, 0, 0, 0});
   ASSERT_TRUE(ring);
-  EXPECT_EQ(ring->copies(), 2U);
+  EXPECT_EQ(ring->list_length(), 2U);
   EXPECT_EQ(ring->owners(0).size(), 2U);
   ASSERT_EQ(ring->owners(1).size(), 1U);
   EXPECT_EQ(ring->owners(1)[0], 7U);

@@ -1,4 +1,4 @@
-#include "server/node/admin_server.h"
+#include "server/admin/admin_server.h"
 
 #include <arpa/inet.h>
 #include <gmock/gmock.h>
@@ -24,7 +24,7 @@ class AdminServerTest : public testing::Test {
     setup_.hosts = {"127.0.0.1"};
     setup_.access = [this] { return AdminAccess{&users_, needs_login_}; };
     setup_.is_untrusted = [this](int) { return is_stranger_; };
-    setup_.ask = [](AdminPage, const AdminServer::Respond& respond) { respond(health_page()); };
+    setup_.render = [](AdminPage, const AdminServer::Respond& respond) { respond(health_page()); };
   }
 
   /// Sends `request` and returns everything that the server writes before it disconnects.
@@ -99,7 +99,7 @@ TEST_F(AdminServerTest, UnauthorizedClientsAreRejected) {
 // A response can become ready after its connection is gone, for example during shutdown.
 TEST_F(AdminServerTest, AnswersThatComeTooLateAreDropped) {
   AdminServer::Respond late;
-  setup_.ask = [&](AdminPage, const AdminServer::Respond& respond) {
+  setup_.render = [&](AdminPage, const AdminServer::Respond& respond) {
     late = respond;
     stop_.wake();
   };

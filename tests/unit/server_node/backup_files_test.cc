@@ -1,4 +1,4 @@
-#include "server/node/backup_files.h"
+#include "server/node/disk/backup_files.h"
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -6,7 +6,7 @@
 #include <filesystem>
 #include <fstream>
 
-#include "protocol/membership/node_record_codec.h"
+#include "protocol/peer/membership/node_record_codec.h"
 
 namespace kindred {
 namespace {
@@ -88,7 +88,7 @@ TEST_F(BackupFilesTest, ABackupIsRestoredOnce) {
   EXPECT_EQ(content(fresh + "/node"), "a later record");
 }
 
-TEST_F(BackupFilesTest, ARestoreThatWasCutShortIsDoneAgain) {
+TEST_F(BackupFilesTest, AnInterruptedRestoreIsRepeated) {
   EXPECT_EQ(back_up("monday"), "");
   const std::string fresh = base_ + "/fresh";
   fs::create_directories(fresh + "/data-fake");

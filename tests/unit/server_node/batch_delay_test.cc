@@ -1,4 +1,4 @@
-#include "server/node/batch_delay.h"
+#include "server/worker/batch_delay.h"
 
 #include <gtest/gtest.h>
 
@@ -36,7 +36,7 @@ TEST_F(BatchDelayTest, WaitsForHalfOfTheBusyClients) {
   EXPECT_TRUE(turn(1));
 }
 
-TEST_F(BatchDelayTest, EndsWhenNothingComesOrTheTimeIsOver) {
+TEST_F(BatchDelayTest, EndsWithoutNewInputOrAtTheDeadline) {
   period_with_busy(50);
   EXPECT_TRUE(turn(1));
   EXPECT_FALSE(turn(0));
@@ -59,7 +59,7 @@ TEST_F(BatchDelayTest, SequentialClientsNeverWait) {
   }
 }
 
-TEST_F(BatchDelayTest, ClientsThatWaitForKeysAreSoonForgotten) {
+TEST_F(BatchDelayTest, BlockedClientsStopCountingAsBusy) {
   period_with_busy(50);
   period_with_busy(1);
   EXPECT_FALSE(turn(1));

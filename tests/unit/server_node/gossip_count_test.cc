@@ -13,14 +13,14 @@ TEST(GossipCount, ReportsTotalsAndTheLastIntervalsRate) {
     count.sent(100);
     count.received(30);
   }
-  EXPECT_EQ(count.sent_a_second().messages, 0u);
+  EXPECT_EQ(count.sent_per_second().messages, 0u);
   now_us += GossipCount::kSpanUs;
   count.sample(now_us);
-  EXPECT_EQ(count.sent_a_second().messages, 10u);
-  EXPECT_EQ(count.sent_a_second().bytes, 1'000u);
+  EXPECT_EQ(count.sent_per_second().messages, 10u);
+  EXPECT_EQ(count.sent_per_second().bytes, 1'000u);
   count.sent(100);
   count.sample(now_us + GossipCount::kSpanUs / 2);
-  EXPECT_EQ(count.sent_a_second().messages, 10u);
+  EXPECT_EQ(count.sent_per_second().messages, 10u);
   EXPECT_EQ(count.all_sent().messages, 51u);
   EXPECT_EQ(count.all_sent().bytes, 5'100u);
   EXPECT_EQ(count.all_received().messages, 50u);

@@ -1,4 +1,4 @@
-#include "server/node/key_counts.h"
+#include "server/node/cluster/key_counts.h"
 
 #include <gtest/gtest.h>
 
@@ -17,7 +17,7 @@ class Ports final : public KeyCountPorts {
  public:
   struct Asked {
     NodeId holder = 0;
-    uint64_t question = 0;
+    uint64_t query_id = 0;
     std::vector<uint16_t> partitions;
   };
 
@@ -31,9 +31,9 @@ class Ports final : public KeyCountPorts {
     return in_reach;
   }
   bool is_node_reachable(NodeId node) override { return !down.contains(node); }
-  void ask_count(NodeId holder, uint64_t question, DatabaseId,
+  void ask_count(NodeId holder, uint64_t query_id, DatabaseId,
                  std::vector<uint16_t> partitions) override {
-    asked.push_back({holder, question, std::move(partitions)});
+    asked.push_back({holder, query_id, std::move(partitions)});
   }
   void counted(Requester, uint64_t keys) override { total = keys; }
   void count_failed(Requester, std::string_view text) override { error = text; }
@@ -61,24 +61,24 @@ TEST_F(KeyCountsTest, EachPartitionIsAskedForOnceAtItsFirstReplica) {
   EXPECT_EQ(ports_.asked[0].holder, 1U);
   EXPECT_EQ(ports_.asked[0].partitions, (std::vector<uint16_t>{0, 1}));
   EXPECT_EQ(ports_.asked[1].holder, 2U);
-  counts_.answered(ports_.asked[0].question, 10);
+  counts_.answered(ports_.asked[0].query_id, 10);
   EXPECT_FALSE(ports_.total);
-  counts_.answered(ports_.asked[1].question, 5);
+  counts_.answered(ports_.asked[1].query_id, 5);
   EXPECT_EQ(ports_.total, 15U);
   EXPECT_TRUE(counts_.idle());
 }
 
 TEST_F(KeyCountsTest, AnUnresponsiveNodeIsReplacedAndItsLateReplyIgnored) {
   begin();
-  counts_.answered(ports_.asked[1].question, 5);
+  counts_.answered(ports_.asked[1].query_id, 5);
   counts_.tick(kTimeoutUs - 1);
   EXPECT_EQ(ports_.asked.size(), 2U);
   counts_.tick(kTimeoutUs);
   ASSERT_EQ(ports_.asked.size(), 3U);
   EXPECT_EQ(ports_.asked[2].holder, 2U);
   EXPECT_EQ(ports_.asked[2].partitions, (std::vector<uint16_t>{0, 1}));
-  counts_.answered(ports_.asked[0].question, 1000);
-  counts_.answered(ports_.asked[2].question, 10);
+  counts_.answered(ports_.asked[0].query_id, 1000);
+  counts_.answered(ports_.asked[2].query_id, 10);
   EXPECT_EQ(ports_.total, 15U);
 }
 
@@ -94,14 +94,14 @@ TEST_F(KeyCountsTest, ANodeThatGoesDownIsGivenUpAtOnce) {
 TEST_F(KeyCountsTest, ASlowNodeIsWaitedForIfThereIsNoOther) {
   ports_.owners[2] = {2};
   begin();
-  counts_.answered(ports_.asked[0].question, 10);
+  counts_.answered(ports_.asked[0].query_id, 10);
   counts_.tick(kTimeoutUs);
   EXPECT_EQ(ports_.asked.size(), 2U);
-  counts_.answered(ports_.asked[1].question, 5);
+  counts_.answered(ports_.asked[1].query_id, 5);
   EXPECT_EQ(ports_.total, 15U);
 }
 
-TEST_F(KeyCountsTest, ALostNodeWithoutAnotherIsAnErrorAtOnce) {
+TEST_F(KeyCountsTest, LosingTheLastReplicaFailsImmediately) {
   ports_.owners[2] = {2};
   begin();
   ports_.down = {2};
@@ -111,7 +111,7 @@ TEST_F(KeyCountsTest, ALostNodeWithoutAnotherIsAnErrorAtOnce) {
 
 TEST_F(KeyCountsTest, ATimeoutIsAnError) {
   begin();
-  counts_.answered(ports_.asked[0].question, 10);
+  counts_.answered(ports_.asked[0].query_id, 10);
   counts_.tick(kTimeoutUs);
   counts_.tick(kTimeoutMs * 1000);
   EXPECT_FALSE(ports_.total);

@@ -1,4 +1,4 @@
-#include "server/node/mailbox.h"
+#include "server/io/mailbox.h"
 
 #include <gtest/gtest.h>
 
@@ -6,6 +6,8 @@
 #include <condition_variable>
 #include <string>
 #include <thread>
+
+#include "server/worker/worker_mail.h"
 
 namespace kindred {
 namespace {
@@ -28,6 +30,21 @@ TEST(Mailbox, WakeUpsAreCoalesced) {
   EXPECT_TRUE(taken.empty());
   box.post("d");
   EXPECT_EQ(wakes, 2);
+}
+
+TEST(WorkerMail, HoldsMessagesUntilFlushed) {
+  Loop loop;
+  std::vector<WorkerMail*> all;
+  WorkerMail sender(loop, 2, all, [] {});
+  WorkerMail receiver(loop, 2, all, [] {});
+  std::vector<WorkerMessage> arrived;
+  sender.send_to(1, WokenClient{7});
+  receiver.take(&arrived);
+  EXPECT_TRUE(arrived.empty());
+  sender.flush();
+  receiver.take(&arrived);
+  ASSERT_EQ(arrived.size(), 1U);
+  EXPECT_EQ(std::get<WokenClient>(arrived.front()).token, 7U);
 }
 
 TEST(Mailbox, KeepsTheOrderOfEachSender) {

@@ -4,11 +4,11 @@
 
 #include <filesystem>
 
-#include "server/node/actor_names.h"
-#include "server/node/backups.h"
-#include "server/node/library_sync.h"
-#include "server/node/script_sync.h"
-#include "server/node/storage_lifecycle.h"
+#include "server/node/catalog_service.h"
+#include "server/node/cluster/actor_names.h"
+#include "server/node/disk/backups.h"
+#include "server/node/disk/node_record_writer.h"
+#include "server/node/disk/storage_lifecycle.h"
 #include "server/node/user_directory.h"
 
 namespace kindred {
@@ -27,7 +27,7 @@ struct FakeComponentHost final : ControlChannel, TaskRunner, UserDirectoryPorts 
     }
   }
   NodeId self_id() const override { return 1; }
-  std::shared_ptr<const ClusterConfig> document() override { return cluster; }
+  std::shared_ptr<const ClusterConfig> cluster_config() override { return cluster; }
   std::vector<MemberStatus> member_statuses() const override { return statuses; }
   bool is_node_reachable(NodeId) override { return true; }
   const Address* peer_address_of(NodeId) const override { return nullptr; }
@@ -69,6 +69,22 @@ class NodeComponentsTest : public testing::Test {
   FakeComponentHost host_;
 };
 
+TEST_F(NodeComponentsTest, NodeRecordWriterRetriesAFailedWriteBeforeTheNextOne) {
+  Loop loop;
+  std::string attempts;
+  NodeRecordWriter writer(loop, host_, *log_, [&](const std::string& bytes) {
+    attempts += bytes;
+    return attempts.size() == 1 ? "disk full" : "";
+  });
+  int saved = 0;
+  writer.save("a", [&] { ++saved; });
+  writer.save("b", [&] { ++saved; });
+  EXPECT_EQ(saved, 0);
+  loop.run();  // Returns once the retry timer has fired.
+  EXPECT_EQ(attempts, "aab");
+  EXPECT_EQ(saved, 2);
+}
+
 TEST_F(NodeComponentsTest, ActorNamesReturnsPartialResultsAtTheDeadline) {
   ActorNames actors(host_);
   std::vector<std::string> result;
@@ -81,22 +97,23 @@ TEST_F(NodeComponentsTest, ActorNamesReturnsPartialResultsAtTheDeadline) {
   EXPECT_EQ(result, (std::vector<std::string>{"", "1"}));
 }
 
-TEST_F(NodeComponentsTest, ScriptSyncAppliesARemoteFlushOnceAndSavesIt) {
+TEST_F(NodeComponentsTest, CatalogServiceAppliesARemoteFlushOnceAndSavesIt) {
   int flushes = 0;
-  ScriptSync scripts(*directory_, host_, host_, *log_, [&] { ++flushes; });
-  EXPECT_TRUE(scripts.receive(LinkHello(), ScriptsDigest{50, 0}));
-  EXPECT_TRUE(scripts.receive(LinkHello(), ScriptsDigest{50, 0}));
+  CatalogService scripts(*directory_, host_, host_, *log_, [&] { ++flushes; });
+  EXPECT_TRUE(scripts.receive(LinkHello(), CatalogUpdate{CatalogKind::kScripts, {50}}));
+  EXPECT_TRUE(scripts.receive(LinkHello(), CatalogUpdate{CatalogKind::kScripts, {50}}));
   EXPECT_EQ(flushes, 1);
-  ScriptSync restarted(*directory_, host_, host_, *log_, [] {});
+  CatalogService restarted(*directory_, host_, host_, *log_, [] {});
   restarted.load();
-  EXPECT_EQ(restarted.store()->flushed_ms(), 50U);
+  EXPECT_EQ(restarted.file_contents(CatalogKind::kScripts),
+            scripts.file_contents(CatalogKind::kScripts));
 }
 
-TEST_F(NodeComponentsTest, LibrarySyncRepliesOnlyToADifferentDigest) {
-  LibrarySync libraries(*directory_, host_, host_, *log_);
-  EXPECT_TRUE(libraries.receive(LinkHello(), LibrariesDigest{libraries.store()->digest()}));
+TEST_F(NodeComponentsTest, CatalogServiceRepliesOnlyToADifferentDigest) {
+  CatalogService libraries(*directory_, host_, host_, *log_, [] {});
+  EXPECT_TRUE(libraries.receive(LinkHello(), catalog_digest(Catalog(), CatalogKind::kLibraries)));
   EXPECT_EQ(host_.frames, 0);
-  EXPECT_TRUE(libraries.receive(LinkHello(), LibrariesDigest{libraries.store()->digest() + 1}));
+  EXPECT_TRUE(libraries.receive(LinkHello(), CatalogDigest{CatalogKind::kLibraries, 1}));
   EXPECT_EQ(host_.frames, 1);
 }
 

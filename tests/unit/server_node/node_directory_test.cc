@@ -1,4 +1,4 @@
-#include "server/node/node_directory.h"
+#include "server/node/disk/node_directory.h"
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
@@ -20,7 +20,7 @@ class NodeDirectoryTest : public testing::Test {
   std::string base_;
 };
 
-TEST_F(NodeDirectoryTest, FilesAreReplacedWhole) {
+TEST_F(NodeDirectoryTest, FilesAreReplacedAtomically) {
   std::string error;
   const auto directory = NodeDirectory::open(base_ + "/d", &error);
   ASSERT_NE(directory, nullptr) << error;

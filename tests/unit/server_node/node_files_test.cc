@@ -1,12 +1,12 @@
-#include "server/node/node_files.h"
+#include "server/node/disk/node_files.h"
 
 #include <gtest/gtest.h>
 #include <stdlib.h>
 
 #include <filesystem>
 
-#include "protocol/membership/node_record_codec.h"
-#include "server/node/backup_files.h"
+#include "protocol/peer/membership/node_record_codec.h"
+#include "server/node/disk/backup_files.h"
 #include "tests/unit/membership/samples.h"
 
 namespace kindred {
@@ -22,7 +22,7 @@ class NodeFilesTest : public testing::Test {
     directory_ = NodeDirectory::open(base_ + "/node", &error);
     ASSERT_NE(directory_, nullptr) << error;
     encode_node_record(membership_test::sample_record(), &record_);
-    boot_ = encode_boot_record({true, "d7-43", DurabilityDirective::kGroup, "rocksdb"});
+    boot_ = encode_boot_record({true, "d7-43", Durability::kSynced, "rocksdb"});
     ASSERT_EQ(directory_->write(kNodeRecordFile, record_), "");
     ASSERT_EQ(directory_->write(kBootFile, boot_), "");
   }
@@ -63,10 +63,9 @@ TEST_F(NodeFilesTest, ACorruptRecordIsReportedWithAdvice) {
 }
 
 // A corrupt boot file must not mark replicas as fully bootstrapped if the intact file would not.
-TEST_F(NodeFilesTest, ADamagedBootFileIsNeverTakenForABetterOne) {
+TEST_F(NodeFilesTest, ADamagedBootFileNeverSkipsBootstrap) {
   for (const bool is_clean : {true, false}) {
-    for (const auto durability :
-         {DurabilityDirective::kNone, DurabilityDirective::kAsync, DurabilityDirective::kGroup}) {
+    for (const auto durability : {Durability::kMemory, Durability::kLogged, Durability::kSynced}) {
       const BootRecord sound{is_clean, "d7-43", durability, "rocksdb"};
       const std::string bytes = encode_boot_record(sound);
       BootSituation situation{true, sound, "d7-43", "rocksdb", true, true};

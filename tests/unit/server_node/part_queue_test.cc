@@ -1,15 +1,15 @@
-#include "server/node/part_queue.h"
+#include "server/peers/part_queue.h"
 
 #include <gtest/gtest.h>
 
 #include <cstring>
 #include <vector>
 
-#include "protocol/peer/frame_reader.h"
-#include "protocol/peer/part_reader.h"
+#include "protocol/peer/framing/frame_reader.h"
+#include "protocol/peer/framing/part_reader.h"
 #include "protocol/record/hash.h"
-#include "server/node/large_work.h"
-#include "server/node/transfers.h"
+#include "server/peers/transfer_progress.h"
+#include "server/worker/shard/large_requests.h"
 
 namespace kindred {
 namespace {
@@ -53,7 +53,7 @@ std::string joined(PartQueue& queue, size_t parts) {
   return joined;
 }
 
-TEST(PartQueueTest, PartsMakeTheFramesInTheirOrder) {
+TEST(PartQueueTest, PartsReassembleIntoFramesInOrder) {
   PartQueue queue;
   const LargeFrame first = frame_of(1, 3 * kPartBytes);
   const LargeFrame second = frame_of(2, kPartBytes);
@@ -88,17 +88,17 @@ TEST(PartQueueTest, AFrameWhosePartsWereLostBeginsAgainOnce) {
   EXPECT_TRUE(joined(queue, 100) == bytes_of(second));
 }
 
-TEST(TransfersTest, ReportTheTimeOfLastProgress) {
-  Transfers transfers;
+TEST(TransferProgressTest, ReportTheTimeOfLastProgress) {
+  TransferProgress transfers;
   EXPECT_EQ(transfers.progress_us(7), 0U);
-  transfers.moved(7, 100);
-  transfers.moved(8, 150);
-  transfers.moved(7, 200);
-  transfers.moved(0, 300);  // These parts belong to a message without an id.
+  transfers.record(7, 100);
+  transfers.record(8, 150);
+  transfers.record(7, 200);
+  transfers.record(0, 300);  // These parts belong to a message without an id.
   EXPECT_EQ(transfers.progress_us(7), 200U);
   EXPECT_EQ(transfers.progress_us(8), 150U);
   EXPECT_EQ(transfers.progress_us(0), 0U);
-  transfers.moved(9, 61'000'000);
+  transfers.record(9, 61'000'000);
   EXPECT_EQ(transfers.progress_us(8), 0U) << "forgotten";
 }
 
@@ -185,17 +185,17 @@ TEST_F(ResumedFrameTest, AMismatchedResumeIsRejected) {
   EXPECT_EQ(finish(hint(2, record_of('!'))), FrameStatus::kError);
 }
 
-TEST(LargeWorkTest, IsReportedUntilItEndsOrTakesTooLong) {
-  LargeWork work;
+TEST(LargeRequestsTest, IsReportedUntilItEndsOrTakesTooLong) {
+  LargeRequests work;
   const auto told = [&work](uint64_t now_us) {
     std::vector<std::pair<NodeId, MessageId>> all;
     work.expire(now_us);
-    work.tell([&all](NodeId waits, MessageId id, uint64_t) { all.emplace_back(waits, id); });
+    work.for_each([&all](NodeId waits, MessageId id, uint64_t) { all.emplace_back(waits, id); });
     return all;
   };
   using Told = std::vector<std::pair<NodeId, MessageId>>;
-  work.begin(1, 7, LargeWork::kSlowestBytesPerS, 0);
-  work.begin(2, 7, 10 * LargeWork::kSlowestBytesPerS, 0);
+  work.begin(1, 7, LargeRequests::kSlowestBytesPerS, 0);
+  work.begin(2, 7, 10 * LargeRequests::kSlowestBytesPerS, 0);
   EXPECT_EQ(told(500'000), (Told{{1, 7}, {2, 7}}));
   EXPECT_EQ(told(1'500'000), (Told{{2, 7}}));
   work.end(1, 7);

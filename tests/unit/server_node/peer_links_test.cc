@@ -1,4 +1,4 @@
-#include "server/node/peer_links.h"
+#include "server/peers/peer_links.h"
 
 #include <gtest/gtest.h>
 
@@ -152,7 +152,7 @@ TEST_F(PeerLinksTest, ADamagedHeaderIsCountedAndTheLinkIsDialledAgain) {
   EXPECT_EQ(a_.downs, 0);
 }
 
-TEST_F(PeerLinksTest, ALinkThatFallsSilentWithinAFrameIsDialledAgain) {
+TEST_F(PeerLinksTest, ALinkThatStallsMidFrameReconnects) {
   a_.send(b_, "first");
   run_until([&] { return b_.frames.size() == 1; });
   std::string frame;
@@ -213,7 +213,7 @@ TEST_F(PeerLinksTest, MalformedMessagesCloseTheLink) {
   EXPECT_EQ(b_.rejections, std::vector<std::string>{"malformed content"});
 }
 
-TEST_F(PeerLinksTest, ALinkIsDialledAgainUntilTheOtherIsThere) {
+TEST_F(PeerLinksTest, ALinkReconnectsUntilThePeerIsUp) {
   const uint16_t port = b_.listener->port();
   b_.listener.reset();
   a_.send(b_, "lost");
@@ -300,14 +300,14 @@ TEST_F(PeerLinksTest, UnidentifiedConnectionsAreLimited) {
   class Stranger final : public TcpHandler {
    public:
     explicit Stranger(std::function<void()> ended) : ended_(std::move(ended)) {}
-    std::span<char> read_buffer() override { return room_; }
+    std::span<char> read_buffer() override { return buffer_; }
     void received(size_t) override {}
     void drained() override {}
     void closed(std::string_view) override { ended_(); }
 
    private:
     std::function<void()> ended_;
-    char room_[64];
+    char buffer_[64];
   };
   size_t ended = 0;
   Stranger handler([&] {

@@ -1,4 +1,4 @@
-#include "server/node/peer_messages.h"
+#include "protocol/peer/control/peer_messages.h"
 
 #include <gtest/gtest.h>
 
@@ -20,12 +20,9 @@ TEST(PeerMessages, RoundTrip) {
                                      MakeBackup{12, "monday"},
                                      BackupReply{13, "no", "d"},
                                      ProgressNotice{14},
-                                     ScriptsDigest{16, 17},
-                                     ScriptsKnown{18, 19, {std::string(40, 'a')}},
-                                     ScriptUpdate{20, "return 2"},
-                                     LibrariesDigest{15},
-                                     LibrariesKnown{true, "these"},
-                                     LibrariesUpdate{"those"}};
+                                     CatalogDigest{CatalogKind::kLibraries, 15},
+                                     CatalogInventory{true, 16, {}},
+                                     CatalogUpdate{CatalogKind::kScripts, {17, 18}}};
   for (const ControlMessage& message : messages) {
     ControlMessage read;
     ASSERT_TRUE(decode_control(encode_control(message), &read));

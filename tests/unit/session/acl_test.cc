@@ -309,8 +309,8 @@ TEST_F(AclTest, DeletingOnesOwnUserStillReplies) {
   say(other, "AUTH bob x");
   EXPECT_EQ(talk(bob, line("ACL DELUSER bob") + line("PING")), ":1\r\n") << "and no more";
   EXPECT_TRUE(bob.wants_close());
-  EXPECT_TRUE(other.killed());
-  EXPECT_FALSE(bob.killed());
+  EXPECT_TRUE(other.lifecycle().killed());
+  EXPECT_FALSE(bob.lifecycle().killed());
 }
 
 TEST_F(AclTest, TheLogIsBounded) {
@@ -454,20 +454,20 @@ TEST_F(AclTest, AWrongPasswordHoldsTheConnectionBackForLongerEachTime) {
   receive(session, line("AUTH wrong"));
   EXPECT_EQ(sent(session), "");
   EXPECT_FALSE(session.wants_read());
-  EXPECT_EQ(worker_.hub().next_login_delay_ms(), 100U);
+  EXPECT_EQ(worker_.hub().scheduler().next_login_delay_ms(), 100U);
   const uint64_t start_ms = worker_.service().mono_ms();
   worker_.service().set_now_ms(start_ms + 99);
-  worker_.hub().end_login_delays();
+  worker_.hub().scheduler().end_login_delays();
   EXPECT_EQ(sent(session), "");
   worker_.service().set_now_ms(start_ms + 100);
-  worker_.hub().end_login_delays();
+  worker_.hub().scheduler().end_login_delays();
   worker_.hub().resume();
   EXPECT_THAT(sent(session), StartsWith("-WRONGPASS"));
-  EXPECT_EQ(worker_.hub().next_login_delay_ms(), 0U);
+  EXPECT_EQ(worker_.hub().scheduler().next_login_delay_ms(), 0U);
   receive(session, line("AUTH wrong") + line("AUTH secret"));
-  EXPECT_EQ(worker_.hub().next_login_delay_ms(), 200U);
+  EXPECT_EQ(worker_.hub().scheduler().next_login_delay_ms(), 200U);
   worker_.service().set_now_ms(start_ms + 300);
-  worker_.hub().end_login_delays();
+  worker_.hub().scheduler().end_login_delays();
   worker_.hub().resume();
   EXPECT_THAT(sent(session), HasSubstr("\r\n+OK\r\n"));
 }
@@ -480,12 +480,13 @@ TEST_F(AclTest, TenWrongPasswordsCloseTheConnection) {
     receive(session, line("AUTH wrong"));
     EXPECT_FALSE(session.wants_close()) << "the last one is answered late, too";
     worker_.service().set_now_ms(worker_.service().mono_ms() + 1000);
-    worker_.hub().end_login_delays();
+    worker_.hub().scheduler().end_login_delays();
     worker_.hub().resume();
     EXPECT_THAT(sent(session), StartsWith("-WRONGPASS"));
     EXPECT_EQ(session.wants_close(), attempt == 10);
   }
-  EXPECT_THAT(std::string(session.close_reason()), HasSubstr("10 wrong passwords in a row"));
+  EXPECT_THAT(std::string(session.lifecycle().close_reason()),
+              HasSubstr("10 wrong passwords in a row"));
 }
 
 }  // namespace

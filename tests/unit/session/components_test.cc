@@ -1,21 +1,24 @@
 // Tests the components of Session and SessionHub in isolation.
 #include <gtest/gtest.h>
 
-#include "server/routing/key_layout.h"
-#include "server/session/authentication.h"
-#include "server/session/blocked_clients.h"
-#include "server/session/command_metrics.h"
-#include "server/session/last_write.h"
-#include "server/session/procedure_messages.h"
-#include "server/session/pubsub.h"
-#include "server/session/reply_queue.h"
-#include "server/session/request_reader.h"
+#include "protocol/record/key_codec.h"
+#include "replication/colocation/key_layout.h"
+#include "server/session/clients/blocked_clients.h"
+#include "server/session/connection/authentication.h"
+#include "server/session/connection/last_write.h"
+#include "server/session/connection/lifecycle.h"
+#include "server/session/connection/output_limiter.h"
+#include "server/session/connection/reply_queue.h"
+#include "server/session/connection/request_reader.h"
+#include "server/session/diagnostics/command_metrics.h"
+#include "server/session/pubsub/pubsub.h"
+#include "server/session/transactions/procedure_messages.h"
 
 namespace kindred::components_test {
 
 TEST(RequestReaderTest, QueuesInputWhileStalled) {
   const RequestLimits limits{};
-  const KeyLayout layout;
+  const KeyLayout layout(kKeyCodec);
   RequestReader reader(limits);
   const std::string_view input = "*1\r\n$4\r\nPING\r\n";
   std::ranges::copy(input, reader.writable(input.size(), true).begin());
@@ -39,6 +42,50 @@ TEST(ReplyQueueTest, SendsRepliesInCommandOrder) {
   replies.flush_first();
   replies.flush_first();
   EXPECT_EQ(replies.output(), "+a\r\n+b\r\n");
+}
+
+TEST(ReplyQueueTest, AbortsOnASecondReplyOrASkippedOne) {
+  ReplyQueue replies;
+  replies.reserve(nullptr, false);
+  const uint32_t second = replies.reserve(nullptr, false);
+  replies.open(second).ok();
+  replies.close(second, false);
+  EXPECT_DEATH(replies.open(second), "exactly one reply");
+  EXPECT_DEATH(replies.flush_first(), "request order");
+}
+
+TEST(OutputLimiterTest, ToleratesTheSoftLimitOnlyForItsDuration) {
+  SessionSettings settings;
+  settings.output_limit = {.soft_bytes = 4, .soft_s = 1};
+  std::atomic<uint32_t> monitors{0};
+  PubSub pubsub(monitors, {});
+  const Subscriber subscriber(pubsub, {});
+  const RequestReader reader(settings.request_limits);
+  ReplyQueue replies;
+  OutputLimiter limiter(settings, reader, replies, subscriber);
+  replies.writer().ok();
+  EXPECT_EQ(limiter.check(false, 1000), "");
+  EXPECT_EQ(limiter.check(false, 2000), "");
+  EXPECT_NE(limiter.check(false, 2001), "");
+}
+
+TEST(SubscriberTest, LeavesNoSubscriptionAfterClosing) {
+  std::atomic<uint32_t> monitors{0};
+  PubSub pubsub(monitors, {});
+  Subscriber subscriber(pubsub, {});
+  subscriber.subscribe(SubscriptionKind::kChannel, "before");
+  subscriber.start_monitoring();
+  subscriber.close();
+  subscriber.subscribe(SubscriptionKind::kChannel, "after");
+  EXPECT_EQ(pubsub.channels().count(SubscriptionKind::kChannel), 0U);
+  EXPECT_FALSE(pubsub.is_monitored());
+}
+
+TEST(LifecycleTest, KeepsTheFirstCloseReason) {
+  Lifecycle lifecycle;
+  EXPECT_TRUE(lifecycle.start_close("first"));
+  EXPECT_FALSE(lifecycle.start_close("second"));
+  EXPECT_EQ(lifecycle.close_reason(), "first");
 }
 
 TEST(AuthenticationTest, CountsWrongPasswordsUpToTheLimit) {

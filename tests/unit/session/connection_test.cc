@@ -36,7 +36,7 @@ TEST_F(ConnectionTest, ResetForgetsAll) {
 TEST_F(ConnectionTest, QuitClosesWhenItsReplyIsSent) {
   EXPECT_EQ(talk(session_, line("QUIT") + line("SET k v")), "+OK\r\n");
   EXPECT_TRUE(session_.wants_close());
-  EXPECT_EQ(session_.close_reason(), "");
+  EXPECT_EQ(session_.lifecycle().close_reason(), "");
   EXPECT_EQ(say(worker_.connect(), "GET k"), "$-1\r\n");
 }
 

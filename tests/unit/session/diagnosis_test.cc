@@ -1,7 +1,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/session/stats.h"
+#include "server/session/diagnostics/stats.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/like_redis.h"
 #include "tests/unit/session/scripted_service.h"

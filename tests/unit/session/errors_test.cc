@@ -1,6 +1,6 @@
 #include <gmock/gmock.h>
 
-#include "server/session/outcome_text.h"
+#include "server/session/service/outcome_text.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 

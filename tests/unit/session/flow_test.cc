@@ -1,6 +1,6 @@
 #include <gmock/gmock.h>
 
-#include "server/session/token.h"
+#include "server/session/service/token.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
@@ -41,7 +41,7 @@ TEST_F(FlowTest, RepliesLeaveInTheOrderOfCommands) {
   EXPECT_EQ(sent(session_), "");
   service().answer_value(0, "first");
   EXPECT_EQ(sent(session_), "$5\r\nfirst\r\n+OK\r\n$5\r\nthird\r\n+PONG\r\n");
-  EXPECT_EQ(session_.in_flight(), 0U);
+  EXPECT_EQ(session_.replies().in_flight(), 0U);
 }
 
 TEST_F(FlowTest, LargeRepliesStayOrderedUnderPartialWrites) {
@@ -60,7 +60,7 @@ TEST_F(FlowTest, LargeRepliesStayOrderedUnderPartialWrites) {
   EXPECT_GT(session_.memory_bytes(), wanted.size());
   std::string taken;
   while (!session_.output().empty()) {
-    ASSERT_EQ(session_.pending_output_bytes(), wanted.size() - taken.size());
+    ASSERT_EQ(session_.replies().pending_bytes(), wanted.size() - taken.size());
     const std::string_view piece = session_.output().substr(0, 70'001);
     taken += piece;
     session_.consumed(piece.size());
@@ -304,14 +304,14 @@ TEST_F(FlowTest, AClientAboveTheSoftLimitIsDisconnectedWhenItsTimeIsOver) {
   service().set_now_ms(now_ms);
   receive(session_, line("GET a"));
   service().answer_value(0, std::string(200, 'x'));
-  EXPECT_TRUE(worker_.hub().needs_maintenance());
+  EXPECT_TRUE(worker_.hub().scheduler().needs_maintenance());
   service().set_now_ms(now_ms + 2000);
-  worker_.hub().maintain_sessions();
-  EXPECT_FALSE(session_.killed());
+  worker_.hub().scheduler().maintain_sessions();
+  EXPECT_FALSE(session_.lifecycle().killed());
   service().set_now_ms(now_ms + 2001);
-  worker_.hub().maintain_sessions();
-  EXPECT_TRUE(session_.killed());
-  EXPECT_FALSE(worker_.hub().needs_maintenance());
+  worker_.hub().scheduler().maintain_sessions();
+  EXPECT_TRUE(session_.lifecycle().killed());
+  EXPECT_FALSE(worker_.hub().scheduler().needs_maintenance());
 }
 
 TEST_F(FlowTest, TheSoftLimitsTimeBeginsAgainOnceTheOutputWasTaken) {
@@ -321,12 +321,12 @@ TEST_F(FlowTest, TheSoftLimitsTimeBeginsAgainOnceTheOutputWasTaken) {
   service().answer_value(0, std::string(200, 'x'));
   sent(session_);
   service().set_now_ms(1'010'000);
-  worker_.hub().maintain_sessions();
-  EXPECT_FALSE(worker_.hub().needs_maintenance());
+  worker_.hub().scheduler().maintain_sessions();
+  EXPECT_FALSE(worker_.hub().scheduler().needs_maintenance());
   receive(session_, line("GET a"));
   service().answer_value(1, std::string(200, 'x'));
-  worker_.hub().maintain_sessions();
-  EXPECT_FALSE(session_.killed());
+  worker_.hub().scheduler().maintain_sessions();
+  EXPECT_FALSE(session_.lifecycle().killed());
 }
 
 TEST_F(FlowTest, AClientThatReadsNothingIsDisconnectedAtTheOutputLimit) {
@@ -334,17 +334,18 @@ TEST_F(FlowTest, AClientThatReadsNothingIsDisconnectedAtTheOutputLimit) {
   receive(session_, line("GET a"));
   service().answer_value(0, std::string(200, 'x'));
   EXPECT_TRUE(session_.wants_close());
-  EXPECT_TRUE(session_.killed());
+  EXPECT_TRUE(session_.lifecycle().killed());
   EXPECT_EQ(session_.output(), "");
-  EXPECT_THAT(std::string(session_.close_reason()), HasSubstr("client-output-buffer-limit"));
+  EXPECT_THAT(std::string(session_.lifecycle().close_reason()),
+              HasSubstr("client-output-buffer-limit"));
 }
 
 TEST_F(FlowTest, AnswersToAClosedSessionAreDropped) {
   receive(session_, line("GET a") + line("GET b") + line("DEL c d"));
   const SessionId old_id = session_.id();
   worker_.hub().close(old_id);
-  EXPECT_EQ(worker_.hub().find(old_id), nullptr);
-  EXPECT_EQ(worker_.hub().session_count(), 0U);
+  EXPECT_EQ(worker_.hub().sessions().find(old_id), nullptr);
+  worker_.hub().sessions().for_each([](Session&) { ADD_FAILURE() << "A session is still open."; });
   Session& other = worker_.connect();
   EXPECT_NE(other.id().index, old_id.index) << "the place is taken until all is answered";
   for (size_t i = 0; i < 4; ++i) {
@@ -354,19 +355,19 @@ TEST_F(FlowTest, AnswersToAClosedSessionAreDropped) {
   Session& third = worker_.connect();
   EXPECT_EQ(third.id().index, old_id.index);
   EXPECT_NE(third.id().generation, old_id.generation);
-  EXPECT_EQ(worker_.hub().find(old_id), nullptr);
+  EXPECT_EQ(worker_.hub().sessions().find(old_id), nullptr);
 }
 
 TEST_F(FlowTest, ChangedSessionsAreReportedOnce) {
   std::vector<SessionId> changed;
-  worker_.hub().take_changed(&changed);
+  worker_.hub().scheduler().take_changed(&changed);
   receive(session_, line("PING") + line("GET a"));
-  worker_.hub().take_changed(&changed);
+  worker_.hub().scheduler().take_changed(&changed);
   EXPECT_THAT(changed, testing::ElementsAre(session_.id()));
-  worker_.hub().take_changed(&changed);
+  worker_.hub().scheduler().take_changed(&changed);
   EXPECT_THAT(changed, IsEmpty());
   service().answer_value(0, "v");
-  worker_.hub().take_changed(&changed);
+  worker_.hub().scheduler().take_changed(&changed);
   EXPECT_THAT(changed, testing::ElementsAre(session_.id()));
 }
 
@@ -407,7 +408,7 @@ TEST_F(FlowTest, ACrossProtocolRequestIsClosedWithoutAReply) {
   receive(session_, "POST / HTTP/1.1\r\n");
   EXPECT_EQ(session_.output(), "");
   EXPECT_TRUE(session_.wants_close());
-  EXPECT_NE(session_.close_reason(), "");
+  EXPECT_NE(session_.lifecycle().close_reason(), "");
 }
 
 TEST_F(FlowTest, RepliesIgnoreInputFragmentation) {
@@ -429,7 +430,7 @@ TEST_F(FlowTest, WaitCountsTheReplicasOfTheLastWrittenKey) {
   service().answer(0);
   resume();
   ASSERT_EQ(asked(), 2U);
-  EXPECT_EQ(service().asked()[1].operation.kind, OpKind::kSpread);
+  EXPECT_EQ(service().asked()[1].operation.kind, OpKind::kWaitForReplicas);
   EXPECT_EQ(service().asked()[1].key, "k");
   EXPECT_EQ(service().asked()[1].operation.integer, 2);
   EXPECT_EQ(service().asked()[1].operation.quorum.timeout_ms, 100U);

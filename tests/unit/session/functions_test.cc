@@ -11,7 +11,7 @@ class FunctionsTest : public OkTest {
     std::string reply =
         talk(session_, request({"FUNCTION", "LOAD", "REPLACE", "#!lua name=lib\n" + code}));
     for (; worker_.hub().any_yields(); ++turns_) {
-      worker_.hub().begin_turn();
+      worker_.hub().begin_iteration();
     }
     return reply + sent(session_);
   }
@@ -55,7 +55,7 @@ TEST_F(FunctionsTest, LongRunningFunctionsAreReportedAndKilled) {
             "NOSAVE.\r\n");
   EXPECT_EQ(say(other, "FUNCTION KILL"), "+OK\r\n");
   while (worker_.hub().any_yields()) {
-    worker_.hub().begin_turn();
+    worker_.hub().begin_iteration();
   }
   EXPECT_NE(sent(session_).find("killed"), std::string::npos);
   EXPECT_EQ(say(other, "FUNCTION KILL"), "-NOTBUSY No scripts in execution right now.\r\n");

@@ -9,8 +9,8 @@
 
 #include "protocol/resp/reply_parser.h"
 #include "server/session/hub.h"
-#include "server/session/ok_service.h"
 #include "server/session/session.h"
+#include "tests/unit/session/ok_service.h"
 
 namespace kindred {
 
@@ -91,7 +91,7 @@ inline std::string talk(Session& session, std::string_view bytes) {
   receive(session, bytes);
   // Time slices use the real clock, so even a short procedure may take several loop iterations.
   while (!session.order().empty() && session.hub().any_yields()) {
-    session.hub().begin_turn();
+    session.hub().begin_iteration();
     session.hub().resume();
   }
   return sent(session);

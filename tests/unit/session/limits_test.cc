@@ -1,5 +1,6 @@
 #include <gmock/gmock.h>
 
+#include "server/session/clients/eviction.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
@@ -25,7 +26,7 @@ class LimitsTest : public OkTest {
   void let_run() {
     hub().resume();
     while (hub().any_yields()) {
-      hub().begin_turn();
+      hub().begin_iteration();
       hub().resume();
     }
   }
@@ -65,7 +66,8 @@ TEST_F(LimitsTest, OutputIsLimitedBeforeAuth) {
   send_ahead(stranger, repeated("PING\r\n", 1000));
   EXPECT_TRUE(stranger.wants_close());
   EXPECT_EQ(stranger.output(), "");
-  EXPECT_THAT(std::string(stranger.close_reason()), HasSubstr("has not logged in may leave 65536"));
+  EXPECT_THAT(std::string(stranger.lifecycle().close_reason()),
+              HasSubstr("has not logged in may leave 65536"));
 }
 
 TEST_F(LimitsTest, InFlightOutputCountsBeforeAuth) {
@@ -96,7 +98,7 @@ TEST_F(LimitsTest, AClientMaySendAllBeforeItReadsAny) {
   const size_t reply_bytes = std::string_view("$20\r\n\r\n").size() + 20;
   EXPECT_LT(peak_bytes_, 5 * kCommands * reply_bytes) << "small replies wait as they are sent";
   EXPECT_EQ(take_all(session_), kCommands * reply_bytes);
-  hub().maintain_sessions();
+  hub().scheduler().maintain_sessions();
   session_.shrink_idle();
   EXPECT_LT(session_.memory_bytes(), 64U * 1024) << "memory is given back";
 }
@@ -123,7 +125,7 @@ TEST_F(LimitsTest, AValueThatIsSentWithoutACopyCountsAsUnread) {
   worker_.settings().output_limit = {3 << 20, 0, 0};
   talk(session_, request({"SET", "k", std::string(4 << 20, 'v')}));
   receive(session_, line("GET k"));
-  EXPECT_TRUE(session_.killed());
+  EXPECT_TRUE(session_.lifecycle().killed());
 }
 
 TEST_F(LimitsTest, CommandsThatWaitAreBounded) {
@@ -131,10 +133,10 @@ TEST_F(LimitsTest, CommandsThatWaitAreBounded) {
   worker_.settings().request_limits.query_buffer_limit = 3 << 20;
   const std::string pipeline = repeated(line("GET k"), 4000);
   while (!session_.wants_close()) {
-    ASSERT_LT(session_.buffered_input_bytes(), 4U << 20);
+    ASSERT_LT(session_.reader().buffered_bytes(), 4U << 20);
     send_ahead(session_, pipeline);
   }
-  EXPECT_THAT(std::string(session_.close_reason()),
+  EXPECT_THAT(std::string(session_.lifecycle().close_reason()),
               HasSubstr("client-query-buffer-limit is 3145728"));
 }
 
@@ -142,7 +144,7 @@ TEST_F(LimitsTest, TheExceededLimitIsLogged) {
   const auto reason_after = [this](const std::string& bytes) {
     Session& session = worker_.connect();
     send_ahead(session, bytes);
-    return std::string(session.close_reason());
+    return std::string(session.lifecycle().close_reason());
   };
   EXPECT_EQ(reason_after("*1\r\n$536870913\r\n"),
             "127.0.0.1:50000 (id 2, user default): ERR Protocol error: invalid bulk length: an "
@@ -162,9 +164,9 @@ TEST_F(LimitsTest, AConfiguredOutputLimitDisconnects) {
   EXPECT_FALSE(session_.wants_close());
   send_ahead(session_, repeated(line("GET k"), 10));
   EXPECT_TRUE(session_.wants_close());
-  EXPECT_THAT(std::string(session_.close_reason()),
+  EXPECT_THAT(std::string(session_.lifecycle().close_reason()),
               HasSubstr("127.0.0.1:50000 (id 1, user default): 32"));
-  EXPECT_THAT(std::string(session_.close_reason()),
+  EXPECT_THAT(std::string(session_.lifecycle().close_reason()),
               HasSubstr("client-output-buffer-limit is normal 3145728 0 0"));
 }
 
@@ -191,7 +193,7 @@ TEST_F(LimitsTest, AHalfClosedClientGetsAllReplies) {
   EXPECT_FALSE(session_.wants_close());
   EXPECT_EQ(take_all(session_), 5 * (value.size() + std::string_view("$700000\r\n\r\n").size()));
   EXPECT_TRUE(session_.wants_close());
-  EXPECT_EQ(session_.close_reason(), "") << "no news for the log";
+  EXPECT_EQ(session_.lifecycle().close_reason(), "") << "no news for the log";
 }
 
 TEST(EndOfInputTest, WaitsForPendingReplies) {
@@ -223,13 +225,13 @@ TEST_F(LimitsTest, AHalfClosedClientThatNeverReadsIsDisconnected) {
   const uint64_t now_ms = 1'700'000'000'000;
   receive(session_, line("PING"));
   session_.end_input();
-  session_.watch();
+  session_.hub().scheduler().schedule_maintenance(session_);
   worker_.service().set_now_ms(now_ms + 60'000);
-  hub().maintain_sessions();
-  EXPECT_FALSE(session_.killed());
+  hub().scheduler().maintain_sessions();
+  EXPECT_FALSE(session_.lifecycle().killed());
   worker_.service().set_now_ms(now_ms + 60'001);
-  hub().maintain_sessions();
-  EXPECT_TRUE(session_.killed());
+  hub().scheduler().maintain_sessions();
+  EXPECT_TRUE(session_.lifecycle().killed());
 }
 
 TEST_F(LimitsTest, SubscriptionsCountAsClientMemory) {
@@ -255,27 +257,27 @@ TEST_F(LimitsTest, TheLargestClientIsEvicted) {
   receive(large, line("GET k") + line("GET k"));
   receive(protected_one, repeated(line("GET k"), 2) + request({"SET", "a", value + value}));
   for (Session* session : {&session_, &small, &large, &protected_one}) {
-    hub().count_memory(*session);
+    session->count_memory();
   }
-  hub().evict_clients();
-  EXPECT_FALSE(large.killed()) << "there is no limit";
+  evict_clients(hub());
+  EXPECT_FALSE(large.lifecycle().killed()) << "there is no limit";
   const size_t all = small.memory_bytes() + large.memory_bytes() + protected_one.memory_bytes() +
                      session_.memory_bytes();
   worker_.settings().client_bytes_max = all;
-  hub().evict_clients();
-  EXPECT_FALSE(large.killed()) << "they are within it";
+  evict_clients(hub());
+  EXPECT_FALSE(large.lifecycle().killed()) << "they are within it";
   worker_.settings().client_bytes_max = all - 1;
-  hub().evict_clients();
-  EXPECT_TRUE(large.killed());
-  EXPECT_FALSE(small.killed());
-  EXPECT_FALSE(protected_one.killed());
-  EXPECT_THAT(std::string(large.close_reason()),
+  evict_clients(hub());
+  EXPECT_TRUE(large.lifecycle().killed());
+  EXPECT_FALSE(small.lifecycle().killed());
+  EXPECT_FALSE(protected_one.lifecycle().killed());
+  EXPECT_THAT(std::string(large.lifecycle().close_reason()),
               HasSubstr("were over maxmemory-clients, " + std::to_string(all - 1)));
   EXPECT_EQ(hub().stats().evicted_clients, 1U);
   worker_.settings().client_bytes_max = 1;
-  hub().evict_clients();
-  EXPECT_TRUE(small.killed() && session_.killed());
-  EXPECT_FALSE(protected_one.killed());
+  evict_clients(hub());
+  EXPECT_TRUE(small.lifecycle().killed() && session_.lifecycle().killed());
+  EXPECT_FALSE(protected_one.lifecycle().killed());
 }
 
 TEST(EvictionTest, PicksTheLargestClientAcrossWorkers) {
@@ -291,16 +293,16 @@ TEST(EvictionTest, PicksTheLargestClientAcrossWorkers) {
   Session& large = *there.open("127.0.0.1:2", "127.0.0.1:6379", 2);
   talk(small, request({"SET", "k", std::string(200'000, 'v')}));
   talk(large, request({"SET", "k", std::string(1'000'000, 'v')}));
-  here.count_memory(small);
-  there.count_memory(large);
+  small.count_memory();
+  large.count_memory();
   settings.client_bytes_max = large.memory_bytes();
-  here.evict_clients();
-  EXPECT_FALSE(small.killed());
-  EXPECT_FALSE(large.killed()) << "it is the other worker's to let it go";
-  there.evict_clients();
-  EXPECT_TRUE(large.killed());
-  here.evict_clients();
-  EXPECT_FALSE(small.killed()) << "now there is room";
+  evict_clients(here);
+  EXPECT_FALSE(small.lifecycle().killed());
+  EXPECT_FALSE(large.lifecycle().killed()) << "it is the other worker's to let it go";
+  evict_clients(there);
+  EXPECT_TRUE(large.lifecycle().killed());
+  evict_clients(here);
+  EXPECT_FALSE(small.lifecycle().killed()) << "now there is room";
 }
 
 TEST(ClientMemoryTest, SumsAndKnowsTheLargestClass) {

@@ -3,7 +3,7 @@
 
 #include "protocol/command/command_table.h"
 #include "protocol/command/keyspace_events.h"
-#include "server/session/notifications.h"
+#include "server/session/pubsub/notifications.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/like_redis.h"
 
@@ -143,12 +143,12 @@ TEST(NotificationsOfUnknownOutcomesTest, AreNotPublished) {
   operation.kind = OpKind::kSet;
   const uint32_t wanted = *parse_event_classes("KEA") | kWantChangedKeys;
   operation.key.key = "k";
-  notifications.asked(wanted, 7, *find_command("set"), operation, {}, 0);
-  notifications.answered(wanted, 7, unknown);
+  notifications.note_submitted(wanted, 7, *find_command("set"), operation, {}, 0);
+  notifications.note_outcome(wanted, 7, unknown);
   EXPECT_FALSE(notifications.any_in_flight());
   EXPECT_TRUE(notifications.gathered() == (Changes{{}, {}, {{"k", 0, /*is_settled=*/false}}}))
       << "caches drop it all the same";
-  notifications.answered(wanted, 8, unknown);
+  notifications.note_outcome(wanted, 8, unknown);
   EXPECT_TRUE(notifications.gathered().all_keys) << "of a write from before anybody tracked";
 }
 

@@ -159,9 +159,9 @@ TEST_F(PubsubTest, ASlowSubscriberIsDisconnected) {
   say(session_, "SUBSCRIBE news");
   const std::string message(600, 'x');
   EXPECT_EQ(talk(other_, request({"PUBLISH", "news", message})), ":1\r\n");
-  EXPECT_FALSE(session_.killed());
+  EXPECT_FALSE(session_.lifecycle().killed());
   EXPECT_EQ(talk(other_, request({"PUBLISH", "news", message})), ":1\r\n");
-  EXPECT_TRUE(session_.killed());
+  EXPECT_TRUE(session_.lifecycle().killed());
 }
 
 TEST_F(PubsubTest, ChannelsOfSeveralClientsAreReportedOnce) {

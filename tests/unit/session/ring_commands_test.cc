@@ -1,6 +1,6 @@
 #include <gmock/gmock.h>
 
-#include "server/session/ring_view.h"
+#include "server/session/diagnostics/ring_view.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 

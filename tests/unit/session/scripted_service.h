@@ -6,7 +6,7 @@
 #include <vector>
 
 #include "server/session/hub.h"
-#include "server/session/ok_service.h"
+#include "tests/unit/session/ok_service.h"
 
 namespace kindred {
 
@@ -123,9 +123,8 @@ class ScriptedService final : public NodeService {
   }
   void visit_hubs(ClientToken token, HubVisit) override { other_tokens_.push_back(token); }
   void run_at_hubs(std::function<void(SessionHub&)>) override {}
-  void keep_script(std::shared_ptr<const Script>) override {}
-  void replicate_script_flush() override {}
-  void replicate_libraries(ClientToken token, std::shared_ptr<const LibraryUpdate>) override {
+  void replicate_scripts(const CatalogUpdate&) override {}
+  void replicate_libraries(ClientToken token, std::shared_ptr<const CatalogUpdate>) override {
     other_tokens_.push_back(token);
   }
   void announce(PollQuery question) override { inner_.announce(std::move(question)); }
@@ -146,7 +145,7 @@ class ScriptedService final : public NodeService {
     return renewed_ != nullptr ? renewed_ : inner_.cluster();
   }
   /// Replaces the cluster configuration with an equal copy.
-  void renew_document() { renewed_ = std::make_shared<ClusterConfig>(*cluster()); }
+  void renew_config() { renewed_ = std::make_shared<ClusterConfig>(*cluster()); }
   NodeId self() override { return inner_.self(); }
   std::vector<MemberStatus> member_statuses() override { return inner_.member_statuses(); }
   std::vector<NodeId> first_live_holders() override { return inner_.first_live_holders(); }

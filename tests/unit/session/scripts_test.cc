@@ -1,7 +1,7 @@
 #include <gmock/gmock.h>
 
-#include "server/session/leader_procedure.h"
-#include "server/session/procedure_effects.h"
+#include "server/session/transactions/leader_procedure.h"
+#include "server/session/transactions/procedure_effects.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/scripted_service.h"
 
@@ -30,7 +30,7 @@ class ScriptsTest : public testing::Test {
   std::vector<ScriptedService::Asked>& asked() { return worker_.service().asked(); }
   size_t in_flight() { return asked().size() - served_; }
   void turn() {
-    worker_.hub().begin_turn();
+    worker_.hub().begin_iteration();
     worker_.hub().resume();
   }
   /// Executes operations until nothing is left to do, and returns the client's replies.
@@ -165,7 +165,7 @@ TEST_F(ScriptsTest, AScriptWaitsForAFreeRunner) {
   receive(session_, incr_script("a"));
   worker_.service().serve(served_++);
   EXPECT_EQ(sent(session_), "");
-  worker_.hub().scripts().give_back(last);
+  worker_.hub().scripts().recycle(last);
   EXPECT_EQ(serve_all(), ":1\r\n");
 }
 
@@ -174,7 +174,7 @@ TEST_F(ScriptsTest, ALongTextIsSentOnlyIfTheLeaderLacksIt) {
   run(request({"SCRIPT", "LOAD", text}));
   receive(session_, request({"EVALSHA", sha1_hex(text), "1", "a"}) + line("INCR a"));
   EXPECT_LT(asked()[0].value.size(), 200U);
-  worker_.hub().scripts().store().flush(1);
+  worker_.hub().scripts().catalog().flush_scripts(1);
   EXPECT_EQ(serve_all(), ":1\r\n:2\r\n");
   EXPECT_GT(asked()[2].value.size(), 1000U);
 }
@@ -270,7 +270,7 @@ TEST_F(ScriptsTest, AShortScriptOutlivesItsClientAndAnEndlessOneDoesNot) {
     worker_.service().pass_ms(200);
     turn();
   }
-  ASSERT_FALSE(worker_.hub().any_unfinished());
+  ASSERT_FALSE(worker_.hub().sessions().any_unfinished());
   EXPECT_EQ(run(line("INCR a")), ":2\r\n");
 }
 

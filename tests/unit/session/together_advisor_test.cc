@@ -1,4 +1,4 @@
-#include "server/session/together_advisor.h"
+#include "server/session/transactions/together_advisor.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -92,8 +92,8 @@ TEST_F(TogetherAdvisorTest, LimitsTheNumberOfMessages) {
 }
 
 TEST_F(TogetherAdvisorTest, PreservesTheSettingsOfTheKeys) {
-  keyspaces_ = {{.pattern = "*", .copies = 5, .ttl_ms = 9},
-                {.pattern = "a:*", .copies = 2, .read = 1, .together = 2},
+  keyspaces_ = {{.pattern = "*", .replicas = 5, .ttl_ms = 9},
+                {.pattern = "a:*", .replicas = 2, .read = 1, .together = 2},
                 {.pattern = "b:x:*", .together = 0}};
   record("a:");
   record("b:x:");

@@ -21,7 +21,7 @@ class TrackingTest : public testing::Test {
     worker_.hub().keys_done(worker_.service().other_tokens().back(), {});
     EXPECT_EQ(told(), "+OK\r\n");
   }
-  void change(const std::string& key) { worker_.hub().hear({{}, {}, {{key}}}, true); }
+  void change(const std::string& key) { worker_.hub().deliver_changes({{}, {}, {{key}}}, true); }
   std::string told() {
     worker_.hub().resume();
     return sent(session_);
@@ -48,7 +48,7 @@ TEST_F(TrackingTest, AChangeBetweenAScriptsReadAndItsCommandIsReported) {
   change("k");
   worker_.service().serve(1);
   while (worker_.hub().any_yields()) {
-    worker_.hub().begin_turn();
+    worker_.hub().begin_iteration();
   }
   EXPECT_EQ(told(), "_\r\n" + kDropK);
 }
@@ -63,7 +63,7 @@ TEST_F(TrackingTest, ASlowReplyKeepsNoCacheStale) {
 
 TEST_F(TrackingTest, KeysInvalidatedAsAPrecautionStayTracked) {
   worker_.service().answer_value(0, "old");
-  worker_.hub().hear({{}, {}, {}, /*all_keys=*/true}, true);
+  worker_.hub().deliver_changes({{}, {}, {}, /*all_keys=*/true}, true);
   EXPECT_EQ(told(), "$3\r\nold\r\n" + kDropAll);
   change("k");
   EXPECT_EQ(told(), kDropK);

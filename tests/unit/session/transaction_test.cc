@@ -18,7 +18,7 @@ class TransactionTest : public testing::Test {
     encode_procedure_result(result, &outcome);
     worker_.service().answer(0, outcome);
     worker_.service().asked().clear();
-    worker_.hub().begin_turn();
+    worker_.hub().begin_iteration();
     worker_.hub().resume();
   }
   /// Completes the latest PUBLISH with a receiver count of zero.
@@ -142,8 +142,8 @@ TEST_F(LongTransactionTest, RunsToItsEndWhenItsClientIsGone) {
         line("SET last v") + line("GET k0") + line("PING"));
   const SessionId id = session_.id();
   worker_.hub().close(id);
-  EXPECT_EQ(worker_.hub().find(id), nullptr);
-  EXPECT_TRUE(worker_.hub().any_unfinished());
+  EXPECT_EQ(worker_.hub().sessions().find(id), nullptr);
+  EXPECT_TRUE(worker_.hub().sessions().any_unfinished());
   worker_.hub().resume();
   answer_all();
   EXPECT_EQ(asked(), 10U);
@@ -152,7 +152,7 @@ TEST_F(LongTransactionTest, RunsToItsEndWhenItsClientIsGone) {
   ASSERT_EQ(asked(), 11U) << "what only the client would have seen is left out";
   EXPECT_EQ(worker_.service().asked().back().key, "last");
   EXPECT_EQ(worker_.service().spread_messages().size(), 1U);
-  EXPECT_FALSE(worker_.hub().any_unfinished());
+  EXPECT_FALSE(worker_.hub().sessions().any_unfinished());
   Session& next = worker_.connect();
   EXPECT_EQ(next.id().index, id.index) << "nothing is left of it";
   EXPECT_NE(next.id().generation, id.generation);
@@ -167,7 +167,7 @@ TEST_F(LongTransactionTest, RunsToItsEndWhenItsClientIsKilled) {
   worker_.hub().resume();
   answer_all();
   EXPECT_EQ(asked(), 10U);
-  EXPECT_FALSE(worker_.hub().any_unfinished());
+  EXPECT_FALSE(worker_.hub().sessions().any_unfinished());
 }
 
 TEST_F(LongTransactionTest, RunsToItsEndThoughNobodyTakesTheReplies) {
@@ -193,12 +193,12 @@ TEST_F(LongTransactionTest, RepliesOfAClientOverItsLimitAreDropped) {
   for (size_t i = 0; i < asked(); ++i) {
     worker_.service().answer_value(i, value);
     worker_.hub().resume();
-    largest = std::max(largest, session_.pending_output_bytes());
+    largest = std::max(largest, session_.replies().pending_bytes());
   }
-  EXPECT_TRUE(session_.killed());
+  EXPECT_TRUE(session_.lifecycle().killed());
   EXPECT_EQ(worker_.service().asked().back().key, "last");
   EXPECT_LT(largest, 200'000U);
-  EXPECT_FALSE(worker_.hub().any_unfinished());
+  EXPECT_FALSE(worker_.hub().sessions().any_unfinished());
 }
 
 TEST_F(LongTransactionTest, RunsToItsEndWhileTheNodeStops) {
@@ -214,16 +214,17 @@ TEST_F(LongTransactionTest, RunsToItsEndWhileTheNodeStops) {
             "-TRYAGAIN the node is stopping, nothing was applied\r\n+PONG\r\n");
   answer_all();
   ASSERT_EQ(asked(), 11U);
-  EXPECT_FALSE(worker_.hub().any_unfinished()) << "WAIT without an end would be one for the stop";
+  EXPECT_FALSE(worker_.hub().sessions().any_unfinished())
+      << "WAIT without an end would be one for the stop";
   EXPECT_TRUE(sent(session_).ends_with("+OK\r\n:0\r\n"));
 }
 
 TEST_F(TransactionTest, AWriteOfSeveralStepsIsFinishedWithoutItsClient) {
   receive(session_, line("RENAME a b"));
   worker_.hub().close(session_.id());
-  EXPECT_TRUE(worker_.hub().any_unfinished());
+  EXPECT_TRUE(worker_.hub().sessions().any_unfinished());
   worker_.service().serve(0);
-  EXPECT_FALSE(worker_.hub().any_unfinished());
+  EXPECT_FALSE(worker_.hub().sessions().any_unfinished());
   EXPECT_EQ(worker_.connect().id().index, 0U);
 }
 
@@ -231,7 +232,7 @@ TEST_F(TransactionTest, ALongTransactionYields) {
   receive(session_, line("MULTI"));
   for (int i = 0; i < 3000; ++i) {
     receive(session_, line("PING"));
-    worker_.hub().begin_turn();
+    worker_.hub().begin_iteration();
     worker_.hub().resume();
     static_cast<void>(sent(session_));
   }
@@ -239,9 +240,9 @@ TEST_F(TransactionTest, ALongTransactionYields) {
   EXPECT_TRUE(worker_.hub().any_yields());
   EXPECT_TRUE(session_.transaction().running());
   worker_.hub().close(session_.id());
-  for (int turns = 0; worker_.hub().any_unfinished(); ++turns) {
+  for (int turns = 0; worker_.hub().sessions().any_unfinished(); ++turns) {
     ASSERT_LT(turns, 5);
-    worker_.hub().begin_turn();
+    worker_.hub().begin_iteration();
     worker_.hub().resume();
   }
   EXPECT_EQ(worker_.connect().id().index, 0U);

@@ -1,7 +1,7 @@
 #include <string>
 #include <string_view>
 
-#include "server/session/key_access.h"
+#include "server/session/transactions/key_access.h"
 #include "tests/unit/session/harness.h"
 #include "tests/unit/session/like_redis.h"
 #include "tests/unit/session/scripted_service.h"
@@ -450,7 +450,7 @@ TEST_F(WatchTest, OneRequestMayUseManyKeysButNotAnyNumber) {
     command += " k";
   }
   receive(session_, line("MULTI") + line(command) + line("EXEC"));
-  worker_.hub().begin_turn();
+  worker_.hub().begin_iteration();
   EXPECT_NE(sent(session_).find("too large to run atomically"), std::string::npos);
 }
 

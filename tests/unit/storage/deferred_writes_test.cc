@@ -1,7 +1,7 @@
 #include <gtest/gtest.h>
 
 #include "replication/core/op_table.h"
-#include "server/storage/threaded_store.h"
+#include "server/storage/threaded/threaded_store.h"
 #include "tests/unit/storage/slow_engine.h"
 #include "tests/unit/storage/store_fixture.h"
 

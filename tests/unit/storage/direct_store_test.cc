@@ -4,9 +4,9 @@
 
 #include <set>
 
-#include "plugins/decorators/fault_engine.h"
 #include "plugins/memory/memory_engine.h"
 #include "replication/causal/write.h"
+#include "tests/decorators/fault_engine.h"
 #include "tests/unit/storage/store_fixture.h"
 
 namespace kindred {

@@ -1,4 +1,4 @@
-#include "server/storage/large_writes.h"
+#include "server/storage/threaded/large_writes.h"
 
 #include <gtest/gtest.h>
 
@@ -21,7 +21,7 @@ class LargeWritesTest : public testing::Test {
     GroupedWrite write;
     write.stored_key = key;
     write.record = Value::borrowed(record);
-    if (writes_.takes(write)) {
+    if (writes_.must_queue(write)) {
       writes_.add(write);
     } else {
       grouped_.insert(key);
@@ -84,7 +84,7 @@ TEST_F(LargeWritesTest, ReturnsTheLatestWritePerKey) {
   EXPECT_EQ(writes_.find("b"), nullptr);
 }
 
-TEST_F(LargeWritesTest, ARangeWaitsForWhatCameBeforeItAndForNothingElse) {
+TEST_F(LargeWritesTest, ARangeReadWaitsOnlyForEarlierWrites) {
   write("a", kLargeBytes);
   writes_.add(PendingRangeRead{7, RangeRead(FetchRange())});
   write("b", kLargeBytes);
@@ -101,7 +101,7 @@ TEST_F(LargeWritesTest, PendingWritesDrainInOrder) {
   EXPECT_EQ(advance(), Keys{"a"});
   write("a", 10);
   write("b", kLargeBytes);
-  writes_.leave(&group_);
+  writes_.move_unsubmitted_to(&group_);
   EXPECT_EQ(grouped(), (Keys{"a", "b"}));
   finish_first();
   EXPECT_TRUE(writes_.empty());

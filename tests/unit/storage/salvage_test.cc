@@ -63,10 +63,10 @@ TEST_F(SalvageTest, RecordsHintsRoundMarksAndLogsAreKept) {
   ASSERT_EQ(salvage.error, "");
   EXPECT_EQ(salvage.records, names.size());
   EXPECT_EQ(salvage.ranges_lost, 0U);
-  EXPECT_TRUE(std::filesystem::exists(salvage.aside));
+  EXPECT_TRUE(std::filesystem::exists(salvage.quarantine_dir));
   const Salvage again = salvage_engine(registry_, "rocksdb", options_);
   ASSERT_EQ(again.error, "") << "within the same second";
-  EXPECT_NE(again.aside, salvage.aside);
+  EXPECT_NE(again.quarantine_dir, salvage.quarantine_dir);
   plugins::OpenedEngine opened = registry_.open("rocksdb", options_);
   ASSERT_TRUE(opened.status.ok()) << opened.status.text();
   for (const std::string& name : names) {

@@ -1,4 +1,4 @@
-#include "server/storage/split_records.h"
+#include "server/storage/split/split_records.h"
 
 #include <gtest/gtest.h>
 
@@ -9,13 +9,13 @@
 #include <random>
 #include <thread>
 
-#include "plugins/decorators/fault_engine.h"
 #include "plugins/memory/memory_engine.h"
 #include "protocol/record/record.h"
-#include "replication/types/collection.h"
-#include "replication/types/elements.h"
+#include "replication/types/collections/collection.h"
+#include "replication/types/collections/elements.h"
 #include "server/storage/direct_store.h"
-#include "server/storage/threaded_store.h"
+#include "server/storage/threaded/threaded_store.h"
+#include "tests/decorators/fault_engine.h"
 #include "tests/unit/storage/store_fixture.h"
 
 namespace kindred {
@@ -183,7 +183,7 @@ TEST_F(SplitRecordsTest, SmallCollectionsAreNotSplit) {
   EXPECT_EQ(held("k"), many(255));
 }
 
-TEST_F(SplitRecordsTest, WritesWhatChangesAndReadsAll) {
+TEST_F(SplitRecordsTest, WritesOnlyChangedElements) {
   State state = many(1000);
   put("k", state);
   EXPECT_EQ(element_records(), 1000U);
@@ -207,7 +207,7 @@ TEST_F(SplitRecordsTest, UpdatesLegacyUnsplitRecords) {
   EXPECT_EQ(element_records(), 400U);
 }
 
-TEST_F(SplitRecordsTest, ChangesOfAWholeRecordInOneBatchBuildOnEachOther) {
+TEST_F(SplitRecordsTest, UpdatesToAnUnsplitRecordInOneBatchAccumulate) {
   const std::string name(500, 'k');  // This key is too long for a split record.
   State state = many(300);
   std::string record;
@@ -231,7 +231,7 @@ TEST_F(SplitRecordsTest, RepeatedDeletesDoNotAccumulateGarbage) {
   EXPECT_LE(element_records(), 2000U);
 }
 
-TEST_F(SplitRecordsTest, AWholeRecordRepairsOneThatLostAnElement) {
+TEST_F(SplitRecordsTest, AFullOverwriteRepairsAMissingElement) {
   put("k", many(300));
   std::string element_key;
   encode_element_key(stored("k"), 1, {5, kActor}, &element_key);
@@ -242,7 +242,7 @@ TEST_F(SplitRecordsTest, AWholeRecordRepairsOneThatLostAnElement) {
   EXPECT_EQ(held("k"), many(301));
 }
 
-TEST_F(SplitRecordsTest, ShowsTheSameAsWholeRecordsAndLeavesNothingBehind) {
+TEST_F(SplitRecordsTest, MatchesUnsplitRecordsAndLeavesNoGarbage) {
   const std::vector<std::string> names = {"a", "b", "c", "d"};
   std::map<std::string, State> model;  // by stored key
   std::mt19937 random(1);
@@ -339,7 +339,7 @@ TEST_F(SplitRecordsTest, StaysAsItWasIfTheEngineRefuses) {
   EXPECT_EQ(held("k"), state);
 }
 
-TEST_F(SplitRecordsTest, LooksUpWhatBecameOfAWriteWithUnknownOutcome) {
+TEST_F(SplitRecordsTest, ResolvesAWriteWithUnknownOutcome) {
   const auto plan = std::make_shared<plugins::FaultPlan>();
   auto opened = SplitRecords::open(
       std::make_unique<plugins::FaultEngine>(std::make_unique<SharedEngine>(engine_), plan));
@@ -379,11 +379,11 @@ TEST_F(SplitRecordsTest, LooksUpWhatBecameOfAWriteWithUnknownOutcome) {
 
 TEST_F(SplitRecordsTest, CanFreeSpaceWhenFull) {
   auto opened = SplitRecords::open(
-      plugins::memory::open_memory_engine({.settings = {{"memory-bytes-max", "400000"}}}).engine);
+      plugins::memory::open_memory_engine({.settings = {{"memory-bytes-max", "700000"}}}).engine);
   records_.reset(static_cast<SplitRecords*>(opened.engine.release()));
   put("k", many(3000));
   std::string record;
-  encode_record(key("text"), state_of(std::string(200'000, 'x'), 5), &record);
+  encode_record(key("text"), state_of(std::string(500'000, 'x'), 5), &record);
   EXPECT_FALSE(records_->put(stored("text"), record, plugins::Durability::kNone).ok());
   put("k", State{});
   EXPECT_TRUE(records_->put(stored("text"), record, plugins::Durability::kNone).ok());
@@ -410,7 +410,7 @@ TEST_F(SplitRecordsTest, AHugeCollectionIsMadeAndReadByOtherThreads) {
   EXPECT_TRUE(records_->scan_without_huge("\x01", "\x02", is_omitted).ok());
 }
 
-TEST_F(SplitRecordsTest, ACollectionThatTheStoreKeepsTakesNoRoomInTheEngine) {
+TEST_F(SplitRecordsTest, AnInMemoryCollectionUsesNoSpaceInTheEngine) {
   put("k", many(300));
   RecordingClient client;
   DirectStore store(*records_, [] {});

@@ -1,4 +1,4 @@
-#include "server/storage/threaded_store.h"
+#include "server/storage/threaded/threaded_store.h"
 
 #include <gtest/gtest.h>
 
@@ -6,9 +6,9 @@
 #include <future>
 #include <map>
 
-#include "plugins/decorators/fault_engine.h"
 #include "protocol/record/collection_record.h"
-#include "server/storage/split_records.h"
+#include "server/storage/split/split_records.h"
+#include "tests/decorators/fault_engine.h"
 #include "tests/unit/storage/slow_engine.h"
 #include "tests/unit/storage/store_fixture.h"
 
@@ -184,7 +184,7 @@ TEST_F(ThreadedStoreTest, ALargeRecordThatIsRefusedIsReportedAndNotSeen) {
   EXPECT_EQ(client_.loads[0].value, "(none)");
 }
 
-TEST_F(ThreadedStoreTest, ALargeHintIsSeenBeforeItHasARecordAndACopyIsLoadedWithItsRecord) {
+TEST_F(ThreadedStoreTest, LoadsWaitForALargeRecordToBeEncodedUnlessItIsAHint) {
   const State state = state_of(std::string(kLargeValueBytes, 'l'), 1);
   EXPECT_EQ(store_->store_unencoded(key("k"), state, Durability::kSynced, 1),
             StoreStatus::kPending);
@@ -544,7 +544,7 @@ TEST_F(AmendedStoreTest, ALoadComesBehindTheChangesBeforeIt) {
   EXPECT_EQ(client_.loads.back().value, "3");
 }
 
-TEST_F(AmendedStoreTest, AChangeOfWhatWasRefusedIsRefusedToo) {
+TEST_F(AmendedStoreTest, AnUpdateBasedOnARejectedWriteFails) {
   store_whole(1);
   deliver_stores(1);
   std::promise<void> reached;

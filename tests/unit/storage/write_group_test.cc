@@ -1,4 +1,4 @@
-#include "server/storage/write_group.h"
+#include "server/storage/threaded/write_group.h"
 
 #include <gtest/gtest.h>
 
@@ -46,7 +46,7 @@ TEST(WriteGroup, ShowsTheLastWriteOfEachKeyThatIsNotSettled) {
   }
 }
 
-TEST(WriteGroup, KeepsWhatItShowedWhileOthersAreAdded) {
+TEST(WriteGroup, ReturnedBytesStayValidWhileWritesAreAdded) {
   WriteGroup group;
   add(group, 0);
   const std::string_view shown = group.find(key_of(0))->record.bytes();

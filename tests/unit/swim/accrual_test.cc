@@ -1,4 +1,4 @@
-#include "replication/membership/accrual.h"
+#include "replication/membership/gossip/accrual.h"
 
 #include <gtest/gtest.h>
 

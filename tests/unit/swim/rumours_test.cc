@@ -1,4 +1,4 @@
-#include "replication/membership/rumours.h"
+#include "replication/membership/gossip/rumours.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -15,12 +15,13 @@ Rumour alive(NodeId node, uint64_t incarnation) {
   return {node, incarnation, SwimState::kAlive, 0};
 }
 
-std::vector<NodeId> told(RumourQueue& queue, std::size_t count, uint32_t max_transmissions = 100) {
-  std::vector<Rumour> words;
-  queue.tell(count, max_transmissions, &words);
+std::vector<NodeId> take_nodes(RumourQueue& queue, std::size_t count,
+                               uint32_t max_transmissions = 100) {
+  std::vector<Rumour> rumours;
+  queue.take_for_message(count, max_transmissions, &rumours);
   std::vector<NodeId> nodes;
-  for (const Rumour& word : words) {
-    nodes.push_back(word.node);
+  for (const Rumour& gossip_state : rumours) {
+    nodes.push_back(gossip_state.node);
   }
   return nodes;
 }
@@ -41,19 +42,19 @@ TEST(RumourQueue, PrefersLeastSentThenNewest) {
   RumourQueue queue;
   queue.add(alive(1, 1));
   queue.add(alive(2, 1));
-  EXPECT_THAT(told(queue, 1), ElementsAre(2));
-  EXPECT_THAT(told(queue, 1), ElementsAre(1));
+  EXPECT_THAT(take_nodes(queue, 1), ElementsAre(2));
+  EXPECT_THAT(take_nodes(queue, 1), ElementsAre(1));
   queue.add(alive(3, 1));
-  EXPECT_THAT(told(queue, 1), ElementsAre(3));
-  EXPECT_THAT(told(queue, 9), testing::UnorderedElementsAre(1, 2, 3));
+  EXPECT_THAT(take_nodes(queue, 1), ElementsAre(3));
+  EXPECT_THAT(take_nodes(queue, 9), testing::UnorderedElementsAre(1, 2, 3));
 }
 
 TEST(RumourQueue, DropsARumourAtItsRetransmissionLimit) {
   RumourQueue queue;
   queue.add(alive(1, 1));
-  EXPECT_THAT(told(queue, 5, 2), ElementsAre(1));
-  EXPECT_THAT(told(queue, 5, 2), ElementsAre(1));
-  EXPECT_THAT(told(queue, 5, 2), IsEmpty());
+  EXPECT_THAT(take_nodes(queue, 5, 2), ElementsAre(1));
+  EXPECT_THAT(take_nodes(queue, 5, 2), ElementsAre(1));
+  EXPECT_THAT(take_nodes(queue, 5, 2), IsEmpty());
   EXPECT_EQ(queue.size(), 0u);
 }
 
@@ -61,9 +62,9 @@ TEST(RumourQueue, ANewRumourReplacesTheOldOne) {
   RumourQueue queue;
   queue.add(alive(1, 1));
   queue.add(alive(1, 2));
-  std::vector<Rumour> words;
-  queue.tell(9, 100, &words);
-  EXPECT_THAT(words, ElementsAre(alive(1, 2)));
+  std::vector<Rumour> rumours;
+  queue.take_for_message(9, 100, &rumours);
+  EXPECT_THAT(rumours, ElementsAre(alive(1, 2)));
 }
 
 }  // namespace

@@ -31,12 +31,12 @@ class SwimCluster : public testing::TestWithParam<uint64_t> {
       }
     }
   }
-  bool all_hold_the_same_words() {
+  bool all_have_the_same_gossip() {
     for (uint32_t about = 0; about < world_.size(); ++about) {
       for (uint32_t node = 0; node < world_.size(); ++node) {
         const Rumour own{world_.id(about), world_.machine(about).incarnation(), SwimState::kAlive,
                          0};
-        if (node != about && world_.machine(node).find(world_.id(about))->word != own) {
+        if (node != about && world_.machine(node).find(world_.id(about))->gossip != own) {
           return false;
         }
       }
@@ -52,7 +52,7 @@ TEST_P(SwimCluster, AHealthyClusterIsStable) {
   const uint64_t bytes = world_.bytes_sent();
   world_.run_ms(60'000);
   expect_calm_but_for(world_.size());
-  EXPECT_TRUE(all_hold_the_same_words());
+  EXPECT_TRUE(all_have_the_same_gossip());
   EXPECT_LT((world_.bytes_sent() - bytes) / 60 / world_.size(), 1'000u);
 }
 
@@ -68,7 +68,7 @@ TEST_P(SwimCluster, AHangOfFortySecondsIsOneDownAndOneUp) {
     EXPECT_EQ(world_.changes(node, 0), 2u);
     EXPECT_EQ(world_.changes(0, node), 0u);
   }
-  EXPECT_TRUE(all_hold_the_same_words());
+  EXPECT_TRUE(all_have_the_same_gossip());
 }
 
 TEST_P(SwimCluster, ADeathIsSeenAtOnceIfLinksBreakAndSoonIfTheyDont) {
@@ -78,7 +78,7 @@ TEST_P(SwimCluster, ADeathIsSeenAtOnceIfLinksBreakAndSoonIfTheyDont) {
   world_.start(0);
   EXPECT_LE(world_.run_until([&] { return world_.seen_by(0) == 4; }, 10'000), 1'000u);
   world_.run_ms(30'000);
-  EXPECT_TRUE(all_hold_the_same_words());  // The restarted node overrides older rumours.
+  EXPECT_TRUE(all_have_the_same_gossip());  // The restarted node overrides older rumours.
   world_.kill(0, false);
   EXPECT_LE(world_.run_until([&] { return world_.seen_by(0) == 0; }, 10'000), kHangSeenMsMax);
   world_.start(0);
@@ -93,7 +93,7 @@ TEST_P(SwimCluster, ABrokenLinkAffectsOnlyItsTwoNodes) {
   EXPECT_FALSE(world_.sees(0, 1));
   EXPECT_FALSE(world_.sees(1, 0));
   world_.run_ms(30'000);
-  EXPECT_EQ(world_.machine(2).find(world_.id(0))->word.state, SwimState::kAlive);
+  EXPECT_EQ(world_.machine(2).find(world_.id(0))->gossip.state, SwimState::kAlive);
   EXPECT_EQ(world_.machine(0).metrics().suspicions, 0u);
   world_.set_loss({});
   EXPECT_LE(world_.run_until([&] { return world_.all_running_see_each_other(); }, 10'000), 1'500u);
@@ -115,7 +115,7 @@ TEST_P(SwimCluster, ConvergesAfterANetworkPartition) {
   world_.run_ms(60'000);
   world_.set_loss({});
   EXPECT_LE(world_.run_until([&] { return world_.all_running_see_each_other(); }, 10'000), 1'500u);
-  EXPECT_LE(world_.run_until([&] { return all_hold_the_same_words(); }, 30'000), 10'000u);
+  EXPECT_LE(world_.run_until([&] { return all_have_the_same_gossip(); }, 30'000), 10'000u);
   world_.run_ms(10'000);
   for (uint32_t node = 0; node < 5; ++node) {
     for (uint32_t other = 0; other < 5; ++other) {
@@ -134,7 +134,7 @@ TEST_P(SwimCluster, ALieIsRefutedAndBelievedByNobody) {
   EXPECT_LE(
       world_.run_until([&] { return world_.machine(3).incarnation() == incarnation + 1; }, 10'000),
       1'000u);
-  EXPECT_LE(world_.run_until([&] { return all_hold_the_same_words(); }, 30'000), 10'000u);
+  EXPECT_LE(world_.run_until([&] { return all_have_the_same_gossip(); }, 30'000), 10'000u);
   expect_calm_but_for(world_.size());
 }
 
@@ -142,7 +142,7 @@ TEST_P(SwimCluster, GossipClearedEverywhereRoundTrips) {
   for (uint32_t node = 0; node < 5; ++node) {
     world_.machine(node).clear_gossip();
   }
-  EXPECT_LE(world_.run_until([&] { return all_hold_the_same_words(); }, 30'000), 5'000u);
+  EXPECT_LE(world_.run_until([&] { return all_have_the_same_gossip(); }, 30'000), 5'000u);
   world_.run_ms(10'000);
   expect_calm_but_for(world_.size());
 }

@@ -1,6 +1,6 @@
 // Tests one SWIM state machine with hand-written messages.
 
-#include "replication/membership/swim.h"
+#include "replication/membership/gossip/swim.h"
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -86,7 +86,7 @@ class OneSwim : public testing::Test {
     }
     return found;
   }
-  SwimState word(NodeId member) { return swim_.find(member)->word.state; }
+  SwimState gossip_state(NodeId member) { return swim_.find(member)->gossip.state; }
 
   uint64_t now_us_ = 5'000'000;
   Swim swim_{kSelf, SwimConfig{}, 7};
@@ -140,7 +140,7 @@ TEST_F(OneSwim, AnUnresponsivePeerIsMarkedDownOnceWithinTwoSeconds) {
   EXPECT_LE(now_us_ - begin_us, 1'800 * kMs);
   run_ms(10'000, {1, 2});
   ASSERT_THAT(effects_.changes, SizeIs(1));
-  EXPECT_EQ(word(3), SwimState::kDead);
+  EXPECT_EQ(gossip_state(3), SwimState::kDead);
   EXPECT_EQ(swim_.metrics().suspicions, 1u);
   run_ms(kPeriodMs, {1, 2, 3});
   EXPECT_TRUE(swim_.is_up(3));
@@ -175,7 +175,7 @@ TEST_F(OneSwim, AnIndirectAckPreventsSuspicion) {
     run_ms(200, {2, 3});
   }
   EXPECT_FALSE(swim_.is_up(1));  // Without a direct link, the peer is down for this node.
-  EXPECT_EQ(word(1), SwimState::kAlive);
+  EXPECT_EQ(gossip_state(1), SwimState::kAlive);
   EXPECT_EQ(swim_.metrics().suspicions, 0u);
 }
 
@@ -218,7 +218,7 @@ TEST_F(OneSwim, AnIsolatedNodeSuspectsNobody) {
   run_ms(20'000, {});
   EXPECT_EQ(swim_.up_count(), 1u);
   EXPECT_EQ(swim_.metrics().suspicions, 0u);
-  EXPECT_EQ(word(1), SwimState::kAlive);
+  EXPECT_EQ(gossip_state(1), SwimState::kAlive);
   run_ms(kPeriodMs + 100, {1, 2, 3});
   EXPECT_EQ(swim_.up_count(), 4u);
   EXPECT_THAT(effects_.changes, SizeIs(6));
@@ -261,12 +261,12 @@ TEST_F(OneSwim, AnAccusationIsRefutedByAHigherIncarnation) {
 TEST_F(OneSwim, JumpsOfIncarnationsAreBounded) {
   all_up();
   hear(1, {{2, 2 + Swim::kIncarnationJumpMax, SwimState::kDead, 0}});
-  EXPECT_EQ(word(2), SwimState::kAlive);
+  EXPECT_EQ(gossip_state(2), SwimState::kAlive);
   hear(1, {{kSelf, 2 + Swim::kIncarnationJumpMax, SwimState::kDead, 0}});
   EXPECT_EQ(swim_.incarnation(), 1u);
   EXPECT_EQ(swim_.metrics().rejected, 2u);
   hear(1, {{2, 1 + Swim::kIncarnationJumpMax, SwimState::kAlive, 0}});
-  EXPECT_EQ(swim_.find(2)->word.incarnation, 1 + Swim::kIncarnationJumpMax);
+  EXPECT_EQ(swim_.find(2)->gossip.incarnation, 1 + Swim::kIncarnationJumpMax);
 }
 
 TEST_F(OneSwim, MalformedMessagesChangeNothing) {
@@ -285,7 +285,7 @@ TEST_F(OneSwim, MalformedMessagesChangeNothing) {
   }
   swim_.receive(55, sane, now_us_, &effects_);  // The sender is not a member.
   EXPECT_THAT(effects_.sends, IsEmpty());
-  EXPECT_EQ(word(2), SwimState::kAlive);
+  EXPECT_EQ(gossip_state(2), SwimState::kAlive);
   EXPECT_EQ(swim_.metrics().rejected, 7u);
   hear(1, {{66, 1, SwimState::kDead, 0}});  // The rumour is about a non-member.
   EXPECT_EQ(swim_.metrics().rejected, 7u);
@@ -304,7 +304,7 @@ TEST_F(OneSwim, ARecentAckOverridesGossip) {
   run_ms(1'000, {1, 2, 3});
   EXPECT_THAT(effects_.changes, IsEmpty());
   hear(2, {{2, 2, SwimState::kAlive, 0}});
-  EXPECT_EQ(word(2), SwimState::kAlive);
+  EXPECT_EQ(gossip_state(2), SwimState::kAlive);
 }
 
 TEST_F(OneSwim, EveryPingToASuspectCarriesTheSuspicion) {
@@ -314,9 +314,9 @@ TEST_F(OneSwim, EveryPingToASuspectCarriesTheSuspicion) {
   run_ms(2 * kPeriodMs, {1, 2});
   std::size_t asked = 0;
   for (const SwimEffects::Send& send : sent(SwimKind::kPing)) {
-    const bool is_told =
+    const bool is_informed =
         std::ranges::count(send.message.rumours, Rumour{3, 1, SwimState::kDead, 0}) == 1;
-    EXPECT_EQ(is_told, send.to == 3);
+    EXPECT_EQ(is_informed, send.to == 3);
     asked += send.to == 3 ? 1 : 0;
   }
   EXPECT_EQ(asked, 2u);
@@ -335,17 +335,17 @@ TEST_F(OneSwim, ASuspicionThatNobodyRefutesIsADeath) {
   hear(1, {{9, 2, SwimState::kSuspect, 0}});
   run_ms(3'000, {1, 2, 3});
   EXPECT_FALSE(swim_.is_up(9));
-  EXPECT_EQ(word(9), SwimState::kDead);
+  EXPECT_EQ(gossip_state(9), SwimState::kDead);
 }
 
 TEST_F(OneSwim, AResponsivePeerIsNotDeclaredDead) {
   all_up();
   hear(1, {{2, 1, SwimState::kSuspect, 0}});
   run_ms(10'000, {1, 2, 3});  // Node 2 answers pings but never refutes the suspicion.
-  EXPECT_EQ(word(2), SwimState::kSuspect);
+  EXPECT_EQ(gossip_state(2), SwimState::kSuspect);
   EXPECT_TRUE(swim_.is_up(2));
   run_ms(5'000, {1, 3});
-  EXPECT_EQ(word(2), SwimState::kDead);
+  EXPECT_EQ(gossip_state(2), SwimState::kDead);
   EXPECT_FALSE(swim_.is_up(2));
 }
 
@@ -411,7 +411,7 @@ TEST_F(OneSwim, FlagsSpreadUnderANewIncarnation) {
   flagged.incarnation = 2;
   flagged.flags = 5;
   swim_.receive(2, flagged, now_us_, &effects_);
-  EXPECT_EQ(swim_.find(2)->word.flags, 5);
+  EXPECT_EQ(swim_.find(2)->gossip.flags, 5);
 }
 
 TEST_F(OneSwim, ARestartedNodeLearnsItsPreviousState) {
@@ -430,11 +430,11 @@ TEST_F(OneSwim, AMembersFirstMessageMayHaveAnyIncarnation) {
   SwimMessage ping = ping_with({{2, 2 * Swim::kIncarnationJumpMax, SwimState::kAlive, 0}});
   ping.incarnation = 3 * Swim::kIncarnationJumpMax;
   swim_.receive(1, ping, now_us_, &effects_);
-  EXPECT_EQ(swim_.find(1)->word.incarnation, 3 * Swim::kIncarnationJumpMax);
-  EXPECT_EQ(swim_.find(2)->word.state, SwimState::kUnknown);
+  EXPECT_EQ(swim_.find(1)->gossip.incarnation, 3 * Swim::kIncarnationJumpMax);
+  EXPECT_EQ(swim_.find(2)->gossip.state, SwimState::kUnknown);
   ping.incarnation = Swim::kIncarnationMax + 1;
   swim_.receive(3, ping, now_us_, &effects_);
-  EXPECT_EQ(swim_.find(3)->word.state, SwimState::kUnknown);
+  EXPECT_EQ(swim_.find(3)->gossip.state, SwimState::kUnknown);
 }
 
 TEST_F(OneSwim, RoundTripTimeIncludesALocalPause) {
@@ -525,7 +525,7 @@ TEST_F(OneSwimExchange, BothSidesKeepTheNewerRumours) {
   all_up();
   effects_.sends.clear();
   exchange({{2, 4, SwimState::kAlive, 0}});
-  EXPECT_EQ(swim_.find(2)->word.incarnation, 4u);
+  EXPECT_EQ(swim_.find(2)->gossip.incarnation, 4u);
   ASSERT_EQ(effects_.sends.back().message.kind, SwimKind::kExchangeReply);
   EXPECT_THAT(effects_.sends.back().message.rumours,
               testing::UnorderedElementsAre(
@@ -542,7 +542,7 @@ TEST_F(OneSwimExchange, NeverTakesAMemberDown) {
   sent_.clear();
   exchange({{9, 1, SwimState::kDead, 0}, {2, 1, SwimState::kSuspect, 0}});
   EXPECT_THAT(effects_.changes, IsEmpty());
-  EXPECT_EQ(word(9), SwimState::kAlive);
+  EXPECT_EQ(gossip_state(9), SwimState::kAlive);
   const auto pings = sent(SwimKind::kPing);
   const auto to_nine = std::ranges::find(pings, NodeId{9}, &SwimEffects::Send::to);
   ASSERT_NE(to_nine, pings.end());
@@ -552,15 +552,15 @@ TEST_F(OneSwimExchange, NeverTakesAMemberDown) {
 TEST_F(OneSwimExchange, ClearedGossipKeepsOpinionsAndIsLearntAgain) {
   all_up();
   run_ms(5'000, {1, 2});
-  ASSERT_EQ(word(3), SwimState::kDead);
+  ASSERT_EQ(gossip_state(3), SwimState::kDead);
   effects_.changes.clear();
   swim_.clear_gossip();
-  EXPECT_EQ(word(3), SwimState::kUnknown);
+  EXPECT_EQ(gossip_state(3), SwimState::kUnknown);
   EXPECT_TRUE(swim_.is_up(1));
   EXPECT_FALSE(swim_.is_up(3));
   exchange({{3, 6, SwimState::kDead, 0}, {2, 1, SwimState::kAlive, 0}});
-  EXPECT_EQ(word(3), SwimState::kDead);
-  EXPECT_EQ(word(2), SwimState::kAlive);
+  EXPECT_EQ(gossip_state(3), SwimState::kDead);
+  EXPECT_EQ(gossip_state(2), SwimState::kAlive);
   EXPECT_THAT(effects_.changes, IsEmpty());
 }
 

@@ -1,4 +1,4 @@
-#include "replication/types/bitfield.h"
+#include "replication/types/string/bitfield.h"
 
 #include <gtest/gtest.h>
 

@@ -1,4 +1,4 @@
-#include "replication/types/collection.h"
+#include "replication/types/collections/collection.h"
 
 #include <gtest/gtest.h>
 
@@ -6,11 +6,12 @@
 #include <random>
 #include <set>
 
-#include "replication/types/collection_subset.h"
-#include "replication/types/list_positions.h"
-#include "replication/types/read_answer.h"
-#include "replication/types/sorted_set.h"
-#include "replication/types/stream_requests.h"
+#include "replication/types/collections/collection_subset.h"
+#include "replication/types/data_type.h"
+#include "replication/types/execution/read_answer.h"
+#include "replication/types/list/list_positions.h"
+#include "replication/types/stream/stream_requests.h"
+#include "replication/types/zset/sorted_set.h"
 #include "tests/unit/types/random_requests.h"
 
 // A large `Collection` must behave like a `State` with the same contents.
@@ -25,17 +26,17 @@ class Twins {
 
   /// Applies the write to both forms. Returns false if the write needs the full state.
   [[nodiscard]] bool write(const Operation& operation) {
-    CollectionSubset excerpt(collection_);
-    if (!excerpt.add(operation)) {
+    CollectionSubset subset(collection_);
+    if (!subset.add(operation)) {
       return false;
     }
     const Dot dot{stamp_at_ms(kNowMs) + ++writes_ * kStampSpacing * 64, kActor};
-    State part = excerpt.state();
+    State part = subset.state();
     std::vector<Dot> read;
     for (const Sibling& sibling : part.siblings) {
       read.push_back(sibling.dot);
     }
-    const Outcome of_part = run(operation, excerpt.beside(), dot, &part);
+    const Outcome of_part = run(operation, subset.omitted(), dot, &part);
     const Outcome of_whole = run(operation, OmittedElements{}, dot, &state_);
     EXPECT_EQ(of_part.code, of_whole.code);
     EXPECT_EQ(of_part.integer, of_whole.integer);
@@ -45,7 +46,7 @@ class Twins {
     if (of_part.applied) {
       const State change = change_of(read, part, dot);
       EXPECT_TRUE(Collection::is_change(change));
-      EXPECT_TRUE(collection_.takes(change));
+      EXPECT_TRUE(collection_.can_merge(change));
       collection_.join(change);
       collection_.raise(dot.actor, dot.stamp);
     }
@@ -77,14 +78,14 @@ class Twins {
     apply_elements(state_, dot, full.result().elements);
   }
 
-  [[nodiscard]] bool read(const std::string& question) {
-    const auto answer = read_collection(collection_, op_flag::kWantAnswer, question, kNowMs);
+  [[nodiscard]] bool read(const std::string& query) {
+    const auto answer = read_collection(collection_, op_flag::kWantAnswer, query, kNowMs);
     if (!answer) {
       return false;
     }
     Outcome expected;
     expected.state = state_;
-    answer_read(op_flag::kWantAnswer, question, kNowMs, &expected);
+    answer_read(op_flag::kWantAnswer, query, kNowMs, &expected);
     EXPECT_EQ(answer->code, expected.code);
     EXPECT_EQ(answer->integer, expected.integer);
     EXPECT_EQ(answer->has_value, expected.has_value);
@@ -96,7 +97,7 @@ class Twins {
   void compare() const {
     EXPECT_EQ(collection_.full_state(), state_);
     EXPECT_EQ(collection_.digest(), digest(state_));
-    EXPECT_EQ(collection_.count(), count_elements(state_, collection_.type(), kNowMs));
+    EXPECT_EQ(collection_.count(), data_type(collection_.type()).count(state_, kNowMs));
     EXPECT_EQ(collection_.highest_dot(), state_.highest_dot());
   }
   const Collection& collection() const { return collection_; }
@@ -105,9 +106,9 @@ class Twins {
   size_t read_dots = 0;  // The number of dots read by all batches.
 
  private:
-  static Outcome run(const Operation& operation, const OmittedElements& beside, const Dot& dot,
+  static Outcome run(const Operation& operation, const OmittedElements& omitted, const Dot& dot,
                      State* state) {
-    Workspace workspace(*state, nullptr, kNowMs, 0, ReadCoverage::kQuorum, beside);
+    Workspace workspace(*state, nullptr, kNowMs, 0, ReadCoverage::kQuorum, omitted);
     Outcome outcome = workspace.run(operation, MutationLimits{});
     Mutation result = workspace.result();
     if (result.effect == Mutation::Effect::kElements) {
@@ -183,18 +184,18 @@ INSTANTIATE_TEST_SUITE_P(Collection, OfType,
 TEST(Collection, RandomSamplesAreDistinct) {
   const State state = with_elements(kTypeSet, 1000);
   const Collection collection(state);
-  CollectionSubset excerpt(collection);
-  ASSERT_TRUE(excerpt.add(write_of(bytes_of(kTypeSet, What::kTake, {}, 60, 1))));
-  EXPECT_EQ(excerpt.state().siblings.size(), 60U);
-  EXPECT_EQ(excerpt.beside().count, 940U);
+  CollectionSubset subset(collection);
+  ASSERT_TRUE(subset.add(write_of(bytes_of(kTypeSet, What::kTake, {}, 60, 1))));
+  EXPECT_EQ(subset.state().siblings.size(), 60U);
+  EXPECT_EQ(subset.omitted().count, 940U);
 }
 
 TEST(Collection, MergesAsTheStateDoesWithVersionsSideBySide) {
   // Both sides of a network partition wrote the same fields.
   State left = with_elements(kTypeHash, 300);
   State right = left;
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   a.state = left;
   b.state = right;
   a.set({"e1", "a", "new", "a"});
@@ -202,7 +203,7 @@ TEST(Collection, MergesAsTheStateDoesWithVersionsSideBySide) {
   b.write(kTypeHash, What::kRemove, {"e2"});
   const State merged = merge(a.state, b.state);
   const Collection collection(merged);
-  EXPECT_FALSE(collection.is_plain());
+  EXPECT_FALSE(collection.has_no_hidden_versions());
   EXPECT_EQ(collection.count(), 300U);
   std::vector<std::string> versions;
   collection.visit_versions("e1", [&versions](const Sibling& version) {
@@ -213,7 +214,7 @@ TEST(Collection, MergesAsTheStateDoesWithVersionsSideBySide) {
   const std::string put = bytes_of(kTypeHash, What::kPut, {"e1", "one", "new", "one"});
   EXPECT_TRUE(twins.write(write_of(put)));
   twins.compare();
-  EXPECT_TRUE(twins.collection().is_plain());
+  EXPECT_TRUE(twins.collection().has_no_hidden_versions());
 }
 
 TEST(Collection, ReportsTheVersionsOfAFieldWithoutTheRest) {
@@ -229,19 +230,19 @@ TEST(Collection, ReportsTheVersionsOfAFieldWithoutTheRest) {
 
 TEST(Collection, RequiresASingleType) {
   State state = with_elements(kTypeHash, 300);
-  EXPECT_TRUE(Collection::suits(state, 256));
-  EXPECT_FALSE(Collection::suits(state, 301));
+  EXPECT_TRUE(Collection::should_index(state, 256));
+  EXPECT_FALSE(Collection::should_index(state, 301));
   state.siblings.back().type = kTypeSet;
-  EXPECT_FALSE(Collection::suits(state, 256));
+  EXPECT_FALSE(Collection::should_index(state, 256));
 }
 
 TEST(Collection, HonoursANewExpiryTime) {
-  Copy copy(kActor);
+  KeyReplica copy(kActor);
   copy.state = with_elements(kTypeHash, 300);
   copy.simple(Modification::kExpire, kNowMs + 1000);
   const Collection collection(copy.state);
-  EXPECT_FALSE(collection.has_ended(kNowMs));
-  EXPECT_TRUE(collection.has_ended(kNowMs + 1000));
+  EXPECT_FALSE(collection.has_passed_expiry(kNowMs));
+  EXPECT_TRUE(collection.has_passed_expiry(kNowMs + 1000));
   const auto shown = read_collection(collection, op_flag::kWithoutValues, "", kNowMs);
   EXPECT_EQ(shown->state.siblings.front().expire_at_ms, kNowMs + 1000);
 }
@@ -254,11 +255,11 @@ TEST(Collection, DeleteAndReplaceDoNotNeedTheElements) {
     operation.kind = OpKind::kModify;
     operation.modification = modification;
     operation.value = Value::copied("text");
-    CollectionSubset excerpt(collection);
-    ASSERT_TRUE(excerpt.add(operation));
-    const State part = excerpt.state();
+    CollectionSubset subset(collection);
+    ASSERT_TRUE(subset.add(operation));
+    const State part = subset.state();
     EXPECT_TRUE(part.siblings.empty());
-    Workspace workspace(part, nullptr, kNowMs, 0, ReadCoverage::kQuorum, excerpt.beside());
+    Workspace workspace(part, nullptr, kNowMs, 0, ReadCoverage::kQuorum, subset.omitted());
     EXPECT_EQ(workspace.value()->type, kTypeHash);
     EXPECT_TRUE(workspace.run(operation, MutationLimits{}).applied);
     const Mutation result = workspace.result();

@@ -1,4 +1,4 @@
-#include "replication/types/difference.h"
+#include "replication/types/collections/difference.h"
 
 #include <gtest/gtest.h>
 
@@ -34,10 +34,10 @@ Walked walk(const Collection& own, const Collection& other, const DifferenceLimi
   Walked walked;
   DifferenceWalk requester(own, limits);
   for (bool is_sound = true; is_sound && !requester.is_done(); ++walked.pages) {
-    const std::string question = requester.question();
-    const auto page = answer_difference(other, own.head().context, question, limits).value();
+    const std::string query = requester.query();
+    const auto page = answer_difference(other, own.head().context, query, limits).value();
     EXPECT_LE(page.listed.siblings.size(), limits.elements_max + 2);
-    walked.bytes += question.size() + page.listed.siblings.size() * sizeof(Dot);
+    walked.bytes += query.size() + page.listed.siblings.size() * sizeof(Dot);
     is_sound = requester.take(page);
     EXPECT_TRUE(is_sound);
   }
@@ -98,8 +98,8 @@ TEST(Difference, MalformedInputIsRejected) {
   State state;
   drift(&state, 1, 10, 0, random);
   const Collection all(state);
-  const std::string question = DifferenceWalk(all, {}).question();
-  for (const std::string& bad : {std::string(), question.substr(1), question + question}) {
+  const std::string query = DifferenceWalk(all, {}).query();
+  for (const std::string& bad : {std::string(), query.substr(1), query + query}) {
     EXPECT_FALSE(answer_difference(all, {}, bad, {}).has_value());
   }
   for (const std::string& verdicts : {std::string(), std::string(500, 0), std::string(1, 9)}) {

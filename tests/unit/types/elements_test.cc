@@ -1,4 +1,4 @@
-#include "replication/types/elements.h"
+#include "replication/types/collections/elements.h"
 
 #include <gtest/gtest.h>
 
@@ -8,17 +8,17 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/element_commands.h"
-#include "replication/types/read_answer.h"
-#include "replication/types/workspace.h"
-#include "tests/unit/types/element_copy.h"
+#include "replication/types/data_type.h"
+#include "replication/types/execution/read_answer.h"
+#include "replication/types/execution/workspace.h"
+#include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
 namespace {
 
 TEST(Elements, AddsSurviveANetworkPartition) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   EXPECT_EQ(a.set({"milk", "1", "bread", "2"}).integer, 2);
   exchange(a, b);
   a.set({"milk", "3"});
@@ -30,8 +30,8 @@ TEST(Elements, AddsSurviveANetworkPartition) {
 }
 
 TEST(Elements, RemovalAffectsOnlyObservedVersions) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   a.set({"f", "old"});
   exchange(a, b);
   b.write(kTypeHash, What::kRemove, {"f"}, 0, kNowMs + 1);
@@ -41,8 +41,8 @@ TEST(Elements, RemovalAffectsOnlyObservedVersions) {
 }
 
 TEST(Elements, DeleteAffectsOnlyObservedElements) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   a.set({"f", "1", "g", "1"});
   exchange(a, b);
   EXPECT_EQ(b.simple(Modification::kDelete, 0, kNowMs + 1).integer, 1);
@@ -53,8 +53,8 @@ TEST(Elements, DeleteAffectsOnlyObservedElements) {
 }
 
 TEST(Elements, SetReplacesOlderElementsOnAllReplicas) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   a.set({"f", "1"});
   Operation set;
   set.modification = Modification::kSet;
@@ -67,8 +67,8 @@ TEST(Elements, SetReplacesOlderElementsOnAllReplicas) {
 }
 
 TEST(Elements, ExpiryRemovesEarlierWrites) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   a.set({"f", "1"});
   exchange(a, b);
   EXPECT_EQ(a.simple(Modification::kExpire, kNowMs + 100).integer, 1);
@@ -80,15 +80,15 @@ TEST(Elements, ExpiryRemovesEarlierWrites) {
 }
 
 TEST(Elements, WritesFromAFastClockStillExpire) {
-  Copy a(1);
+  KeyReplica a(1);
   a.set({"f", "1"}, kNowMs + 500);
   a.simple(Modification::kExpire, kNowMs + 100);
   EXPECT_EQ(a.shown(kNowMs + 600), "");
 }
 
 TEST(Elements, ExpiredElementsStayExpired) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   a.set({"f", "1"});
   exchange(a, b);
   a.simple(Modification::kExpire, kNowMs + 100);
@@ -99,7 +99,7 @@ TEST(Elements, ExpiredElementsStayExpired) {
 }
 
 TEST(Elements, RemovingTheLastElementClearsTheTtl) {
-  Copy a(1);
+  KeyReplica a(1);
   a.set({"f", "1"});
   a.simple(Modification::kExpire, kNowMs + 100);
   EXPECT_EQ(collection_of(a.state, kNowMs)->expire_at_ms, kNowMs + 100);
@@ -112,8 +112,8 @@ TEST(Elements, RemovingTheLastElementClearsTheTtl) {
 }
 
 TEST(Elements, OneReplicaCannotExpireAKeyThatAQuorumKeeps) {
-  Copy quorum(1);
-  Copy part(2);
+  KeyReplica quorum(1);
+  KeyReplica part(2);
   quorum.set({"a", "1"});
   quorum.simple(Modification::kExpire, kNowMs + 100);
   exchange(quorum, part);
@@ -130,8 +130,8 @@ TEST(Elements, OneReplicaCannotExpireAKeyThatAQuorumKeeps) {
 }
 
 TEST(Elements, ALeftoverTtlSparesNewElements) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   a.set({"f", "1"});
   exchange(a, b);
   a.simple(Modification::kExpire, kNowMs + 1000);
@@ -143,8 +143,8 @@ TEST(Elements, ALeftoverTtlSparesNewElements) {
 }
 
 TEST(Elements, ExpireOnARecreatedKeyRevivesNothing) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   a.set({"old", "1"});
   exchange(a, b);
   a.simple(Modification::kExpire, kNowMs + 100);
@@ -158,7 +158,7 @@ TEST(Elements, ExpireOnARecreatedKeyRevivesNothing) {
 
 TEST(Elements, WritesAfterExpiryAreVisible) {
   for (uint64_t late_ms = 0; late_ms < 3; ++late_ms) {
-    Copy a(1);
+    KeyReplica a(1);
     a.set({"f", "1"});
     a.simple(Modification::kExpire, kNowMs + 100);
     EXPECT_EQ(a.set({"g", "1", "h", "2"}, kNowMs + 100 + late_ms).integer, 2);
@@ -167,7 +167,7 @@ TEST(Elements, WritesAfterExpiryAreVisible) {
 }
 
 TEST(Elements, ExpireOnAStringIgnoresDeadElements) {
-  Copy a(1);
+  KeyReplica a(1);
   a.set({"f", "1"});
   a.simple(Modification::kExpire, kNowMs + 100);
   NewVersion version;
@@ -181,16 +181,16 @@ TEST(Elements, ExpireOnAStringIgnoresDeadElements) {
 }
 
 TEST(Elements, TooManyAreRefusedAndNothingChanges) {
-  Copy a(1);
+  KeyReplica a(1);
   a.write(kTypeSet, What::kPut, {"7", "8"});
   MutationLimits limits;
-  limits.beside = {kElementsMax - 2, 0, kTypeSet};
+  limits.omitted = {kElementsMax - 2, 0, kTypeSet};
   const auto put = [&](std::vector<std::string_view> names) {
     ElementRequest request;
     request.type = kTypeSet;
     request.what = What::kPut;
     request.arguments = std::move(names);
-    return run_write(request, &a.state, kNowMs, limits);
+    return data_type(request.type).write(request, &a.state, kNowMs, limits);
   };
   EXPECT_EQ(put({"7", "8"}).integer, 0);
   EXPECT_EQ(put({"one more"}).code, OutcomeCode::kTooManyElements);
@@ -198,8 +198,8 @@ TEST(Elements, TooManyAreRefusedAndNothingChanges) {
 }
 
 TEST(Elements, TheLowerTypeWinsAConflict) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   a.write(kTypeSet, What::kPut, {"member"});
   b.set({"f", "1"});
   EXPECT_EQ(b.write(kTypeSet, What::kPut, {"x"}).code, OutcomeCode::kWrongType);
@@ -210,9 +210,9 @@ TEST(Elements, TheLowerTypeWinsAConflict) {
   EXPECT_EQ(collection_of(a.state, kNowMs)->type, kTypeSet);
 }
 
-TEST(Elements, ReplacedAsAWhole) {
-  Copy a(1);
-  Copy b(2);
+TEST(Elements, CanAllBeReplaced) {
+  KeyReplica a(1);
+  KeyReplica b(2);
   a.set({"f", "1"});
   b.write(kTypeSet, What::kReplace, {"x", "y"}, 0, kNowMs + 1);
   exchange(a, b);
@@ -229,7 +229,7 @@ TEST(Elements, RequestsThatAreDamagedAreRefused) {
     EXPECT_FALSE(decode_request(std::string_view(whole).substr(0, size), &request));
   }
   EXPECT_FALSE(decode_request(whole + "x", &request));
-  Copy a(1);
+  KeyReplica a(1);
   EXPECT_EQ(a.write(kTypeHash, What::kIncrement, {}).code, OutcomeCode::kStorageFailed);
 }
 
@@ -238,7 +238,7 @@ class AsAMap : public testing::TestWithParam<int> {};
 
 TEST_P(AsAMap, RandomRequestsMatchStdMap) {
   std::mt19937 random(static_cast<unsigned>(GetParam()));
-  Copy copy(1);
+  KeyReplica copy(1);
   std::map<std::string, std::string> expected;
   const auto name = [&] {
     return "n" + std::to_string(random() % static_cast<unsigned>(GetParam()));
@@ -273,7 +273,7 @@ TEST_P(AsAMap, RandomRequestsMatchStdMap) {
 INSTANTIATE_TEST_SUITE_P(FewAndMany, AsAMap, testing::Values(3, 20, 500));
 
 TEST(Elements, AScanReturnsEveryRemainingElement) {
-  Copy copy(1);
+  KeyReplica copy(1);
   std::vector<std::string> names;
   for (int i = 0; i < 1'000; ++i) {
     names.push_back("member:" + std::to_string(i));
@@ -303,7 +303,7 @@ TEST(Elements, AScanReturnsEveryRemainingElement) {
 }
 
 TEST(Elements, RandomPopsRemoveElements) {
-  Copy copy(1);
+  KeyReplica copy(1);
   copy.write(kTypeSet, What::kPut, {"a", "b", "c"});
   const Outcome taken = copy.write(kTypeSet, What::kTake, {}, 2);
   EXPECT_EQ(ItemReader(taken.value.bytes()).count(), 2U);

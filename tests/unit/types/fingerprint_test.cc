@@ -1,4 +1,4 @@
-#include "replication/types/fingerprint.h"
+#include "replication/types/execution/fingerprint.h"
 
 #include <gtest/gtest.h>
 

@@ -4,8 +4,8 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/geo_search.h"
-#include "replication/types/sorted_set.h"
+#include "replication/types/geo/geo_search.h"
+#include "replication/types/zset/sorted_set.h"
 
 namespace kindred {
 namespace {
@@ -84,7 +84,7 @@ GeoSearch circle(const GeoPoint& center, double radius_km) {
   return search;
 }
 
-TEST(GeoSearch, LooksOverTheDateLine) {
+TEST(GeoSearch, CrossesTheDateLine) {
   Places places;
   places.add("east", {179.9, 10});
   places.add("west", {-179.9, 10});
@@ -92,7 +92,7 @@ TEST(GeoSearch, LooksOverTheDateLine) {
   EXPECT_EQ(places.find(circle({179.95, 10}, 50)), "east west");
 }
 
-TEST(GeoSearch, LooksAroundThePole) {
+TEST(GeoSearch, WorksNearThePole) {
   Places places;
   places.add("one side", {0, 85});
   places.add("other side", {90, 85});

@@ -1,11 +1,11 @@
-#include "replication/types/hyperloglog.h"
+#include "replication/types/hll/hyperloglog.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 #include <vector>
 
-#include "tests/unit/types/element_copy.h"
+#include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
 namespace {
@@ -66,21 +66,21 @@ TEST(HyperLogLog, RefusesCorruptedPayloads) {
 
 // The remaining tests cover HyperLogLogs stored in replicated keys.
 
-Outcome add(Copy& copy, std::vector<std::string_view> elements, uint64_t now_ms = kNowMs) {
+Outcome add(KeyReplica& copy, std::vector<std::string_view> elements, uint64_t now_ms = kNowMs) {
   return copy.write(kTypeHyperLogLog, What::kAddHashed, std::move(elements), 0, now_ms);
 }
 
-std::optional<Sibling> shown(const Copy& copy, uint64_t now_ms = kNowMs) {
+std::optional<Sibling> shown(const KeyReplica& copy, uint64_t now_ms = kNowMs) {
   return collection_of(copy.state, now_ms);
 }
 
-int64_t count(const Copy& copy) {
+int64_t count(const KeyReplica& copy) {
   return count_of_hyperloglog(shown(copy)->value.bytes());
 }
 
 TEST(HyperLogLogs, CountWhatBothSidesAdded) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   add(a, {"x"});
   exchange(a, b);
   add(a, {"y"});
@@ -95,7 +95,7 @@ TEST(HyperLogLogs, CountWhatBothSidesAdded) {
 }
 
 TEST(HyperLogLogs, AreShownAsStrings) {
-  Copy copy(1);
+  KeyReplica copy(1);
   add(copy, {"x"});
   EXPECT_EQ(shown(copy)->type, kTypeString);
   EXPECT_TRUE(HyperLogLog::is_payload(shown(copy)->value.bytes()));
@@ -109,7 +109,7 @@ TEST(HyperLogLogs, AreShownAsStrings) {
 }
 
 TEST(HyperLogLogs, AcceptPayloadsWrittenBySet) {
-  Copy copy(1);
+  KeyReplica copy(1);
   const std::string payload = of(0, 10).payload();
   Operation set;
   set.modification = Modification::kSet;
@@ -124,20 +124,20 @@ TEST(HyperLogLogs, AcceptPayloadsWrittenBySet) {
 }
 
 TEST(HyperLogLogs, RefuseOtherStringsAndTypes) {
-  Copy text(1);
+  KeyReplica text(1);
   Operation set;
   set.modification = Modification::kSet;
   set.value = Value::borrowed("text");
   text.run(set);
   EXPECT_EQ(add(text, {"x"}).integer, kNoHyperLogLog);
-  Copy hash(1);
+  KeyReplica hash(1);
   hash.set({"f", "1"});
   EXPECT_EQ(add(hash, {"x"}).code, OutcomeCode::kWrongType);
 }
 
 TEST(HyperLogLogs, KeepWhatAnotherSideAddedBeforeAnExpiryWasSet) {
-  Copy a(1);
-  Copy b(2);
+  KeyReplica a(1);
+  KeyReplica b(2);
   add(a, {"x"});
   exchange(a, b);
   add(b, {"y"});

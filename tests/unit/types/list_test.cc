@@ -3,10 +3,10 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/list_commands.h"
-#include "replication/types/list_positions.h"
-#include "replication/types/read_answer.h"
-#include "tests/unit/types/element_copy.h"
+#include "replication/types/execution/read_answer.h"
+#include "replication/types/list/list_commands.h"
+#include "replication/types/list/list_positions.h"
+#include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
 namespace {
@@ -17,9 +17,9 @@ constexpr auto kLast = static_cast<uint64_t>(ListEnd::kLast);
 constexpr uint64_t kBefore = 0;
 constexpr uint64_t kAfter = 1;
 
-class ListCopy : public Copy {
+class ListReplica : public KeyReplica {
  public:
-  using Copy::Copy;
+  using KeyReplica::KeyReplica;
 
   Outcome ask(What what, std::vector<std::string_view> arguments, int64_t integer = 0,
               uint64_t cursor = 0, uint64_t now_ms = kNowMs) {
@@ -62,8 +62,8 @@ std::string items_in(const Outcome& outcome) {
   return text;
 }
 
-TEST(List, PushesStandInTheirOrderAtBothEnds) {
-  ListCopy a(1);
+TEST(List, PushesKeepTheirOrderAtBothEnds) {
+  ListReplica a(1);
   EXPECT_EQ(a.rpush({"a", "b"}).integer, 2);
   EXPECT_EQ(a.lpush({"c", "d"}).integer, 4);
   EXPECT_EQ(a.rpush({"a"}).integer, 5);
@@ -74,8 +74,8 @@ TEST(List, PushesStandInTheirOrderAtBothEnds) {
 }
 
 TEST(List, PartitionedPushesMergeInTimeOrder) {
-  ListCopy a(1);
-  ListCopy b(2);
+  ListReplica a(1);
+  ListReplica b(2);
   a.rpush({"x"});
   exchange(a, b);
   a.rpush({"a1"}, kNowMs + 10);
@@ -89,8 +89,8 @@ TEST(List, PartitionedPushesMergeInTimeOrder) {
 }
 
 TEST(List, PoppedElementsStayRemovedAfterAMerge) {
-  ListCopy a(1);
-  ListCopy b(2);
+  ListReplica a(1);
+  ListReplica b(2);
   a.rpush({"x", "y"});
   exchange(a, b);
   a.ask(What::kPop, {}, 1, kFirst);
@@ -99,9 +99,9 @@ TEST(List, PoppedElementsStayRemovedAfterAMerge) {
   EXPECT_EQ(a.in_order(), "y z");
 }
 
-TEST(List, AnElementThatIsSetKeepsItsPlace) {
-  ListCopy a(1);
-  ListCopy b(2);
+TEST(List, LsetKeepsThePosition) {
+  ListReplica a(1);
+  ListReplica b(2);
   a.rpush({"a", "b", "c"});
   a.lpush({"0"});
   exchange(a, b);
@@ -117,8 +117,8 @@ TEST(List, AnElementThatIsSetKeepsItsPlace) {
 }
 
 TEST(List, ConcurrentSetsLeaveOneElement) {
-  ListCopy a(1);
-  ListCopy b(2);
+  ListReplica a(1);
+  ListReplica b(2);
   a.rpush({"a", "b"});
   exchange(a, b);
   a.ask(What::kSetAt, {"older"}, 0, 0, kNowMs + 10);
@@ -128,7 +128,7 @@ TEST(List, ConcurrentSetsLeaveOneElement) {
 }
 
 TEST(List, AnElementIsInsertedBesideItsPivot) {
-  ListCopy a(1);
+  ListReplica a(1);
   a.rpush({"a", "c"});
   EXPECT_EQ(a.insert(kBefore, "c", "b").integer, 3);
   EXPECT_EQ(a.insert(kAfter, "c", "d").integer, 4);
@@ -139,9 +139,9 @@ TEST(List, AnElementIsInsertedBesideItsPivot) {
 }
 
 /// Repeated inserts at one point lengthen the position keys until the list is renumbered.
-TEST(List, ThereIsAlwaysRoomBetweenTwo) {
+TEST(List, APositionFitsBetweenAnyTwo) {
   for (const uint64_t side : {kBefore, kAfter}) {
-    ListCopy a(1);
+    ListReplica a(1);
     a.rpush({"first", "last"});
     std::string expected;
     for (int i = 0; i < 800; ++i) {
@@ -151,7 +151,7 @@ TEST(List, ThereIsAlwaysRoomBetweenTwo) {
     }
     EXPECT_EQ(a.in_order(), "first" + expected + " last");
   }
-  ListCopy a(1);
+  ListReplica a(1);
   a.rpush({"0", "last"});
   std::vector<std::string> order = {"0", "last"};
   for (int i = 1; i < 400; ++i) {  // each time beside the last one, on alternating sides
@@ -161,7 +161,7 @@ TEST(List, ThereIsAlwaysRoomBetweenTwo) {
     const auto at = std::find(order.begin(), order.end(), pivot) + (side == kAfter ? 1 : 0);
     order.insert(at, std::to_string(i));
     for (const Sibling& sibling : a.state.siblings) {
-      ASSERT_LE(place_of(sibling).size(), kPositionBytesMax);
+      ASSERT_LE(list_position_of(sibling).size(), kPositionBytesMax);
     }
   }
   std::string expected;
@@ -193,7 +193,7 @@ TEST(List, PositionsLieBetweenTheirNeighbours) {
 }
 
 TEST(List, RequestsOfOneBatchBuildOnEachOther) {
-  ListCopy a(1);
+  ListReplica a(1);
   a.rpush({"a"});
   const State before = a.state;
   Workspace batch(before, nullptr, kNowMs, 0);
@@ -223,7 +223,7 @@ TEST(List, RequestsOfOneBatchBuildOnEachOther) {
 }
 
 TEST(List, RemovalStartsAtTheGivenEnd) {
-  ListCopy a(1);
+  ListReplica a(1);
   a.rpush({"x", "1", "x", "2", "x"});
   EXPECT_EQ(a.ask(What::kRemoveEqual, {"x"}, -1).integer, 1);
   EXPECT_EQ(a.in_order(), "x 1 x 2");
@@ -235,7 +235,7 @@ TEST(List, RemovalStartsAtTheGivenEnd) {
 }
 
 TEST(List, TrimmingLeavesAPartOrNothing) {
-  ListCopy a(1);
+  ListReplica a(1);
   a.rpush({"a", "b", "c", "d"});
   a.ask(What::kTrim, {}, 1, static_cast<uint64_t>(int64_t{-2}));
   EXPECT_EQ(a.in_order(), "b c");
@@ -244,7 +244,7 @@ TEST(List, TrimmingLeavesAPartOrNothing) {
 }
 
 TEST(List, AnEmptiedListLosesItsTtl) {
-  ListCopy a(1);
+  ListReplica a(1);
   a.rpush({"a"});
   a.simple(Modification::kExpire, kNowMs + 100);
   a.ask(What::kPop, {}, 1, kFirst);
@@ -253,7 +253,7 @@ TEST(List, AnEmptiedListLosesItsTtl) {
 }
 
 TEST(List, PushxDoesNotCreateAList) {
-  ListCopy a(1);
+  ListReplica a(1);
   EXPECT_EQ(a.ask(What::kPush, {"a"}, 0, push_flag::kIfListExists).integer, 0);
   a.rpush({"a"});
   EXPECT_EQ(a.ask(What::kPush, {"b"}, 0, push_flag::kIfListExists).integer, 2);
@@ -263,11 +263,11 @@ TEST(List, PushxDoesNotCreateAList) {
 }
 
 // Earlier versions stored such an element while LMOVE was in progress.
-TEST(List, AStoredElementWithADeadlineKeepsItsPlaceAndCanBePopped) {
-  ListCopy a(1);
+TEST(List, ALegacyElementWithADeadlineKeepsItsPositionAndCanBePopped) {
+  ListReplica a(1);
   a.rpush({"x", "y", "z"});
   Sibling& stored = a.state.siblings[list_order(a.state, kNowMs)[1]];
-  const std::string place = place_of(stored);
+  const std::string place = list_position_of(stored);
   const std::string deadline(sizeof(uint64_t), '\x7f');
   stored.value = Value::copied('\1' + deadline + static_cast<char>(place.size()) + place + "y");
   EXPECT_EQ(a.in_order(), "x y z");
@@ -277,9 +277,9 @@ TEST(List, AStoredElementWithADeadlineKeepsItsPlaceAndCanBePopped) {
 
 // Both sides of a network partition set the first element. The older write must stay hidden.
 TEST(List, OverwrittenElementsDoNotReturn) {
-  ListCopy a(1);
+  ListReplica a(1);
   a.rpush({"old", "next"});
-  ListCopy b(2);
+  ListReplica b(2);
   b.state = a.state;
   a.ask(What::kSetAt, {"a"}, 0);
   b.ask(What::kSetAt, {"b"}, 0);
@@ -290,9 +290,9 @@ TEST(List, OverwrittenElementsDoNotReturn) {
 }
 
 TEST(List, AnOversizedListCanOnlyShrink) {
-  ListCopy a(1);
+  ListReplica a(1);
   const std::vector<std::string_view> elements(10, "x");
-  a.beside = {.count = kElementsMax - elements.size(), .type = kTypeList};
+  a.omitted = {.count = kElementsMax - elements.size(), .type = kTypeList};
   EXPECT_EQ(a.rpush(elements).integer, static_cast<int64_t>(kElementsMax));
   EXPECT_EQ(a.rpush({"y"}).code, OutcomeCode::kTooManyElements);
   EXPECT_TRUE(a.ask(What::kSetAt, {"y"}, 5).applied);

@@ -6,7 +6,7 @@
 #include <string>
 #include <tuple>
 
-#include "replication/types/string_change.h"
+#include "replication/types/string/string_change.h"
 #include "tests/unit/types/keys.h"
 
 namespace kindred {
@@ -331,7 +331,7 @@ TEST(StringChange, AnIncrementIsNotATurn) {
   for (const int64_t by : {-1, 1}) {
     Operation operation;
     pack_change(string_change::Increment{by}, &operation);
-    EXPECT_EQ(operation.turn(), 0U);
+    EXPECT_EQ(operation.blocked_since(), 0U);
   }
 }
 

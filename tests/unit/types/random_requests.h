@@ -2,11 +2,11 @@
 
 #include <random>
 
-#include "replication/types/collection.h"
-#include "replication/types/list_positions.h"
-#include "replication/types/sorted_set.h"
-#include "replication/types/stream_requests.h"
-#include "tests/unit/types/element_copy.h"
+#include "replication/types/collections/collection.h"
+#include "replication/types/list/list_positions.h"
+#include "replication/types/stream/stream_requests.h"
+#include "replication/types/zset/sorted_set.h"
+#include "tests/unit/types/key_replica.h"
 
 // Random reads and writes for collections of every type.
 namespace kindred::elements_test {
@@ -32,7 +32,7 @@ inline Operation action_of(const std::string& bytes) {
 }
 
 inline State with_elements(uint8_t type, size_t count) {
-  Copy copy(kActor);
+  KeyReplica copy(kActor);
   std::vector<std::string> words;
   for (size_t i = 0; i < count; ++i) {
     if (type == kTypeSortedSet) {

@@ -1,4 +1,4 @@
-#include "replication/types/sorted_set.h"
+#include "replication/types/zset/sorted_set.h"
 
 #include <gtest/gtest.h>
 
@@ -7,8 +7,9 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/read_answer.h"
-#include "tests/unit/types/element_copy.h"
+#include "replication/types/data_type.h"
+#include "replication/types/execution/read_answer.h"
+#include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
 namespace {
@@ -20,12 +21,12 @@ struct Scored {
   std::string name;
 };
 
-class SortedSetCopy : public Copy {
+class SortedSetReplica : public KeyReplica {
  public:
-  using Copy::Copy;
+  using KeyReplica::KeyReplica;
 
   Outcome add(const std::vector<Scored>& members, uint64_t flags = 0,
-              ReadCoverage sight = ReadCoverage::kQuorum) {
+              ReadCoverage coverage = ReadCoverage::kQuorum) {
     std::vector<std::string> scores;
     scores.reserve(members.size());
     std::vector<std::string_view> arguments;
@@ -37,7 +38,7 @@ class SortedSetCopy : public Copy {
     Operation operation;
     operation.modification = Modification::kElements;
     operation.value = Value::borrowed(bytes);
-    return run(operation, kNowMs, sight);
+    return run(operation, kNowMs, coverage);
   }
 
   /// Returns the members of `range` in order, such as "a b".
@@ -67,7 +68,7 @@ SortedRange by_score(double low, double high) {
 }
 
 TEST(SortedSet, OrdersByScoreThenName) {
-  SortedSetCopy a(1);
+  SortedSetReplica a(1);
   EXPECT_EQ(a.add({{2, "b"}, {2, "a"}, {-1, "z"}, {kInfinity, "c"}, {-kInfinity, "y"}}).integer, 5);
   EXPECT_EQ(a.in(by_rank(0, -1)), "y z a b c");
   EXPECT_EQ(a.in(by_rank(1, 2, true)), "b a");
@@ -78,7 +79,7 @@ TEST(SortedSet, OrdersByScoreThenName) {
 }
 
 TEST(SortedSet, BoundsMayBeOpenAndPartsLimited) {
-  SortedSetCopy a(1);
+  SortedSetReplica a(1);
   a.add({{1, "a"}, {2, "b"}, {3, "c"}, {4, "d"}});
   SortedRange range = by_score(1, 4);
   range.is_low_open = true;
@@ -96,7 +97,7 @@ TEST(SortedSet, BoundsMayBeOpenAndPartsLimited) {
 }
 
 TEST(SortedSet, RangesByNameSurviveTheWire) {
-  SortedSetCopy a(1);
+  SortedSetReplica a(1);
   a.add({{0, "a"}, {0, "b"}, {0, "c"}});
   SortedRange range;
   range.by = SortedRange::By::kName;
@@ -112,8 +113,8 @@ TEST(SortedSet, RangesByNameSurviveTheWire) {
 }
 
 TEST(SortedSet, AddsSurviveANetworkPartition) {
-  SortedSetCopy a(1);
-  SortedSetCopy b(2);
+  SortedSetReplica a(1);
+  SortedSetReplica b(2);
   a.add({{1, "x"}, {2, "y"}});
   exchange(a, b);
   a.add({{5, "x"}});
@@ -124,8 +125,8 @@ TEST(SortedSet, AddsSurviveANetworkPartition) {
   EXPECT_EQ(b.in(by_rank(0, -1)), "b x a");
 }
 
-TEST(SortedSet, OptionsLookAtEachMemberInTurn) {
-  SortedSetCopy a(1);
+TEST(SortedSet, OptionsApplyToEachMemberInOrder) {
+  SortedSetReplica a(1);
   a.add({{1, "a"}});
   EXPECT_FALSE(a.add({{2, "b"}}, score_flag::kIfPresent).applied);
   EXPECT_FALSE(a.add({{2, "a"}}, score_flag::kIfAbsent).applied);
@@ -140,7 +141,7 @@ TEST(SortedSet, OptionsLookAtEachMemberInTurn) {
 }
 
 TEST(SortedSet, NoOpsWriteNothing) {
-  SortedSetCopy a(1);
+  SortedSetReplica a(1);
   a.add({{1, "a"}});
   EXPECT_FALSE(a.add({{1, "a"}}).applied);
   const Outcome same = a.add({{0, "a"}}, score_flag::kIncrement);
@@ -150,8 +151,8 @@ TEST(SortedSet, NoOpsWriteNothing) {
 }
 
 TEST(SortedSet, ReAddsSurviveANetworkPartition) {
-  SortedSetCopy a(1);
-  SortedSetCopy b(2);
+  SortedSetReplica a(1);
+  SortedSetReplica b(2);
   a.add({{1, "a"}});
   exchange(a, b);
   EXPECT_EQ(a.write(kTypeSortedSet, ElementRequest::What::kRemove, {"a"}).integer, 1);
@@ -161,35 +162,36 @@ TEST(SortedSet, ReAddsSurviveANetworkPartition) {
 }
 
 TEST(SortedSet, AnOversizedSetCanShrink) {
-  SortedSetCopy a(1);
+  SortedSetReplica a(1);
   a.add({{1, "a"}, {2, std::string(100, 'b')}});
   const MutationLimits limits{.value_bytes_max = 50};
   ElementRequest request;
   request.type = kTypeSortedSet;
   request.what = ElementRequest::What::kRemove;
   request.arguments = {"a"};
-  EXPECT_EQ(run_write(request, &a.state, kNowMs, limits).integer, 1);
+  EXPECT_EQ(data_type(request.type).write(request, &a.state, kNowMs, limits).integer, 1);
   request.what = ElementRequest::What::kPut;
   const std::string score = score_bytes(1);
   request.arguments = {"a", score};
-  EXPECT_EQ(run_write(request, &a.state, kNowMs, limits).code, OutcomeCode::kTooLong);
+  EXPECT_EQ(data_type(request.type).write(request, &a.state, kNowMs, limits).code,
+            OutcomeCode::kTooLong);
 }
 
 TEST(SortedSet, ScoresMustBeNumbers) {
-  SortedSetCopy a(1);
+  SortedSetReplica a(1);
   ElementRequest request;
   request.type = kTypeSortedSet;
   request.what = ElementRequest::What::kPut;
   const std::string nan = score_bytes(std::nan(""));
   for (const std::string_view value : {std::string_view("short"), std::string_view(nan)}) {
     request.arguments = {"a", value};
-    EXPECT_EQ(run_write(request, &a.state, kNowMs, MutationLimits{}).code,
+    EXPECT_EQ(data_type(request.type).write(request, &a.state, kNowMs, MutationLimits{}).code,
               OutcomeCode::kStorageFailed);
   }
 }
 
 TEST(SortedSet, ScoresNeverBecomeNan) {
-  SortedSetCopy a(1);
+  SortedSetReplica a(1);
   a.add({{kInfinity, "a"}});
   EXPECT_EQ(a.add({{-kInfinity, "a"}}, score_flag::kIncrement).code, OutcomeCode::kNanOrInfinity);
   EXPECT_EQ(a.in(by_score(kInfinity, kInfinity)), "a");

@@ -1,9 +1,10 @@
-#include "replication/types/staged_key.h"
+#include "replication/types/execution/staged_key.h"
 
 #include <gtest/gtest.h>
 
-#include "replication/types/collection_subset.h"
-#include "replication/types/fingerprint.h"
+#include "replication/types/collections/collection_subset.h"
+#include "replication/types/data_type.h"
+#include "replication/types/execution/fingerprint.h"
 #include "tests/unit/types/random_requests.h"
 
 namespace kindred::staged_key_test {
@@ -161,11 +162,11 @@ class RandomHistory {
 
   void check_effect(const State& before, const StagedEffect& effect) {
     ASSERT_TRUE(with_effect(before, effect) == key_.full_state());
-    if (effect.through.is_zero() || !Collection::suits(before, 1)) {
+    if (effect.through.is_zero() || !Collection::should_index(before, 1)) {
       return;
     }
     ++deltas;
-    if (Collection replica(before); replica.takes(effect.state)) {
+    if (Collection replica(before); replica.can_merge(effect.state)) {
       replica.join(effect.state);
       replica.raise(effect.through.actor, effect.through.stamp);
       ASSERT_EQ(replica.digest(), key_.digest());
@@ -233,7 +234,7 @@ TEST(StagedKey, ElementStampedAfterTheTtlStillExpires) {
     key.run(command(Modification::kExpire, kNowMs + 10), context);
     context.stamp_above = stamp_at_ms(kNowMs + 50) - 2;
     key.run(element_command(bytes_of(kTypeSet, What::kPut, {"a", "b", "c"})), context);
-    EXPECT_EQ(count_elements(key.full_state(), kTypeSet, kNowMs), size + 3);
+    EXPECT_EQ(data_type(kTypeSet).count(key.full_state(), kNowMs), size + 3);
     EXPECT_FALSE(key.full_state().has_live_sibling(kNowMs + 51));
   }
 }
@@ -297,39 +298,39 @@ TEST(StagedKey, WatchOfALargeKeyReturnsOnlyItsFingerprint) {
   EXPECT_EQ(version_fingerprint(read, kNowMs), version_fingerprint(state, kNowMs));
 }
 
-void expect_small_excerpt(const Collection& all, What what, std::vector<std::string_view> arguments,
-                          int64_t integer = 0) {
+void expect_small_subset(const Collection& all, What what, std::vector<std::string_view> arguments,
+                         int64_t integer = 0) {
   SCOPED_TRACE(static_cast<int>(what));
   const std::string request = bytes_of(all.type(), what, std::move(arguments), integer);
   if (what < What::kPut) {
     EXPECT_TRUE(read_collection(all, op_flag::kWantAnswer, request, kNowMs).has_value());
     return;
   }
-  CollectionSubset excerpt(all);
-  ASSERT_TRUE(excerpt.add(write_of(request)));
-  EXPECT_LE(excerpt.state().siblings.size(), 5U);
+  CollectionSubset subset(all);
+  ASSERT_TRUE(subset.add(write_of(request)));
+  EXPECT_LE(subset.state().siblings.size(), 5U);
 }
 
 TEST(CollectionSubset, JobQueueCommandsTouchFewElements) {
   const Collection list(with_elements(kTypeList, 1000));
-  expect_small_excerpt(list, What::kPop, {}, 1);
-  expect_small_excerpt(list, What::kPush, {"job"});
-  expect_small_excerpt(list, What::kRemoveEqual, {"e998"}, -1);
-  expect_small_excerpt(list, What::kRemoveEqual, {"e500"}, 0);
-  expect_small_excerpt(list, What::kListFind, {"e2", "1", "0"}, 1);
+  expect_small_subset(list, What::kPop, {}, 1);
+  expect_small_subset(list, What::kPush, {"job"});
+  expect_small_subset(list, What::kRemoveEqual, {"e998"}, -1);
+  expect_small_subset(list, What::kRemoveEqual, {"e500"}, 0);
+  expect_small_subset(list, What::kListFind, {"e2", "1", "0"}, 1);
 
   const Collection sorted(with_elements(kTypeSortedSet, 1000));
   SortedRange range;
   range.last = -999;
-  expect_small_excerpt(sorted, What::kTakeRange, {encode_range(range)});
+  expect_small_subset(sorted, What::kTakeRange, {encode_range(range)});
   range.by = SortedRange::By::kScore;
   range.count = 1;
-  expect_small_excerpt(sorted, What::kRange, {encode_range(range)});
-  expect_small_excerpt(sorted, What::kTakeRange, {encode_range(range)});
-  expect_small_excerpt(sorted, What::kAddScored, {score_bytes(1), "job"});
-  expect_small_excerpt(sorted, What::kCount, {});
+  expect_small_subset(sorted, What::kRange, {encode_range(range)});
+  expect_small_subset(sorted, What::kTakeRange, {encode_range(range)});
+  expect_small_subset(sorted, What::kAddScored, {score_bytes(1), "job"});
+  expect_small_subset(sorted, What::kCount, {});
 
-  Copy copy(kActor);
+  KeyReplica copy(kActor);
   copy.state = with_elements(kTypeStream, 400);
   copy.write(kTypeStream, What::kCreateGroup, {"k", "g", kindred::bytes_of(StreamId{})}, -1);
   const Collection stream(copy.state);
@@ -338,10 +339,10 @@ TEST(CollectionSubset, JobQueueCommandsTouchFewElements) {
   trim.is_approximate = true;
   trim.length = 310;
   const std::string id(kindred::bytes_of(StreamId{5000, 0}));
-  expect_small_excerpt(stream, What::kAddEntry, {id, encode(trim), "fields"});
-  expect_small_excerpt(stream, What::kTrimEntries, {encode(trim)});
-  expect_small_excerpt(stream, What::kReadGroup, {"k", "g", "c"}, 1);
-  expect_small_excerpt(stream, What::kAcknowledge, {"k", "g", id});
+  expect_small_subset(stream, What::kAddEntry, {id, encode(trim), "fields"});
+  expect_small_subset(stream, What::kTrimEntries, {encode(trim)});
+  expect_small_subset(stream, What::kReadGroup, {"k", "g", "c"}, 1);
+  expect_small_subset(stream, What::kAcknowledge, {"k", "g", id});
 }
 
 }  // namespace

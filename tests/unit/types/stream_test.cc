@@ -1,19 +1,19 @@
-#include "replication/types/stream.h"
+#include "replication/types/stream/stream.h"
 
 #include <gtest/gtest.h>
 
 #include <string>
 #include <vector>
 
-#include "replication/types/stream_requests.h"
-#include "tests/unit/types/element_copy.h"
+#include "replication/types/stream/stream_requests.h"
+#include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
 namespace {
 
-class StreamCopy : public Copy {
+class StreamReplica : public KeyReplica {
  public:
-  using Copy::Copy;
+  using KeyReplica::KeyReplica;
 
   Outcome ask(What what, const std::vector<std::string_view>& arguments, int64_t integer = 0,
               uint64_t cursor = 0, uint64_t now_ms = kNowMs) {
@@ -70,7 +70,7 @@ TEST(Stream, IdsHaveNeighbours) {
 }
 
 TEST(Stream, IdsFollowTheClockMonotonically) {
-  StreamCopy a(1);
+  StreamReplica a(1);
   EXPECT_EQ(a.add({}, stream_flag::kAnyId), text_of({kNowMs, 0}));
   EXPECT_EQ(a.add({}, stream_flag::kAnyId, kNowMs - 5), text_of({kNowMs, 1}));
   EXPECT_EQ(a.add({kNowMs, 0}, stream_flag::kAnySequence), text_of({kNowMs, 2}));
@@ -83,7 +83,7 @@ TEST(Stream, IdsFollowTheClockMonotonically) {
 }
 
 TEST(Stream, AnEmptyStreamExists) {
-  StreamCopy a(1);
+  StreamReplica a(1);
   a.add({1, 1});
   const StreamId first{1, 1};
   a.ask(What::kRemoveEntries, {kindred::bytes_of(first)});
@@ -94,7 +94,7 @@ TEST(Stream, AnEmptyStreamExists) {
 }
 
 TEST(Stream, ARecreatedStreamRestartsItsIds) {
-  StreamCopy a(1);
+  StreamReplica a(1);
   a.add({kNowMs, 9});
   a.simple(Modification::kExpire, kNowMs + 100);
   EXPECT_EQ(a.add({1, 1}, 0, kNowMs + 200), "1-1");
@@ -102,7 +102,7 @@ TEST(Stream, ARecreatedStreamRestartsItsIds) {
 }
 
 TEST(Stream, IsTrimmedByNumberAndById) {
-  StreamCopy a(1);
+  StreamReplica a(1);
   for (uint64_t ms = 1; ms <= 250; ++ms) {
     a.add({ms, 0});
   }
@@ -126,9 +126,9 @@ TEST(Stream, IsTrimmedByNumberAndById) {
 
 /// Conflicting entries can result from writes whose outcome is unknown.
 TEST(Stream, MergedEntriesAreOrderedAndUnique) {
-  StreamCopy a(1);
+  StreamReplica a(1);
   a.add({1, 1});
-  StreamCopy b(2);
+  StreamReplica b(2);
   exchange(a, b);
   a.add({3, 1});
   b.add({2, 1});
@@ -140,7 +140,7 @@ TEST(Stream, MergedEntriesAreOrderedAndUnique) {
 }
 
 TEST(StreamGroup, HandsAnEntryToOneConsumer) {
-  StreamCopy a(1);
+  StreamReplica a(1);
   a.create_group();
   EXPECT_FALSE(a.read_group("x").has_value);
   a.add({1, 1});
@@ -158,10 +158,10 @@ TEST(StreamGroup, HandsAnEntryToOneConsumer) {
 }
 
 TEST(StreamGroup, ARecreatedGroupIgnoresLateWrites) {
-  StreamCopy a(1);
+  StreamReplica a(1);
   a.create_group();
   a.add({1, 1});
-  StreamCopy b(2);
+  StreamReplica b(2);
   exchange(a, b);
   b.read_group("x");
   a.ask(What::kDestroyGroup, {"key", "group"});

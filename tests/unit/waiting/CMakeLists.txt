@@ -1,1 +1,1 @@
-kindred_test(waiting_test SOURCES wait_queue_test.cc DEPENDS kindred_waiting)
+kindred_test(waiting_test DEPENDS kindred_core)

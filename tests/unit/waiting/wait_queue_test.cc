@@ -1,4 +1,4 @@
-#include "replication/waiting/wait_queue.h"
+#include "replication/core/waiting/wait_queue.h"
 
 #include <gtest/gtest.h>
 
@@ -27,7 +27,7 @@ class WaitQueueTest : public ::testing::Test {
     return woken;
   }
   std::vector<uint64_t> wake(size_t elements) { return wake(elements, queue_); }
-  bool hear(uint64_t since) { return queue_.hear(client(since), 0, writes_, now_us_); }
+  bool add_or_renew(uint64_t since) { return queue_.add_or_renew(client(since), 0, writes_, now_us_); }
 
   using Woken = std::vector<uint64_t>;
   WaitQueue queue_{true};
@@ -36,9 +36,9 @@ class WaitQueueTest : public ::testing::Test {
 };
 
 TEST_F(WaitQueueTest, WakesOneClientPerElementInArrivalOrder) {
-  EXPECT_TRUE(hear(5));
-  EXPECT_TRUE(hear(3));
-  EXPECT_TRUE(hear(4));
+  EXPECT_TRUE(add_or_renew(5));
+  EXPECT_TRUE(add_or_renew(3));
+  EXPECT_TRUE(add_or_renew(4));
   EXPECT_EQ(wake(0), Woken{});
   EXPECT_EQ(wake(2), (Woken{3, 4}));
   EXPECT_EQ(wake(2), Woken{}) << "both elements are somebody's";
@@ -47,7 +47,7 @@ TEST_F(WaitQueueTest, WakesOneClientPerElementInArrivalOrder) {
 
 TEST_F(WaitQueueTest, ServingAClientWakesTheNext) {
   for (const uint64_t since : {1, 2, 3}) {
-    EXPECT_TRUE(hear(since));
+    EXPECT_TRUE(add_or_renew(since));
   }
   EXPECT_EQ(wake(1), Woken{1});
   EXPECT_TRUE(queue_.end(client(1)));
@@ -58,52 +58,52 @@ TEST_F(WaitQueueTest, ServingAClientWakesTheNext) {
 }
 
 TEST_F(WaitQueueTest, AnUnservedClientKeepsItsPosition) {
-  EXPECT_TRUE(hear(1));
-  EXPECT_TRUE(hear(2));
+  EXPECT_TRUE(add_or_renew(1));
+  EXPECT_TRUE(add_or_renew(2));
   EXPECT_EQ(wake(1), Woken{1});
   ++writes_;
-  EXPECT_TRUE(hear(1)) << "something came meanwhile";
+  EXPECT_TRUE(add_or_renew(1)) << "something came meanwhile";
   EXPECT_EQ(wake(1), Woken{1});
 }
 
 TEST_F(WaitQueueTest, AMissingElementWakesNoOtherClient) {
-  EXPECT_TRUE(hear(1));
+  EXPECT_TRUE(add_or_renew(1));
   EXPECT_EQ(wake(1), Woken{1});
-  EXPECT_FALSE(hear(1));
-  EXPECT_FALSE(hear(2));
+  EXPECT_FALSE(add_or_renew(1));
+  EXPECT_FALSE(add_or_renew(2));
   EXPECT_EQ(wake(1), Woken{}) << "the copy shows an element that is gone elsewhere";
   ++writes_;
   EXPECT_EQ(wake(1), Woken{1});
 }
 
 TEST_F(WaitQueueTest, KeysAreRecheckedPeriodically) {
-  EXPECT_TRUE(hear(1));
+  EXPECT_TRUE(add_or_renew(1));
   EXPECT_EQ(wake(1), Woken{1});
-  EXPECT_FALSE(hear(1));
+  EXPECT_FALSE(add_or_renew(1));
   now_us_ += kSecondUs / 2;
-  EXPECT_FALSE(hear(1));
+  EXPECT_FALSE(add_or_renew(1));
   now_us_ += kSecondUs;
-  EXPECT_TRUE(hear(1));
+  EXPECT_TRUE(add_or_renew(1));
   EXPECT_EQ(wake(1), Woken{1});
 }
 
 TEST_F(WaitQueueTest, AnUnresponsiveClientIsSkipped) {
-  EXPECT_TRUE(hear(1));
-  EXPECT_TRUE(hear(2));
+  EXPECT_TRUE(add_or_renew(1));
+  EXPECT_TRUE(add_or_renew(2));
   EXPECT_EQ(wake(1), Woken{1});
   EXPECT_EQ(queue_.drop_woken_until(now_us_ - 1), 0U);
   EXPECT_EQ(queue_.drop_woken_until(now_us_), 1U);
   EXPECT_EQ(wake(1), Woken{2});
   ++writes_;
-  EXPECT_TRUE(hear(1)) << "it was only slow";
+  EXPECT_TRUE(add_or_renew(1)) << "it was only slow";
   EXPECT_EQ(wake(2), Woken{1});
 }
 
 TEST_F(WaitQueueTest, NewEntriesWakeAllReaders) {
   WaitQueue readers(false);
-  EXPECT_TRUE(readers.hear(client(1), 1, writes_, now_us_));
-  EXPECT_TRUE(readers.hear(client(2), 2, writes_, now_us_));
-  EXPECT_TRUE(readers.hear(client(3), 1, writes_, now_us_));
+  EXPECT_TRUE(readers.add_or_renew(client(1), 1, writes_, now_us_));
+  EXPECT_TRUE(readers.add_or_renew(client(2), 2, writes_, now_us_));
+  EXPECT_TRUE(readers.add_or_renew(client(3), 1, writes_, now_us_));
   EXPECT_EQ(wake(1, readers), Woken{});
   EXPECT_EQ(wake(2, readers), (Woken{1, 3}));
   EXPECT_EQ(wake(3, readers), Woken{2});
@@ -111,15 +111,15 @@ TEST_F(WaitQueueTest, NewEntriesWakeAllReaders) {
 
 TEST_F(WaitQueueTest, ClientsOfLostNodesAreDropped) {
   for (const uint64_t since : {1, 2, 3, 4}) {
-    EXPECT_TRUE(hear(since));
+    EXPECT_TRUE(add_or_renew(since));
   }
   EXPECT_EQ(wake(1), Woken{1});
   // This also drops the fourth client.
   EXPECT_TRUE(queue_.drop_node(client(1).node)) << "who was woken is gone";
   EXPECT_EQ(queue_.size(), 2U);
   now_us_ += kSecondUs;
-  EXPECT_TRUE(hear(2));
-  now_us_ += WaitQueue::kSilenceUs - kSecondUs;
+  EXPECT_TRUE(add_or_renew(2));
+  now_us_ += WaitQueue::kRenewalTimeoutUs - kSecondUs;
   queue_.drop_unresponsive(now_us_);
   EXPECT_EQ(wake(5), Woken{2});
 }

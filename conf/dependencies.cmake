@@ -1,0 +1,20 @@
+# Finds the third-party libraries. conf/packages.txt lists their Debian packages.
+find_package(Boost 1.74 REQUIRED CONFIG)
+find_package(boost_context REQUIRED CONFIG)
+find_package(nlohmann_json REQUIRED)
+find_package(OpenSSL 3.0 REQUIRED)
+find_package(PkgConfig REQUIRED)
+find_package(spdlog REQUIRED)
+find_package(Threads REQUIRED)
+find_library(KINDRED_LZF lzf REQUIRED)
+pkg_check_modules(HIREDIS REQUIRED IMPORTED_TARGET hiredis)
+pkg_check_modules(JEMALLOC REQUIRED IMPORTED_TARGET jemalloc)
+pkg_check_modules(LIBUV REQUIRED IMPORTED_TARGET libuv)
+pkg_check_modules(LMDB REQUIRED IMPORTED_TARGET lmdb)
+pkg_check_modules(LUA REQUIRED IMPORTED_TARGET lua5.1 lua5.1-bitop lua5.1-cjson)
+find_library(KINDRED_ROCKSDB rocksdb REQUIRED)  # Its pkg-config file would select C++17.
+
+if(KINDRED_TESTS)
+  enable_testing()
+  find_package(GTest REQUIRED)
+endif()

@@ -1,0 +1,60 @@
+#include "plugins/api/files.h"
+
+#include <fcntl.h>
+#include <unistd.h>
+
+#include <algorithm>
+#include <charconv>
+#include <filesystem>
+
+namespace kindred::plugins {
+
+File::File(const std::string& path, int flags, unsigned mode)
+    : descriptor_(::open(path.c_str(), flags | O_CLOEXEC, mode)) {}
+
+File::~File() {
+  if (is_open()) {
+    ::close(descriptor_);
+  }
+}
+
+int write_synced(const std::string& path, std::string_view content, unsigned mode) {
+  const File file(path, O_WRONLY | O_CREAT | O_TRUNC, mode);
+  while (file.is_open() && !content.empty()) {
+    const ssize_t written = ::write(file.get(), content.data(), content.size());
+    if (written < 0 && errno != EINTR) {
+      return errno;
+    }
+    content.remove_prefix(written > 0 ? static_cast<std::size_t>(written) : 0);
+  }
+  return file.is_open() && ::fsync(file.get()) == 0 ? 0 : errno;
+}
+
+int sync_path(const std::string& path) {
+  const File file(path, O_RDONLY);
+  return file.is_open() && ::fsync(file.get()) == 0 ? 0 : errno;
+}
+
+std::uint64_t file_number(std::string_view path, std::string_view suffix) {
+  const std::string_view name = path.substr(path.rfind('/') + 1);
+  const char* const end = name.data() + name.size();
+  std::uint64_t number = 0;
+  const auto [rest, error] = std::from_chars(name.data(), end, number);
+  return error == std::errc() && std::string_view(rest, end) == suffix ? number : 0;
+}
+
+int list_numbered_files(const std::string& dir, std::string_view suffix,
+                        std::vector<std::uint64_t>* numbers) {
+  numbers->clear();
+  std::error_code error;
+  for (std::filesystem::directory_iterator it(dir, error), end; !error && it != end;
+       it.increment(error)) {
+    if (const std::uint64_t number = file_number(it->path().native(), suffix); number != 0) {
+      numbers->push_back(number);
+    }
+  }
+  std::ranges::sort(*numbers);
+  return error == std::errc::no_such_file_or_directory ? 0 : error.value();
+}
+
+}  // namespace kindred::plugins

@@ -1,0 +1,66 @@
+// File system helpers shared by the built-in engines.
+#pragma once
+
+#include <cerrno>
+#include <cstdint>
+#include <cstring>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "plugins/api/status.h"
+
+namespace kindred::plugins {
+
+constexpr StatusCode status_code_of_errno(int error) {
+  switch (error) {
+    case ENOSPC:
+    case EDQUOT:
+      return StatusCode::kNoSpace;
+    case EROFS:
+      return StatusCode::kReadOnly;
+    default:
+      return StatusCode::kIoError;
+  }
+}
+
+// Opens a file descriptor and closes it on destruction. If opening fails, errno holds the reason.
+class File {
+ public:
+  File(const std::string& path, int flags, unsigned mode = 0600);
+  ~File();
+  File(const File&) = delete;
+  File& operator=(const File&) = delete;
+
+  bool is_open() const { return descriptor_ >= 0; }
+  int get() const { return descriptor_; }
+
+ private:
+  const int descriptor_;
+};
+
+// Creates or truncates a file, writes `content` and syncs it. Returns 0 or an errno value.
+int write_synced(const std::string& path, std::string_view content, unsigned mode = 0600);
+// Syncs a file or directory to disk. Returns 0 or an errno value.
+int sync_path(const std::string& path);
+
+// Returns N for a path whose file name is N followed by `suffix`, and 0 for any other path.
+std::uint64_t file_number(std::string_view path, std::string_view suffix);
+// Lists the file_number() of each matching file in `dir`, in ascending order. A missing directory
+// counts as empty. Returns 0 or an errno value.
+int list_numbered_files(const std::string& dir, std::string_view suffix,
+                        std::vector<std::uint64_t>* numbers);
+
+// These write and read a fixed-size number in the machine's byte order.
+template <typename Number>
+void append_native(std::string* to, Number number) {
+  to->append(reinterpret_cast<const char*>(&number), sizeof number);
+}
+template <typename Number>
+Number read_native(const char* from) {
+  Number number;
+  std::memcpy(&number, from, sizeof number);
+  return number;
+}
+
+}  // namespace kindred::plugins

@@ -1,0 +1,76 @@
+#pragma once
+
+#include <boost/intrusive/set.hpp>
+#include <boost/intrusive/unordered_set.hpp>
+
+#include <array>
+#include <span>
+#include <vector>
+
+#include "plugins/memory/record.h"
+
+namespace kindred::plugins::memory {
+
+// Owns the memory engine's records. Each is in a hash table for point lookups and in a tree for
+// scans. Both containers are intrusive, so no change to the index can fail. Not thread-safe.
+class RecordIndex {
+ public:
+  ~RecordIndex();
+
+  // Returns the record for `key`, or null.
+  Record* find(std::string_view key) { return find(key, Record::hash_of(key)); }
+  // Prefetches the memory that find() will access for these keys, so that cache misses overlap.
+  void prefetch(std::span<const std::string_view> keys);
+  // These return iterators over the records in key order.
+  auto lower_bound(std::string_view key) { return tree_.lower_bound(key); }
+  auto end() { return tree_.end(); }
+
+  // Adds a record, replacing any record with the same key.
+  void put(Record::Ptr owned);
+  // Changes the value of an existing key without allocating. Returns false if that is not possible.
+  bool overwrite(std::string_view key, std::string_view value);
+  // Removes and frees a record. Iterators to other records stay valid.
+  void erase(Record& record);
+
+  std::size_t size() const { return tree_.size(); }
+  // Returns the total size of all keys and values.
+  std::uint64_t data_bytes() const { return data_bytes_; }
+
+ private:
+  struct KeyOf {
+    using type = std::string_view;
+    type operator()(const Record& record) const { return record.key(); }
+  };
+  struct StoredHash {
+    std::size_t operator()(const Record& record) const { return record.hash(); }
+  };
+  struct SameKey {
+    bool operator()(const Record& a, const Record& b) const {
+      return a.hash() == b.hash() && a.key() == b.key();
+    }
+  };
+  using HashSet = boost::intrusive::unordered_set<Record, boost::intrusive::hash<StoredHash>,
+                                                  boost::intrusive::equal<SameKey>,
+                                                  boost::intrusive::power_2_buckets<true>>;
+  using Buckets = std::vector<HashSet::bucket_type>;
+
+  struct Table {
+    static constexpr std::size_t kBucketsMin = 8;
+    void resize_if_needed();
+    std::size_t bucket_of(std::uint32_t hash) const { return hash & (buckets.size() - 1); }
+
+    Buckets buckets = Buckets(kBucketsMin);
+    HashSet records{HashSet::bucket_traits(buckets.data(), buckets.size())};
+  };
+
+  Record* find(std::string_view key, std::uint32_t hash);
+  Table& table_of(std::uint32_t hash) { return tables_[hash >> 24]; }
+
+  // The top byte of a key's hash selects its table. Rehashing a single table with millions of keys
+  // would stall the worker.
+  std::array<Table, 256> tables_;
+  boost::intrusive::set<Record, boost::intrusive::key_of_value<KeyOf>> tree_;
+  std::uint64_t data_bytes_ = 0;
+};
+
+}  // namespace kindred::plugins::memory

@@ -1,0 +1,179 @@
+#include "protocol/peer/control/notification_bytes.h"
+
+#include <utility>
+
+#include "protocol/record/bytes.h"
+#include "replication/keyspace/full_key.h"
+
+namespace kindred {
+
+namespace {
+
+enum NotificationKind : uint8_t { kChangeReport = 2, kPollRequest, kPollReply };
+
+void write(ByteWriter& writer, const NodeSubscription& subscription) {
+  writer.u32(subscription.classes);
+  writer.varint(subscription.set_stamp);
+  writer.boolean(subscription.tracks);
+}
+
+void write(ByteWriter& writer, const ChangeReport& report) {
+  writer.u8(kChangeReport);
+  writer.u64(report.run);
+  writer.varint(report.sequence);
+  write(writer, report.own);
+  write(writer, report.known);
+  const Changes& changes = report.changes;
+  writer.varint(changes.votes.size());
+  for (const ExpiryVote& vote : changes.votes) {
+    writer.u8(vote.database);
+    writer.sized(vote.key);
+    writer.u64(vote.at_ms);
+    writer.u8(vote.needed);
+  }
+  writer.varint(changes.events.size());
+  for (const KeyEvent& event : changes.events) {
+    writer.u8(event.database);
+    writer.sized(event.key);
+    writer.sized(event.name);
+    writer.u32(event.event_class);
+  }
+  writer.varint(changes.keys.size());
+  for (const ChangedKey& changed : changes.keys) {
+    writer.sized(changed.key);
+  }
+  writer.boolean(changes.all_keys);
+  writer.varint(report.peers_up.size());
+  for (const NodeId peer : report.peers_up) {
+    writer.u64(peer);
+  }
+}
+
+void write(ByteWriter& writer, const PollRequest& ask) {
+  writer.u8(kPollRequest);
+  writer.u64(ask.id);
+  writer.u8(static_cast<uint8_t>(ask.query.kind));
+  writer.boolean(ask.query.of_shard_channels);
+  writer.varint(ask.query.number);
+  writer.varint(ask.query.words.size());
+  const size_t large_bytes = ask.query.large_message.size();
+  for (const std::string& word : ask.query.words) {
+    large_bytes != 0 && &word == &ask.query.words.back() ? writer.varint(large_bytes)
+                                                         : writer.sized(word);
+  }
+}
+
+void write(ByteWriter& writer, const PollReply& answer) {
+  writer.u8(kPollReply);
+  writer.u64(answer.id);
+  writer.varint(answer.tally.size());
+  for (const auto& [name, count] : answer.tally) {
+    writer.sized(name);
+    writer.varint(count);
+  }
+}
+
+// Braced initializers are evaluated from left to right, so the fields are read in order.
+NodeSubscription read_subscription(ByteReader& reader) {
+  return {reader.u32(), reader.varint(), reader.boolean()};
+}
+std::string read_word(ByteReader& reader) {
+  return std::string(reader.sized());
+}
+
+uint8_t read_database(ByteReader& reader) {
+  const uint8_t database = reader.u8();
+  if (database >= kDatabases) {
+    reader.fail();
+  }
+  return database;
+}
+
+ChangeReport read_change_report(ByteReader& reader) {
+  ChangeReport report{
+      reader.u64(), reader.varint(), read_subscription(reader), read_subscription(reader), {}};
+  Changes& changes = report.changes;
+  for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
+    changes.votes.push_back({read_database(reader), read_word(reader), reader.u64(), reader.u8()});
+  }
+  for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
+    changes.events.push_back(
+        {read_database(reader), read_word(reader), read_word(reader), reader.u32()});
+  }
+  for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
+    changes.keys.push_back({read_word(reader)});
+  }
+  changes.all_keys = reader.boolean();
+  for (size_t left = reader.count(sizeof(NodeId)); left > 0 && reader.ok(); --left) {
+    report.peers_up.push_back(reader.u64());
+  }
+  return report;
+}
+
+bool has_valid_arguments(const PollQuery& query) {
+  switch (query.kind) {
+    case PollQuery::Kind::kPublish:
+      return query.words.size() == 2;
+    case PollQuery::Kind::kReceivers:
+    case PollQuery::Kind::kChannels:
+    case PollQuery::Kind::kScriptRuns:
+    case PollQuery::Kind::kScriptVerdict:
+      return query.words.size() == 1;
+    default:
+      return query.kind <= PollQuery::Kind::kScriptVerdict;
+  }
+}
+
+PollRequest read_poll_request(ByteReader& reader) {
+  PollRequest ask{
+      reader.u64(),
+      {static_cast<PollQuery::Kind>(reader.u8()), reader.boolean(), {}, reader.varint()}};
+  for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
+    ask.query.kind == PollQuery::Kind::kPublish&& left == 1
+        ? ask.query.add_message(reader.sized())
+        : ask.query.words.push_back(read_word(reader));
+  }
+  if (!has_valid_arguments(ask.query)) {
+    reader.fail();
+  }
+  return ask;
+}
+
+PollReply read_poll_reply(ByteReader& reader) {
+  PollReply answer{reader.u64(), {}};
+  for (size_t left = reader.count(2); left > 0 && reader.ok(); --left) {
+    std::string name = read_word(reader);
+    answer.tally[std::move(name)] = reader.varint();
+  }
+  return answer;
+}
+
+}  // namespace
+
+std::string encode_notifications(const NotificationMessage& message) {
+  std::string bytes;
+  ByteWriter writer(&bytes);
+  std::visit([&writer](const auto& content) { write(writer, content); }, message);
+  return bytes;
+}
+
+std::optional<NotificationMessage> decode_notifications(std::string_view bytes) {
+  ByteReader reader(bytes);
+  NotificationMessage message;
+  switch (reader.u8()) {
+    case kChangeReport:
+      message = read_change_report(reader);
+      break;
+    case kPollRequest:
+      message = read_poll_request(reader);
+      break;
+    case kPollReply:
+      message = read_poll_reply(reader);
+      break;
+    default:
+      return std::nullopt;
+  }
+  return reader.complete() ? std::optional(std::move(message)) : std::nullopt;
+}
+
+}  // namespace kindred

@@ -1,0 +1,156 @@
+#include "protocol/peer/control/peer_messages.h"
+
+#include "protocol/scripts/catalog_bytes.h"
+#include "protocol/record/bytes.h"
+#include "replication/ring/slot.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kHostBytesMax = 255;
+
+// The maximum number of writer IDs accepted in one message. Valid requests contain far fewer.
+constexpr size_t kActorsMax = 1024;
+
+enum class ControlKind : uint8_t {
+  kCountKeys = 1,
+  kCountKeysReply = 2,
+  kActorsRequest = 3,
+  kActorsReply = 4,
+  kDrainNotice = 5,
+  kMakeBackup = 6,
+  kBackupReply = 7,
+  kProgressNotice = 8,
+  kCatalog = 17,
+};
+
+void write_actors(ByteWriter& writer, ControlKind kind, uint64_t id,
+                  const std::vector<ActorId>& actors) {
+  writer.u8(static_cast<uint8_t>(kind));
+  writer.u64(id);
+  writer.varint(actors.size());
+  for (const ActorId actor : actors) {
+    writer.u64(actor);
+  }
+}
+
+std::vector<ActorId> read_actors(ByteReader& reader) {
+  std::vector<ActorId> actors(reader.count(sizeof(ActorId), kActorsMax));
+  for (ActorId& actor : actors) {
+    actor = reader.u64();
+  }
+  return actors;
+}
+
+}  // namespace
+
+std::string encode_hello(const LinkHello& hello) {
+  std::string bytes;
+  ByteWriter writer(&bytes);
+  writer.u64(hello.node);
+  writer.sized(hello.peer_address.host);
+  writer.u16(hello.peer_address.port);
+  return bytes;
+}
+
+bool decode_hello(std::string_view bytes, LinkHello* hello) {
+  ByteReader reader(bytes);
+  hello->node = reader.u64();
+  hello->peer_address.host = reader.sized();
+  hello->peer_address.port = reader.u16();
+  return reader.complete() && hello->peer_address.host.size() <= kHostBytesMax;
+}
+
+std::string encode_control(const ControlMessage& message) {
+  std::string bytes;
+  ByteWriter writer(&bytes);
+  if (const auto* count = std::get_if<CountKeys>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kCountKeys));
+    writer.u64(count->id);
+    writer.varint(count->partitions.size());
+    for (const uint16_t partition : count->partitions) {
+      writer.u16(partition);
+    }
+    writer.u8(count->database);
+  } else if (const auto* reply = std::get_if<CountKeysReply>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kCountKeysReply));
+    writer.u64(reply->id);
+    writer.u64(reply->keys);
+  } else if (const auto* asked = std::get_if<ActorsRequest>(&message)) {
+    write_actors(writer, ControlKind::kActorsRequest, asked->id, asked->actors);
+  } else if (const auto* known = std::get_if<ActorsReply>(&message)) {
+    write_actors(writer, ControlKind::kActorsReply, known->id, known->own);
+  } else if (const auto* backup = std::get_if<MakeBackup>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kMakeBackup));
+    writer.u64(backup->id);
+    writer.sized(backup->name);
+  } else if (const auto* made = std::get_if<BackupReply>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kBackupReply));
+    writer.u64(made->id);
+    writer.sized(made->error);
+    writer.sized(made->directory);
+  } else if (const auto* work = std::get_if<ProgressNotice>(&message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kProgressNotice));
+    writer.u64(work->id);
+  } else if (std::holds_alternative<DrainNotice>(message)) {
+    writer.u8(static_cast<uint8_t>(ControlKind::kDrainNotice));
+  } else {
+    writer.u8(static_cast<uint8_t>(ControlKind::kCatalog));
+    write_catalog_message(writer, std::get<CatalogMessage>(message));
+  }
+  return bytes;
+}
+
+std::string control_frame(const FrameOrigin& origin, const ControlMessage& message) {
+  std::string frame;
+  encode_frame(FrameKind::kControl, origin, encode_control(message), &frame);
+  return frame;
+}
+
+bool decode_control(std::string_view bytes, ControlMessage* message) {
+  ByteReader reader(bytes);
+  // Braced initializers are evaluated from left to right, so the fields are read in order.
+  switch (static_cast<ControlKind>(reader.u8())) {
+    case ControlKind::kCountKeys: {
+      CountKeys count;
+      count.id = reader.u64();
+      const size_t size = reader.count(sizeof(uint16_t), kSlotCount);
+      count.partitions.reserve(size);
+      for (size_t i = 0; i < size; ++i) {
+        count.partitions.push_back(reader.u16());
+      }
+      const DatabaseId database = count.database = reader.u8();
+      *message = std::move(count);
+      return reader.complete() && database < kDatabases;
+    }
+    case ControlKind::kCountKeysReply:
+      *message = CountKeysReply{reader.u64(), reader.u64()};
+      return reader.complete();
+    case ControlKind::kActorsRequest:
+      *message = ActorsRequest{reader.u64(), read_actors(reader)};
+      return reader.complete();
+    case ControlKind::kActorsReply:
+      *message = ActorsReply{reader.u64(), read_actors(reader)};
+      return reader.complete();
+    case ControlKind::kDrainNotice:
+      *message = DrainNotice{};
+      return reader.complete();
+    case ControlKind::kMakeBackup:
+      *message = MakeBackup{reader.u64(), std::string(reader.sized())};
+      return reader.complete();
+    case ControlKind::kBackupReply:
+      *message =
+          BackupReply{reader.u64(), std::string(reader.sized()), std::string(reader.sized())};
+      return reader.complete();
+    case ControlKind::kProgressNotice:
+      *message = ProgressNotice{reader.u64()};
+      return reader.complete();
+    case ControlKind::kCatalog:
+      *message = read_catalog_message(reader);
+      return reader.complete();
+  }
+  return false;
+}
+
+}  // namespace kindred

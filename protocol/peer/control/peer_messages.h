@@ -1,0 +1,90 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <string_view>
+#include <variant>
+#include <vector>
+
+#include "protocol/peer/framing/frame.h"
+#include "replication/catalog/messages.h"
+#include "replication/causal/dot.h"
+#include "replication/membership/cluster.h"
+#include "replication/ports/messages.h"
+
+namespace kindred {
+
+/// The first message on a link. It identifies the sender and gives the address for replies.
+struct LinkHello {
+  NodeId node = 0;
+  Address peer_address;
+  friend bool operator==(const LinkHello&, const LinkHello&) = default;
+};
+
+/// Asks a peer for the number of live keys in its replicas of `partitions`, for DBSIZE.
+struct CountKeys {
+  uint64_t id = 0;
+  std::vector<uint16_t> partitions;
+  DatabaseId database = 0;
+  friend bool operator==(const CountKeys&, const CountKeys&) = default;
+};
+struct CountKeysReply {
+  uint64_t id = 0;
+  uint64_t keys = 0;
+  friend bool operator==(const CountKeysReply&, const CountKeysReply&) = default;
+};
+
+/// Asks a peer which of the writer IDs in `actors` its replicas use, so that DCONTEXT can show node
+/// names.
+struct ActorsRequest {
+  uint64_t id = 0;
+  std::vector<ActorId> actors;
+  friend bool operator==(const ActorsRequest&, const ActorsRequest&) = default;
+};
+struct ActorsReply {
+  uint64_t id = 0;
+  std::vector<ActorId> own;
+  friend bool operator==(const ActorsReply&, const ActorsReply&) = default;
+};
+
+/// Reports that the large request or key identified by `id` is still being processed. See
+/// LargeRequests.
+struct ProgressNotice {
+  MessageId id = 0;
+  friend bool operator==(const ProgressNotice&, const ProgressNotice&) = default;
+};
+
+/// Announces that RING DRAIN is in effect on the sender, so it should not coordinate requests. The
+/// announcement expires quickly, so the sender repeats it periodically until shutdown.
+struct DrainNotice {
+  friend bool operator==(const DrainNotice&, const DrainNotice&) = default;
+};
+
+/// Asks a peer to back up its data under `name`, for RING BACKUP.
+struct MakeBackup {
+  uint64_t id = 0;
+  std::string name;
+  friend bool operator==(const MakeBackup&, const MakeBackup&) = default;
+};
+struct BackupReply {
+  uint64_t id = 0;
+  std::string error;      // Empty on success.
+  std::string directory;  // The backup's path on the sender's machine.
+  friend bool operator==(const BackupReply&, const BackupReply&) = default;
+};
+
+/// A message between nodes that is neither data replication nor membership traffic.
+using ControlMessage =
+    std::variant<CountKeys, CountKeysReply, ActorsRequest, ActorsReply, DrainNotice, MakeBackup,
+                 BackupReply, ProgressNotice, CatalogMessage>;
+
+/// These functions encode and decode the payloads of kHello and kControl frames. The decoders
+/// return false for malformed input.
+std::string encode_hello(const LinkHello& hello);
+[[nodiscard]] bool decode_hello(std::string_view bytes, LinkHello* hello);
+std::string encode_control(const ControlMessage& message);
+[[nodiscard]] bool decode_control(std::string_view bytes, ControlMessage* message);
+/// Returns a complete kControl frame that contains the message.
+std::string control_frame(const FrameOrigin& origin, const ControlMessage& message);
+
+}  // namespace kindred

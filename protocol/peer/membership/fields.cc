@@ -1,0 +1,46 @@
+#include "protocol/peer/membership/fields.h"
+
+#include "protocol/record/node_file.h"
+
+namespace kindred::membership_codec {
+
+void FieldWriter::required_config(const std::shared_ptr<const ClusterConfig>& config) {
+  std::string encoded;
+  encode_cluster(*config, &encoded);
+  bytes_.sized(encoded);
+}
+
+void FieldWriter::optional_config(const std::shared_ptr<const ClusterConfig>& config) {
+  bytes_.boolean(config != nullptr);
+  if (config != nullptr) {
+    required_config(config);
+  }
+}
+
+void FieldReader::required_config(std::shared_ptr<const ClusterConfig>& config) {
+  const std::string_view encoded = bytes_.sized();
+  auto read = std::make_shared<ClusterConfig>();
+  if (!bytes_.ok() || decode_cluster(encoded, read.get()) != ClusterBytes::kValid ||
+      !is_valid(*read)) {
+    bytes_.fail();
+    return;
+  }
+  config = std::move(read);
+}
+
+void FieldReader::optional_config(std::shared_ptr<const ClusterConfig>& config) {
+  if (bytes_.boolean()) {
+    required_config(config);
+  }
+}
+
+void FieldReader::field(std::string& text) {
+  const std::string_view bytes = bytes_.sized();
+  if (bytes.size() > kNameBytesMax) {
+    bytes_.fail();
+    return;
+  }
+  text.assign(bytes);
+}
+
+}  // namespace kindred::membership_codec

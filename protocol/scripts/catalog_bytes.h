@@ -1,0 +1,21 @@
+#pragma once
+
+#include <string>
+#include <string_view>
+
+#include "protocol/record/bytes.h"
+#include "replication/catalog/messages.h"
+
+namespace kindred {
+
+/// These encode and decode a message between nodes. Malformed input marks the reader as failed.
+void write_catalog_message(ByteWriter& writer, const CatalogMessage& message);
+[[nodiscard]] CatalogMessage read_catalog_message(ByteReader& reader);
+
+/// Encodes the file that stores one section of the catalog: its entries, then a checksum.
+[[nodiscard]] std::string encode_catalog_file(const CatalogUpdate& contents);
+/// Decodes the file of the section `contents->kind`. Returns false if the file is damaged.
+/// `contents` then holds only the entries, if any, that are known to be intact.
+[[nodiscard]] bool decode_catalog_file(std::string_view file, CatalogUpdate* contents);
+
+}  // namespace kindred

@@ -1,0 +1,333 @@
+#include "replication/atomic/commit/participant.h"
+
+#include <algorithm>
+#include <unordered_set>
+#include <utility>
+
+#include "replication/atomic/commit/step_router.h"
+#include "replication/base/assert.h"
+#include "replication/keyspace/key_groups.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint64_t kInquiryIntervalUs = 100'000;
+/// The maximum amount of key data that one participant copies to the coordinator. It limits the
+/// coordinator's memory use for a transaction on many keys.
+constexpr size_t kCopiedBytesPerParticipant = size_t{512} << 10;
+
+}  // namespace
+
+StepResult StepResult::immediate(StepReply::Status status, Outcome outcome) {
+  auto reply = std::make_shared<StepReply>();
+  reply->status = status;
+  return {std::make_shared<const Outcome>(std::move(outcome)), std::move(reply)};
+}
+
+StepResult StepResult::confirmed(StepReply::Status status) {
+  StepResult result = immediate(status);
+  result.awaits_log = true;
+  return result;
+}
+
+std::function<bool(const KeyRef&)> keys_closed_for_migration(const ClusterConfig& cluster) {
+  if (cluster.key_migration.phase != KeyMigration::Phase::kClosing) {
+    return {};
+  }
+  return [before = KeyGroups(cluster.keyspaces),
+          after = KeyGroups(cluster.key_migration.other)](const KeyRef& key) {
+    const DatabaseId database = database_of(key.key);
+    return before.slot_of(database, key_name(key.key)) !=
+           after.slot_of(database, key_name(key.key));
+  };
+}
+
+Participant::Participant(TermState& term, const TransactionStep& step, Now now)
+    : term_(term),
+      record_{step.transaction, {}},
+      locks_(term.context, term.partition(), step.age),
+      incarnation_(term.next_number()),
+      copy_budget_(kCopiedBytesPerParticipant),
+      inquire_at_us_(now.mono_us + kInquiryIntervalUs) {
+  staged_.emplace(term, locks_);
+}
+
+Participant::Participant(TermState& term, const TransactionRecords::Logged<PrepareRecord>& logged)
+    : term_(term),
+      record_(*logged.record),
+      locks_(term.context, term.partition(), {}),
+      phase_(Phase::kPrepared),
+      logged_in_(logged.index()),
+      must_sync_(logged.entry->must_sync) {
+  ++term_.core.metrics.prepared_transactions;
+  if (!KINDRED_BUG(prepared_locks_not_restored)) {
+    hold_prepared_keys();
+  }
+}
+
+Participant::~Participant() {
+  set_error_for_waiters(OutcomeCode::kOk);
+  term_.core.metrics.prepared_transactions -= logged_in_ != 0 ? 1 : 0;
+  for (WorkingKey* key : prepared_keys_) {
+    key->prepared.reset();
+  }
+  // Reads that wait for these keys are not in the lock queues, so releasing the locks would not
+  // wake them.
+  term_.wake();
+}
+
+std::optional<StepResult> Participant::try_step(const ExecuteRequest& request, Now now) {
+  using Kind = TransactionStep::Kind;
+  const TransactionStep& step = *request.step;
+  if (step.kind == Kind::kCommit || step.kind == Kind::kAbort) {
+    resolve(step.kind == Kind::kCommit);
+    return step.kind == Kind::kCommit ? StepResult::confirmed(StepReply::Status::kOk)
+                                      : StepResult::immediate(StepReply::Status::kOk);
+  }
+  if (phase_ != Phase::kActive) {
+    return step.kind == Kind::kPrepare ? StepResult::confirmed(StepReply::Status::kOk)
+                                       : StepResult::immediate(StepReply::Status::kAborted);
+  }
+  const bool is_new = step.number == step_ + 1 && (step_ == 0 || result_);
+  if ((step.number != 1 && step.incarnation != incarnation_) || (!is_new && step.number != step_)) {
+    return StepResult::immediate(StepReply::Status::kAborted);
+  }
+  if (is_new) {
+    step_ = step.number;
+    result_.reset();
+    staged_->set_time({step.now_ms, step.earliest_now_ms});
+    term_.advance_time(now, step.now_ms);
+    inquire_at_us_ = now.mono_us + kInquiryIntervalUs;
+  }
+  if (!result_) {
+    result_ = try_next_step(request, is_new, now);
+  }
+  return result_;
+}
+
+std::optional<StepResult> Participant::try_next_step(const ExecuteRequest& request, bool is_new,
+                                                     Now now) {
+  using Kind = TransactionStep::Kind;
+  const Kind kind = request.step->kind;
+  const bool is_ready = staged_->poll(now);
+  if (kind == Kind::kLock) {
+    return lock(*request.step, is_new, now);
+  }
+  if (!is_ready) {
+    return std::nullopt;
+  }
+  if (kind == Kind::kValidate) {
+    staged_->commit_reads();
+    phase_ = Phase::kEnded;
+    return StepResult::confirmed(StepReply::Status::kOk);
+  }
+  return kind == Kind::kRun ? execute(request.operation.get()) : prepare(request, now);
+}
+
+/// Aborts the transaction in this partition and returns the reply for the coordinator. If no
+/// `error` is given, the coordinator retries the transaction.
+StepResult Participant::refuse(Outcome error) {
+  KINDRED_ASSERT(phase_ == Phase::kActive, "A prepared participant does not abort by itself.");
+  phase_ = Phase::kEnded;
+  return StepResult::immediate(StepReply::Status::kAborted, std::move(error));
+}
+
+std::optional<StepResult> Participant::lock(const TransactionStep& step, bool is_new, Now now) {
+  const ShardCore& core = term_.core;
+  for (size_t i = 0; is_new && i < step.keys.size(); ++i) {
+    const KeyRef key = core.topology.with_partition(step.keys[i].ref());
+    if (key.partition != term_.partition() || key.hint_for != 0) {
+      return refuse();
+    }
+    staged_->open(key);
+  }
+  if (!staged_->poll(now)) {
+    std::optional<Outcome> error = staged_->error();
+    return error ? std::optional(refuse(std::move(*error))) : std::nullopt;
+  }
+  auto reply = std::make_shared<StepReply>();
+  reply->has_waited = locks_.has_waited();
+  reply->incarnation = incarnation_;
+  reply->above = {std::max(core.clock.highest(), core.round_marks.stamp_floor(term_.partition())),
+                  term_.working_set.actor()};
+  for (const KeyHolder& key : step.keys) {
+    if (!staged_->is_open(key.ref())) {
+      return refuse();
+    }
+    reply->keys.push_back(staged_->describe(key.ref(), &copy_budget_));
+  }
+  return StepResult{std::make_shared<const Outcome>(), std::move(reply)};
+}
+
+std::optional<StepResult> Participant::execute(const OwnedOperation* request) {
+  if (request == nullptr || !staged_->is_open(request->operation.key) ||
+      request->operation.modification == Modification::kProcedure) {
+    return refuse();
+  }
+  if (!staged_->precompute(request->operation)) {
+    return std::nullopt;
+  }
+  return StepResult::immediate(StepReply::Status::kOk, staged_->run(request->operation));
+}
+
+std::optional<StepResult> Participant::prepare(const ExecuteRequest& request, Now now) {
+  if (!encoder_) {
+    const OutcomeCode error = term_.working_set.size_error(staged_->written_bytes() +
+                                                           effect_bytes(request.step->effects));
+    if (error != OutcomeCode::kOk) {
+      return refuse(failure(error));
+    }
+    encoder_.emplace(term_.context, term_.partition(), staged_->changes(/*of_copies=*/false));
+  }
+  if (!encoder_->is_done()) {
+    return std::nullopt;
+  }
+  record_.effects = request.step->effects;
+  merge_effects(encoder_->take(), &record_.effects);
+  if (!may_prepare()) {
+    return refuse();
+  }
+  for (const KeyEffect& effect : record_.effects) {
+    term_.core.clock.observe(now.cluster_ms, effect.highest.stamp);
+  }
+  staged_->commit_reads();
+  staged_.reset();
+  phase_ = Phase::kPrepared;
+  // Cancel any pending abort after a failed inquiry, because a prepared participant must not abort
+  // on its own.
+  commits_.reset();
+  must_sync_ = request.synced > 0;
+  ++term_.core.metrics.prepared_transactions;
+  set_error_for_waiters(OutcomeCode::kOk);
+  hold_prepared_keys();
+  log_record();
+  return KINDRED_BUG(vote_before_commit) ? StepResult::immediate(StepReply::Status::kOk)
+                                         : StepResult::confirmed(StepReply::Status::kOk);
+}
+
+/// Returns true if every written key is locked, occurs only once and is not about to be migrated.
+/// Migrating keys are refused because this node may already have reported that all writes to them
+/// have finished.
+bool Participant::may_prepare() const {
+  const auto is_closed = keys_closed_for_migration(term_.core.topology.cluster());
+  std::unordered_set<std::string_view> names;
+  return std::ranges::all_of(record_.effects, [&](const KeyEffect& effect) {
+    const KeyRef key = effect.key.ref();
+    return staged_->is_open(key) && names.insert(key.key).second && !(is_closed && is_closed(key));
+  });
+}
+
+/// Keeps the locks of the written keys, and releases the others.
+void Participant::hold_prepared_keys() {
+  std::vector<const KeyLock*> kept;
+  for (const KeyEffect& effect : record_.effects) {
+    WorkingKey& key = term_.working_set.get(term_.core.topology.with_partition(effect.key.ref()));
+    if (key.lock.holder != nullptr && key.lock.holder != &locks_) {
+      // Only a faulty peer or a damaged log can prepare a key that another transaction has locked.
+      // Leave the lock with its holder. Aborting would crash every leader that inherits the record.
+      continue;
+    }
+    const bool is_locked = locks_.acquire(key.lock);
+    KINDRED_ASSERT(is_locked, "A prepared transaction never waits for a lock.");
+    key.prepared = effect.highest;
+    prepared_keys_.push_back(&key);
+    kept.push_back(&key.lock);
+  }
+  std::ranges::sort(kept);
+  locks_.release_if(
+      [&kept](const KeyLock& lock) { return !std::ranges::binary_search(kept, &lock); });
+}
+
+void Participant::log_record() {
+  OpenBatch& batch = term_.batch;
+  batch.prepared.push_back(record_);
+  batch.bytes += effect_bytes(record_.effects);
+  batch.must_sync = batch.must_sync || must_sync_;
+  logged_in_ = term_.open_index();
+}
+
+void Participant::resolve(bool commits) {
+  if (phase_ == Phase::kActive) {
+    // Nothing was prepared here, so just release the locks. Even if the transaction committed, it
+    // did not use this partition's keys.
+    phase_ = Phase::kEnded;
+  }
+  if (phase_ != Phase::kPrepared) {
+    return;
+  }
+  OpenBatch& batch = term_.batch;
+  batch.resolved.push_back(record_.transaction);
+  set_error_for_waiters(OutcomeCode::kOk);
+  phase_ = commits ? Phase::kCommitting : Phase::kEnded;
+  if (commits) {
+    batch.bytes += effect_bytes(record_.effects);
+    batch.must_sync = batch.must_sync || must_sync_;
+    std::ranges::move(std::exchange(record_.effects, {}), std::back_inserter(batch.committed));
+    logged_in_ = term_.open_index();
+  }
+}
+
+void Participant::run(LogIndex relog_through, Now now) {
+  if (phase_ == Phase::kCommitting) {
+    if (term_.log.applied() >= logged_in_ || KINDRED_BUG(unlocked_before_applied)) {
+      for (WorkingKey* key : prepared_keys_) {
+        term_.working_set.unload(*key);
+      }
+      phase_ = Phase::kEnded;
+    }
+    return;
+  }
+  if (term_.batch.is_full()) {
+    return;
+  }
+  if (commits_) {
+    return resolve(*commits_);
+  }
+  if (phase_ == Phase::kPrepared && logged_in_ <= relog_through) {
+    log_record();
+  }
+  const bool has_new_wound =
+      phase_ == Phase::kActive && locks_.is_wounded() && !has_reported_wound_;
+  if (!is_inquiring_ && (has_new_wound || now.mono_us >= inquire_at_us_)) {
+    inquire();
+  }
+}
+
+void Participant::inquire() {
+  is_inquiring_ = true;
+  has_reported_wound_ = locks_.is_wounded();
+  TransactionStep step;
+  step.kind = locks_.is_wounded() ? TransactionStep::Kind::kWound : TransactionStep::Kind::kInquire;
+  step.transaction = record_.transaction;
+  term_.context.steps.send(
+      term_.partition(), record_.transaction.home, std::move(step), {},
+      guard_([this](const ExecuteReply& reply, Now now) { on_inquiry_reply(reply, now); }));
+}
+
+void Participant::on_inquiry_reply(const ExecuteReply& reply, Now now) {
+  is_inquiring_ = false;
+  inquire_at_us_ = now.mono_us + kInquiryIntervalUs;
+  term_.wake();
+  if (phase_ == Phase::kCommitting) {
+    return;
+  }
+  if (reply.step == nullptr && (phase_ == Phase::kActive || KINDRED_BUG(prepared_aborted_alone))) {
+    commits_ = false;
+  } else if (reply.step == nullptr) {
+    set_error_for_waiters(OutcomeCode::kKeyInDoubt);
+  } else if (reply.step->status == StepReply::Status::kOk) {
+    set_error_for_waiters(reply.outcome->code);
+  } else {
+    commits_ = reply.step->status == StepReply::Status::kCommitted;
+  }
+}
+
+void Participant::set_error_for_waiters(OutcomeCode error) {
+  uint64_t& in_doubt = term_.core.metrics.in_doubt_transactions;
+  in_doubt -= locks_.error_for_waiters() == OutcomeCode::kKeyInDoubt ? 1 : 0;
+  in_doubt += error == OutcomeCode::kKeyInDoubt ? 1 : 0;
+  locks_.set_error_for_waiters(error);
+}
+
+}  // namespace kindred

@@ -1,0 +1,218 @@
+#include "replication/atomic/commit/remote_keys.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/atomic/commit/step_router.h"
+#include "replication/atomic/log/majority.h"
+#include "replication/base/assert.h"
+
+namespace kindred {
+
+namespace {
+
+Outcome no_majority_error(const ShardCore& core, uint16_t partition) {
+  Outcome error = failure(OutcomeCode::kNoReplicas);
+  error.needed = static_cast<uint8_t>(
+      Majority(core, partition).size_for(core.topology.replica_count_of(partition)));
+  error.seen = std::min<uint8_t>(core.topology.replicas_up(partition), error.needed - 1);
+  return error;
+}
+
+}  // namespace
+
+RemoteKeys::RemoteKeys(TermState& term, const ExecuteRequest& request, const LockAge& age,
+                       StagedTransaction& staged)
+    : term_(term),
+      request_(request),
+      age_(age),
+      id_{term.partition(), term.next_number()},
+      staged_(staged) {}
+
+RemoteKeys::~RemoteKeys() {
+  for (const auto& [partition, participant] : participants_) {
+    if (participant.steps != 0) {
+      send_abort(partition);
+    }
+  }
+}
+
+bool RemoteKeys::lacks_majority() const {
+  return std::ranges::any_of(
+      participants_, [this](const auto& one) { return !is_majority_up(term_.core, one.first); });
+}
+
+bool RemoteKeys::uses_any(const std::function<bool(const KeyRef&)>& matches) const {
+  return std::ranges::any_of(names_, matches, &KeyHolder::ref);
+}
+
+bool RemoteKeys::open(const KeyRef& key) {
+  if (const auto known = keys_.find(key.key); known != keys_.end()) {
+    return known->second.is_locked;
+  }
+  names_.emplace_back().assign(key);
+  Participant& participant = participants_[key.partition];
+  if (participant.requested.empty()) {
+    unasked_.push_back(key.partition);
+  }
+  participant.requested.push_back(names_.back().ref());
+  keys_.emplace(participant.requested.back().key, Key{&participant, key.partition});
+  return false;
+}
+
+void RemoteKeys::send_locks() {
+  KINDRED_ASSERT(is_idle(), "A participant has at most one request in flight.");
+  for (const uint16_t partition : std::exchange(unasked_, {})) {
+    TransactionStep step;
+    step.kind = TransactionStep::Kind::kLock;
+    for (const KeyRef& key : participants_.at(partition).requested) {
+      step.keys.emplace_back().assign(key);
+    }
+    send(partition, std::move(step));
+  }
+}
+
+bool RemoteKeys::use(const KeyRef& key) {
+  const auto found = keys_.find(key.key);
+  if (found == keys_.end()) {
+    return false;
+  }
+  KINDRED_ASSERT(found->second.is_locked, "A procedure opens a key before it uses it.");
+  found->second.participant->is_used = true;
+  return !found->second.is_copied;
+}
+
+bool RemoteKeys::precompute(const Operation& operation) {
+  if (!result_ && is_idle()) {
+    TransactionStep step;
+    step.kind = TransactionStep::Kind::kRun;
+    send(keys_.at(operation.key.key).partition, std::move(step), &operation);
+  }
+  return result_.has_value();
+}
+
+Outcome RemoteKeys::take_result() {
+  KINDRED_ASSERT(result_.has_value(), "A procedure precomputes each operation.");
+  return *std::exchange(result_, std::nullopt);
+}
+
+void RemoteKeys::prepare(bool commits, std::vector<KeyEffect> effects_on_copies) {
+  KINDRED_ASSERT(is_idle() && !awaits_locks(),
+                 "A transaction prepares only after it has all its locks.");
+  std::map<uint16_t, TransactionStep> steps;
+  for (KeyEffect& effect : effects_on_copies) {
+    steps[effect.key.partition()].effects.push_back(std::move(effect));
+  }
+  for (auto next = participants_.begin(); next != participants_.end();) {
+    auto& [partition, participant] = *next;
+    TransactionStep& step = steps[partition];
+    const bool writes = commits && (participant.is_written || !step.effects.empty());
+    if (!participant.is_used || (!writes && KINDRED_BUG(reader_not_prepared))) {
+      send_abort(partition);
+      next = participants_.erase(next);
+    } else {
+      step.kind = writes ? TransactionStep::Kind::kPrepare : TransactionStep::Kind::kValidate;
+      merge_effects({}, &step.effects);
+      send(partition, std::move(step));
+      ++next;
+    }
+  }
+}
+
+DecisionRecord RemoteKeys::take_decision() {
+  KINDRED_ASSERT(is_idle() && !error_,
+                 "A transaction commits only after all participants have agreed.");
+  DecisionRecord decision{id_, request_.id, {}};
+  for (const auto& [partition, participant] : std::exchange(participants_, {})) {
+    decision.participants.push_back(partition);
+  }
+  return decision;
+}
+
+void RemoteKeys::send(uint16_t partition, TransactionStep step, const Operation* operation) {
+  Participant& participant = participants_.at(partition);
+  step.transaction = id_;
+  step.number = ++participant.steps;
+  step.incarnation = participant.incarnation;
+  step.age = age_;
+  step.now_ms = staged_.time().now_ms;
+  step.earliest_now_ms = staged_.time().earliest_now_ms;
+  ExecuteRequest request;
+  if (operation != nullptr) {
+    request.operation = std::make_shared<const OwnedOperation>(*operation);
+  } else if (step.kind == TransactionStep::Kind::kPrepare) {
+    request.replicas = request_.replicas;
+    request.synced = request_.synced;
+  }
+  const auto then = [this, partition, kind = step.kind](const ExecuteReply& reply, Now) {
+    --steps_in_flight_;
+    if (!error_) {
+      on_reply(partition, kind, reply);
+    }
+    if (is_idle() || error_) {
+      term_.wake();
+    }
+  };
+  ++steps_in_flight_;
+  term_.context.steps.send(id_.home, partition, std::move(step), std::move(request), guard_(then));
+}
+
+/// Sends an abort without waiting for a reply. A participant that misses it finds out when it next
+/// asks for the transaction's status.
+void RemoteKeys::send_abort(uint16_t partition) {
+  TransactionStep step;
+  step.kind = TransactionStep::Kind::kAbort;
+  step.transaction = id_;
+  term_.context.steps.send(id_.home, partition, std::move(step), {}, {});
+}
+
+void RemoteKeys::on_reply(uint16_t partition, TransactionStep::Kind kind,
+                          const ExecuteReply& reply) {
+  using Kind = TransactionStep::Kind;
+  if (reply.step == nullptr) {
+    error_ = reply.status == ExecuteReply::Status::kRefused
+                 ? no_majority_error(term_.core, partition)
+                 : failure(OutcomeCode::kLocksLost);
+    return;
+  }
+  Participant& participant = participants_.at(partition);
+  const Outcome& outcome = *reply.outcome;
+  const bool is_accepted = reply.step->status == StepReply::Status::kOk;
+  if (is_accepted && kind == Kind::kRun) {
+    participant.is_written = participant.is_written || !outcome.dot.is_zero();
+    result_ = outcome;
+  } else if (outcome.code != OutcomeCode::kOk) {
+    error_ = outcome;
+    if (outcome.code == OutcomeCode::kNoQuorumWrite) {
+      // The transaction will abort, so report the error that guarantees that nothing was applied.
+      error_->code = OutcomeCode::kNoReplicas;
+    }
+  } else if (!is_accepted || (kind == Kind::kLock && !take_locks(participant, *reply.step))) {
+    error_ = failure(OutcomeCode::kLocksLost);
+  } else if (kind == Kind::kValidate) {
+    participants_.erase(partition);
+  }
+}
+
+bool RemoteKeys::take_locks(Participant& participant, const StepReply& reply) {
+  if (reply.keys.size() != participant.requested.size()) {
+    return false;
+  }
+  participant.incarnation = reply.incarnation;
+  has_waited_ = has_waited_ || reply.has_waited;
+  for (size_t i = 0; i < reply.keys.size(); ++i) {
+    const KeyRef& name = participant.requested[i];
+    Key& key = keys_.at(name.key);
+    key.is_locked = true;
+    key.is_copied = reply.keys[i].is_copied;
+    key.fingerprint = reply.keys[i].fingerprint;
+    if (key.is_copied && !staged_.adopt(name, reply.keys[i], reply.above)) {
+      return false;
+    }
+  }
+  locked_keys_ += reply.keys.size();
+  participant.requested.clear();
+  return true;
+}
+
+}  // namespace kindred

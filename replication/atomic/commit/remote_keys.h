@@ -1,0 +1,101 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <functional>
+#include <map>
+#include <optional>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "replication/atomic/commit/staged_transaction.h"
+
+namespace kindred {
+
+/// Tracks the keys that one attempt of a transaction uses in other partitions, and exchanges
+/// two-phase commit messages with those partitions' leaders (the participants). Each participant
+/// has at most one request in flight. Destroying the object aborts the attempt, unless
+/// take_decision() was called.
+class RemoteKeys {
+ public:
+  /// The copies of small keys that participants return are added to `staged`. All arguments except
+  /// `age` must outlive this object.
+  RemoteKeys(TermState& term, const ExecuteRequest& request, const LockAge& age,
+             StagedTransaction& staged);
+  RemoteKeys(const RemoteKeys&) = delete;
+  RemoteKeys& operator=(const RemoteKeys&) = delete;
+  ~RemoteKeys();
+
+  const TransactionId& id() const { return id_; }
+  bool is_idle() const { return steps_in_flight_ == 0; }
+  bool awaits_locks() const { return locked_keys_ < keys_.size(); }
+  bool has_waited() const { return has_waited_; }
+  /// Returns the error, if any, that prevents this attempt from committing. After kLocksLost or
+  /// kNoReplicas, a new attempt may succeed.
+  const std::optional<Outcome>& error() const { return error_; }
+  /// Returns true if some participating partition does not have a majority of its replicas up.
+  bool lacks_majority() const;
+  bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
+
+  /// Returns whether the key is locked. If not, the next send_locks() asks for it.
+  bool open(const KeyRef& key);
+  /// Sends lock requests for the keys that open() has queued. Requires is_idle().
+  void send_locks();
+
+  /// Records that the transaction depends on a locked key. Returns true if the key is in another
+  /// partition and was not copied here. The caller must then access it through the next three
+  /// methods, which correspond to those of ProcedureKeys.
+  [[nodiscard]] bool use(const KeyRef& key);
+  [[nodiscard]] bool precompute(const Operation& operation);
+  Outcome take_result();
+  uint64_t fingerprint(const KeyRef& key) const { return keys_.at(key.key).fingerprint; }
+
+  /// Starts the prepare phase of two-phase commit. If `commits` is false, the participants discard
+  /// the writes and only confirm that the reads were valid.
+  void prepare(bool commits, std::vector<KeyEffect> effects_on_copies);
+  /// Returns the decision to commit, once all participants have agreed. The caller must log the
+  /// record if it lists any participants.
+  DecisionRecord take_decision();
+
+ private:
+  struct Participant {
+    uint64_t steps = 0;
+    uint64_t incarnation = 0;
+    std::vector<KeyRef> requested;  // The keys that this participant has yet to lock.
+    bool is_used = false;
+    bool is_written = false;
+  };
+  struct Key {
+    Participant* participant = nullptr;
+    uint16_t partition = 0;
+    bool is_locked = false;
+    bool is_copied = false;
+    uint64_t fingerprint = 0;
+  };
+
+  void send(uint16_t partition, TransactionStep step, const Operation* operation = nullptr);
+  void send_abort(uint16_t partition);
+  void on_reply(uint16_t partition, TransactionStep::Kind kind, const ExecuteReply& reply);
+  [[nodiscard]] bool take_locks(Participant& participant, const StepReply& reply);
+
+  TermState& term_;
+  const ExecuteRequest& request_;
+  const LockAge age_;
+  const TransactionId id_;
+  StagedTransaction& staged_;
+  std::map<uint16_t, Participant> participants_;  // The participants, indexed by partition.
+  std::vector<uint16_t> unasked_;  // The partitions that the next send_locks() must contact.
+  std::deque<KeyHolder> names_;
+  /// The keys in other partitions, indexed by name. The views point into `names_`.
+  std::unordered_map<std::string_view, Key> keys_;
+  size_t locked_keys_ = 0;
+  size_t steps_in_flight_ = 0;
+  /// The result of the last operation executed at a participant, until take_result() is called.
+  std::optional<Outcome> result_;
+  std::optional<Outcome> error_;
+  bool has_waited_ = false;
+  CallbackGuard guard_;
+};
+
+}  // namespace kindred

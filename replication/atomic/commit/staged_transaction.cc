@@ -1,0 +1,209 @@
+#include "replication/atomic/commit/staged_transaction.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/base/assert.h"
+
+namespace kindred {
+
+namespace {
+
+/// Keys up to this size are copied to the transaction's coordinator, which is cheaper than a round
+/// trip for each operation.
+constexpr uint64_t kCopiedKeyBytesMax = uint64_t{16} << 10;
+
+}  // namespace
+
+StagedTransaction::~StagedTransaction() {
+  for (const auto& [name, key] : keys_) {
+    if (key.shared != nullptr) {
+      key.shared->is_open = false;
+    }
+  }
+}
+
+bool StagedTransaction::poll(Now now) {
+  now_ = now;
+  if (locks_.is_waiting()) {
+    return false;
+  }
+  for (const KeyHolder& key : std::exchange(requested_, {})) {
+    open(key.ref());
+  }
+  return requested_.empty() && now.mono_us >= waits_until_us_ &&
+         (!precomputed_ || precomputed_->is_done());
+}
+
+std::optional<Outcome> StagedTransaction::error() const {
+  if (const OutcomeCode code = locks_.wait_error(); code != OutcomeCode::kOk) {
+    return failure(code);
+  }
+  return has_failed_ ? std::optional(term_.load_failure()) : std::nullopt;
+}
+
+bool StagedTransaction::open(const KeyRef& key) {
+  KINDRED_ASSERT(key.partition == term_.partition(),
+                 "A leader locks only the keys of its partition.");
+  WorkingKey& shared = term_.working_set.get(key);
+  const bool is_locked = locks_.acquire(shared.lock);
+  if (is_locked && is_open(key)) {
+    return true;
+  }
+  const bool is_loaded =
+      is_locked && term_.working_set.make_ready(shared, WorkingSet::Use::kAtomic, now_);
+  if (!is_loaded || shared.phase == WorkingKey::Phase::kFailed) {
+    has_failed_ = has_failed_ || is_loaded;
+    requested_.emplace_back().assign(key);
+    return false;
+  }
+  shared.is_open = true;
+  const KeyRef name = shared.name.ref();
+  keys_.emplace(name.key, OpenKey{name, &shared, shared.current, shared.current,
+                                  Dot{0, term_.working_set.actor()},
+                                  shared.current.last_expiry_ms(term_.advance_time(now_).now_ms)});
+  return true;
+}
+
+LockedKey StagedTransaction::describe(const KeyRef& name, size_t* budget) {
+  const OpenKey& key = opened(name);
+  LockedKey locked;
+  locked.expired_ms = key.expired_ms;
+  locked.is_copied = !key.own.is_large() &&
+                     key.own.value_bytes() <= std::min<uint64_t>(kCopiedKeyBytesMax, *budget);
+  if (!locked.is_copied) {
+    locked.fingerprint = key.own.fingerprint(term_.advance_time(now_).now_ms);
+  } else if (!key.own.head().never_written()) {
+    locked.record = term_.core.store.encode_owned(key.name, key.own.head());
+    *budget -= std::min(*budget, locked.record.size());
+  }
+  return locked;
+}
+
+bool StagedTransaction::adopt(const KeyRef& name, const LockedKey& copy, const Dot& above) {
+  State state;
+  if (!term_.core.ports.decode(name, copy.record.bytes(), &state)) {
+    return false;
+  }
+  const StagedKey staged(std::move(state));
+  keys_.emplace(name.key, OpenKey{name, nullptr, staged, staged, above, copy.expired_ms});
+  return true;
+}
+
+StagedTransaction::OpenKey& StagedTransaction::opened(const KeyRef& key) {
+  const auto found = keys_.find(key.key);
+  KINDRED_ASSERT(found != keys_.end(), "A procedure opens a key before it uses it.");
+  return found->second;
+}
+
+/// Returns the time against which the key's TTL is checked. The transaction's clock is frozen at
+/// its start, but a key that expired before it was locked must stay expired, because other requests
+/// may have seen it expire.
+uint64_t StagedTransaction::now_ms_for(const OpenKey& key) const {
+  return std::max(time_.now_ms, key.expired_ms);
+}
+
+StagingContext StagedTransaction::staging_for(const OpenKey& key) const {
+  StagingContext staging = term_.staging_for(
+      key.name, {now_ms_for(key), std::min(now_ms_for(key), time_.earliest_now_ms)});
+  staging.actor = key.above.actor;
+  staging.stamp_above = std::max(staging.stamp_above, key.above.stamp);
+  return staging;
+}
+
+/// Returns true if a SET NX must wait because its key has only just expired. SET NX treats a key as
+/// present until it has expired on every node's clock, whereas other commands use the leader's
+/// clock. Waiting out the skew makes all commands of a transaction agree.
+bool StagedTransaction::awaits_expiry(const Operation& operation, const OpenKey& key) {
+  if (operation.modification != Modification::kSet || !operation.has_flag(op_flag::kIfAbsent)) {
+    return false;
+  }
+  const uint64_t expiry_ms = key.own.last_expiry_ms(now_ms_for(key));
+  if (expiry_ms > time_.earliest_now_ms) {
+    const uint64_t earliest_now_ms = std::min(expiry_ms, term_.advance_time(now_).earliest_now_ms);
+    waits_until_us_ = now_.mono_us + (expiry_ms - earliest_now_ms) * 1000;
+    time_.earliest_now_ms = expiry_ms;
+  }
+  return now_.mono_us < waits_until_us_;
+}
+
+bool StagedTransaction::precompute(const Operation& operation) {
+  const OpenKey& key = opened(operation.key);
+  if (awaits_expiry(operation, key)) {
+    return false;
+  }
+  if (!precomputed_ && is_large_operation(term_.core, operation, key.own)) {
+    precomputed_.emplace(term_.context, term_.partition(), operation, key.own, staging_for(key));
+  }
+  return !precomputed_ || precomputed_->is_done();
+}
+
+Outcome StagedTransaction::run(const Operation& operation) {
+  OpenKey& key = opened(operation.key);
+  Outcome outcome =
+      precomputed_ ? precomputed_->take(&key.own) : key.own.run(operation, staging_for(key));
+  precomputed_.reset();
+  ++operations_;
+  if (key.expired_ms > time_.now_ms) {
+    // Remove the versions that expired after the transaction started but before the key was locked.
+    // The caller checks TTLs against the start time, and would treat them as live.
+    const auto is_expired = [&, lifetimes = ExpiryTimes(outcome.state)](const Sibling& sibling) {
+      return sibling.expired(key.expired_ms) ||
+             (sibling.type != kTypeExpiryMarker && !lifetimes.is_alive(sibling, key.expired_ms));
+    };
+    Siblings& siblings = outcome.state.siblings;
+    siblings.erase(std::remove_if(siblings.begin(), siblings.end(), is_expired), siblings.end());
+  }
+  if (!outcome.dot.is_zero()) {
+    key.is_written = true;
+    key.argument_bytes += operation.value.size();
+    term_.core.clock.observe(now_.cluster_ms, outcome.dot.stamp);
+  }
+  return outcome;
+}
+
+uint64_t StagedTransaction::fingerprint(const KeyRef& name) {
+  const OpenKey& key = opened(name);
+  return key.own.fingerprint(now_ms_for(key));
+}
+
+size_t StagedTransaction::written_bytes() const {
+  size_t bytes = 0;
+  for (const auto& [name, key] : keys_) {
+    if (key.is_written) {
+      const size_t held = key.own.value_bytes();
+      bytes += key.own.is_large() ? std::min(key.argument_bytes, held) : held;
+    }
+  }
+  return bytes;
+}
+
+std::vector<KeyChange> StagedTransaction::changes(bool of_copies) const {
+  std::vector<KeyChange> changes;
+  for (const auto& [name, key] : keys_) {
+    if (key.is_written && (key.shared == nullptr) == of_copies) {
+      changes.push_back(
+          {key.name, key.own.effect_since(key.base, key.above.actor), key.own.highest_dot()});
+    }
+  }
+  return changes;
+}
+
+void StagedTransaction::commit_reads() {
+  for (auto& [name, key] : keys_) {
+    if (key.shared != nullptr) {
+      term_.working_set.note_read(*key.shared);
+    }
+  }
+}
+
+void StagedTransaction::commit_writes() {
+  for (auto& [name, key] : keys_) {
+    if (key.shared != nullptr && key.is_written) {
+      term_.working_set.note_write(*key.shared);
+      key.shared->current = key.own;
+    }
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,97 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string_view>
+#include <unordered_map>
+#include <vector>
+
+#include "replication/atomic/execution/large_operation.h"
+#include "replication/atomic/execution/term_state.h"
+
+namespace kindred {
+
+/// A transaction's private view of its keys at this leader. It holds the keys of this partition
+/// and, at the coordinator, copies of keys from other partitions. Writes go to snapshots, so
+/// destroying the object rolls them back.
+class StagedTransaction {
+ public:
+  /// `locks` must outlive this object.
+  StagedTransaction(TermState& term, LockOwner& locks) : term_(term), locks_(locks) {}
+  StagedTransaction(const StagedTransaction&) = delete;
+  StagedTransaction& operator=(const StagedTransaction&) = delete;
+  ~StagedTransaction();
+
+  /// Continues locking and loading the requested keys. Call it first whenever the transaction
+  /// resumes. Returns true if all keys are ready and no operation is still waiting or running in
+  /// the background.
+  [[nodiscard]] bool poll(Now now);
+  /// Returns the error, if any, that prevents a requested key from being locked or loaded.
+  std::optional<Outcome> error() const;
+  const MutationTime& time() const { return time_; }
+  void set_time(const MutationTime& time) { time_ = time; }
+
+  bool is_open(const KeyRef& key) const { return keys_.contains(key.key); }
+  /// Locks and loads a key of this partition. Returns false if the key is not ready yet, in which
+  /// case poll() keeps trying.
+  bool open(const KeyRef& key);
+  /// Returns the description of a locked key that is sent to the coordinator. It includes the key's
+  /// data if that is small and fits in `*budget` bytes, and reduces the budget accordingly.
+  LockedKey describe(const KeyRef& name, size_t* budget);
+  /// Adds a copy of a key that another partition's leader has locked. `name` must outlive this
+  /// object. Returns false if the copy is malformed.
+  [[nodiscard]] bool adopt(const KeyRef& name, const LockedKey& copy, const Dot& above);
+
+  // These three implement the methods of the same names in ProcedureKeys.
+  [[nodiscard]] bool precompute(const Operation& operation);
+  Outcome run(const Operation& operation);
+  uint64_t fingerprint(const KeyRef& name);
+
+  size_t operations() const { return operations_; }
+  /// An estimate of the bytes that the writes add to log entries.
+  size_t written_bytes() const;
+  /// Returns the transaction's writes to keys copied from other partitions if `of_copies` is true,
+  /// and otherwise its writes to this partition's keys.
+  std::vector<KeyChange> changes(bool of_copies) const;
+  /// Records the transaction's reads of this partition in the current batch, so that the values it
+  /// read become as durable as its result.
+  void commit_reads();
+  /// Adds the transaction's writes in this partition to the current batch. Call commit_reads()
+  /// first.
+  void commit_writes();
+
+ private:
+  struct OpenKey {
+    KeyRef name;
+    /// The key in the leader's working set, or null if it was copied from another partition.
+    WorkingKey* shared = nullptr;
+    StagedKey base;
+    StagedKey own;
+    Dot above;  // Writes to the key must use this dot's actor (writer id) and a higher timestamp.
+    /// The key's latest expiry time that had already passed when it was locked, or 0.
+    uint64_t expired_ms = 0;
+    size_t argument_bytes = 0;  // The total size of the arguments of all writes to the key.
+    bool is_written = false;
+  };
+
+  OpenKey& opened(const KeyRef& key);
+  uint64_t now_ms_for(const OpenKey& key) const;
+  bool awaits_expiry(const Operation& operation, const OpenKey& key);
+  StagingContext staging_for(const OpenKey& key) const;
+
+  TermState& term_;
+  LockOwner& locks_;
+  MutationTime time_{0};
+  uint64_t waits_until_us_ = 0;
+  Now now_;
+  /// The locked and loaded keys, indexed by name. The views point to the same bytes as
+  /// OpenKey::name.
+  std::unordered_map<std::string_view, OpenKey> keys_;
+  std::vector<KeyHolder> requested_;
+  /// The background computation, if any, whose result the next run() returns.
+  std::optional<LargeOperation> precomputed_;
+  size_t operations_ = 0;
+  bool has_failed_ = false;
+};
+
+}  // namespace kindred

@@ -1,0 +1,49 @@
+#include "replication/atomic/commit/step_router.h"
+
+#include <utility>
+
+namespace kindred {
+
+void StepRouter::send(uint16_t from, uint16_t to, TransactionStep step, ExecuteRequest request,
+                      Callback then) {
+  request.step = std::make_shared<const TransactionStep>(std::move(step));
+  mail_.push_back({to, from, ++last_call_, std::move(request)});
+  if (then) {
+    calls_.emplace(last_call_, std::move(then));
+  }
+}
+
+void StepRouter::run(Now now) {
+  for (StepMail& mail : std::exchange(mail_, {})) {
+    const auto* reply = std::get_if<ExecuteReply>(&mail.content);
+    if (core_.topology.has_cluster() && !core_.topology.is_mine(mail.to)) {
+      core_.ports.post(std::move(mail));
+    } else if (reply == nullptr) {
+      forward(mail, now);
+    } else if (const auto call = calls_.extract(mail.call); !call.empty()) {
+      call.mapped()(*reply, now);
+    }
+  }
+}
+
+void StepRouter::forward(StepMail& mail, Now now) {
+  Forwarder::Submission submission;
+  submission.then = [this, to = mail.from, from = mail.to, call = mail.call](
+                        Forwarder::Result result, const ExecuteReply* reply, Now) {
+    ExecuteReply failed;
+    failed.status = result == Forwarder::Result::kReturned ? ExecuteReply::Status::kRefused
+                                                           : ExecuteReply::Status::kUnknown;
+    mail_.push_back({to, from, call, reply != nullptr ? *reply : failed});
+  };
+  // This shard has not yet received the cluster configuration that contains the partition.
+  if (mail.to >= core_.replicas.size()) {
+    return submission.then(Forwarder::Result::kExpired, nullptr, now);
+  }
+  submission.partition = mail.to;
+  submission.message = std::get<ExecuteRequest>(std::move(mail.content));
+  submission.deadline_us = core_.large_work.deadline_after(now.mono_us + 1);
+  submission.may_fall_back = true;
+  forwarder_.submit(std::move(submission), now);
+}
+
+}  // namespace kindred

@@ -1,0 +1,519 @@
+#include "replication/atomic/execution/executor.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/atomic/forwarder.h"
+#include "replication/base/assert.h"
+#include "replication/types/outcome_bytes.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kLoggedReplyBytesMax = size_t{1} << 20;
+/// The maximum size of a read's reply that is kept for retries. It is lower than for writes,
+/// because replies from many read-only batches can accumulate in one log entry.
+constexpr size_t kLoggedReadBytesMax = size_t{8} << 10;
+
+size_t reply_bytes_of(const Outcome& outcome) {
+  return outcome.value.size() + value_bytes(outcome.state);
+}
+
+/// Returns true if a forwarded SET whose result is unknown can be repeated without visibly taking
+/// effect twice. If the first attempt was written, its timestamp is within kFenceWindow below
+/// `fence`. Repeating is safe if the key has not been written since that window began, or if it
+/// holds exactly the SET's value. A missing key may have had writes up to the timestamp `reaped`,
+/// whose tombstones have been removed.
+bool is_repeat_invisible(const Operation& set, const State& head, Stamp fence, Stamp reaped) {
+  if (std::max(head.highest_stamp(), head.never_written() ? reaped : 0) + kFenceWindow <= fence) {
+    return true;
+  }
+  return head.highest_stamp() <= fence && head.siblings.size() == 1 &&
+         head.siblings.front().type == kTypeString && head.siblings.front().value == set.value &&
+         head.siblings.front().expire_at_ms == set.expire_at_ms;
+}
+
+}  // namespace
+
+Executor::Executor(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised,
+                   uint64_t time_ms)
+    : term_(context, log, std::move(has_promised), time_ms),
+      decisions_(term_),
+      participants_(term_) {}
+
+void Executor::reply(const Request& request, ExecuteReply::Status status) {
+  const ExecuteRequest& message = request.message;
+  const bool is_done = status == ExecuteReply::Status::kDone;
+  term_.context.network.send(
+      request.reply_to, term_.partition(),
+      ExecuteReply{message.requester, message.id, message.attempt, status,
+                   is_done ? request.outcome : nullptr, is_done ? request.step_reply : nullptr},
+      request.transfer);
+}
+
+void Executor::on_request(NodeId from, MessageId transfer, const ExecuteRequest& message,
+                          bool is_log_progressing, Now now) {
+  const auto known = requests_.find(message.id);
+  if (known == requests_.end()) {
+    return admit(from, transfer, message, now);
+  }
+  Request& request = known->second;
+  if (message.attempt > request.message.attempt) {
+    request.message.attempt = message.attempt;
+    request.reply_to = from;
+  }
+  if (message.is_query() && is_log_progressing) {
+    reply(request, ExecuteReply::Status::kInProgress);
+  }
+}
+
+const Value* Executor::earlier_outcome(const RequestId& id) const {
+  const Value* logged = term_.log.history().find(id);
+  if (logged == nullptr) {
+    logged = being_logged_.find(id);
+  }
+  return logged != nullptr ? logged : unlogged_.find(id);
+}
+
+void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now) {
+  ShardCore& core = term_.core;
+  Request arrived;
+  arrived.message = message;
+  arrived.reply_to = from;
+  arrived.transfer = transfer;
+  if (message.is_query()) {
+    return reply(arrived, ExecuteReply::Status::kMissing);
+  }
+  if (message.step != nullptr) {
+    participants_.admit(*message.step, now);
+    return concurrent_.push_back(&requests_.emplace(message.id, std::move(arrived)).first->second);
+  }
+  const RequestId predecessor{message.id.source, message.after};
+  const bool is_early = message.after != 0 && !requests_.contains(predecessor) &&
+                        earlier_outcome(predecessor) == nullptr &&
+                        !KINDRED_BUG(predecessor_ignored);
+  if (is_early || requests_.size() >= core.config.operations_max) {
+    return reply(arrived, ExecuteReply::Status::kOutOfOrder);
+  }
+  Request& request = requests_.emplace(message.id, std::move(arrived)).first->second;
+  const Operation& operation = request.operation();
+  if (operation.modification == Modification::kProcedure) {
+    request.procedure = core.ports.make_procedure(operation);
+    announce_if_large(term_.core, request.procedure.get());
+  }
+  is_scan_due_ = is_scan_due_ || operation.kind != OpKind::kModify;
+  if (operation.blocked_since() != 0) {
+    const uint64_t ticket = term_.context.make_token(IdKind::kLog, term_.partition());
+    held_.emplace(ticket, message.id);
+    core.woken_retries.hold(operation.key.hash, operation.blocked_since(), ticket);
+  } else {
+    queue_.push_back(&request);
+  }
+}
+
+void Executor::release(uint64_t ticket) {
+  if (const auto held = held_.extract(ticket); !held.empty()) {
+    queue_.push_back(&requests_.at(held.mapped()));
+  }
+}
+
+bool Executor::follows_queued(const Request& request) const {
+  if (request.message.after == 0) {
+    return false;
+  }
+  const auto predecessor = requests_.find({request.message.id.source, request.message.after});
+  return predecessor != requests_.end() && predecessor->second.phase == Phase::kQueued;
+}
+
+void Executor::run(LogIndex relog_through, Now now) {
+  if (term_.working_set.is_sealing()) {
+    return;
+  }
+  if (!std::exchange(is_restored_, true)) {
+    participants_.restore();
+    decisions_.restore();
+  }
+  if (!queue_.empty() || !concurrent_.empty()) {
+    term_.working_set.merge_partition(now);
+  }
+  participants_.run(relog_through, now);
+  run_concurrent(now);
+  run_queue(now);
+  decisions_.run(relog_through, now);
+}
+
+void Executor::run_concurrent(Now now) {
+  for (auto next = concurrent_.begin(); next != concurrent_.end() && !term_.batch.is_full();) {
+    Request& request = **next;
+    const bool is_executed = request.message.step != nullptr ? run_step(request, now)
+                             : request.run != nullptr        ? run_procedure(request, now)
+                                                             : run_operation(request, now);
+    next = is_executed ? concurrent_.erase(next) : std::next(next);
+  }
+}
+
+void Executor::run_queue(Now now) {
+  // Removes the request from `queue_` if it has been executed or belongs in `concurrent_`. Returns
+  // an iterator to the next request.
+  const auto move_on = [this](std::list<Request*>::iterator position, bool is_executed) {
+    const auto after = std::next(position);
+    if (is_executed) {
+      queue_.erase(position);
+    } else if ((*position)->is_concurrent) {
+      concurrent_.splice(concurrent_.end(), queue_, position);
+    }
+    return after;
+  };
+  if (running_ != nullptr && !term_.batch.is_full()) {
+    const auto position = std::ranges::find(queue_, running_);
+    move_on(position, run_procedure(**position, now));
+  }
+  const bool scans_all = std::exchange(is_scan_due_, false);
+  for (auto next = queue_.begin();
+       next != queue_.end() && !term_.batch.is_full() && (running_ == nullptr || scans_all);) {
+    next = move_on(next, *next != running_ && try_execute(**next, now));
+  }
+}
+
+bool Executor::try_execute(Request& request, Now now) {
+  if (!request.is_new && !follows_queued(request) && answer_from_history(request)) {
+    return true;
+  }
+  const Operation& operation = request.operation();
+  const bool is_procedure = operation.modification == Modification::kProcedure;
+  const bool is_executable = operation.kind == OpKind::kRead || operation.kind == OpKind::kSet ||
+                             operation.kind == OpKind::kModify;
+  if (!is_executable || (is_procedure && request.procedure == nullptr) ||
+      operation.key.partition != term_.partition() || operation.key.hint_for != 0) {
+    return complete(request, failure(OutcomeCode::kStorageFailed));
+  }
+  // Start loading the keys before checking whether the request must wait, so that the loads of all
+  // queued requests overlap.
+  if (!load_declared_keys(request, now) || follows_queued(request)) {
+    return false;
+  }
+  if (running_ != nullptr && (operation.kind == OpKind::kModify || is_procedure)) {
+    const OutcomeCode busy = running_->run->attempt()->locks().error_for_waiters();
+    return busy != OutcomeCode::kOk && complete(request, failure(busy));
+  }
+  if (operation.kind == OpKind::kModify && operation.has_flag(op_flag::kBehindOthers) &&
+      term_.core.awaited.has_takers(operation.key.hash)) {
+    return complete(request, Outcome{});
+  }
+  return is_procedure ? run_procedure(request, now) : run_operation(request, now);
+}
+
+bool Executor::answer_from_history(Request& request) {
+  const RequestId& id = request.message.id;
+  request.is_new = true;
+  if (KINDRED_BUG(request_ids_ignored) ||
+      request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
+    return false;
+  }
+  if (const Value* earlier = earlier_outcome(id); earlier != nullptr) {
+    Outcome outcome;
+    const bool is_kept = earlier->size() != 0 && decode_outcome(earlier->bytes(), &outcome);
+    return complete(request, is_kept ? std::optional(std::move(outcome)) : std::nullopt);
+  }
+  const bool may_be_forgotten = request.message.is_in_doubt &&
+                                id.sequence <= term_.log.history().horizon().requests &&
+                                !KINDRED_BUG(forgotten_request_repeated);
+  const bool is_finished = term_.log.history().is_finished(id) || unlogged_.is_finished(id) ||
+                           being_logged_.is_finished(id);
+  return (may_be_forgotten || is_finished) && complete(request, std::nullopt);
+}
+
+bool Executor::load_declared_keys(Request& request, Now now) {
+  const std::span<const KeyRef> keys = request.procedure != nullptr
+                                           ? request.procedure->declared_keys()
+                                           : std::span(&request.operation().key, 1);
+  const auto use = request.operation().kind == OpKind::kModify ? WorkingSet::Use::kAtomic
+                                                               : WorkingSet::Use::kPlain;
+  for (size_t i = request.loaded_keys; i < keys.size(); ++i) {
+    const KeyRef key = term_.core.topology.with_partition(keys[i]);
+    WorkingKey* own = key.partition == term_.partition() ? &term_.working_set.get(key) : nullptr;
+    const bool is_loaded = own == nullptr || own->lock.holder != nullptr ||
+                           term_.working_set.make_ready(*own, use, now);
+    request.loaded_keys += is_loaded && request.loaded_keys == i ? 1 : 0;
+  }
+  return request.loaded_keys == keys.size();
+}
+
+/// Reconciles the request's key with a majority of replicas, and returns true once that has
+/// succeeded or failed. This fetches the write that the leader is asked to confirm, because a
+/// majority has already stored it.
+bool Executor::is_checked(Request& request, Now now) {
+  if (request.check == Check::kNotStarted) {
+    request.check = Check::kRunning;
+    const auto then = [this, id = request.message.id](bool ok, Now) {
+      if (const auto waiting = requests_.find(id); waiting != requests_.end()) {
+        waiting->second.check = ok ? Check::kPassed : Check::kFailed;
+        term_.wake();
+      }
+    };
+    term_.working_set.check(request.operation().key, then, now);
+  }
+  return request.check != Check::kRunning;
+}
+
+/// Returns true if the request must wait because another request has locked its key. A write always
+/// queues for the lock. A read waits only if the lock holder may already have committed in another
+/// partition, or may extend the TTL of a key that the read would report as expired.
+bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
+  if (key.lock.holder == nullptr || (key.prepared && KINDRED_BUG(write_ignores_lock))) {
+    return false;
+  }
+  if (request.operation().kind == OpKind::kRead && request.lock == nullptr) {
+    const bool is_held_by_running =
+        running_ != nullptr && key.lock.holder == &running_->run->attempt()->locks();
+    if (!key.is_open || is_held_by_running ||
+        key.current.last_expiry_ms(term_.advance_time(now).now_ms) == 0) {
+      return key.prepared.has_value();
+    }
+  }
+  if (request.lock == nullptr) {
+    request.lock = std::make_unique<LockOwner>(term_.context, term_.partition(),
+                                               term_.age_for(request.message, now));
+  }
+  return !request.lock->acquire(key.lock);
+}
+
+bool Executor::run_operation(Request& request, Now now) {
+  const Operation& operation = request.operation();
+  const ExecuteRequest::Purpose purpose = request.message.purpose;
+  if (purpose == ExecuteRequest::Purpose::kConfirmWrite && !is_checked(request, now)) {
+    return false;
+  }
+  const bool is_atomic = operation.kind == OpKind::kModify;
+  WorkingKey& key = term_.working_set.get(operation.key);
+  if (awaits_lock(request, key, now)) {
+    request.is_concurrent = true;
+    const OutcomeCode error = key.lock.holder->error_for_waiters();
+    return error != OutcomeCode::kOk && complete(request, failure(error));
+  }
+  if (!term_.working_set.make_ready(
+          key, is_atomic ? WorkingSet::Use::kAtomic : WorkingSet::Use::kPlain, now)) {
+    return false;
+  }
+  if (key.phase == WorkingKey::Phase::kFailed || request.check == Check::kFailed) {
+    return complete(request, term_.load_failure());
+  }
+  if (is_atomic && purpose == ExecuteRequest::Purpose::kExecute &&
+      is_large_operation(term_.core, operation, key.current)) {
+    request.procedure = std::make_unique<SingleOperation>(operation);
+    return run_procedure(request, now);
+  }
+  ++term_.core.metrics.leader_requests;
+  if (operation.kind == OpKind::kRead) {
+    // Advance the leader's clock to the time at which the read was sent, so that a key that the
+    // sending node saw as expired is expired here too.
+    const MutationTime time = term_.advance_time(now, stamp_unix_ms(request.message.id.sequence));
+    return complete(request, key.current.run(operation, term_.staging_for(operation.key, time)));
+  }
+  if (purpose != ExecuteRequest::Purpose::kExecute) {
+    return complete(request, order_plain_write(request, key, now));
+  }
+  if (is_atomic) {
+    term_.working_set.note_read(key);
+  }
+  return complete(request, write(operation, key, 0, now));
+}
+
+/// Confirms or repeats a write that bypassed the log, so that it is ordered with the atomic
+/// commands on its key. The write has already taken effect if an atomic command has read it. For a
+/// confirmation, it is also enough that the write is the key's latest.
+std::optional<Outcome> Executor::order_plain_write(const Request& request, WorkingKey& key,
+                                                   Now now) {
+  const Dot& dot = request.message.dot;
+  Outcome outcome;
+  outcome.dot = dot;
+  outcome.applied = term_.working_set.has_observed(dot) && !KINDRED_BUG(observed_set_repeated);
+  if (request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
+    outcome.applied = outcome.applied || key.current.highest_dot() <= dot;
+    return outcome;
+  }
+  if (outcome.applied) {
+    return outcome;
+  }
+  // If the dot has no actor, the SET's exact version is unknown, and `dot.stamp` is only an upper
+  // bound on its timestamp.
+  const bool is_safe =
+      dot.actor == 0 ? is_repeat_invisible(request.operation(), key.current.head(), dot.stamp,
+                                           term_.core.round_marks.stamp_floor(term_.partition()))
+                     : dot.stamp > term_.log.history().horizon().sets;
+  if (!is_safe) {
+    // Repeating the SET might apply it twice, so report that nothing was written.
+    outcome.dot = {};
+    return outcome;
+  }
+  Operation set = request.operation();
+  const Stamp above = std::max(dot.stamp, static_cast<Stamp>(std::exchange(set.integer, 0)));
+  return write(set, key, above, now);
+}
+
+Outcome Executor::write(const Operation& operation, WorkingKey& key, Stamp above, Now now) {
+  KINDRED_ASSERT(!key.is_open, "Only a transaction writes the keys that it has opened.");
+  ShardCore& core = term_.core;
+  StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
+  staging.stamp_above = std::max(staging.stamp_above, above);
+  term_.working_set.note_write(key);
+  // Take a snapshot so that an oversized write can be undone. Small writes to a collection skip
+  // this cost, because they cannot exceed the size limits.
+  const bool may_be_large = operation.value.size() >= kLargeValueBytes ||
+                            operation.modification != Modification::kElements;
+  const StagedKey before = may_be_large ? key.current : StagedKey();
+  Outcome outcome = key.current.run(operation, staging);
+  if (outcome.dot.is_zero()) {
+    return outcome;
+  }
+  const size_t bytes =
+      may_be_large && !key.current.is_large() ? key.current.value_bytes() : operation.value.size();
+  if (const OutcomeCode error = term_.working_set.size_error(bytes); error != OutcomeCode::kOk) {
+    key.current = before;
+    return failure(error);
+  }
+  term_.batch.bytes += bytes;
+  core.clock.observe(now.cluster_ms, outcome.dot.stamp);
+  return outcome;
+}
+
+bool Executor::run_procedure(Request& request, Now now) {
+  if (request.run == nullptr) {
+    request.lock.reset();
+    request.run =
+        std::make_unique<ProcedureRun>(term_, request.message, std::move(request.procedure), now);
+    ++term_.core.metrics.leader_requests;
+  }
+  std::optional<Outcome> outcome = request.run->advance(decisions_, now);
+  if (!request.is_concurrent) {
+    request.is_concurrent = request.run->is_concurrent();
+    running_ = outcome || request.is_concurrent ? nullptr : &request;
+  }
+  return outcome && complete(request, std::move(outcome));
+}
+
+bool Executor::run_step(Request& request, Now now) {
+  using Kind = TransactionStep::Kind;
+  const TransactionStep& step = *request.message.step;
+  std::optional<StepResult> result = step.kind == Kind::kInquire || step.kind == Kind::kWound
+                                         ? answer_inquiry(step)
+                                         : participants_.try_step(request.message, now);
+  if (!result) {
+    return false;
+  }
+  request.outcome = std::move(result->outcome);
+  request.step_reply = std::move(result->reply);
+  if (result->awaits_log) {
+    return complete(request, std::nullopt);
+  }
+  reply(request, ExecuteReply::Status::kDone);
+  requests_.erase(RequestId(request.message.id));
+  return true;
+}
+
+/// Tells a participant the status of a transaction that this partition coordinates. A transaction
+/// that is neither running nor recorded as committed is reported as aborted (presumed abort).
+StepResult Executor::answer_inquiry(const TransactionStep& step) {
+  using Status = StepReply::Status;
+  if (decisions_.contains(step.transaction)) {
+    return StepResult::confirmed(Status::kCommitted);
+  }
+  for (Request* request : concurrent_) {
+    ProcedureAttempt* attempt = request->run != nullptr ? request->run->attempt() : nullptr;
+    if (attempt != nullptr && attempt->remote() != nullptr &&
+        attempt->remote()->id() == step.transaction) {
+      if (step.kind == TransactionStep::Kind::kWound) {
+        attempt->locks().wound();
+      }
+      return StepResult::immediate(Status::kOk, failure(attempt->locks().error_for_waiters()));
+    }
+  }
+  return KINDRED_BUG(abort_unconfirmed) ? StepResult::immediate(Status::kAborted)
+                                        : StepResult::confirmed(Status::kAborted);
+}
+
+bool Executor::complete(Request& request, std::optional<Outcome> outcome) {
+  KINDRED_ASSERT(request.phase == Phase::kQueued, "A request is executed once.");
+  request.phase = Phase::kExecuted;
+  request.run.reset();
+  request.lock.reset();
+  if (outcome) {
+    term_.batch.bytes += reply_bytes_of(*outcome);
+    request.outcome = std::make_shared<const Outcome>(std::move(*outcome));
+  }
+  ++term_.batch.operations;
+  open_.push_back(request.message.id);
+  return true;
+}
+
+Executor::Batch Executor::seal(Now now) {
+  const LogPosition last = term_.log.entries().last();
+  auto entry = std::make_shared<LogEntry>();
+  entry->position = {term_.log.promise().term, last.index + 1};
+  entry->previous_term = last.term;
+  term_.working_set.seal(entry.get());
+  OpenBatch batch = std::exchange(term_.batch, {});
+  const bool is_logged =
+      !entry->effects.empty() || !entry->observed_sets.empty() || batch.has_records();
+  merge_effects(std::move(batch.committed), &entry->effects);
+  entry->prepared = std::move(batch.prepared);
+  entry->resolved = std::move(batch.resolved);
+  entry->decisions = std::move(batch.decisions);
+  entry->must_sync = batch.must_sync;
+  if (is_logged) {
+    being_logged_ = std::exchange(unlogged_, {});
+    entry->replies = being_logged_.replies();
+  }
+  for (const RequestId& id : open_) {
+    Request& request = requests_.at(id);
+    request.phase = Phase::kSealed;
+    entry->must_sync = entry->must_sync || request.message.synced > 0;
+    if (request.message.step != nullptr) {
+      // Two-phase commit messages are idempotent, so their replies need not be kept for retries.
+      continue;
+    }
+    const bool may_write = is_logged && request.operation().kind != OpKind::kRead;
+    const bool is_kept =
+        request.outcome != nullptr && reply_bytes_of(*request.outcome) <=
+                                          (may_write ? kLoggedReplyBytesMax : kLoggedReadBytesMax);
+    entry->replies.push_back({id, request.message.finished_below,
+                              is_kept ? Value::taken(encode_outcome(*request.outcome)) : Value()});
+  }
+  if (!is_logged) {
+    unlogged_.add(entry->replies, {}, now);
+  }
+  return {is_logged ? std::move(entry) : nullptr, std::exchange(open_, {})};
+}
+
+void Executor::answer(const RequestId& id, std::optional<Outcome> error) {
+  const auto answered = requests_.extract(id);
+  Request& request = answered.mapped();
+  KINDRED_ASSERT(request.phase == Phase::kSealed, "Only a replicated request is answered.");
+  if (error) {
+    request.outcome = std::make_shared<const Outcome>(std::move(*error));
+  }
+  reply(request,
+        request.outcome != nullptr ? ExecuteReply::Status::kDone : ExecuteReply::Status::kUnknown);
+}
+
+bool Executor::uses_any(const std::function<bool(const KeyRef&)>& matches) const {
+  return term_.working_set.is_writing_any(matches) ||
+         std::ranges::any_of(requests_, [&](const auto& one) {
+           const Request& request = one.second;
+           const ProcedureAttempt* attempt =
+               request.run != nullptr ? request.run->attempt() : nullptr;
+           return (request.message.operation != nullptr && matches(request.operation().key)) ||
+                  (attempt != nullptr && attempt->remote() != nullptr &&
+                   attempt->remote()->uses_any(matches));
+         });
+}
+
+void Executor::resign() {
+  for (const auto& [id, request] : requests_) {
+    reply(request, request.phase == Phase::kSealed ? ExecuteReply::Status::kDeposed
+                                                   : ExecuteReply::Status::kRefused);
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,154 @@
+#pragma once
+
+#include <cstdint>
+#include <list>
+#include <map>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "replication/atomic/commit/decisions.h"
+#include "replication/atomic/commit/participants.h"
+#include "replication/atomic/execution/procedure_run.h"
+#include "replication/atomic/execution/term_state.h"
+
+namespace kindred {
+
+/// Executes the requests of one partition at its leader, and collects their writes into batches
+/// that become log entries. Requests run one at a time. A request that waits for a lock or for
+/// another partition lets later ones pass, and its key locks isolate it from them.
+///
+/// An Executor lives for one leader term. The Leader replicates the batches and decides when to
+/// reply.
+class Executor {
+ public:
+  /// A group of executed requests that is replicated as one log entry and then answered.
+  struct Batch {
+    SharedEntry entry;  // The log entry, or null if the requests wrote nothing.
+    std::vector<RequestId> requests;
+  };
+
+  /// `time_ms` is the minimum initial value of the clock that decides whether keys have expired.
+  Executor(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised,
+           uint64_t time_ms);
+
+  /// Queues a new request, or answers a query about the status of an earlier one. Replies are sent
+  /// to `from` with the message id `transfer`.
+  void on_request(NodeId from, MessageId transfer, const ExecuteRequest& message,
+                  bool is_log_progressing, Now now);
+  /// Queues a blocked client's retry for execution. WokenRetries had delayed it under `ticket`, so
+  /// that blocked clients are served in order.
+  void release(uint64_t ticket);
+  void wake_procedure() { ++term_.procedure_wakes; }
+
+  /// Executes the queued requests that are ready, until the current batch is full. Two-phase commit
+  /// records at log indexes up to `relog_through` are appended again, so that the old entries can
+  /// be truncated.
+  void run(LogIndex relog_through, Now now);
+  void tick(Now now) {
+    is_scan_due_ = true;
+    term_.working_set.tick(now, queue_.size());
+  }
+  bool has_open_batch() const { return !open_.empty() || term_.batch.has_records(); }
+  /// Closes the current batch and returns it. The caller must append its entry, if any, to the log.
+  Batch seal(Now now);
+  const ExecuteRequest& request(const RequestId& id) const { return requests_.at(id).message; }
+  /// Replies to a request that seal() has returned. If `error` is set, it replaces the result.
+  void answer(const RequestId& id, std::optional<Outcome> error = std::nullopt);
+  /// Tells the senders of all unanswered requests to retry at the next leader.
+  void resign();
+
+  WorkingSet& working_set() { return term_.working_set; }
+  const WorkingSet& working_set() const { return term_.working_set; }
+  /// Returns true if `matches` accepts any key that an unanswered request names or has locked.
+  bool uses_any(const std::function<bool(const KeyRef&)>& matches) const;
+  bool runs_procedure() const { return running_ != nullptr; }
+  /// Returns the commit decisions in progress, or null until run() has restored those of earlier
+  /// leaders from the log.
+  const Decisions* decisions() const { return is_restored_ ? &decisions_ : nullptr; }
+  /// Returns true if any request is waiting for a key lock or for another partition's leader. Such
+  /// waits have their own timeouts.
+  bool awaits_transactions() const { return !concurrent_.empty() || decisions_.delays_any(); }
+  bool is_busy() const {
+    return !requests_.empty() || !participants_.empty() || !decisions_.empty();
+  }
+  bool is_idle() const { return !is_busy() && !has_open_batch() && term_.working_set.empty(); }
+
+ private:
+  enum class Phase : uint8_t { kQueued, kExecuted, kSealed };
+  enum class Check : uint8_t { kNotStarted, kRunning, kPassed, kFailed };
+  struct Request {
+    ExecuteRequest message;
+    NodeId reply_to = 0;
+    MessageId transfer = 0;
+    Phase phase = Phase::kQueued;
+    /// For a kConfirmWrite request, the progress of reconciling its key with a majority of
+    /// replicas.
+    Check check = Check::kNotStarted;
+    /// True once the request history has been searched for an earlier execution.
+    bool is_new = false;
+    /// True if the request has had to wait for a lock or another partition, and so moves from
+    /// `queue_` to `concurrent_`.
+    bool is_concurrent = false;
+    /// The decoded script or transaction. `run` takes it over when execution starts.
+    std::unique_ptr<Procedure> procedure;
+    std::unique_ptr<ProcedureRun> run;
+    /// Queues a single-key operation for the key's lock. It is null unless the key was already
+    /// locked.
+    std::unique_ptr<LockOwner> lock;
+    std::shared_ptr<const StepReply> step_reply;
+    size_t loaded_keys = 0;  // How many of the request's declared keys have been loaded.
+    /// The result to send, or null if it is unknown whether an earlier attempt was executed.
+    std::shared_ptr<const Outcome> outcome;
+
+    const Operation& operation() const { return message.operation->operation; }
+  };
+
+  void admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now);
+  void run_queue(Now now);
+  void run_concurrent(Now now);
+  bool follows_queued(const Request& request) const;
+  const Value* earlier_outcome(const RequestId& id) const;
+  // The following methods return whether the request has been executed.
+  [[nodiscard]] bool try_execute(Request& request, Now now);
+  [[nodiscard]] bool answer_from_history(Request& request);
+  [[nodiscard]] bool run_operation(Request& request, Now now);
+  [[nodiscard]] bool run_procedure(Request& request, Now now);
+  [[nodiscard]] bool run_step(Request& request, Now now);
+  bool complete(Request& request, std::optional<Outcome> outcome);
+
+  [[nodiscard]] bool load_declared_keys(Request& request, Now now);
+  [[nodiscard]] bool awaits_lock(Request& request, WorkingKey& key, Now now);
+  StepResult answer_inquiry(const TransactionStep& step);
+  [[nodiscard]] bool is_checked(Request& request, Now now);
+  std::optional<Outcome> order_plain_write(const Request& request, WorkingKey& key, Now now);
+  Outcome write(const Operation& operation, WorkingKey& key, Stamp above, Now now);
+  void reply(const Request& request, ExecuteReply::Status status);
+
+  TermState term_;
+  Decisions decisions_;
+  Participants participants_;
+  bool is_restored_ = false;
+  std::map<RequestId, Request> requests_;  // All unanswered requests.
+  std::list<Request*> queue_;
+  /// The requests that do not hold up `queue_`: two-phase commit messages from other leaders, and
+  /// requests that wait for a lock or another partition.
+  std::list<Request*> concurrent_;
+  /// Blocked clients' retries that are waiting for release(), indexed by ticket.
+  std::map<uint64_t, RequestId> held_;
+  /// The script or transaction that currently holds up `queue_`, or null.
+  Request* running_ = nullptr;
+  /// True if the entire queue should be scanned, because a plain read or SET in it may be able to
+  /// overtake `running_`.
+  bool is_scan_due_ = false;
+  std::vector<RequestId> open_;
+  /// The replies of read-only batches, which have no log entry of their own. They are added to the
+  /// next entry. Otherwise a retried read could run again and see writes that came later in the
+  /// client's pipeline.
+  RequestHistory unlogged_;
+  /// The replies that were moved from `unlogged_` to the last log entry, which may not be committed
+  /// yet.
+  RequestHistory being_logged_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,58 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <vector>
+
+#include "replication/core/shard_core.h"
+#include "replication/core/store/key_loads.h"
+#include "replication/replica/catch_ups.h"
+
+namespace kindred {
+
+/// Reconciles individual keys with a majority of their replicas, which is called a key check. After
+/// a successful check, this replica and that majority have merged each other's versions of the key.
+class KeyChecks {
+ public:
+  using Callback = std::function<void(bool ok, Now now)>;
+  /// Returns true if the peer may count towards the majority. A leader accepts only peers that have
+  /// accepted its term.
+  using IsEligible = std::function<bool(NodeId peer)>;
+
+  KeyChecks(ShardCore& core, KeyLoads& loads, CatchUps& catch_ups)
+      : core_(core), loads_(loads), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
+
+  /// Starts reconciling `key`. `then` receives the result, possibly before this call returns.
+  void start(const KeyRef& key, IsEligible is_eligible, Callback then, Now now);
+  /// Drops the partition's checks without calling their callbacks.
+  void cancel(uint16_t partition);
+  void on_reply(NodeId from, const FetchReply& reply, Now now);
+  void tick(Now now);
+  bool needs_tick() const { return !checks_.empty(); }
+
+ private:
+  enum class PeerState : uint8_t { kNotAsked, kAsked, kExchanging, kReconciled };
+  struct Check {
+    KeyHolder key;
+    IsEligible is_eligible;
+    Callback then;
+    Digest digest = 0;
+    /// The monotonic time at which the check fails, or 0 while the key is still loading locally.
+    uint64_t deadline_us = 0;
+    uint64_t resend_at_us = 0;
+    std::map<NodeId, PeerState> peers;
+  };
+
+  void advance(MessageId id, Now now);
+  void ask(MessageId id, Check& check, Now now);
+  void finish(MessageId id, bool ok, Now now) { checks_.extract(id).mapped().then(ok, now); }
+
+  ShardCore& core_;
+  KeyLoads& loads_;
+  CatchUps& catch_ups_;
+  uint64_t counter_;
+  std::map<MessageId, Check> checks_;
+};
+
+}  // namespace kindred

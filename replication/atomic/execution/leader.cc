@@ -1,0 +1,293 @@
+#include "replication/atomic/execution/leader.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "replication/atomic/log/majority.h"
+#include "replication/base/assert.h"
+
+namespace kindred {
+
+namespace {
+
+// The leader stops appending when this many entries or bytes have not yet been applied by a
+// majority.
+constexpr size_t kTailEntriesMax = 256;
+constexpr size_t kTailBytesMax = size_t{64} << 20;
+// A two-phase commit record that blocks the truncation of this many entries is appended again, so
+// that its old entry can be dropped.
+constexpr size_t kRetainedEntriesMax = 128;
+constexpr size_t kRetainedLargeEntriesMax = 8;
+constexpr size_t kRememberedResolutionsMax = 1024;
+
+}  // namespace
+
+Leader::Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now now)
+    : context_(context),
+      log_(log),
+      followers_(context, log),
+      flush_stamp_(context.core.topology.cluster().flush_stamp),
+      // Start ahead by the maximum clock skew, so that keys that the previous leader saw as expired
+      // stay expired.
+      first_time_ms_(predecessor == 0 || predecessor == context.core.self
+                         ? 0
+                         : now.cluster_ms + 2ULL * context.core.config.clock_error_ms),
+      progress_us_(now.mono_us) {
+  KINDRED_ASSERT(log.promise().leader == context.core.self && log.is_promise_durable(),
+                 "A leader has durably stored its vote for itself.");
+  skippable_ = log.entries().base().horizon.requests;
+  settled_ = log.entries().base().position.index;
+  ++context.core.metrics.leader_elections;
+  ++context.core.metrics.led_partitions;
+  // Append an empty entry, because entries of earlier terms can commit only together with an entry
+  // of the current term (Raft, section 5.4.2).
+  auto first = std::make_shared<LogEntry>();
+  first->position = {log.promise().term, followers_.term_start()};
+  first->previous_term = log.entries().last().term;
+  log.append(std::move(first));
+  start_executor();
+}
+
+void Leader::start_executor() {
+  if (!executor_ && log_.can_execute()) {
+    executor_.emplace(
+        context_, log_, [this](NodeId peer) { return followers_.has_promised(peer); },
+        first_time_ms_);
+  }
+}
+
+bool Leader::awaits_majority() const {
+  return log_.entries().has_uncommitted() || !followers_.is_confirmed(probe_);
+}
+
+/// Returns true if the leader must pause appending. Entries that a majority has applied are not
+/// counted, because truncating them may require appending another entry first.
+bool Leader::is_log_full() const {
+  const ReplicatedLog& entries = log_.entries();
+  size_t bytes = 0;
+  if (entries.bytes() >= kTailBytesMax) {
+    for (const SharedEntry& entry : entries.entries_after(settled_)) {
+      bytes += entry->bytes();
+    }
+  }
+  return entries.last().index - settled_ >= kTailEntriesMax || bytes >= kTailBytesMax;
+}
+
+void Leader::run(Now now) {
+  start_executor();
+  log_.save();
+  commit(now);
+  log_.apply(now);
+  truncate();
+  if (executor_ && is_established() && can_continue(now)) {
+    executor_->run(relog_limit(), now);
+    if (executor_->has_open_batch() && !awaits_majority() && !is_log_full() && can_continue(now)) {
+      seal(now);
+    }
+  }
+  // Send the commit index to the followers before replying. A client's next read at a follower
+  // would otherwise have to wait for it.
+  followers_.send(now);
+  answer(now);
+}
+
+void Leader::commit(Now now) {
+  const LogPosition last = log_.entries().last();
+  KINDRED_ASSERT(last.term == log_.promise().term,
+                 "A leader counts replicas only for its own entries.");
+  if (log_.entries().has_uncommitted() && followers_.is_stored(last.index)) {
+    ++context_.core.metrics.leader_entries;
+    log_.commit_through(last.index, now);
+  }
+}
+
+LogIndex Leader::first_needed_record() const {
+  LogIndex first = UINT64_MAX;
+  for (const auto& [id, logged] : log_.transactions().prepared()) {
+    first = KINDRED_BUG(prepare_truncated) ? first : std::min(first, logged.index());
+  }
+  const Decisions* open = executor_ ? executor_->decisions() : nullptr;
+  for (const auto& [id, logged] : log_.transactions().decisions()) {
+    first = open == nullptr || open->contains(id) ? std::min(first, logged.index()) : first;
+  }
+  return first;
+}
+
+/// Returns the log index up to which two-phase commit records should be appended again, so that
+/// their old entries can be truncated. This always covers earlier terms, because a partition that
+/// was split from this one cannot start its log until those entries are gone.
+LogIndex Leader::relog_limit() const {
+  const ReplicatedLog& entries = log_.entries();
+  size_t prepared_bytes = 0;
+  for (const auto& [id, logged] : log_.transactions().prepared()) {
+    prepared_bytes += entries.bytes() < kTailBytesMax ? 0 : effect_bytes(logged.record->effects);
+  }
+  const LogIndex retained = entries.bytes() < kTailBytesMax + 2 * prepared_bytes
+                                ? kRetainedEntriesMax
+                                : kRetainedLargeEntriesMax;
+  return std::max(followers_.term_start(), settled_ - std::min(settled_, retained));
+}
+
+void Leader::truncate() {
+  const LogIndex applied = std::min(log_.durably_applied(), log_.entries().committed().index);
+  while (settled_ < applied &&
+         (followers_.is_durably_applied(settled_ + 1) || KINDRED_BUG(truncated_before_applied))) {
+    ++settled_;
+  }
+  // Keep the entries of unanswered batches. A follower that never received a truncated entry still
+  // reports it as stored, and would wrongly count towards a W above the majority.
+  const LogIndex limit = std::min({settled_, first_needed_record() - 1,
+                                   batches_.empty() ? UINT64_MAX : batches_.front().index - 1});
+  for (LogIndex next = log_.entries().base().position.index + 1; next <= limit; ++next) {
+    log_.truncate_through(next);
+    if (!followers_.is_stored(next, /*at_least=*/UINT8_MAX)) {
+      skippable_ = log_.entries().base().horizon.requests;
+      while (!resolved_.empty() && resolved_.front().first <= next) {
+        resolved_.pop_front();
+      }
+    }
+  }
+}
+
+void Leader::seal(Now now) {
+  if (!executor_->working_set().encode_effects()) {
+    return;
+  }
+  Executor::Batch batch = executor_->seal(now);
+  probe_ = 0;
+  if (batch.entry != nullptr) {
+    for (const TransactionId& id : batch.entry->resolved) {
+      resolved_.emplace_back(batch.entry->position.index, id);
+      if (resolved_.size() > kRememberedResolutionsMax) {
+        resolved_.pop_front();
+      }
+    }
+    log_.append(std::move(batch.entry));
+  } else if (!KINDRED_BUG(read_only_unconfirmed)) {
+    probe_ = followers_.request_confirmation();
+  }
+  batches_.push_back({std::move(batch.requests), log_.entries().last().index, probe_, now.mono_us});
+  progress_us_ = now.mono_us;
+  // Run again, because queued requests can now fill a new batch, and a leader without followers can
+  // commit immediately.
+  context_.wake(log_.partition());
+}
+
+void Leader::answer(Now now) {
+  for (SealedBatch& batch : batches_) {
+    if (batch.index > log_.applied() || !followers_.is_confirmed(batch.probe)) {
+      break;
+    }
+    KINDRED_ASSERT(
+        batch.index <= log_.entries().committed().index || KINDRED_BUG(applied_before_commit),
+        "A request is answered only after its commit.");
+    std::erase_if(batch.requests, [&](const RequestId& id) { return try_answer(batch, id, now); });
+  }
+  std::erase_if(batches_, [](const SealedBatch& batch) { return batch.requests.empty(); });
+}
+
+/// Returns true if acknowledgements of the request's batch cannot prove that more than a majority
+/// stored its writes. This happens if the writes are in an earlier log entry or in another
+/// partition.
+bool Leader::may_lack_replicas(const ExecuteRequest& request) const {
+  if (request.step != nullptr) {
+    return request.step->kind == TransactionStep::Kind::kCommit &&
+           std::none_of(resolved_.rbegin(), resolved_.rend(), [&request](const auto& one) {
+             return one.second == request.step->transaction;
+           });
+  }
+  return (request.is_in_doubt && request.id.sequence <= skippable_) ||
+         (request.operation->operation.modification == Modification::kProcedure &&
+          executor_->decisions()->may_lack_replicas(request.id));
+}
+
+/// Replies to a committed request, or returns false if the reply must wait. It waits for the other
+/// partitions of a transaction to commit, and for any further acknowledgements that W or DW
+/// requires.
+bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) {
+  if (executor_->decisions()->delays(id)) {
+    return false;
+  }
+  const ExecuteRequest& request = executor_->request(id);
+  const ShardCore& core = context_.core;
+  const bool is_uncountable =
+      request.replicas != 0 &&
+      request.replicas > Majority(core, log_.partition())
+                             .size_for(core.topology.replica_count_of(log_.partition())) &&
+      may_lack_replicas(request);
+  if (!is_uncountable &&
+      (request.replicas == 0 || followers_.is_stored(batch.index, request.replicas)) &&
+      (request.synced == 0 ||
+       followers_.is_stored(batch.index, request.synced, /*is_synced=*/true))) {
+    executor_->answer(id);
+    return true;
+  }
+  if (!is_uncountable && (now.mono_us < batch.sealed_us + context_.request_timeout_us() * 9 / 10 ||
+                          followers_.is_transferring(now))) {
+    return false;
+  }
+  Outcome error = failure(OutcomeCode::kNoQuorumWrite);
+  error.needed = std::max(request.replicas, request.synced);
+  error.seen = static_cast<uint8_t>(
+      std::min<size_t>(followers_.count_stored(batch.index), error.needed - 1U));
+  executor_->answer(id, std::move(error));
+  return true;
+}
+
+void Leader::tick(Now now) {
+  if (followers_.is_transferring(now)) {
+    progress_us_ = now.mono_us;
+  }
+  if (!executor_) {
+    return;
+  }
+  executor_->tick(now);
+  if (is_established() && !executor_->runs_procedure() && !executor_->working_set().is_sealing() &&
+      !followers_.is_transferring(now)) {
+    if (const NodeId successor = followers_.take_successor(now); successor != 0) {
+      context_.network.send(successor, log_.partition(),
+                            FindLeader{.failed_term = log_.promise().term, .is_transfer = true});
+    }
+  }
+}
+
+bool Leader::can_continue(Now now) const {
+  const ShardCore& core = context_.core;
+  const uint16_t partition = log_.partition();
+  if (log_.promise().epoch != core.topology.epoch(partition) ||
+      flush_stamp_ != core.topology.cluster().flush_stamp || !log_.is_writable() ||
+      !is_majority_up(core, partition)) {
+    return false;
+  }
+  // The replica gets a new actor (writer id) whenever its storage may have lost writes. The leader
+  // can then no longer trust its local data, and must resign.
+  if (executor_ && (!log_.can_execute() || executor_->working_set().actor() !=
+                                               log_actor_of(core.replicas.at(partition).actor))) {
+    return false;
+  }
+  const uint64_t waited_us = now.mono_us - progress_us_;
+  return waited_us < context_.request_timeout_us() / 4 || !awaits_majority() ||
+         followers_.is_reachable();
+}
+
+bool Leader::is_progressing(Now now) const {
+  if (executor_->working_set().are_checks_failing(now)) {
+    // Keys cannot be read from a majority. Let the queued requests time out together, rather than
+    // fail one after another with a full timeout each.
+    return false;
+  }
+  if (awaits_majority() || is_log_full() || !is_established()) {
+    return now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
+           (log_.is_applying() && !context_.core.large_work.long_loads().empty());
+  }
+  return executor_->runs_procedure() || executor_->awaits_transactions() ||
+         now.mono_us < progress_us_ + context_.request_timeout_us() / 5 ||
+         now.mono_us < context_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey);
+}
+
+bool Leader::is_idle() const {
+  return followers_.is_idle() && (!executor_ || executor_->is_idle());
+}
+
+}  // namespace kindred

@@ -1,0 +1,88 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <optional>
+
+#include "replication/atomic/execution/executor.h"
+#include "replication/atomic/log/follower_progress.h"
+#include "replication/atomic/log/log_context.h"
+#include "replication/atomic/log/partition_log.h"
+
+namespace kindred {
+
+/// A partition's leader for one term. It replicates and commits the Executor's batches one at a
+/// time, and truncates the log. A replica that is still bootstrapping can lead too, but it executes
+/// no requests and only commits the entries left by earlier leaders.
+class Leader {
+ public:
+  /// Starts leading in the term `log.promise().term`, which this replica has just won.
+  /// `predecessor` is the previous leader, or 0 if there was none.
+  Leader(LogContext& context, PartitionLog& log, NodeId predecessor, Now now);
+  Leader(const Leader&) = delete;
+  Leader& operator=(const Leader&) = delete;
+  ~Leader() { --context_.core.metrics.led_partitions; }
+
+  void run(Now now);
+  void tick(Now now);
+  /// Returns false if the leader must resign, for example because it has lost data, cannot write to
+  /// disk or cannot reach a majority.
+  bool can_continue(Now now) const;
+  /// Returns true once all log entries of earlier terms have been applied to local storage.
+  bool is_established() const { return log_.applied() >= followers_.term_start(); }
+  /// Returns true if the leader is making progress, so that the deadlines of its queued requests
+  /// should be extended.
+  bool is_progressing(Now now) const;
+  bool is_idle() const;
+  bool is_busy() const { return followers_.awaits_any() || (executor_ && executor_->is_busy()); }
+
+  /// Returns the executor, or null if this replica cannot execute requests.
+  Executor* executor() { return executor_ ? &*executor_ : nullptr; }
+  const Executor* executor() const { return executor_ ? &*executor_ : nullptr; }
+  FollowerProgress& followers() { return followers_; }
+
+ private:
+  struct SealedBatch {
+    std::vector<RequestId> requests;
+    LogIndex index = 0;  // The log entry that must be applied before the requests are answered.
+    /// For a read-only batch, the probe number that a majority must echo to prove that this node
+    /// still leads. Otherwise 0.
+    uint64_t probe = 0;
+    uint64_t sealed_us = 0;
+  };
+
+  void start_executor();
+  void commit(Now now);
+  void truncate();
+  LogIndex first_needed_record() const;
+  LogIndex relog_limit() const;
+  bool awaits_majority() const;
+  bool is_log_full() const;
+  void seal(Now now);
+  void answer(Now now);
+  bool may_lack_replicas(const ExecuteRequest& request) const;
+  [[nodiscard]] bool try_answer(const SealedBatch& batch, const RequestId& id, Now now);
+
+  LogContext& context_;
+  PartitionLog& log_;
+  FollowerProgress followers_;
+  std::optional<Executor> executor_;
+  std::deque<SealedBatch> batches_;
+  const Stamp flush_stamp_;
+  const uint64_t first_time_ms_;
+  /// The log index up to which this replica and a majority have durably applied all entries.
+  LogIndex settled_ = 0;
+  /// Transactions that were recently committed or aborted in this term, with the index of the entry
+  /// that records it. A transaction is removed if its entry is truncated before all followers have
+  /// stored it.
+  std::deque<std::pair<LogIndex, TransactionId>> resolved_;
+  /// Requests with sequence numbers up to this one may be in entries that were truncated before all
+  /// followers had stored them.
+  Stamp skippable_ = 0;
+  uint64_t probe_ = 0;  // The SealedBatch::probe of the most recent batch.
+  /// The monotonic time at which the last batch was closed, or a large entry's transfer last made
+  /// progress.
+  uint64_t progress_us_;
+};
+
+}  // namespace kindred

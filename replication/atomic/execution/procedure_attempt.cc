@@ -1,0 +1,191 @@
+#include "replication/atomic/execution/procedure_attempt.h"
+
+#include <utility>
+
+#include "replication/atomic/progress_ids.h"
+
+namespace kindred {
+
+void announce_if_large(ShardCore& core, const Procedure* procedure) {
+  constexpr size_t kLargeProcedureKeys = 16'384;
+  if (procedure != nullptr && procedure->declared_keys().size() >= kLargeProcedureKeys &&
+      procedure->busy_error() == OutcomeCode::kOk) {
+    core.large.note_progress(kVeryLargeProgressId);
+  }
+}
+
+ProcedureAttempt::ProcedureAttempt(TermState& term, ExecuteRequest& request,
+                                   std::unique_ptr<Procedure> procedure, const LockAge& age,
+                                   bool was_wounded)
+    : term_(term),
+      request_(request),
+      age_(age),
+      was_wounded_(was_wounded),
+      locks_(term.context, term.partition(), age),
+      staged_(term, locks_),
+      procedure_(std::move(procedure)) {}
+
+bool ProcedureAttempt::open(const KeyRef& key) {
+  if (staged_.is_open(key)) {
+    return true;
+  }
+  const KeyRef placed = term_.core.topology.with_partition(key);
+  if (placed.partition == term_.partition()) {
+    return staged_.open(placed);
+  }
+  if (remote_ == nullptr) {
+    remote_ = std::make_unique<RemoteKeys>(term_, request_, age_, staged_);
+  }
+  return remote_->open(placed);
+}
+
+bool ProcedureAttempt::precompute(const Operation& operation) {
+  return is_at_participant(operation.key) ? remote_->precompute(operation)
+                                          : staged_.precompute(operation);
+}
+
+void ProcedureAttempt::raise_write_quorum(const KeyRef& key) {
+  const ShardCore& core = term_.core;
+  const uint8_t copies =
+      core.topology.replica_count_of(core.topology.with_partition(key).partition);
+  const uint8_t replicas =
+      std::min(copies, core.topology.quorum_of(core.topology.keyspace_of(key.key)).write);
+  if (replicas > copies / 2 + 1) {
+    request_.replicas = std::max(request_.replicas, replicas);
+  }
+}
+
+Outcome ProcedureAttempt::run(const Operation& operation) {
+  if (is_write(operation.kind) && operation.quorum.w == QuorumSpec::kAsConfigured &&
+      !term_.core.topology.cluster().keyspaces.empty()) {
+    raise_write_quorum(operation.key);
+  }
+  return is_at_participant(operation.key) ? remote_->take_result() : staged_.run(operation);
+}
+
+uint64_t ProcedureAttempt::fingerprint(const KeyRef& key) {
+  return is_at_participant(key) ? remote_->fingerprint(key) : staged_.fingerprint(key);
+}
+
+bool ProcedureAttempt::is_contended() const {
+  return remote_ != nullptr && (was_wounded_ || locks_.has_waited() || remote_->has_waited());
+}
+
+ProcedureAttempt::Progress ProcedureAttempt::advance(Decisions& decisions, Now now) {
+  announce_if_large(term_.core, procedure_.get());
+  std::optional<Progress> progress;
+  while (!progress) {
+    progress = await_keys(now);
+    if (!progress) {
+      progress = step(decisions, now);
+    }
+  }
+  return *progress;
+}
+
+std::optional<ProcedureAttempt::Progress> ProcedureAttempt::await_keys(Now now) {
+  const bool is_ready = staged_.poll(now);
+  if (std::optional<Outcome> error = staged_.error()) {
+    outcome_ = std::move(*error);
+    return Progress::kEnded;
+  }
+  if (remote_ != nullptr && remote_->error()) {
+    outcome_ = *remote_->error();
+    const bool is_transient =
+        outcome_.code == OutcomeCode::kLocksLost ||
+        (outcome_.code == OutcomeCode::kNoReplicas && !remote_->lacks_majority());
+    return is_transient ? Progress::kFailed : Progress::kEnded;
+  }
+  if (locks_.is_wounded() &&
+      (locks_.is_waiting() || (remote_ != nullptr && remote_->awaits_locks()))) {
+    return Progress::kWounded;
+  }
+  if (is_ready && remote_ != nullptr && remote_->is_idle()) {
+    remote_->send_locks();
+  }
+  return is_ready && (remote_ == nullptr || remote_->is_idle()) ? std::nullopt
+                                                                : std::optional(Progress::kWaiting);
+}
+
+std::optional<ProcedureAttempt::Progress> ProcedureAttempt::step(Decisions& decisions, Now now) {
+  switch (phase_) {
+    case Phase::kNew:
+      for (const KeyRef& key : procedure_->declared_keys()) {
+        open(key);
+      }
+      phase_ = Phase::kLocking;
+      return std::nullopt;
+    case Phase::kLocking:
+      staged_.set_time(term_.advance_time(now));
+      phase_ = Phase::kRunning;
+      [[fallthrough]];
+    case Phase::kRunning:
+      return resume();
+    case Phase::kEncoding:
+      return send_prepares();
+    case Phase::kPreparing:
+      break;
+  }
+  decide(decisions);
+  return Progress::kEnded;
+}
+
+std::optional<ProcedureAttempt::Progress> ProcedureAttempt::resume() {
+  // Read the counter first, so that a wake-up requested during resume() is not missed.
+  const uint64_t wakes = term_.procedure_wakes;
+  const Procedure::Status status =
+      suspended_at_ == wakes ? Procedure::Status::kSuspended : procedure_->resume(*this, &outcome_);
+  locks_.set_error_for_waiters(procedure_->busy_error());
+  switch (status) {
+    case Procedure::Status::kWaitsForKeys:
+      return std::nullopt;
+    case Procedure::Status::kSuspended:
+      suspended_at_ = wakes;
+      return Progress::kWaiting;
+    case Procedure::Status::kRetry:
+      return Progress::kRetry;
+    case Procedure::Status::kCommit:
+    case Procedure::Status::kRollback:
+      break;
+  }
+  commits_ = status == Procedure::Status::kCommit;
+  written_bytes_ = commits_ ? staged_.written_bytes() : 0;
+  if (const OutcomeCode error = term_.working_set.size_error(written_bytes_);
+      error != OutcomeCode::kOk) {
+    outcome_ = failure(error);
+    return Progress::kEnded;
+  }
+  phase_ = remote_ != nullptr ? Phase::kEncoding : Phase::kPreparing;
+  return std::nullopt;
+}
+
+std::optional<ProcedureAttempt::Progress> ProcedureAttempt::send_prepares() {
+  if (!encoder_) {
+    encoder_.emplace(term_.context, term_.partition(),
+                     commits_ ? staged_.changes(/*of_copies=*/true) : std::vector<KeyChange>());
+  }
+  if (!encoder_->is_done()) {
+    return Progress::kWaiting;
+  }
+  remote_->prepare(commits_, encoder_->take());
+  phase_ = Phase::kPreparing;
+  return std::nullopt;
+}
+
+void ProcedureAttempt::decide(Decisions& decisions) {
+  term_.batch.operations += staged_.operations();
+  if (!commits_) {
+    return;
+  }
+  term_.batch.bytes += written_bytes_;
+  staged_.commit_reads();
+  staged_.commit_writes();
+  if (remote_ != nullptr) {
+    ++term_.core.metrics.cross_partition_commits;
+    if (DecisionRecord decision = remote_->take_decision(); !decision.participants.empty()) {
+      decisions.add(std::move(decision), request_);
+    }
+  }
+}
+
+}  // namespace kindred

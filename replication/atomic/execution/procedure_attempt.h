@@ -1,0 +1,81 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+
+#include "replication/atomic/commit/decisions.h"
+#include "replication/atomic/commit/remote_keys.h"
+#include "replication/atomic/commit/staged_transaction.h"
+#include "replication/ports/procedure.h"
+
+namespace kindred {
+
+/// One attempt to execute a procedure (a script, transaction or multi-key command) at the leader
+/// that coordinates it. It locks the keys, runs the procedure, collects the votes of any other
+/// partitions and adds the result to the current batch (docs/design/two-phase-commit.md).
+/// Destroying an unfinished attempt aborts it.
+class ProcedureAttempt final : private ProcedureKeys {
+ public:
+  enum class Progress : uint8_t {
+    kWaiting,
+    kEnded,    // The procedure has finished, and outcome() holds its result.
+    kWounded,  // The attempt must yield its locks to an older transaction, and restart immediately.
+    kRetry,    // The attempt should be repeated after a short delay.
+    kFailed,   // outcome() holds an error, but a later attempt may succeed.
+  };
+
+  /// `request` must outlive this object. Its write quorum is raised if the procedure writes a key
+  /// whose keyspace has a higher W.
+  ProcedureAttempt(TermState& term, ExecuteRequest& request, std::unique_ptr<Procedure> procedure,
+                   const LockAge& age, bool was_wounded);
+
+  /// Runs the attempt until it finishes or has to wait. Call it again only if it returned kWaiting.
+  [[nodiscard]] Progress advance(Decisions& decisions, Now now);
+  Outcome& outcome() { return outcome_; }
+  LockOwner& locks() { return locks_; }
+  /// Returns the keys that the procedure uses in other partitions, or null if there are none.
+  const RemoteKeys* remote() const { return remote_.get(); }
+
+ private:
+  enum class Phase : uint8_t { kNew, kLocking, kRunning, kEncoding, kPreparing };
+
+  bool open(const KeyRef& key) override;
+  bool precompute(const Operation& operation) override;
+  Outcome run(const Operation& operation) override;
+  uint64_t fingerprint(const KeyRef& key) override;
+  uint64_t now_ms() const override { return staged_.time().now_ms; }
+  bool is_contended() const override;
+
+  bool is_at_participant(const KeyRef& key) { return remote_ != nullptr && remote_->use(key); }
+  // These return nullopt if advance() should continue, and otherwise the result for it to return.
+  std::optional<Progress> await_keys(Now now);
+  std::optional<Progress> step(Decisions& decisions, Now now);
+  std::optional<Progress> resume();
+  std::optional<Progress> send_prepares();
+  void raise_write_quorum(const KeyRef& key);
+  void decide(Decisions& decisions);
+
+  TermState& term_;
+  ExecuteRequest& request_;
+  const LockAge age_;
+  const bool was_wounded_;
+  LockOwner locks_;
+  StagedTransaction staged_;
+  std::unique_ptr<RemoteKeys> remote_;
+  std::optional<EffectEncoder> encoder_;
+  std::unique_ptr<Procedure> procedure_;
+  Phase phase_ = Phase::kNew;
+  /// The value of TermState::procedure_wakes when the procedure was suspended. It resumes once that
+  /// counter changes.
+  std::optional<uint64_t> suspended_at_;
+  bool commits_ = false;
+  size_t written_bytes_ = 0;
+  Outcome outcome_;
+};
+
+/// Makes all nodes use longer peer timeouts if the procedure declares very many keys. Locking those
+/// keys delays heartbeats, which could otherwise depose the leader. `procedure` may be null.
+void announce_if_large(ShardCore& core, const Procedure* procedure);
+
+}  // namespace kindred

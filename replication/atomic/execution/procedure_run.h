@@ -1,0 +1,43 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <optional>
+
+#include "replication/atomic/execution/procedure_attempt.h"
+
+namespace kindred {
+
+/// Runs a procedure (a script, transaction or multi-key command), and restarts it after lock
+/// conflicts and transient failures. It keeps its lock priority (LockAge) across restarts, so it
+/// cannot starve.
+class ProcedureRun {
+ public:
+  /// `request` must outlive this object. The first attempt runs `procedure`, and later attempts
+  /// recreate it from `request`.
+  ProcedureRun(TermState& term, ExecuteRequest& request, std::unique_ptr<Procedure> procedure,
+               Now now);
+
+  /// Continues the procedure. Returns nullopt while it waits, and its result once it has ended. Its
+  /// writes are then in the batch for the next log entry.
+  [[nodiscard]] std::optional<Outcome> advance(Decisions& decisions, Now now);
+  /// Returns true if the procedure has waited for a lock, uses other partitions or is about to
+  /// restart. Other requests in this partition must then be allowed to overtake it.
+  bool is_concurrent();
+  /// Returns the current attempt, or null while waiting to restart.
+  ProcedureAttempt* attempt() { return attempt_ ? &*attempt_ : nullptr; }
+
+ private:
+  bool gives_up(OutcomeCode error, Now now);
+
+  TermState& term_;
+  ExecuteRequest& request_;
+  const LockAge age_;
+  std::optional<ProcedureAttempt> attempt_;
+  uint64_t restart_at_us_ = 0;
+  uint64_t first_failure_us_ = 0;
+  uint32_t failures_ = 0;
+  bool was_wounded_ = false;
+};
+
+}  // namespace kindred

@@ -1,0 +1,72 @@
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "replication/atomic/execution/working_set.h"
+#include "replication/atomic/log/log_context.h"
+#include "replication/atomic/log/partition_log.h"
+
+namespace kindred {
+
+/// The size and the two-phase commit records of the batch that will become the next log entry.
+/// WorkingSet holds the batch's ordinary writes, and Executor holds its replies.
+struct OpenBatch {
+  size_t operations = 0;
+  size_t bytes = 0;
+  std::vector<PrepareRecord> prepared;
+  std::vector<TransactionId> resolved;
+  std::vector<KeyEffect> committed;  // The writes of those transactions in `resolved` that commit.
+  std::vector<DecisionRecord> decisions;
+  bool must_sync = false;
+
+  /// Returns true if the batch should take no more requests. This limits the size of a log entry,
+  /// and how long one partition can occupy its worker thread.
+  bool is_full() const {
+    constexpr size_t kOperationsMax = 2048;
+    constexpr size_t kBytesTarget = size_t{512} << 10;
+    return operations >= kOperationsMax || bytes >= kBytesTarget;
+  }
+  bool has_records() const { return !prepared.empty() || !resolved.empty() || !decisions.empty(); }
+};
+
+/// The state that the parts of an Executor share. It lives for one term of one partition.
+class TermState {
+ public:
+  /// `time_ms` is the minimum initial value of the clock that decides whether keys have expired.
+  TermState(LogContext& shared, PartitionLog& partition_log, KeyChecks::IsEligible has_promised,
+            uint64_t time_ms);
+
+  uint16_t partition() const { return log.partition(); }
+  void wake() { context.wake(partition()); }
+  /// Returns the log index that the current batch will get if it is logged.
+  LogIndex open_index() const { return log.entries().last().index + 1; }
+  /// Advances the clock that decides whether keys have expired, and returns its time.
+  MutationTime advance_time(Now now, uint64_t at_least_ms = 0);
+  /// Returns the limits, keyspace settings, writer id and minimum timestamp for executing an
+  /// operation on `key`.
+  StagingContext staging_for(const KeyRef& key, const MutationTime& time) const;
+  /// Returns a unique lock priority for a request that is about to take its first lock. Older
+  /// requests go first.
+  LockAge age_for(const ExecuteRequest& request, Now now);
+  /// Returns a new id for a transaction or a set of locks. The ids start at a random value, so
+  /// other leaders are unlikely to use the same ones.
+  uint64_t next_number();
+  /// The outcome of a request whose key could not be loaded.
+  Outcome load_failure() const;
+
+  LogContext& context;
+  ShardCore& core;
+  PartitionLog& log;
+  WorkingSet working_set;
+  OpenBatch batch;
+  uint64_t procedure_wakes = 0;  // The number of Shard::wake_procedure() calls in this term.
+
+ private:
+  const Resolve resolve_;
+  uint64_t time_ms_;
+  uint64_t ages_ = 0;
+  uint64_t last_number_ = 0;
+};
+
+}  // namespace kindred

@@ -1,0 +1,272 @@
+#include "replication/atomic/execution/working_set.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/atomic/log/majority.h"
+#include "replication/base/assert.h"
+
+namespace kindred {
+
+namespace {
+
+/// If a majority may lack a key that a command reads, a key up to this size is included in the log
+/// entry. A larger key is reconciled with the replicas beforehand.
+constexpr uint64_t kLoggedKeyBytesMax = 4096;
+constexpr uint64_t kEvictionIntervalUs = 100'000;
+constexpr size_t kKeysPerQueuedRequest = 16;
+constexpr uint64_t kMergeRetryUs = 200'000;
+
+/// Returns true if the log entry must include the key, because it has changed or a majority may
+/// lack the state that was read.
+bool needs_effect(const WorkingKey& key) {
+  return key.is_unsure || key.base.head().context != key.current.head().context;
+}
+
+}  // namespace
+
+WorkingSet::WorkingSet(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised)
+    : context_(context),
+      log_(log),
+      has_promised_(std::move(has_promised)),
+      actor_(log_actor_of(context.core.replicas.at(log.partition()).actor)),
+      merges_missing_(Majority(context.core, log.partition())
+                          .size_for(context.core.topology.replica_count_of(log.partition())) -
+                      1) {
+  if (KINDRED_BUG(leader_skips_quorum_read)) {
+    merges_missing_ = 0;
+  }
+}
+
+const WorkingKey* WorkingSet::find(const KeyRef& key) const {
+  for (auto [one, end] = keys_.equal_range(key.hash); one != end; ++one) {
+    if (one->second.name.ref().key == key.key) {
+      return &one->second;
+    }
+  }
+  return nullptr;
+}
+
+bool WorkingSet::has_unapplied_effects(const WorkingKey& key) const {
+  return key.is_in_batch || key.logged_in > log_.applied();
+}
+
+WorkingKey& WorkingSet::get(const KeyRef& name) {
+  WorkingKey* key = find_mutable(name);
+  if (key == nullptr) {
+    key = &keys_.emplace(std::piecewise_construct, std::tuple(name.hash), std::tuple())->second;
+    key->name.assign(name);
+  }
+  key->was_used = true;
+  return *key;
+}
+
+bool WorkingSet::make_ready(WorkingKey& key, Use use, Now now) {
+  if (key.phase == WorkingKey::Phase::kUnloaded) {
+    merges_missing_ == 0 ? load(key, now) : check_and_load(key, now);
+  }
+  const bool may_reload = !key.is_open && !has_unapplied_effects(key);
+  if (key.phase == WorkingKey::Phase::kReady && key.is_stale) {
+    // A write has bypassed the log, so the key must be reloaded. Wait until this leader's own
+    // writes have reached storage, or reloading would lose them.
+    if (!may_reload) {
+      return false;
+    }
+    load(key, now);
+  }
+  if (key.phase == WorkingKey::Phase::kReady && use == Use::kAtomic && key.is_unsure &&
+      !key.is_checked && may_reload && key.current.value_bytes() > kLoggedKeyBytesMax) {
+    check_and_load(key, now);
+  }
+  return key.phase != WorkingKey::Phase::kLoading;
+}
+
+void WorkingSet::unload(WorkingKey& key) const {
+  KINDRED_ASSERT(!key.is_open && !has_unapplied_effects(key),
+                 "Nothing else writes a prepared key.");
+  if (key.phase != WorkingKey::Phase::kLoading) {
+    key.phase = WorkingKey::Phase::kUnloaded;
+    key.current = {};
+  }
+}
+
+void WorkingSet::check(const KeyRef& key, KeyChecks::Callback then, Now now) {
+  auto on_result = [this, then = std::move(then)](bool ok, Now later) {
+    failing_until_us_ = ok ? 0 : later.mono_us + context_.request_timeout_us();
+    then(ok, later);
+  };
+  context_.key_checks.start(key, has_promised_, std::move(on_result), now);
+}
+
+void WorkingSet::check_and_load(WorkingKey& key, Now now) {
+  key.phase = WorkingKey::Phase::kLoading;
+  const auto then = [this, &key](bool ok, Now later) {
+    key.is_checked = ok;
+    key.checked_us = later.mono_us;
+    key.phase = WorkingKey::Phase::kFailed;
+    ok ? load(key, later) : context_.wake(log_.partition());
+  };
+  check(key.name.ref(), then, now);
+}
+
+void WorkingSet::load(WorkingKey& key, Now now) {
+  KINDRED_ASSERT(!has_unapplied_effects(key),
+                 "A key is loaded only after all its logged writes have been applied.");
+  key.phase = WorkingKey::Phase::kLoading;
+  const KeyRef name = key.name.ref();
+  const auto then = [this, &key](LoadStatus status, KeyLoads::Keys, std::span<LocalKeyState> held,
+                                 Now) {
+    key.phase = WorkingKey::Phase::kFailed;
+    if (status == LoadStatus::kLoaded && log_.can_execute()) {
+      take_loaded(key, held.front());
+    }
+    context_.wake(log_.partition());
+  };
+  context_.loads.load({&name, 1}, now, guard_(then));
+}
+
+/// Returns true if this replica made the key's latest write as the leader, through the log. That
+/// write's entry has already ensured that a majority holds the state.
+bool WorkingSet::is_last_written_here(const State& head) const {
+  return head.context.stamp_of(actor_) == head.highest_stamp() &&
+         std::ranges::none_of(head.siblings, [this](const Sibling& sibling) {
+           return sibling.type == kTypeString && sibling.dot.actor != actor_;
+         });
+}
+
+void WorkingSet::take_loaded(WorkingKey& key, LocalKeyState& held) const {
+  const bool has_changed = std::exchange(key.is_stale, false);
+  const bool is_foreign =
+      !held.state.never_written() && (has_changed || !is_last_written_here(held.state));
+  // A reconciled key is on a majority unless it has changed since. A large collection is not
+  // reconciled again even then, because only writes made without a leader can have changed it, and
+  // those have no atomicity guarantee.
+  const bool is_at_majority = key.is_checked && (!has_changed || held.large != nullptr);
+  key.is_unsure = is_foreign && !is_at_majority && !KINDRED_BUG(unsure_reads_not_carried);
+  key.unobserved_set = is_foreign && held.state.floor.actor != actor_ ? held.state.floor : Dot{};
+  held.state.own();
+  key.current = held.large != nullptr ? StagedKey(*held.large) : StagedKey(std::move(held.state));
+  key.phase = WorkingKey::Phase::kReady;
+}
+
+void WorkingSet::on_key_changed(const KeyRef& name) {
+  if (WorkingKey* key = find_mutable(name); key != nullptr && !KINDRED_BUG(stale_working_key)) {
+    key->is_stale = true;
+  }
+}
+
+void WorkingSet::note_read(WorkingKey& key) {
+  if (!key.unobserved_set.is_zero()) {
+    observed_sets_.push_back(std::exchange(key.unobserved_set, {}));
+  }
+  if (key.is_unsure) {
+    note_write(key);
+  }
+  key.is_checked = false;
+}
+
+void WorkingSet::note_write(WorkingKey& key) {
+  KINDRED_ASSERT(key.phase == WorkingKey::Phase::kReady, "Only a loaded key is written.");
+  key.unobserved_set = {};
+  if (!std::exchange(key.is_in_batch, true)) {
+    key.base = key.current;
+    batch_.push_back(&key);
+  }
+}
+
+bool WorkingSet::has_observed(const Dot& set) const {
+  bool is_found = log_.history().has_observed(set) || std::ranges::count(observed_sets_, set) > 0;
+  log_.for_each_unapplied([&](const LogEntry& entry) {
+    is_found = is_found || std::ranges::count(entry.observed_sets, set) > 0;
+  });
+  return is_found;
+}
+
+OutcomeCode WorkingSet::size_error(size_t bytes) const {
+  ShardCore& core = context_.core;
+  const OutcomeCode error = core.store.size_error(bytes);
+  // Require space for two copies, because the value is stored both in the log and under its key
+  // until the log is truncated.
+  return error == OutcomeCode::kOk && bytes >= kLargeValueBytes &&
+                 !core.large.has_space_for(2 * bytes)
+             ? OutcomeCode::kNoSpaceForRecord
+             : error;
+}
+
+bool WorkingSet::encode_effects() {
+  if (is_sealing()) {
+    return encoder_->is_done();
+  }
+  std::ranges::sort(batch_, {}, [](const WorkingKey* key) { return key->name.hash(); });
+  std::vector<KeyChange> changes;
+  changes.reserve(batch_.size());
+  for (const WorkingKey* key : batch_) {
+    if (needs_effect(*key)) {
+      changes.push_back({key->name.ref(),
+                         key->is_unsure ? StagedEffect{key->current.full_state(), {}, 0}
+                                        : key->current.effect_since(key->base, actor_),
+                         key->current.highest_dot()});
+    }
+  }
+  return encoder_.emplace(context_, log_.partition(), std::move(changes)).is_done();
+}
+
+void WorkingSet::seal(LogEntry* entry) {
+  KINDRED_ASSERT(is_sealing(), "A batch is sealed after its effects are encoded.");
+  entry->observed_sets = std::exchange(observed_sets_, {});
+  entry->effects = encoder_->take();
+  encoder_.reset();
+  for (WorkingKey* key : batch_) {
+    key->logged_in = needs_effect(*key) ? entry->position.index : key->logged_in;
+    key->base = {};
+    key->is_in_batch = key->is_unsure = false;
+  }
+  batch_.clear();
+}
+
+void WorkingSet::merge_partition(Now now) {
+  if (merges_missing_ == 0) {
+    return;
+  }
+  for (const NodeId peer : context_.core.topology.others_up(log_.partition())) {
+    PeerMerge& merge = merges_[peer];
+    if (merge.is_running || merge.is_done || now.mono_us < merge.retry_at_us ||
+        !has_promised_(peer)) {
+      continue;
+    }
+    merge = {.is_running = true, .retry_at_us = now.mono_us + kMergeRetryUs};
+    context_.exchange(log_.partition(), peer, now, guard_([this, &merge](bool ok) {
+                        merge.is_running = false;
+                        merge.is_done = ok;
+                        merges_missing_ -= ok && merges_missing_ > 0 ? 1 : 0;
+                      }));
+  }
+}
+
+bool WorkingSet::is_writing_any(const std::function<bool(const KeyRef&)>& matches) const {
+  return std::ranges::any_of(keys_, [&](const auto& one) {
+    return one.second.may_be_written() && matches(one.second.name.ref());
+  });
+}
+
+void WorkingSet::tick(Now now, size_t queued) {
+  if (now.mono_us < evict_at_us_) {
+    return;
+  }
+  evict_at_us_ = now.mono_us + kEvictionIntervalUs;
+  const bool keeps_all = keys_.size() <= kKeysPerQueuedRequest * queued;
+  for (auto one = keys_.begin(); one != keys_.end();) {
+    WorkingKey& key = one->second;
+    // Let failed keys be loaded again. Keep a failure from this very tick, because the waiting
+    // requests have not seen it yet.
+    if (key.phase == WorkingKey::Phase::kFailed && key.checked_us != now.mono_us) {
+      key.phase = WorkingKey::Phase::kUnloaded;
+    }
+    const bool is_kept = std::exchange(key.was_used, false) || keeps_all ||
+                         key.lock.holder != nullptr || key.phase == WorkingKey::Phase::kLoading ||
+                         key.phase == WorkingKey::Phase::kFailed || has_unapplied_effects(key);
+    one = is_kept ? std::next(one) : keys_.erase(one);
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,139 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <unordered_map>
+#include <vector>
+
+#include "replication/atomic/execution/effect_encoder.h"
+#include "replication/atomic/execution/key_checks.h"
+#include "replication/atomic/execution/key_lock.h"
+#include "replication/atomic/log/log_context.h"
+#include "replication/atomic/log/partition_log.h"
+#include "replication/types/execution/staged_key.h"
+
+namespace kindred {
+
+/// A key that a leader holds in memory while it executes requests on it.
+struct WorkingKey {
+  enum class Phase : uint8_t { kUnloaded, kLoading, kReady, kFailed };
+
+  KeyHolder name;
+  Phase phase = Phase::kUnloaded;
+  StagedKey current;  // The key's state after all executed requests, including uncommitted ones.
+  /// The key's state before the current batch. It is valid only if `is_in_batch` is set.
+  StagedKey base;
+  LogIndex logged_in = 0;  // The index of the last log entry that wrote the key.
+  /// The version of a SET that bypassed the log and that no atomic command has read yet, or zero.
+  Dot unobserved_set;
+  uint64_t checked_us = 0;  // When the last attempt to reconcile the key with a majority ended.
+  KeyLock lock;
+  /// If a prepared transaction writes the key, the highest version that it will write.
+  std::optional<Dot> prepared;
+  bool is_in_batch = false;
+  /// True if a write that bypassed the log has changed the stored key since it was loaded.
+  bool is_stale = false;
+  bool is_unsure = false;  // True if the loaded state may not be stored on a majority of replicas.
+  /// True if the key was reconciled with a majority just before it was loaded.
+  bool is_checked = false;
+  bool is_open = false;  // True while the lock holder is working on a snapshot of the key.
+  bool was_used = true;  // True if the key was used since the last eviction pass.
+
+  bool may_be_written() const { return is_in_batch || is_open || prepared; }
+};
+
+/// A leader's cache of the keys in use, including writes that have not been applied to storage yet.
+/// It lives for one leader term. A key becomes ready only once its state includes every
+/// acknowledged write.
+class WorkingSet {
+ public:
+  enum class Use : uint8_t {
+    kPlain,   // A plain read or SET, which computes no new value from the key's state.
+    kAtomic,  // An atomic command. The state that it reads must become as durable as its result.
+  };
+
+  WorkingSet(LogContext& context, PartitionLog& log, KeyChecks::IsEligible has_promised);
+  WorkingSet(const WorkingSet&) = delete;
+  WorkingSet& operator=(const WorkingSet&) = delete;
+  ~WorkingSet() { context_.key_checks.cancel(log_.partition()); }
+
+  ActorId actor() const { return actor_; }
+  /// Returns the cache entry for the key, creating it if necessary. The reference is valid until
+  /// the next tick(), or for as long as the key is locked.
+  WorkingKey& get(const KeyRef& key);
+  /// Starts loading the key if necessary. Returns true if the key is ready or has failed to load.
+  /// Otherwise the partition is scheduled to run when the caller should try again.
+  [[nodiscard]] bool make_ready(WorkingKey& key, Use use, Now now);
+  /// Discards the key's cached state, so that its next use reloads it. Call it after a prepared
+  /// transaction's write has been applied to storage, which bypasses this cache.
+  void unload(WorkingKey& key) const;
+  const WorkingKey* find(const KeyRef& key) const;
+  /// Reconciles the stored key with a majority. `then` may be called within this call.
+  void check(const KeyRef& key, KeyChecks::Callback then, Now now);
+  /// Returns true if the latest check() failed less than one request timeout ago.
+  bool are_checks_failing(Now now) const { return now.mono_us < failing_until_us_; }
+  void on_key_changed(const KeyRef& key);
+
+  /// Records that an atomic command in the current batch has read the key. If a majority may lack
+  /// the state that was read, the batch's log entry will include it.
+  void note_read(WorkingKey& key);
+  /// Adds the key to the current batch. Call it before changing `key.current`.
+  void note_write(WorkingKey& key);
+  /// Returns true if an atomic command is known to have read the value of the SET with this
+  /// version.
+  bool has_observed(const Dot& set) const;
+  /// Returns why a write of this size cannot be logged and stored, or kOk.
+  OutcomeCode size_error(size_t bytes) const;
+  /// Encodes the current batch's writes for seal(). Returns false while a background thread is
+  /// encoding large ones, and schedules the partition to run when that finishes. No request may
+  /// execute between the first call and seal().
+  [[nodiscard]] bool encode_effects();
+  bool is_sealing() const { return encoder_.has_value(); }
+  /// Closes the current batch, and moves its writes and the list of SETs that it read into `entry`.
+  /// The caller must have set `entry->position`.
+  void seal(LogEntry* entry);
+
+  /// Starts anti-entropy exchanges that merge the entire partition from a majority of replicas.
+  /// Until they finish, each key is reconciled separately on first use.
+  void merge_partition(Now now);
+  /// Periodically evicts unused keys. Nothing is evicted if the cache is small relative to the
+  /// number of `queued` requests, which may be about to use those keys.
+  void tick(Now now, size_t queued);
+  bool is_writing_any(const std::function<bool(const KeyRef&)>& matches) const;
+  bool empty() const { return keys_.empty(); }
+
+ private:
+  struct PeerMerge {
+    bool is_running = false;
+    bool is_done = false;
+    uint64_t retry_at_us = 0;
+  };
+
+  WorkingKey* find_mutable(const KeyRef& key) { return const_cast<WorkingKey*>(find(key)); }
+  bool has_unapplied_effects(const WorkingKey& key) const;
+  void check_and_load(WorkingKey& key, Now now);
+  void load(WorkingKey& key, Now now);
+  void take_loaded(WorkingKey& key, LocalKeyState& held) const;
+  bool is_last_written_here(const State& head) const;
+
+  LogContext& context_;
+  PartitionLog& log_;
+  const KeyChecks::IsEligible has_promised_;
+  const ActorId actor_;
+  std::unordered_multimap<uint64_t, WorkingKey> keys_;  // The cached keys, indexed by key hash.
+  std::vector<WorkingKey*> batch_;
+  /// Encodes the batch's writes. It is set between encode_effects() and seal().
+  std::optional<EffectEncoder> encoder_;
+  /// The SETs that bypassed the log and whose values the current batch has read.
+  std::vector<Dot> observed_sets_;
+  std::map<NodeId, PeerMerge> merges_;
+  /// How many more peers the partition must be merged from before local storage has the data of a
+  /// majority.
+  size_t merges_missing_;
+  uint64_t evict_at_us_ = 0;
+  uint64_t failing_until_us_ = 0;
+  CallbackGuard guard_;
+};
+
+}  // namespace kindred

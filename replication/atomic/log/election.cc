@@ -1,0 +1,203 @@
+#include "replication/atomic/log/election.h"
+
+#include <algorithm>
+
+#include "replication/atomic/log/majority.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint64_t kVoteResendUs = 60'000;
+/// The low bits of a term number encode the candidate's position in the partition's replica list.
+/// Of two simultaneous candidates, the earlier one in the list thus gets the higher term.
+constexpr Term kTermRanks = 64;
+
+}  // namespace
+
+VoteReply answer_pre_vote(const LogContext& context, const PartitionLog& log, NodeId candidate,
+                          Now now) {
+  VoteReply reply;
+  reply.promise = log.promise();
+  reply.committed = log.entries().committed();
+  reply.is_recovering = log.is_recovering();
+  if (!log.is_writable()) {
+    reply.status = VoteReply::Status::kUnable;
+  } else if (reply.promise.epoch == context.core.topology.epoch(log.partition()) &&
+             reply.promise.leader != candidate &&
+             context.monitor.was_heard_recently(reply.promise.leader, now)) {
+    reply.status = VoteReply::Status::kHasLeader;
+  }
+  return reply;
+}
+
+Election::Election(LogContext& context, PartitionLog& log, const FindLeader& request, Now now)
+    : context_(context),
+      log_(log),
+      failed_term_(request.failed_term),
+      latest_(log.promise()),
+      began_us_(now.mono_us),
+      transfer_(context.make_token(IdKind::kLog, log.partition())) {
+  if (request.is_transfer) {
+    begin_vote(now);
+  } else {
+    send_requests(now);
+  }
+}
+
+void Election::send_requests(Now now) {
+  resend_at_us_ = now.mono_us + kVoteResendUs;
+  for (const NodeId node : context_.core.topology.write_targets(log_.partition())) {
+    if (!is_granted_by(node)) {
+      context_.network.send(node, log_.partition(), VoteRequest{term_, log_.entries().last()},
+                            transfer_);
+    }
+  }
+}
+
+void Election::on_reply(NodeId from, const VoteReply& reply, Now now) {
+  if (reply.term != term_ ||
+      (!is_pre_vote() && !is_chain(reply.base.position, reply.entries, term_ - 1))) {
+    return;
+  }
+  replies_.insert_or_assign(from, reply);
+  if (is_pre_vote()) {
+    latest_ = reply.promise.term > latest_.term ? reply.promise : latest_;
+    log_.learn_commit(reply.committed, now);
+  }
+}
+
+Election::Result Election::advance(Now now) {
+  Result result = is_pre_vote() ? count_pre_votes(now) : Result::kOpen;
+  if (!is_pre_vote()) {
+    result = count_votes(now);
+  }
+  if (result != Result::kOpen ||
+      now.mono_us < context_.core.large_work.extended_deadline_us(transfer_)) {
+    return result;
+  }
+  if (now.mono_us > began_us_ + 2 * context_.request_timeout_us()) {
+    return Result::kLost;
+  }
+  if (now.mono_us >= resend_at_us_) {
+    send_requests(now);
+  }
+  return Result::kOpen;
+}
+
+/// Returns true if `node` supports this candidate. A pre-vote refusal that names a current leader
+/// also counts as support if that supposed leader has replied without claiming to lead.
+bool Election::is_granted_by(NodeId node) const {
+  const auto reply = replies_.find(node);
+  return reply != replies_.end() &&
+         (reply->second.status == VoteReply::Status::kGranted ||
+          (is_pre_vote() && reply->second.status == VoteReply::Status::kHasLeader &&
+           replies_.contains(reply->second.promise.leader)));
+}
+
+bool Election::has_majority() const {
+  return Majority(context_.core, log_.partition()).is_met([this](NodeId node) {
+    return is_granted_by(node) ? support_of(true, replies_.at(node).is_recovering) : Support::kNo;
+  });
+}
+
+bool Election::awaits(NodeId node) {
+  return !replies_.contains(node) && context_.monitor.watch(node);
+}
+
+/// Returns true if a replica that is up has not replied yet. It may only be slow, so the election
+/// can still succeed.
+bool Election::awaits_any() {
+  return std::ranges::any_of(context_.core.topology.write_targets(log_.partition()),
+                             [this](NodeId node) { return !replies_.contains(node); });
+}
+
+Election::Result Election::report_leader(NodeId relay, const TermPromise& promise) {
+  found_ = {FindLeaderReply::Status::kFound, promise.term, promise.leader, relay,
+            log_.entries().committed()};
+  return Result::kLeaderFound;
+}
+
+Election::Result Election::count_pre_votes(Now now) {
+  const NodeId self = context_.core.self;
+  replies_.insert_or_assign(self, answer_pre_vote(context_, log_, self, now));
+  for (const auto& [node, reply] : replies_) {
+    if (reply.status == VoteReply::Status::kIsLeader && reply.promise.term == latest_.term) {
+      return report_leader(self, reply.promise);
+    }
+  }
+  const bool awaits_leader = latest_.term != 0 &&
+                             latest_.epoch == context_.core.topology.epoch(log_.partition()) &&
+                             awaits(latest_.leader);
+  if (has_majority() && (!awaits_leader || failed_term_ >= latest_.term)) {
+    begin_vote(now);
+    return Result::kOpen;
+  }
+  for (const auto& [node, reply] : replies_) {
+    if (reply.status == VoteReply::Status::kHasLeader && !is_granted_by(node)) {
+      // This voter recently heard from a leader, which may have died since. Keep asking the voter,
+      // and report that leader only if the voter still hears from it after a full timeout.
+      resend_at_us_ = std::min(resend_at_us_, now.mono_us + kVoteResendUs / 4);
+      return !awaits_leader && now.mono_us > began_us_ + PeerMonitor::kTimeoutUs
+                 ? report_leader(node, reply.promise)
+                 : Result::kOpen;
+    }
+  }
+  return awaits_leader || awaits_any() ? Result::kOpen : Result::kNoMajority;
+}
+
+void Election::begin_vote(Now now) {
+  const std::vector<NodeId> holders = context_.core.topology.holders(log_.partition());
+  const auto rank =
+      static_cast<Term>(std::ranges::find(holders, context_.core.self) - holders.begin());
+  // The last entry's term exceeds the accepted term only if the stored log was damaged.
+  const Term above = std::max({latest_.term, log_.promise().term, log_.entries().last().term});
+  term_ = (above / kTermRanks + 2) * kTermRanks - 1 - std::min(rank, kTermRanks - 1);
+  log_.make_promise(term_, context_.core.self);
+  log_.save();
+  replies_.clear();
+  send_requests(now);
+}
+
+Election::Result Election::count_votes(Now now) {
+  if (!log_.is_promise_durable()) {
+    return Result::kOpen;
+  }
+  replies_[context_.core.self].is_recovering = log_.is_recovering();
+  if (has_majority()) {
+    adopt_votes(now);
+    return Result::kWon;
+  }
+  const bool is_superseded = std::ranges::any_of(replies_, [](const auto& one) {
+    return one.second.status == VoteReply::Status::kSuperseded;
+  });
+  return is_superseded || !awaits_any() ? Result::kLost : Result::kOpen;
+}
+
+void Election::adopt_votes(Now now) {
+  for (const auto& [node, vote] : replies_) {
+    if (vote.status != VoteReply::Status::kGranted) {
+      continue;
+    }
+    log_.history().add(vote.replies, vote.observed_sets, now);
+    log_.history().forget(vote.horizon);
+    const LogPosition last =
+        vote.entries.empty() ? vote.base.position : vote.entries.back()->position;
+    if (last > log_.entries().last() && !KINDRED_BUG(latest_log_ignored)) {
+      log_.follow(
+          {term_, 0, vote.base, last, vote.base.position, vote.committed.index, vote.entries}, now);
+    }
+  }
+  const bool remembers = Majority(context_.core, log_.partition()).is_met([this](NodeId node) {
+    return support_of(is_granted_by(node) && !replies_.at(node).is_recovering);
+  });
+  if (!remembers) {
+    // The election needed votes from replicas that have lost data, so the record of executed
+    // requests may be incomplete. Treat all earlier requests as forgotten, so that none of them is
+    // executed twice.
+    const Stamp present = stamp_at_ms(now.cluster_ms + 2ULL * context_.core.clock_error_ms());
+    log_.history().forget({present, present});
+  }
+}
+
+}  // namespace kindred

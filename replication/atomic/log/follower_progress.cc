@@ -1,0 +1,222 @@
+#include "replication/atomic/log/follower_progress.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/atomic/log/majority.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint64_t kLaggingProbeUs = 40'000;
+/// The interval at which an idle leader contacts its followers so that applied entries can be
+/// truncated. A busy leader sends that information along with new entries.
+constexpr uint64_t kCleanupProbeUs = 200'000;
+constexpr uint64_t kHandBackAfterUs = 3'000'000;
+constexpr uint64_t kTransferRetryUs = 500'000;
+
+}  // namespace
+
+FollowerProgress::FollowerProgress(LogContext& context, PartitionLog& log)
+    : context_(context),
+      log_(log),
+      inherited_(log.entries().last()),
+      transfer_(context.make_token(IdKind::kLog, log.partition())) {
+  // If the entries from earlier terms are large, assume that the followers have them. They are then
+  // sent only to a follower that reports them missing.
+  const LogIndex sent = log.entries().bytes() >= kLargeValueBytes ? inherited_.index
+                                                                  : log.entries().committed().index;
+  bool is_preferred = true;
+  for (const NodeId node : context.core.topology.holders(log.partition())) {
+    if (node == context.core.self) {
+      is_preferred = false;
+    } else {
+      followers_.push_back({.node = node, .is_preferred = is_preferred, .sent = sent});
+    }
+  }
+}
+
+const FollowerProgress::Follower* FollowerProgress::find(NodeId node) const {
+  const auto found = std::ranges::find(followers_, node, &Follower::node);
+  return found == followers_.end() ? nullptr : &*found;
+}
+
+FollowerProgress::Follower* FollowerProgress::find(NodeId node) {
+  return const_cast<Follower*>(std::as_const(*this).find(node));
+}
+
+void FollowerProgress::on_reply(NodeId from, const AppendReply& reply, Now now) {
+  Follower* follower = find(from);
+  if (follower == nullptr || reply.received > log_.entries().last().index) {
+    return;
+  }
+  AppendReply& known = follower->known;
+  const AppendReply before = std::exchange(known, reply);
+  known.probe = std::max(before.probe, reply.probe);
+  // Replies may be reordered, so keep the highest indexes seen. A follower's progress can really
+  // decrease only if it has lost data.
+  if (!reply.is_recovering) {
+    known.stored = std::max(before.stored, reply.stored);
+    known.applied = std::max(before.applied, reply.applied);
+  }
+  if (!reply.can_lead || follower->suitable_since_us == 0) {
+    follower->suitable_since_us = reply.can_lead ? now.mono_us : 0;
+  }
+  // Resend the entries that the follower lacks, unless a large entry is still in transit. In that
+  // case a small message may simply have overtaken it.
+  if (reply.status == AppendReply::Status::kMismatch && reply.probe >= follower->resent_at &&
+      now.mono_us >= context_.core.large_work.extended_deadline_us(transfer_)) {
+    follower->sent = reply.received;
+    send_to(*follower, /*is_probe=*/true, now);
+    follower->resent_at = follower->probed;
+  }
+}
+
+void FollowerProgress::contact(NodeId node) {
+  if (Follower* follower = find(node); follower != nullptr) {
+    follower->required_probe = ++last_probe_;
+  }
+}
+
+bool FollowerProgress::is_lagging(const Follower& follower) const {
+  return follower.known.stored < log_.entries().last().index ||
+         follower.known.probe < std::max(confirmation_, follower.required_probe) ||
+         follower.known.status == AppendReply::Status::kMismatch;
+}
+
+bool FollowerProgress::is_settled(const Follower& follower) const {
+  // Keep polling a follower that is recovering from data loss. The leader does not read keys from
+  // such a follower, so it needs to learn when the recovery ends.
+  return !is_lagging(follower) && !follower.known.is_recovering &&
+         follower.known.base == log_.entries().last().index;
+}
+
+void FollowerProgress::send(Now now) {
+  const ReplicatedLog& entries = log_.entries();
+  for (Follower& follower : followers_) {
+    const bool lags = is_lagging(follower);
+    const bool is_reachable =
+        lags ? context_.monitor.watch(follower.node) : context_.monitor.is_reachable(follower.node);
+    if (!is_reachable) {
+      follower.suitable_since_us = 0;
+      continue;
+    }
+    const bool is_urgent = lags && follower.known.status != AppendReply::Status::kUnable;
+    const bool has_new_data =
+        follower.sent < entries.last().index || follower.announced < entries.committed().index;
+    const bool is_probe =
+        follower.probed < std::max(confirmation_, follower.required_probe) ||
+        (has_new_data ? follower.known.status == AppendReply::Status::kMismatch
+                      : !is_settled(follower) &&
+                            now.mono_us >=
+                                follower.sent_us + (is_urgent ? kLaggingProbeUs : kCleanupProbeUs));
+    if (is_probe || has_new_data) {
+      send_to(follower, is_probe, now);
+    }
+  }
+}
+
+void FollowerProgress::send_to(Follower& follower, bool is_probe, Now now) {
+  const ReplicatedLog& entries = log_.entries();
+  const LogIndex previous = std::max(follower.sent, entries.base().position.index);
+  follower.probed = is_probe ? ++last_probe_ : follower.probed;
+  follower.sent = entries.last().index;
+  follower.announced = entries.committed().index;
+  follower.sent_us = now.mono_us;
+  context_.network.send(
+      follower.node, log_.partition(),
+      AppendRequest{log_.promise().term, is_probe ? follower.probed : 0, entries.base(), inherited_,
+                    entries.position_of(previous), follower.announced,
+                    entries.entries_after(previous), log_.can_execute()},
+      transfer_);
+}
+
+template <typename Predicate>
+bool FollowerProgress::majority(bool holds_here, Predicate holds, uint8_t at_least) const {
+  const auto support = [&](NodeId node) {
+    if (node == context_.core.self) {
+      return support_of(holds_here, log_.is_recovering());
+    }
+    const Follower* follower = find(node);
+    return follower == nullptr ? Support::kNo
+                               : support_of(holds(*follower), follower->known.is_recovering);
+  };
+  return Majority(context_.core, log_.partition()).is_met(support, at_least);
+}
+
+bool FollowerProgress::is_stored(LogIndex index, uint8_t at_least, bool is_synced) const {
+  return majority(
+      log_.stored() >= index && (!is_synced || context_.core.config.engine_can_sync),
+      [&](const Follower& one) {
+        return one.known.stored >= index && (!is_synced || one.known.can_sync);
+      },
+      at_least);
+}
+
+bool FollowerProgress::is_durably_applied(LogIndex index) const {
+  return majority(log_.durably_applied() >= index,
+                  [index](const Follower& one) { return one.known.applied >= index; });
+}
+
+bool FollowerProgress::is_confirmed(uint64_t probe) const {
+  return probe == 0 ||
+         majority(true, [probe](const Follower& one) { return one.known.probe >= probe; });
+}
+
+bool FollowerProgress::is_reachable() const {
+  return majority(true, [this](const Follower& one) {
+    return context_.monitor.is_reachable(one.node) &&
+           one.known.status != AppendReply::Status::kUnable;
+  });
+}
+
+size_t FollowerProgress::count_stored(LogIndex index) const {
+  const auto has_stored = [index](const Follower& one) { return one.known.stored >= index; };
+  return static_cast<size_t>(std::ranges::count_if(followers_, has_stored)) +
+         (log_.stored() >= index ? 1 : 0);
+}
+
+bool FollowerProgress::has_promised(NodeId node) const {
+  const Follower* follower = find(node);
+  return follower != nullptr && follower->known.stored >= term_start() &&
+         !follower->known.is_recovering;
+}
+
+bool FollowerProgress::is_transferring(Now now) const {
+  return log_.entries().bytes() >= kLargeValueBytes &&
+         now.mono_us <
+             std::max(context_.core.large_work.extended_deadline_us(transfer_),
+                      context_.core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey));
+}
+
+NodeId FollowerProgress::take_successor(Now now) {
+  const bool must_leave = !log_.is_suitable_leader();
+  for (Follower& follower : followers_) {
+    const bool is_due =
+        follower.is_preferred && now.mono_us > follower.suitable_since_us + kHandBackAfterUs;
+    if ((must_leave || is_due) && follower.suitable_since_us != 0 &&
+        follower.known.stored >= log_.entries().committed().index &&
+        now.mono_us > follower.proposed_us + kTransferRetryUs) {
+      for (Follower& other : followers_) {
+        other.proposed_us = now.mono_us;
+      }
+      return follower.node;
+    }
+  }
+  return 0;
+}
+
+bool FollowerProgress::awaits_any() const {
+  return std::ranges::any_of(followers_, [this](const Follower& one) {
+    return is_lagging(one) && context_.monitor.is_reachable(one.node);
+  });
+}
+
+bool FollowerProgress::is_idle() const {
+  return std::ranges::all_of(followers_, [this](const Follower& one) {
+    return is_settled(one) || !context_.core.topology.is_up(one.node);
+  });
+}
+
+}  // namespace kindred

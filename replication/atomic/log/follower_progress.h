@@ -1,0 +1,84 @@
+#pragma once
+
+#include <cstdint>
+#include <vector>
+
+#include "replication/atomic/log/log_context.h"
+#include "replication/atomic/log/partition_log.h"
+
+namespace kindred {
+
+/// Replicates a leader's log to its followers and tracks each follower's progress. It lives for one
+/// leader term. It sends nothing once all reachable followers have applied and dropped every entry.
+class FollowerProgress {
+ public:
+  /// Construct this before the new leader appends its first entry to `log`.
+  FollowerProgress(LogContext& context, PartitionLog& log);
+
+  /// The index of the first entry of this term.
+  LogIndex term_start() const { return inherited_.index + 1; }
+  void on_reply(NodeId from, const AppendReply& reply, Now now);
+  /// Makes the next send() request a reply from the follower, which may have missed earlier
+  /// messages.
+  void contact(NodeId node);
+  /// Asks all followers to confirm that this node is still their leader. Returns a probe number to
+  /// pass to is_confirmed().
+  uint64_t request_confirmation() { return confirmation_ = ++last_probe_; }
+  /// Sends new entries and the commit index to the followers, and asks for progress reports if they
+  /// are due.
+  void send(Now now);
+
+  // Each of these returns true if its condition holds for a majority of the replicas, including the
+  // leader.
+  bool is_stored(LogIndex index, uint8_t at_least = 0, bool is_synced = false) const;
+  bool is_durably_applied(LogIndex index) const;
+  bool is_confirmed(uint64_t probe) const;
+  bool is_reachable() const;
+
+  size_t count_stored(LogIndex index) const;
+  /// Returns true if the follower has durably accepted this leader's term and has lost no data.
+  bool has_promised(NodeId node) const;
+  /// Returns true if a large log entry is still being sent to a follower or written to disk.
+  bool is_transferring(Now now) const;
+  /// Returns a follower to which this node should hand over leadership, or 0 if there is none.
+  /// After returning a follower, it returns 0 for a while, to give the handover time to finish.
+  NodeId take_successor(Now now);
+  /// Returns true if the leader is waiting for an acknowledgement from a reachable follower.
+  bool awaits_any() const;
+  bool is_idle() const;
+
+ private:
+  struct Follower {
+    NodeId node = 0;
+    /// True if the follower precedes this node in the partition's replica list, and so should lead.
+    bool is_preferred = false;
+    AppendReply known = {};
+    LogIndex sent = 0;
+    LogIndex announced = 0;  // The last commit index sent to the follower.
+    uint64_t probed = 0;     // The last AppendRequest::probe number sent to the follower.
+    /// The probe number of the last retransmission. Mismatch replies to earlier probes are ignored.
+    uint64_t resent_at = 0;
+    uint64_t required_probe = 0;
+    uint64_t sent_us = 0;
+    uint64_t suitable_since_us = 0;
+    uint64_t proposed_us = 0;
+  };
+
+  const Follower* find(NodeId node) const;
+  Follower* find(NodeId node);
+  template <typename Predicate>
+  bool majority(bool holds_here, Predicate holds, uint8_t at_least = 0) const;
+  bool is_lagging(const Follower& follower) const;
+  bool is_settled(const Follower& follower) const;
+  void send_to(Follower& follower, bool is_probe, Now now);
+
+  LogContext& context_;
+  PartitionLog& log_;
+  const LogPosition inherited_;
+  const MessageId transfer_;
+  std::vector<Follower> followers_;  // The other replicas, most preferred leader first.
+  uint64_t last_probe_ = 0;
+  uint64_t confirmation_ = 0;
+};
+
+}  // namespace kindred

@@ -1,0 +1,79 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <utility>
+#include <vector>
+
+#include "replication/atomic/leader_network.h"
+#include "replication/atomic/peer_monitor.h"
+#include "replication/core/shard_core.h"
+#include "replication/core/store/key_loads.h"
+#include "replication/replica/catch_ups.h"
+#include "replication/replica/replica.h"
+
+namespace kindred {
+
+class KeyChecks;
+class LeaderLocator;
+class StepRouter;
+
+/// Runs one anti-entropy exchange with a peer and reports whether it succeeded. The callback may be
+/// empty, and may run within the call.
+using ExchangePartition =
+    std::function<void(uint16_t partition, NodeId peer, Now now, std::function<void(bool ok)>)>;
+
+/// The parts of a shard that the logs of all its partitions share. They outlive the logs.
+struct LogContext {
+  ShardCore& core;
+  KeyLoads& loads;
+  Replica& replica;
+  CatchUps& catch_ups;
+  LeaderNetwork& network;
+  PeerMonitor& monitor;
+  LeaderLocator& locator;
+  KeyChecks& key_checks;
+  StepRouter& steps;
+  ExchangePartition exchange;
+  /// The partitions that have work to do at the end of this event loop iteration. The list may
+  /// contain duplicates.
+  std::vector<uint16_t> runnable = {};
+  uint32_t last_token = 0;
+
+  void wake(uint16_t partition) {
+    if (runnable.empty() || runnable.back() != partition) {
+      runnable.push_back(partition);
+    }
+  }
+  /// Returns a new id for a storage write or a message transfer. partition_of() extracts the
+  /// partition from it.
+  uint64_t make_token(IdKind kind, uint16_t partition) {
+    return counted_id(core.config.shard_index, kind, uint64_t{partition} << 32 | ++last_token);
+  }
+  static uint16_t partition_of(uint64_t token) { return static_cast<uint16_t>(token >> 32); }
+
+  uint64_t request_timeout_us() const { return uint64_t{core.config.request_timeout_ms} * 1000; }
+  Durability durability_of(const LogEntry& entry) const {
+    return entry.must_sync && core.config.engine_can_sync ? Durability::kSynced
+                                                          : core.config.durability;
+  }
+};
+
+/// Wraps callbacks so that they do nothing once the guard's owner has been destroyed.
+class CallbackGuard {
+ public:
+  template <typename Callback>
+  auto operator()(Callback callback) const {
+    return [alive = std::weak_ptr(alive_), callback](auto&&... arguments) {
+      if (!alive.expired()) {
+        callback(std::forward<decltype(arguments)>(arguments)...);
+      }
+    };
+  }
+
+ private:
+  std::shared_ptr<bool> alive_ = std::make_shared<bool>();
+};
+
+}  // namespace kindred

@@ -1,0 +1,395 @@
+#include "replication/atomic/log/log_replica.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/atomic/leader_locator.h"
+#include "replication/atomic/log/majority.h"
+#include "replication/base/assert.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint64_t kElectionBackoffUs = 40'000;
+constexpr uint64_t kLeaderProbeUs = 12'000;
+constexpr uint64_t kLeaderProbeValidUs = 500'000;
+// A follower with a non-empty log searches for the leader after this long without a message. The
+// shorter timeout applies while requests are waiting for the entries.
+constexpr uint64_t kAwaitedEntryQuietUs = 60'000;
+constexpr uint64_t kLeftoverEntryQuietUs = 600'000;
+
+}  // namespace
+
+void LogReplica::resign() {
+  if (Executor* running = executor(); running != nullptr) {
+    running->resign();
+  }
+  if (leader_) {
+    context_.locator.invalidate(log_.partition(), log_.promise().term);
+  }
+  leader_.reset();
+  election_.reset();
+}
+
+void LogReplica::check_role(Now now) {
+  const ShardCore& core = context_.core;
+  if ((leader_ && !leader_->can_continue(now)) ||
+      (election_ &&
+       (election_epoch_ != core.topology.epoch(log_.partition()) || !log_.is_writable()))) {
+    resign();
+  }
+}
+
+void LogReplica::follow_term(Term term, NodeId leader) {
+  if (log_.promise() != TermPromise{term, leader, context_.core.topology.epoch(log_.partition())}) {
+    resign();
+    log_.make_promise(term, leader);
+    following_ = {};
+    owed_vote_.reset();
+  }
+}
+
+FindLeaderReply LogReplica::own_leadership() const {
+  const NodeId self = context_.core.self;
+  return {leader_->executor() != nullptr ? FindLeaderReply::Status::kFound
+                                         : FindLeaderReply::Status::kNoMajority,
+          log_.promise().term,
+          self,
+          self,
+          {}};
+}
+
+void LogReplica::answer_leader_requesters(FindLeaderReply reply) {
+  reply.committed = log_.entries().committed();
+  for (const NodeId requester : std::exchange(leader_requesters_, {})) {
+    context_.network.send(requester, log_.partition(), reply);
+  }
+}
+
+void LogReplica::on_find_leader(NodeId from, const FindLeader& request, Now now) {
+  if (request.is_transfer && request.failed_term != log_.promise().term) {
+    return;
+  }
+  if (request.is_last_resort && !context_.core.knows_time) {
+    // This node has just started and can lead once its clock is synchronised. The sender will ask
+    // again.
+    return;
+  }
+  if (std::ranges::count(leader_requesters_, from) == 0) {
+    leader_requesters_.push_back(from);
+  }
+  if (KINDRED_BUG(leader_survives_restart) && !leader_ && !election_ && backoff_until_us_ == 0 &&
+      log_.promise().leader == context_.core.self && log_.is_promise_durable()) {
+    backoff_until_us_ = 1;
+    leader_ = std::make_unique<Leader>(context_, log_, 0, now);
+  }
+  if (leader_) {
+    leader_->followers().contact(from);
+    return answer_leader_requesters(own_leadership());
+  }
+  if (!log_.is_suitable_leader() && !(request.is_last_resort && log_.is_writable())) {
+    return answer_leader_requesters({FindLeaderReply::Status::kDeclined, 0, 0, 0, {}});
+  }
+  if (election_) {
+    election_->note_failed(request.failed_term);
+  } else if (now.mono_us >= backoff_until_us_ || request.is_transfer) {
+    election_epoch_ = context_.core.topology.epoch(log_.partition());
+    election_ = std::make_unique<Election>(context_, log_, request, now);
+  }
+}
+
+void LogReplica::run_election(Now now) {
+  const Election::Result result = election_->advance(now);
+  if (result == Election::Result::kOpen) {
+    return;
+  }
+  const std::unique_ptr<Election> election = std::move(election_);
+  if (result == Election::Result::kWon) {
+    leader_ = std::make_unique<Leader>(context_, log_, election->predecessor(), now);
+    if (leader_->executor() != nullptr) {
+      context_.locator.learn(log_.partition(), log_.promise().term, context_.core.self, 0);
+    }
+    answer_leader_requesters(own_leadership());
+  } else if (result == Election::Result::kLeaderFound) {
+    answer_leader_requesters(election->found());
+  } else if (result == Election::Result::kNoMajority) {
+    answer_leader_requesters({FindLeaderReply::Status::kNoMajority, 0, 0, 0, {}});
+  } else {
+    backoff_until_us_ = now.mono_us + context_.core.ports.random() % kElectionBackoffUs;
+  }
+}
+
+/// Sends a heartbeat to the current leader before this replica supports `candidate`, because an
+/// idle leader sends nothing by itself. Without this check, two nodes that cannot reach each other
+/// would keep deposing each other. Returns true while the reply may still arrive.
+bool LogReplica::probe_leader(NodeId candidate, Now now) {
+  const TermPromise& promise = log_.promise();
+  if (promise.epoch != context_.core.topology.epoch(log_.partition()) ||
+      promise.leader == candidate || promise.leader == context_.core.self ||
+      !context_.monitor.is_reachable(promise.leader)) {
+    return false;
+  }
+  context_.network.send(promise.leader, log_.partition(), Heartbeat{});
+  if (context_.monitor.was_heard_recently(promise.leader, now)) {
+    probed_us_ = 0;
+  } else if (probed_us_ == 0 || now.mono_us > probed_us_ + kLeaderProbeValidUs) {
+    probed_us_ = now.mono_us;
+  }
+  return now.mono_us < probed_us_ + kLeaderProbeUs;
+}
+
+void LogReplica::on_vote_request(NodeId from, MessageId transfer, const VoteRequest& request,
+                                 Now now) {
+  VoteReply reply = answer_pre_vote(context_, log_, from, now);
+  reply.term = request.term;
+  const TermPromise asked{request.term, from, context_.core.topology.epoch(log_.partition())};
+  if (request.term == 0) {
+    if (election_ && !election_->is_pre_vote() && log_.is_suitable_leader()) {
+      return;  // Do not reply during this replica's own election. The sender will ask again.
+    }
+    if (leader_) {
+      leader_->followers().contact(from);
+      if (leader_->executor() == nullptr && !log_.entries().empty() &&
+          log_.transactions().empty()) {
+        // Do not reply while this replica leads only to finish old entries. The sender will ask
+        // again.
+        return;
+      }
+      reply.status = leader_->executor() != nullptr ? VoteReply::Status::kIsLeader : reply.status;
+    } else if (probe_leader(from, now) && reply.status == VoteReply::Status::kGranted) {
+      reply.status = VoteReply::Status::kHasLeader;
+    }
+  } else if (request.term <= log_.promise().term && asked != log_.promise()) {
+    reply.status = VoteReply::Status::kSuperseded;
+  } else if (log_.is_writable()) {
+    follow_term(request.term, from);
+    owed_vote_ = {request.last, transfer};
+    contact_us_ = now.mono_us;
+    return;
+  }
+  context_.network.send(from, log_.partition(), std::move(reply));
+}
+
+void LogReplica::send_vote() {
+  KINDRED_ASSERT(log_.is_promise_durable(), "A vote is sent only after it is durably stored.");
+  const OwedVote owed = *std::exchange(owed_vote_, std::nullopt);
+  const ReplicatedLog& entries = log_.entries();
+  VoteReply vote;
+  vote.term = log_.promise().term;
+  vote.is_recovering = log_.is_recovering();
+  vote.promise = log_.promise();
+  vote.committed = entries.committed();
+  vote.base = entries.base();
+  if (entries.last() > owed.candidate_last) {
+    vote.entries = entries.entries_after(vote.base.position.index);
+  }
+  vote.horizon = log_.history().horizon();
+  vote.replies = log_.history().replies();
+  vote.observed_sets = log_.history().observed_sets();
+  context_.network.send(log_.promise().leader, log_.partition(), std::move(vote), owed.transfer);
+}
+
+void LogReplica::on_vote_reply(NodeId from, const VoteReply& reply, Now now) {
+  if (election_) {
+    election_->on_reply(from, reply, now);
+  }
+}
+
+void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
+  if (request.term < log_.promise().term && !KINDRED_BUG(older_term_accepted)) {
+    return context_.network.send(
+        from, log_.partition(), AppendReply{log_.promise().term, AppendReply::Status::kSuperseded});
+  }
+  if (request.term == 0 || !is_chain(request.previous, request.entries, request.term) ||
+      request.base.position.index > request.previous.index ||
+      request.base.position.term > request.previous.term) {
+    return;
+  }
+  follow_term(request.term, from);
+  owed_vote_.reset();
+  contact_us_ = now.mono_us;
+  following_.probe = std::max(following_.probe, request.probe);
+  std::optional<LogIndex> received;
+  if (log_.is_writable()) {
+    received = log_.follow(request, now);
+    following_.status = received ? AppendReply::Status::kOk : AppendReply::Status::kMismatch;
+  } else {
+    if (context_.core.replicas.at(log_.partition()).missed_round == 0) {
+      // The replica cannot store new entries, but it still takes the commit index, because reads
+      // may be waiting for it.
+      AppendRequest decisions = request;
+      decisions.entries.clear();
+      log_.follow(decisions, now);
+    }
+    following_.status = AppendReply::Status::kUnable;
+  }
+  following_.received = std::max(following_.received, received.value_or(0));
+  following_.owes_reply = following_.owes_reply || request.probe != 0 || !received;
+  if (request.can_execute) {
+    context_.locator.learn(log_.partition(), request.term, from, 0);
+    answer_leader_requesters(
+        {FindLeaderReply::Status::kFound, request.term, from, context_.core.self, {}});
+  }
+}
+
+void LogReplica::send_progress(Now now) {
+  const ShardCore& core = context_.core;
+  const ReplicatedLog& entries = log_.entries();
+  following_.received = std::min(following_.received, entries.last().index);
+  const LogIndex stored = std::min(log_.stored(), following_.received);
+  if (!std::exchange(following_.owes_reply, false) && stored <= following_.reported) {
+    return;
+  }
+  following_.reported = stored;
+  context_.network.send(
+      log_.promise().leader, log_.partition(),
+      AppendReply{log_.promise().term, following_.status, log_.is_recovering(),
+                  log_.is_suitable_leader(), core.config.engine_can_sync, following_.probe,
+                  following_.received, stored, std::min(log_.durably_applied(), stored),
+                  entries.base().position.index});
+  if (log_.can_execute() && log_.take_gap()) {
+    context_.exchange(log_.partition(), log_.promise().leader, now, {});
+  }
+}
+
+void LogReplica::on_append_reply(NodeId from, const AppendReply& reply, Now now) {
+  if (!leader_) {
+    return;
+  }
+  if (reply.term > log_.promise().term) {
+    resign();
+  } else if (reply.term == log_.promise().term &&
+             reply.status != AppendReply::Status::kSuperseded) {
+    leader_->followers().on_reply(from, reply, now);
+  }
+}
+
+bool LogReplica::on_execute(NodeId from, MessageId transfer, const ExecuteRequest& request,
+                            Now now) {
+  if (executor() == nullptr || request.term != log_.promise().term) {
+    return false;
+  }
+  executor()->on_request(from, transfer, request,
+                         request.is_query() && leader_->is_progressing(now), now);
+  return true;
+}
+
+void LogReplica::run(Now now) {
+  check_role(now);
+  if (election_) {
+    run_election(now);
+  }
+  if (leader_) {
+    leader_->run(now);
+  } else {
+    log_.apply(now);
+  }
+  log_.save();
+  if (log_.promise().leader != context_.core.self &&
+      log_.promise().epoch == context_.core.topology.epoch(log_.partition())) {
+    if (owed_vote_ && log_.is_promise_durable()) {
+      send_vote();
+    }
+    send_progress(now);
+  }
+  if (log_.has_waiters()) {
+    log_.release_waiters(context_.locator.is_leaderless(log_.partition(), now), now);
+  }
+}
+
+/// Checks that the partition still has a leader, and triggers an election if not. Otherwise
+/// leftover log entries would block reads, tombstone cleanup and bootstraps forever.
+void LogReplica::watch_leader(Now now) {
+  if (log_.entries().has_uncommitted() || log_.has_waiters()) {
+    context_.locator.route(log_.partition(), now);
+  }
+  if (now.mono_us >
+      contact_us_ + (log_.has_waiters() ? kAwaitedEntryQuietUs : kLeftoverEntryQuietUs)) {
+    contact_us_ = now.mono_us;
+    context_.locator.verify(log_.partition(), now);
+  }
+}
+
+void LogReplica::tick(Now now) {
+  log_.watch_disk(now);
+  log_.unverified_keys().expire(now);
+  if (leader_) {
+    leader_->tick(now);
+  } else if (!log_.entries().empty() && is_majority_up(context_.core, log_.partition())) {
+    watch_leader(now);
+  }
+}
+
+bool LogReplica::is_idle() const {
+  return log_.is_idle() && !election_ && (!leader_ || leader_->is_idle());
+}
+
+bool LogReplica::is_busy() const {
+  return election_ || owed_vote_ || log_.has_waiters() ||
+         log_.applied() < log_.entries().last().index || (leader_ && leader_->is_busy());
+}
+
+bool LogReplica::is_settled() const {
+  const TermPromise& promise = log_.promise();
+  return promise.term == 0 || (promise.epoch == context_.core.topology.epoch(log_.partition()) &&
+                               log_.entries().committed().term == promise.term);
+}
+
+PartitionLogs::Pending LogReplica::pending(const KeyRef* key) const {
+  // At the leader, a read of one key need not wait for uncommitted entries, because this leader has
+  // not acknowledged them to any client. If a newer leader has committed them, a majority of other
+  // replicas has them, and every quorum read includes one of those.
+  const LogIndex limit = leader_ && leader_->is_established() && key != nullptr
+                             ? log_.entries().committed().index
+                             : UINT64_MAX;
+  LogIndex through = 0;
+  log_.for_each_unapplied([&](const LogEntry& entry) {
+    if (entry.position.index <= limit &&
+        (key != nullptr ? find_effect(entry.effects, *key) != nullptr : !entry.effects.empty())) {
+      through = entry.position.index;
+    }
+  });
+  bool is_prepared = key != nullptr && log_.unverified_keys().contains(key->hash);
+  log_.for_each_prepared([&](const PrepareRecord& record) {
+    is_prepared = is_prepared || key == nullptr || find_effect(record.effects, *key) != nullptr;
+  });
+  return {log_.partition(), through, is_prepared && !KINDRED_BUG(get_ignores_prepared),
+          key != nullptr ? key->hash : 0};
+}
+
+bool LogReplica::acks_as_leader() const {
+  if (KINDRED_BUG(set_acked_by_new_leader)) {
+    return log_.promise().leader == context_.core.self;
+  }
+  return leader_ && leader_->executor() != nullptr && leader_->is_established();
+}
+
+void LogReplica::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const {
+  const Executor* running = leader_ ? leader_->executor() : nullptr;
+  if (key.partition == log_.partition()) {
+    ack->term = log_.promise().term;
+    ack->is_leader = acks_as_leader();
+  }
+  if (KINDRED_BUG(set_below_pending)) {
+    return;
+  }
+  const auto raise = [&](const auto& logged) {
+    if (const KeyEffect* effect = find_effect(logged.effects, key); effect != nullptr) {
+      ack->highest = std::max(ack->highest, effect->highest);
+    }
+  };
+  log_.for_each_unapplied(raise);
+  log_.for_each_prepared(raise);
+  if (const WorkingKey* used = running != nullptr ? running->working_set().find(key) : nullptr) {
+    ack->highest =
+        std::max({ack->highest, used->current.highest_dot(), used->prepared.value_or(Dot{})});
+    if (used->is_open && !KINDRED_BUG(set_during_script_acked)) {
+      // A running script or transaction has not seen this write and may overwrite it. Report a
+      // higher version, so that the coordinator sends the write through the leader.
+      ack->highest = std::max(ack->highest, Dot{written, ~ActorId{0}});
+    }
+  }
+}
+
+}  // namespace kindred

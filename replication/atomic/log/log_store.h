@@ -1,0 +1,81 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <vector>
+
+#include "replication/atomic/log/log_context.h"
+#include "replication/atomic/log/log_record.h"
+#include "replication/atomic/log/replicated_log.h"
+
+namespace kindred {
+
+/// Persists a partition's log entries and the replica's vote in the storage engine. Each entry is
+/// stored under a numbered key, called a slot (unrelated to hash slots). Slots are reused, so a
+/// busy log overwrites a few records and leaves no tombstones in the engine.
+class LogStore {
+ public:
+  LogStore(LogContext& context, uint16_t partition) : context_(context), partition_(partition) {}
+
+  /// Adds a record that was found in storage at startup. Returns the log rebuilt from all records
+  /// added so far.
+  ReplicatedLog restore(uint32_t slot, LogRecord record);
+  /// Starts writing the parts of `log` and `promise` that are not stored yet, and retries failed
+  /// writes.
+  void save(const ReplicatedLog& log, const TermPromise& promise);
+  void on_stored(StoreToken token, bool ok);
+  /// Removes all records, because this node no longer holds the partition.
+  void erase_all();
+
+  const TermPromise& durable_promise() const { return durable_.promise; }
+  /// Returns the position of the last log entry that would survive a restart.
+  LogPosition durable_last() const;
+  /// Returns true if a stored entry writes the key, so that the write could be replayed after a
+  /// restart.
+  bool holds(const KeyRef& key) const;
+  /// Whether no entry is stored and no write is in progress.
+  bool is_idle() const { return entries_.empty() && writes_.empty(); }
+  /// The token of the oldest write in progress, or 0.
+  StoreToken oldest_write() const { return writes_.empty() ? 0 : writes_.begin()->first; }
+  size_t pending_writes() const { return writes_.size(); }
+
+ private:
+  /// The slot for the record that holds only the vote and the truncation point, without an entry.
+  static constexpr uint32_t kHeaderSlot = 0;
+
+  struct StoredEntry {
+    SharedEntry entry;
+    uint32_t slot = 0;
+    /// The LogRecord::serial of the entry's record, or 0 if it has yet to be written.
+    uint64_t serial = 0;
+    bool is_durable = false;
+  };
+
+  void mirror(const ReplicatedLog& log);
+  [[nodiscard]] bool write(uint32_t slot, const LogRecord& record);
+  void complete(LogRecord record, bool ok);
+  uint32_t take_slot();
+  void erase(uint32_t slot);
+  KeyRef key_of(uint32_t slot) const;
+
+  LogContext& context_;
+  const uint16_t partition_;
+  /// The entries after the last durable truncation point, in log order.
+  std::deque<StoredEntry> entries_;
+  std::map<StoreToken, LogRecord> writes_;
+  LogRecord durable_;  // The newest durable record, without its entry.
+  LogRecord written_;  // The newest record submitted to the storage engine, without its entry.
+  /// True if the newest durable record is in kHeaderSlot, so that erasing the other slots cannot
+  /// lose the vote or the truncation point.
+  bool is_header_newest_ = false;
+  uint64_t last_serial_ = 0;
+  uint32_t last_slot_ = kHeaderSlot;
+  /// The slots that can be reused. They still contain obsolete records.
+  std::vector<uint32_t> free_slots_;
+  /// The newest record found for each log index. It is used only during startup.
+  std::map<LogIndex, StoredEntry> found_;
+};
+
+}  // namespace kindred

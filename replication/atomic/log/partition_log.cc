@@ -1,0 +1,339 @@
+#include "replication/atomic/log/partition_log.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/atomic/leader_locator.h"
+#include "replication/atomic/progress_ids.h"
+#include "replication/base/assert.h"
+
+namespace kindred {
+
+namespace {
+
+/// A replica with this many log entries waiting for its disk refuses or skips entries, and catches
+/// up later by anti-entropy.
+constexpr size_t kLogBacklogMax = 512;
+
+LogIndex last_index_of(const AppendRequest& other) {
+  return std::max<LogIndex>(other.committed, other.previous.index + other.entries.size());
+}
+
+}  // namespace
+
+bool PartitionLog::is_recovering() const {
+  return context_.core.replicas.at(partition_).state == ReplicaState::kBootstrapping;
+}
+
+bool PartitionLog::is_writable() const {
+  return context_.core.storage.accepts_writes() &&
+         context_.core.replicas.at(partition_).missed_round == 0 &&
+         store_.pending_writes() < kLogBacklogMax;
+}
+
+bool PartitionLog::can_execute() const {
+  return is_writable() && context_.core.replicas.serves(partition_) && context_.core.knows_time;
+}
+
+bool PartitionLog::is_suitable_leader() const {
+  return can_execute() && !is_disk_stalled_ && !context_.core.yields && !context_.core.draining;
+}
+
+LogIndex PartitionLog::stored() const {
+  const LogPosition durable = store_.durable_last();
+  return entries_.contains(durable) ? durable.index : 0;
+}
+
+LogIndex PartitionLog::applied() const {
+  return applier_.first_unapplied().value_or(entries_.committed().index + 1) - 1;
+}
+
+LogIndex PartitionLog::durably_applied() const {
+  return applier_.first_undurable().value_or(entries_.committed().index + 1) - 1;
+}
+
+void PartitionLog::restore(uint32_t slot, LogRecord record) {
+  // The restart lost the in-memory history of executed requests. Mark the requests that this record
+  // covers as forgotten, so that their retries are not mistaken for new requests.
+  history_.forget(record.base.horizon);
+  if (record.entry != nullptr) {
+    history_.forget(horizon_of(*record.entry));
+  }
+  entries_ = store_.restore(slot, std::move(record));
+  promise_ = store_.durable_promise();
+}
+
+void PartitionLog::make_promise(Term term, NodeId leader) {
+  KINDRED_ASSERT(term >= promise_.term || KINDRED_BUG(older_term_accepted),
+                 "A replica never returns to an earlier term.");
+  promise_ = {term, leader, context_.core.topology.epoch(partition_)};
+}
+
+void PartitionLog::append(SharedEntry entry) {
+  KINDRED_ASSERT(entry->position.term <= promise_.term,
+                 "No log entry is newer than the term that the replica has accepted.");
+  if (KINDRED_BUG(applied_before_commit)) {
+    applier_.push(entry);
+  }
+  entries_.append(std::move(entry));
+}
+
+void PartitionLog::commit_through(LogIndex index, Now now) {
+  while (entries_.committed().index < index) {
+    const SharedEntry& entry = entries_.commit_next();
+    transactions_.add(entry);
+    history_.add(entry->replies, entry->observed_sets, now);
+    applier_.push(entry);
+  }
+}
+
+void PartitionLog::learn_commit(const LogPosition& committed, Now now) {
+  committed_term_ = std::max(committed_term_, committed.term);
+  if (entries_.contains(committed)) {
+    commit_through(committed.index, now);
+  } else if (committed.term == entries_.last().term && committed > entries_.last()) {
+    commit_through(entries_.last().index, now);
+  }
+}
+
+/// Whether the other log lacks an entry that is committed here. That happens only after a majority
+/// has lost data, for example by a forced removal or a restore.
+bool PartitionLog::contradicts(const AppendRequest& other) const {
+  const LogPosition committed = entries_.committed();
+  const auto conflicts = [&](const LogPosition& position) {
+    return position.index >= entries_.base().position.index && position.index <= committed.index &&
+           !entries_.contains(position);
+  };
+  return (committed.term != other.term &&
+          (committed.index > other.inherited.index || committed.term > other.inherited.term)) ||
+         conflicts(other.base.position) || conflicts(other.previous) ||
+         std::ranges::any_of(other.entries,
+                             [&](const SharedEntry& entry) { return conflicts(entry->position); });
+}
+
+void PartitionLog::start_from(const LogBase& base) {
+  history_.forget(entries_.base().horizon);
+  history_.forget(base.horizon);
+  applier_.skip_through(entries_.last().index);
+  entries_ = ReplicatedLog(base);
+  transactions_ = {};
+  has_gap_ = true;
+  std::ranges::for_each(waiters_, &Waiter::give_up_on_prepared);
+}
+
+void PartitionLog::advance_base(const AppendRequest& other, Now now) {
+  const LogPosition& base = other.base.position;
+  if (base.index <= entries_.base().position.index) {
+    return;
+  }
+  learn_commit(base, now);
+  if (entries_.contains(base)) {
+    // Keep entries until they are durably applied here, unless the backlog is too long. This
+    // replica's acknowledgement may have counted towards a W above the majority.
+    const bool is_backlogged = applier_.size() > kLogBacklogMax;
+    return entries_.truncate_through(is_backlogged ? base.index
+                                                   : std::min(base.index, durably_applied()));
+  }
+  if (other.inherited.index <= base.index) {
+    learn_commit(other.inherited, now);
+  }
+  // This replica is about to skip entries, and will not know their replies. If it only lagged, that
+  // is harmless: the entries committed without it, so every majority includes a replica that has
+  // seen them. A new or wiped replica may replace one that had seen them, so it must mark those
+  // requests as forgotten.
+  if (entries_.last().index == 0 || !context_.core.replicas.serves(partition_)) {
+    history_.forget(other.base.horizon);
+  }
+  for_each_prepared([&](const PrepareRecord& record) {
+    unverified_keys_.add(record.transaction, record.effects, last_index_of(other), now);
+  });
+  // After two or more terms, nothing shows whether the remaining entries were committed. They may
+  // have counted towards a W above the majority, on which a read with R = 1 relies. Their keys are
+  // therefore repaired before they are read, like those of a transaction with an unknown outcome.
+  for (const SharedEntry& entry : entries_.entries_after(entries_.committed().index)) {
+    unverified_keys_.add(TransactionId{}, entry->effects, base.index, now);
+  }
+  for (Waiter& waiter : waiters_) {
+    if (waiter.through > entries_.committed().index && unverified_keys_.contains(waiter.key_hash)) {
+      waiter.prepared.emplace_back();
+    }
+  }
+  transactions_ = {};
+  entries_ = ReplicatedLog(other.base);
+  has_gap_ = true;
+}
+
+std::optional<LogIndex> PartitionLog::follow(const AppendRequest& other, Now now) {
+  advance_base(other, now);
+  if (contradicts(other)) {
+    start_from(other.base);
+  }
+  const std::optional<LogIndex> equal = take_entries(other, now);
+  const LogIndex base = entries_.base().position.index;
+  for (const auto& [id, logged] : transactions_.prepared()) {
+    if (logged.index() <= base) {
+      unverified_keys_.add(id, logged.record->effects, last_index_of(other), now);
+    }
+  }
+  transactions_.drop_through(base);
+  return equal;
+}
+
+std::optional<LogIndex> PartitionLog::take_entries(const AppendRequest& other, Now now) {
+  const LogIndex base = entries_.base().position.index;
+  if (other.previous.index >= base && !entries_.contains(other.previous)) {
+    return std::nullopt;
+  }
+  for (const SharedEntry& entry : other.entries) {
+    if (entry->position.index > base && !entries_.contains(entry->position)) {
+      entries_.discard_from(entry->position.index);
+      append(entry);
+    }
+  }
+  const LogIndex equal = other.previous.index + other.entries.size();
+  commit_through(std::min(other.committed, equal), now);
+  return std::max(equal, entries_.committed().index);
+}
+
+void PartitionLog::apply(Now now) {
+  const ShardCore& core = context_.core;
+  if (core.replicas.at(partition_).missed_round != 0 && (!entries_.empty() || applier_.size() > 0)) {
+    // The replica is being erased, so drop its log too. The entries could bring back deleted data
+    // whose tombstones the other replicas have removed.
+    start_from({});
+  }
+  if (applier_.size() > kLogBacklogMax) {
+    has_gap_ = applier_.skip_through(entries_.base().position.index) || has_gap_;
+  }
+  applier_.run(promise_.leader, now);
+}
+
+void PartitionLog::save() {
+  if (context_.core.storage.accepts_writes()) {
+    store_.save(entries_, promise_);
+  }
+}
+
+void PartitionLog::watch_disk(Now now) {
+  const ShardCore& core = context_.core;
+  const std::pair oldest(store_.oldest_write(), applier_.first_undurable().value_or(0));
+  if (std::exchange(oldest_disk_work_, oldest) != oldest ||
+      (oldest.first == 0 && oldest.second == 0) || !core.large_work.long_loads().empty() ||
+      now.mono_us < core.large_work.extended_deadline_us(LargeRecordPorts::kAnyKey)) {
+    disk_progress_us_ = now.mono_us;
+  }
+  is_disk_stalled_ = now.mono_us > disk_progress_us_ + context_.request_timeout_us() / 4;
+}
+
+void PartitionLog::on_stored(StoreToken token, bool ok) {
+  is_disk_stalled_ = is_disk_stalled_ && !ok;
+  if (TableId::kind_of(token) == IdKind::kLog) {
+    store_.on_stored(token, ok);
+  } else {
+    applier_.on_stored(token, ok);
+  }
+}
+
+bool PartitionLog::may_apply(const KeyRef& key) const {
+  bool is_found = store_.holds(key);
+  const auto search = [&](const LogEntry& entry) { is_found = is_found || mentions(entry, key); };
+  applier_.for_each(search);
+  for_each_unapplied(search);
+  for (const auto& [id, logged] : transactions_.prepared()) {
+    search(*logged.entry);
+  }
+  return is_found;
+}
+
+void PartitionLog::wait(const PartitionLogs::Pending& pending, PartitionLogs::Callback then) {
+  Waiter& waiter =
+      waiters_.emplace_back(Waiter{pending.through, std::move(then), pending.key_hash});
+  if (pending.is_prepared) {
+    waiter.prepared = unverified_keys_.transactions_on(pending.key_hash);
+  }
+  const auto hash_of = [](const KeyEffect& effect) { return effect.key.hash(); };
+  for_each_prepared([&](const PrepareRecord& record) {
+    if (pending.is_prepared &&
+        (pending.key_hash == 0 ||
+         std::ranges::binary_search(record.effects, pending.key_hash, {}, hash_of))) {
+      waiter.prepared.push_back(record.transaction);
+    }
+  });
+}
+
+void PartitionLog::watch_prepared(Waiter& waiter, Now now) {
+  const size_t resolved = std::erase_if(waiter.prepared, [&](const TransactionId& id) {
+    bool is_prepared =
+        unverified_keys_.repair(waiter.key_hash, id, entries_.committed().index, now);
+    for_each_prepared([&](const PrepareRecord& record) {
+      is_prepared = is_prepared || record.transaction == id;
+    });
+    return !is_prepared;
+  });
+  if (resolved > 0) {
+    waiter.through = std::max(waiter.through, entries_.committed().index);
+  }
+  if (waiter.gives_up_us == 0) {
+    waiter.gives_up_us = now.mono_us + context_.request_timeout_us() / 2;
+  } else if (now.mono_us >=
+             std::max(waiter.gives_up_us,
+                      context_.core.large_work.extended_deadline_us(log_progress_id(
+                          context_.core.topology.partitions().first_layer(partition_))))) {
+    waiter.give_up_on_prepared();
+  }
+}
+
+/// Returns true if a newer leader that this replica cannot reach directly has already committed or
+/// discarded this replica's uncommitted entries. Reads need not wait for those entries, because
+/// every read quorum includes a replica that knows the result.
+bool PartitionLog::is_cut_off(Now now) const {
+  if (committed_term_ <= entries_.last().term) {
+    return false;
+  }
+  const LeaderLocator::Route route = context_.locator.route(partition_, now);
+  return route.next_hop != route.leader;
+}
+
+void PartitionLog::release_waiters(bool gives_up, Now now) {
+  const LogIndex committed = entries_.committed().index;
+  const LogIndex readable = context_.core.storage.accepts_writes() ? applied() : committed;
+  const LogIndex last = is_cut_off(now) ? committed : entries_.last().index;
+  // A waiter is not removed when its request times out. Release all waiters if there are too many,
+  // so that they cannot pile up behind a hung disk.
+  const bool releases_all = (gives_up && readable == committed) ||
+                            waiters_.size() > context_.core.config.operations_max ||
+                            !context_.core.topology.cluster().holds(partition_, context_.core.self);
+  for (Waiter& waiter : std::exchange(waiters_, {})) {
+    if (!waiter.prepared.empty()) {
+      watch_prepared(waiter, now);
+    }
+    const bool is_decided = waiter.prepared.empty() && std::min(waiter.through, last) <= readable;
+    if (is_decided || releases_all) {
+      waiter.then(is_decided && !waiter.has_given_up, now);
+    } else {
+      waiters_.push_back(std::move(waiter));
+    }
+  }
+}
+
+bool PartitionLog::merge_stranded(const KeyRef& key, State* state) const {
+  bool is_found = false;
+  applier_.for_each([&](const LogEntry& entry) {
+    const KeyEffect* effect = find_effect(entry.effects, key);
+    is_found = is_found || effect != nullptr;
+    if (State written; effect != nullptr && state != nullptr &&
+                       context_.core.ports.decode(key, effect->record.bytes(), &written)) {
+      context_.core.topology.drop_flushed(key, written);
+      *state = merge(*state, written);
+      state->own();
+    }
+  });
+  return is_found;
+}
+
+bool PartitionLog::is_idle() const {
+  return entries_.empty() && applier_.size() == 0 && store_.is_idle() && waiters_.empty() &&
+         unverified_keys_.empty() && !is_disk_stalled_;
+}
+
+}  // namespace kindred

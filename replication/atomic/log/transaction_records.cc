@@ -1,0 +1,23 @@
+#include "replication/atomic/log/transaction_records.h"
+
+namespace kindred {
+
+void TransactionRecords::add(const SharedEntry& committed) {
+  for (const PrepareRecord& record : committed->prepared) {
+    prepared_[record.transaction] = {committed, &record};
+  }
+  for (const TransactionId& id : committed->resolved) {
+    prepared_.erase(id);
+  }
+  for (const DecisionRecord& record : committed->decisions) {
+    decisions_[record.transaction] = {committed, &record};
+  }
+}
+
+void TransactionRecords::drop_through(LogIndex index) {
+  const auto is_dropped = [index](const auto& one) { return one.second.index() <= index; };
+  std::erase_if(decisions_, is_dropped);
+  std::erase_if(prepared_, is_dropped);
+}
+
+}  // namespace kindred

@@ -1,0 +1,245 @@
+#include "replication/catalog/catalog.h"
+
+#include <algorithm>
+#include <functional>
+#include <utility>
+
+#include "replication/base/assert.h"
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+/// How far the timestamp is backdated when SCRIPT LOAD loads a script that is already loaded. The
+/// new timestamp is not sent to other nodes. Without backdating, a later SCRIPT FLUSH on a node
+/// with a slower clock could appear older than the load, and the script would survive it.
+constexpr uint64_t kReloadBackdateMs = 1000;
+constexpr uint64_t kRepeatedDeleteMs = 10'000;
+
+size_t library_bytes(const Library& library) {
+  size_t bytes = library.name.size() + library.body.size();
+  for (const LibraryFunction& function : library.functions) {
+    bytes += sizeof(function) + function.name.size() +
+             (function.description ? function.description->size() : 0);
+  }
+  return bytes;
+}
+
+}  // namespace
+
+size_t catalog_bytes(const Script& script) {
+  return sizeof(Script) + script.sha.size() + script.body.size();
+}
+
+size_t catalog_bytes(CatalogKind kind, const CatalogEntry& entry) {
+  if (entry.source == nullptr) {
+    return 0;
+  }
+  return kind == CatalogKind::kScripts ? catalog_bytes(*entry.source)
+                                       : library_bytes(*entry.library());
+}
+
+const CatalogEntry* Catalog::find(CatalogKind kind, std::string_view name) const {
+  const auto& entries = section(kind).contents.entries;
+  const auto found = entries.find(name);
+  return found == entries.end() ? nullptr : &found->second;
+}
+
+size_t Catalog::free_bytes(CatalogKind kind) const {
+  // A library from another node is always accepted. A client can recover from a missing script by
+  // sending it again, but it cannot recover from a missing function.
+  if (kind == CatalogKind::kLibraries) {
+    return SIZE_MAX;
+  }
+  return section(kind).contents.entries.size() < kEntriesMax ? kBytesMax - section(kind).bytes : 0;
+}
+
+Catalog::Merged Catalog::merge(const CatalogUpdate& update) {
+  Section& target = sections_[static_cast<size_t>(update.kind)];
+  Merged merged;
+  if (update.flushed > target.contents.flushed) {
+    merged.has_changed = merged.has_flushed = true;
+    target.highest_ms = std::max(target.highest_ms, update.flushed.ms);
+    target.contents.flushed = update.flushed;
+    std::erase_if(target.contents.entries,
+                  [&](const auto& named) { return named.second.stamp <= update.flushed; });
+    target.bytes = 0;
+    for (const auto& [name, entry] : target.contents.entries) {
+      target.bytes += catalog_bytes(update.kind, entry);
+    }
+  }
+  for (const auto& [name, entry] : update.entries) {
+    merged.has_changed |= merge_entry(target, name, entry);
+  }
+  if (merged.has_changed) {
+    ++target.version;
+    if (update.kind == CatalogKind::kLibraries) {
+      merged.superseded = rebuild_table(target);
+    }
+  }
+  KINDRED_ASSERT(section(CatalogKind::kScripts).bytes <= kBytesMax,
+                 "The loaded scripts stay within their size limit.");
+  return merged;
+}
+
+bool Catalog::merge_entry(Section& target, const std::string& name, const CatalogEntry& entry) {
+  const CatalogKind kind = target.contents.kind;
+  target.highest_ms = std::max(target.highest_ms, entry.stamp.ms);
+  const bool is_valid =
+      entry.is_deleted ? kind == CatalogKind::kLibraries : entry.source != nullptr;
+  const bool is_flushed =
+      entry.stamp <= target.contents.flushed && !KINDRED_BUG(flushed_script_returns);
+  const CatalogEntry* own = find(kind, name);
+  if (!is_valid || is_flushed || (own != nullptr && !entry.overrides(*own))) {
+    return false;
+  }
+  const size_t old_bytes = own != nullptr ? catalog_bytes(kind, *own) : 0;
+  const size_t new_bytes = catalog_bytes(kind, entry);
+  if (new_bytes > old_bytes && new_bytes - old_bytes > free_bytes(kind)) {
+    return false;
+  }
+  target.bytes = target.bytes - old_bytes + new_bytes;
+  target.contents.entries.insert_or_assign(name, entry);
+  if (KINDRED_BUG(deleted_library_forgotten) && entry.is_deleted) {
+    target.contents.entries.erase(name);
+  }
+  return true;
+}
+
+/// Rebuilds the function table. If two libraries define the same function, the older one is
+/// deleted. Returns the names of those libraries.
+std::vector<std::string> Catalog::rebuild_table(Section& libraries) {
+  std::vector<CatalogEntry*> newest_first;
+  for (auto& [name, entry] : libraries.contents.entries) {
+    if (!entry.is_deleted) {
+      newest_first.push_back(&entry);
+    }
+  }
+  std::ranges::stable_sort(newest_first, std::greater(), &CatalogEntry::stamp);
+  auto rebuilt = std::make_shared<LibraryTable>();
+  std::vector<std::string> superseded;
+  for (const CatalogEntry* entry : newest_first) {
+    const std::shared_ptr<const Library> library = entry->library();
+    if (rebuilt->conflict_with(*library).empty() || KINDRED_BUG(function_of_two_libraries)) {
+      rebuilt->add(library);
+    } else {
+      // The tombstone keeps the library's timestamp, so that a later load overrides it.
+      merge_entry(libraries, library->name, {entry->stamp, true, nullptr});
+      superseded.push_back(library->name);
+    }
+  }
+  table_ = std::move(rebuilt);
+  return superseded;
+}
+
+/// Applies a local change, and returns it with the timestamp of the last flush filled in.
+CatalogUpdate Catalog::apply(CatalogUpdate update) {
+  merge(update);
+  update.flushed = section(update.kind).contents.flushed;
+  return update;
+}
+
+std::optional<CatalogUpdate> Catalog::load_script(const std::shared_ptr<const Script>& script,
+                                                  uint64_t now_ms) {
+  if (find(CatalogKind::kScripts, script->sha) != nullptr) {
+    now_ms -= std::min(now_ms, kReloadBackdateMs);
+  } else if (catalog_bytes(*script) > free_bytes(CatalogKind::kScripts)) {
+    return std::nullopt;
+  }
+  const uint64_t lowest_ms = KINDRED_BUG(loaded_below_a_flush)
+                                 ? 1
+                                 : section(CatalogKind::kScripts).contents.flushed.ms + 1;
+  CatalogUpdate update{CatalogKind::kScripts};
+  update.entries[script->sha] = {{std::max(now_ms, lowest_ms)}, false, script};
+  return apply(std::move(update));
+}
+
+CatalogUpdate Catalog::flush_scripts(uint64_t now_ms) {
+  const Section& scripts = section(CatalogKind::kScripts);
+  return apply({CatalogKind::kScripts,
+                {std::max({now_ms, scripts.highest_ms, scripts.contents.flushed.ms + 1})}});
+}
+
+/// Returns a timestamp above all that this node has seen, even if its clock is slow.
+CatalogStamp Catalog::next_library_stamp(CatalogStamp now) const {
+  return {std::max(now.ms, section(CatalogKind::kLibraries).highest_ms + 1), now.node};
+}
+
+bool Catalog::was_loaded_elsewhere(const Library& library, uint64_t node) const {
+  const CatalogEntry* entry = find(CatalogKind::kLibraries, library.name);
+  return entry != nullptr && !entry->is_deleted && entry->stamp.node != node &&
+         entry->source->sha == library.sha;
+}
+
+bool Catalog::is_within_limits(const LibraryTable& proposed, Policy policy) const {
+  size_t bytes = 0;
+  for (const auto& [name, library] : proposed.libraries) {
+    bytes += library_bytes(*library);
+  }
+  size_t entries = proposed.libraries.size();
+  if (policy != Policy::kFlush) {
+    for (const auto& [name, entry] : section(CatalogKind::kLibraries).contents.entries) {
+      entries += entry.is_deleted && !proposed.libraries.contains(name) ? 1 : 0;
+    }
+  }
+  return bytes <= kBytesMax && entries <= kEntriesMax;
+}
+
+Catalog::Change Catalog::add_libraries(std::vector<std::shared_ptr<const Library>> libraries,
+                                       Policy policy, CatalogStamp now) {
+  LibraryTable proposed = policy == Policy::kFlush ? LibraryTable() : *table_;
+  if (policy == Policy::kAppend) {
+    std::erase_if(libraries,
+                  [&](const auto& library) { return was_loaded_elsewhere(*library, now.node); });
+  } else {
+    for (const auto& library : libraries) {
+      proposed.remove(library->name);
+    }
+  }
+  Change change;
+  for (const auto& library : libraries) {
+    if (proposed.libraries.contains(library->name)) {
+      change.library = library->name;
+      return change;
+    }
+    change.function = proposed.conflict_with(*library);
+    if (!change.function.empty()) {
+      return change;
+    }
+    proposed.add(library);
+  }
+  change.fits = is_within_limits(proposed, policy);
+  if (!change.fits) {
+    return change;
+  }
+  if (policy == Policy::kFlush) {
+    flush_libraries(now);
+  }
+  for (const auto& library : libraries) {
+    change.update.entries[library->name] = {next_library_stamp(now), false, library};
+  }
+  change.update = apply(std::move(change.update));
+  return change;
+}
+
+std::optional<CatalogUpdate> Catalog::delete_library(std::string_view name, CatalogStamp now) {
+  const CatalogEntry* entry = find(CatalogKind::kLibraries, name);
+  if (entry == nullptr) {
+    return std::nullopt;
+  }
+  CatalogUpdate update{CatalogKind::kLibraries};
+  if (entry->is_deleted) {
+    const bool is_repeated =
+        entry->stamp.node != now.node && entry->stamp.ms + kRepeatedDeleteMs > now.ms;
+    return is_repeated ? std::optional(update) : std::nullopt;
+  }
+  update.entries[std::string(name)] = {next_library_stamp(now), true, nullptr};
+  return apply(std::move(update));
+}
+
+CatalogUpdate Catalog::flush_libraries(CatalogStamp now) {
+  return apply({CatalogKind::kLibraries, next_library_stamp(now)});
+}
+
+}  // namespace kindred

@@ -1,0 +1,46 @@
+#include "replication/colocation/key_layout.h"
+
+#include <utility>
+
+namespace kindred {
+
+KeyLayout::KeyLayout(const KeyCodec& codec, const ClusterConfig& cluster, KeyPartitions partitions)
+    : codec_(codec),
+      partitions_(std::move(partitions)),
+      groups_(cluster.keyspaces),
+      other_groups_(cluster.key_migration.other) {
+  for (uint8_t number = 0; number < kDatabases; ++number) {
+    ids_[number] = cluster.database_numbered(number);
+  }
+  const KeyMigration& key_migration = cluster.key_migration;
+  moving_ = key_migration.is_under_way() ? groups_.differences(other_groups_) : 0;
+  migrated_ = key_migration.phase == KeyMigration::Phase::kMigrating ? moving_ : 0;
+  is_plain_ =
+      ids_[0] == 0 && !key_migration.is_under_way() && !has_database(groups_.differences({}), 0);
+}
+
+void KeyLayout::assign_slot(uint8_t database, KeyRef* key) const {
+  const DatabaseId id = id_of(database);
+  key->database = database;
+  key->is_routed = true;
+  key->slot = groups_.slot_of(id, key->key);
+  // The slot alone determines the partition, unless some keyspaces have partitions of their own
+  // (extra layers). Only then is it necessary to build the key's stored name, which selects the
+  // keyspace.
+  const std::string full = partitions_.layers() > 1 ? full_key(id, key->key) : std::string();
+  key->partition = static_cast<uint16_t>(partitions_.of(full, key->slot));
+}
+
+std::string KeyLayout::full_key(DatabaseId id, std::string_view name) const {
+  return kindred::full_key(id, groups_.slot_of(id, name), name);
+}
+
+std::string KeyLayout::other_key(DatabaseId id, std::string_view name) const {
+  return kindred::full_key(id, other_groups_.slot_of(id, name), name);
+}
+
+bool KeyLayout::moves(DatabaseId id, std::string_view name) const {
+  return has_database(moving_, id) && groups_.slot_of(id, name) != other_groups_.slot_of(id, name);
+}
+
+}  // namespace kindred

@@ -1,0 +1,200 @@
+#include "replication/colocation/key_migrator.h"
+
+#include <algorithm>
+
+#include "replication/causal/bug_bank.h"
+#include "replication/core/quorum.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kMigratedCacheBytesMax = size_t{16} << 20;
+constexpr size_t kMigratedKeyOverheadBytes = 80;
+constexpr uint32_t kMigrationPageKeys = 512;
+constexpr size_t kConcurrentMigrationsMax =
+    32;  // The number of keys that a scan migrates concurrently.
+
+}  // namespace
+
+void KeyMigrator::set_cluster(std::shared_ptr<const ClusterConfig> cluster) {
+  const auto before = std::exchange(cluster_, std::move(cluster));
+  if (before != nullptr && before->key_migration == cluster_->key_migration) {
+    return;
+  }
+  migrations_.clear();
+  in_progress_.clear();
+  answers_.clear();
+  migrated_ = {};
+  migrated_bytes_ = 0;
+  if (const StoreScan finished = std::exchange(store_scan_, {}); finished.done) {
+    finished.done(false, finished.keys);
+  }
+}
+
+ClientToken KeyMigrator::next_token() {
+  return kFirstRouterToken + ++counter_;
+}
+
+/// Returns the quorum for reading a key at its old location or writing it at its new one. The read
+/// must see every acknowledged write, and later reads must see the migrated key. Only the key's own
+/// replicas count, because fallback nodes would not guarantee that the quorums overlap.
+QuorumSpec KeyMigrator::quorum_for(const KeyRef& key, OpKind kind) {
+  const Keyspace* keyspace = find_keyspace(
+      kind == OpKind::kRead ? cluster_->key_migration.other : cluster_->keyspaces, key.key);
+  QuorumDefaults defaults;
+  defaults.read = 1;
+  defaults.write =
+      keyspace != nullptr && keyspace->write != 0 ? keyspace->write : ports_.write_quorum();
+  // Atomic commands use majorities instead of the configured write quorum. The read must therefore
+  // also find writes that reached only a majority. The write must reach at least a majority, so
+  // that the partition's leader is sure to see it.
+  const auto replicas = static_cast<uint8_t>(cluster_->replicas_for_quorum(key.partition));
+  const auto majority = static_cast<uint8_t>(replicas / 2 + 1);
+  defaults.write = kind == OpKind::kRead ? std::min(defaults.write, majority)
+                                         : std::max(defaults.write, majority);
+  const ResolvedQuorum quorum =
+      resolve_quorum({}, defaults, replicas,
+                     static_cast<uint8_t>(cluster_->serving_replicas(key.partition).size()));
+  QuorumSpec spec;
+  if (kind == OpKind::kRead) {
+    spec.r = spec.pr = KINDRED_BUG(carried_from_one_copy) ? 1 : quorum.overlapping_read;
+  } else {
+    spec.w = spec.pw = quorum.write.needed;
+  }
+  return spec;
+}
+
+void KeyMigrator::migrate(const std::string& key) {
+  if (!in_progress_.insert(key).second) {
+    return;
+  }
+  const ClientToken token = next_token();
+  migrations_[token].key = key;
+  const std::string old_key = layout_.other_key(database_of(key), key_name(key));
+  Operation read;
+  read.flags = op_flag::kWantState;
+  read.key = layout_.make_key(old_key);
+  read.quorum = quorum_for(read.key, read.kind);
+  ports_.send(token, read);
+}
+
+void KeyMigrator::encode(ClientToken token, PendingMigration& migration, const State& state) {
+  KeyRef key;
+  key.hash = layout_.make_key(migration.key).hash;
+  if (value_bytes(state) >= kBackgroundBytesMin) {
+    migration.record = std::make_shared<Value>();
+    return ports_.run_in_background(
+        token, [codec = layout_.codec(), key, state, encoded = migration.record] {
+          *encoded = codec.encode_large_record(key, state);
+        });
+  }
+  std::string record;
+  layout_.codec().encode_record(key, state, &record);
+  write(token, migration.key, Value::borrowed(record));
+}
+
+void KeyMigrator::write(ClientToken token, const std::string& key, Value record) {
+  Operation merge;
+  merge.kind = OpKind::kPut;
+  merge.modification = Modification::kMigrate;
+  merge.key = layout_.make_key(key);
+  merge.quorum = quorum_for(merge.key, merge.kind);
+  merge.value = std::move(record);
+  ports_.send(token, merge);
+}
+
+void KeyMigrator::answered(ClientToken token, Outcome&& outcome) {
+  if (migrations_.contains(token)) {
+    outcome.state.own();
+    answers_.emplace_back(token, std::move(outcome));
+  }
+}
+
+void KeyMigrator::advance(const std::function<void(const std::string& key, bool ok)>& ended) {
+  for (continue_scan(); !answers_.empty(); continue_scan()) {
+    const auto [token, outcome] = std::move(answers_.front());
+    answers_.pop_front();
+    const bool ok = outcome.code == OutcomeCode::kOk;
+    PendingMigration& migration = migrations_.at(token);
+    if (ok && !std::exchange(migration.is_read, true) && !outcome.state.never_written()) {
+      encode(token, migration, outcome.state);
+      continue;
+    }
+    if (const auto encoded = std::exchange(migration.record, nullptr)) {
+      write(token, migration.key, *encoded);
+      continue;
+    }
+    const std::string key = std::move(migration.key);
+    migrations_.erase(token);
+    end(key, ok);
+    // kOverloaded means that the replica already knows that the migration has ended. Do not fail
+    // the operations that wait for this key: they resume when this node receives the new cluster
+    // configuration too.
+    if (outcome.code != OutcomeCode::kOverloaded) {
+      ended(key, ok);
+    }
+  }
+}
+
+void KeyMigrator::end(const std::string& key, bool ok) {
+  in_progress_.erase(key);
+  if (store_scan_.awaited.erase(key) != 0) {
+    store_scan_.has_failed = store_scan_.has_failed || !ok;
+    store_scan_.keys += ok ? 1 : 0;
+  }
+  if (!ok) {
+    return;
+  }
+  if (migrated_bytes_ > kMigratedCacheBytesMax) {
+    migrated_.clear();
+    migrated_bytes_ = 0;
+  }
+  migrated_.insert(key);
+  migrated_bytes_ += kMigratedKeyOverheadBytes + key.size();
+}
+
+void KeyMigrator::migrate_all(ScanDone done) {
+  if (cluster_ == nullptr || cluster_->key_migration.phase != KeyMigration::Phase::kMigrating) {
+    return done(false, 0);
+  }
+  store_scan_.done = std::move(done);
+}
+
+void KeyMigrator::scanned(ClientToken token, ScanPage&& page) {
+  if (token == store_scan_.scan) {
+    store_scan_.scan = 0;
+    store_scan_.has_failed = !page.ok;
+    store_scan_.page = std::move(page);
+  }
+}
+
+void KeyMigrator::continue_scan() {
+  while (store_scan_.done && store_scan_.scan == 0 &&
+         store_scan_.awaited.size() < kConcurrentMigrationsMax) {
+    if (!store_scan_.page) {
+      store_scan_.scan = next_token();
+      ports_.send_scan(store_scan_.scan,
+                       {.cursor = store_scan_.cursor, .count = kMigrationPageKeys});
+    } else if (!store_scan_.page->keys.empty() && !store_scan_.has_failed) {
+      const std::string found = std::move(store_scan_.page->keys.back().key);
+      store_scan_.page->keys.pop_back();
+      const std::string key = layout_.full_key(database_of(found), key_name(found));
+      if (key != found && !is_key_migrated(key)) {
+        store_scan_.awaited.insert(key);
+        migrate(key);
+      }
+    } else if (store_scan_.awaited.empty()) {
+      const bool ok = !std::exchange(store_scan_.has_failed, false);
+      store_scan_.cursor = ok ? store_scan_.page->cursor : store_scan_.cursor;
+      store_scan_.page.reset();
+      if (!ok || store_scan_.cursor == 0) {
+        std::exchange(store_scan_.done, nullptr)(ok, store_scan_.keys);
+      }
+    } else {
+      return;
+    }
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,93 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "replication/membership/cluster.h"
+
+namespace kindred {
+
+/// A summary of the members' answers to a migration status poll.
+struct MembersState {
+  bool all_answered = false;  // False if any member is down or did not answer.
+  bool any_behind = false;    // Some member lacks the latest cluster configuration.
+  /// True if some member still has undelivered writes for other replicas (hints), or unfinished
+  /// requests from before the migration began.
+  bool any_writes = false;
+  bool any_sweeps = false;
+};
+
+/// The interface through which a MigrationDriver reaches the cluster. Each `done` callback is
+/// called once, possibly synchronously.
+class MigrationDriverPorts {
+ public:
+  using Edit = std::function<std::string(ClusterConfig*)>;
+
+  virtual ~MigrationDriverPorts() = default;
+  virtual std::shared_ptr<const ClusterConfig> cluster_config() = 0;
+  /// Returns the node that should drive the migration: `named` if it is up, otherwise the live
+  /// member with the lowest ID.
+  virtual NodeId driver_for(NodeId named) = 0;
+  virtual void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) = 0;
+  virtual void edit_cluster_config(
+      Edit edit, std::function<void(std::string_view error, uint64_t epoch)> done) = 0;
+  /// Scans the store and migrates all remaining keys. `done` receives whether that succeeded and
+  /// how many keys were moved.
+  virtual void migrate_all(std::function<void(bool ok, uint64_t keys)> done) = 0;
+  virtual void log_notice(std::string_view text) = 0;
+};
+
+/// Drives a key migration through its phases (docs/design/colocation.md). Every node has an instance,
+/// so another node takes over if the initiator fails. This class is not thread-safe.
+class MigrationDriver {
+ public:
+  static constexpr uint64_t kTickMs = 10;
+
+  /// `ports` must outlive this object.
+  MigrationDriver(NodeId self, MigrationDriverPorts& ports) : self_(self), ports_(ports) {}
+
+  /// Changes the keyspaces to `wanted`. `done` receives an empty string once all keys have been
+  /// migrated, or an error reply without the leading '-'.
+  void begin(Keyspaces wanted, std::function<void(std::string_view error)> done, uint64_t now_ms);
+  /// Advances the migration. Call this every kTickMs unless is_idle() is true. Check is_idle()
+  /// again after each new cluster configuration, because another node may have started a migration.
+  void tick(uint64_t now_ms);
+  bool is_idle() { return !request_ && !ports_.cluster_config()->key_migration.is_under_way(); }
+
+ private:
+  struct Request {
+    Keyspaces before;
+    Keyspaces wanted;
+    std::function<void(std::string_view)> done;
+    uint64_t deadline_ms = 0;
+    bool has_begun = false;
+  };
+
+  void start_when_quiet();
+  void close(const KeyMigration& key_migration);
+  void migrate(const KeyMigration& key_migration);
+  void answer_when_swept();
+  void ask_members(std::function<void(const MembersState&)> done);
+  void enter_phase(std::string (*edit)(uint64_t, ClusterConfig*), uint64_t since_epoch);
+  void answer(std::string_view error);
+
+  const NodeId self_;
+  MigrationDriverPorts& ports_;
+  std::optional<Request> request_;
+  uint64_t now_ms_ = 0;
+  bool is_waiting_ = false;  // True while a callback from `ports_` is outstanding.
+  uint64_t retry_at_ms_ = 0;
+  uint64_t next_warning_ms_ = 0;
+  // The state of the migration that this node is driving.
+  /// Identifies the migration by the configuration version in which it began (`since_epoch`).
+  uint64_t driven_ = 0;
+  uint64_t closes_until_ms_ = 0;
+  unsigned quiet_passes_ = 0;
+  bool has_migrated_ = false;
+};
+
+}  // namespace kindred

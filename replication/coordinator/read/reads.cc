@@ -1,0 +1,785 @@
+#include "replication/coordinator/read/reads.h"
+
+#include <vector>
+
+#include <optional>
+
+#include "replication/types/collections/collection_subset.h"
+#include "replication/types/execution/fingerprint.h"
+
+#include <algorithm>
+#include <memory>
+#include <utility>
+
+#include "replication/base/assert.h"
+#include "replication/causal/bug_bank.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/execution/read_answer.h"
+#include "replication/types/mutation.h"
+
+namespace kindred {
+
+namespace {
+
+/// A read that is slower than the 99th percentile is hedged: it is sent to one more replica. At
+/// most this fraction of reads may be hedged.
+constexpr double kHedgedPartMax = 0.05;
+constexpr double kHedgeAllowanceMax = 10;
+/// A replica counts as unresponsive after this multiple of the 99th percentile read latency.
+constexpr uint64_t kUnresponsiveAtP99s = 4;
+
+/// Updates a streaming estimate of the 99th percentile ("frugal streaming"; Ma, Muthukrishnan and
+/// Sandler, 2013). Each upward adjustment is 99 times as large as a downward one.
+void learn_p99(double* estimate_us, double sample_us) {
+  const double nudge = std::max(1.0, *estimate_us * 0.01);
+  *estimate_us += sample_us > *estimate_us ? nudge * 0.99 : -nudge * 0.01;
+}
+
+bool waits_for(const ReadState& read, ReadState::Responder::Status status) {
+  return std::ranges::any_of(read.asked,
+                             [status](const auto& one) { return one.status == status; });
+}
+
+std::optional<Outcome> large_answer_of(const CoordinatedOp& op, const Collection& large, Now now) {
+  const bool wants_state = (op.flags & op_flag::kWantState) != 0;
+  if (wants_state && (op.flags & op_flag::kWantFingerprint) != 0) {
+    Outcome outcome;
+    outcome.state = large.head();
+    outcome.is_answered = true;
+    outcome.integer = static_cast<int64_t>(version_fingerprint(large, now.cluster_ms));
+    return outcome;
+  }
+  const bool is_query = wants_state || (op.flags & op_flag::kWantAnswer) != 0;
+  return read_collection(
+      large, op.flags, is_query ? op.operation.value.bytes() : std::string_view(), now.cluster_ms);
+}
+
+}  // namespace
+
+QuorumRule Reads::rule_of(const Op& op) const {
+  QuorumRule rule = op.quorum.read;
+  if (op.kind == OpKind::kReadLocal) {
+    rule = QuorumRule{};
+  } else if (op.kind == OpKind::kExplain) {
+    rule.needed = static_cast<uint8_t>(core_.topology.holders(op.key.partition()).size());
+  }
+  return rule;
+}
+
+void Reads::begin(Op& op, Now now) {
+  op.stage = Op::Stage::kReading;
+  op.read.phase = Phase::kLoading;
+  op.read.rule = rule_of(op);
+  const bool wants_quorum = op.kind != OpKind::kExplain && op.kind != OpKind::kReadLocal;
+  if (wants_quorum && !parts_.quorums.readers_are_up(op, now)) {
+    return;
+  }
+  op.read.merged.clear();
+  if (!core_.large_keys.empty() && begin_on_large(op, now)) {
+    return;
+  }
+  parts_.own.load(op, &op.read.merged, now,
+                  [this](Op& loaded, LoadStatus status, const State& state, Now later) {
+                    return status == LoadStatus::kLoaded
+                               ? on_local_state(loaded, state, later)
+                               : parts_.request_router.leave(loaded, later);
+                  });
+}
+
+void Reads::begin_again(Op& op, Now now) {
+  if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal) {
+    return op.written ? parts_.requests.fail(op, OutcomeCode::kNoQuorumWrite,
+                                             op.quorum.write.needed, 0, now)
+                      : parts_.request_router.route_again(op, now);
+  }
+  op.read.caught_up.clear();
+  parts_.requests.renew(op);
+  begin(op, now);
+}
+
+void Reads::on_local_state(Op& op, const State& state, Now now) {
+  if (parts_.own.is_lost(op) && op.kind != OpKind::kReadLocal && op.kind != OpKind::kExplain) {
+    return parts_.request_router.leave(op, now);
+  }
+  ReadState& read = op.read;
+  if (state.siblings.size() >= core_.config.large_elements_min || !core_.large_keys.empty()) {
+    if (on_large_local_state(op, state, now)) {
+      return;
+    }
+  } else if (&state != &read.merged) {
+    read.merged = state;
+  }
+  read.merged.own();
+  if (!core_.storage.accepts_writes()) {
+    core_.logs->merge_stranded(op.key.ref(), &read.merged);
+  }
+  read.clean =
+      op.fallback_for == 0 ? core_.round_marks.rounds(op.key.partition()).clean : read.merged.round;
+  read.phase = Phase::kAsking;
+  read.acks.add(parts_.own.ack(op, core_.config.durability, read.merged.never_written()));
+  if (op.fallback_for == 0 && read.rule.needed <= 1 && read.rule.primary <= 1 &&
+      op.kind != OpKind::kExplain) {
+    return complete(op, now);
+  }
+  read.local_digest = digest(read.merged);
+  if (op.kind == OpKind::kExplain) {
+    report(op, core_.self,
+           core_.replicas.at(op.key.partition()).state == ReplicaState::kBootstrapped, read.merged);
+  }
+  ask_others(op, now);
+}
+
+/// Returns true if the key expired very recently. A leader with a slower clock or an uncommitted
+/// entry may still extend its TTL, so reporting it as expired could make it reappear.
+bool Reads::has_just_expired(const Op& op, Now now) const {
+  const auto is_recent = [&](const Sibling& sibling) {
+    return sibling.expire_at_ms != 0 && is_recent_expiry(op, sibling.expire_at_ms, now);
+  };
+  const Collection* large =
+      op.read.answer != nullptr ? core_.large_keys.find(op.key.ref()) : nullptr;
+  return large != nullptr ? std::ranges::any_of(large->expiry_markers(),
+                                                [&](const Sibling* end) { return is_recent(*end); })
+                          : std::ranges::any_of(op.read.merged.siblings, is_recent);
+}
+
+bool Reads::is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const {
+  if (at_ms > std::max(now.cluster_ms, op.read.forwarded_ms) ||
+      KINDRED_BUG(expired_read_skips_leader)) {
+    return false;
+  }
+  const bool may_have_entry = parts_.own.log_ack(op, 0).term != 0;
+  return now.cluster_ms < at_ms + (may_have_entry ? core_.config.request_timeout_ms
+                                                  : 2 * core_.config.clock_error_ms);
+}
+
+void Reads::ask_others(Op& op, Now now) {
+  ReadState& read = op.read;
+  hedge_allowance_ = std::min(kHedgeAllowanceMax, hedge_allowance_ + kHedgedPartMax);
+  read.asked_us = now.mono_us;
+  const double p99_us = core_.replicas.at(op.key.partition()).read_p99_us;
+  const uint64_t hedge_at_us = now.mono_us + static_cast<uint64_t>(p99_us);
+  if (hedge_at_us < op.deadline_us) {
+    parts_.requests.wake_at(op, hedge_at_us);
+  }
+  count_caught_up(op);
+  ask_enough(op);
+  evaluate_quorum(op, now);
+}
+
+/// Sends the read to `node`. Returns false if that node has already been asked.
+bool Reads::ask_once(Op& op, NodeId node, bool is_fallback) {
+  if (std::ranges::count(op.read.asked, node, &Responder::node) != 0) {
+    return false;
+  }
+  op.read.asked.push_back(
+      {.node = node, .full_state = op.kind == OpKind::kExplain, .is_fallback = is_fallback});
+  ask(op, op.read.asked.back());
+  return true;
+}
+
+void Reads::ask(Op& op, Responder& asked) {
+  asked.status = Responder::Status::kWaiting;
+  Fetch fetch;
+  fetch.id = op.id;
+  fetch.epoch = op.epoch;
+  fetch.key = op.key.ref();
+  fetch.full_state = asked.full_state;
+  fetch.unless_large = asked.full_state && may_catch_up(op, asked);
+  fetch.from_hints = asked.is_fallback;
+  fetch.is_leaderless = op.is_leaderless;
+  core_.ports.send(asked.node, fetch);
+}
+
+bool Reads::ask_next(Op& op) {
+  const uint16_t partition = op.key.partition();
+  const bool asks_all = op.kind == OpKind::kExplain;
+  const auto primaries =
+      asks_all ? core_.topology.write_targets(partition) : core_.topology.others_up(partition);
+  const auto ask_one = [&](bool is_unresponsive) {
+    return std::ranges::any_of(primaries, [&](NodeId node) {
+      return core_.unresponsive.contains(node) == is_unresponsive &&
+             ask_once(op, node, /*is_fallback=*/false);
+    });
+  };
+  return ask_one(false) || (!core_.unresponsive.empty() && ask_one(true));
+}
+
+/// Asks the next fallback node for its hints. Returns false if none is left.
+bool Reads::ask_fallback(Op& op) {
+  const auto nodes = core_.topology.fallbacks(op.key.partition());
+  return std::ranges::any_of(nodes, [&](NodeId node) {
+    return node != core_.self && core_.topology.is_up(node) &&
+           ask_once(op, node, /*is_fallback=*/true);
+  });
+}
+
+/// Asks more nodes until the quorum can be met, trying replicas before fallback nodes.
+void Reads::ask_enough(Op& op) {
+  const QuorumRule& rule = op.read.rule;
+  const size_t needed = std::max(rule.needed, rule.primary);
+  while (may_count(op) < needed &&
+         (ask_next(op) || (!rule.is_strict && op.kind != OpKind::kExplain && ask_fallback(op)))) {
+  }
+}
+
+void Reads::on_wait(Op& op, Now now) {
+  if (op.read.phase != Phase::kAsking) {
+    return;
+  }
+  bool any = false;
+  for (Responder& one : op.read.asked) {
+    if (one.status == Responder::Status::kRefused) {
+      any = true;
+      ask(op, one);
+    }
+  }
+  if (!any && op.kind != OpKind::kExplain) {
+    hedge(op, now);
+  }
+}
+
+/// Sends a slow read to one more replica, subject to a rate limit. After a long wait, it ignores
+/// the rate limit and marks the replicas that have not replied as unresponsive.
+void Reads::hedge(Op& op, Now now) {
+  const auto p99_us = static_cast<uint64_t>(core_.replicas.at(op.key.partition()).read_p99_us);
+  const uint64_t unresponsive_at_us =
+      op.read.asked_us + std::max(UnresponsivePeers::kTimeoutUs, kUnresponsiveAtP99s * p99_us);
+  if (now.mono_us < unresponsive_at_us) {
+    if (unresponsive_at_us < op.deadline_us) {
+      parts_.requests.wake_at(op, unresponsive_at_us);
+    }
+    if (hedge_allowance_ >= 1 && ask_next(op)) {
+      hedge_allowance_ -= 1;
+      ++core_.metrics.hedged_reads;
+    }
+    return;
+  }
+  for (const Responder& one : op.read.asked) {
+    if (one.status == Responder::Status::kWaiting) {
+      core_.unresponsive.add(one.node, now);
+    }
+  }
+  core_.metrics.hedged_reads += ask_next(op) ? 1 : 0;
+}
+
+void Reads::on_due(Op& op, Now now) {
+  if (op.read.phase == Phase::kAnswered) {
+    return end(op, now);
+  }
+  if (op.kind == OpKind::kExplain) {
+    return finish_explain(op, now);
+  }
+  parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, op.read.rule.needed, op.read.acks.size(),
+                       now);
+}
+
+void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
+  core_.unresponsive.heard(from);
+  Op* op = parts_.requests.find(reply.id);
+  if (op == nullptr || op->stage != Op::Stage::kReading || op->read.phase == Phase::kLoading) {
+    return;
+  }
+  ReadState& read = op->read;
+  const auto asked = std::ranges::find(read.asked, from, &Responder::node);
+  if (asked == read.asked.end()) {
+    return;
+  }
+  const bool gives_up =
+      asked->status == Responder::Status::kRefused && reply.status == FetchStatus::kFailed;
+  if (asked->status != Responder::Status::kWaiting && !gives_up) {
+    return;
+  }
+  const bool needs_local_replica = op->kind != OpKind::kReadLocal && op->kind != OpKind::kExplain;
+  if (parts_.own.is_lost_by(*op, reply.rounds.committed) && needs_local_replica &&
+      read.phase == Phase::kAsking) {
+    return parts_.requests.fail(*op, OutcomeCode::kNoQuorumRead, read.rule.needed, 0, now);
+  }
+  if (reply.status == FetchStatus::kOk && (reply.rounds.clean < parts_.own.required_round(*op) ||
+                                           (reply.is_undecided && !fall_back(core_, *op)))) {
+    // Ignore this reply and ask another replica. It may contain deleted data whose tombstone is
+    // gone, or lack a write that the leader has acknowledged.
+    asked->status = Responder::Status::kFailed;
+    ask_next(*op);
+    return evaluate_quorum(*op, now);
+  }
+  const bool refused_by_epoch =
+      reply.status == FetchStatus::kStale || reply.status == FetchStatus::kBehind;
+  if (reply.status == FetchStatus::kStale) {
+    core_.ports.request_cluster_config(from);
+  }
+  if (reply.status == FetchStatus::kNoHint && asked->is_fallback) {
+    asked->is_empty = true;
+    accept(*op, *asked);
+  } else if (refused_by_epoch && read.phase == Phase::kAsking && op->kind != OpKind::kExplain) {
+    asked->status = Responder::Status::kRefused;
+    ask_next(*op);
+    parts_.requests.wake_at(*op, now.mono_us + kEpochRetryUs);
+  } else if (reply.status != FetchStatus::kOk) {
+    asked->status = Responder::Status::kFailed;
+    if (op->kind == OpKind::kExplain && reply.has_record) {
+      take_state(*op, *asked, reply);
+    }
+  } else if (((reply.has_record || reply.digest != read.local_digest) &&
+              catch_up(*op, *asked, reply, now)) ||
+             (!reply.has_record && asked->full_state)) {
+    // Keep waiting for this replica. Either its differences in a large collection are still being
+    // fetched, or this reply has only a digest and the full state has since been requested.
+    return;
+  } else if (reply.has_record && read.answer != nullptr) {
+    if (!is_written_since(*op, reply)) {
+      read.wants_full_states = true;
+      return begin_again(*op, now);
+    }
+    accept(*op, *asked);
+  } else if (reply.has_record) {
+    take_state(*op, *asked, reply);
+  } else if (reply.digest == read.local_digest || KINDRED_BUG(digest_ignores_siblings)) {
+    asked->digest = read.local_digest;
+    accept(*op, *asked);
+  } else if (read.answer != nullptr && is_unchanged_since_answer(*op) &&
+             parts_.own.lone_collection(*op) == nullptr) {
+    read.wants_full_states = true;
+    return begin_again(*op, now);
+  } else {
+    asked->full_state = true;
+    return ask(*op, *asked);
+  }
+  evaluate_quorum(*op, now);
+}
+
+void Reads::take_state(Op& op, Responder& asked, const FetchReply& reply) {
+  State state;
+  if (!core_.ports.decode(op.key.ref(), reply.record, &state)) {
+    ++core_.metrics.damaged_records_received;
+    asked.status = Responder::Status::kFailed;
+    return;
+  }
+  core_.topology.drop_flushed(op.key.ref(), state);
+  if (op.kind == OpKind::kExplain) {
+    report(op, asked.node, reply.status == FetchStatus::kOk, state);
+  }
+  asked.status =
+      reply.status == FetchStatus::kOk ? Responder::Status::kDone : Responder::Status::kFailed;
+  if (op.kind == OpKind::kRead && op.fallback_for == 0 &&
+      asked.status == Responder::Status::kDone &&
+      is_ahead_by(parts_.own.actor(op), state, op.read.merged) &&
+      !KINDRED_BUG(reads_show_later_writes)) {
+    // The peer differs only by writes that this node made after the read began. Ignore them, so
+    // that a pipelined read does not see the writes that follow it.
+    asked.digest = op.read.local_digest;
+    accept(op, asked);
+    return;
+  }
+  asked.digest = digest(state);
+  if (asked.digest != op.read.local_digest) {
+    op.read.differs = true;
+    op.read.merged = merge(op.read.merged, state);
+    op.read.merged.own();
+    op.read.clean = std::min(op.read.clean, reply.rounds.clean);
+  }
+  if (asked.status == Responder::Status::kDone) {
+    accept(op, asked);
+  }
+}
+
+/// Counts a node's response towards the quorum.
+void Reads::accept(Op& op, Responder& asked) const {
+  asked.status = Responder::Status::kDone;
+  Ack ack = core_.topology.ack_of(asked.node, op.key.partition(), core_.config.durability);
+  ack.is_primary = !asked.is_fallback;
+  ack.is_empty = asked.is_empty;
+  op.read.acks.add(ack);
+}
+
+Outstanding Reads::may_still_answer(const Op& op) {
+  Outstanding outstanding;
+  for (const Responder& one : op.read.asked) {
+    if (one.status == Responder::Status::kWaiting || one.status == Responder::Status::kRefused) {
+      ++(one.is_fallback ? outstanding.fallbacks : outstanding.primaries);
+    }
+  }
+  return outstanding;
+}
+
+/// Returns the number of received and pending responses that can count towards the quorum.
+size_t Reads::may_count(const Op& op) {
+  const Outstanding outstanding = may_still_answer(op);
+  size_t primaries = outstanding.primaries;
+  size_t fallbacks = outstanding.fallbacks;
+  size_t empty = 0;
+  for (const Ack& ack : op.read.acks.all()) {
+    ++(ack.is_primary ? primaries : ack.is_empty ? empty : fallbacks);
+  }
+  return primaries + fallbacks + (primaries > 0 ? empty : 0);
+}
+
+void Reads::evaluate_quorum(Op& op, Now now) {
+  const Outstanding outstanding = may_still_answer(op);
+  const bool waits = outstanding.primaries + outstanding.fallbacks > 0;
+  if (op.read.phase == Phase::kAnswered) {
+    return waits ? void() : end(op, now);
+  }
+  if (op.kind == OpKind::kExplain) {
+    return waits || ask_next(op) ? void() : finish_explain(op, now);
+  }
+  const QuorumRule& rule = op.read.rule;
+  switch (kindred::evaluate_quorum(op.read.acks, rule, outstanding)) {
+    case Verdict::kMet:
+      return complete(op, now);
+    case Verdict::kPending:
+      return;
+    case Verdict::kImpossible:
+      ask_enough(op);
+      if (kindred::evaluate_quorum(op.read.acks, rule, may_still_answer(op)) ==
+          Verdict::kImpossible) {
+        parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, rule.needed, op.read.acks.size(), now);
+      }
+  }
+}
+
+/// Replies to a read that has its quorum, or continues the write that needed the read.
+void Reads::complete(Op& op, Now now) {
+  KINDRED_ASSERT(is_met(op.read.acks, op.read.rule), "A read succeeds only with its quorum.");
+  learn_p99(&core_.replicas.at(op.key.partition()).read_p99_us,
+            static_cast<double>(now.mono_us - op.started_us));
+  if (op.fallback_for != 0 && !op.read.merged.never_written() &&
+      Collection::is_change(op.read.merged)) {
+    // The hints hold only deltas, from which the full collection cannot be reconstructed.
+    return parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, op.read.rule.needed, 0, now);
+  }
+  if (op.kind == OpKind::kModify || op.write.covers_read) {
+    return parts_.runner.write_over_read(op, now);
+  }
+  if (has_just_expired(op, now) && parts_.request_router.divert_to_leader(op, now)) {
+    return;
+  }
+  parts_.requests.pipelines().leave(op);
+  ReadState& read = op.read;
+  if (read.answer != nullptr) {
+    Outcome answer = std::move(*read.answer);
+    answer.strict = is_strictly_met(read.acks, read.rule);
+    return parts_.requests.end(op, std::move(answer), now);
+  }
+  if (!needs_no_reply_processing(op.flags, read.merged) && op.batch == nullptr &&
+      is_slow_to_reply(query_of(op, now), read.merged) && core_.large.has_background_threads()) {
+    answer_in_background(op, now);
+    return waits_for(read, Responder::Status::kWaiting) ? void() : end(op, now);
+  }
+  Outcome outcome;
+  outcome.strict = is_strictly_met(read.acks, read.rule) && !op.is_leaderless;
+  const bool waits = waits_for(read, Responder::Status::kWaiting);
+  if (!read.differs && !waits) {
+    if (op.flags != 0 || op.origin.forwarded()) {
+      outcome.state = std::move(read.merged);
+    } else {
+      // A plain GET needs only the key's versions, not its causal context.
+      outcome.state.siblings = std::move(read.merged.siblings);
+    }
+    build_reply(op, &outcome, now);
+    return parts_.requests.end(op, std::move(outcome), now);
+  }
+  outcome.state = read.merged;
+  build_reply(op, &outcome, now);
+  core_.budget.note_request(now.mono_us - op.started_us);
+  read.phase = Phase::kAnswered;
+  const uint64_t id = op.id;
+  parts_.requests.answer(Requests::claim_reply(op), std::move(outcome));
+  if (Op* left = parts_.requests.find(id); left != nullptr && !waits) {
+    end(*left, now);
+  }
+}
+
+ReadQuery Reads::query_of(const Op& op, Now now) const {
+  return {op.kind,
+          op.flags,
+          op.key.ref(),
+          op.operation.value.bytes(),
+          core_.topology.keyspace_of(op.key.ref().key),
+          now.cluster_ms};
+}
+
+void Reads::build_reply(const Op& op, Outcome* outcome, Now now) {
+  if (!needs_no_reply_processing(op.flags, outcome->state)) {
+    count(build_read_reply(query_of(op, now), core_.ports, outcome));
+  }
+}
+
+void Reads::count(ReadConflict conflict) {
+  core_.metrics.conflicts_seen += conflict != ReadConflict::kNone ? 1 : 0;
+  core_.metrics.conflicts_hidden += conflict == ReadConflict::kHidden ? 1 : 0;
+}
+
+/// Sends any read repair and frees the request, once no more responses are expected.
+void Reads::end(Op& op, Now now) {
+  if (op.read.differs) {
+    ++core_.metrics.stale_reads;
+    parts_.repairs.send(plan_repair(op), now);
+  }
+  parts_.requests.free(op);
+}
+
+/// The repair covers every replica, including the local one, whose state differs from the merged
+/// state.
+ReadRepair Reads::plan_repair(const Op& op) const {
+  ReadRepair plan;
+  const ReadState& read = op.read;
+  if (!read.differs || read.clean < parts_.own.required_round(op)) {
+    // Either the replicas agree, or tombstones were removed during the read and a repair could
+    // bring deleted data back.
+    return plan;
+  }
+  plan.epoch = core_.topology.epoch(op.key.partition());
+  plan.rounds = {op.fallback_for == 0 ? core_.round_marks.rounds(op.key.partition()).committed : 0,
+                 read.clean};
+  plan.key.assign(op.key.ref());
+  plan.digest = digest(read.merged);
+  for (const Responder& one : read.asked) {
+    if (one.status == Responder::Status::kDone && !one.is_fallback && one.digest != plan.digest) {
+      plan.nodes.push_back(one.node);
+    }
+  }
+  if (op.fallback_for == 0 && read.local_digest != plan.digest) {
+    plan.nodes.push_back(core_.self);
+  }
+  plan.set_state(core_, read.merged);
+  return plan;
+}
+
+// Reads of large collections (docs/design/large-collections.md).
+
+/// Starts a read of a large in-memory collection by computing the reply without copying the state.
+/// Returns false if the key is not such a collection or the read needs the full state.
+bool Reads::begin_on_large(Op& op, Now now) {
+  // If this node is the only reachable replica, the read that precedes a write need not copy the
+  // local collection. It collects only the fallback nodes' hints, which are merged with the
+  // collection later.
+  if (const Collection* lone =
+          op.kind == OpKind::kModify ? parts_.own.lone_collection(op) : nullptr) {
+    op.read.merged.clear();
+    ask_about_large(op, *lone, now);
+    return true;
+  }
+  const bool may_differ = op.kind != OpKind::kRead || op.fallback_for != 0 ||
+                          op.read.wants_full_states || core_.store.is_stranded(op.key.ref());
+  const Collection* large = may_differ ? nullptr : core_.large_keys.find(op.key.ref());
+  if (large == nullptr || parts_.own.is_lost(op)) {
+    return false;
+  }
+  auto answer = large_answer_of(op, *large, now);
+  if (!answer) {
+    return false;
+  }
+  op.read.answer = std::make_unique<Outcome>(std::move(*answer));
+  ask_about_large(op, *large, now);
+  return true;
+}
+
+void Reads::ask_about_large(Op& op, const Collection& large, Now now) {
+  ReadState& read = op.read;
+  read.clean = core_.round_marks.rounds(op.key.partition()).clean;
+  read.phase = Phase::kAsking;
+  read.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
+  if (read.rule.needed <= 1 && read.rule.primary <= 1) {
+    complete(op, now);
+  } else {
+    read.local_digest = large.digest();
+    ask_others(op, now);
+  }
+}
+
+/// Continues a read after loading a key that may be large. `state` may lack the elements of an
+/// in-memory collection. Returns false if the ordinary read path must continue, with the full state
+/// in `op.read.merged`.
+bool Reads::on_large_local_state(Op& op, const State& state, Now now) {
+  if (op.kind == OpKind::kRead ||
+      (op.kind == OpKind::kModify && state.siblings.size() >= core_.config.hinted_changes_min)) {
+    core_.store.cache_if_large(LocalStateLoader::ref(op), state);
+  }
+  if (begin_on_large(op, now)) {
+    return true;
+  }
+  if (const Collection* large = core_.large_keys.find(LocalStateLoader::ref(op));
+      large != nullptr && state.siblings.empty()) {
+    op.read.merged = large->full_state();
+  } else if (&state != &op.read.merged) {
+    op.read.merged = state;
+  }
+  return false;
+}
+
+/// Returns true if `state` has seen writes that `held` has not, and all of them are by `writer`.
+bool Reads::is_ahead_by(ActorId writer, const State& state, const State& held) {
+  const auto entries = state.context.vector();
+  const auto dots = state.context.dots();
+  return state.context.stamp_of(writer) > held.context.stamp_of(writer) &&
+         std::ranges::all_of(entries,
+                             [&](const CausalContext::Entry& entry) {
+                               return entry.actor == writer ||
+                                      held.context.stamp_of(entry.actor) >= entry.stamp;
+                             }) &&
+         std::ranges::all_of(
+             dots, [&](const Dot& dot) { return dot.actor == writer || held.context.covers(dot); });
+}
+
+/// Returns true if the local collection is unchanged since the read's reply was computed.
+bool Reads::is_unchanged_since_answer(const Op& op) {
+  const Collection* large = core_.large_keys.find(op.key.ref());
+  return large != nullptr && large->digest() == op.read.local_digest;
+}
+
+/// Returns true if the reply computed at the start of the read is still valid although the peer's
+/// state differs. There are two such cases: the peer is ahead only by writes that this node made
+/// after the read began, or it is a fallback node whose changes this node already has.
+bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
+  State state;
+  if (!core_.ports.decode(op.key.ref(), reply.record, &state)) {
+    return false;
+  }
+  const State& head = op.read.answer->state;
+  return is_ahead_by(parts_.own.actor(op), state, head) ||
+         (parts_.own.lone_collection(op) != nullptr && Collection::is_change(state) &&
+          std::ranges::all_of(state.context.dots(), [&](const Dot& dot) {
+            return dot.actor == parts_.own.actor(op) || head.context.covers(dot);
+          }));
+}
+
+/// Returns true if the read may fetch a peer's differences and store them locally. Otherwise it
+/// merges full states in memory, which needs no disk space.
+bool Reads::may_catch_up(const Op& op, const Responder& asked) const {
+  return op.kind != OpKind::kExplain && op.fallback_for == 0 && !asked.is_fallback &&
+         !op.read.wants_full_states && core_.storage.accepts_writes();
+}
+
+/// Starts exchanging differences with a replica whose state differs. Returns false if the key is
+/// not known to be a large collection on either node.
+bool Reads::catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now) {
+  const bool is_large = op.read.answer != nullptr || core_.large_keys.find(op.key.ref()) != nullptr;
+  if (reply.record != kRecordOmitted && !(is_large && may_catch_up(op, asked))) {
+    return false;
+  }
+  if (!std::exchange(asked.is_catching_up, true)) {
+    ++core_.metrics.stale_reads;
+    parts_.catch_ups.exchange(
+        op.key.ref(), asked.node, CatchUps::Await::kLocalReplica, now,
+        [this, id = op.id, node = asked.node](const CaughtUp& result, Now later) {
+          on_caught_up(id, node, result, later);
+        });
+  }
+  return true;
+}
+
+/// Continues a read after fetching a peer's differences. The earlier result is still valid if the
+/// peer had nothing new apart from this node's later writes. Otherwise the local replica is read
+/// again.
+void Reads::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now now) {
+  Op* op = parts_.requests.find(id);
+  if (op == nullptr || op->stage != Op::Stage::kReading) {
+    return;
+  }
+  ReadState& read = op->read;
+  const auto asked = std::ranges::find(read.asked, node, &Responder::node);
+  if (asked == read.asked.end() || asked->status != Responder::Status::kWaiting) {
+    return;
+  }
+  if (read.phase == Phase::kAsking &&
+      (parts_.own.is_lost(*op) || (!result.ok && !core_.storage.accepts_writes()))) {
+    return begin_again(*op, now);
+  }
+  if (read.phase == Phase::kAsking && !result.ok && result.has_new_data) {
+    // The local replica is stale and cannot store the missing data.
+    return parts_.request_router.leave(*op, now);
+  }
+  if (read.phase != Phase::kAsking || !result.ok || !result.counts) {
+    asked->status = Responder::Status::kFailed;
+    return evaluate_quorum(*op, now);
+  }
+  const State& seen = read.answer != nullptr ? read.answer->state : read.merged;
+  if (!result.has_new_data && (includes_context(seen.context, result.head.context) ||
+                               is_ahead_by(parts_.own.actor(*op), result.head, seen))) {
+    asked->digest = read.local_digest;
+    accept(*op, *asked);
+    return evaluate_quorum(*op, now);
+  }
+  if (std::ranges::find(read.caught_up, node) == read.caught_up.end()) {
+    read.caught_up.push_back(node);
+  }
+  parts_.requests.renew(*op);
+  begin(*op, now);
+}
+
+void Reads::count_caught_up(Op& op) {
+  ReadState& read = op.read;
+  for (const NodeId node : read.caught_up) {
+    read.asked.push_back({.node = node, .digest = read.local_digest});
+    accept(op, read.asked.back());
+  }
+}
+
+// Builds read replies on a background thread if that involves copying large values
+// (docs/design/large-values.md).
+
+/// Builds the reply in the background and sends it when it is ready. The task owns its inputs,
+/// because the request may be freed first.
+void Reads::answer_in_background(Op& op, Now now) {
+  struct ReplyTask {
+    KeyHolder key;
+    Value asked;
+    std::optional<Keyspace> keyspace;
+    ReadQuery query;
+    Outcome outcome;
+    ReadConflict conflict = ReadConflict::kNone;
+  };
+  const auto task = std::make_shared<ReplyTask>();
+  ReadQuery& query = task->query = query_of(op, now);
+  task->key.assign(query.key);
+  query.key = task->key.ref();
+  task->asked = Value::kept(query.bytes);
+  query.bytes = task->asked.bytes();
+  if (query.keyspace != nullptr) {
+    query.keyspace = &task->keyspace.emplace(*query.keyspace);
+  }
+  task->outcome.strict = is_strictly_met(op.read.acks, op.read.rule);
+  task->outcome.state = op.read.merged;
+  task->outcome.state.own();
+  core_.large.run_in_background({.key_hash = op.key.hash(),
+                                 .bytes = value_bytes(op.read.merged),
+                                 .compute =
+                                     [task, &resolvers = core_.ports](const auto& /*make_record*/) {
+                                       task->conflict =
+                                           build_read_reply(task->query, resolvers, &task->outcome);
+                                     },
+                                 .then =
+                                     [this, task, origin = Requests::claim_reply(op)](Now) {
+                                       count(task->conflict);
+                                       parts_.requests.answer(origin, std::move(task->outcome));
+                                     }});
+  op.read.phase = Phase::kAnswered;
+}
+
+// Implements DEXPLAIN, which reports the state of a key on each replica.
+
+void Reads::report(Op& op, NodeId node, bool is_bootstrapped, const State& state) {
+  op.read.reports.push_back({.node = node,
+                             .up = true,
+                             .answered = true,
+                             .is_bootstrapped = is_bootstrapped,
+                             .state = state});
+  op.read.reports.back().state.own();
+}
+
+void Reads::finish_explain(Op& op, Now now) {
+  Outcome outcome;
+  std::vector<ReplicaReport>& reports = op.read.reports;
+  for (const NodeId node : core_.topology.holders(op.key.partition())) {
+    const auto found = std::ranges::find(reports, node, &ReplicaReport::node);
+    if (found != reports.end()) {
+      outcome.replicas.push_back(std::move(*found));
+    } else {
+      outcome.replicas.push_back({.node = node, .up = core_.topology.is_up(node), .state = {}});
+    }
+  }
+  outcome.state = std::move(op.read.merged);
+  parts_.requests.end(op, std::move(outcome), now);
+}
+
+}  // namespace kindred

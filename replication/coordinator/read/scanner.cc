@@ -1,0 +1,315 @@
+#include "replication/coordinator/read/scanner.h"
+
+#include "replication/base/assert.h"
+#include "replication/core/store/local_key_state.h"
+#include "replication/types/collections/elements.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr uint32_t kCountMax = 10'000;
+constexpr uint32_t kScanPageBytesMax = 4U << 20;
+constexpr uint64_t kBelowPosition = (uint64_t{1} << (64 - ScanRequest::kHashBits)) - 1;
+
+uint64_t position_of(const KeyRef& key) {
+  return (uint64_t{key.slot} << ScanRequest::kHashBits) |
+         (key.hash >> (64 - ScanRequest::kHashBits));
+}
+
+uint16_t cursor_slot_of(uint64_t cursor) {
+  return static_cast<uint16_t>(cursor >> ScanRequest::kHashBits);
+}
+
+uint64_t cursor_hash_of(uint64_t cursor) {
+  return cursor << (64 - ScanRequest::kHashBits);
+}
+
+}  // namespace
+
+Scanner::Scanner(ShardCore& core)
+    : core_(core), table_(core.config.shard_index, IdKind::kScan, core.config.id_seed) {}
+
+void Scanner::submit(ClientToken token, const ScanRequest& request, Now now) {
+  Scan& scan = table_.make();
+  scan.client = token;
+  scan.cursor = request.cursor;
+  scan.count = std::clamp<uint32_t>(request.count, 1, kCountMax);
+  scan.page_bytes = kScanPageBytesMax;
+  const uint32_t timeout_ms =
+      request.timeout_ms != 0 ? request.timeout_ms : core_.config.request_timeout_ms;
+  scan.started_us = now.mono_us;
+  scan.deadline_us = now.mono_us + uint64_t{timeout_ms} * 1000;
+  scan.partition = static_cast<uint16_t>(
+      core_.topology.cluster().ring.partition_of(cursor_slot_of(scan.cursor)));
+  scan.first_layer = densest_layer(scan.partition, now);
+  scan.partition = core_.topology.partitions().in_layer(scan.partition, scan.first_layer);
+  scan.horizon = UINT64_MAX;
+  begin(scan, now);
+}
+
+/// Returns the layer with the most keys in the partition's hash slots. (A layer is a separate set
+/// of partitions for a keyspace with its own replication factor.) A page from that layer covers the
+/// narrowest cursor range, so reading it first limits how far the others must be scanned.
+uint16_t Scanner::densest_layer(uint16_t partition, Now now) {
+  uint16_t densest = 0;
+  uint64_t most = 0;
+  for (uint32_t layer = 0;
+       core_.topology.has_layers() && layer < core_.topology.partitions().layers(); ++layer) {
+    LocalReplica& replica =
+        core_.replicas.at(core_.topology.partitions().in_layer(partition, layer));
+    if (const uint64_t keys = replica.count.live(now.cluster_ms); keys > most) {
+      most = keys;
+      densest = static_cast<uint16_t>(layer);
+    }
+  }
+  return densest;
+}
+
+/// Advances to the partition with the same hash slots in the next set of partitions (layer).
+/// Returns false after the last one. `first_layer` is followed by the others in numerical order.
+bool Scanner::go_to_next_layer(Scan& scan) const {
+  const KeyPartitions& partitions = core_.topology.partitions();
+  const uint32_t layer = partitions.layer_of_partition(scan.partition);
+  uint32_t next = layer == scan.first_layer ? 0 : layer + 1;
+  next += next == scan.first_layer ? 1 : 0;
+  if (next >= partitions.layers()) {
+    return false;
+  }
+  scan.partition = partitions.in_layer(scan.partition, next);
+  return true;
+}
+
+void Scanner::begin(Scan& scan, Now now) {
+  const auto replicas =
+      static_cast<uint8_t>(core_.topology.cluster().replicas_for_quorum(scan.partition));
+  const ResolvedQuorum quorum =
+      resolve_quorum(QuorumSpec{}, core_.topology.quorum_of_any(), replicas,
+                     core_.topology.replica_count_of(scan.partition));
+  scan.epoch = core_.topology.epoch(scan.partition);
+  // Read enough replicas to overlap every write quorum, so that no acknowledged key is missed.
+  scan.needed = quorum.overlapping_read;
+  if (core_.topology.replicas_up(scan.partition) < scan.needed) {
+    return fail(scan, /*no_replicas=*/true);
+  }
+  deadlines_.add(scan.id, scan.deadline_us);
+  ask_enough(scan);
+  evaluate_quorum(scan, now);
+}
+
+void Scanner::restart(Scan& scan, Now now) {
+  table_.renew(scan);
+  scan.sources.clear();
+  scan.was_refused_by_epoch = false;
+  begin(scan, now);
+}
+
+void Scanner::on_new_cluster(Now now) {
+  for (uint64_t id : table_.ids()) {
+    Scan* scan = table_.find(id);
+    if (scan != nullptr && scan->epoch != core_.topology.epoch(scan->partition)) {
+      restart(*scan, now);
+    }
+  }
+}
+
+bool Scanner::ask_next(Scan& scan) {
+  for (NodeId node : core_.topology.owners(scan.partition)) {
+    const bool asked = std::ranges::count(scan.sources, node, &Source::node) != 0;
+    const bool is_bootstrapping = node == core_.self && !core_.replicas.serves(scan.partition);
+    if (asked || is_bootstrapping || !core_.topology.is_up(node)) {
+      continue;
+    }
+    scan.sources.push_back({.node = node});
+    FetchRange range;
+    range.id = scan.id;
+    range.epoch = scan.epoch;
+    range.partition = scan.partition;
+    range.from_slot = cursor_slot_of(scan.cursor);
+    range.from_hash = cursor_hash_of(scan.cursor);
+    if (scan.horizon != UINT64_MAX) {
+      range.last_slot = cursor_slot_of(scan.horizon - 1);
+      range.last_hash = cursor_hash_of(scan.horizon - 1) | kBelowPosition;
+    }
+    range.entries_max = scan.count + 1;
+    range.bytes_max = scan.page_bytes;
+    range.values_wanted = false;
+    range.accepts_summaries = true;
+    if (node != core_.self) {
+      core_.ports.send(node, range);
+    } else if (const auto entries = core_.logs->pending(scan.partition); entries) {
+      core_.logs->wait(entries,
+                       [this, range](bool, Now) { core_.ports.read_range(range, range.id); });
+    } else {
+      core_.ports.read_range(range, scan.id);
+    }
+    return true;
+  }
+  return false;
+}
+
+void Scanner::ask_enough(Scan& scan) {
+  while (scan.usable_sources() < scan.needed && ask_next(scan)) {
+  }
+}
+
+void Scanner::on_range_reply(NodeId from, const FetchRangeReply& reply, Now now) {
+  if (Scan* scan = table_.find(reply.id); scan != nullptr) {
+    take(*scan, from, reply.status, reply.entries, reply.done, now);
+  }
+}
+
+void Scanner::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done,
+                            Now now) {
+  if (Scan* scan = table_.find(id); scan != nullptr) {
+    // The local replica may have lost data since the read started.
+    const bool counts = ok && core_.replicas.serves(scan->partition);
+    take(*scan, core_.self, counts ? FetchStatus::kOk : FetchStatus::kFailed, entries, done, now);
+  }
+}
+
+void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const RangeEntry> entries,
+                   bool done, Now now) {
+  auto source = std::ranges::find(scan.sources, from, &Source::node);
+  if (source == scan.sources.end() || source->status != Source::Status::kWaiting) {
+    return;
+  }
+  source->status = status == FetchStatus::kOk ? Source::Status::kDone : Source::Status::kFailed;
+  if (status == FetchStatus::kStale) {
+    core_.ports.request_cluster_config(from);
+  }
+  scan.was_refused_by_epoch =
+      scan.was_refused_by_epoch || status == FetchStatus::kStale || status == FetchStatus::kBehind;
+  if (status == FetchStatus::kOk) {
+    source->done = done;
+    source->last_position = entries.empty() ? scan.cursor : position_of(entries.back().key);
+    for (const RangeEntry& entry : entries) {
+      State state;
+      if (!core_.ports.decode(entry.key, entry.record, &state)) {
+        ++core_.metrics.damaged_records_received;
+        continue;
+      }
+      core_.topology.drop_flushed(entry.key, state);
+      strip_for_scan(entry, &state);
+      auto [found, fresh] =
+          scan.found.try_emplace({position_of(entry.key), std::string(entry.key.key)}, State{});
+      found->second = fresh ? std::move(state) : merge_scanned(found->second, state);
+    }
+  }
+  evaluate_quorum(scan, now);
+}
+
+void Scanner::evaluate_quorum(Scan& scan, Now now) {
+  if (scan.sources_with(Source::Status::kDone) >= scan.needed) {
+    return complete(scan, now);
+  }
+  if (scan.usable_sources() < scan.needed) {
+    ask_enough(scan);
+    if (scan.usable_sources() >= scan.needed) {
+      return;
+    }
+    if (scan.was_refused_by_epoch) {
+      // The scan is retried when this timer fires.
+      deadlines_.add(scan.id, now.mono_us + kEpochRetryUs);
+    } else {
+      fail(scan, /*no_replicas=*/false);
+    }
+  }
+}
+
+uint64_t Scanner::end_of_partition(const Scan& scan) const {
+  const uint32_t next_slot =
+      uint32_t{core_.topology.partitions().slots_of(scan.partition).last} + 1;
+  return next_slot == kSlotCount ? 0 : uint64_t{next_slot} << ScanRequest::kHashBits;
+}
+
+/// Called when enough replicas have returned a page. Continues with the next partition that covers
+/// the same hash slots, or replies to the client. The results are complete only up to the point
+/// where the shortest page ends.
+void Scanner::complete(Scan& scan, Now now) {
+  uint64_t horizon = UINT64_MAX;
+  for (const Source& source : scan.sources) {
+    if (source.status == Source::Status::kDone && !source.done) {
+      horizon = std::min(horizon, source.last_position);
+    }
+  }
+  if (horizon <= scan.cursor && horizon != UINT64_MAX) {
+    // More keys share one cursor position than fit in a page. They must be returned together, so
+    // retry with a larger page.
+    scan.count = std::min<uint32_t>(scan.count * 2 + 16, 1U << 24);
+    scan.page_bytes = std::min<uint32_t>(scan.page_bytes * 2, 1U << 30);
+    scan.sources.clear();
+    ask_enough(scan);
+    return evaluate_quorum(scan, now);
+  }
+  scan.horizon = std::min(scan.horizon, horizon);
+  if (go_to_next_layer(scan)) {
+    return restart(scan, now);
+  }
+  send_page(scan, now);
+}
+
+void Scanner::send_page(Scan& scan, Now now) {
+  KINDRED_ASSERT(scan.sources_with(Source::Status::kDone) >= scan.needed,
+                 "A page is read from enough replicas to overlap every write quorum.");
+  const uint64_t horizon = scan.horizon;
+  ScanPage page;
+  page.ok = true;
+  page.needed = scan.needed;
+  page.seen = scan.needed;
+  page.cursor = horizon == UINT64_MAX ? end_of_partition(scan) : horizon;
+  for (auto& [found, state] : scan.found) {
+    if (found.first < horizon && state.has_live_sibling(now.cluster_ms)) {
+      ScannedKey key;
+      key.key = found.second;
+      const auto collection = collection_of(state, now.cluster_ms);
+      key.type = collection ? collection->type : kTypeString;
+      page.keys.push_back(std::move(key));
+    }
+  }
+  const ClientToken client = scan.client;
+  table_.free(scan);
+  core_.ports.reply_scan(client, std::move(page));
+}
+
+void Scanner::fail(Scan& scan, bool no_replicas) {
+  ++core_.metrics.quorum_failures;
+  ScanPage page;
+  page.no_replicas = no_replicas;
+  page.needed = scan.needed;
+  page.seen = static_cast<uint8_t>(no_replicas ? core_.topology.replicas_up(scan.partition)
+                                               : scan.sources_with(Source::Status::kDone));
+  const ClientToken client = scan.client;
+  table_.free(scan);
+  core_.ports.reply_scan(client, std::move(page));
+}
+
+void Scanner::on_peer_down(NodeId peer, Now now) {
+  for (uint64_t id : table_.ids()) {
+    if (Scan* scan = table_.find(id); scan != nullptr) {
+      take(*scan, peer, FetchStatus::kFailed, {}, false, now);
+    }
+  }
+}
+
+void Scanner::tick(Now now) {
+  deadlines_.expire(now.mono_us, [this, now](uint64_t id) {
+    Scan* scan = table_.find(id);
+    if (scan == nullptr) {
+      return;
+    }
+    const uint64_t extended_us =
+        core_.large_work.deadline_after(core_.large_work.page_progress_us(id, scan->started_us));
+    if (now.mono_us >= scan->deadline_us && now.mono_us < extended_us) {
+      // Extend the deadline, because the page may contain a large record.
+      scan->deadline_us = extended_us;
+      deadlines_.add(id, extended_us);
+    } else if (now.mono_us >= scan->deadline_us) {
+      fail(*scan, /*no_replicas=*/false);
+    } else if (scan->was_refused_by_epoch) {
+      restart(*scan, now);
+    }
+  });
+}
+
+}  // namespace kindred

@@ -1,0 +1,69 @@
+#include "replication/coordinator/write/leaderless_queues.h"
+
+#include <iterator>
+
+namespace kindred {
+
+void LeaderlessQueues::add(CoordinatedOp& op, Now now) {
+  Queue& queue = queues_[op.key.hash()];
+  op.stage = CoordinatedOp::Stage::kQueued;
+  queue.waiting.push_back(op.id);
+  if (queue.waiting.size() == 1 && !queue.is_rerouting) {
+    start_next(queue, now);
+  }
+}
+
+CoordinatedOp* LeaderlessQueues::behind(const CoordinatedOp& op) {
+  if (op.batch == nullptr) {
+    return nullptr;
+  }
+  Queue& queue = queues_.at(op.key.hash());
+  for (; queue.batchable_count > 0; --queue.batchable_count, queue.waiting.pop_front()) {
+    if (CoordinatedOp* next = requests_.find(queue.waiting.front()); next != nullptr) {
+      return next->key.ref().key == op.key.ref().key ? next : nullptr;
+    }
+  }
+  return nullptr;
+}
+
+void LeaderlessQueues::start_next(Queue& queue, Now now) {
+  while (queue.batch.expired() && !queue.waiting.empty()) {
+    CoordinatedOp* op = requests_.find(queue.waiting.front());
+    queue.waiting.pop_front();
+    queue.batchable_count = queue.waiting.size();
+    if (op != nullptr) {
+      op->batch = std::make_shared<LeaderlessBatch>();
+      queue.batch = op->batch;
+      return start_(*op, now);
+    }
+  }
+}
+
+/// Requests that still have no leader rejoin the queue in their original order.
+void LeaderlessQueues::route_again(Queue& queue, Now now) {
+  queue.is_rerouting = true;
+  queue.batchable_count = 0;
+  for (const uint64_t id : std::exchange(queue.waiting, {})) {
+    if (CoordinatedOp* op = requests_.find(id); op != nullptr) {
+      request_router_.route_again(*op, now);
+    }
+  }
+  queue.is_rerouting = false;
+}
+
+void LeaderlessQueues::route_again(Now now) {
+  for (auto& [hash, queue] : queues_) {
+    route_again(queue, now);
+  }
+}
+
+void LeaderlessQueues::tick(Now now) {
+  for (auto found = queues_.begin(); found != queues_.end();) {
+    Queue& queue = found->second;
+    start_next(queue, now);
+    found =
+        queue.batch.expired() && queue.waiting.empty() ? queues_.erase(found) : std::next(found);
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,55 @@
+#pragma once
+
+#include "replication/coordinator/coordinated_op.h"
+#include "replication/coordinator/local_state_loader.h"
+#include "replication/coordinator/quorums.h"
+#include "replication/coordinator/read/reads.h"
+#include "replication/coordinator/requests.h"
+#include "replication/coordinator/write/leaderless_queues.h"
+#include "replication/coordinator/write/writes.h"
+#include "replication/core/shard_core.h"
+#include "replication/types/execution/workspace.h"
+
+namespace kindred {
+
+/// Runs mergeable writes while a partition has no leader: most collection inserts, HDEL, SREM, DEL,
+/// EXPIRE and PERSIST. They are available whenever SET is, but both sides of a network partition
+/// may report removing the same element. Commands such as INCR and LPOP cannot be merged and always
+/// need the leader.
+class LeaderlessWrites {
+ public:
+  /// The components that this class uses. They must outlive it.
+  struct Parts {
+    Requests& requests;
+    RequestRouter& request_router;
+    Quorums& quorums;
+    LocalStateLoader& own;
+    Reads& reads;
+    Writes& writes;
+    ReadRepairs& repairs;
+  };
+  LeaderlessWrites(ShardCore& core, const Parts& parts);
+
+  [[nodiscard]] static bool may_run_leaderless(const Operation& operation);
+  void begin(CoordinatedOp& op, Now now);
+  /// Applies the write after its quorum read has finished. The read may have been served from
+  /// hints.
+  void write_over_read(CoordinatedOp& op, Now now);
+  LeaderlessQueues& queues() { return queues_; }
+  bool idle() const { return queues_.idle(); }
+
+ private:
+  bool may_be_large(CoordinatedOp& op);
+  void start(CoordinatedOp& op, Now now);
+  void run_batched_requests(CoordinatedOp& op, const State& state, Workspace& workspace);
+  Mutation compute(CoordinatedOp& op, const State& state, Workspace workspace);
+  void apply(CoordinatedOp& op, const State& local, Now now);
+  [[nodiscard]] bool apply_to_lone(CoordinatedOp& op, Now now);
+  [[nodiscard]] bool assign_dot(CoordinatedOp& op, Mutation mutation, State& state, Now now);
+
+  ShardCore& core_;
+  const Parts parts_;
+  LeaderlessQueues queues_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,191 @@
+#include "replication/coordinator/write/write_hints.h"
+
+#include <algorithm>
+
+#include "replication/base/assert.h"
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+/// The maximum number of answered requests that may wait for replicas. Beyond it, the oldest
+/// request stops waiting and stores its hints locally.
+constexpr size_t kSettlingMax = 16'384;
+
+}  // namespace
+
+Replicate WriteHints::message(const CoordinatedOp& op, std::string_view record) const {
+  Replicate message;
+  message.id = op.id;
+  message.epoch = op.epoch;
+  message.rounds = own_.rounds(op);
+  message.key = op.key.ref();
+  message.record = record;
+  message.durability = durability_of(op);
+  return message;
+}
+
+void WriteHints::add_absent(CoordinatedOp& op, std::string_view record, Now now) {
+  const uint16_t partition = op.key.partition();
+  const bool all_up =
+      core_.topology.replicas_up(partition) == core_.topology.replica_count_of(partition);
+  if (all_up && !core_.topology.is_moving(partition)) {
+    return;
+  }
+  for (const NodeId owner : core_.topology.holders(partition)) {
+    if (!core_.topology.is_up(owner) && owner != op.fallback_for) {
+      op.write.unhinted.push_back(owner);
+    }
+  }
+  send(op, record, now);
+}
+
+void WriteHints::add(CoordinatedOp& op, NodeId target, Now now) {
+  if (target == op.fallback_for && op.fallback_for != 0) {
+    return;  // This node already holds the hint for that replica.
+  }
+  op.write.unhinted.push_back(target);
+  load(op, now);
+}
+
+/// Reloads the key's state, which the request did not keep, and sends the outstanding hints.
+void WriteHints::load(CoordinatedOp& op, Now now) {
+  if (op.write.loads_for_hints || op.write.unhinted.empty()) {
+    return;
+  }
+  if (op.fallback_for != 0 || op.write.is_change) {
+    return send(op, op.write.hint_record.bytes(), now);
+  }
+  State held;
+  const LoadStatus status = own_.try_load(op, &held);
+  if (status != LoadStatus::kPending) {
+    return loaded(op, status, held, now);
+  }
+  op.write.loads_for_hints = true;
+  own_.wait(op,
+            [this](CoordinatedOp& waited, LoadStatus later_status, const State& state, Now later) {
+              waited.write.loads_for_hints = false;
+              loaded(waited, later_status, state, later);
+              on_resumed_(waited, later);
+            });
+}
+
+void WriteHints::loaded(CoordinatedOp& op, LoadStatus status, const State& state, Now now) {
+  if (status == LoadStatus::kLoaded) {
+    return send(op, core_.ports.encode(op.key.ref(), state), now);
+  }
+  core_.metrics.hints_refused += op.write.unhinted.size();
+  op.write.unhinted.clear();
+}
+
+/// Sends each outstanding hint to a fallback node that is not yet involved in the write, or stores
+/// it locally if there is none.
+void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
+  KINDRED_ASSERT(op.written, "Hints are created only for a write that this node has stored.");
+  WriteState& write = op.write;
+  if (record.empty()) {
+    write.unhinted.clear();  // The key has been flushed, so no hint is needed.
+    return;
+  }
+  Replicate hint = message(op, record);
+  boost::container::small_vector<NodeId, 1> own;
+  for (const NodeId target : write.unhinted) {
+    const NodeId holder = next_holder(op);
+    if (holder == 0) {
+      own.push_back(target);
+      continue;
+    }
+    write.hints.push_back({target, holder, false});
+    write.waiting.push_back(holder);
+    hint.key.hint_for = target;
+    core_.ports.send(holder, hint);
+  }
+  write.unhinted.clear();
+  if (own.empty()) {
+    return;
+  }
+  // Keep a copy of `record`, because it may point into the encoding buffer, which storing a hint
+  // overwrites.
+  const Value kept = Value::kept(record);
+  hint.record = kept.bytes();
+  hint.id = 0;
+  for (const NodeId target : own) {
+    hint.key.hint_for = target;
+    replica_.on_replicate(core_.self, hint, now);
+    if (KINDRED_BUG(own_hint_counts)) {
+      write.acks.add(own_.hint_ack(op, target, target, hint.durability));
+    }
+  }
+}
+
+/// Returns the fallback node for the next hint, or 0 if this node must store it.
+NodeId WriteHints::next_holder(const CoordinatedOp& op) {
+  if (op.write.keeps_hints_itself) {
+    return 0;
+  }
+  for (const NodeId node : core_.topology.fallbacks(op.key.partition())) {
+    const bool is_involved = std::ranges::any_of(
+        op.write.hints,
+        [node](const WriteState::HintAssignment& assignment) { return assignment.holder == node; });
+    if (node != core_.self && core_.topology.is_up(node) && !is_involved) {
+      return node;
+    }
+  }
+  return 0;
+}
+
+void WriteHints::settle(CoordinatedOp& op, Now now) {
+  WriteState& write = op.write;
+  remove_node(write.waiting, core_.self);
+  write.waiting.insert(write.waiting.end(), write.refused.begin(), write.refused.end());
+  write.refused.clear();
+  const bool holds_write =
+      op.fallback_for != 0 || (write.dot.actor == own_.actor(op) && !own_.is_lost(op));
+  if (is_settled(op) || !holds_write) {
+    return requests_.free(op);
+  }
+  write.phase = WriteState::Phase::kSettling;
+  settling_.push_back(op.id);
+  for (; !settling_.empty(); settling_.pop_front()) {
+    CoordinatedOp* oldest = requests_.find(settling_.front());
+    const bool waits = oldest != nullptr && is_settling(*oldest);
+    if (waits && settling_.size() <= kSettlingMax) {
+      return;
+    }
+    if (waits) {
+      oldest->write.keeps_hints_itself = true;
+      hint_unresponsive(*oldest, now);
+    }
+  }
+}
+
+void WriteHints::hint_unresponsive(CoordinatedOp& op, Now now) {
+  WriteState& write = op.write;
+  if (write.keeps_hints_itself && write.loads_for_hints) {
+    ++core_.metrics.hints_refused;  // The storage engine did not load the key in time.
+    return requests_.free(op);
+  }
+  boost::container::small_vector<NodeId, 3> unresponsive;
+  unresponsive.swap(write.waiting);
+  for (const NodeId node : unresponsive) {
+    WriteState::HintAssignment* assignment = write.hint_assignment(node);
+    const NodeId target = assignment != nullptr ? assignment->target : node;
+    if (assignment != nullptr) {
+      assignment->is_over = true;
+      write.keeps_hints_itself = true;
+    }
+    if (target != op.fallback_for || op.fallback_for == 0) {
+      write.unhinted.push_back(target);
+    }
+  }
+  load(op, now);
+  if (is_settled(op)) {
+    return requests_.free(op);
+  }
+  write.keeps_hints_itself = write.keeps_hints_itself || write.loads_for_hints;
+  op.deadline_us = now.mono_us + core_.config.request_timeout_ms * kUsPerMs;
+  requests_.wake_at(op, op.deadline_us);
+}
+
+}  // namespace kindred

@@ -1,0 +1,142 @@
+#include "replication/coordinator/write/write_ordering.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace kindred {
+
+namespace {
+
+/// How long a write that has its quorum waits for the leader's acknowledgement before it explicitly
+/// asks the leader for confirmation.
+constexpr uint64_t kLeaderAckWaitUs = 25'000;
+constexpr uint64_t kPrimaryWatchUs = 1'000;
+
+}  // namespace
+
+WriteOrdering::Next WriteOrdering::decide(CoordinatedOp& op, bool is_overtaken, bool is_strict,
+                                          Now now) {
+  using Phase = WriteOrder::Phase;
+  const WriteOrder& order = op.write.order;
+  if (order.phase == Phase::kCollecting && order.is_accepted() && is_strict && !is_overtaken) {
+    return Next::kComplete;
+  }
+  switch (order.phase) {
+    case Phase::kOrdered:
+      return Next::kComplete;
+    case Phase::kRepeating:
+      return Next::kWait;
+    case Phase::kUnknown:
+      return Next::kFail;
+    case Phase::kLeaderless:
+      return give_up(op);
+    case Phase::kCollecting:
+    case Phase::kConfirming:
+    case Phase::kOvertaken:
+      break;
+  }
+  if (op.is_leaderless || !asks_for_majority(core_, op) ||
+      (is_overtaken && KINDRED_BUG(overtaken_set_restamped))) {
+    return Next::kUnordered;
+  }
+  // If a later SET on this node has succeeded, this one counts as having happened just before it.
+  if (is_strict && (op.write.is_replaced ||
+                    (order.is_accepted() && !is_overtaken && order.phase != Phase::kOvertaken))) {
+    return Next::kComplete;
+  }
+  if (op.fallback_for != 0 || !leader_.is_available(op, now)) {
+    return give_up(op);
+  }
+  if (is_overtaken || order.phase == Phase::kOvertaken) {
+    return op.fence != 0 ? Next::kUnordered : ask_leader(op, Phase::kRepeating, now);
+  }
+  return is_strict ? await_leader(op, now) : await_primaries(op, now);
+}
+
+WriteOrdering::Next WriteOrdering::give_up(CoordinatedOp& op) {
+  return fall_back(core_, op) ? Next::kUnordered : Next::kFail;
+}
+
+/// Waits for more replicas after hints have completed the quorum, because the leader's guarantees
+/// need a majority of real replicas.
+WriteOrdering::Next WriteOrdering::await_primaries(CoordinatedOp& op, Now now) {
+  const auto may_answer = [&](NodeId node) {
+    return op.write.hint_assignment(node) == nullptr && leadership_.monitor().watch(node);
+  };
+  if (op.write.order.term == 0 || std::ranges::none_of(op.write.waiting, may_answer)) {
+    return give_up(op);
+  }
+  requests_.wake_at(op, now.mono_us + kPrimaryWatchUs);
+  return Next::kWait;
+}
+
+WriteOrdering::Next WriteOrdering::await_leader(CoordinatedOp& op, Now now) {
+  WriteOrder& order = op.write.order;
+  if (order.phase == WriteOrder::Phase::kConfirming) {
+    return Next::kWait;
+  }
+  const auto may_answer = [this](NodeId node) { return leadership_.monitor().is_reachable(node); };
+  if (!order.has_mixed_terms && std::ranges::any_of(op.write.waiting, may_answer)) {
+    if (order.ask_at_us == 0 || (now.mono_us >= order.ask_at_us &&
+                                 now.mono_us < core_.large_work.extended_deadline_us(op.id))) {
+      order.ask_at_us = now.mono_us + kLeaderAckWaitUs;
+      requests_.wake_at(op, order.ask_at_us);
+    }
+    if (now.mono_us < order.ask_at_us) {
+      return Next::kWait;
+    }
+  }
+  return ask_leader(op, WriteOrder::Phase::kConfirming, now);
+}
+
+WriteOrdering::Next WriteOrdering::ask_leader(CoordinatedOp& op, WriteOrder::Phase phase, Now now) {
+  WriteState& write = op.write;
+  const bool repeats = phase == WriteOrder::Phase::kRepeating;
+  Operation set;
+  set.kind = OpKind::kSet;
+  set.key = op.key.ref();
+  if (repeats) {
+    ++core_.metrics.restamped_writes;
+    set.value = write.version.value;
+    set.expire_at_ms = write.version.expire_at_ms;
+    set.integer = static_cast<int64_t>(write.highest.stamp);
+  }
+  Forwarder::Submission submission = submission_of(core_, op, set);
+  submission.message.purpose =
+      repeats ? ExecuteRequest::Purpose::kRepeatSet : ExecuteRequest::Purpose::kConfirmWrite;
+  submission.message.dot = write.dot;
+  submission.then = [this, id = op.id, phase](Forwarder::Result result, const ExecuteReply* reply,
+                                              Now later) {
+    const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
+    CoordinatedOp* waiting = requests_.find(id);
+    if (waiting != nullptr && waiting->write.phase == WriteState::Phase::kSent &&
+        waiting->write.order.phase == phase) {
+      take_result(*waiting, result, outcome);
+      resume_(*waiting, later);
+    }
+  };
+  write.order.phase = phase;
+  leadership_.forwarder().submit(std::move(submission), now);
+  return Next::kWait;
+}
+
+void WriteOrdering::take_result(CoordinatedOp& op, Forwarder::Result result,
+                                const Outcome* outcome) {
+  using Phase = WriteOrder::Phase;
+  WriteOrder& order = op.write.order;
+  const bool was_repeated = order.phase == Phase::kRepeating;
+  if (result != Forwarder::Result::kDone) {
+    order.phase = result == Forwarder::Result::kReturned ? Phase::kLeaderless : Phase::kUnknown;
+  } else if (outcome->code != OutcomeCode::kOk) {
+    const bool lacks_majority =
+        outcome->code == OutcomeCode::kNoQuorumRead || outcome->code == OutcomeCode::kKeyInDoubt;
+    order.phase = lacks_majority ? Phase::kLeaderless : Phase::kUnknown;
+  } else if (outcome->applied || !op.write.is_register) {
+    order.phase = Phase::kOrdered;
+    order.dot = outcome->dot;
+  } else {
+    order.phase = was_repeated ? Phase::kLeaderless : Phase::kOvertaken;
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,818 @@
+#include "replication/coordinator/write/writes.h"
+
+#include <memory>
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "replication/base/assert.h"
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+/// Builds a deliberately wrong state for the injected test bug `bare_write_shipped`. It has the
+/// full causal context but only the new version.
+State bare_write(const State& state, const Dot& dot) {
+  State bare;
+  bare.context = state.context;
+  bare.floor = state.floor;
+  if (const Sibling* sibling = state.find(dot); sibling != nullptr) {
+    bare.siblings.push_back(*sibling);
+  }
+  return bare;
+}
+
+}  // namespace
+
+Writes::Writes(ShardCore& core, const Parts& parts)
+    : core_(core),
+      parts_(parts),
+      hints_(core, parts.requests, parts.own, parts.replica,
+             [this](Op& op, Now now) {
+               if (op.write.phase == Phase::kSent) {
+                 evaluate_quorum(op, now);
+               } else if (WriteHints::is_settled(op)) {
+                 parts_.requests.free(op);
+               }
+             }),
+      ordering_(core, parts.requests, parts.leader, parts.leadership,
+                [this](Op& op, Now now) { evaluate_quorum(op, now); }) {}
+
+void Writes::begin(Op& op, const Operation& operation, Now now) {
+  op.stage = Op::Stage::kWriting;
+  op.write.phase = Phase::kLoading;
+  core_.replicas.expect_change(op.key.ref());
+  pending_registers_.prefetch(op);
+  if (op.kind == OpKind::kWaitForReplicas || parts_.quorums.writers_are_up(op, now)) {
+    load(op, operation, now);
+  }
+}
+
+void Writes::begin_over_read(Op& op, Now now) {
+  op.stage = Op::Stage::kWriting;
+  op.write.phase = Phase::kLoading;
+  load(op, op.operation, now);
+}
+
+void Writes::load(Op& op, const Operation& operation, Now now) {
+  if (!core_.large_keys.empty() && replace_large(op, operation, now)) {
+    return;
+  }
+  parts_.own.load_for(
+      op, operation, now,
+      [this](Op& loaded, const Operation& asked, LoadStatus status, State& state, Now later) {
+        if (status == LoadStatus::kLoaded && !parts_.own.is_lost(loaded)) {
+          return apply(loaded, asked, key_stats(state), state, later);
+        }
+        loaded.keep(asked);
+        parts_.request_router.leave(loaded, later);
+      });
+}
+
+/// Applies a SET over a large collection without copying the elements that it replaces. Returns
+/// false for any other write.
+bool Writes::replace_large(Op& op, const Operation& operation, Now now) {
+  const Collection* large = core_.large_keys.find(LocalStateLoader::ref(op));
+  if (large == nullptr || operation.kind != OpKind::kSet || op.write.covers_read ||
+      operation.modification == Modification::kMigrate || parts_.own.is_lost(op)) {
+    return false;
+  }
+  State state = large->summary();
+  apply(op, operation, key_stats(*large), state, now);
+  return true;
+}
+
+/// Returns the expiry time of a new value: `given_ms`, or the keyspace's default if `given_ms` is
+/// 0.
+uint64_t Writes::expiry_of(const Op& op, uint64_t given_ms, Now now) const {
+  const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
+  const bool has_default = given_ms == 0 && keyspace != nullptr && keyspace->ttl_ms != 0;
+  return has_default ? now.cluster_ms + keyspace->ttl_ms : given_ms;
+}
+
+void Writes::apply(Op& op, const Operation& operation, const KeyStats& before, State& state,
+                   Now now) {
+  if (operation.kind == OpKind::kWaitForReplicas) {
+    return resend_for_wait(op, operation, state, now);
+  }
+  if (operation.modification == Modification::kMigrate) {
+    return merge_migrated(op, operation, state, now);
+  }
+  WriteState& write = op.write;
+  const bool replaces_all = operation.kind == OpKind::kSet && !write.covers_read;
+  const ReplicateAck logged = parts_.own.log_ack(op, UINT64_MAX);
+  const bool is_locked = logged.highest.stamp == UINT64_MAX;
+  op.fence = replaces_all && op.origin.forwarded() ? static_cast<Stamp>(operation.integer) : 0;
+  if (replaces_all &&
+      (is_locked || (logged.term != 0 && !logged.is_leader && has_elements(state))) &&
+      leave_to_leader(op, operation, now)) {
+    return;
+  }
+  if (operation.has_flag(op_flag::kWantEffects) && operation.kind != OpKind::kRemove) {
+    write.effects = state.has_live_sibling(now.cluster_ms) ? 0 : effect::kCreated;
+  }
+  const ClientContext shown = write.covers_read ? context_of_read(op.read.merged) : ClientContext{};
+  const ClientContext& context = write.covers_read ? shown : operation.context;
+  const Stamp stamp =
+      core_.stamp(now, op.key.partition(), state,
+                  std::max({context.highest_stamp(), is_locked ? 0 : logged.highest.stamp,
+                            op.fence - std::min(op.fence, kFenceWindow)}));
+  if (op.fence != 0 && stamp > op.fence) {
+    return finish(op, Outcome{}, now);
+  }
+  if (stamp == 0) {
+    return fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
+  }
+  write.dot = Dot{stamp, parts_.own.actor_to_write(op)};
+  KINDRED_ASSERT(!state.context.covers(write.dot) || KINDRED_BUG(stamp_not_above_state),
+                 "No two writes of a key have the same version id (dot).");
+  write.order.add(logged);
+  if (add_version(op, operation, context, state, now)) {
+    store(op, before, state, now);
+  }
+}
+
+/// Applies the SET, DPUT or DDEL to `state`. Fails the request and returns false if the key would
+/// have too many concurrent versions (siblings).
+bool Writes::add_version(Op& op, const Operation& operation, const ClientContext& context,
+                         State& state, Now now) {
+  WriteState& write = op.write;
+  write.has_version = operation.kind != OpKind::kRemove;
+  write.version.dot = write.dot;
+  write.version.expire_at_ms = expiry_of(op, operation.expire_at_ms, now);
+  write.version.type = kTypeString;
+  write.version.value = operation.value;
+  const NewVersion* version = write.has_version ? &write.version : nullptr;
+  if (operation.kind == OpKind::kSet && !write.covers_read) {
+    write.is_register = true;
+    pending_registers_.add(op);
+    apply_register(state, write.dot, version);
+    write.first_cover = state.context;
+  } else {
+    const size_t siblings_before = strings_in(state);
+    apply_put(state, context, write.dot, version);
+    // Merges can push a key over the sibling limit, so refuse only writes that increase the count.
+    const size_t siblings = strings_in(state);
+    if (siblings > std::max<size_t>(core_.config.siblings_max, siblings_before)) {
+      fail(op, OutcomeCode::kTooManySiblings, core_.config.siblings_max, siblings, now);
+      return false;
+    }
+    write.outcome = Outcome{};
+    write.outcome.context =
+        write.covers_read ? ClientContext{} : context_of_put(context, state, write.dot);
+  }
+  return true;
+}
+
+/// Hands a SET to the leader, or returns false if there is none. This is needed if a script or
+/// transaction is using the key. It is also needed if the key is a collection, because the leader
+/// may have newer elements that a SET written here would leave behind.
+bool Writes::leave_to_leader(Op& op, const Operation& operation, Now now) {
+  if (op.fence != 0) {
+    finish(op, Outcome{}, now);  // The node that forwarded the SET will send it to the leader.
+    return true;
+  }
+  op.keep(operation);
+  return parts_.request_router.divert_to_leader(op, now);
+}
+
+void Writes::store(Op& op, const KeyStats& before, const State& state, Now now) {
+  WriteState& write = op.write;
+  op.stage = Op::Stage::kWriting;
+  if (core_.store.is_slow_to_encode(op.key.ref(), state) &&
+      (op.fallback_for == 0 || core_.large.has_background_threads())) {
+    return store_first(op, before, state, now);
+  }
+  write.phase = Phase::kSent;
+  const std::string_view record = core_.ports.encode(op.key.ref(), state);
+  if (const OutcomeCode error = core_.store.size_error(record.size()); error != OutcomeCode::kOk) {
+    return fail(op, error, 0, 0, now);
+  }
+  if (write.has_version && write.version.value.size() >= kLargeValueBytes &&
+      !state.siblings.empty() && state.siblings.back().dot == write.version.dot) {
+    // Avoid keeping a second copy of a large value: the encoded record ends with the same bytes, so
+    // refer to those.
+    write.version.value = Value::kept(record.substr(record.size() - write.version.value.size()));
+  }
+  const Durability durability = hints_.durability_of(op);
+  const StoreStatus status =
+      op.fallback_for == 0 ? core_.store.commit(op.key.ref(), before, key_stats(state), record,
+                                                durability, op.id, now)
+                           : core_.hint_store.commit(LocalStateLoader::ref(op), write.hint_before,
+                                                     state, record, durability, op.id);
+  if (!track_store(op, status, now)) {
+    return;
+  }
+  count_own_store(op);
+  if (op.fallback_for != 0) {
+    write.hint_record = Value::kept(record);
+    write.hint_clean = state.round;
+  }
+  if (KINDRED_BUG(bare_write_shipped)) {
+    send(op, std::string(core_.ports.encode(op.key.ref(), bare_write(state, write.dot))), now);
+  } else {
+    send(op, record, now);
+  }
+  evaluate_quorum(op, now);
+}
+
+/// Records the result of passing the write to local storage. If storage refused it, fails the
+/// request and returns false.
+bool Writes::track_store(Op& op, StoreStatus status, Now now) {
+  if (status == StoreStatus::kFailed) {
+    fail(op, core_.storage.write_error(), 0, 0, now);
+    return false;
+  }
+  op.written = true;
+  if (status == StoreStatus::kPending) {
+    KINDRED_ASSERT(!is_storing(op), "A request id identifies at most one pending store.");
+    if (op.fallback_for == 0) {
+      storing_[op.id] = op.key.partition();
+    } else {
+      storing_hints_[op.id].assign(LocalStateLoader::ref(op));
+    }
+  }
+  return true;
+}
+
+/// Counts this node towards the quorum, or waits for it like a peer if its store is still pending.
+void Writes::count_own_store(Op& op) {
+  if (is_storing(op)) {
+    op.write.waiting.push_back(core_.self);
+  } else {
+    op.write.acks.add(parts_.own.ack(op, hints_.durability_of(op), /*is_empty=*/false));
+  }
+}
+
+void Writes::send(Op& op, std::string_view record, Now now) {
+  KINDRED_ASSERT(op.written || op.kind == OpKind::kWaitForReplicas,
+                 "A write is stored locally before it is sent to other nodes.");
+  const auto nodes = core_.topology.write_targets(op.key.partition());
+  if (!nodes.empty()) {
+    const Message message = hints_.message(op, record);
+    for (const NodeId node : nodes) {
+      op.write.waiting.push_back(node);
+      core_.ports.send(node, message);
+    }
+  }
+  if (op.kind != OpKind::kWaitForReplicas) {
+    hints_.add_absent(op, record, now);
+  }
+}
+
+/// Sends the reply. The request lives on until each replica has the write or a hint for it.
+void Writes::finish(Op& op, Outcome&& outcome, Now now) {
+  pending_registers_.remove(op, outcome.applied);
+  outcome.strict = outcome.strict && !op.is_leaderless;
+  if (op.write.phase != Phase::kSent || op.kind == OpKind::kWaitForReplicas) {
+    return parts_.requests.end(op, std::move(outcome), now);
+  }
+  const Origin origin = Requests::claim_reply(op);
+  if (outcome.code == OutcomeCode::kOk) {
+    core_.budget.note_request(now.mono_us - op.started_us);
+  }
+  const auto batch = std::move(op.batch);
+  parts_.requests.pipelines().leave(op);
+  hints_.settle(op, now);
+  parts_.requests.answer(origin, batch.get(), std::move(outcome));
+}
+
+void Writes::on_stored(uint64_t id, bool ok, Now now) {
+  Op* op = parts_.requests.find(id);
+  const bool waits =
+      op != nullptr && op->stage == Op::Stage::kWriting && op->write.phase == Phase::kSent;
+  if (auto hint = storing_hints_.extract(id); !hint.empty()) {
+    if (!ok) {
+      ++core_.metrics.storage_failures;
+      core_.hints.end_actor(hint.mapped().ref());
+    }
+    if (!ok && op != nullptr && op->write.phase == Phase::kLoadingAgain) {
+      // Storing the hint failed while the record was still being encoded for the other nodes.
+      return fail_unknown(*op, now);
+    }
+    return waits ? note_stored(*op, ok, now) : void();
+  }
+  const auto storing = storing_.extract(id);
+  if (storing.empty()) {
+    return;
+  }
+  if (waits) {
+    return note_stored(*op, ok, now);
+  }
+  if (!ok) {
+    // The request has ended or has a new id, but the local replica has still lost the write.
+    ++core_.metrics.storage_failures;
+    return KINDRED_BUG(actor_survives_late_failure) ? void()
+                                                    : core_.replicas.retire_actor(storing.mapped());
+  }
+}
+
+void Writes::note_stored(Op& op, bool ok, Now now) {
+  KINDRED_ASSERT(!is_storing(op),
+                 "This node acknowledges a write only after its store has completed.");
+  const AckStatus status = ok ? AckStatus::kStored : AckStatus::kFailed;
+  on_ack(core_.self, {.id = op.id, .status = status, .durability = hints_.durability_of(op)}, now);
+}
+
+void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
+  const auto waits_for = [peer](const auto& list) {
+    return std::ranges::find(list, peer) != list.end();
+  };
+  if (waits_for(op.write.waiting) || waits_for(op.write.refused)) {
+    on_ack(peer, {.id = op.id, .status = AckStatus::kFailed}, now);
+  }
+}
+
+void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
+  core_.unresponsive.heard(from);
+  Op* op = parts_.requests.find(ack.id);
+  const bool waits = op != nullptr && op->stage == Op::Stage::kWriting &&
+                     (op->write.phase == Phase::kSent || op->write.phase == Phase::kSettling);
+  if (!waits) {
+    return;
+  }
+  WriteState& write = op->write;
+  const bool was_asked = remove_node(write.waiting, from) || remove_node(write.refused, from);
+  if (!was_asked && !KINDRED_BUG(duplicate_ack_counts)) {
+    return;
+  }
+  if (write.phase == Phase::kSettling && ack.status == AckStatus::kStored && write.hints.empty()) {
+    // This acknowledgement arrived after the client's reply.
+    return WriteHints::is_settled(*op) ? parts_.requests.free(*op) : void();
+  }
+  if (ack.status == AckStatus::kStale) {
+    core_.ports.request_cluster_config(from);
+  }
+  if (parts_.own.is_lost_by(*op, ack.round) && write.phase == Phase::kSent) {
+    return fail_unknown(*op, now);
+  }
+  if (write.phase == Phase::kSettling) {
+    note_answer(*op, from, ack, now);
+    return WriteHints::is_settled(*op) ? parts_.requests.free(*op) : void();
+  }
+  const bool must_reload =
+      ack.status == AckStatus::kUnclean && write.hint_assignment(from) == nullptr;
+  if (ack.status == AckStatus::kStale || ack.status == AckStatus::kBehind || must_reload) {
+    write.refused.push_back(from);
+    return parts_.requests.wake_at(*op, now.mono_us + kEpochRetryUs);
+  }
+  write.highest = std::max(write.highest, ack.highest);
+  if (from != core_.self && ack.status == AckStatus::kStored &&
+      write.hint_assignment(from) == nullptr) {
+    write.order.add(ack);
+  }
+  const bool own_failure = from == core_.self && ack.status == AckStatus::kFailed;
+  if (own_failure && op->fallback_for == 0) {
+    ++core_.metrics.storage_failures;
+    core_.replicas.retire_actor(op->key.partition());
+  }
+  note_answer(*op, from, ack, now);
+  // A replica takes a new writer id (actor) when it may have lost data, so fail the write if the id
+  // has changed. Fallback nodes skip this check, because a hint's actor is also dropped after
+  // successful delivery.
+  const bool actor_ended = own_failure || (op->fallback_for == 0 && write.dot.actor != 0 &&
+                                           write.dot.actor != parts_.own.actor(*op));
+  if (actor_ended && op->kind != OpKind::kWaitForReplicas) {
+    return fail(*op, OutcomeCode::kNoQuorumWrite, op->quorum.write.needed, write.acks.size(), now);
+  }
+  evaluate_quorum(*op, now);
+}
+
+/// Records a node's response to the write, and creates a hint if the node could not store it.
+void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) {
+  WriteState& write = op.write;
+  WriteState::HintAssignment* assignment = write.hint_assignment(from);
+  const bool is_held = ack.status == AckStatus::kStored ||
+                       (ack.status == AckStatus::kBootstrapping && KINDRED_BUG(filling_copy_acks));
+  // A replica and this node's hint for that replica count as one acknowledgement, whichever arrives
+  // first.
+  const bool is_own_hint = from == core_.self && op.fallback_for != 0;
+  if (is_held && from == op.fallback_for) {
+    write.acks.remove(core_.self);
+  }
+  if (is_held && !(is_own_hint && write.acks.contains(op.fallback_for) &&
+                   !KINDRED_BUG(late_own_hint_counts))) {
+    write.acks.add(assignment != nullptr
+                       ? parts_.own.hint_ack(op, from, assignment->target, ack.durability)
+                   : is_own_hint ? parts_.own.ack(op, ack.durability, /*is_empty=*/false)
+                                 : core_.topology.ack_of(from, op.key.partition(), ack.durability));
+  }
+  const NodeId target = assignment != nullptr ? assignment->target : from;
+  if (assignment != nullptr) {
+    assignment->is_over = true;
+  }
+  // Create a hint if the peer failed to store the write. kRefused needs none: it means that the
+  // record is corrupt or flushed, so a hint would be refused too.
+  const bool is_refused = ack.status != AckStatus::kStored &&
+                          ack.status != AckStatus::kBootstrapping &&
+                          ack.status != AckStatus::kRefused;
+  if (is_refused && from != core_.self && op.kind != OpKind::kWaitForReplicas) {
+    hints_.add(op, target, now);
+  }
+}
+
+/// Counts the nodes that may still acknowledge the write, separately for the old and new replicas
+/// of a moving partition. A fallback node counts for the replica that it replaces.
+OutstandingOfLists Writes::may_still_ack(const Op& op) const {
+  OutstandingOfLists outstanding;
+  const WriteState& write = op.write;
+  const bool is_moving = core_.topology.is_moving(op.key.partition());
+  const auto count = [&](NodeId replica, bool is_fallback) {
+    const Ack ack = core_.topology.ack_of(replica, op.key.partition(), Durability::kMemory);
+    if (ack.is_old_replica || !is_moving) {
+      ++(is_fallback ? outstanding.of_old.fallbacks : outstanding.of_old.primaries);
+    }
+    if (ack.is_new_replica && is_moving) {
+      ++(is_fallback ? outstanding.of_new.fallbacks : outstanding.of_new.primaries);
+    }
+  };
+  for (const NodeId node : write.waiting) {
+    if (const auto* assignment = write.hint_assignment(node); assignment != nullptr) {
+      count(assignment->target, true);
+    } else if (node == core_.self && op.fallback_for != 0) {
+      count(op.fallback_for, true);
+    } else {
+      count(node, false);
+    }
+  }
+  for (const NodeId node : write.refused) {
+    count(node, false);
+  }
+  for (const NodeId target : write.unhinted) {
+    count(target, true);
+  }
+  return outstanding;
+}
+
+Verdict Writes::verdict(const Op& op) const {
+  const OutstandingOfLists outstanding = may_still_ack(op);
+  if (core_.topology.is_moving(op.key.partition()) && op.kind != OpKind::kWaitForReplicas) {
+    return evaluate_joint_quorum(op.write.acks, op.quorum.write, op.quorum.write_new, outstanding);
+  }
+  return kindred::evaluate_quorum(op.write.acks, op.quorum.write, outstanding.of_old);
+}
+
+/// Completes, repeats or fails the write, unless it must wait for more responses.
+void Writes::evaluate_quorum(Op& op, Now now) {
+  WriteState& write = op.write;
+  const Verdict found = verdict(op);
+  if (op.kind == OpKind::kWaitForReplicas) {
+    // WAIT counts every replica that replies, even if the requested number cannot be reached.
+    if (found == Verdict::kMet || (write.waiting.empty() && write.refused.empty())) {
+      complete(op, now);
+    }
+    return;
+  }
+  const bool is_hidden = write.is_register && write.highest > write.dot && !KINDRED_BUG(no_restamp);
+  using Next = WriteOrdering::Next;
+  const Next next =
+      found == Verdict::kPending ? Next::kWait
+      : found == Verdict::kMet || is_hidden
+          ? ordering_.decide(op, is_hidden, found == Verdict::kMet && is_strict(op), now)
+          : Next::kFail;
+  if (next == Next::kWait) {
+    // Only a SET needs to keep its value, because it may be repeated with a higher timestamp.
+    if (write.is_register && write.has_version) {
+      op.keep_version();
+    } else {
+      write.version.value = Value{};
+    }
+    return;
+  }
+  if (next == Next::kUnordered && op.fence != 0 &&
+      (is_hidden || write.order.phase == WriteOrder::Phase::kOvertaken)) {
+    // A newer version hides this forwarded SET, and this node may not exceed the timestamp limit
+    // `fence`. Report that to the forwarding node, which asks the leader to repeat the SET.
+    Outcome overtaken;
+    overtaken.dot = write.dot;
+    overtaken.integer = static_cast<int64_t>(write.highest.stamp);
+    return finish(op, std::move(overtaken), now);
+  }
+  if (next == Next::kUnordered && is_hidden) {
+    write.had_quorum = found == Verdict::kMet || KINDRED_BUG(replaced_set_needs_no_quorum);
+    return restamp(op, now);
+  }
+  if (next == Next::kFail) {
+    return fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed,
+                found == Verdict::kMet ? 0 : write.acks.size(), now);
+  }
+  complete(op, now);
+}
+
+/// Returns true if the quorum was met without fallback nodes. While the partition moves, this must
+/// hold for both its old and its new replicas.
+bool Writes::is_strict(const Op& op) const {
+  return core_.topology.is_moving(op.key.partition()) && op.kind != OpKind::kWaitForReplicas
+             ? are_strictly_met(op.write.acks, op.quorum.write, op.quorum.write_new)
+             : is_strictly_met(op.write.acks, op.quorum.write);
+}
+
+void Writes::complete(Op& op, Now now) {
+  Outcome outcome;
+  if (op.kind != OpKind::kSet) {
+    outcome = std::move(op.write.outcome);
+  }
+  outcome.applied = true;
+  outcome.effects |= op.write.effects;
+  const bool is_ordered = op.write.order.phase == WriteOrder::Phase::kOrdered;
+  outcome.dot = is_ordered ? op.write.order.dot : op.write.dot;
+  outcome.strict = is_ordered || is_strict(op);
+  KINDRED_ASSERT(outcome.strict || op.kind == OpKind::kWaitForReplicas ||
+                     (op.write.is_replaced && op.write.had_quorum) || verdict(op) == Verdict::kMet,
+                 "A write succeeds only with its quorum or the leader's confirmation.");
+  if (op.kind == OpKind::kWaitForReplicas) {
+    const AckSet& acks = op.write.acks;
+    outcome.integer = static_cast<int64_t>(acks.size() - (acks.contains(core_.self) ? 1 : 0));
+  }
+  finish(op, std::move(outcome), now);
+}
+
+/// Repeats a last-write-wins write with a higher timestamp, because a replica reported a newer
+/// version that would hide it. The repeat replaces the same versions as the first attempt.
+void Writes::restamp(Op& op, Now now) {
+  ++core_.metrics.restamped_writes;
+  const AckSet first_acks = op.write.acks;
+  parts_.requests.renew(op);
+  op.write.phase = Phase::kLoadingAgain;
+  State held;
+  parts_.own.load(op, &held, now,
+                  [this, first_acks](Op& loaded, LoadStatus status, State& state, Now later) {
+                    // If a later write of the key has already succeeded, this one is not repeated.
+                    // Its result depends on the first attempt's acknowledgements.
+                    if (loaded.write.is_replaced || KINDRED_BUG(restamp_counts_old_acks)) {
+                      loaded.write.acks = first_acks;
+                    }
+                    return status == LoadStatus::kLoaded ? apply_again(loaded, state, later)
+                                                         : fail_unknown(loaded, later);
+                  });
+}
+
+void Writes::apply_again(Op& op, State& state, Now now) {
+  WriteState& write = op.write;
+  if (write.is_replaced && !KINDRED_BUG(restamp_passes_answered)) {
+    return write.had_quorum ? complete(op, now) : fail_unknown(op, now);
+  }
+  const ActorId actor = parts_.own.actor(op);
+  const bool is_handing_off = op.fallback_for == 0 && core_.replicas.at(op.key.partition()).state ==
+                                                          ReplicaState::kHandingOff;
+  const KeyStats before = key_stats(state);
+  const Stamp stamp = actor != write.dot.actor || is_handing_off
+                          ? 0
+                          : core_.stamp(now, op.key.partition(), state, write.highest.stamp);
+  if (stamp == 0) {
+    return fail_unknown(op, now);
+  }
+  KINDRED_ASSERT(stamp > write.dot.stamp || KINDRED_BUG(stamp_not_above_state),
+                 "A repeated write is newer than its previous attempt.");
+  write.dot = Dot{stamp, actor};
+  write.version.dot = write.dot;
+  if (!KINDRED_BUG(restamp_passes_followers)) {
+    pending_registers_.push_followers(op);
+  }
+  apply_restamp(state, write.first_cover, write.dot, write.has_version ? &write.version : nullptr);
+  store(op, before, state, now);
+}
+
+void Writes::on_due(Op& op, Now now) {
+  if (op.write.phase == Phase::kLoading) {
+    return fail(op, OutcomeCode::kOverloaded, 0, 0, now);
+  }
+  if (op.write.phase == Phase::kSettling) {
+    return hints_.hint_unresponsive(op, now);
+  }
+  if (op.kind == OpKind::kWaitForReplicas) {
+    return complete(op, now);
+  }
+  if (op.write.order.is_at_leader()) {
+    // Keep waiting. The Forwarder enforces the deadline of requests sent to the leader.
+    op.deadline_us = core_.large_work.deadline_after(now.mono_us);
+    return parts_.requests.wake_at(op, op.deadline_us);
+  }
+  const uint64_t id = op.id;
+  fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed, op.write.acks.size(), now);
+  if (Op* left = parts_.requests.find(id); left != nullptr) {
+    hints_.hint_unresponsive(*left, now);
+  }
+}
+
+// Handles writes whose records are too large to encode on the shard's thread
+// (docs/design/large-values.md).
+
+/// Stores the state first, which encodes it on a background thread. The record is then read back
+/// and sent to the other replicas.
+void Writes::store_first(Op& op, const KeyStats& before, const State& state, Now now) {
+  if (const OutcomeCode error = core_.store.size_error(value_bytes(state));
+      error != OutcomeCode::kOk) {
+    return fail(op, error, 0, 0, now);
+  }
+  if (op.write.has_version) {
+    op.keep_version();
+  }
+  State owned = state;
+  owned.own();
+  const Durability durability = hints_.durability_of(op);
+  const StoreStatus status =
+      op.fallback_for == 0
+          ? core_.store.commit_state(op.key.ref(), before, owned, durability, op.id, now)
+          : core_.hint_store.commit(LocalStateLoader::ref(op), op.write.hint_before, owned, {},
+                                    durability, op.id);
+  if (!track_store(op, status, now)) {
+    return;
+  }
+  if (op.fallback_for != 0) {
+    return encode_to_send(op, std::move(owned));
+  }
+  load_to_send(op, /*is_committed=*/true, now);
+}
+
+/// Encodes the state in the background and sends it. A fallback node cannot read the record back
+/// from storage, because its hint may already have been delivered and erased.
+void Writes::encode_to_send(Op& op, State&& state) {
+  op.write.phase = Phase::kLoadingAgain;
+  op.write.hint_clean = state.round;
+  const auto record = std::make_shared<Value>();
+  LargeRecordPorts::BackgroundComputation work;
+  work.key_hash = op.key.hash();
+  work.bytes = value_bytes(state);
+  work.compute = [record, key_hash = work.key_hash, state = std::move(state)](
+                     const auto& make_record) { *record = make_record(key_hash, state); };
+  work.then = [this, record, id = op.id, epoch = op.epoch](Now later) {
+    if (Op* waited = parts_.requests.find(id); waited != nullptr) {
+      core_.now_ms = later.cluster_ms;
+      waited->write.hint_record = std::move(*record);
+      // If the partition's replicas changed meanwhile, fail the write, because a fallback node
+      // cannot resend it (see send_to_new_replicas()).
+      return waited->epoch == epoch ? send_hinted(*waited, later) : fail_unknown(*waited, later);
+    }
+  };
+  core_.large.run_in_background(std::move(work));
+}
+
+void Writes::send_hinted(Op& op, Now now) {
+  op.write.phase = Phase::kSent;
+  count_own_store(op);
+  core_.large.adopt_encoded(op.key.hash(), op.write.hint_record);
+  send(op, op.write.hint_record.bytes(), now);
+  evaluate_quorum(op, now);
+}
+
+// Sends existing states to the replicas without creating a new version, for example for WAIT, key
+// migration and retries.
+
+/// Implements WAIT by sending the local state to all other replicas and counting their
+/// acknowledgements. The count is 0 if the local state does not include the awaited writes.
+void Writes::resend_for_wait(Op& op, const Operation& operation, const State& state, Now now) {
+  op.write.phase = Phase::kSent;
+  op.write.outcome = Outcome{};
+  const auto& awaited = operation.context.covered.dots();
+  if (!std::ranges::all_of(awaited, [&](const Dot& dot) { return state.context.covers(dot); })) {
+    return finish(op, Outcome{}, now);
+  }
+  op.write.acks.add(parts_.own.ack(op, core_.config.durability, /*is_empty=*/false));
+  send(op, core_.ports.encode(op.key.ref(), state), now);
+  evaluate_quorum(op, now);
+}
+
+/// Merges a migrated key into its new location. Its versions keep their ids, so repeating the
+/// migration is harmless.
+void Writes::merge_migrated(Op& op, const Operation& operation, const State& state, Now now) {
+  State migrated;
+  if (core_.topology.cluster().key_migration.phase != KeyMigration::Phase::kMigrating ||
+      !core_.ports.decode(op.key.ref(), operation.value.bytes(), &migrated)) {
+    return fail(op, OutcomeCode::kOverloaded, 0, 0, now);
+  }
+  core_.topology.drop_flushed(op.key.ref(), migrated);
+  if (migrated.never_written()) {
+    return finish(op, Outcome{}, now);
+  }
+  core_.clock.observe(now.cluster_ms, migrated.highest_stamp());
+  State merged = merge(state, migrated);
+  merged.round = state.round;
+  op.write.dot = Dot{merged.highest_stamp(), parts_.own.actor_to_write(op)};
+  op.write.outcome = Outcome{};
+  note_own_term(op, state);
+  store(op, key_stats(state), merged, now);
+}
+
+void Writes::store_change(Op& op, Collection& held, Collection after, const State& change,
+                          Now now) {
+  WriteState& write = op.write;
+  write.phase = Phase::kSent;
+  const Durability durability = hints_.durability_of(op);
+  const StoreStatus status =
+      core_.store.commit_collection(op.key.ref(), held, std::move(after), durability, op.id, now);
+  if (!track_store(op, status, now)) {
+    return;
+  }
+  write.is_change = true;
+  write.hint_record = core_.store.encode_owned(op.key.ref(), change);
+  write.hint_clean = core_.round_marks.rounds(op.key.partition()).clean;
+  count_own_store(op);
+  send(op, write.hint_record.bytes(), now);
+  evaluate_quorum(op, now);
+}
+
+/// Records the local replica's current election term and newest version of the key, as a peer's
+/// acknowledgement would. Both may have changed since the write was stored.
+void Writes::note_own_term(Op& op, const State& state) {
+  const ReplicateAck logged = parts_.own.log_ack(op, op.write.dot.stamp);
+  op.write.order.add(logged);
+  if (logged.term != 0) {
+    op.write.highest = std::max({op.write.highest, logged.highest, state.highest_dot()});
+  }
+}
+
+/// This node may no longer be a replica of the partition. In that case it still sends the write,
+/// but does not count towards the quorum.
+void Writes::send_to_new_replicas(Op& op, Now now) {
+  // A fallback node cannot resend, because its hint may already have been delivered. It fails the
+  // write unless the state is already being reloaded.
+  if (op.fallback_for != 0) {
+    return op.write.phase == Phase::kLoadingAgain ? void() : fail_unknown(op, now);
+  }
+  parts_.requests.renew(op);
+  load_to_send(op, /*is_committed=*/false, now);
+}
+
+/// Reloads the key and sends it to the replicas. `is_committed` means that the write was stored
+/// under the request's current id and need not be stored again.
+void Writes::load_to_send(Op& op, bool is_committed, Now now) {
+  op.write.phase = Phase::kLoadingAgain;
+  op.write.is_change = false;
+  State held;
+  parts_.own.load(
+      op, &held, now,
+      [this, is_committed](Op& loaded, LoadStatus status, const State& state, Now later) {
+        return status == LoadStatus::kLoaded ? send_stored(loaded, state, is_committed, later)
+                                             : fail_unknown(loaded, later);
+      });
+}
+
+void Writes::send_stored(Op& op, const State& state, bool is_committed, Now now) {
+  const LocalReplica& replica = core_.replicas.at(op.key.partition());
+  if (op.kind != OpKind::kWaitForReplicas && !has_kept_writes_of(replica, op.write.dot.actor)) {
+    return fail_unknown(op, now);
+  }
+  op.write.phase = Phase::kSent;
+  note_own_term(op, state);
+  const std::string_view record = core_.ports.encode(op.key.ref(), state);
+  const Durability durability = hints_.durability_of(op);
+  StoreStatus status = StoreStatus::kDone;
+  if (is_committed) {
+    status = storing_.contains(op.id) ? StoreStatus::kPending : StoreStatus::kDone;
+  } else if (replica.state == ReplicaState::kBootstrapped && op.kind != OpKind::kWaitForReplicas) {
+    const KeyStats stats = key_stats(state);
+    status = core_.store.commit(op.key.ref(), stats, stats, record, durability, op.id, now);
+  }
+  if (status == StoreStatus::kFailed) {
+    return fail_unknown(op, now);
+  }
+  if (status == StoreStatus::kPending) {
+    storing_[op.id] = op.key.partition();
+    op.write.waiting.push_back(core_.self);
+  } else if (replica.state == ReplicaState::kBootstrapped) {
+    op.write.acks.add(core_.topology.ack_of(core_.self, op.key.partition(), durability));
+  }
+  send(op, record, now);
+  evaluate_quorum(op, now);
+}
+
+void Writes::on_wait(Op& op, Now now) {
+  if (op.write.phase != Phase::kSent) {
+    return;
+  }
+  if (op.write.refused.empty()) {
+    return evaluate_quorum(op, now);
+  }
+  if (op.fallback_for != 0) {
+    return send_to_refused(op, op.write.hint_record.bytes());
+  }
+  State held;
+  parts_.own.load(op, &held, now,
+                  [this](Op& loaded, LoadStatus status, const State& state, Now later) {
+                    if (loaded.write.phase != Phase::kSent) {
+                      return status != LoadStatus::kLoaded && KINDRED_BUG(late_load_answers)
+                                 ? fail(loaded, OutcomeCode::kStorageFailed, 0, 0, later)
+                                 : void();
+                    }
+                    if (status == LoadStatus::kLoaded) {
+                      send_to_refused(loaded, core_.ports.encode(loaded.key.ref(), state));
+                    } else {
+                      parts_.requests.wake_at(loaded, later.mono_us + kEpochRetryUs);
+                    }
+                  });
+}
+
+void Writes::send_to_refused(Op& op, std::string_view record) {
+  const Replicate message = hints_.message(op, record);
+  for (const NodeId node : op.write.refused) {
+    op.write.waiting.push_back(node);
+    core_.ports.send(node, message);
+  }
+  op.write.refused.clear();
+}
+
+}  // namespace kindred

@@ -1,0 +1,77 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <map>
+#include <optional>
+#include <string>
+#include <unordered_set>
+#include <utility>
+#include <vector>
+
+#include "replication/core/replicas/live_count.h"
+#include "replication/ports/operation.h"
+
+namespace kindred {
+
+/// An index of a shard's keys by expiry time, maintained only while expiry notifications are
+/// needed. At its memory limit, it keeps only the keys that expire first. Writes update the index,
+/// and ExpiryWatch adds the keys that were already stored.
+class ExpiryIndex {
+ public:
+  /// The sort key of the index: the expiry time, then the key hash.
+  using Moment = std::pair<uint64_t, uint64_t>;
+  struct Entry {
+    uint64_t expiry_time_ms = 0;
+    std::string key;
+  };
+
+  explicit ExpiryIndex(size_t bytes_max) : bytes_max_(bytes_max) {}
+
+  bool is_on() const { return is_on_; }
+  /// Enables or disables the index, and clears it in either case.
+  void set_enabled(bool is_on);
+  void note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
+                   uint64_t now_ms) {
+    if (is_on_) {
+      change(key, before, after, now_ms);
+    }
+  }
+
+  /// Marks the start of reading a page of records. add_found() ignores keys that change during the
+  /// read, because the page may be stale for them.
+  void begin_page() { changed_.emplace(); }
+  void add_found(const KeyRef& key, uint64_t expiry_time_ms);
+  void end_page() { changed_.reset(); }
+
+  /// Returns the expiry time and key hash from which keys were left out of the index to save
+  /// memory, or nullopt if the index is complete.
+  const std::optional<Moment>& horizon() const { return horizon_; }
+  bool has_room() const { return bytes_ <= bytes_max_ / 2; }
+  /// Lets the index accept all keys again. Call this before scanning for the omitted keys.
+  void lift_horizon() { horizon_.reset(); }
+  void drop(DatabaseSet databases);
+
+  /// Removes and returns up to `count_max` keys that expired at or before `up_to_ms`.
+  std::vector<Entry> take_dead(uint64_t up_to_ms, size_t count_max);
+  /// Returns the keys that expired and were overwritten before take_dead() returned them.
+  std::vector<Entry>& replaced() { return replaced_; }
+
+ private:
+  using Keys = std::map<Moment, std::string>;
+
+  void change(const KeyRef& key, const KeyStats& before, const KeyStats& after, uint64_t now_ms);
+  void add(const KeyRef& key, uint64_t expiry_time_ms);
+  Entry take(Keys::iterator at);
+
+  size_t bytes_max_;
+  bool is_on_ = false;
+  Keys keys_;
+  size_t bytes_ = 0;
+  std::optional<Moment> horizon_;
+  /// The hashes of the keys that changed during the current page read.
+  std::optional<std::unordered_set<uint64_t>> changed_;
+  std::vector<Entry> replaced_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,53 @@
+#include "replication/core/hints/hint_store.h"
+
+#include <algorithm>
+
+namespace kindred {
+
+StoreStatus HintStore::commit(const KeyRef& hint, const HintMark& before, const State& after,
+                              std::string_view record, Durability durability, StoreToken token) {
+  if (!parts_.storage.accepts_writes()) {
+    ++parts_.metrics.hints_refused;
+    return StoreStatus::kFailed;
+  }
+  const HintMark mark = hint_mark(hint, after);
+  const uint64_t others =
+      parts_.hints.pending_bytes() - std::min(before.bytes, parts_.hints.pending_bytes());
+  if (others + mark.bytes > parts_.config.hint_bytes_max) {
+    ++parts_.metrics.hints_refused;
+    return StoreStatus::kFailed;
+  }
+  State shown;
+  if (parts_.hint_reader.is_reading(hint)) {
+    shown = after;
+    shown.own();  // store() may free the bytes that `after` borrows.
+  }
+  const StoreStatus status = record.empty()
+                                 ? parts_.ports.store_state(hint, after, durability, token)
+                                 : parts_.ports.store(hint, record, durability, token);
+  if (status == StoreStatus::kFailed) {
+    ++parts_.metrics.hints_refused;
+    ++parts_.metrics.storage_failures;
+    parts_.hints.end_actor(hint);
+    return status;
+  }
+  parts_.hints.stored(hint, before, mark);
+  parts_.hint_reader.changed(hint, shown);
+  return status;
+}
+
+bool HintStore::erase(const KeyRef& hint, const HintMark& before, HintRemoval why) {
+  if (!parts_.storage.accepts_writes()) {
+    return false;
+  }
+  if (parts_.ports.store(hint, std::string_view(), Durability::kMemory, 0) ==
+      StoreStatus::kFailed) {
+    ++parts_.metrics.storage_failures;
+    return false;
+  }
+  parts_.hints.ended(hint, before, why);
+  parts_.hint_reader.changed(hint, State{});
+  return true;
+}
+
+}  // namespace kindred

@@ -1,0 +1,232 @@
+#include "replication/core/replicas/live_count.h"
+
+#include <bit>
+#include <tuple>
+
+#include "replication/core/replicas/replica_tree.h"
+
+namespace kindred {
+
+namespace {
+
+/// Returns the number of versions of a key. All elements of a collection count as one version.
+size_t versions_of(const State& state) {
+  if (!has_elements(state)) {
+    return state.siblings.size();
+  }
+  size_t strings = 0;
+  bool any_elements = false;
+  for (const Sibling& sibling : state.siblings) {
+    strings += sibling.type == kTypeString ? 1 : 0;
+    any_elements =
+        any_elements || (sibling.type != kTypeString && sibling.type != kTypeExpiryMarker);
+  }
+  return strings + (any_elements ? 1 : 0);
+}
+
+/// Returns the time at which the last sibling expires, or 0 if any sibling never expires.
+uint64_t latest_expiry_ms(const State& state) {
+  const ExpiryTimes lifetimes(state);
+  uint64_t last_ms = 0;
+  for (const Sibling& sibling : state.siblings) {
+    const uint64_t expiry_time_ms = lifetimes.expiry_time_ms(sibling);
+    if (expiry_time_ms == 0) {
+      return 0;
+    }
+    last_ms = std::max(last_ms, expiry_time_ms);
+  }
+  return last_ms;
+}
+
+}  // namespace
+
+KeyStats key_stats_of_written(const State& state) {
+  KeyStats stats;
+  if (state.siblings.size() == 1 && state.siblings.front().type == kTypeString) {
+    stats.siblings = 1;
+    stats.expiry_time_ms = state.siblings.front().expire_at_ms;
+  } else if (!state.siblings.empty()) {
+    stats.siblings = versions_of(state);
+    stats.expiry_time_ms = latest_expiry_ms(state);
+  }
+  stats.written = true;
+  stats.clock = state.context.vector().size() + state.context.dots().size();
+  stats.live = stats.siblings > 0;
+  stats.needs_pruning = needs_pruning(stats.clock, state.siblings.size());
+  stats.digest = tree_digest(state);
+  return stats;
+}
+
+namespace {
+
+// Returns the histogram bucket for `size`. The buckets are 0, 1, 2, 3-4, 5-8, 9-16, and 17 or more.
+size_t histogram_bucket(size_t size) {
+  constexpr size_t kLast = std::tuple_size_v<LiveCount::SiblingHistogram> - 1;
+  return size == 0 ? 0 : std::min<size_t>(1 + std::bit_width(size - 1), kLast);
+}
+
+}  // namespace
+
+void LiveCount::change(const KeyStats& before, const KeyStats& after, uint64_t now_ms) {
+  if (before.written == after.written && before.siblings == after.siblings &&
+      before.clock == after.clock && before.expiry_time_ms == after.expiry_time_ms) {
+    return;  // A simple overwrite changes no counter.
+  }
+  expire(now_ms);
+  written_ += (after.written ? 1 : 0) - (before.written ? 1 : 0);
+  crowded_ += (after.needs_pruning ? 1 : 0) - (before.needs_pruning ? 1 : 0);
+  if (before.written) {
+    --by_siblings_[histogram_bucket(before.siblings)];
+    --by_clock_[histogram_bucket(before.clock)];
+  }
+  if (after.written) {
+    ++by_siblings_[histogram_bucket(after.siblings)];
+    ++by_clock_[histogram_bucket(after.clock)];
+  }
+  auto add = [this](const KeyStats& stats, int64_t by) {
+    if (stats.live && stats.expiry_time_ms == 0) {
+      live_ += by;
+    } else if (stats.live) {
+      add_expiring(stats.expiry_time_ms, by);
+    }
+  };
+  add(before, -1);
+  add(after, +1);
+}
+
+void LiveCount::add_expiring(uint64_t expiry_time_ms, int64_t by) {
+  const uint64_t tick = tick_of(expiry_time_ms);
+  if (tick <= passed_tick_) {
+    return;  // The key has already expired, so it is not in the count.
+  }
+  live_ += by;
+  expiring_ += by;
+  expiry_sum_ += tick * static_cast<uint64_t>(by);
+  auto found = expiries_.try_emplace(tick, 0).first;
+  found->second += by;
+  if (found->second == 0) {
+    expiries_.erase(found);
+  }
+}
+
+uint64_t LiveCount::live(uint64_t now_ms) {
+  expire(now_ms);
+  return static_cast<uint64_t>(std::max<int64_t>(live_, 0));
+}
+
+uint64_t LiveCount::dead(uint64_t now_ms) {
+  expire(now_ms);
+  return static_cast<uint64_t>(std::max<int64_t>(written_ - std::max<int64_t>(live_, 0), 0));
+}
+
+uint64_t LiveCount::expiring(uint64_t now_ms) {
+  expire(now_ms);
+  return static_cast<uint64_t>(std::max<int64_t>(expiring_, 0));
+}
+
+uint64_t LiveCount::time_left_ms(uint64_t now_ms) {
+  expire(now_ms);
+  return (expiry_sum_ - (passed_tick_ + 1) * static_cast<uint64_t>(expiring_)) * kTickMs;
+}
+
+uint64_t LiveCount::expired(uint64_t now_ms) {
+  expire(now_ms);
+  return expired_;
+}
+
+void LiveCount::reset() {
+  by_siblings_ = {};
+  by_clock_ = {};
+  live_ = 0;
+  written_ = 0;
+  crowded_ = 0;
+  expiring_ = 0;
+  expiries_.clear();
+  expiry_sum_ = 0;
+}
+
+SavedKeyCounts LiveCount::saved_counts() const {
+  SavedKeyCounts counts;
+  counts.by_siblings = by_siblings_;
+  counts.by_clock = by_clock_;
+  counts.live = static_cast<uint64_t>(live_);
+  counts.written = static_cast<uint64_t>(written_);
+  counts.crowded = static_cast<uint64_t>(crowded_);
+  counts.expiring = static_cast<uint64_t>(expiring_);
+  counts.passed_tick = passed_tick_;
+  for (const auto& [tick, keys] : expiries_) {
+    counts.dying.emplace_back(tick, static_cast<uint64_t>(keys));
+  }
+  return counts;
+}
+
+void LiveCount::restore(const SavedKeyCounts& counts) {
+  by_siblings_ = counts.by_siblings;
+  by_clock_ = counts.by_clock;
+  live_ = static_cast<int64_t>(counts.live);
+  written_ = static_cast<int64_t>(counts.written);
+  crowded_ = static_cast<int64_t>(counts.crowded);
+  expiring_ = static_cast<int64_t>(counts.expiring);
+  passed_tick_ = counts.passed_tick;
+  expiries_.clear();
+  expiry_sum_ = 0;
+  for (const auto& [tick, keys] : counts.dying) {
+    expiries_.emplace_hint(expiries_.end(), tick, static_cast<int64_t>(keys));
+    expiry_sum_ += tick * keys;
+  }
+}
+
+void LiveCount::expire(uint64_t now_ms) {
+  // If the clock jumps back, keys stay counted as expired, so that none is subtracted twice.
+  passed_tick_ = std::max(passed_tick_, now_ms / kTickMs);
+  while (!expiries_.empty() && expiries_.begin()->first <= passed_tick_) {
+    const auto [tick, keys] = *expiries_.begin();
+    live_ -= keys;
+    expiring_ -= keys;
+    expired_ += static_cast<uint64_t>(std::max<int64_t>(keys, 0));
+    expiry_sum_ -= tick * static_cast<uint64_t>(keys);
+    expiries_.erase(expiries_.begin());
+  }
+}
+
+uint64_t ReplicaKeyCounts::live(uint64_t now_ms) {
+  uint64_t sum = 0;
+  for_each([&](DatabaseId, LiveCount& count) { sum += count.live(now_ms); });
+  return sum;
+}
+
+uint64_t ReplicaKeyCounts::dead(uint64_t now_ms) {
+  uint64_t sum = 0;
+  for_each([&](DatabaseId, LiveCount& count) { sum += count.dead(now_ms); });
+  return sum;
+}
+
+uint64_t ReplicaKeyCounts::crowded() {
+  uint64_t sum = 0;
+  for_each([&](DatabaseId, const LiveCount& count) { sum += count.crowded(); });
+  return sum;
+}
+
+void ReplicaKeyCounts::reset(DatabaseSet databases) {
+  for_each([databases](DatabaseId database, LiveCount& count) {
+    if (has_database(databases, database)) {
+      count.reset();
+    }
+  });
+}
+
+void ReplicaKeyCounts::save(SavedReplica* saved) const {
+  saved->count = first_.saved_counts();
+  for (const auto& [database, count] : others_) {
+    saved->other_counts[database] = count.saved_counts();
+  }
+}
+
+void ReplicaKeyCounts::restore(const SavedReplica& saved) {
+  first_.restore(saved.count);
+  for (const auto& [database, counts] : saved.other_counts) {
+    others_[database].restore(counts);
+  }
+}
+
+}  // namespace kindred

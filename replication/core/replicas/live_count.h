@@ -1,0 +1,116 @@
+#pragma once
+
+#include <algorithm>
+#include <array>
+#include <cstdint>
+#include <map>
+
+#include "replication/causal/state.h"
+#include "replication/entropy/saved_replica.h"
+#include "replication/keyspace/full_key.h"
+
+namespace kindred {
+
+/// The properties of a key's state that are needed to maintain the key counts and the Merkle tree.
+struct KeyStats {
+  /// When deciding whether a version vector needs pruning, a key's elements are assumed to come
+  /// from at most this many writers.
+  static constexpr size_t kActorsMax = 16;
+
+  bool live = false;
+  /// The time at which the last sibling expires, or 0 if the key never expires.
+  uint64_t expiry_time_ms = 0;
+  bool written = false;  // True for both live keys and tombstones.
+  /// The number of stored versions, including expired ones. A collection counts as one.
+  size_t siblings = 0;
+  /// True if the key's version vector has enough obsolete entries to be worth pruning.
+  bool needs_pruning = false;
+  /// The number of entries in the key's causal context.
+  size_t clock = 0;
+  Digest digest = 0;  // The hash that represents the state in the Merkle tree.
+};
+[[nodiscard]] KeyStats key_stats_of_written(const State& state);
+[[nodiscard]] inline KeyStats key_stats(const State& state) {
+  return state.never_written() ? KeyStats{} : key_stats_of_written(state);
+}
+/// Returns true if a causal context with `clock` entries is large enough to be worth pruning.
+constexpr bool needs_pruning(size_t clock, size_t siblings) {
+  // Allow one entry for each replica and a few more, so that a single restart does not trigger
+  // pruning.
+  constexpr size_t kUsualEntries = 6;
+  return clock > std::min(siblings, KeyStats::kActorsMax) + kUsualEntries;
+}
+
+/// Counts the live keys of one database in one replica. Expiry times are grouped into ticks of
+/// kTickMs, rounded up, so expired keys are subtracted without being read.
+class LiveCount {
+ public:
+  static constexpr uint64_t kTickMs = 64;
+  /// Key counts by number of siblings. The buckets are 0 (tombstones), 1, 2, 3-4, 5-8, 9-16, and 17
+  /// or more.
+  using SiblingHistogram = std::array<uint64_t, 7>;
+
+  void change(const KeyStats& before, const KeyStats& after, uint64_t now_ms);
+  uint64_t live(uint64_t now_ms);
+  /// Returns the number of live keys that have a TTL.
+  uint64_t expiring(uint64_t now_ms);
+  /// Returns the sum of the remaining TTLs of all live keys.
+  uint64_t time_left_ms(uint64_t now_ms);
+  /// Returns the cumulative number of keys that have expired.
+  uint64_t expired(uint64_t now_ms);
+  const SiblingHistogram& by_siblings() const { return by_siblings_; }
+  /// Returns the number of tombstones and expired keys that are still stored.
+  uint64_t dead(uint64_t now_ms);
+  /// Returns the number of keys whose causal contexts should be pruned.
+  uint64_t crowded() const { return static_cast<uint64_t>(std::max<int64_t>(crowded_, 0)); }
+  /// Returns a histogram of keys, including tombstones, by the size of their causal context. The
+  /// first bucket is always 0.
+  const SiblingHistogram& by_clock() const { return by_clock_; }
+  void reset();
+  /// These functions export and restore the counters across a clean restart.
+  SavedKeyCounts saved_counts() const;
+  void restore(const SavedKeyCounts& counts);
+
+ private:
+  void add_expiring(uint64_t expiry_time_ms, int64_t by);
+  void expire(uint64_t now_ms);
+  static uint64_t tick_of(uint64_t ms) { return ms / kTickMs + 1; }
+
+  SiblingHistogram by_siblings_{};
+  SiblingHistogram by_clock_{};
+  int64_t live_ = 0;
+  int64_t written_ = 0;
+  int64_t crowded_ = 0;
+  int64_t expiring_ = 0;
+  uint64_t expired_ = 0;
+  uint64_t expiry_sum_ = 0;  // The sum of the expiry ticks of all keys in `expiries_`, modulo 2^64.
+  uint64_t passed_tick_ = 0;  // Keys that expire up to this tick have already been subtracted.
+  std::map<uint64_t, int64_t> expiries_;  // The number of keys that expire in each future tick.
+};
+
+/// Holds a replica's LiveCount for each database. The accessors return sums over all databases.
+class ReplicaKeyCounts {
+ public:
+  LiveCount& of(DatabaseId database) { return database == 0 ? first_ : others_[database]; }
+  /// Calls visit(DatabaseId, LiveCount&) for database 0 and for each other database that has been
+  /// used.
+  template <typename Visit>
+  void for_each(Visit visit) {
+    visit(DatabaseId{0}, first_);
+    for (auto& [database, count] : others_) {
+      visit(database, count);
+    }
+  }
+  uint64_t live(uint64_t now_ms);
+  uint64_t dead(uint64_t now_ms);
+  uint64_t crowded();
+  void reset(DatabaseSet databases = kAllDatabases);
+  void save(SavedReplica* saved) const;
+  void restore(const SavedReplica& saved);
+
+ private:
+  LiveCount first_;
+  std::map<DatabaseId, LiveCount> others_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,184 @@
+#include "replication/core/replicas/local_replicas.h"
+
+#include <algorithm>
+#include <string_view>
+#include <tuple>
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+
+namespace {
+
+/// Returns true if this node remains a replica while the partition's number of replicas decreases.
+/// It must then merge from its peers, because the smaller quorums may not overlap earlier write
+/// quorums.
+bool has_to_catch_up(const ClusterConfig& cluster, uint16_t partition, NodeId self) {
+  const Move* move = cluster.find_move(partition);
+  if (move == nullptr || move->phase != MovePhase::kReadOld) {
+    return false;
+  }
+  const auto& list = move->new_replicas;
+  const bool gets_shorter = list.size() < cluster.ring.owners(partition).size();
+  const bool falls = cluster.max_replicas_of(partition) > cluster.replicas_of(partition);
+  return (gets_shorter || falls) && cluster.ring.owns(partition, self) &&
+         std::ranges::find(list, self) != list.end();
+}
+
+}  // namespace
+
+bool SweepProgress::is_ahead(const KeyRef& other) const {
+  // Compare keys in the storage engine's order.
+  return !has_begun || std::tuple(slot, hash, key.size(), std::string_view(key)) <
+                           std::tuple(other.slot, other.hash, other.key.size(), other.key);
+}
+
+bool SweepProgress::note_written(const KeyRef& other) {
+  return is_ahead(other) && written.insert(other.hash).second;
+}
+
+void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
+                                uint64_t now_ms) {
+  LocalReplica& replica = at(key.partition);
+  const bool is_first = replica.sweep && replica.sweep->note_written(key);
+  // If the sweep reset the count and has not reached this key, the old state was never counted and
+  // must not be subtracted.
+  const DatabaseId database = database_of(key.key);
+  if (is_first && has_database(replica.sweep->recounted_databases, database)) {
+    replica.count.of(database).change(KeyStats(), after, now_ms);
+  } else {
+    replica.count.of(database).change(before, after, now_ms);
+  }
+  if (before.digest != after.digest) {
+    replica.tree.change({key.slot, key.hash}, before.digest, after.digest);
+  }
+}
+
+uint32_t LocalReplicas::count(ReplicaState state) const {
+  return static_cast<uint32_t>(std::ranges::count_if(
+      replicas_, [state](const LocalReplica& replica) { return replica.state == state; }));
+}
+
+bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_before,
+                                 ReplicaState initial_replica_state) {
+  const ClusterConfig& cluster = topology_.cluster();
+  LocalReplica& replica = at(partition);
+  const ReplicaState before = replica.state;
+  const bool is_new_epoch = topology_.epoch(partition) != epoch_before;
+  const bool was_held = replica.is_assigned();
+  if (!cluster.holds(partition, topology_.self())) {
+    replica.state = was_held ? ReplicaState::kHandingOff : before;
+  } else {
+    const Move* move = cluster.find_move(partition);
+    const bool arrives = move != nullptr && move->phase == MovePhase::kReadOld &&
+                         !cluster.ring.owns(partition, topology_.self());
+    if (arrives && (!was_held || is_new_epoch)) {
+      // The replica may have missed writes, even if it was fully bootstrapped in an earlier epoch.
+      const bool has_lost = is_first && initial_replica_state == ReplicaState::kBootstrapping;
+      replica.state = has_lost ? ReplicaState::kBootstrapping : ReplicaState::kArriving;
+      replica.state =
+          KINDRED_BUG(arriving_copy_serves) ? ReplicaState::kBootstrapped : replica.state;
+    } else if (!was_held) {
+      replica.state = initial_replica_state;
+    } else if (!arrives && before == ReplicaState::kArriving) {
+      // The move advanced before this replica finished bootstrapping.
+      replica.state = ReplicaState::kBootstrapping;
+    }
+    if (is_new_epoch && cluster.key_migration.phase == KeyMigration::Phase::kMigrating &&
+        !KINDRED_BUG(actor_kept_for_carried_keys)) {
+      // A migrated key may contain versions that were written under this replica's actor (writer
+      // id). Switch to a new actor, or a new write would appear to supersede such versions without
+      // having seen them.
+      replica.actor = successor_of(replica.actor);
+    }
+    const bool is_kept = was_held && !(arrives && is_new_epoch);
+    if (!is_kept && !(replica.actor != 0 && KINDRED_BUG(actor_kept_on_regain))) {
+      replica.actor = KINDRED_BUG(actor_reused_after_restart)
+                          ? topology_.self() ^ (uint64_t{partition} + 1)
+                          : ports_.random();
+    }
+  }
+  note_round_known(replica, is_first, before);
+  // A Merkle tree rebuild may have been postponed while there was no replica.
+  may_need_tree_rebuild = may_need_tree_rebuild || replica.state != before;
+  const bool did_catch_up = replica.catches_up;
+  replica.catches_up =
+      replica.state == ReplicaState::kBootstrapped &&
+      (is_new_epoch ? has_to_catch_up(cluster, partition, topology_.self()) : did_catch_up);
+  return replica.state != before || replica.catches_up != did_catch_up;
+}
+
+/// Records whether the replica knows the partition's latest tombstone cleanup round. A replica that
+/// a move has just created does not, and must ask a peer.
+void LocalReplicas::note_round_known(LocalReplica& replica, bool is_first, ReplicaState before) {
+  has_replica_to_empty = has_replica_to_empty || replica.missed_round != 0;
+  if (replica.state == ReplicaState::kNone || replica.state == before) {
+    return;
+  }
+  if (before == ReplicaState::kNone && replica.state == ReplicaState::kArriving) {
+    replica.knows_round = false;
+    replica.mark.round = is_first ? replica.mark.round : 0;
+    replica.mark.clean = is_first ? replica.mark.clean : 0;
+  } else {
+    replica.knows_round = true;
+  }
+}
+
+void LocalReplicas::refresh_tree_level() {
+  size_t held = 0;
+  for (uint32_t partition = 0; partition < topology_.cluster().ring.partition_count();
+       ++partition) {
+    held += topology_.cluster().holds(partition, topology_.self()) ? 1 : 0;
+  }
+  // Leave memory for one extra tree per shard, which a rebuild needs.
+  const uint8_t level =
+      MerkleTree::level_max_for(held + config_.shard_count, config_.tree_bytes_max);
+  may_need_tree_rebuild = may_need_tree_rebuild || level != tree_level_max_;
+  tree_level_max_ = level;
+}
+
+void LocalReplicas::retire_actor(uint16_t partition) {
+  key_changes_.note_all();
+  large_keys_.drop_if([&](const KeyRef& key, const State&) {
+    return topology_.partitions().first_layer(topology_.with_partition(key).partition) ==
+           topology_.partitions().first_layer(partition);
+  });
+  for (uint32_t p = topology_.partitions().first_layer(partition); p < size();
+       p += topology_.partitions().slot_partitions()) {
+    LocalReplica& replica = at(static_cast<uint16_t>(p));
+    replica.actor = ports_.random();
+    // After a failed write or a lost record, the Merkle tree may no longer match storage.
+    replica.tree.invalidate();
+  }
+  may_need_tree_rebuild = true;
+}
+
+void LocalReplicas::split(uint16_t partition, uint16_t around) {
+  const LocalReplica& parent = at(around);
+  LocalReplica& part = at(partition);
+  part.state = parent.is_assigned() && KINDRED_BUG(split_copy_is_whole)
+                   ? ReplicaState::kBootstrapped
+                   : parent.state;
+  part.catches_up = parent.catches_up;
+  part.lacks_records = parent.lacks_records;
+  part.actor = parent.actor;
+  part.mark = parent.mark;
+  part.saved_mark = parent.saved_mark;
+  part.knows_round = parent.knows_round;
+  part.missed_round = parent.missed_round;
+  part.reaped = parent.reaped;
+  part.read_p99_us = parent.read_p99_us;
+}
+
+void LocalReplicas::lose_writes(uint16_t partition) {
+  retire_actor(partition);
+  LocalReplica& replica = at(partition);
+  if (replica.is_assigned() &&
+      (topology_.replica_count_of(partition) > 1 || topology_.is_moving(partition))) {
+    replica.state = ReplicaState::kBootstrapping;
+    replica.catches_up = false;
+    has_new_bootstrap = true;
+    ports_.replicas_changed();
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,195 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <unordered_set>
+#include <utility>
+#include <vector>
+
+#include "replication/causal/state.h"
+#include "replication/core/replicas/live_count.h"
+#include "replication/core/replicas/replica_tree.h"
+#include "replication/core/store/key_changes.h"
+#include "replication/core/store/large_keys.h"
+#include "replication/core/topology.h"
+#include "replication/ports/messages.h"
+#include "replication/ports/operation.h"
+#include "replication/ports/ports.h"
+
+namespace kindred {
+
+/// The state of this node's replica of a partition (docs/design/requests.md).
+enum class ReplicaState : uint8_t {
+  kNone,  // This node has no replica of the partition.
+  /// The replica is bootstrapping. It stores writes, but neither counts towards quorums nor
+  /// coordinates requests.
+  kBootstrapping,
+  /// The partition is moving to this node. The replica counts towards the new replicas' write
+  /// quorum, but serves no requests yet.
+  kArriving,
+  /// The replica is fully bootstrapped. It serves requests if this node is in the active preference
+  /// list.
+  kBootstrapped,
+  /// The partition has moved away. The replica serves nothing and is erased once all current
+  /// replicas have its data.
+  kHandingOff,
+};
+
+/// The progress of a sweep, which scans a replica to erase flushed records and recount keys. A key
+/// that is written before the sweep reaches it has already been counted, so it is recorded here and
+/// skipped. Keys are identified by hash, so a collision may skip an unchanged key.
+struct SweepProgress {
+  DatabaseSet recounted_databases =
+      0;  // The databases whose key counts were reset when the sweep started.
+  bool has_begun = false;
+  uint16_t slot = 0;  // `slot`, `hash` and `key` identify the last record that was swept.
+  uint64_t hash = 0;
+  std::string key;
+  std::unordered_set<uint64_t> written;
+
+  bool is_ahead(const KeyRef& other) const;
+  /// Records a write. Returns true if the sweep has not reached the key and this is its first write
+  /// since the sweep started.
+  bool note_written(const KeyRef& other);
+};
+
+/// This node's progress in a partition's reap rounds, in which the replicas agree to remove
+/// tombstones (docs/design/reaping.md). Data is "clean for" a round if it contains no deleted
+/// version whose tombstone was removed in that round or earlier. The mark is stored with the
+/// records, and its numbers only increase unless the replica loses data.
+struct RoundMark {
+  /// The last committed tombstone cleanup round. The replica rejects incoming states that are not
+  /// up to date with it, because they could bring deleted data back.
+  Round round = 0;
+  /// The cleanup round that the replica's own data is up to date with: it holds no deleted version
+  /// whose tombstone that round or an earlier one removes.
+  Round clean = 0;
+  /// Incoming hints that are labelled with an earlier cleanup round are rejected.
+  Round hint_round_min = 0;
+  /// The cleanup round with which hints created on this node are labelled. At least one replica has
+  /// voted for that round.
+  Round new_hint_round = 0;
+};
+
+/// This node's replica of one partition. The fields that every request reads come first, so that
+/// they share a cache line.
+struct alignas(64) LocalReplica {
+  ReplicaState state = ReplicaState::kNone;
+  /// True if the replica is fully bootstrapped but must still merge from its peers, because the
+  /// partition is moving to fewer replicas and smaller read quorums.
+  bool catches_up = false;
+  /// True if the replica lost records and has not been bootstrapped since. The flag is stored with
+  /// the RoundMark.
+  bool lacks_records = false;
+  ActorId actor = 0;
+  RoundMark mark;
+  /// An estimate of the 99th percentile read latency, which decides when a read is hedged.
+  double read_p99_us = 1000;
+  std::optional<SweepProgress> sweep;  // Set while a sweep of this replica is scheduled or running.
+  ReplicaKeyCounts count;
+  ReplicaTree tree;
+  RoundMark saved_mark;  // The value of `mark` that was last passed to the storage engine.
+  /// If false, the replica must learn the current tombstone cleanup round from a peer before it
+  /// accepts data.
+  bool knows_round = false;
+  /// The tombstone cleanup round that the replica missed, or 0. If set, the replica may hold
+  /// deleted data and is being emptied.
+  Round missed_round = 0;
+  /// The sorted key hashes and digests of the states that the last tombstone cleanup round removed.
+  std::vector<std::pair<uint64_t, Digest>> reaped;
+  /// Tombstone cleanup is postponed until this time, because it would restart a long transfer of a
+  /// large collection that is in progress.
+  uint64_t pulls_until_us = 0;
+
+  /// Returns true if the cluster configuration assigns the partition to this node.
+  bool is_assigned() const {
+    return state != ReplicaState::kNone && state != ReplicaState::kHandingOff;
+  }
+};
+
+/// Returns the next writer id (actor) for a replica that needs a new one but has lost no data. The
+/// id is derived from the old one, so writes in progress can recognise it and continue. After a
+/// data loss, the new id is random and those writes fail. The result is 0 only if `actor` is 0.
+constexpr ActorId successor_of(ActorId actor) {
+  return actor * 0x9e3779b97f4a7c15ULL;
+}
+
+/// Returns false if the replica may have lost writes that it stored under the writer id `actor`.
+inline bool has_kept_writes_of(const LocalReplica& replica, ActorId actor) {
+  return replica.actor == actor || replica.actor == successor_of(actor);
+}
+
+/// The replicas of one shard, indexed by partition. The partitions of other shards have the state
+/// kNone.
+class LocalReplicas {
+ public:
+  LocalReplicas(const ShardConfig& config, const Topology& topology, ShardPorts& ports,
+                KeyChanges& key_changes, LargeKeys& large_keys)
+      : config_(config),
+        topology_(topology),
+        ports_(ports),
+        key_changes_(key_changes),
+        large_keys_(large_keys) {}
+
+  void resize(uint32_t partitions) { replicas_.resize(partitions); }
+  uint32_t size() const { return static_cast<uint32_t>(replicas_.size()); }
+  LocalReplica& at(uint16_t partition) { return replicas_[partition]; }
+  const LocalReplica& at(uint16_t partition) const { return replicas_[partition]; }
+  uint32_t count(ReplicaState state) const;
+  /// Prefetches the memory that note_change() will access.
+  void expect_change(const KeyRef& key) const {
+    const LocalReplica& replica = at(key.partition);
+    __builtin_prefetch(&replica.count, 1);
+    replica.tree.prefetch({key.slot, key.hash});
+  }
+  /// Updates the replica's key counts and Merkle tree after a key has changed.
+  void note_change(const KeyRef& key, const KeyStats& before, const KeyStats& after,
+                   uint64_t now_ms);
+
+  /// Returns true if the local replica may coordinate requests and answer reads.
+  bool serves(uint16_t partition) const {
+    return at(partition).state == ReplicaState::kBootstrapped &&
+           topology_.is_served_here(partition);
+  }
+  /// Returns the maximum Merkle tree depth at which all of the node's trees fit their memory limit.
+  uint8_t tree_level_max() const { return tree_level_max_; }
+
+  /// Initialises the replica of a new partition from the partition `around`, from which it was
+  /// split.
+  void split(uint16_t partition, uint16_t around);
+
+  /// Called after a possible data loss. Gives new writer ids (actors) to all local replicas that
+  /// cover the partition's hash slots. Their writes in progress fail with an unknown outcome.
+  void retire_actor(uint16_t partition);
+  /// Handles the loss of acknowledged writes. The replica gets a new writer id (actor) and, if it
+  /// has peers, copies its data from them again.
+  void lose_writes(uint16_t partition);
+  /// Updates a replica's state to match a new cluster configuration (see Shard::set_cluster()).
+  /// `is_first` is true for the first configuration after startup. Returns true if the state
+  /// changed.
+  [[nodiscard]] bool update_state(uint16_t partition, bool is_first, Epoch epoch_before,
+                                  ReplicaState initial_replica_state);
+  /// Recomputes tree_level_max() after the cluster configuration has changed.
+  void refresh_tree_level();
+
+  // These flags request background work. The component that does the work clears its flag.
+  /// True if a replica has started to need a bootstrap since the last check.
+  bool has_new_bootstrap = false;
+  bool may_need_tree_rebuild = true;  // True if a replica's Merkle tree may need a rebuild.
+  /// True if a replica missed a tombstone cleanup round and must be emptied.
+  bool has_replica_to_empty = false;
+
+ private:
+  void note_round_known(LocalReplica& replica, bool is_first, ReplicaState before);
+
+  const ShardConfig& config_;
+  const Topology& topology_;
+  ShardPorts& ports_;
+  KeyChanges& key_changes_;
+  LargeKeys& large_keys_;
+  uint8_t tree_level_max_ = MerkleTree::kLevelMin;
+  std::vector<LocalReplica> replicas_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,231 @@
+#include "replication/core/replicas/round_marks.h"
+
+namespace kindred {
+
+namespace {
+
+// A RoundMark (tombstone cleanup progress) is stored as a version vector, with each field under one
+// of the following dummy writer ids. All partitions that cover the same hash slots share one
+// record, so a newly split partition finds its parent's mark there after a crash.
+constexpr ActorId kMarkOfRound = 1;
+constexpr ActorId kMarkOfClean = 2;
+constexpr ActorId kMarkOfHintRoundMin = 3;
+constexpr ActorId kMarkOfNewHintRound = 4;
+// This entry is present if a keyspace's separate partition has its own mark. Otherwise that
+// partition inherits the mark of the one from which it was split.
+constexpr ActorId kIsMarked = 5;
+// This entry is present if writes were not durable when the record was stored. It applies to all
+// partitions in the record.
+constexpr ActorId kMarkIsUnsynced = 6;
+constexpr ActorId kLacksRecords = 7;  // Present if the replica's `lacks_records` flag is set.
+constexpr ActorId kPerLayer = 8;
+// Encodes `mark` into `state`. Records from earlier releases may have additional entries, which
+// read_mark() ignores.
+
+void write_mark(const RoundMark& mark, uint32_t layer, State* state) {
+  const auto note = [state, layer](ActorId which, Round round) {
+    if (round != 0) {
+      state->context.raise(layer * kPerLayer + which, round);
+    }
+  };
+  note(kMarkOfRound, mark.round);
+  note(kMarkOfClean, mark.clean);
+  note(kMarkOfHintRoundMin, mark.hint_round_min);
+  note(kMarkOfNewHintRound, mark.new_hint_round);
+  note(kIsMarked, layer == 0 ? 0 : 1);
+}
+
+RoundMark read_mark(const State& state, uint32_t layer) {
+  const auto number = [&state, layer](ActorId which) {
+    return state.context.stamp_of(layer * kPerLayer + which);
+  };
+  RoundMark mark;
+  mark.round = number(kMarkOfRound);
+  mark.clean = number(kMarkOfClean);
+  mark.hint_round_min = number(kMarkOfHintRoundMin);
+  mark.new_hint_round = number(kMarkOfNewHintRound);
+  return mark;
+}
+
+bool has_mark(const State& state, uint32_t layer) {
+  return layer == 0 || state.context.stamp_of(layer * kPerLayer + kIsMarked) != 0;
+}
+
+}  // namespace
+
+void RoundMarks::observe_commit(uint16_t partition, Round agreed) {
+  LocalReplica& replica = parts_.replicas.at(partition);
+  if (agreed == replica.mark.round) {
+    return;
+  }
+  if (!is_credible(agreed)) {
+    ++parts_.metrics.future_rounds_ignored;
+    return;
+  }
+  if (agreed <= replica.mark.round || agreed <= replica.missed_round ||
+      replica.state == ReplicaState::kNone) {
+    return;
+  }
+  if (replica.state == ReplicaState::kArriving && !replica.knows_round &&
+      !KINDRED_BUG(arriving_copy_falls_behind)) {
+    return;  // A new replica has accepted no data yet, so it cannot have missed a cleanup round.
+  }
+  if (agreed > replica.mark.clean && !KINDRED_BUG(behind_copy_kept)) {
+    return start_emptying(partition, agreed);
+  }
+  replica.mark.round = agreed;
+  if (save(partition, replica.mark, 0) == StoreStatus::kFailed) {
+    // The failure is harmless: after a restart, the replica learns the round from its peers again.
+    ++parts_.metrics.storage_failures;
+  }
+}
+
+/// Empties and bootstraps a replica that missed a reap round. It may hold deleted keys whose
+/// tombstones the other replicas have already removed.
+void RoundMarks::start_emptying(uint16_t partition, Round agreed) {
+  LocalReplica& replica = parts_.replicas.at(partition);
+  replica.missed_round = agreed;
+  replica.reaped.clear();
+  replica.actor = parts_.ports.random();
+  parts_.replicas.has_replica_to_empty = true;
+  if (replica.state != ReplicaState::kHandingOff) {
+    replica.state = ReplicaState::kBootstrapping;
+    replica.catches_up = false;
+    parts_.replicas.has_new_bootstrap = true;
+    parts_.ports.replicas_changed();
+  }
+}
+
+// The node's metadata also records which replicas are bootstrapping, but the node may crash before
+// writing it, so the flag is stored with the data too. Partitions that cover the same hash slots
+// share that record, so all of them that are bootstrapping are flagged.
+bool RoundMarks::store_loss(uint16_t partition) {
+  bool any_bootstrapping = false;
+  for (uint32_t layer = 0; layer < parts_.topology.partitions().layers(); ++layer) {
+    LocalReplica& replica =
+        parts_.replicas.at(parts_.topology.partitions().in_layer(partition, layer));
+    if (replica.state == ReplicaState::kBootstrapping) {
+      replica.lacks_records = any_bootstrapping = true;
+    }
+  }
+  if (any_bootstrapping && persist(partition, 0) == StoreStatus::kFailed) {
+    ++parts_.metrics.storage_failures;
+    return false;
+  }
+  return true;
+}
+
+StoreStatus RoundMarks::save(uint16_t partition, const RoundMark& mark, StoreToken token) {
+  RoundMark& saved = parts_.replicas.at(partition).saved_mark;
+  saved.round = std::max(saved.round, mark.round);
+  saved.clean = std::max({saved.clean, mark.clean, saved.round});
+  saved.hint_round_min = std::max(saved.hint_round_min, mark.hint_round_min);
+  saved.new_hint_round = std::max(saved.new_hint_round, mark.new_hint_round);
+  return persist(partition, token);
+}
+
+StoreStatus RoundMarks::persist(uint16_t partition, StoreToken token) {
+  if (!parts_.storage.accepts_writes()) {
+    return StoreStatus::kFailed;
+  }
+  State state;
+  for (uint32_t layer = 0; layer < parts_.topology.partitions().layers(); ++layer) {
+    const LocalReplica& replica =
+        parts_.replicas.at(parts_.topology.partitions().in_layer(partition, layer));
+    write_mark(replica.saved_mark, layer, &state);
+    if (replica.lacks_records) {
+      state.context.raise(layer * kPerLayer + kLacksRecords, 1);
+    }
+  }
+  if (parts_.config.durability == Durability::kMemory && !KINDRED_BUG(unsynced_mark_believed)) {
+    state.context.raise(kMarkIsUnsynced, 1);
+  }
+  const KeyRef key = KeyRef::round_mark(partition, parts_.topology.partitions());
+  return parts_.ports.store(key, parts_.ports.encode(key, state), parts_.config.durability, token);
+}
+
+void RoundMarks::restore(uint16_t partition, const State& state) {
+  // Use the durability setting that applied when the mark was stored, not the current one.
+  const bool is_unsynced = state.context.stamp_of(kMarkIsUnsynced) != 0;
+  // For each set of partitions (layer), the layer whose stored mark it uses: its own, or an
+  // inherited one.
+  uint32_t source_layer[kLayersMax];
+  for (uint32_t layer = 0; layer < parts_.topology.partitions().layers(); ++layer) {
+    source_layer[layer] =
+        has_mark(state, layer) ? layer : source_layer[parts_.topology.partitions().around(layer)];
+    const uint16_t layered = parts_.topology.partitions().in_layer(partition, layer);
+    LocalReplica& replica = parts_.replicas.at(layered);
+    if (state.context.stamp_of(source_layer[layer] * kPerLayer + kLacksRecords) != 0 &&
+        replica.state != ReplicaState::kNone) {
+      parts_.replicas.lose_writes(layered);
+      // A partition's only replica stays fully bootstrapped, because it has no peer to copy from.
+      replica.lacks_records = replica.state != ReplicaState::kBootstrapped;
+    }
+    install(layered, read_mark(state, source_layer[layer]), is_unsynced);
+  }
+}
+
+void RoundMarks::install(uint16_t partition, const RoundMark& mark, bool is_unsynced) {
+  LocalReplica& replica = parts_.replicas.at(partition);
+  replica.mark = mark;
+  if (is_unsynced && replica.state == ReplicaState::kBootstrapping) {
+    // Writes were not durable, so the storage engine may have kept the mark but lost earlier
+    // tombstones. Discard the recorded cleanup progress.
+    replica.mark.round = 0;
+    replica.mark.clean = 0;
+  } else if (replica.state == ReplicaState::kBootstrapping) {
+    // Withdraw any vote for an uncommitted cleanup round, because the replica may have lost the
+    // tombstones that it voted on.
+    replica.mark.clean = replica.mark.round;
+  }
+  replica.saved_mark = replica.mark;
+  replica.knows_round = true;
+}
+
+void RoundMarks::reset_after_loss(uint16_t partition) {
+  if (parts_.replicas.at(partition).missed_round == 0 &&
+      !KINDRED_BUG(refused_tombstone_vouched_for)) {
+    forget(partition);
+  }
+}
+
+/// Withdraws the replica's vote for an uncommitted tombstone cleanup round. The vote promised that
+/// the replica holds the tombstones. If it has lost one, it could accept the deleted data again.
+void RoundMarks::withdraw_vote(uint16_t partition) {
+  LocalReplica& replica = parts_.replicas.at(partition);
+  const bool was_saved = replica.saved_mark.clean != replica.saved_mark.round;
+  replica.mark.clean = replica.mark.round;
+  replica.saved_mark.clean = replica.saved_mark.round;
+  if (was_saved && persist(partition, 0) == StoreStatus::kFailed) {
+    // The failure is harmless: a bootstrapping replica also withdraws its vote at startup.
+    ++parts_.metrics.storage_failures;
+  }
+}
+
+void RoundMarks::forget(uint16_t partition) {
+  LocalReplica& replica = parts_.replicas.at(partition);
+  replica.missed_round = 0;
+  replica.reaped.clear();
+  replica.mark.round = 0;
+  replica.mark.clean = 0;
+  if (replica.saved_mark.clean == 0) {
+    return;
+  }
+  replica.saved_mark.round = 0;
+  replica.saved_mark.clean = 0;
+  if (persist(partition, 0) == StoreStatus::kFailed) {
+    // The old mark stays stored. At worst, a future replica of this partition is emptied
+    // unnecessarily.
+    ++parts_.metrics.storage_failures;
+  }
+}
+
+Stamp RoundMarks::stamp_floor(uint16_t partition) const {
+  const RoundMark& mark = parts_.replicas.at(partition).mark;
+  return KINDRED_BUG(stamped_below_a_round)
+             ? parts_.topology.cluster().flush_stamp
+             : std::max({parts_.topology.cluster().flush_stamp, mark.round, mark.clean,
+                         mark.hint_round_min, mark.new_hint_round});
+}
+
+}  // namespace kindred

@@ -1,0 +1,55 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include "replication/core/quorum.h"
+#include "replication/ports/messages.h"
+#include "replication/types/collections/difference.h"
+
+namespace kindred {
+
+/// The settings of one shard.
+struct ShardConfig {
+  /// The shard's number, which is encoded in the top byte of its message ids and storage tokens.
+  uint8_t shard_index = 0;
+  uint8_t shard_count = 1;  // The number of shards. Partition p belongs to shard p % shard_count.
+  /// The seed for message ids. It differs for each process start and is read only once.
+  uint64_t id_seed = 0;
+  QuorumDefaults quorum;
+  /// The default durability of writes. It must not exceed what the storage engine supports.
+  Durability durability = Durability::kSynced;
+  bool engine_can_sync = true;
+  uint32_t request_timeout_ms = 1000;
+  uint32_t siblings_max = 100;
+  uint64_t value_bytes_max = 512ULL << 20;
+  /// The limit on requests in progress. Further requests fail with kOverloaded.
+  uint32_t operations_max = 100'000;
+  /// The limit on the total size of the shard's hints. Further hints are refused.
+  uint64_t hint_bytes_max = 1ULL << 30;
+  /// The rate limit for hint delivery, shared by all shards.
+  uint64_t hint_bytes_per_s = 16ULL << 20;
+  /// The rate limit for all background work, shared by all shards.
+  uint64_t background_bytes_per_s = 64ULL << 20;
+  /// The client latency above which background work slows down (see BudgetLimits).
+  uint64_t background_p99_target_us = 0;
+  /// The age after which a hint may be dropped without reaching its target.
+  uint64_t hint_ttl_ms = 10'800'000;
+  uint64_t tombstone_grace_ms = 86'400'000;  // The minimum age at which a tombstone is removed.
+  size_t tree_bytes_max = 64U << 20;  // The memory limit for Merkle trees, shared by all shards.
+  /// The assumed maximum error of a node's cluster clock while clocks are synchronised.
+  uint32_t clock_error_ms = 10;
+  /// A collection with at least this many elements is cached in memory, and is replicated and
+  /// stored as deltas.
+  size_t large_elements_min = kManyElements;
+  size_t large_bytes_max = size_t{256} << 20;  // The memory limit for cached large collections.
+  /// The separate memory limit for cached huge collections (kHugeElements).
+  size_t huge_bytes_max = size_t{1} << 30;
+  DifferenceLimits difference_limits;
+  /// If only one replica of a collection with at least this many elements is reachable, its hints
+  /// are deltas instead of full states.
+  size_t hinted_changes_min = 4096;
+  /// The memory limit of the ExpiryIndex. It is read only at startup.
+  size_t expiry_bytes_max = size_t{64} << 20;
+};
+
+}  // namespace kindred

@@ -1,0 +1,157 @@
+#include "replication/core/store/key_loads.h"
+
+#include <algorithm>
+
+namespace kindred {
+
+LoadStatus KeyLoads::try_load_held(const KeyRef& key, LocalKeyState* held) {
+  held->large = core_.large_keys.find(key);
+  if (held->large == nullptr) {
+    const LoadStatus status = core_.store.load(key, &held->state);
+    held->large =
+        status == LoadStatus::kLoaded ? core_.store.cache_if_large(key, held->state) : nullptr;
+    if (held->large == nullptr) {
+      return status;
+    }
+  }
+  held->state = held->large->head();
+  return LoadStatus::kLoaded;
+}
+
+LoadStatus KeyLoads::try_load(Keys keys, Held* held) {
+  held->clear();
+  held->reserve(keys.size());
+  for (const KeyRef& key : keys) {
+    const LoadStatus status = try_load_held(key, &held->emplace_back());
+    if (status != LoadStatus::kLoaded) {
+      return status;
+    }
+    if (keys.size() > 1) {
+      held->back().state.own();  // Copy the values, because the next load may reuse their buffer.
+    }
+  }
+  return LoadStatus::kLoaded;
+}
+
+void KeyLoads::wait(Keys keys, Callback then) {
+  const uint64_t number = ++counter_;
+  Loading& loading = loading_[number];
+  loading.then = std::move(then);
+  loading.keys.resize(keys.size());
+  for (size_t i = 0; i < keys.size(); ++i) {
+    loading.keys[i].key.assign(keys[i]);
+    core_.key_changes.watch(keys[i].hash);
+  }
+  size_t first = 0;
+  while (first + 1 < keys.size() && core_.large_keys.find(keys[first]) != nullptr) {
+    ++first;
+  }
+  start_read(number, first);  // load_remaining() loads the remaining keys when this read completes.
+}
+
+void KeyLoads::start_read(uint64_t number, size_t key) {
+  const uint64_t token = counted_id(core_.config.shard_index, IdKind::kLoad, ++counter_);
+  Loading& loading = loading_.at(number);
+  ++loading.awaited;
+  reads_[token] = {number, key};
+  core_.ports.load(loading.keys[key].key.ref(), token);
+}
+
+void KeyLoads::hold(Loading::Key& key, State&& state) {
+  key.state = std::move(state);
+  key.state.own();
+  key.is_held = true;
+  key.changes = core_.key_changes.count(key.key.hash());
+}
+
+/// Loads the missing keys and reloads those that have changed, until all keys are current at the
+/// same time.
+void KeyLoads::load_remaining(uint64_t number, Now now) {
+  Loading& loading = loading_.at(number);
+  for (size_t i = 0; i < loading.keys.size(); ++i) {
+    Loading::Key& key = loading.keys[i];
+    const bool is_current = core_.large_keys.find(key.key.ref()) != nullptr ||
+                            (key.is_held && key.changes == core_.key_changes.count(key.key.hash()));
+    if (is_current) {
+      continue;
+    }
+    State state;
+    const LoadStatus status = core_.store.load(key.key.ref(), &state);
+    if (status == LoadStatus::kPending) {
+      start_read(number, i);
+      continue;
+    }
+    if (status != LoadStatus::kLoaded) {
+      return end(number, status, now);
+    }
+    if (core_.store.cache_if_large(key.key.ref(), state) == nullptr) {
+      hold(key, std::move(state));
+    }
+  }
+  if (loading.awaited == 0) {
+    end(number, LoadStatus::kLoaded, now);
+  }
+}
+
+void KeyLoads::on_loaded(uint64_t token, LoadStatus status, const State& state, Now now) {
+  const auto read = reads_.extract(token);
+  const auto found = read.empty() ? loading_.end() : loading_.find(read.mapped().loading);
+  if (found == loading_.end()) {
+    return;
+  }
+  auto& [number, loading] = *found;
+  Loading::Key& key = loading.keys[read.mapped().key];
+  if (core_.store.quarantine_if_corrupt(key.key.ref(), status) != LoadStatus::kLoaded) {
+    return end(number, LoadStatus::kFailed, now);
+  }
+  if (core_.large_keys.find(key.key.ref()) == nullptr) {
+    State current = state;
+    core_.topology.drop_flushed(key.key.ref(), current);
+    if (core_.store.cache_if_large(key.key.ref(), current) == nullptr) {
+      hold(key, std::move(current));
+    }
+  }
+  if (--loading.awaited == 0) {
+    load_remaining(number, now);
+  }
+}
+
+void KeyLoads::end(uint64_t number, LoadStatus status, Now now) {
+  Loading loading = std::move(loading_.extract(number).mapped());
+  std::vector<KeyRef> keys;
+  std::vector<LocalKeyState> held(loading.keys.size());
+  for (size_t i = 0; i < held.size(); ++i) {
+    Loading::Key& one = loading.keys[i];
+    core_.key_changes.unwatch(one.key.hash());
+    keys.push_back(one.key.ref());
+    held[i].large = core_.large_keys.find(keys.back());
+    if (held[i].large != nullptr) {
+      held[i].state = held[i].large->head();
+    } else {
+      held[i].state = std::move(one.state);
+    }
+  }
+  loading.then(status, keys, held, now);
+}
+
+void KeyLoads::wait_for_hints(const KeyRef& key, HintsCallback then) {
+  const uint64_t token = counted_id(core_.config.shard_index, IdKind::kLoad, ++counter_);
+  reading_hints_[token] = std::move(then);
+  core_.hint_reader.read(key, token);
+}
+
+void KeyLoads::on_hints_read(HintReader::Done&& done, Now now) {
+  if (auto reading = reading_hints_.extract(done.requester); !reading.empty()) {
+    reading.mapped()(done.status, done.hints, now);
+  }
+}
+
+void KeyLoads::on_new_partitions() {
+  for (auto& [number, loading] : loading_) {
+    for (Loading::Key& one : loading.keys) {
+      one.key.set_partition(core_.topology.with_partition(one.key.ref()).partition);
+    }
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,99 @@
+#pragma once
+
+#include <boost/container/small_vector.hpp>
+#include <cstdint>
+#include <functional>
+#include <span>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include "replication/core/hints/hint_reader.h"
+#include "replication/core/shard_core.h"
+#include "replication/ports/key_holder.h"
+
+namespace kindred {
+
+/// The keys of one request. Most requests have a single key.
+class KeyRefs : public boost::container::small_vector<KeyRef, 1> {
+ public:
+  using small_vector::small_vector;
+  operator std::span<const KeyRef>() const {
+    return {data(), size()};
+  }  // NOLINT(google-explicit-constructor)
+};
+
+/// Loads a consistent snapshot of several keys from the local replicas. The callback runs
+/// immediately if the storage engine can answer without blocking, and later otherwise. Corrupt
+/// records are quarantined.
+class KeyLoads {
+ public:
+  using Keys = std::span<const KeyRef>;
+  /// Receives one entry in `held` for each key. `status` is kFailed if any key could not be loaded.
+  /// The state of a single key may borrow bytes that are valid only until the next load or store.
+  using Callback =
+      std::function<void(LoadStatus status, Keys keys, std::span<LocalKeyState> held, Now now)>;
+  using Held = boost::container::small_vector<LocalKeyState, 1>;
+
+  explicit KeyLoads(ShardCore& core) : core_(core), counter_(core.config.id_seed) {}
+
+  /// Loads the keys without blocking. If the result is kPending, call wait().
+  [[nodiscard]] LoadStatus try_load(Keys keys, Held* held);
+  /// Loads the keys asynchronously. `then` never runs during this call.
+  void wait(Keys keys, Callback then);
+  template <typename Function>
+  void load(Keys keys, Now now, Function&& then) {
+    Held held;
+    const LoadStatus status = try_load(keys, &held);
+    if (status == LoadStatus::kPending) {
+      return wait(keys, std::forward<Function>(then));
+    }
+    then(status, keys, std::span<LocalKeyState>(held.data(), held.size()), now);
+  }
+
+  /// Receives all local hints for a key, which wait_for_hints() loads asynchronously.
+  using HintsCallback = std::function<void(LoadStatus status, HintsOfKey& hints, Now now)>;
+  void wait_for_hints(const KeyRef& key, HintsCallback then);
+
+  void on_loaded(uint64_t token, LoadStatus status, const State& state, Now now);
+  void on_hints_read(HintReader::Done&& done, Now now);
+  /// Recomputes the partitions of the keys being loaded after partitions were split.
+  void on_new_partitions();
+
+ private:
+  /// A load that is waiting for the storage engine.
+  struct Loading {
+    struct Key {
+      KeyHolder key;
+      State state;  // The loaded state, which owns its values.
+      // True if `state` is loaded. It is current as long as the key's change count equals
+      // `changes`.
+      bool is_held = false;
+      uint64_t changes = 0;
+    };
+    std::vector<Key> keys;
+    size_t awaited = 0;  // The number of storage reads in progress.
+    Callback then;
+  };
+
+  /// Identifies the load and the key to which a storage read belongs.
+  struct StorageRead {
+    uint64_t loading = 0;
+    size_t key = 0;
+  };
+
+  void start_read(uint64_t number, size_t key);
+  [[nodiscard]] LoadStatus try_load_held(const KeyRef& key, LocalKeyState* held);
+  void hold(Loading::Key& key, State&& state);
+  void load_remaining(uint64_t number, Now now);
+  void end(uint64_t number, LoadStatus status, Now now);
+
+  ShardCore& core_;
+  std::unordered_map<uint64_t, Loading> loading_;    // The loads in progress, by sequence number.
+  std::unordered_map<uint64_t, StorageRead> reads_;  // The storage reads in progress, by token.
+  /// The callbacks of the hint reads in progress, by token.
+  std::unordered_map<uint64_t, HintsCallback> reading_hints_;
+  uint64_t counter_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,184 @@
+#include "replication/core/topology.h"
+
+#include <algorithm>
+#include <utility>
+#include "replication/causal/bug_bank.h"
+#include "replication/ring/walk.h"
+
+namespace kindred {
+
+namespace {
+
+/// The bit position of the cluster configuration's generation within an Epoch. The first generation
+/// is encoded as 0, which keeps epochs short on the wire.
+constexpr unsigned kGenerationShift = 48;
+
+}  // namespace
+
+void Topology::set_cluster(std::shared_ptr<const ClusterConfig> cluster) {
+  const auto before = std::exchange(cluster_, std::move(cluster));
+  partitions_ = cluster_->partitions();
+  dead_ = DeadRecords(*cluster_);
+  default_replica_count_ = 0;
+  for (uint32_t partition = 0; partition < partitions_.slot_partitions(); ++partition) {
+    const auto length = static_cast<uint8_t>(cluster_->ring.owners(partition).size());
+    default_replica_count_ = std::max(default_replica_count_, length);
+  }
+  ++quorum_version_;
+  const Member* own = cluster_->find_member(self_);
+  is_leaving_ = own != nullptr && own->is_leaving;
+  for (const Member& member : cluster_->members) {
+    // A node that has just joined counts as up until the failure detector reports otherwise.
+    const bool is_new = before != nullptr && before->find_member(member.id) == nullptr &&
+                        !KINDRED_BUG(newcomer_is_down);
+    bool& up = peers_[member.id];
+    up = up || is_new || member.id == self_;
+  }
+  fallbacks_.clear();
+  claim_members_.clear();
+  refresh_quorum();
+  refresh_reachability();
+}
+
+void Topology::on_config_changed() {
+  ++quorum_version_;
+  if (has_cluster()) {
+    refresh_quorum();
+  }
+}
+
+KeyRef Topology::with_partition(const KeyRef& key) const {
+  KeyRef result = key;
+  if (!key.is_internal()) {
+    result.partition = static_cast<uint16_t>(partitions_.of(key.key, key.slot));
+  }
+  return result;
+}
+
+void Topology::refresh_quorum() {
+  quorum_of_any_ = config_.quorum;
+  quorum_of_any_.write = write_range(cluster_->keyspaces, config_.quorum.write).least;
+  if (!KINDRED_BUG(walk_forgets_the_old_quorum)) {
+    quorum_of_any_.write = write_range(cluster_->key_migration.other, quorum_of_any_.write).least;
+  }
+  if (KINDRED_BUG(keyspace_write_quorum_forgotten)) {
+    quorum_of_any_.write = config_.quorum.write;
+  }
+}
+
+QuorumDefaults Topology::quorum_of(const Keyspace* keyspace) const {
+  QuorumDefaults quorum = config_.quorum;
+  if (keyspace != nullptr) {
+    quorum.read = keyspace->read != 0 ? keyspace->read : quorum.read;
+    quorum.write = keyspace->write != 0 ? keyspace->write : quorum.write;
+  }
+  return quorum;
+}
+
+void Topology::refresh_reachability() {
+  const Ring& ring = cluster_->ring;
+  reach_.assign(ring.partition_count(), Reachability{});
+  for (uint32_t partition = 0; partition < ring.partition_count(); ++partition) {
+    Reachability& reach = reach_[partition];
+    reach.epoch = (uint64_t{cluster_->generation - 1} << kGenerationShift) |
+                  cluster_->epoch_of(static_cast<PartitionIndex>(partition));
+    const auto owners = cluster_->serving_replicas(static_cast<PartitionIndex>(partition));
+    reach.list_length = static_cast<uint8_t>(owners.size());
+    reach.is_served_here = std::ranges::find(owners, self_) != owners.end();
+    reach.up = count_up(owners);
+    reach.old_up = reach.up;
+    reach.new_up = reach.up;
+    for (NodeId node : owners) {
+      if (node != self_ && is_up(node)) {
+        reach.others.push_back(node);
+      }
+    }
+  }
+  for (const Move& move : cluster_->moves) {
+    refresh_moving(reach_[move.partition], move);
+  }
+}
+
+void Topology::refresh_moving(Reachability& reach, const Move& move) const {
+  reach.is_moving = true;
+  reach.old_up = count_up(cluster_->ring.owners(move.partition));
+  reach.new_up = count_up(move.new_replicas);
+  for (NodeId node : holders(move.partition)) {
+    if (node != self_ && is_up(node)) {
+      reach.written.push_back(node);
+    }
+  }
+}
+
+uint8_t Topology::count_up(std::span<const NodeId> nodes) const {
+  return static_cast<uint8_t>(
+      std::ranges::count_if(nodes, [this](NodeId node) { return is_up(node); }));
+}
+
+std::vector<NodeId> Topology::holders(uint16_t partition) const {
+  const auto serving = owners(partition);
+  std::vector<NodeId> all(serving.begin(), serving.end());
+  auto add = [&all](NodeId node) {
+    if (std::ranges::find(all, node) == all.end()) {
+      all.push_back(node);
+    }
+  };
+  if (const Move* move = cluster_->find_move(partition); move != nullptr) {
+    const auto old_owners = cluster_->ring.owners(partition);
+    std::ranges::for_each(old_owners, add);
+    std::ranges::for_each(move->new_replicas, add);
+  }
+  return all;
+}
+
+bool Topology::is_up(NodeId node) const {
+  auto found = peers_.find(node);
+  return found != peers_.end() && found->second;
+}
+
+void Topology::set_up(NodeId node, bool up) {
+  peers_[node] = up || node == self_;
+  if (cluster_ != nullptr) {
+    refresh_reachability();
+  }
+}
+
+Ack Topology::ack_of(NodeId node, uint16_t partition, Durability durability) const {
+  Ack ack{.node = node, .durability = durability};
+  if (is_moving(partition)) {
+    ack.is_old_replica = cluster_->ring.owns(partition, node);
+    ack.is_new_replica =
+        std::ranges::count(cluster_->find_move(partition)->new_replicas, node) != 0;
+  }
+  return ack;
+}
+
+std::span<const NodeId> Topology::fallbacks(uint16_t partition) {
+  if (claim_members_.empty()) {
+    for (const Member& member : cluster_->members) {
+      claim_members_.push_back({member.id, member.is_leaving ? 0 : member.weight, member.zone});
+    }
+  }
+  const auto [found, is_new] = fallbacks_.try_emplace(partition);
+  if (is_new) {
+    for (const NodeId node : ring_walk(cluster_->ring, claim_members_, partition)) {
+      if (!cluster_->holds(partition, node)) {
+        found->second.push_back(node);
+      }
+    }
+  }
+  return found->second;
+}
+
+uint8_t Topology::fallbacks_up(uint16_t partition) {
+  const auto nodes = fallbacks(partition);
+  return static_cast<uint8_t>(
+      std::min<size_t>(UINT8_MAX, static_cast<size_t>(std::ranges::count_if(
+                                      nodes, [this](NodeId node) { return is_up(node); }))));
+}
+
+uint64_t Topology::cluster_config_version() const {
+  return (uint64_t{cluster_->generation - 1} << kGenerationShift) | cluster_->epoch;
+}
+
+}  // namespace kindred

@@ -1,0 +1,239 @@
+#include "replication/core/waiting/key_waits.h"
+
+#include <algorithm>
+#include <iterator>
+#include <span>
+#include <utility>
+#include <vector>
+
+#include "replication/types/collections/elements.h"
+
+namespace kindred {
+
+namespace {
+
+/// Only this many of a large collection's newest elements are examined at once. Further waiters are
+/// woken after the first ones have been served.
+constexpr size_t kExaminedMax = 1024;
+
+/// Returns the timestamps of the key's live elements in ascending order, or nothing if the key has
+/// a different type.
+std::vector<Stamp> living_elements(LocalKeyState& held, uint8_t type, uint64_t now_ms) {
+  std::vector<Stamp> stamps;
+  if (held.large != nullptr && !held.large->has_passed_expiry(now_ms)) {
+    const auto& elements = held.large->by_dot();
+    const size_t count = elements.size();
+    const size_t first = count - std::min(count, kExaminedMax);
+    elements.visit(held.large->type() == type ? first : elements.size(),
+                   [&stamps](const Sibling& sibling) {
+                     if (sibling.type != kTypeExpiryMarker) {
+                       stamps.push_back(sibling.dot.stamp);
+                     }
+                     return true;
+                   });
+    return stamps;
+  }
+  if (held.large != nullptr && held.large->is_fully_expired(now_ms)) {
+    return stamps;
+  }
+  held.take_full_state();
+  const State& state = held.state;
+  const auto shown = collection_of(state, now_ms);
+  if (!shown || shown->type != type) {
+    return stamps;
+  }
+  const ExpiryTimes lifetimes(state);
+  for (const Sibling& sibling : state.siblings) {
+    if (sibling.type == type && lifetimes.is_alive(sibling, now_ms)) {
+      stamps.push_back(sibling.dot.stamp);
+    }
+  }
+  return stamps;
+}
+
+}  // namespace
+
+/// Returns the replica that should hold the partition's wait queues, or 0 if none is reachable. Any
+/// replica would work, but the first responsive one usually sees new elements first.
+NodeId KeyWaits::queue_node(uint16_t partition) const {
+  NodeId unresponsive = 0;
+  for (const NodeId node : core_.topology.owners(partition)) {
+    if (node == core_.self) {
+      return node;
+    }
+    if (!core_.topology.is_up(node)) {
+      continue;
+    }
+    if (!core_.unresponsive.contains(node)) {
+      return node;
+    }
+    unresponsive = unresponsive != 0 ? unresponsive : node;
+  }
+  return unresponsive;
+}
+
+void KeyWaits::submit(const Await& wait, Now now) {
+  if (!core_.topology.has_cluster()) {
+    return;
+  }
+  Await placed = wait;
+  placed.key = core_.topology.with_partition(wait.key);
+  const NodeId node = queue_node(placed.key.partition);
+  if (node == core_.self) {
+    on_await(core_.self, placed, now);
+  } else if (node != 0) {
+    core_.ports.send(node, placed);
+  } else if (wait.part == AwaitStatus::kRenew) {
+    core_.ports.wake(wait.id);  // No replica is reachable, so let the client poll.
+  }
+}
+
+/// Applies `change` to a queue and removes the queue if it becomes empty. Returns the next queue.
+template <typename Change>
+KeyWaits::Queues::iterator KeyWaits::change(Queues::iterator queue, Change change) {
+  WaitQueue& waiters = queue->second.waiters;
+  const size_t before = waiters.size();
+  change(waiters);
+  waiters_ = waiters_ - before + waiters.size();
+  if (waiters.size() > 0) {
+    return std::next(queue);
+  }
+  core_.awaited.remove(queue->first.hash, queue->first.takes);
+  return queues_.erase(queue);
+}
+
+void KeyWaits::on_await(NodeId from, const Await& wait, Now now) {
+  if (!core_.topology.has_cluster() ||
+      !core_.topology.cluster().holds(wait.key.partition, core_.self)) {
+    // This node does not store the key. The sender will repeat the message to the right replica.
+    return;
+  }
+  const WaitQueue::Waiter waiter{wait.since, from, wait.id};
+  const uint64_t hash = wait.key.hash;
+  Name name{hash, std::string(wait.key.key), wait.type, wait.takes};
+  auto queue = queues_.find(name);
+  if (wait.part != AwaitStatus::kRenew) {
+    core_.woken_retries.cancel(hash, wait.since);
+  }
+  if (wait.part == AwaitStatus::kEnd) {
+    if (queue != queues_.end()) {
+      change(queue, [&](WaitQueue& waiters) {
+        if (waiters.end(waiter)) {
+          core_.awaited.schedule_check(hash);
+        }
+      });
+    }
+    return;
+  }
+  if (waiters_ >= kWaitersMax && (queue == queues_.end() || !queue->second.waiters.has(waiter))) {
+    if (wait.part == AwaitStatus::kRenew) {
+      answer(waiter);
+    }
+    return;
+  }
+  if (queue == queues_.end()) {
+    core_.awaited.add(hash, wait.takes);
+    queue = queues_.try_emplace(std::move(name), Queue{{}, WaitQueue(wait.takes)}).first;
+    queue->second.key.assign(wait.key);
+  }
+  change(queue, [&](WaitQueue& waiters) {
+    if (waiters.add_or_renew(waiter, wait.seen, core_.awaited.writes(hash), now.mono_us)) {
+      core_.awaited.schedule_check(hash);
+    }
+  });
+}
+
+KeyWaits::Queues::iterator KeyWaits::first_of(uint64_t key_hash) {
+  return queues_.lower_bound(Name{key_hash, std::string(), 0, false});
+}
+
+void KeyWaits::wake(Now now) {
+  for (const uint64_t hash : core_.awaited.take_keys_to_check()) {
+    // Advance the iterator first, in case serving the last waiter removes the queue.
+    for (auto queue = first_of(hash); queue != queues_.end() && queue->first.hash == hash;) {
+      check_key(queue++, now);
+    }
+  }
+}
+
+void KeyWaits::check_key(Queues::iterator queue, Now now) {
+  const KeyRef key = queue->second.key.ref();
+  loads_.load({&key, 1}, now,
+              [this, name = queue->first](LoadStatus status, KeyLoads::Keys,
+                                          std::span<LocalKeyState> held, Now then) {
+                if (status == LoadStatus::kLoaded) {
+                  serve(name, held.front(), then);
+                }
+              });
+}
+
+void KeyWaits::serve(const Name& name, LocalKeyState& held, Now now) {
+  const auto queue = queues_.find(name);
+  if (queue == queues_.end()) {
+    return;
+  }
+  const std::vector<Stamp> living = living_elements(held, name.type, now.cluster_ms);
+  const uint64_t writes = core_.awaited.writes(name.hash);
+  for (const WaitQueue::Waiter& waiter : queue->second.waiters.wake(living, writes, now.mono_us)) {
+    woken_.push_back({now.mono_us, name.hash});
+    core_.woken_retries.expect(name.hash, waiter.since, now.mono_us);
+    answer(waiter);
+  }
+}
+
+void KeyWaits::answer(const WaitQueue::Waiter& waiter) {
+  if (waiter.node == core_.self) {
+    core_.ports.wake(waiter.id);
+  } else {
+    core_.ports.send(waiter.node, Wake{waiter.id});
+  }
+}
+
+void KeyWaits::tick(Now now) {
+  while (!woken_.empty() && woken_.front().at_us + WaitQueue::kTimeoutUs <= now.mono_us) {
+    const Woken woken = woken_.front();
+    woken_.pop_front();
+    for (auto queue = first_of(woken.key_hash);
+         queue != queues_.end() && queue->first.hash == woken.key_hash;) {
+      queue = change(queue, [&](WaitQueue& waiters) {
+        if (waiters.drop_woken_until(woken.at_us) > 0) {
+          core_.awaited.schedule_check(woken.key_hash);
+        }
+      });
+    }
+  }
+}
+
+void KeyWaits::drop_unresponsive(Now now) {
+  for (auto queue = queues_.begin(); queue != queues_.end();) {
+    queue = change(queue, [now](WaitQueue& waiters) { waiters.drop_unresponsive(now.mono_us); });
+  }
+}
+
+void KeyWaits::on_peer_down(NodeId peer) {
+  for (auto queue = queues_.begin(); queue != queues_.end();) {
+    const uint64_t hash = queue->first.hash;
+    queue = change(queue, [&](WaitQueue& waiters) {
+      if (waiters.drop_node(peer)) {
+        core_.awaited.schedule_check(hash);
+      }
+    });
+  }
+}
+
+/// Drops the queues of partitions that have moved away. Their clients will register with the new
+/// replicas.
+void KeyWaits::on_new_cluster() {
+  for (auto queue = queues_.begin(); queue != queues_.end();) {
+    KeyHolder& key = queue->second.key;
+    key.set_partition(core_.topology.with_partition(key.ref()).partition);
+    const bool is_held = core_.topology.cluster().holds(key.partition(), core_.self);
+    queue = change(queue, [is_held](WaitQueue& waiters) {
+      if (!is_held) {
+        waiters.drop_all();
+      }
+    });
+  }
+}
+
+}  // namespace kindred

@@ -1,3 +1,0 @@
-kindred_room(kindred_expiry
-  WARM expiry_watch.cc
-  DEPENDS kindred_core)

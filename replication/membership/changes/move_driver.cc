@@ -1,0 +1,134 @@
+#include "replication/membership/changes/move_driver.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace kindred {
+namespace {
+
+constexpr uint64_t kProgressGatherUs = 100'000;
+
+}  // namespace
+
+MoveDriver::MoveDriver(LocalMember self, const Liveness& liveness, MembershipPorts& ports,
+                       uint32_t read_quorum, std::function<void(LocalTime)> propose)
+    : self_(self),
+      liveness_(liveness),
+      ports_(ports),
+      read_quorum_(read_quorum),
+      propose_(std::move(propose)) {}
+
+bool MoveDriver::needs_advance() const {
+  return !self_.config().moves.empty() ||
+         std::ranges::any_of(self_.config().members, &Member::is_leaving);
+}
+
+NodeId MoveDriver::driver() const {
+  NodeId lowest = self_.id();
+  for (const MemberView& member : liveness_.views()) {
+    if (member.is_up) {
+      lowest = std::min(lowest, member.id);
+    }
+  }
+  return lowest;
+}
+
+// Progress reports are rate-limited, because thousands of replicas may finish copying their data in
+// quick succession. Skipping a report loses nothing, because each one holds the complete state.
+void MoveDriver::set_progress(MemberProgress progress, bool may_report, LocalTime now) {
+  has_local_progress_ = true;
+  progress.read_quorum = own_progress_.read_quorum;
+  if (progress == own_progress_) {
+    return;
+  }
+  const bool is_milestone =
+      progress.epoch != own_progress_.epoch ||
+      progress.is_handing_off != own_progress_.is_handing_off ||
+      progress.not_bootstrapped.empty() != own_progress_.not_bootstrapped.empty();
+  own_progress_ = std::move(progress);
+  if (!may_report) {
+    return;
+  }
+  if (is_milestone || progress_reported_us_ + kProgressGatherUs <= now.mono_us) {
+    report_progress(now);
+  } else {
+    progress_due_us_ = progress_reported_us_ + kProgressGatherUs;
+  }
+}
+
+void MoveDriver::set_read_quorum(uint32_t read_quorum, bool may_report, LocalTime now) {
+  const bool has_changed = std::exchange(read_quorum_, read_quorum) != read_quorum;
+  if (has_changed && may_report) {
+    report_progress(now);
+  }
+}
+
+void MoveDriver::receive(const ProgressReport& report, LocalTime now) {
+  MemberProgress& known = progress_[report.sender.node];
+  if (known != report.progress) {
+    known = report.progress;
+    propose_(now);
+  }
+}
+
+void MoveDriver::forget_former_members() {
+  const auto is_no_member = [this](const auto& entry) {
+    return self_.config().find_member(entry.first) == nullptr;
+  };
+  std::erase_if(progress_, is_no_member);
+}
+
+void MoveDriver::config_installed(LocalTime now) {
+  if (!has_local_progress_) {
+    own_progress_.epoch = self_.config().epoch;
+  }
+  report_progress(now);
+}
+
+void MoveDriver::tick(LocalTime now) {
+  if (progress_due_us_ <= now.mono_us) {
+    report_progress(now);
+  }
+}
+
+void MoveDriver::report_progress(LocalTime now) {
+  progress_reported_us_ = now.mono_us;
+  progress_due_us_ = Liveness::kNever;
+  own_progress_.read_quorum = least_read_quorum();
+  progress_[self_.id()] = own_progress_;
+  if (!needs_advance()) {
+    return;
+  }
+  const NodeId to = driver();
+  if (to == self_.id()) {
+    propose_(now);
+  } else {
+    ports_.send(liveness_.find(to)->peer_address, ProgressReport{self_.sender(), own_progress_});
+  }
+}
+
+uint8_t MoveDriver::least_read_quorum() const {
+  const auto configured = static_cast<uint8_t>(std::min<uint32_t>(read_quorum_, UINT8_MAX));
+  return read_range(self_.config().keyspaces, configured).least;
+}
+
+// Advances each partition move that is ready to its next phase. Unless all moves are ready, this
+// waits briefly so that many of them share one configuration change.
+void MoveDriver::apply_advances(uint64_t batch_due_us, LocalTime now, ClusterConfig* next) const {
+  if (!needs_advance() || driver() != self_.id()) {
+    return;
+  }
+  ClusterConfig advanced = *next;
+  if (!advance_moves(progress_, least_read_quorum(), &advanced)) {
+    return;
+  }
+  const bool is_due = batch_due_us == Liveness::kNever || batch_due_us <= now.mono_us;
+  const bool have_all = std::ranges::all_of(next->moves, [&](const Move& move) {
+    return advanced.epoch_of(move.partition) == advanced.epoch;
+  });
+  if (is_due || have_all) {
+    *next = std::move(advanced);
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,58 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+
+#include "replication/membership/changes/move_progress.h"
+#include "replication/membership/changes/ring_plan.h"
+#include "replication/membership/gossip/liveness.h"
+#include "replication/membership/local_member.h"
+#include "replication/membership/ports.h"
+
+namespace kindred {
+
+/// Reports this node's progress on partition moves to the driver, which is the live member with the
+/// lowest id. On the driver, it collects the reports and advances the moves.
+class MoveDriver {
+ public:
+  /// `propose` is called when a move may be ready to advance. The references must outlive this
+  /// object.
+  MoveDriver(LocalMember self, const Liveness& liveness, MembershipPorts& ports,
+             uint32_t read_quorum, std::function<void(LocalTime)> propose);
+
+  /// These record local state. `may_report` must be false unless the node is a running member.
+  void set_progress(MemberProgress progress, bool may_report, LocalTime now);
+  void set_read_quorum(uint32_t read_quorum, bool may_report, LocalTime now);
+  void report_progress(LocalTime now);
+  /// The caller must check that the sender is a member.
+  void receive(const ProgressReport& report, LocalTime now);
+  const Progress& progress() const { return progress_; }
+
+  /// Returns whether any partition is moving or any member is leaving.
+  bool needs_advance() const;
+  /// `batch_due_us` is the end of the batching window, or Liveness::kNever if none is open.
+  void apply_advances(uint64_t batch_due_us, LocalTime now, ClusterConfig* next) const;
+
+  void forget_former_members();
+  void config_installed(LocalTime now);
+  void tick(LocalTime now);
+  uint64_t next_deadline_us() const { return progress_due_us_; }
+
+ private:
+  NodeId driver() const;
+  uint8_t least_read_quorum() const;
+
+  LocalMember self_;
+  const Liveness& liveness_;
+  MembershipPorts& ports_;
+  uint32_t read_quorum_;
+  std::function<void(LocalTime)> propose_;
+  MemberProgress own_progress_;
+  bool has_local_progress_ = false;
+  uint64_t progress_reported_us_ = 0;
+  /// The time at which to send a report on partition moves that the rate limit has delayed.
+  uint64_t progress_due_us_ = Liveness::kNever;
+  Progress progress_;
+};
+
+}  // namespace kindred

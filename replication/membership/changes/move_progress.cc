@@ -1,0 +1,118 @@
+#include <algorithm>
+#include <limits>
+#include <optional>
+#include <span>
+#include <utility>
+
+#include "replication/base/assert.h"
+#include "replication/causal/bug_bank.h"
+#include "replication/membership/changes/move_progress.h"
+#include "replication/membership/changes/ring_editor.h"
+#include "replication/membership/changes/ring_plan.h"
+
+namespace kindred {
+namespace {
+
+using ring_plan_detail::RingEditor;
+
+std::size_t count_stored(std::span<const NodeId> list, uint64_t epoch, const Progress& progress) {
+  const auto stored = std::ranges::count_if(list, [&](NodeId node) {
+    const auto report = progress.find(node);
+    return report != progress.end() && report->second.epoch >= epoch;
+  });
+  return static_cast<std::size_t>(stored);
+}
+
+bool has_majority(std::span<const NodeId> list, uint64_t epoch, const Progress& progress) {
+  return count_stored(list, epoch, progress) >= list.size() / 2 + 1;
+}
+
+/// Returns whether the old replicas that have not confirmed configuration `epoch` are too few to
+/// form a read quorum. A move must not finish before that, or they could serve reads that miss
+/// writes stored only on the new replicas. Each node configures its own read quorum, so the lowest
+/// one applies.
+bool old_replicas_cannot_serve(std::span<const NodeId> owners, uint64_t epoch, uint32_t read_quorum,
+                               const Progress& progress) {
+  std::size_t behind = 0;
+  uint32_t least = std::numeric_limits<uint32_t>::max();
+  for (const NodeId node : owners) {
+    const auto report = progress.find(node);
+    if (report != progress.end() && report->second.epoch >= epoch) {
+      continue;
+    }
+    ++behind;
+    const bool has_quorum = report != progress.end() && report->second.read_quorum != 0;
+    least = std::min(least, has_quorum ? report->second.read_quorum : read_quorum);
+  }
+  return behind < std::max<uint32_t>(1, least) || KINDRED_BUG(old_owners_read_on);
+}
+
+bool all_bootstrapped(std::span<const NodeId> list, PartitionIndex partition, uint64_t epoch,
+                      const Progress& progress) {
+  return std::ranges::all_of(list, [&](NodeId node) {
+    const auto report = progress.find(node);
+    return report != progress.end() && report->second.epoch >= epoch &&
+           !std::ranges::binary_search(report->second.not_bootstrapped, partition);
+  });
+}
+
+bool may_advance(const Move& move, std::span<const NodeId> owners, uint64_t own_epoch,
+                 uint32_t read_quorum, const Progress& progress) {
+  return has_majority(owners, own_epoch, progress) &&
+         has_majority(move.new_replicas, own_epoch, progress) &&
+         (move.phase == MovePhase::kReadNew
+              ? old_replicas_cannot_serve(owners, own_epoch, read_quorum, progress)
+              : all_bootstrapped(move.new_replicas, move.partition, own_epoch, progress));
+}
+
+/// Removes each leaving member that is no longer assigned any partition and has reported that all
+/// its data is handed off. The report counts only if the member had already applied the latest
+/// change to any partition.
+bool drop_departed(const Progress& progress, ClusterConfig* config) {
+  const uint64_t last_epoch =
+      config->epochs.empty() ? 1 : *std::ranges::max_element(config->epochs);
+  const RingEditor editor(config);
+  return std::erase_if(config->members, [&](const Member& member) {
+           const auto report = progress.find(member.id);
+           return member.is_leaving && report != progress.end() &&
+                  report->second.epoch >= last_epoch && !report->second.is_handing_off &&
+                  !editor.names(member.id);
+         }) != 0;
+}
+
+}  // namespace
+
+bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterConfig* config) {
+  RingEditor editor(config);
+  bool has_advanced = false;
+  for (const Move& move : config->moves) {
+    const PartitionIndex partition = move.partition;
+    if (!may_advance(move, editor.owners(partition), config->epochs[partition], read_quorum,
+                     progress)) {
+      continue;
+    }
+    has_advanced = true;
+    if (move.phase == MovePhase::kReadOld) {
+      Move next = move;
+      next.phase = MovePhase::kReadNew;
+      editor.set_move(partition, std::move(next));
+    } else {
+      KINDRED_ASSERT(!move.new_replicas.empty(),
+                     "A move never leaves a partition without replicas.");
+      editor.set_owners(partition, move.new_replicas);
+      editor.set_move(partition, std::nullopt);
+    }
+  }
+  // Do this before assemble() writes the finished moves to `config`. A member that is only now
+  // losing its last partition must stay in the cluster until it has handed off that data.
+  const bool has_dropped = drop_departed(progress, config);
+  if (has_advanced) {
+    editor.assemble();
+  }
+  if (has_advanced || has_dropped) {
+    start_moves(config);
+  }
+  return has_advanced || has_dropped;
+}
+
+}  // namespace kindred

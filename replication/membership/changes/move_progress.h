@@ -1,0 +1,31 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <vector>
+
+#include "replication/membership/cluster.h"
+
+namespace kindred {
+
+/// A member's report on its data transfers, which is used to decide when partition moves can
+/// advance.
+struct MemberProgress {
+  uint64_t epoch = 0;  // The configuration epoch that all of the member's shards have applied.
+  /// The partitions whose data the member is still copying from other replicas, in ascending order.
+  std::vector<PartitionIndex> not_bootstrapped;
+  /// Whether it is too early to remove a leaving member. That is the case while it has replicas or
+  /// hints (writes kept for other nodes) to hand off, or does not yet know that it is leaving.
+  bool is_handing_off = false;
+  uint8_t read_quorum = 0;  // The member's lowest read quorum for any key, or 0 if unknown.
+  friend bool operator==(const MemberProgress&, const MemberProgress&) = default;
+};
+/// The latest report of each member that has sent one.
+using Progress = std::map<NodeId, MemberProgress>;
+
+/// Advances each move that is ready, and removes leaving members that hold no more data. Returns
+/// whether anything changed. `read_quorum` is assumed for members that have not reported theirs.
+[[nodiscard]] bool advance_moves(const Progress& progress, uint32_t read_quorum,
+                                 ClusterConfig* config);
+
+}  // namespace kindred

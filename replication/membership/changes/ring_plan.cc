@@ -1,0 +1,508 @@
+#include "replication/membership/changes/ring_plan.h"
+
+#include <algorithm>
+#include <iterator>
+#include <optional>
+#include <set>
+#include <utility>
+
+#include "replication/base/assert.h"
+#include "replication/causal/bug_bank.h"
+#include "replication/membership/changes/ring_editor.h"
+#include "replication/ring/claim.h"
+#include "replication/ring/walk.h"
+
+namespace kindred {
+namespace {
+
+using ring_plan_detail::contains;
+using ring_plan_detail::Owners;
+using ring_plan_detail::RingEditor;
+
+/// Returns a ring with only the default partitions (layer 0), without those of key patterns that
+/// have their own replication factor.
+Ring first_layer(const Ring& ring) {
+  const auto flat =
+      ring.flat_replicas().first(std::size_t{ring.slot_partitions()} * ring.list_length());
+  auto first = Ring::make(ring.slot_partitions(), ring.replicas(), ring.list_length(),
+                          {flat.begin(), flat.end()});
+  KINDRED_ASSERT(first.has_value(), "The default partitions of a valid ring form a valid ring.");
+  return *std::move(first);
+}
+
+/// Chooses `wanted` replicas for a partition of a key pattern with its own replication factor. It
+/// takes the replicas of the default partition for the same slots, and truncates that list or
+/// appends fallback nodes. The first node stays the same, so Redis Cluster clients that route by
+/// slot still reach a replica.
+Owners layer_list(const Ring& first, std::span<const ClaimMember> claims, PartitionIndex slots,
+                  std::size_t wanted) {
+  const auto owners = first.owners(slots);
+  Owners list(owners.begin(), owners.begin() + std::min(wanted, owners.size()));
+  if (wanted > list.size()) {
+    for (const NodeId node : ring_walk(first, claims, slots)) {
+      if (list.size() < wanted) {
+        list.push_back(node);
+      }
+    }
+  }
+  return list;
+}
+
+Ring target_ring(const Ring& from, const ClusterConfig& config) {
+  std::vector<ClaimMember> claims;
+  for (const Member& member : config.members) {
+    if (!member.is_leaving) {
+      claims.push_back({member.id, member.weight, member.zone});
+    }
+  }
+  const uint32_t count = from.slot_partitions();
+  if (config.layers.empty()) {
+    return BalancedClaim().place(&from, claims, {count, config.replicas});
+  }
+  const Ring before = first_layer(from);
+  const Ring first = BalancedClaim().place(&before, claims, {count, config.replicas});
+  ClusterConfig target = config;
+  target.ring = from;
+  RingEditor editor(&target);
+  for (PartitionIndex partition = 0; partition < editor.count(); ++partition) {
+    editor.set_owners(partition,
+                      layer_list(first, claims, partition % count, config.replicas_of(partition)));
+  }
+  editor.assemble();
+  return target.ring;
+}
+
+/// Returns the ring as it will be once all current partition moves have finished.
+Ring ring_after_moves(const ClusterConfig& config) {
+  ClusterConfig after = config;
+  RingEditor editor(&after);
+  for (const Move& move : config.moves) {
+    editor.set_owners(move.partition, move.new_replicas);
+    editor.set_move(move.partition, std::nullopt);
+  }
+  editor.assemble();
+  return after.ring;
+}
+
+std::string member_text(const Member& member) {
+  return member.name + " (" + address_text(member.peer_address) + ")";
+}
+
+std::string no_such_member(const ClusterConfig& config) {
+  std::string names;
+  for (const Member& member : config.members) {
+    names += (names.empty() ? "" : ", ") + member_text(member);
+    if (names.size() > 400) {
+      names += ", …";
+      break;
+    }
+  }
+  return "ERR no such member; members are " + names;
+}
+
+bool can_hold(const Member& member) {
+  return !member.is_leaving && member.weight > 0;
+}
+
+/// Returns whether a member other than `node` can hold data.
+bool can_do_without(const ClusterConfig& config, NodeId node) {
+  return std::ranges::any_of(
+      config.members, [&](const Member& member) { return member.id != node && can_hold(member); });
+}
+
+std::string add_member(const Member& joining, ClusterConfig* config) {
+  const Member* same_id = config->find_member(joining.id);
+  const Member* same_address = config->find_peer_address(joining.peer_address);
+  if (same_id != nullptr && same_id == same_address) {
+    return same_id->directory == joining.directory
+               ? ""
+               : "ERR " + member_text(*same_id) + " is a member with another data directory";
+  }
+  if (same_id != nullptr || same_address != nullptr) {
+    return "ERR " + member_text(same_id != nullptr ? *same_id : *same_address) +
+           " is a member already; RING REMOVE or REPLACE it first";
+  }
+  if (config->members.size() >= kMembersMax) {
+    return "ERR a cluster has at most " + std::to_string(kMembersMax) + " members";
+  }
+  Member added = joining;
+  added.is_leaving = false;
+  config->members.insert(std::ranges::upper_bound(config->members, added.id, {}, &Member::id),
+                         std::move(added));
+  return {};
+}
+
+std::string mark_leaving(NodeId node, ClusterConfig* config) {
+  const auto at = std::ranges::find(config->members, node, &Member::id);
+  if (at == config->members.end()) {
+    return no_such_member(*config);
+  }
+  if (!can_do_without(*config, node)) {
+    return "ERR " + member_text(*at) +
+           " is the last member that can hold data; RING JOIN another first";
+  }
+  at->is_leaving = true;
+  return {};
+}
+
+/// Counts the partitions whose only replica is on `node`.
+std::size_t count_sole_replicas(const ClusterConfig& config, NodeId node) {
+  std::size_t count = 0;
+  for (PartitionIndex partition = 0; partition < config.ring.partition_count(); ++partition) {
+    const auto owners = config.ring.owners(partition);
+    const Move* move = config.find_move(partition);
+    const bool has_new =
+        move != nullptr && move->phase == MovePhase::kReadNew &&
+        std::ranges::any_of(move->new_replicas, [&](NodeId n) { return n != node; });
+    count += owners.size() == 1 && owners[0] == node && !has_new;
+  }
+  return count;
+}
+
+/// Removes `node` from a partition's current and future replica lists. If the partition is moving
+/// to that node and the old replicas still serve reads, the move is cancelled. That is safe because
+/// every acknowledged write has reached a write quorum of the old replicas.
+void remove_from_partition(NodeId node, PartitionIndex partition, RingEditor* editor) {
+  Owners owners = editor->owners(partition);
+  std::optional<Move> move = editor->move(partition);
+  const bool was_owner = std::erase(owners, node) != 0;
+  if (!was_owner && (!move || !contains(move->new_replicas, node))) {
+    return;
+  }
+  if (move && owners.empty()) {
+    std::erase(move->new_replicas, node);
+    owners = move->new_replicas;  // Only the new replicas have any of the data.
+    move.reset();
+  } else if (move && contains(move->new_replicas, node)) {
+    std::erase(move->new_replicas, node);
+    if (move->phase == MovePhase::kReadOld || move->new_replicas.empty()) {
+      move.reset();
+    }
+  }
+  editor->set_owners(partition, std::move(owners));
+  editor->set_move(partition, std::move(move));
+}
+
+/// Assigns new replicas to the partitions that have lost all of theirs, using the normal placement
+/// algorithm.
+void assign_orphaned_partitions(ClusterConfig* config, RingEditor* editor) {
+  std::optional<Ring> target;
+  for (PartitionIndex partition = 0; partition < editor->count(); ++partition) {
+    if (editor->owners(partition).empty()) {
+      if (!target) {
+        target = target_ring(config->ring, *config);
+      }
+      const auto owners = target->owners(partition);
+      editor->set_owners(partition, {owners.begin(), owners.end()});
+      editor->set_move(partition, std::nullopt);
+    }
+  }
+}
+
+/// Starts moving every replica that node `gone` has in the configuration `before` to its
+/// replacement, node `next`.
+void reassign_replicas(const ClusterConfig& before, NodeId gone, NodeId next, RingEditor* editor) {
+  for (PartitionIndex partition = 0; partition < editor->count(); ++partition) {
+    const Move* move = before.find_move(partition);
+    const auto owners = before.ring.owners(partition);
+    Owners wanted = move != nullptr ? move->new_replicas : Owners(owners.begin(), owners.end());
+    if (contains(wanted, gone)) {
+      std::ranges::replace(wanted, gone, next);
+      editor->set_move(partition, Move{partition, MovePhase::kReadOld, std::move(wanted)});
+    }
+  }
+}
+
+std::string remove_member(const StagedChange& change, bool may_lose, ClusterConfig* config) {
+  const Member* member = config->find_member(change.node);
+  if (member == nullptr) {
+    return no_such_member(*config);
+  }
+  const std::size_t lost = count_sole_replicas(*config, change.node);
+  if (lost > 0 && !may_lose) {
+    return "ERR " + member_text(*member) + " holds the only replica of " + std::to_string(lost) +
+           " partitions; use RING LEAVE to transfer them, or RING REMOVE … FORCE to discard their "
+           "data";
+  }
+  ClusterConfig next = *config;
+  if (change.kind == ChangeKind::kReplace) {
+    if (std::string error = add_member(change.joining, &next); !error.empty()) {
+      return error;
+    }
+    if (config->find_member(change.joining.id) != nullptr) {
+      return "ERR " + member_text(change.joining) +
+             " is a member already; RING REMOVE reassigns a dead member's partitions to existing "
+             "members";
+    }
+  }
+  if (!can_do_without(next, change.node)) {
+    return "ERR " + member_text(*member) +
+           " is the last member that can hold data; RING JOIN another first";
+  }
+  std::erase_if(next.members, [&](const Member& each) { return each.id == change.node; });
+  RingEditor editor(&next);
+  for (PartitionIndex partition = 0; partition < editor.count(); ++partition) {
+    remove_from_partition(change.node, partition, &editor);
+  }
+  assign_orphaned_partitions(&next, &editor);
+  for (Layer& layer : next.layers) {
+    // Restart any lowering of a replication factor. It relies on moves that bring the remaining
+    // replicas up to date, and this removal may have cancelled some of them.
+    layer.reducing_to = 0;
+  }
+  if (change.kind == ChangeKind::kReplace) {
+    reassign_replicas(*config, change.node, change.joining.id, &editor);
+  }
+  editor.assemble();
+  *config = std::move(next);
+  return {};
+}
+
+std::size_t zones_of(std::span<const NodeId> owners, const ClusterConfig& config) {
+  std::set<std::string> zones;
+  for (const NodeId owner : owners) {
+    zones.insert(config.find_member(owner)->zone);
+  }
+  return zones.size();
+}
+
+/// Returns whether `config` keeps all layers (sets of partitions for key patterns) of `before` in
+/// the same order. Partition numbers depend on that order, so layers may only be appended.
+bool has_layers_of(const ClusterConfig& before, const ClusterConfig& config) {
+  return config.layers.size() >= before.layers.size() &&
+         std::ranges::equal(before.layers, std::span(config.layers).first(before.layers.size()), {},
+                            &Layer::pattern, &Layer::pattern);
+}
+
+}  // namespace
+
+ClusterConfig next_config(const ClusterConfig& config) {
+  ClusterConfig next = config;
+  ++next.epoch;
+  return next;
+}
+
+bool may_follow(const ClusterConfig& before, const ClusterConfig& config) {
+  if (config.cluster_id != before.cluster_id || config.generation != before.generation ||
+      config.epoch != before.epoch + 1 || config.flush_stamp < before.flush_stamp ||
+      config.ring.slot_partitions() != before.ring.slot_partitions() ||
+      !has_layers_of(before, config) || config.replicas != before.replicas ||
+      config.tag_keys.empty() || !is_valid(config)) {
+    return false;
+  }
+  for (PartitionIndex partition = 0; partition < config.ring.partition_count(); ++partition) {
+    const uint64_t own_epoch = config.epoch_of(partition);
+    const bool is_known = partition < before.ring.partition_count();
+    if (own_epoch != config.epoch && (!is_known || own_epoch != before.epoch_of(partition)) &&
+        !KINDRED_BUG(layer_split_without_a_step)) {
+      return false;
+    }
+    if (is_known && config.ring.owners(partition).empty() &&
+        !before.ring.owners(partition).empty()) {
+      return false;
+    }
+  }
+  return true;
+}
+
+const Member* find_named(const ClusterConfig& config, std::string_view text) {
+  const Member* found = nullptr;
+  for (const Member& member : config.members) {
+    if (id_text(member.id) == text || address_text(member.peer_address) == text) {
+      return &member;
+    }
+    if (member.name == text) {
+      if (found != nullptr) {
+        return nullptr;
+      }
+      found = &member;
+    }
+  }
+  return found;
+}
+
+std::string change_text(const StagedChange& change, const ClusterConfig& config) {
+  const Member* member = config.find_member(change.node);
+  const std::string node = member != nullptr ? member_text(*member) : id_text(change.node);
+  switch (change.kind) {
+    case ChangeKind::kJoin:
+      return "join " + member_text(change.joining);
+    case ChangeKind::kLeave:
+      return "leave " + node;
+    case ChangeKind::kRemove:
+      return "remove " + node;
+    case ChangeKind::kReplace:
+      return "replace " + node + " by " + member_text(change.joining);
+  }
+  return {};
+}
+
+std::string apply_change(const StagedChange& change, bool may_lose, ClusterConfig* config) {
+  switch (change.kind) {
+    case ChangeKind::kJoin:
+      return add_member(change.joining, config);
+    case ChangeKind::kLeave:
+      return mark_leaving(change.node, config);
+    case ChangeKind::kRemove:
+    case ChangeKind::kReplace:
+      return remove_member(change, may_lose, config);
+  }
+  return "ERR unknown kind of change";
+}
+
+std::string stage_change(const StagedChange& change, ClusterConfig* config) {
+  if (config->staged.size() >= kStagedMax) {
+    return "ERR at most " + std::to_string(kStagedMax) +
+           " changes can be staged; RING COMMIT or RING CLEAR first";
+  }
+  if (std::ranges::find(config->staged, change) != config->staged.end()) {
+    return {};
+  }
+  ClusterConfig tried = *config;
+  tried.staged.push_back(change);
+  if (std::string error = apply_staged(&tried); !error.empty()) {
+    return error;
+  }
+  config->staged.push_back(change);
+  return {};
+}
+
+std::string apply_staged(ClusterConfig* config) {
+  ClusterConfig next = *config;
+  for (const StagedChange& change : config->staged) {
+    if (std::string error = apply_change(change, false, &next); !error.empty()) {
+      return error;
+    }
+  }
+  next.staged.clear();
+  *config = std::move(next);
+  return {};
+}
+
+std::string add_layers(ClusterConfig* given) {
+  ClusterConfig changed = *given;
+  ClusterConfig* config = &changed;
+  // Process general patterns first. A specific pattern's partitions are split off from those of the
+  // more general pattern, which must therefore exist already.
+  std::vector<const Keyspace*> rows;
+  for (const Keyspace& row : config->keyspaces) {
+    rows.push_back(&row);
+  }
+  std::ranges::sort(rows, [](const Keyspace* a, const Keyspace* b) {
+    return is_more_specific(b->pattern, a->pattern);
+  });
+  for (const Keyspace* row : rows) {
+    std::vector<std::string> patterns;
+    for (const Layer& layer : config->layers) {
+      patterns.push_back(layer.pattern);
+    }
+    const uint32_t parent_layer = enclosing_layer(patterns, row->pattern);
+    const bool is_layer = std::ranges::find(patterns, row->pattern) != patterns.end();
+    if (row->replicas == 0 || is_layer ||
+        row->replicas == config->replicas_of_layer(parent_layer)) {
+      continue;
+    }
+    const uint32_t most_layers = layers_max(config->ring.slot_partitions());
+    if (config->layers.size() + 1 >= most_layers) {
+      std::string error = "ERR at most " + std::to_string(most_layers - 1) +
+                          " patterns can have their own replication factor (n); already used by:";
+      for (const std::string& pattern : patterns) {
+        error.append(" ").append(key_name(pattern));
+      }
+      return error + " (deleted keyspaces still count)";
+    }
+    RingEditor editor(config);
+    const uint32_t most =
+        parent_layer == 0 ? config->replicas : config->layers[parent_layer - 1].max_replicas;
+    config->layers.push_back({row->pattern, static_cast<uint8_t>(most), 0});
+    editor.add_layer(parent_layer);
+    editor.assemble();
+  }
+  for (uint32_t layer = 1; layer <= config->layers.size(); ++layer) {
+    uint8_t& most = config->layers[layer - 1].max_replicas;
+    most = std::max(most, static_cast<uint8_t>(config->replicas_of_layer(layer)));
+  }
+  *given = std::move(changed);
+  return {};
+}
+
+namespace {
+
+/// Advances the lowering of replication factors, which takes two calls. The first sets
+/// `reducing_to`, so that start_moves() makes the remaining replicas catch up. The second, after
+/// those moves, makes the lower factor final. Call this only while no partition is moving.
+void update_replica_reductions(ClusterConfig* config) {
+  for (uint32_t i = 0; i < config->layers.size(); ++i) {
+    Layer& layer = config->layers[i];
+    const auto wanted = static_cast<uint8_t>(config->replicas_of_layer(i + 1));
+    if (layer.reducing_to == wanted) {
+      layer.max_replicas = wanted;
+    }
+    layer.reducing_to = layer.max_replicas > wanted ? wanted : 0;
+  }
+}
+
+}  // namespace
+
+void start_moves(ClusterConfig* config) {
+  if (!config->moves.empty()) {
+    return;
+  }
+  update_replica_reductions(config);
+  const Ring target = target_ring(config->ring, *config);
+  RingEditor editor(config);
+  for (PartitionIndex partition = 0; partition < editor.count(); ++partition) {
+    const auto wanted = target.owners(partition);
+    Owners owners(wanted.begin(), wanted.end());
+    const uint32_t layer = partition / config->ring.slot_partitions();
+    const bool all_catch_up = layer != 0 && config->layers[layer - 1].reducing_to != 0;
+    if (std::ranges::equal(owners, editor.owners(partition)) && !all_catch_up) {
+      continue;
+    }
+    const bool is_only_reordered =
+        std::ranges::is_permutation(owners, editor.owners(partition)) && !all_catch_up;
+    if (editor.owners(partition).empty() || is_only_reordered) {
+      editor.set_owners(partition, std::move(owners));  // No data needs to be transferred.
+    } else {
+      editor.set_move(partition, Move{partition, MovePhase::kReadOld, std::move(owners)});
+    }
+  }
+  editor.assemble();
+}
+
+RingPlan plan_staged(const ClusterConfig& config) {
+  RingPlan plan;
+  ClusterConfig next = next_config(config);
+  plan.error = apply_staged(&next);
+  if (!plan.error.empty()) {
+    return plan;
+  }
+  const Ring before = ring_after_moves(config);
+  const Ring after = target_ring(ring_after_moves(next), next);
+  std::set<std::string> zones;
+  for (const Member& member : next.members) {
+    if (can_hold(member)) {
+      zones.insert(member.zone);
+    }
+  }
+  for (PartitionIndex partition = 0; partition < after.partition_count(); ++partition) {
+    const auto from = before.owners(partition);
+    const auto to = after.owners(partition);
+    if (!std::ranges::is_permutation(from, to)) {
+      plan.moves.push_back({partition, {from.begin(), from.end()}, {to.begin(), to.end()}});
+    }
+    for (const NodeId node : to) {
+      plan.replicas_to_receive[node] += contains(from, node) ? 0 : 1;
+    }
+    const std::size_t zone_count = zones_of(to, next);
+    const uint32_t wanted = next.replicas_of(partition);
+    if (to.size() < wanted || (zones.size() > 1 && zone_count < wanted)) {
+      plan.crowded.push_back({partition, to.size(), zone_count});
+    }
+  }
+  std::erase_if(plan.replicas_to_receive, [](const auto& entry) { return entry.second == 0; });
+  plan.members = std::move(next.members);
+  return plan;
+}
+
+}  // namespace kindred

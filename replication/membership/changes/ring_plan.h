@@ -1,0 +1,76 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/membership/cluster.h"
+
+// Deterministic functions that plan ring changes. Before calling one that modifies a configuration,
+// increment the configuration's epoch (version number) with next_config(). Each changed partition
+// is marked with that epoch. See docs/design/ring-changes.md.
+
+namespace kindred {
+
+/// Returns a copy of the configuration with its epoch incremented.
+ClusterConfig next_config(const ClusterConfig& config);
+
+/// Returns whether `config` is a valid successor of `before`. It must have the same cluster,
+/// generation and ring size, and no flush timestamp or epoch may decrease. Voters check this.
+bool may_follow(const ClusterConfig& before, const ClusterConfig& config);
+
+/// Finds a member by name, peer address ("host:port") or id (16 hex digits). Returns null if there
+/// is no match or the name is ambiguous.
+const Member* find_named(const ClusterConfig& config, std::string_view text);
+
+/// Formats a change for RING replies, for example "join node1 (127.0.0.1:17001)".
+std::string change_text(const StagedChange& change, const ClusterConfig& config);
+
+/// Applies a change to the member list; a removal also updates the preference lists. Returns an
+/// empty string on success, or changes nothing and returns the error reply without the '-'.
+/// `may_lose` allows removing the only replica of a partition.
+[[nodiscard]] std::string apply_change(const StagedChange& change, bool may_lose,
+                                       ClusterConfig* config);
+/// Stages a change if it is valid after those already staged. Returns errors like apply_change().
+[[nodiscard]] std::string stage_change(const StagedChange& change, ClusterConfig* config);
+/// Applies and clears all staged changes. Returns errors like apply_change().
+[[nodiscard]] std::string apply_staged(ClusterConfig* config);
+
+/// Adds a layer (a separate set of partitions) for each keyspace whose replication factor differs
+/// from that of the partitions that currently hold its keys. The new partitions start with the same
+/// replicas and moves as those partitions. Call this after changing keyspaces. Returns errors like
+/// apply_change().
+[[nodiscard]] std::string add_layers(ClusterConfig* config);
+
+/// Recomputes the assignment of partitions to members, excluding members that are leaving, and
+/// starts a move for each partition whose replicas change. Does nothing while earlier moves are in
+/// progress. Call this last after any change to a configuration.
+void start_moves(ClusterConfig* config);
+
+/// The effect of committing the staged changes, after any moves in progress have finished.
+struct RingPlan {
+  struct PartitionMove {
+    PartitionIndex partition = 0;
+    std::vector<NodeId> from;
+    std::vector<NodeId> to;
+  };
+  /// A partition whose replicas span fewer nodes or zones than its replication factor.
+  struct Crowding {
+    PartitionIndex partition = 0;
+    std::size_t nodes = 0;
+    std::size_t zones = 0;
+  };
+  std::string error;  // Why the changes cannot be committed. If set, the other fields are empty.
+  std::vector<Member> members;
+  std::vector<PartitionMove> moves;  // The partitions whose replicas change, in ascending order.
+  std::map<NodeId, uint32_t>
+      replicas_to_receive;  // The number of replicas that each node receives.
+  /// The partitions that would span too few nodes or, in a cluster with several zones, too few
+  /// zones.
+  std::vector<Crowding> crowded;
+};
+RingPlan plan_staged(const ClusterConfig& config);
+
+}  // namespace kindred

@@ -1,0 +1,83 @@
+#include "replication/membership/clock/clock_sync.h"
+
+#include <cstdlib>
+#include <utility>
+
+namespace kindred {
+namespace {
+
+constexpr uint64_t kOffsetStoreUs = 60'000'000;
+constexpr int64_t kOffsetStoreMs = 10;
+constexpr int64_t kOffsetLargeMs = 500;
+constexpr uint32_t kErrorLargeMs = 250;
+
+}  // namespace
+
+ClockSync::ClockSync(LocalMember self, Liveness& liveness, MembershipPorts& ports,
+                     std::function<void()> persist_offset)
+    : self_(self), liveness_(liveness), ports_(ports), persist_offset_(std::move(persist_offset)) {}
+
+void ClockSync::restore(int64_t offset_ms) {
+  clock_.restore(offset_ms);
+  stored_offset_ms_ = offset_ms;
+}
+
+// Checks whether the cluster clock is ready for use after startup (see knows_time()). As soon as
+// all reachable members have reported their clocks, this computes the clock offset without waiting
+// for the next heartbeat.
+void ClockSync::await_time(LocalTime now) {
+  if (knows_time_) {
+    return;
+  }
+  if (!clock_.is_set() && liveness_.has_heard_clocks()) {
+    update_cluster_clock(now);
+  }
+  knows_time_ = clock_.is_set() || self_.config().members.size() < ClusterClock::kClocksMin ||
+                time_awaited_until_us_ <= now.mono_us;
+}
+
+void ClockSync::update_cluster_clock(LocalTime now) {
+  follow_wall_clock(now);
+  if (clock_.end_heartbeat(liveness_.clock_readings(), self_.config().members.size())) {
+    note_offset(now);
+  }
+  // Call this again because detection of wall clock jumps only starts once the offset has been
+  // measured, which may have just happened.
+  follow_wall_clock(now);
+  if (const bool is_large = clock_.error_ms() > kErrorLargeMs; is_large != is_error_large_) {
+    is_error_large_ = is_large;
+    ports_.log(is_large ? LogLevel::kWarning : LogLevel::kNotice,
+               is_large
+                   ? "The members' clocks disagree by up to " + std::to_string(clock_.error_ms()) +
+                         " ms, so expired locks (SET NX) stay held for twice that long; run NTP on "
+                         "all machines"
+                   : "The members' clocks agree again");
+  }
+}
+
+void ClockSync::follow_wall_clock(LocalTime now) {
+  if (const int64_t jump_ms = clock_.follow(now, self_.config().members.size()); jump_ms != 0) {
+    liveness_.note_clock_jump(jump_ms);
+    note_offset(now);
+  }
+}
+
+void ClockSync::note_offset(LocalTime now) {
+  const int64_t offset_ms = clock_.offset_ms();
+  const bool is_large = std::abs(offset_ms) > kOffsetLargeMs;
+  if (is_large != is_offset_large_) {
+    ports_.log(is_large ? LogLevel::kWarning : LogLevel::kNotice,
+               "This machine's clock is " + std::to_string(-offset_ms) +
+                   " ms off the median of the cluster's clocks");
+    is_offset_large_ = is_large;
+  }
+  const int64_t unstored_ms = std::abs(offset_ms - stored_offset_ms_);
+  const bool is_due = offset_stored_us_ == 0 || offset_stored_us_ + kOffsetStoreUs <= now.mono_us;
+  if (unstored_ms > ClusterClock::kJumpMs || (unstored_ms >= kOffsetStoreMs && is_due)) {
+    stored_offset_ms_ = offset_ms;
+    offset_stored_us_ = now.mono_us;
+    persist_offset_();
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,186 @@
+#include "replication/membership/consensus/config_proposer.h"
+
+#include <algorithm>
+
+#include "replication/base/assert.h"
+#include "replication/causal/bug_bank.h"
+
+namespace kindred {
+namespace {
+
+constexpr uint64_t kResendUs = 100'000;
+constexpr uint64_t kResendUsMax = 1'000'000;
+constexpr uint64_t kPauseUs = 20'000;
+constexpr uint64_t kPauseUsMax = 2'000'000;
+/// If a node has voted for a configuration and does not learn the outcome within this time, it
+/// proposes that configuration itself. A random delay of up to the same length is added, so that
+/// voters do not all propose at once.
+constexpr uint64_t kRecoveryUs = 2'000'000;
+
+}  // namespace
+
+ConfigProposer::ConfigProposer(LocalMember self, Acceptor& acceptor, MembershipPorts& ports,
+                               Callbacks callbacks)
+    : self_(self), acceptor_(acceptor), ports_(ports), callbacks_(std::move(callbacks)) {}
+
+void ConfigProposer::propose(LocalTime now, bool recovers) {
+  if (!callbacks_.is_running() || !self_.is_voter() || attempt_ || self_.is_storing_config() ||
+      now.mono_us < propose_from_us_) {
+    return;
+  }
+  if (!is_own_sent_) {
+    own_proposal_ = callbacks_.compose(now);
+  }
+  const ConfigNumber instance = number_after(self_.config());
+  if (own_proposal_ == nullptr && recovers && acceptor_.instance == instance) {
+    own_proposal_ = acceptor_.cluster_config;
+  }
+  if (own_proposal_ == nullptr) {
+    return;
+  }
+  if (acceptor_.instance == instance) {
+    highest_ballot_number_ = std::max(highest_ballot_number_, acceptor_.promised.number);
+  }
+  const Ballot ballot{highest_ballot_number_ + 1, self_.id()};
+  if (!acceptor_.prepare(instance, ballot)) {
+    return;  // This happens only if a faulty peer has made the ballot number overflow.
+  }
+  ++attempts_;
+  attempt_.emplace(self_.config(), ballot, own_proposal_);
+  resend_pause_us_ = kResendUs;
+  resend_us_ = now.mono_us + resend_pause_us_;
+  callbacks_.persist_vote(
+      Prepared{self_.sender(), instance, ballot, acceptor_.accepted, acceptor_.cluster_config});
+}
+
+void ConfigProposer::receive(const Prepared& prepared) {
+  if (!attempt_ || prepared.instance != attempt_->instance() || self_.is_storing_config()) {
+    return;
+  }
+  const bool is_proposable =
+      prepared.cluster_config == nullptr || may_follow(self_.config(), *prepared.cluster_config);
+  if (!is_proposable) {
+    callbacks_.message_rejected();
+    return;
+  }
+  const Voter voter{prepared.sender.node, prepared.sender.directory};
+  const bool has_majority =
+      attempt_->prepared(voter, prepared.ballot, prepared.accepted, prepared.cluster_config);
+  if (!has_majority) {
+    if (voter.node == self_.id()) {
+      // Send Prepare to the other members only now that our own promise is on disk. Otherwise we
+      // could restart, forget the ballot and reuse it for a different configuration.
+      send_proposal();
+    }
+    return;
+  }
+  is_own_sent_ = is_own_sent_ || attempt_->cluster_config() == own_proposal_;
+  if (!acceptor_.accept(attempt_->instance(), attempt_->ballot(), attempt_->cluster_config())) {
+    abandon();  // This node has since promised a higher ballot.
+    return;
+  }
+  send_proposal();
+  callbacks_.persist_vote(Accepted{self_.sender(), attempt_->instance(), attempt_->ballot()});
+}
+
+void ConfigProposer::receive(const Accepted& accepted) {
+  if (!attempt_ || accepted.instance != attempt_->instance()) {
+    return;
+  }
+  const Voter voter{accepted.sender.node, accepted.sender.directory};
+  if (attempt_->accepted(voter, accepted.ballot)) {
+    const auto chosen = attempt_->cluster_config();  // Copied, because the callback ends the attempt.
+    callbacks_.chosen(chosen);
+  }
+}
+
+void ConfigProposer::receive(const Refused& refused, LocalTime now) {
+  if (!self_.is_member() || refused.instance != number_after(self_.config())) {
+    return;
+  }
+  highest_ballot_number_ = std::max(highest_ballot_number_, refused.promised.number);
+  if (attempt_ && refused.ballot == attempt_->ballot()) {
+    abandon();
+    // Back off exponentially, so that one of two competing proposers succeeds.
+    const uint64_t pause_us = std::min(kPauseUs << std::min<uint64_t>(attempts_, 8), kPauseUsMax);
+    propose_from_us_ = now.mono_us + kPauseUs + ports_.random() % pause_us;
+  }
+}
+
+bool ConfigProposer::config_installed(LocalTime now) {
+  highest_ballot_number_ = 0;
+  attempts_ = 0;
+  propose_from_us_ = 0;
+  schedule_recovery(now);
+  const bool is_own = own_proposal_ != nullptr && *own_proposal_ == self_.config();
+  own_proposal_ = nullptr;
+  is_own_sent_ = false;
+  return is_own;
+}
+
+// Sets a timer after which this node proposes the configuration that it voted for, in case the
+// original proposer never announces the outcome. For example, a leaving member proposes its own
+// removal and exits as soon as that is committed.
+void ConfigProposer::schedule_recovery(LocalTime now) {
+  const bool is_open =
+      acceptor_.cluster_config != nullptr && acceptor_.instance == number_after(self_.config());
+  recover_at_us_ = is_open && !KINDRED_BUG(accepted_left_open)
+                       ? now.mono_us + kRecoveryUs + ports_.random() % kRecoveryUs
+                       : Liveness::kNever;
+}
+
+void ConfigProposer::send_proposal() {
+  KINDRED_ASSERT(attempt_->instance() == number_after(self_.config()),
+                 "A node proposes only the direct successor of its installed configuration.");
+  KINDRED_ASSERT(
+      acceptor_.instance == attempt_->instance() && acceptor_.promised >= attempt_->ballot(),
+      "A proposer records its ballot before sending it, so that it never reuses one.");
+  for (const NodeId node : attempt_->awaited()) {
+    const Member* member = self_.config().find_member(node);
+    if (node == self_.id()) {
+      continue;
+    }
+    if (attempt_->is_accepting()) {
+      ports_.send(member->peer_address, Accept{self_.sender(), attempt_->instance(),
+                                               attempt_->ballot(), attempt_->cluster_config()});
+    } else {
+      ports_.send(member->peer_address,
+                  Prepare{self_.sender(), attempt_->instance(), attempt_->ballot()});
+    }
+  }
+}
+
+void ConfigProposer::abandon() {
+  attempt_.reset();
+  resend_us_ = Liveness::kNever;
+}
+
+void ConfigProposer::tick(LocalTime now) {
+  if (attempt_ && resend_us_ <= now.mono_us) {
+    resend_pause_us_ = std::min(2 * resend_pause_us_, kResendUsMax);
+    resend_us_ = now.mono_us + resend_pause_us_;
+    const bool is_own_promise_synced = attempt_->is_accepting() || attempt_->answered() > 0;
+    if (is_own_promise_synced) {
+      send_proposal();
+    }
+  }
+  if (propose_from_us_ != 0 && propose_from_us_ <= now.mono_us) {
+    propose_from_us_ = 0;
+    propose(now);
+  }
+  if (scheduled_us_ <= now.mono_us) {
+    scheduled_us_ = Liveness::kNever;
+    propose(now);
+  }
+  if (recover_at_us_ <= now.mono_us) {
+    schedule_recovery(now);
+    propose(now, true);
+  }
+}
+
+uint64_t ConfigProposer::next_deadline_us() const {
+  return std::min({resend_us_, propose_from_us_ != 0 ? propose_from_us_ : Liveness::kNever,
+                   scheduled_us_, recover_at_us_});
+}
+
+}  // namespace kindred

@@ -1,0 +1,181 @@
+#include "replication/membership/consensus/config_sync.h"
+
+#include <algorithm>
+#include <utility>
+#include "replication/base/assert.h"
+
+namespace kindred {
+namespace {
+
+constexpr uint64_t kForeignAnswerUs = 1'000'000;
+constexpr uint64_t kConfigRequestIntervalUs = 100'000;
+
+/// Returns whether the history of `later`, a configuration that follows a forced removal, includes
+/// `ours`. If it does not, the forced removal discarded changes that this node has applied.
+bool descends_from(const ClusterConfig& later, const ClusterConfig& ours) {
+  return std::ranges::any_of(later.ancestors, [&](const Ancestor& ancestor) {
+    return ancestor.generation == ours.generation && ancestor.epoch >= ours.epoch;
+  });
+}
+
+bool share_tag_key(const ClusterConfig& a, const ClusterConfig& b) {
+  return std::ranges::any_of(a.tag_keys, [&](const TagKey& key) {
+    return std::ranges::find(b.tag_keys, key) != b.tag_keys.end();
+  });
+}
+
+std::shared_ptr<const ClusterConfig> without_secrets(const ClusterConfig& config) {
+  auto stripped = std::make_shared<ClusterConfig>(config);
+  stripped->tag_keys.clear();
+  stripped->users.clear();
+  return stripped;
+}
+
+}  // namespace
+
+ConfigSync::ConfigSync(Address own_address, RecordStore& store, const Liveness& liveness,
+                       ConfigProposer& proposer, MembershipPorts& ports, MembershipMetrics& metrics,
+                       Install install)
+    : own_address_(std::move(own_address)),
+      store_(store),
+      self_(store.view()),
+      liveness_(liveness),
+      proposer_(proposer),
+      ports_(ports),
+      metrics_(metrics),
+      install_(std::move(install)) {}
+
+void ConfigSync::offer_config(const Address& to, bool with_secrets) {
+  ports_.send(to, ConfigOffer{self_.sender(),
+                              with_secrets ? store_.installed() : without_secrets(self_.config())});
+}
+
+void ConfigSync::broadcast_config(const std::shared_ptr<const ClusterConfig>& config) {
+  for (const Member& member : config->members) {
+    if (member.id != self_.id()) {
+      ports_.send(member.peer_address, ConfigOffer{self_.sender(), config});
+    }
+  }
+  std::shared_ptr<const ClusterConfig> stripped;
+  for (const Member& member : self_.config().members) {
+    if (member.id != self_.id() && config->find_member(member.id) == nullptr) {
+      stripped = stripped != nullptr ? stripped : without_secrets(*config);
+      ports_.send(member.peer_address, ConfigOffer{self_.sender(), stripped});
+    }
+  }
+}
+
+void ConfigSync::answer_foreign(const Address& from, LocalTime now) {
+  ++metrics_.foreign_messages;
+  if (foreign_answered_us_ != 0 && now.mono_us < foreign_answered_us_ + kForeignAnswerUs) {
+    return;
+  }
+  foreign_answered_us_ = now.mono_us;
+  ports_.log(LogLevel::kWarning,
+             "Refused a message from a member of another cluster at " + address_text(from));
+  // Send our configuration without its secrets, so that the sender can detect whether both clusters
+  // list its address.
+  offer_config(from, false);
+}
+
+void ConfigSync::request_config(const Address& from, LocalTime now) {
+  if (config_requested_us_ == 0 || config_requested_us_ + kConfigRequestIntervalUs <= now.mono_us) {
+    config_requested_us_ = now.mono_us;
+    ports_.send(from, ConfigRequest{self_.sender()});
+  }
+}
+
+void ConfigSync::request_if_newer(const Address& from, const ConfigVersion& theirs, LocalTime now) {
+  if (number_of(theirs) > number_of(*store_.record().cluster_config)) {
+    request_config(from, now);
+  }
+}
+
+void ConfigSync::receive(const Address& from, const ConfigOffer& offer, LocalTime now) {
+  const ClusterConfig& offered = *offer.cluster_config;
+  if (offered.cluster_id == self_.config().cluster_id) {
+    // Accept configurations only from members. We may not know a sender that joined recently, so
+    // the proof of membership is that its configuration contains one of our secret signing keys.
+    const bool lists_this = offered.find_member(self_.id()) != nullptr;
+    const bool has_key = lists_this && share_tag_key(offered, self_.config());
+    // A configuration that removes this node carries no secret keys, so we must recognize the
+    // sender instead. A node that cannot vote yet may have a member list so old that all node ids
+    // have changed, so it also recognizes senders by address.
+    const bool knows_sender =
+        liveness_.find(offer.sender.node) != nullptr ||
+        (!self_.is_voter() && self_.config().find_peer_address(from) != nullptr);
+    if (lists_this ? !has_key : !knows_sender) {
+      ++metrics_.rejected_messages;
+    } else {
+      accept_config(offer.cluster_config);
+    }
+    return;
+  }
+  if (offered.find_peer_address(own_address_) != nullptr) {
+    store_.fail("two clusters list this node's address " + address_text(own_address_) +
+                ": cluster " + id_text(self_.config().cluster_id) +
+                ", whose data this directory holds, and " + id_text(offered.cluster_id) +
+                ", found at " + address_text(from) + "; stop one of them and wipe its directories");
+    return;
+  }
+  answer_foreign(from, now);
+}
+
+void ConfigSync::accept_config(std::shared_ptr<const ClusterConfig> offered) {
+  const ClusterConfig& ours = *store_.record().cluster_config;
+  if (number_of(*offered) <= number_of(ours)) {
+    return;
+  }
+  const Member* listed = offered->find_member(self_.id());
+  if (listed == nullptr) {
+    NodeRecord empty;
+    empty.node_id = ports_.random();
+    empty.directory_id = ports_.random();
+    empty.name = store_.record().name;
+    proposer_.abandon();
+    store_.leave(std::move(empty), false,
+                 "This node was removed from cluster " + id_text(offered->cluster_id) +
+                     " as of epoch " + std::to_string(offered->epoch) +
+                     "; if restarted, it will erase its data and start as a new node");
+  } else if (offered->generation != ours.generation && !descends_from(*offered, ours)) {
+    // A forced removal has discarded changes that we applied, so restart without data. Forgetting
+    // our Paxos votes while keeping the directory id is safe, because we have never voted in the
+    // generation that the removal started.
+    NodeRecord empty = store_.record();
+    empty.cluster_config = std::move(offered);
+    empty.acceptor = {};
+    empty.replicas_bootstrapping = true;
+    proposer_.abandon();
+    store_.leave(
+        std::move(empty), true,
+        "A forced removal in cluster " + id_text(self_.config().cluster_id) +
+            " overrode this node's cluster configuration; erasing local data and restarting");
+  } else if (listed->peer_address != own_address_) {
+    ++metrics_.rejected_messages;
+  } else {
+    store_config(std::move(offered), false);
+  }
+}
+
+void ConfigSync::store_config(std::shared_ptr<const ClusterConfig> config, bool should_broadcast) {
+  proposer_.abandon();
+  const ClusterConfig& newest = *store_.record().cluster_config;
+  KINDRED_ASSERT(config->generation != newest.generation || config->epoch > newest.epoch,
+                 "Only a forced removal can replace a configuration with one that is not newer.");
+  const Member& listed = *config->find_member(self_.id());
+  if (listed.directory != store_.record().directory_id && self_.is_voter()) {
+    // A process with a different data directory has acted as this member and may have acknowledged
+    // writes that we lack, so our replicas must copy their data from peers again.
+    store_.record().replicas_bootstrapping = true;
+  }
+  store_.record().cluster_config = config;
+  store_.record().acceptor = {};
+  store_.persist([this, config = std::move(config), should_broadcast](LocalTime now) {
+    install_(config, now);
+    if (should_broadcast) {
+      broadcast_config(config);
+    }
+  });
+}
+
+}  // namespace kindred

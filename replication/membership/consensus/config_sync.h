@@ -1,0 +1,56 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+
+#include "replication/membership/consensus/config_proposer.h"
+#include "replication/membership/gossip/liveness.h"
+#include "replication/membership/record_store.h"
+
+namespace kindred {
+
+/// Spreads committed cluster configurations between members. It sends this node's configuration to
+/// peers that are behind, and fetches, checks and stores newer ones. The node must be a member.
+class ConfigSync {
+ public:
+  /// Puts a newer configuration into effect once it is on disk.
+  using Install = std::function<void(std::shared_ptr<const ClusterConfig>, LocalTime)>;
+
+  /// The references must outlive this object.
+  ConfigSync(Address own_address, RecordStore& store, const Liveness& liveness,
+             ConfigProposer& proposer, MembershipPorts& ports, MembershipMetrics& metrics,
+             Install install);
+
+  /// Sends the installed configuration. Only members may get its signing keys and ACL users.
+  void offer_config(const Address& to, bool with_secrets);
+  /// Sends a new configuration to its members, and to the nodes that it removes.
+  void broadcast_config(const std::shared_ptr<const ClusterConfig>& config);
+  /// Refuses a message from a member of another cluster.
+  void answer_foreign(const Address& from, LocalTime now);
+
+  /// Asks a peer for its configuration, unless a request was sent very recently.
+  void request_config(const Address& from, LocalTime now);
+  void request_if_newer(const Address& from, const ConfigVersion& theirs, LocalTime now);
+  /// Handles an offer whose configuration has passed is_valid().
+  void receive(const Address& from, const ConfigOffer& offer, LocalTime now);
+  /// Stores a committed configuration if it is newer than ours. If it removes this node, the node
+  /// leaves the cluster instead.
+  void accept_config(std::shared_ptr<const ClusterConfig> offered);
+  /// Writes a configuration that lists this node to disk, and then installs it.
+  void store_config(std::shared_ptr<const ClusterConfig> config, bool should_broadcast);
+
+ private:
+  Address own_address_;
+  RecordStore& store_;
+  LocalMember self_;
+  const Liveness& liveness_;
+  ConfigProposer& proposer_;
+  MembershipPorts& ports_;
+  MembershipMetrics& metrics_;
+  Install install_;
+  uint64_t foreign_answered_us_ = 0;
+  uint64_t config_requested_us_ = 0;
+};
+
+}  // namespace kindred

@@ -1,0 +1,172 @@
+#include "replication/membership/flush/flush_coordinator.h"
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "replication/membership/changes/key_edits.h"
+
+namespace kindred {
+
+FlushCoordinator::FlushCoordinator(LocalMember self, const Liveness& liveness,
+                                   const ClusterClock& clock, MembershipPorts& ports,
+                                   uint32_t timeout_ms, SubmitChange submit)
+    : self_(self),
+      liveness_(liveness),
+      clock_(clock),
+      ports_(ports),
+      timeout_us_(uint64_t{timeout_ms} * 1000),
+      submit_(std::move(submit)),
+      flushes_(ports) {}
+
+void FlushCoordinator::begin(FlushToken token, DatabaseSet databases, LocalTime now) {
+  std::vector<NodeId> live = {self_.id()};
+  for (const MemberView& member : liveness_.views()) {
+    if (member.is_up) {
+      live.push_back(member.id);
+    }
+  }
+  if (live.size() < self_.config().members.size() / 2 + 1) {
+    ports_.flush_done(token,
+                      "NOMAJORITY " + flush_command_name(databases) + " needs a majority of the " +
+                          std::to_string(self_.config().members.size()) +
+                          " members, up=" + std::to_string(live.size()) + ", nothing was flushed");
+    return;
+  }
+  const FlushId id = ports_.random();
+  const uint64_t deadline_us = now.mono_us + timeout_us_;
+  if (!flushes_.begin(id, token, databases, std::move(live), deadline_us)) {
+    ports_.flush_done(token, "TRYAGAIN too many flushes are in progress, nothing was flushed");
+    return;
+  }
+  for (const MemberView& member : liveness_.views()) {
+    if (member.is_up) {
+      ports_.send(member.peer_address, StampQuery{self_.sender(), id});
+    }
+  }
+  collect_stamp({false, {}, id});
+}
+
+void FlushCoordinator::receive(const Address& from, const StampQuery& query) {
+  collect_stamp({false, from, query.flush_id});
+}
+
+void FlushCoordinator::receive(const StampAnswer& answer, LocalTime now) {
+  take_stamp_answer(answer.flush_id, answer.sender.node, answer.highest, answer.cluster_ms, now);
+}
+
+void FlushCoordinator::receive(const Address& from, const Flush& flush) {
+  await_flush({from, flush.flush_id, flush.flush_stamp});
+}
+
+void FlushCoordinator::receive(const FlushAck& ack) {
+  flushes_.acknowledged(ack.flush_id, ack.sender.node);
+}
+
+void FlushCoordinator::config_installed() {
+  for (const AwaitedFlush& awaited : std::exchange(awaited_flushes_, {})) {
+    await_flush(awaited);
+  }
+}
+
+void FlushCoordinator::member_down(NodeId member, LocalTime now) {
+  const std::vector<Flushes::Collected> collected = flushes_.member_down(member);
+  for (const Flushes::Collected& each : collected) {
+    commit_flush(each, now);
+  }
+}
+
+void FlushCoordinator::tick(LocalTime now) {
+  flushes_.expire(now.mono_us);
+}
+
+void FlushCoordinator::stamp_collected(StampToken token, Stamp highest, LocalTime now) {
+  const auto at = pending_stamps_.find(token);
+  if (at == pending_stamps_.end()) {
+    return;
+  }
+  const PendingStamp pending = std::move(at->second);
+  pending_stamps_.erase(at);
+  answer_collected(pending, highest, now);
+}
+
+void FlushCoordinator::collect_stamp(PendingStamp pending) {
+  if (pending_stamps_.size() >= kPendingStampsMax) {
+    // Drop the oldest query to bound memory use. The flush that sent it will time out.
+    pending_stamps_.erase(pending_stamps_.begin());
+  }
+  const StampToken token = ++last_stamp_token_;
+  pending_stamps_.emplace(token, std::move(pending));
+  ports_.collect_stamp(token);
+}
+
+void FlushCoordinator::answer_collected(const PendingStamp& pending, Stamp highest, LocalTime now) {
+  const bool is_ours = pending.from.host.empty();
+  if (pending.is_barrier) {
+    if (is_ours) {
+      flushes_.acknowledged(pending.flush_id, self_.id());
+    } else {
+      ports_.send(pending.from, FlushAck{self_.sender(), pending.flush_id});
+    }
+    return;
+  }
+  highest = std::max(highest, self_.config().flush_stamp);
+  const uint64_t now_ms = clock_.setting().cluster_ms(now);
+  if (is_ours) {
+    take_stamp_answer(pending.flush_id, self_.id(), highest, now_ms, now);
+  } else {
+    ports_.send(pending.from, StampAnswer{self_.sender(), pending.flush_id, highest, now_ms});
+  }
+}
+
+void FlushCoordinator::take_stamp_answer(FlushId id, NodeId member, Stamp highest,
+                                         uint64_t cluster_ms, LocalTime now) {
+  const auto collected = flushes_.stamp_answered(id, member, highest, cluster_ms);
+  if (collected) {
+    commit_flush(*collected, now);
+  }
+}
+
+void FlushCoordinator::commit_flush(const Flushes::Collected& collected, LocalTime now) {
+  PendingConfigChange flush;
+  flush.deadline_us = now.mono_us + timeout_us_;
+  // Each member acknowledges the flush once its configuration's `flush_stamp` has reached this
+  // value. The value can exceed this flush's own timestamp if a flush of another database commits
+  // first.
+  const auto awaited = std::make_shared<Stamp>(collected.flush_stamp);
+  flush.apply = [collected, awaited](ClusterConfig* next) -> std::string {
+    flush_databases(collected.databases, collected.flush_stamp, next);
+    *awaited = next->databases.empty() ? collected.flush_stamp : next->flush_stamp;
+    return {};
+  };
+  flush.done = [this, collected, awaited](std::string_view error, uint64_t /*epoch*/) {
+    flush_committed(collected.id, *awaited, error);
+  };
+  submit_(std::move(flush), now);
+}
+
+void FlushCoordinator::flush_committed(FlushId id, Stamp flush_stamp, std::string_view error) {
+  const std::vector<NodeId> members = flushes_.committed(id, error);
+  for (const NodeId member : members) {
+    const MemberView* view = liveness_.find(member);
+    if (member == self_.id()) {
+      await_flush({{}, id, flush_stamp});
+    } else if (view != nullptr) {
+      ports_.send(view->peer_address, Flush{self_.sender(), id, flush_stamp});
+    }
+  }
+}
+
+// Acknowledges a flush once all local shards have applied it. To find out when, this sends each
+// shard a timestamp query. A shard handles messages in order, so its reply proves that it has
+// applied the configuration that contains the flush.
+void FlushCoordinator::await_flush(const AwaitedFlush& awaited) {
+  if (self_.config().flush_stamp >= awaited.flush_stamp) {
+    collect_stamp({true, awaited.from, awaited.id});
+  } else if (awaited_flushes_.size() < kPendingStampsMax) {
+    awaited_flushes_.push_back(awaited);
+  }
+}
+
+}  // namespace kindred

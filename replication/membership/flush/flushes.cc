@@ -1,0 +1,140 @@
+#include "replication/membership/flush/flushes.h"
+
+#include <algorithm>
+#include <iterator>
+#include <utility>
+
+#include "replication/causal/dot.h"
+
+namespace kindred {
+
+bool Flushes::begin(FlushId id, FlushToken token, DatabaseSet databases,
+                    std::vector<NodeId> members, uint64_t deadline_us) {
+  if (states_.size() >= kFlushesMax || states_.contains(id)) {
+    return false;
+  }
+  State& state = states_[id];
+  state.token = token;
+  state.databases = databases;
+  state.deadline_us = deadline_us;
+  state.members.insert(members.begin(), members.end());
+  state.awaited = state.members;
+  return true;
+}
+
+std::optional<Flushes::Collected> Flushes::stamp_answered(FlushId id, NodeId member, Stamp highest,
+                                                          uint64_t cluster_ms) {
+  const auto at = states_.find(id);
+  if (at == states_.end() || at->second.phase != Phase::kCollecting ||
+      at->second.awaited.erase(member) == 0) {
+    return std::nullopt;
+  }
+  State& state = at->second;
+  state.highest = std::max(state.highest, highest);
+  state.clock_least_ms = std::min(state.clock_least_ms, cluster_ms);
+  state.clock_most_ms = std::max({state.clock_most_ms, cluster_ms, stamp_unix_ms(highest)});
+  return end_collection(at);
+}
+
+std::optional<Flushes::Collected> Flushes::end_collection(States::iterator at) {
+  State& state = at->second;
+  if (!state.awaited.empty()) {
+    return std::nullopt;
+  }
+  if (state.clock_most_ms - state.clock_least_ms > kClockSkewMsMax) {
+    ports_.flush_done(state.token,
+                      "ERR " + flush_command_name(state.databases) +
+                          " refused: the members' clocks or write timestamps are more than a day "
+                          "apart, nothing was flushed");
+    states_.erase(at);
+    return std::nullopt;
+  }
+  state.phase = Phase::kCommitting;
+  // One millisecond past the fastest clock is above any timestamp that a member has issued.
+  return Collected{at->first, std::max(state.highest + 1, stamp_at_ms(state.clock_most_ms + 1)),
+                   state.databases};
+}
+
+std::vector<NodeId> Flushes::committed(FlushId id, std::string_view error) {
+  const auto at = states_.find(id);
+  if (at == states_.end() || at->second.phase != Phase::kCommitting) {
+    return {};
+  }
+  State& state = at->second;
+  if (!error.empty()) {
+    ports_.flush_done(state.token, error);
+    states_.erase(at);
+    return {};
+  }
+  state.phase = Phase::kAwaiting;
+  state.awaited = state.members;
+  return {state.members.begin(), state.members.end()};
+}
+
+void Flushes::acknowledged(FlushId id, NodeId member) {
+  const auto at = states_.find(id);
+  if (at == states_.end() || at->second.phase != Phase::kAwaiting ||
+      at->second.awaited.erase(member) == 0 || !at->second.awaited.empty()) {
+    return;
+  }
+  ports_.flush_done(at->second.token, {});
+  states_.erase(at);
+}
+
+std::vector<Flushes::Collected> Flushes::member_down(NodeId member) {
+  std::vector<Collected> collected;
+  for (auto at = states_.begin(); at != states_.end();) {
+    const auto next = std::next(at);
+    State& state = at->second;
+    state.members.erase(member);
+    if (state.awaited.erase(member) != 0 && state.awaited.empty()) {
+      if (state.phase == Phase::kAwaiting) {
+        ports_.flush_done(state.token, {});
+        states_.erase(at);
+      } else if (const auto each = end_collection(at)) {
+        collected.push_back(*each);
+      }
+    }
+    at = next;
+  }
+  return collected;
+}
+
+void Flushes::expire(uint64_t mono_us) {
+  for (auto at = states_.begin(); at != states_.end();) {
+    at = at->second.deadline_us <= mono_us ? fail(at) : std::next(at);
+  }
+}
+
+uint64_t Flushes::next_deadline_us() const {
+  uint64_t next = UINT64_MAX;
+  for (const auto& [id, state] : states_) {
+    next = std::min(next, state.deadline_us);
+  }
+  return next;
+}
+
+Flushes::States::iterator Flushes::fail(States::iterator at) {
+  const State& state = at->second;
+  const std::string needed = std::to_string(state.members.size());
+  const std::string seen = std::to_string(state.members.size() - state.awaited.size());
+  std::string error;
+  switch (state.phase) {
+    case Phase::kCollecting:
+      error = "NOREPLICAS " + flush_command_name(state.databases) + " needs all " + needed +
+              " live members, answered=" + seen + ", nothing was flushed";
+      break;
+    case Phase::kCommitting:
+      error = "NOQUORUM " + flush_command_name(state.databases) +
+              " needs a majority of the members, it may still take effect";
+      break;
+    case Phase::kAwaiting:
+      error = "NOQUORUM " + flush_command_name(state.databases) + " needs all " + needed +
+              " live members, acked=" + seen + ", it may still take effect";
+      break;
+  }
+  ports_.flush_done(state.token, error);
+  return states_.erase(at);
+}
+
+}  // namespace kindred

@@ -1,0 +1,101 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <set>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/membership/formation/formation.h"
+#include "replication/membership/formation/joiner.h"
+#include "replication/membership/record_store.h"
+#include "replication/membership/settings.h"
+
+namespace kindred {
+
+/// Finds this node's cluster at startup. It resumes the stored membership, or exchanges Hello
+/// messages with the seeds until it can form or join a cluster. Formation makes the decisions, and
+/// this class performs the disk writes and sends the messages. See docs/design/cluster-formation.md.
+class Discovery {
+ public:
+  /// Receives the node's first cluster configuration once that is on disk.
+  using Found = std::function<void(std::shared_ptr<const ClusterConfig>, LocalTime)>;
+
+  /// The references must outlive this object.
+  Discovery(const MembershipConfig& settings, RecordStore& store, MembershipPorts& ports,
+            MembershipMetrics& metrics, Found found);
+
+  /// Call this once the RecordStore is open.
+  void start(LocalTime now);
+  /// Returns whether new node and directory ids are being written to disk. Peers must not learn
+  /// them before that.
+  bool is_storing_identity() const { return phase_ == Phase::kStoringIdentity; }
+  /// Returns whether the node is still looking for a cluster.
+  bool is_forming() const {
+    return store_.is_running() && (phase_ == Phase::kFormation || phase_ == Phase::kStoringPromise);
+  }
+  std::string_view waiting_reason() const { return waiting_reason_; }
+
+  /// Answers a Hello. Returns true if this node is a member and the sender is a valid node outside
+  /// its cluster, which the caller must then greet or refuse.
+  [[nodiscard]] bool receive(const Address& from, const Hello& hello, LocalTime now);
+  /// Handles a valid configuration that arrives before this node is a member.
+  void receive(const Address& from, const ConfigOffer& offer, LocalTime now);
+  void receive(const JoinReply& reply) { joiner_.receive(reply); }
+  /// These require is_forming().
+  void link_up(const Address& address, LocalTime now);
+  void link_down(const Address& address) { formation_->lost(address); }
+
+  void greet(const Address& to) { send_hello(to, to, false); }
+  /// Implements RING JOIN on a node that is not a member. `member` is a member's peer address.
+  void request_join(ChangeToken token, const std::string& member, bool commit_now, LocalTime now);
+
+  /// For a short time after becoming a member, greets the seeds that are not members, to detect
+  /// whether they belong to a different cluster.
+  void check_seeds(LocalTime now);
+  bool has_unchecked_seeds() const { return !unchecked_seeds_.empty(); }
+
+  void tick(LocalTime now);
+  uint64_t next_deadline_us() const;
+
+ private:
+  enum class Phase { kStoringIdentity, kFormation, kStoringPromise, kFound };
+
+  Member self_as_member() const;
+  void begin_identity();
+  void resume_member(LocalTime now);
+  void begin_formation(LocalTime now);
+  void greet_seeds(LocalTime now);
+  void send_hello(const Address& to, const Address& dialed, bool is_reply);
+  void receive_own_hello(const Hello& hello, LocalTime now);
+  void decide_formation(LocalTime now);
+  void store_promise(const Promise& promise);
+  void note_waiting(const std::string& reason, LocalTime now);
+  void form_cluster(std::vector<Member> members);
+  void wait_to_join(const Address& from, const ConfigOffer& offer, LocalTime now);
+  void adopt(const std::shared_ptr<const ClusterConfig>& config, const Member& listed);
+  void finish(std::shared_ptr<const ClusterConfig> config, LocalTime now);
+
+  const MembershipConfig& settings_;
+  RecordStore& store_;
+  LocalMember self_;
+  MembershipPorts& ports_;
+  MembershipMetrics& metrics_;
+  Found found_;
+
+  Phase phase_ = Phase::kStoringIdentity;
+  std::optional<Formation> formation_;
+  Joiner joiner_;
+  /// The node whose cluster this node has promised to join, as last synced to disk.
+  Promise synced_promise_;
+  uint64_t next_hello_us_ = 0;
+  std::string waiting_reason_;
+  uint64_t waiting_logged_us_ = 0;
+  std::set<Address> unchecked_seeds_;
+  uint64_t seeds_checked_until_us_ = 0;
+};
+
+}  // namespace kindred

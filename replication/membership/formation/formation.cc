@@ -1,0 +1,251 @@
+#include "replication/membership/formation/formation.h"
+
+#include <algorithm>
+#include <deque>
+#include <iterator>
+#include <utility>
+
+namespace kindred {
+namespace {
+
+std::string node_text(const Member& member) {
+  return "node " + id_text(member.id) + " at " + address_text(member.peer_address);
+}
+
+bool is_bound(const Hello& hello) {
+  return !hello.promised_to.is_none();
+}
+
+Promise promise_for(const Hello& hello) {
+  return {hello.member.id, hello.member.directory, hello.member.peer_address};
+}
+
+}  // namespace
+
+Formation::Formation(Member self, std::vector<Address> seeds)
+    : self_(std::move(self)), configured_seeds_(std::move(seeds)) {
+  own_addresses_.insert(self_.peer_address);
+}
+
+void Formation::found_self_at(const Address& address) {
+  if (own_addresses_.size() < kSeedsMax) {
+    own_addresses_.insert(address);
+    peers_.erase(address);
+  }
+}
+
+void Formation::heard(const Address& address, const Hello& hello, uint64_t mono_us) {
+  const auto known = peers_.find(address);
+  if (is_superseded(hello.sender.directory) ||
+      (known == peers_.end() && !should_contact(address, mono_us))) {
+    return;
+  }
+  if (known != peers_.end()) {
+    const DirectoryId before = known->second.hello.sender.directory;
+    if (before != hello.sender.directory && superseded_.size() < kAddressesMax) {
+      superseded_.insert(before);
+    }
+  }
+  peers_[address] = {hello, mono_us, true};
+}
+
+void Formation::lost(const Address& address) {
+  const auto known = peers_.find(address);
+  if (known != peers_.end()) {
+    known->second.is_fresh = false;
+  }
+}
+
+void Formation::watch(const Promise& promise) {
+  promised_address_ = promise.address;
+}
+
+void Formation::renew(NodeId node, DirectoryId directory) {
+  self_.id = node;
+  self_.directory = directory;
+  promised_address_ = {};
+}
+
+std::vector<Address> Formation::addresses_to_contact(uint64_t mono_us) const {
+  std::set<Address> addresses = closure(mono_us).addresses;
+  if (promised_address_.port != 0 && !is_self(promised_address_)) {
+    addresses.insert(promised_address_);
+  }
+  return {addresses.begin(), addresses.end()};
+}
+
+std::vector<Address> Formation::seeds() const {
+  std::vector<Address> others;
+  std::ranges::copy_if(configured_seeds_, std::back_inserter(others),
+                       [this](const Address& seed) { return !is_self(seed); });
+  return others;
+}
+
+bool Formation::should_contact(const Address& address, uint64_t mono_us) const {
+  return (address == promised_address_ && !is_self(address)) ||
+         closure(mono_us).addresses.contains(address);
+}
+
+bool Formation::is_node_of_closure(NodeId node, uint64_t mono_us) const {
+  return closure(mono_us).nodes.contains(node);
+}
+
+bool Formation::is_self(const Address& address) const {
+  return own_addresses_.contains(address);
+}
+
+const Hello* Formation::fresh_hello(const Address& address, uint64_t mono_us) const {
+  const auto known = peers_.find(address);
+  if (known == peers_.end() || !known->second.is_fresh ||
+      known->second.heard_us + kFreshUsMax < mono_us) {
+    return nullptr;
+  }
+  return &known->second.hello;
+}
+
+Formation::Closure Formation::closure(uint64_t mono_us) const {
+  Closure closure;
+  std::deque<const Address*> to_visit;
+  const auto visit_later = [&](const std::vector<Address>& seeds) {
+    for (const Address& seed : seeds) {
+      if (!is_self(seed) && closure.addresses.size() < kAddressesMax) {
+        const auto [at, is_new] = closure.addresses.insert(seed);
+        if (is_new) {
+          to_visit.push_back(&*at);
+        }
+      }
+    }
+  };
+  visit_later(configured_seeds_);
+  for (; !to_visit.empty(); to_visit.pop_front()) {
+    const Hello* hello = fresh_hello(*to_visit.front(), mono_us);
+    if (hello == nullptr) {
+      closure.unheard.push_back(*to_visit.front());
+    } else if (closure.nodes.emplace(hello->member.id, hello).second) {
+      visit_later(hello->seeds);
+    }
+  }
+  closure.is_too_large = closure.addresses.size() >= kAddressesMax;
+  return closure;
+}
+
+std::string Formation::defect(const Closure& closure) const {
+  if (closure.is_too_large) {
+    return "the seeds and their seeds name more than " + std::to_string(kAddressesMax - 1) +
+           " nodes";
+  }
+  if (!closure.unheard.empty()) {
+    std::string names;
+    for (const Address& address : closure.unheard) {
+      names += (names.empty() ? "" : ", ") + address_text(address);
+    }
+    return "no answer yet from " + names;
+  }
+  std::map<Address, const Member*> announced{{self_.peer_address, &self_}};
+  for (const auto& [id, hello] : closure.nodes) {
+    if (hello->sender.cluster != 0) {
+      return node_text(hello->member) + " is in cluster " + id_text(hello->sender.cluster) +
+             "; waiting for its cluster configuration";
+    }
+    if (!announced.emplace(hello->member.peer_address, &hello->member).second || id == self_.id) {
+      return "two nodes announce themselves as " + node_text(hello->member);
+    }
+  }
+  return {};
+}
+
+PromiseBinding Formation::binding(const ClusterConfig& config, const Promise& promised_to,
+                                  uint64_t mono_us) const {
+  const Member* holder = config.find_member(promised_to.node);
+  if (promised_to.is_none()) {
+    return PromiseBinding::kNone;
+  }
+  if (promised_to.cluster == config.cluster_id ||
+      (holder != nullptr && holder->directory == promised_to.directory)) {
+    return PromiseBinding::kToCluster;
+  }
+  const Hello* at_promised_address = fresh_hello(promised_to.address, mono_us);
+  if (at_promised_address == nullptr) {
+    return PromiseBinding::kElsewhere;
+  }
+  if (at_promised_address->sender.cluster != 0) {
+    return at_promised_address->sender.cluster == config.cluster_id ? PromiseBinding::kToCluster
+                                                                    : PromiseBinding::kElsewhere;
+  }
+  const bool never_forms = at_promised_address->member.directory != promised_to.directory ||
+                           is_bound(*at_promised_address);
+  return never_forms ? PromiseBinding::kNone : PromiseBinding::kElsewhere;
+}
+
+FormationDecision Formation::decide(const Promise& promised_to, uint64_t mono_us) const {
+  const Closure around = closure(mono_us);
+  if (std::string reason = defect(around); !reason.empty()) {
+    return FormationWait{std::move(reason)};
+  }
+  return promised_to.is_none() ? decide_unbound(around)
+                               : decide_bound(around, promised_to, mono_us);
+}
+
+FormationDecision Formation::decide_unbound(const Closure& closure) const {
+  for (const auto& [id, hello] : closure.nodes) {
+    if (id < self_.id && !is_bound(*hello)) {
+      return FormationPromise{promise_for(*hello)};
+    }
+  }
+  FormationReady ready{{self_}};
+  for (const auto& [id, hello] : closure.nodes) {
+    const Promise& promise = hello->promised_to;
+    if (promise.node != self_.id || promise.directory != self_.directory) {
+      return FormationWait{"no agreement to form the cluster yet from " + node_text(hello->member)};
+    }
+    ready.members.push_back(hello->member);
+  }
+  return ready;
+}
+
+FormationDecision Formation::decide_bound(const Closure& closure, const Promise& promised_to,
+                                          uint64_t mono_us) const {
+  const auto held = std::ranges::find_if(closure.nodes, [&](const auto& entry) {
+    return entry.second->member.directory == promised_to.directory;
+  });
+  if (held != closure.nodes.end()) {
+    if (is_bound(*held->second)) {
+      // The node that we promised to join has itself promised to join another node. It will
+      // therefore never form a cluster, and we may choose again.
+      return move_promise(closure);
+    }
+    return FormationWait{node_text(held->second->member) +
+                         " will form the cluster once all nodes have agreed"};
+  }
+  const Hello* at_promised_address = fresh_hello(promised_to.address, mono_us);
+  if (at_promised_address == nullptr || at_promised_address->sender.cluster != 0) {
+    return FormationWait{"this node agreed to join node " + id_text(promised_to.node) + " at " +
+                         address_text(promised_to.address) +
+                         ", which does not answer; start it, or wipe this node's data directory if "
+                         "it is permanently gone"};
+  }
+  if (at_promised_address->member.directory == promised_to.directory) {
+    return is_bound(*at_promised_address)
+               ? move_promise(closure)
+               : FormationWait{node_text(at_promised_address->member) +
+                               ", which this node agreed to join, is no longer among the seeds"};
+  }
+  // The node that we promised to join has lost its data directory, so we may choose again.
+  return move_promise(closure);
+}
+
+FormationDecision Formation::move_promise(const Closure& closure) const {
+  for (const auto& [id, hello] : closure.nodes) {
+    if (!is_bound(*hello)) {
+      return FormationPromise{promise_for(*hello)};
+    }
+  }
+  if (closure.nodes.empty() || self_.id < closure.nodes.begin()->first) {
+    return FormationRenewal{};
+  }
+  return FormationWait{"the node chosen to form the cluster is gone; " +
+                       node_text(closure.nodes.begin()->second->member) +
+                       " will restart cluster formation"};
+}
+
+}  // namespace kindred

@@ -1,0 +1,120 @@
+#pragma once
+
+#include <cstdint>
+#include <map>
+#include <set>
+#include <string>
+#include <variant>
+#include <vector>
+
+#include "replication/membership/messages.h"
+
+namespace kindred {
+
+/// The decision to keep waiting. `reason` explains the wait to the operator.
+struct FormationWait {
+  std::string reason;
+};
+/// The decision to let another node form the cluster, and to promise to join only that cluster. The
+/// promise must be synced to disk before it is sent.
+struct FormationPromise {
+  Promise promise;
+};
+/// The decision to form a cluster of these members, which include this node.
+struct FormationReady {
+  std::vector<Member> members;
+};
+/// The decision to restart cluster formation with new node and directory ids, which releases this
+/// node from its promise. This breaks the deadlock in which every node has promised to join a node
+/// that will never form a cluster. It is safe because this node has no data yet.
+struct FormationRenewal {};
+
+using FormationDecision =
+    std::variant<FormationWait, FormationPromise, FormationReady, FormationRenewal>;
+
+/// During cluster formation, a node may promise to join only the cluster of one particular node.
+/// This says whether such a promise allows it to join a given cluster.
+enum class PromiseBinding : uint8_t {
+  kNone,  // This node made no promise, or promised to join a node that will never form a cluster.
+  kToCluster,  // This node promised to join a member of the given cluster, so it may join.
+  /// This node promised to join a node that has formed, or may still form, a different cluster.
+  kElsewhere,
+};
+
+/// Decides how a node that has no cluster yet takes part in cluster formation. It tracks the seed
+/// closure: the node's seeds, their seeds, and so on. The class does no I/O and is not thread-safe.
+/// See docs/design/cluster-formation.md.
+class Formation {
+ public:
+  /// A Hello older than this is ignored.
+  static constexpr uint64_t kFreshUsMax = 3'000'000;
+  static constexpr std::size_t kAddressesMax = kMembersMax;
+
+  /// `self` is this node's future member entry. `seeds` may include its own address.
+  Formation(Member self, std::vector<Address> seeds);
+
+  /// Records that `address` leads to this node itself, so that it is not treated as a peer.
+  void found_self_at(const Address& address);
+  /// Records a Hello message from `address`. The message is ignored if this node has never had to
+  /// poll that address, or if the sender's data directory has since been replaced.
+  void heard(const Address& address, const Hello& hello, uint64_t mono_us);
+  /// Invalidates the last Hello from `address`, because the link to it broke.
+  void lost(const Address& address);
+  /// Adds the node whose cluster this node has promised to join to the addresses that are polled.
+  void watch(const Promise& promise);
+  /// Switches to new node and directory ids.
+  void renew(NodeId node, DirectoryId directory);
+
+  /// Returns the addresses to send Hello messages to: the seeds, their seeds and so on, and the
+  /// node whose cluster this node has promised to join.
+  std::vector<Address> addresses_to_contact(uint64_t mono_us) const;
+  /// This node's seeds without its own addresses.
+  std::vector<Address> seeds() const;
+  bool should_contact(const Address& address, uint64_t mono_us) const;
+  /// Returns whether the node is one of this node's seeds, or of their seeds, and so on.
+  bool is_node_of_closure(NodeId node, uint64_t mono_us) const;
+  /// Returns whether the node that used this data directory has since reported a different one, for
+  /// example after a wipe. Delayed messages that carry the old directory id must be ignored.
+  bool is_superseded(DirectoryId directory) const { return superseded_.contains(directory); }
+
+  /// Returns whether this node may join the cluster that `config` describes, given its earlier
+  /// promise to join a particular node. `promised_to` is empty if it made no promise.
+  PromiseBinding binding(const ClusterConfig& config, const Promise& promised_to,
+                         uint64_t mono_us) const;
+  /// Returns this node's next action in cluster formation. `promised_to` names the node that it has
+  /// promised to join, if any. Call this only while the node has no cluster configuration and all
+  /// its state is synced to disk.
+  FormationDecision decide(const Promise& promised_to, uint64_t mono_us) const;
+
+ private:
+  struct Peer {
+    Hello hello;
+    uint64_t heard_us = 0;
+    bool is_fresh = false;
+  };
+  struct Closure {
+    std::map<NodeId, const Hello*> nodes;  // Excludes this node.
+    std::set<Address> addresses;           // All seed addresses except this node's own.
+    std::vector<Address> unheard;
+    bool is_too_large = false;
+  };
+
+  bool is_self(const Address& address) const;
+  const Hello* fresh_hello(const Address& address, uint64_t mono_us) const;
+  Closure closure(uint64_t mono_us) const;
+  /// Returns why cluster formation cannot proceed with these nodes, or empty if it can.
+  std::string defect(const Closure& closure) const;
+  FormationDecision decide_unbound(const Closure& closure) const;
+  FormationDecision decide_bound(const Closure& closure, const Promise& promised_to,
+                                 uint64_t mono_us) const;
+  FormationDecision move_promise(const Closure& closure) const;
+
+  Member self_;
+  std::vector<Address> configured_seeds_;
+  std::set<Address> own_addresses_;
+  Address promised_address_;
+  std::map<Address, Peer> peers_;
+  std::set<DirectoryId> superseded_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,33 @@
+#pragma once
+
+#include <cstdint>
+#include <string>
+#include <vector>
+
+#include "replication/membership/clock/cluster_clock.h"
+#include "replication/membership/cluster.h"
+
+namespace kindred {
+
+/// This node's startup settings for cluster membership.
+struct MembershipConfig {
+  std::string name;  // If empty, a random name is generated and saved in the node record.
+  Address client_address;
+  Address peer_address;
+  std::string zone = "default";
+  uint32_t weight = 1;
+  std::vector<Address> seeds;  // At most kSeedsMax addresses, possibly including our own.
+  /// The partition count and `replicas` apply only if this node forms the cluster.
+  uint32_t partition_count = 256;
+  uint32_t replicas = 3;
+  uint32_t read_quorum = 2;            // This node's default read quorum R.
+  uint32_t request_timeout_ms = 1000;  // The timeout for flushes and ring changes.
+  Keyspaces keyspaces;                 // The initial keyspaces, if this node forms the cluster.
+  bool auto_join = true;  // Whether to join the seeds' cluster without waiting for RING JOIN.
+
+  uint64_t request_deadline_us(LocalTime now) const {
+    return now.mono_us + uint64_t{request_timeout_ms} * 1000;
+  }
+};
+
+}  // namespace kindred

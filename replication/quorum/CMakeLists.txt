@@ -1,3 +1,0 @@
-kindred_room(kindred_quorum
-  HOT quorum.cc
-  DEPENDS kindred_causal kindred_ring)

@@ -1,0 +1,132 @@
+#pragma once
+
+#include <cstdint>
+#include <deque>
+#include <map>
+#include <optional>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "replication/core/shard_core.h"
+#include "replication/ports/key_cursor.h"
+#include "replication/repair/reaping/round_lookup.h"
+#include "replication/repair/reaping/round_voter.h"
+#include "replication/repair/reaping/stale_replica_eraser.h"
+
+namespace kindred {
+
+/// Permanently removes (reaps) tombstones, expired keys and obsolete version vector entries. Each
+/// batch of keys is removed in a numbered cleanup round, or reap round, in which all replicas of
+/// the partition must agree. The partition's first replica coordinates the rounds, one at a time
+/// per shard.
+///
+/// In each round, the coordinator scans for candidates, the replicas vote on them, all members
+/// confirm that they hold no hints for the partition, and the coordinator commits and announces the
+/// result. See docs/design/reaping.md.
+class Reaper {
+ public:
+  explicit Reaper(ShardCore& core) : core_(core), voter_(core), counter_(core.config.id_seed) {}
+
+  /// Queues a tombstone cleanup round for each partition that has something to remove and whose
+  /// first replica is this node. Does nothing if the previous cycle is still running.
+  void start_cycle(Now now);
+  void tick(Now now);
+  /// Returns whether tick() has work to do.
+  bool active() const;
+  RoundLookup& round_lookup() { return lookup_; }
+  void on_peer_down(NodeId peer, Now now);
+  /// Cancels the pauses between scans, because the grace periods may have changed.
+  void config_changed();
+
+  void on_call(NodeId from, const RoundCall& call, Now now);
+  void on_reply(NodeId from, const RoundReply& reply, Now now);
+  void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
+  void on_stored(uint64_t id, bool ok, Now now);
+  void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done, Now now);
+
+ private:
+  enum class Phase : uint8_t {
+    kIdle,
+    kScanning,
+    kPreparing,
+    kBlockingHints,
+    kCommitting,
+    kAnnouncing
+  };
+  struct Item {
+    std::string key;
+    KeyRef ref;
+    Digest digest = 0;
+    Stamp highest = 0;  // The highest timestamp in the key's state.
+    bool is_drop = false;
+    bool is_agreed = true;
+  };
+  /// The state of the tombstone cleanup round in progress.
+  struct ActiveRound {
+    Phase phase = Phase::kIdle;
+    uint16_t partition = 0;
+    Epoch epoch = 0;
+    uint64_t config_version = 0;
+    ActorId actor = 0;
+    Round base = 0;
+    Round round = 0;
+    KeyCursor cursor;
+    bool is_last = false;  // Whether the scan has reached the end of the partition.
+    std::vector<Item> items;
+    std::vector<ActorId> in_use;
+    std::vector<NodeId> waiting;  // The nodes that have not replied yet.
+    uint64_t request = 0;         // The id of the outstanding request or range read, or 0.
+    uint64_t resend_at_us = 0;
+    uint64_t deadline_us = 0;  // The deadline of the current phase.
+  };
+
+  uint64_t next_id();
+  void resume(Now now);
+  void begin(uint16_t partition, Now now);
+  bool is_due(uint16_t partition, Now now);
+  NodeId find_blocking_node(uint16_t partition) const;
+  bool is_round_current() const;
+  uint64_t expired_grace_ms() const;
+  void read_page(Now now);
+  void take_page(bool ok, std::span<const RangeEntry> entries, bool done, Now now);
+  std::optional<Item> reap_candidate(const RangeEntry& entry, Now now);
+  void prepare(Now now);
+  void take_vote(NodeId from, const RoundReply& reply);
+  void call(Phase phase, std::span<const NodeId> nodes, Now now);
+  void send_calls(Now now);
+  void resend_commit(Now now);
+  void send_call(NodeId to, const RoundCall& message, Now now);
+  void phase_done(Now now);
+  void give_up(NodeId because_of);
+  void finish_round(Now now);
+  void answer_own(Now now);
+
+  ShardCore& core_;
+  RoundVoter voter_;
+  RoundLookup lookup_{core_, [this] { return next_id(); }};
+  StaleReplicaEraser eraser_{core_, [this] { return next_id(); }};
+  /// The request id counter. It starts at a different value after each restart, so that replies to
+  /// an earlier process match no request.
+  uint64_t counter_;
+  ActiveRound active_round_;
+  std::deque<uint16_t> due_;
+  struct Pass {
+    KeyCursor cursor;       // The position at which the next scan resumes.
+    bool is_begun = false;  // If false, the next scan starts from the beginning.
+    bool is_dense = false;  // Whether the last batch of records had keys to remove.
+    /// The earliest time at which a scanned key's grace period ends, so that it can be removed.
+    uint64_t next_due_ms = UINT64_MAX;
+    uint64_t paused_until_us = 0;  // No scan starts before this time.
+    /// No scan starts before this time unless the number of deleted and expired keys changes.
+    uint64_t idles_until_us = 0;
+    uint64_t dead_left = 0;  // The number of deleted and expired keys at the end of the last scan.
+  };
+  std::map<uint16_t, Pass> passes_;
+  bool is_cycle_ = false;
+  uint64_t waiting_ = 0;  // The number of partitions whose cleanup was blocked in this cycle.
+  NodeId held_up_by_ = 0;
+  Stamp highest_seen_ = 0;
+};
+
+}  // namespace kindred

@@ -1,0 +1,43 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <optional>
+#include <set>
+#include <span>
+#include <utility>
+
+#include "replication/core/shard_core.h"
+
+namespace kindred {
+
+/// Erases the old records of replicas that missed a tombstone cleanup (see Reaper), one replica at
+/// a time. Such a replica may hold deleted values whose tombstones no longer exist anywhere, so
+/// repair would bring those values back. Afterwards the replica copies its data from its peers.
+class StaleReplicaEraser {
+ public:
+  /// `next_id` supplies the ids of storage operations.
+  StaleReplicaEraser(ShardCore& core, std::function<uint64_t()> next_id)
+      : core_(core), next_id_(std::move(next_id)) {}
+
+  void tick();
+  bool active() const { return core_.replicas.has_replica_to_empty || partition_.has_value(); }
+  bool awaits_range(uint64_t id) const { return id == request_; }
+  void on_range_read(bool ok, std::span<const RangeEntry> entries, bool done, Now now);
+  void on_stored(uint64_t id, bool ok);
+
+ private:
+  void read_page();
+  void finish();
+
+  ShardCore& core_;
+  std::function<uint64_t()> next_id_;
+  std::optional<uint16_t> partition_;  // The partition whose replica is being erased.
+  KeyCursor cursor_;
+  uint64_t request_ = 0;  // The id of the pending range read, or 0.
+  bool is_scan_done_ = false;
+  bool must_restart_ = false;
+  std::set<uint64_t> pending_deletes_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,417 @@
+#include "replication/types/collections/collection_type.h"
+
+#include <algorithm>
+#include <cstring>
+#include <numeric>
+#include <optional>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "replication/types/collections/collection_subset.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/outcomes.h"
+
+namespace kindred {
+
+namespace {
+
+using What = ElementRequest::What;
+
+/// An element with a value is stored as the name's length (one byte), the name and the value. This
+/// length byte means that the real length follows in four bytes.
+constexpr uint8_t kLongName = 0xff;
+/// The reply size limit for random picks with repetition, such as SRANDMEMBER with a negative
+/// count.
+constexpr uint64_t kPickedBytesMax = uint64_t{64} << 20;
+
+/// A seeded pseudo-random number generator (splitmix64, Steele et al. 2014).
+class SplitMix64 {
+ public:
+  explicit SplitMix64(uint64_t seed) : state_(seed) {}
+  size_t below(size_t limit) {
+    state_ += 0x9e3779b97f4a7c15ULL;
+    uint64_t mixed = state_;
+    mixed = (mixed ^ (mixed >> 30)) * 0xbf58476d1ce4e5b9ULL;
+    mixed = (mixed ^ (mixed >> 27)) * 0x94d049bb133111ebULL;
+    return static_cast<size_t>((mixed ^ (mixed >> 31)) % limit);
+  }
+
+ private:
+  uint64_t state_;
+};
+
+void add_element(ItemWriter* items, uint8_t type, const Element& element) {
+  items->add(element.name);
+  if (data_type(type).traits().has_values) {
+    items->add(element.value);
+  }
+}
+
+Outcome find_elements(const ElementRequest& request, const Elements& elements) {
+  ItemWriter items;
+  for (const auto& found : elements.find(request.arguments)) {
+    if (found) {
+      items.add(found->value);
+    } else {
+      items.add_missing();
+    }
+  }
+  return value_outcome(items.take());
+}
+
+/// Picks up to `wanted` distinct elements at random. A negative count allows repetitions.
+std::vector<Element> pick_random(std::vector<Element> all, int64_t wanted, uint64_t seed) {
+  SplitMix64 generator(seed);
+  if (all.empty()) {
+    return {};
+  }
+  if (wanted < 0) {
+    std::vector<Element> picked;
+    for (int64_t i = wanted; i < 0; ++i) {
+      picked.push_back(all[generator.below(all.size())]);
+    }
+    return picked;
+  }
+  const size_t count = std::min(all.size(), static_cast<size_t>(wanted));
+  for (size_t i = 0; i < count && count < all.size(); ++i) {
+    std::swap(all[i], all[i + generator.below(all.size() - i)]);
+  }
+  all.resize(count);
+  return all;
+}
+
+Outcome pick_random(const ElementRequest& request, const Elements& elements,
+                    const MutationLimits& limits) {
+  if (request.integer < 0) {
+    const std::vector<Element> all = elements.all();
+    const size_t bytes =
+        std::accumulate(all.begin(), all.end(), size_t{1}, [](size_t sum, const Element& one) {
+          return std::max(sum, sizeof(Element) + one.name.size() + one.value.size());
+        });
+    const uint64_t bytes_max = std::min(limits.value_bytes_max, kPickedBytesMax);
+    if (static_cast<uint64_t>(-request.integer) > bytes_max / bytes) {
+      return failure(OutcomeCode::kTooLong);
+    }
+  }
+  return encode_element_reply(request.type,
+                              pick_random(elements.all(), request.integer, request.cursor));
+}
+
+Outcome scan_page(const ElementRequest& request, const Elements& elements,
+                  const OmittedElements& omitted) {
+  const std::vector<Element> all = elements.all();
+  std::vector<std::pair<uint64_t, const Element*>> by_hash;
+  for (const Element& element : all) {
+    if (const uint64_t hash = scan_hash(element.name); hash >= request.cursor) {
+      by_hash.emplace_back(hash, &element);
+    }
+  }
+  std::sort(by_hash.begin(), by_hash.end(),
+            [](const auto& a, const auto& b) { return a.first < b.first; });
+  const bool is_packed = all.size() + omitted.count <= kPackedElementsMax;
+  auto end = is_packed ? by_hash.size()
+                       : std::min(by_hash.size(),
+                                  static_cast<size_t>(std::max<int64_t>(request.integer, 1)));
+  while (end < by_hash.size() && by_hash[end].first == by_hash[end - 1].first) {
+    // Elements with the same hash must share a page, because the cursor cannot separate them.
+    ++end;
+  }
+  ItemWriter items;
+  items.add(std::to_string(end < by_hash.size() ? by_hash[end].first : 0));
+  for (size_t i = 0; i < end; ++i) {
+    add_element(&items, request.type, *by_hash[i].second);
+  }
+  return value_outcome(items.take());
+}
+
+/// Parses the arguments as name-value pairs, or as plain names for a set.
+std::vector<Element> elements_in(const ElementRequest& request) {
+  std::vector<Element> elements;
+  const size_t stride = data_type(request.type).traits().items_per_element();
+  for (size_t i = 0; i + stride <= request.arguments.size(); i += stride) {
+    elements.push_back(
+        {request.arguments[i], stride == 2 ? request.arguments[i + 1] : std::string_view()});
+  }
+  return elements;
+}
+
+Outcome remove_named(const ElementRequest& request, State* state, uint64_t now_ms) {
+  Outcome outcome;
+  outcome.integer =
+      static_cast<int64_t>(remove_elements(state, request.type, request.arguments, now_ms));
+  outcome.applied = outcome.integer > 0;
+  return outcome;
+}
+
+Outcome take_random(const ElementRequest& request, State* state, uint64_t now_ms) {
+  return take_elements(request.type,
+                       pick_random(Elements(*state, request.type, now_ms).all(),
+                                   std::max<int64_t>(request.integer, 0), request.cursor),
+                       state, now_ms);
+}
+
+Outcome put_if_absent(const ElementRequest& request, State* state, uint64_t now_ms) {
+  const bool exists =
+      Elements(*state, request.type, now_ms).find(request.arguments.front()).has_value();
+  return exists ? Outcome{} : add_elements(request, state, now_ms);
+}
+
+}  // namespace
+
+Element CollectionType::decode(const Sibling& stored) const {
+  std::string_view bytes = stored.value.bytes();
+  if (!traits().has_values || bytes.empty()) {
+    return {bytes, {}};
+  }
+  size_t length = static_cast<uint8_t>(bytes.front());
+  bytes.remove_prefix(1);
+  if (length == kLongName) {
+    uint32_t long_length = 0;
+    if (bytes.size() < sizeof long_length) {
+      return {};
+    }
+    std::memcpy(&long_length, bytes.data(), sizeof long_length);
+    bytes.remove_prefix(sizeof long_length);
+    length = long_length;
+  }
+  length = std::min(length, bytes.size());
+  return {bytes.substr(0, length), bytes.substr(length)};
+}
+
+Value CollectionType::encode(const Element& element) const {
+  if (!traits().has_values) {
+    return Value::copied(element.name);
+  }
+  std::string bytes;
+  bytes.reserve(1 + sizeof(uint32_t) + element.name.size() + element.value.size());
+  if (element.name.size() < kLongName) {
+    bytes.push_back(static_cast<char>(element.name.size()));
+  } else {
+    const auto length = static_cast<uint32_t>(element.name.size());
+    bytes.push_back(static_cast<char>(kLongName));
+    bytes.append(reinterpret_cast<const char*>(&length), sizeof length);
+  }
+  bytes.append(element.name).append(element.value);
+  return Value::taken(std::move(bytes));
+}
+
+bool CollectionType::accepts(What what) const {
+  switch (what) {
+    case What::kFind:
+    case What::kAll:
+    case What::kCount:
+    case What::kPick:
+    case What::kPage:
+    case What::kPut:
+    case What::kPutIfAbsent:
+    case What::kRemove:
+    case What::kTake:
+    case What::kReplace:
+    case What::kPutVersion:
+    case What::kRemoveVersion:
+      return true;
+    default:
+      return false;
+  }
+}
+
+Outcome CollectionType::read(const ElementRequest& request, const State& state, uint64_t now_ms,
+                             const MutationLimits& limits) const {
+  switch (request.what) {
+    case What::kFind:
+      return find_elements(request, Elements(state, tag(), now_ms));
+    case What::kAll:
+      return encode_element_reply(tag(), elements(state, now_ms));
+    case What::kCount:
+      return count_outcome(count(state, now_ms) + limits.omitted.count);
+    case What::kPick:
+      return pick_random(request, Elements(state, tag(), now_ms), limits);
+    case What::kPage:
+      return scan_page(request, Elements(state, tag(), now_ms), limits.omitted);
+    default:
+      return malformed_request();
+  }
+}
+
+Outcome CollectionType::write(const ElementRequest& request, State* state, uint64_t now_ms,
+                              const MutationLimits& limits) const {
+  if (request.what == What::kRemove) {
+    return remove_named(request, state, now_ms);
+  }
+  if (request.what == What::kTake) {
+    return take_random(request, state, now_ms);
+  }
+  if (const OutcomeCode code = check_size(request, *state, now_ms, limits);
+      code != OutcomeCode::kOk) {
+    return failure(code);
+  }
+  switch (request.what) {
+    case What::kReplace:
+      state->siblings.clear();
+      return add_elements(request, state, now_ms);
+    case What::kPut:
+      return add_elements(request, state, now_ms);
+    case What::kPutIfAbsent:
+      return request.arguments.size() < traits().items_per_element()
+                 ? malformed_request()
+                 : put_if_absent(request, state, now_ms);
+    default:
+      return malformed_request();
+  }
+}
+
+bool CollectionType::can_restore(std::span<const std::string_view> items) const {
+  return !items.empty() && items.size() % traits().items_per_element() == 0;
+}
+
+bool CollectionType::select(const ElementRequest& request, CollectionSubset* subset) const {
+  switch (request.what) {
+    case What::kCount:
+      return true;
+    case What::kFind:
+    case What::kRemove:
+      return subset->add_names(request, 0, 1);
+    case What::kPut:
+      return subset->add_names(request, 0, traits().items_per_element());
+    case What::kPutIfAbsent:
+    case What::kPutVersion:
+    case What::kRemoveVersion:
+      return subset->add_first_name(request);
+    case What::kTake:
+    case What::kPick:
+      return subset->add_random(request);
+    case What::kPage:
+      return subset->add_page(request);
+    default:
+      return false;
+  }
+}
+
+bool fits_listpack(const std::vector<Element>& elements, size_t count_max) {
+  constexpr size_t kBytesMax = 64;  // The Redis default of hash-max-listpack-value.
+  return elements.size() <= count_max && std::ranges::all_of(elements, [](const Element& element) {
+           return element.name.size() <= kBytesMax && element.value.size() <= kBytesMax;
+         });
+}
+
+Outcome add_elements(const ElementRequest& request, State* state, uint64_t now_ms) {
+  Outcome outcome;
+  outcome.integer =
+      static_cast<int64_t>(put_elements(state, request.type, elements_in(request), now_ms));
+  outcome.applied = true;
+  return outcome;
+}
+
+Outcome take_elements(uint8_t type, const std::vector<Element>& taken, State* state,
+                      uint64_t now_ms) {
+  Outcome outcome = encode_element_reply(type, taken);
+  outcome.integer = static_cast<int64_t>(taken.size());
+  std::vector<std::string> names;  // Copy the names, because removing the elements frees them.
+  names.reserve(taken.size());
+  for (const Element& element : taken) {
+    names.emplace_back(element.name);
+  }
+  const std::vector<std::string_view> views(names.begin(), names.end());
+  remove_elements(state, type, views, now_ms);
+  outcome.applied = !taken.empty();
+  return outcome;
+}
+
+OutcomeCode check_size(const ElementRequest& request, const State& state, uint64_t now_ms,
+                       const MutationLimits& limits, AddElements add) {
+  const TypeTraits& traits = data_type(request.type).traits();
+  size_t bytes = 0;
+  for (const std::string_view argument : request.arguments) {
+    bytes += argument.size();
+  }
+  size_t count = request.arguments.size() / traits.items_per_element();
+  const size_t omitted = request.what == What::kReplace ? 0 : limits.omitted.count;
+  if (request.what != What::kReplace) {
+    bytes += limits.omitted.bytes;
+    count += omitted;
+    for (const Sibling& sibling : state.siblings) {
+      bytes += sibling.value.size();
+    }
+    count += state.siblings.size();
+  }
+  if (bytes > limits.value_bytes_max) {
+    return OutcomeCode::kTooLong;
+  }
+  if (count <= traits.elements_max) {
+    return OutcomeCode::kOk;
+  }
+  // The estimate assumed that every element is new and exceeds the limit, so apply the write to a
+  // copy to get the exact count.
+  State changed = state;
+  if (request.what == What::kReplace) {
+    changed.siblings.clear();
+  }
+  add(request, &changed, now_ms);
+  const size_t size = Elements(changed, request.type, now_ms).size() + omitted;
+  // A collection can already be above the limit if both sides of a network partition added to it.
+  // Writes that do not make it larger are still allowed.
+  const bool grows = size > Elements(state, request.type, now_ms).size() + omitted;
+  return size > traits.elements_max && grows ? OutcomeCode::kTooManyElements : OutcomeCode::kOk;
+}
+
+Outcome encode_element_reply(uint8_t type, const std::vector<Element>& elements) {
+  ItemWriter items;
+  for (const Element& element : elements) {
+    add_element(&items, type, element);
+  }
+  return value_outcome(items.take());
+}
+
+Outcome replace_versions(const ElementRequest& request, const ClientContext& context, State* state,
+                         uint64_t now_ms, const MutationLimits& limits) {
+  const DataType& type = data_type(request.type);
+  if (!type.traits().has_fields) {
+    return failure(OutcomeCode::kWrongType);
+  }
+  const bool puts = request.what == What::kPutVersion;
+  if (request.arguments.size() != (puts ? 2 : 1)) {
+    return malformed_request();
+  }
+  const std::string_view name = request.arguments.front();
+  std::string value(puts ? request.arguments[1] : std::string_view());
+  if (const OutcomeCode code = puts ? type.parse_value(&value) : OutcomeCode::kOk;
+      code != OutcomeCode::kOk) {
+    return failure(code);
+  }
+  const ExpiryTimes expiry(*state);
+  const auto is_version = [&](const Sibling& sibling) {
+    return sibling.type == request.type && element_of(sibling).name == name &&
+           expiry.is_alive(sibling, now_ms);
+  };
+  const auto is_replaced = [&](const Sibling& sibling) {
+    return is_version(sibling) && context.covered.covers(sibling.dot);
+  };
+  auto& siblings = state->siblings;
+  const bool replaces = std::any_of(siblings.begin(), siblings.end(), is_replaced);
+  // Merging replicas can leave a field with more concurrent versions than the limit, so reject only
+  // writes that would add yet another.
+  const auto versions =
+      static_cast<size_t>(std::count_if(siblings.begin(), siblings.end(), is_version));
+  if (puts && !replaces && versions >= limits.siblings_max) {
+    return sibling_error(OutcomeCode::kTooManySiblings, limits.siblings_max, versions + 1);
+  }
+  if (puts) {
+    ElementRequest written = request;
+    written.arguments = {name, value};
+    written.arguments.resize(data_type(request.type).traits().items_per_element());
+    if (const OutcomeCode code = check_size(written, *state, now_ms, limits);
+        code != OutcomeCode::kOk) {
+      return failure(code);
+    }
+  }
+  erase_siblings(*state, is_replaced);
+  Outcome outcome;
+  outcome.applied = puts || replaces;
+  if (puts) {
+    state->siblings.push_back(new_element(request.type, {name, value}));
+  }
+  return outcome;
+}
+
+}  // namespace kindred

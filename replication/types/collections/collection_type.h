@@ -1,0 +1,62 @@
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "replication/types/data_type.h"
+
+namespace kindred {
+
+/// The base class of types that store a key as named elements. It implements the requests that such
+/// types share (see accepts()), for small and large collections. A subclass that adds requests
+/// overrides accepts() and read() or write(), and passes all other requests to this class.
+class CollectionType : public DataType {
+ public:
+  using DataType::DataType;
+
+  bool is_collection() const override { return true; }
+  Element decode(const Sibling& stored) const override;
+  Value encode(const Element& element) const override;
+  bool accepts(ElementRequest::What what) const override;
+  Outcome read(const ElementRequest& request, const State& state, uint64_t now_ms,
+               const MutationLimits& limits) const override;
+  Outcome write(const ElementRequest& request, State* state, uint64_t now_ms,
+                const MutationLimits& limits) const override;
+  bool can_restore(std::span<const std::string_view> items) const override;
+  bool select(const ElementRequest& request, CollectionSubset* subset) const override;
+
+ protected:
+  ~CollectionType() = default;
+};
+
+/// Redis stores collections up to this size compactly and returns them in a single scan page.
+inline constexpr size_t kPackedElementsMax = 128;
+
+/// Returns whether Redis would store the elements as a listpack, given its limit on their number.
+[[nodiscard]] bool fits_listpack(const std::vector<Element>& elements, size_t count_max);
+
+/// Builds a reply with each element's name, followed by its value if the type has values.
+[[nodiscard]] Outcome encode_element_reply(uint8_t type, const std::vector<Element>& elements);
+
+/// Writes the elements that the request's arguments list, and replies with how many are new.
+Outcome add_elements(const ElementRequest& request, State* state, uint64_t now_ms);
+
+/// Removes the elements in `taken`, which may point into `state`, and replies with them.
+[[nodiscard]] Outcome take_elements(uint8_t type, const std::vector<Element>& taken, State* state,
+                                    uint64_t now_ms);
+
+using AddElements = Outcome (*)(const ElementRequest& request, State* state, uint64_t now_ms);
+
+/// Returns an error if adding the request's arguments would exceed the key's element or byte limit.
+/// Near the element limit, it runs `add` on a copy of the state to count exactly.
+[[nodiscard]] OutcomeCode check_size(const ElementRequest& request, const State& state,
+                                     uint64_t now_ms, const MutationLimits& limits,
+                                     AddElements add = add_elements);
+
+/// Executes DPUT or DDEL with the FIELD option.
+[[nodiscard]] Outcome replace_versions(const ElementRequest& request, const ClientContext& context,
+                                       State* state, uint64_t now_ms, const MutationLimits& limits);
+
+}  // namespace kindred

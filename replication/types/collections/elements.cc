@@ -1,0 +1,277 @@
+#include "replication/types/collections/elements.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
+#include "replication/types/data_type.h"
+
+namespace kindred {
+
+namespace {
+
+/// Up to this many names are searched linearly.
+constexpr size_t kFewNames = 4;
+
+/// A lookup table for the field or member names that a request lists.
+class Names {
+ public:
+  static constexpr size_t kNone = SIZE_MAX;
+
+  explicit Names(std::span<const std::string_view> names) {
+    for (size_t i = 0; i < names.size(); ++i) {
+      indexes_.emplace_back(names[i], i);
+    }
+    if (indexes_.size() > kFewNames) {
+      std::sort(indexes_.begin(), indexes_.end());
+    }
+  }
+
+  /// Returns the index of the name's last occurrence in the request, or kNone.
+  size_t find(std::string_view name) const {
+    if (indexes_.size() > kFewNames) {
+      const auto behind =
+          std::upper_bound(indexes_.begin(), indexes_.end(), std::pair(name, kNone));
+      return behind != indexes_.begin() && std::prev(behind)->first == name
+                 ? std::prev(behind)->second
+                 : kNone;
+    }
+    for (size_t i = indexes_.size(); i > 0; --i) {
+      if (indexes_[i - 1].first == name) {
+        return indexes_[i - 1].second;
+      }
+    }
+    return kNone;
+  }
+
+ private:
+  std::vector<std::pair<std::string_view, size_t>> indexes_;
+};
+
+/// A counting hash filter that cheaply identifies names that occur only once.
+class NameFilter {
+ public:
+  explicit NameFilter(size_t names) : seen_(names * kBucketsPerName + 1) {}
+
+  void add(std::string_view name) {
+    uint8_t& seen = seen_[bucket_of(name)];
+    seen = static_cast<uint8_t>(std::min(seen + 1, 2));
+  }
+  /// Returns true if the name was certainly added only once.
+  bool is_unique(std::string_view name) const { return seen_[bucket_of(name)] == 1; }
+
+ private:
+  static constexpr size_t kBucketsPerName = 8;
+
+  size_t bucket_of(std::string_view name) const { return scan_hash(name) % seen_.size(); }
+
+  std::vector<uint8_t> seen_;
+};
+
+}  // namespace
+
+/// FNV-1a with a final mixing step.
+uint64_t scan_hash(std::string_view name) {
+  uint64_t hash = 0xcbf29ce484222325ULL;
+  for (const char byte : name) {
+    hash = (hash ^ static_cast<uint8_t>(byte)) * 0x100000001b3ULL;
+  }
+  hash = (hash ^ (hash >> 32)) * 0xd6e8feb86659fd93ULL;
+  return (hash ^ (hash >> 32)) >> 12;
+}
+
+Element element_of(const Sibling& sibling) {
+  return data_type(sibling.type).decode(sibling);
+}
+
+Sibling new_element(uint8_t type, const Element& element) {
+  Sibling sibling;
+  sibling.type = type;
+  sibling.is_register = true;  // This flag lets a later SET overwrite the element.
+  sibling.value = data_type(type).encode(element);
+  return sibling;
+}
+
+std::optional<Sibling> collection_of(const State& state, uint64_t now_ms) {
+  if (!has_elements(state)) [[likely]] {
+    return std::nullopt;
+  }
+  const ExpiryTimes expiry(state);
+  const bool may_be_dead = expiry.has_expiry_markers();
+  Sibling shown;
+  shown.type = kTypeExpiryMarker;
+  shown.is_register = true;
+  for (const Sibling& sibling : state.siblings) {
+    if (sibling.type == kTypeString || sibling.type == kTypeExpiryMarker ||
+        (may_be_dead && !expiry.is_alive(sibling, now_ms))) {
+      continue;
+    }
+    shown.type = KINDRED_BUG(higher_type_shows) && shown.type != kTypeExpiryMarker
+                     ? std::max(shown.type, sibling.type)
+                     : std::min(shown.type, sibling.type);
+    shown.dot = std::max(shown.dot, sibling.dot);
+  }
+  shown.expire_at_ms = expiry.next_expiry_ms(now_ms);
+  if (const DataType& type = data_type(shown.type); type.traits().appears_as_string) {
+    shown.type = kTypeString;
+    shown.value = type.as_string(state, now_ms);
+  }
+  return shown.type == kTypeExpiryMarker ? std::nullopt : std::optional(shown);
+}
+
+bool is_collection(const State& state, uint64_t now_ms) {
+  if (!has_elements(state)) [[likely]] {
+    return false;
+  }
+  if (const Sibling& last = state.siblings.back();
+      last.dot.is_zero() && last.type != kTypeString && last.type != kTypeExpiryMarker) {
+    return true;  // The current command added this element, so it cannot have expired.
+  }
+  const ExpiryTimes expiry(state);
+  return std::any_of(state.siblings.begin(), state.siblings.end(), [&](const Sibling& sibling) {
+    return sibling.type != kTypeString && expiry.is_alive(sibling, now_ms);
+  });
+}
+
+std::optional<Element> Elements::find(std::string_view name) const {
+  for (size_t i = state_.siblings.size(); i > 0; --i) {
+    const Sibling& sibling = state_.siblings[i - 1];
+    if (is_living(sibling) && element_of(sibling).name == name) {
+      return element_of(sibling);
+    }
+  }
+  return std::nullopt;
+}
+
+std::vector<std::optional<Element>> Elements::find(std::span<const std::string_view> names) const {
+  const Names wanted(names);
+  std::vector<std::optional<Element>> found(names.size());
+  const DataType& codec = data_type(type_);
+  for (size_t i = state_.siblings.size(); i > 0; --i) {
+    const Sibling& sibling = state_.siblings[i - 1];
+    const Element element = codec.decode(sibling);
+    const size_t index = is_living(sibling) ? wanted.find(element.name) : Names::kNone;
+    if (index != Names::kNone && !found[index]) {
+      found[index] = element;
+    }
+  }
+  for (size_t i = 0; i < names.size(); ++i) {
+    found[i] = found[wanted.find(names[i])];
+  }
+  return found;
+}
+
+std::vector<Element> Elements::all() const {
+  return data_type(type_).elements(state_, now_ms_);
+}
+
+std::vector<Element> newest_elements(const State& state, uint8_t type, uint64_t now_ms) {
+  const DataType& codec = data_type(type);
+  const ExpiryTimes expiry(state);
+  NameFilter filter(state.siblings.size());
+  std::vector<Element> elements;
+  elements.reserve(state.siblings.size());
+  for (const Sibling& sibling : state.siblings) {
+    if (sibling.type == type && expiry.is_alive(sibling, now_ms)) {
+      elements.push_back(codec.decode(sibling));
+      filter.add(elements.back().name);
+    }
+  }
+  std::vector<std::string_view> maybe_repeated;
+  for (const Element& element : elements) {
+    if (!filter.is_unique(element.name)) {
+      maybe_repeated.push_back(element.name);
+    }
+  }
+  if (maybe_repeated.empty()) [[likely]] {
+    return elements;
+  }
+  const Names indexes(maybe_repeated);  // The last occurrence of a name is its newest version.
+  size_t index = 0;
+  elements.erase(std::remove_if(elements.begin(), elements.end(),
+                                [&](const Element& element) {
+                                  return !filter.is_unique(element.name) &&
+                                         indexes.find(element.name) != index++;
+                                }),
+                 elements.end());
+  return elements;
+}
+
+size_t remove_elements(State* state, uint8_t type, std::span<const std::string_view> names,
+                       uint64_t now_ms) {
+  const Names wanted(names);
+  const ExpiryTimes expiry(*state);
+  const DataType& codec = data_type(type);
+  std::vector<bool> existed(names.size());
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    if (sibling.type != type || !expiry.is_alive(sibling, now_ms)) {
+      return false;
+    }
+    const size_t index = wanted.find(codec.decode(sibling).name);
+    if (index == Names::kNone) {
+      return false;
+    }
+    existed[index] = true;
+    return true;
+  });
+  return static_cast<size_t>(std::count(existed.begin(), existed.end(), true));
+}
+
+size_t put_elements(State* state, uint8_t type, std::span<const Element> elements,
+                    uint64_t now_ms) {
+  std::vector<std::string_view> names;
+  names.reserve(elements.size());
+  for (const Element& element : elements) {
+    names.push_back(element.name);
+  }
+  const size_t existing = remove_elements(state, type, names, now_ms);
+  const Names indexes(names);
+  size_t written = 0;
+  for (size_t i = 0; i < elements.size(); ++i) {
+    if (indexes.find(elements[i].name) == i) {
+      state->siblings.push_back(new_element(type, elements[i]));
+      ++written;
+    }
+  }
+  return written - existing;
+}
+
+void remove_living(State* state, uint64_t now_ms) {
+  const ExpiryTimes expiry(*state);
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    return sibling.type == kTypeExpiryMarker
+               ? sibling.expire_at_ms > now_ms
+               : sibling.type == kTypeString || expiry.is_alive(sibling, now_ms);
+  });
+}
+
+void drop_dead_elements(State* state, uint64_t now_ms) {
+  const ExpiryTimes expiry(*state);
+  erase_siblings(*state, [&](const Sibling& sibling) {
+    return sibling.type == kTypeExpiryMarker
+               ? sibling.expire_at_ms <= now_ms
+               : sibling.type != kTypeString && !expiry.is_alive(sibling, now_ms);
+  });
+}
+
+void drop_elements(State* state) {
+  erase_siblings(*state, [](const Sibling& sibling) { return sibling.type != kTypeString; });
+}
+
+void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
+  erase_siblings(*state, [now_ms](const Sibling& sibling) {
+    return sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms;
+  });
+  if (expiry_ms != 0) {
+    Sibling end;
+    end.type = kTypeExpiryMarker;
+    end.is_register = true;
+    end.expire_at_ms = expiry_ms;
+    // Insert the TTL marker at the front. The last new entry gets the write id that DPUT returns to
+    // the client, and that entry must be the element.
+    state->siblings.insert(state->siblings.begin(), end);
+  }
+}
+
+}  // namespace kindred

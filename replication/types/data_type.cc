@@ -1,0 +1,72 @@
+#include "replication/types/data_type.h"
+
+#include <array>
+
+#include "replication/base/assert.h"
+#include "replication/types/collections/collection.h"
+#include "replication/types/outcomes.h"
+#include "replication/types/type_table.h"
+
+namespace kindred {
+
+namespace {
+
+class UnknownType final : public DataType {
+ public:
+  constexpr UnknownType() : DataType({.name = "unknown"}) {}
+};
+
+using TypesByTag = std::array<const DataType*, 256>;
+
+TypesByTag index_types_by_tag() {
+  static const UnknownType unknown;
+  TypesByTag types;
+  types.fill(&unknown);
+  for (const auto instance : kDataTypes) {
+    const DataType& type = instance();
+    KINDRED_ASSERT(types[type.tag()] == &unknown && type.tag() != kTypeExpiryMarker,
+                   "Each data type has its own tag.");
+    types[type.tag()] = &type;
+  }
+  return types;
+}
+
+}  // namespace
+
+const DataType& data_type(uint8_t tag) {
+  static const TypesByTag types = index_types_by_tag();
+  return *types[tag];
+}
+
+Outcome DataType::read(const ElementRequest&, const State&, uint64_t, const MutationLimits&) const {
+  return malformed_request();
+}
+
+Outcome DataType::write(const ElementRequest&, State*, uint64_t, const MutationLimits&) const {
+  return malformed_request();
+}
+
+LeaderlessMode DataType::leaderless_mode(const ElementWriteHead& request) const {
+  switch (request.what) {
+    case ElementRequest::What::kPut:
+    case ElementRequest::What::kPutVersion:
+      return LeaderlessMode::kAdds;
+    case ElementRequest::What::kRemove:
+    case ElementRequest::What::kRemoveVersion:
+      return LeaderlessMode::kRemoves;
+    default:
+      return LeaderlessMode::kRefused;
+  }
+}
+
+bool DataType::sorts_before(const Sibling& a, const Sibling& b) const {
+  return NameOrder::sorts_before(a, b);
+}
+
+bool DataType::has_version(const Collection& all, const Sibling& element) const {
+  bool found = false;
+  all.visit_versions(decode(element).name, [&found](const Sibling&) { found = true; });
+  return found;
+}
+
+}  // namespace kindred

@@ -1,0 +1,147 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/causal/state.h"
+#include "replication/keyspace/event_class.h"
+#include "replication/ports/operation.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/element_request.h"
+#include "replication/types/mutation.h"
+
+namespace kindred {
+
+class Collection;
+class CollectionSubset;
+
+/// The maximum number of elements in a collection. It is limited because an entire collection must
+/// sometimes be sent to another node.
+inline constexpr size_t kElementsMax = size_t{1} << 24;
+
+/// The fixed properties of a data type.
+struct TypeTraits {
+  uint8_t tag = kTypeString;  // The value of Sibling::type.
+  std::string_view name;      // The name that TYPE returns and SCAN's TYPE option accepts.
+  uint32_t events = event_class::kGeneric;  // The type's class in notify-keyspace-events.
+  /// Whether a name identifies each element. This is false for lists, which may have duplicates.
+  bool has_names = true;
+  /// Whether each element has a value besides its name, as a hash field does.
+  bool has_values = false;
+  /// Whether those values are binary scores, which replies must format as numbers.
+  bool has_scores = false;
+  /// Whether DGET, DPUT and DDEL can address one element with their FIELD option.
+  bool has_fields = false;
+  /// Whether a large collection needs a sorted index. See DataType::position_key().
+  bool is_ordered = false;
+  /// Whether clients see the elements as one string. See DataType::as_string().
+  bool appears_as_string = false;
+  size_t elements_max = kElementsMax;
+
+  /// Returns how many items an element takes in a request or reply.
+  size_t items_per_element() const { return has_values ? 2 : 1; }
+};
+
+/// Whether a write may run while the key's partition has no leader, for example on the minority
+/// side of a network partition.
+enum class LeaderlessMode : uint8_t {
+  kRefused,  // The result is correct only if the write sees all earlier writes.
+  kAdds,     // The write adds elements regardless of the current contents.
+  kRemoves,  // The write removes the elements that it sees, and concurrent additions survive.
+};
+
+/// The interface through which generic code handles a key of any type. Each type has one stateless
+/// instance, which data_type() finds by its tag and any thread may use. The defaults here describe
+/// an opaque value without commands. New types derive from CollectionType instead, which implements
+/// the common commands. See docs/design/types.md.
+class DataType {
+ public:
+  constexpr explicit DataType(const TypeTraits& traits) : traits_(traits) {}
+  DataType(const DataType&) = delete;
+  DataType& operator=(const DataType&) = delete;
+
+  const TypeTraits& traits() const { return traits_; }
+  uint8_t tag() const { return traits_.tag; }
+  /// Returns whether a key may have many elements, and so may be indexed as a Collection.
+  virtual bool is_collection() const { return false; }
+
+  // Stored form.
+
+  /// These convert an element from and to its stored bytes. Decoding must tolerate any bytes.
+  virtual Element decode(const Sibling& stored) const { return {stored.value.bytes(), {}}; }
+  virtual Value encode(const Element& element) const { return Value::copied(element.name); }
+  /// Returns the key's unexpired elements, without versions that a newer one hides.
+  virtual std::vector<Element> elements(const State& state, uint64_t now_ms) const {
+    return newest_elements(state, tag(), now_ms);
+  }
+  /// Returns the size that clients see, as in HLEN or XLEN.
+  virtual size_t count(const State& state, uint64_t now_ms) const {
+    return elements(state, now_ms).size();
+  }
+  /// Returns the string that GET shows. It is called only if `appears_as_string` is set.
+  virtual Value as_string(const State&, uint64_t /*now_ms*/) const { return {}; }
+
+  // Commands. Requests may come from a peer, so implementations must validate their arguments.
+
+  /// Returns whether this kind of request may name the type. decode_request() rejects the others.
+  virtual bool accepts(ElementRequest::What) const { return false; }
+  /// Executes a read request on a key that is missing or has this type.
+  [[nodiscard]] virtual Outcome read(const ElementRequest& request, const State& state,
+                                     uint64_t now_ms, const MutationLimits& limits) const;
+  /// Executes a write request on a key that is missing or has this type (kReplace: any type). It
+  /// must set Outcome::applied if it changes `state`, and change nothing if it fails. The caller
+  /// assigns dots (unique write ids) to the new elements.
+  [[nodiscard]] virtual Outcome write(const ElementRequest& request, State* state, uint64_t now_ms,
+                                      const MutationLimits& limits) const;
+  virtual LeaderlessMode leaderless_mode(const ElementWriteHead& request) const;
+  /// Adjusts a write that is about to run on a state that was read from less than a quorum.
+  virtual void adapt_to_partial_read(ElementRequest*) const {}
+  /// Returns the keyspace event of a write, or an empty string if the request does not imply one.
+  virtual std::string_view event_name(const ElementRequest&) const { return {}; }
+  /// Returns the OBJECT ENCODING that Redis 7.0 would report with its default settings.
+  virtual std::string_view object_encoding(const State&, uint64_t /*now_ms*/) const {
+    return "hashtable";
+  }
+  /// Converts a value that a client gave to DPUT FIELD into an element's value, in place.
+  virtual OutcomeCode parse_value(std::string* /*value*/) const { return OutcomeCode::kOk; }
+  /// Returns whether the items of a RESTORE payload form a valid collection of this type.
+  virtual bool can_restore(std::span<const std::string_view> /*items*/) const { return false; }
+
+  // Large collections (docs/design/large-collections.md).
+
+  /// Answers a read directly from the indexes, or returns nullopt to use select() and read().
+  virtual std::optional<Outcome> read_indexed(const ElementRequest&, const Collection&) const {
+    return std::nullopt;
+  }
+  /// Selects the elements that read() or write() needs for a request. Returns false to pass them
+  /// the entire collection, which is always correct but takes O(N).
+  virtual bool select(const ElementRequest&, CollectionSubset*) const { return false; }
+  /// Returns whether the element belongs in the sorted index.
+  virtual bool has_position(const Sibling&) const { return traits_.is_ordered; }
+  /// The sorted index orders elements by this number, and uses sorts_before() to break ties.
+  virtual uint64_t position_key(const Sibling&) const { return 0; }
+  /// By default, this orders elements by name, and the versions of one name from newest to oldest.
+  virtual bool sorts_before(const Sibling& a, const Sibling& b) const;
+  /// Returns whether `a` and `b` are versions of one element. By default, their names decide.
+  virtual bool is_same_element(const Sibling& a, const Sibling& b) const {
+    return decode(a).name == decode(b).name;
+  }
+  /// Returns whether the indexes of `all` hold a version of the element.
+  virtual bool has_version(const Collection& all, const Sibling& element) const;
+
+ protected:
+  ~DataType() = default;
+
+ private:
+  TypeTraits traits_;
+};
+
+/// Returns the type with this tag. A tag that this release does not know yields a type named
+/// "unknown", which accepts no requests.
+[[nodiscard]] const DataType& data_type(uint8_t tag);
+
+}  // namespace kindred

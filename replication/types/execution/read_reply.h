@@ -1,0 +1,48 @@
+#pragma once
+
+#include <cstdint>
+#include <string_view>
+
+#include "replication/keyspace/keyspace.h"
+#include "replication/ports/operation.h"
+#include "replication/ports/ports.h"
+#include "replication/types/execution/resolution.h"
+
+namespace kindred {
+
+/// The parameters needed to build a read's reply from the key's state. It owns none of the data.
+struct ReadQuery {
+  OpKind kind = OpKind::kRead;
+  uint16_t flags = 0;
+  KeyRef key;
+  std::string_view bytes;  // The encoded query from Operation::value.
+  const Keyspace* keyspace = nullptr;
+  uint64_t now_ms = 0;
+};
+
+enum class ReadConflict : uint8_t {
+  kNone,
+  kSeen,    // The key has several versions.
+  kHidden,  // The key has several live versions, but the client sees only one value.
+};
+
+/// Returns true if `build_read_reply()` can be skipped, as for a plain GET of a single string
+/// version.
+inline bool needs_no_reply_processing(uint16_t flags, const State& state) {
+  return (flags & (op_flag::kWantAnswer | op_flag::kWithoutValues)) == 0 &&
+         (state.siblings.empty() ||
+          (state.siblings.size() == 1 && state.siblings.front().type == kTypeString));
+}
+
+/// Builds the reply to a read from `outcome->state`. It resolves concurrent versions with the
+/// keyspace's resolver and evaluates the query, if any. It may run on any thread.
+ReadConflict build_read_reply(const ReadQuery& query, const Resolve& resolvers, Outcome* outcome);
+inline ReadConflict build_read_reply(const ReadQuery& query, ShardPorts& resolvers,
+                                     Outcome* outcome) {
+  return build_read_reply(query, resolve_by(resolvers), outcome);
+}
+
+/// Returns whether `build_read_reply()` may copy so much data that it should run in the background.
+[[nodiscard]] bool is_slow_to_reply(const ReadQuery& query, const State& state);
+
+}  // namespace kindred

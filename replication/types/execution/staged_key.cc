@@ -1,0 +1,477 @@
+#include "replication/types/execution/staged_key.h"
+
+#include <algorithm>
+#include <limits>
+#include <optional>
+#include <utility>
+
+#include "replication/types/collections/collection_subset.h"
+#include "replication/types/execution/fingerprint.h"
+#include "replication/types/execution/read_answer.h"
+#include "replication/types/execution/read_reply.h"
+#include "replication/types/outcomes.h"
+
+namespace kindred {
+
+namespace {
+
+/// Answers a read of a collection without copying its elements. Returns false if the key is not a
+/// collection or the read needs its full state.
+bool read_elements_in_place(const Operation& operation, const State& state, uint64_t now_ms,
+                            Outcome* outcome) {
+  std::optional<Sibling> shown =
+      operation.has_flag(op_flag::kWantState) ? std::nullopt : collection_of(state, now_ms);
+  if (!shown) {
+    return false;
+  }
+  if (operation.has_flag(op_flag::kWantAnswer)) {
+    return answer_elements(operation.flags, operation.value.bytes(), state, OmittedElements(),
+                           &*shown, now_ms, outcome);
+  }
+  if (operation.has_flag(op_flag::kWithoutValues)) {
+    shown->value = Value{};
+  }
+  outcome->state.siblings.push_back(std::move(*shown));
+  return true;
+}
+
+Outcome read_staged_state(const Operation& operation, const State& state,
+                          const StagingContext& context) {
+  const uint64_t now_ms = context.time.now_ms;
+  Outcome outcome;
+  if (!read_elements_in_place(operation, state, now_ms, &outcome)) {
+    outcome.state.siblings = state.siblings;
+    if (!needs_no_reply_processing(operation.flags, state)) {
+      build_read_reply({OpKind::kRead, operation.flags, operation.key, operation.value.bytes(),
+                        context.keyspace, now_ms},
+                       *context.resolve, &outcome);
+    }
+  }
+  outcome.state.context = state.context;
+  outcome.state.floor = state.floor;
+  outcome.state.own();
+  return outcome;
+}
+
+Outcome read_staged_collection(const Operation& operation, const Collection& all,
+                               const StagingContext& context) {
+  constexpr uint16_t kWatch =
+      op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
+  if ((operation.flags & kWatch) == kWatch) {
+    Outcome outcome;
+    outcome.state = all.head();
+    outcome.is_answered = true;
+    outcome.integer = static_cast<int64_t>(version_fingerprint(all, context.time.now_ms));
+    return outcome;
+  }
+  std::optional<Outcome> answer =
+      read_collection(all, operation.flags, operation.value.bytes(), context.time.now_ms);
+  return answer ? std::move(*answer) : read_staged_state(operation, all.full_state(), context);
+}
+
+/// Returns the first index in [low, high) for which `holds` is false, or `high` if there is none.
+/// This is a binary search, so `holds` must be true up to some index and false from there on.
+template <typename Predicate>
+size_t end_of_prefix(size_t low, size_t high, Predicate holds) {
+  // Try `low` first. The caller searches for one removed element after another, and they are often
+  // adjacent.
+  for (size_t probe = low; low < high; probe = low + (high - low) / 2) {
+    if (holds(probe)) {
+      low = probe + 1;
+    } else {
+      high = probe;
+    }
+  }
+  return low;
+}
+
+/// Returns whether `after` is just `before` with one writer's version vector entry advanced to
+/// `through`, which is all that a delta can express. Returns false if advancing the entry would
+/// absorb writes that `before` lists individually. Such writes follow a gap, and the writes missing
+/// in that gap would wrongly be marked as seen.
+bool differs_by_raise(const CausalContext& before, const CausalContext& after, const Dot& through) {
+  CausalContext raised = before;
+  raised.raise(through.actor, through.stamp);
+  return raised.dots().size() == before.dots().size() && raised == after;
+}
+
+uint64_t default_ttl_ms(const StagingContext& context) {
+  return context.keyspace == nullptr ? 0 : context.keyspace->ttl_ms;
+}
+
+uint64_t expiry_or_default(uint64_t expire_at_ms, const StagingContext& context) {
+  const uint64_t ttl_ms = default_ttl_ms(context);
+  return expire_at_ms == 0 && ttl_ms != 0 ? context.time.now_ms + ttl_ms : expire_at_ms;
+}
+
+/// Whether one more write could overflow the timestamp. Only damaged data has such timestamps.
+bool lacks_stamps(const State& head, Stamp above) {
+  constexpr Stamp kLastUsable = std::numeric_limits<Stamp>::max() - (Stamp{1} << 32);
+  return std::max(head.highest_stamp(), above) > kLastUsable;
+}
+
+bool acquires_lock(const Operation& operation) {
+  return operation.modification == Modification::kSet && operation.has_flag(op_flag::kIfAbsent);
+}
+
+bool changes_ttl(const Operation& operation) {
+  return operation.modification == Modification::kExpire ||
+         operation.modification == Modification::kPersist;
+}
+
+/// Whether the operation returns the current value or computes the new one from it.
+bool needs_old_value(const Operation& operation) {
+  return operation.modification == Modification::kSet || changes_ttl(operation)
+             ? operation.has_flag(op_flag::kReturnOld)
+             : operation.modification != Modification::kDelete;
+}
+
+Mutation compute_set(const Operation& operation, bool exists, const StagingContext& context) {
+  Mutation mutation;
+  mutation.effect = Mutation::Effect::kRegister;
+  mutation.value = operation.value;
+  mutation.expire_at_ms = expiry_or_default(operation.expire_at_ms, context);
+  mutation.outcome.applied = true;
+  if (!exists && operation.has_flag(op_flag::kWantEffects)) {
+    mutation.outcome.effects = effect::kCreated;
+  }
+  return mutation;
+}
+
+/// Computes a string command on a key that has several concurrent versions, or a version written by
+/// DPUT.
+Mutation compute_on_siblings(const Operation& operation, const State& state,
+                             const StagingContext& context) {
+  const MutationTime& time = context.time;
+  const Resolution seen(state, context.keyspace, operation.key,
+                        acquires_lock(operation) ? time.earliest_now_ms : time.now_ms,
+                        *context.resolve);
+  if (seen.is_open() && needs_old_value(operation)) {
+    Mutation refused;
+    refused.outcome = sibling_error(OutcomeCode::kConflict, 1, seen.living());
+    return refused;
+  }
+  Mutation mutation = mutate(operation, state, seen.shown(), time.now_ms, context.limits);
+  const bool writes_value = mutation.effect == Mutation::Effect::kRegister;
+  const bool creates = writes_value && seen.shown() == nullptr;
+  if (creates || (writes_value && operation.modification == Modification::kSet &&
+                  !operation.has_flag(op_flag::kKeepExpiry))) {
+    mutation.expire_at_ms = expiry_or_default(mutation.expire_at_ms, context);
+  }
+  if (operation.has_flag(op_flag::kWantEffects)) {
+    mutation.outcome.effects |= creates ? effect::kCreated : 0;
+    mutation.outcome.effects |= mutation.effect == Mutation::Effect::kDelete ? effect::kRemoved : 0;
+  }
+  return mutation;
+}
+
+Mutation compute_in_workspace(Workspace& workspace, const Operation& operation,
+                              const MutationLimits& limits) {
+  Outcome outcome = workspace.run(operation, limits);
+  outcome.value.own();
+  Mutation mutation = workspace.result();
+  mutation.outcome = std::move(outcome);
+  return mutation;
+}
+
+/// Computes the effect and reply of a kSet or kModify operation without applying it. If `state` is
+/// a subset of a large collection, `omitted` summarizes the remaining elements.
+Mutation compute_write(const Operation& operation, const State& state,
+                       const OmittedElements& omitted, const StagingContext& context) {
+  const MutationTime& time = context.time;
+  if (operation.kind == OpKind::kSet) {
+    return compute_set(operation, omitted.count > 0 || state.has_live_sibling(time.now_ms),
+                       context);
+  }
+  const bool is_one_string = state.siblings.size() == 1 && !has_elements(state);
+  const bool is_simple = operation.modification == Modification::kElements || omitted.count > 0 ||
+                         state.siblings.empty() ||
+                         (is_one_string && state.siblings.front().is_register) ||
+                         is_collection(state, time.earliest_now_ms);
+  if (!is_simple) {
+    return compute_on_siblings(operation, state, context);
+  }
+  if (acquires_lock(operation) && operation.expire_at_ms != 0 &&
+      operation.expire_at_ms <= time.now_ms) {
+    // This SET NX has an expiry time that has already passed. Report failure, so that the client
+    // does not believe that it holds a lock.
+    return {};
+  }
+  Workspace workspace(state, is_one_string ? &state.siblings.front() : winner(state, time.now_ms),
+                      time, default_ttl_ms(context), ReadCoverage::kQuorum, omitted);
+  return compute_in_workspace(workspace, operation, context.limits);
+}
+
+/// Like compute_write(), but moves the elements of a live collection instead of copying them. They
+/// end up in the mutation, or back in `state` if nothing is written.
+Mutation compute_by_moving(const Operation& operation, State* state, const OmittedElements& omitted,
+                           const StagingContext& context) {
+  const uint64_t now_ms = context.time.now_ms;
+  if ((operation.modification != Modification::kElements && !changes_ttl(operation)) ||
+      (omitted.count == 0 && !is_collection(*state, now_ms)) ||
+      ExpiryTimes(*state).last_passed_expiry_ms(now_ms) != 0) {
+    return compute_write(operation, *state, omitted, context);
+  }
+  Workspace workspace(std::exchange(state->siblings, {}), context.time, default_ttl_ms(context),
+                      omitted);
+  Mutation mutation = compute_in_workspace(workspace, operation, context.limits);
+  if (mutation.effect == Mutation::Effect::kNothing) {
+    state->siblings = workspace.release();
+  }
+  return mutation;
+}
+
+/// Applies the mutation to `state`, giving each new version a dot (unique write id). The highest
+/// dot is recorded in the mutation's outcome.
+void stamp_mutation(Mutation& mutation, const StagingContext& context, State* state) {
+  const uint64_t now_ms = context.time.now_ms;
+  Dot dot{std::max(context.stamp_above, state->highest_stamp()) + 1, context.actor};
+  if (mutation.effect == Mutation::Effect::kElements) {
+    ElementsWrite& write = mutation.elements;
+    // Reserve one timestamp for each new element. Also reserve one for each TTL marker, because
+    // keep_expiry_after_write() may rewrite it.
+    const auto needed = std::ranges::count_if(write.left, [](const Sibling& sibling) {
+      return sibling.dot.is_zero() || sibling.type == kTypeExpiryMarker;
+    });
+    dot.stamp = std::max(dot.stamp, stamp_at_ms(write.last_expiry_ms)) + static_cast<Stamp>(needed);
+    keep_expiry_after_write(write, dot.stamp, now_ms);
+  } else if (mutation.effect == Mutation::Effect::kKeepSiblings) {
+    dot.stamp += living_strings(*state, now_ms);
+  }
+  if (apply_mutation(dot, context.keyspace, mutation, now_ms, state)) {
+    mutation.outcome.dot = dot;
+  }
+  state->own();
+}
+
+/// Copies the result of a command back into the large collection `all`. `read` lists the write ids
+/// of the elements that the command was given, and `after` is that subset as the command left it.
+void write_back_subset(std::span<const Dot> read, const State& after, Collection* all) {
+  auto next = after.siblings.begin();
+  for (const Dot& dot : read) {
+    if (next != after.siblings.end() && next->dot == dot) {
+      ++next;
+    } else {
+      all->remove(all->find(dot));
+    }
+  }
+  for (; next != after.siblings.end(); ++next) {
+    all->add(*next);
+  }
+  all->join_head(after);
+}
+
+}  // namespace
+
+StagedKey::StagedKey(State state) : small_(std::make_shared<State>(std::move(state))) {
+  small_->round = 0;
+  small_->own();
+}
+
+StagedKey::StagedKey(const Collection& collection)
+    : large_(std::make_shared<Collection>(collection)) {}
+
+Outcome StagedKey::run(const Operation& operation, const StagingContext& context) {
+  Outcome outcome = operation.kind != OpKind::kRead ? write(operation, context)
+                    : is_large() ? read_staged_collection(operation, *large_, context)
+                                 : read_staged_state(operation, head(), context);
+  outcome.value.own();
+  return outcome;
+}
+
+uint64_t StagedKey::fingerprint(uint64_t now_ms) const {
+  return is_large() ? version_fingerprint(*large_, now_ms) : version_fingerprint(head(), now_ms);
+}
+
+// Elements are sorted by write id, so this snapshot consists of the surviving elements of `base`
+// followed by the new ones. Each removed element is found by binary search, so the cost depends
+// mainly on the number of changes and not on the size of the collection.
+StagedEffect StagedKey::effect_since(const StagedKey& base, ActorId actor) const {
+  const Dot newest_of_base = base.highest_dot();
+  const size_t kept = end_of_prefix(
+      0, sibling_count(), [&](size_t rank) { return sibling_at(rank).dot <= newest_of_base; });
+  const size_t removed = base.sibling_count() - kept;
+  const Dot through{head().context.stamp_of(actor), actor};
+  StagedEffect result;
+  if (kept == 0 || !(is_large() || has_elements(head())) ||
+      (removed > kept && removed * sizeof(Dot) > kept * sizeof(Sibling) + value_bytes()) ||
+      !differs_by_raise(base.head().context, head().context, through)) {
+    result.state = full_state();
+    return result;
+  }
+  State& delta = result.state;
+  for (size_t found = 0, gap = 0; found < removed; ++found) {
+    gap = end_of_prefix(gap, kept, [&](size_t rank) {
+      const Sibling& own = sibling_at(rank);
+      const Sibling& old = base.sibling_at(rank + found);
+      return &own == &old || own.dot == old.dot;
+    });
+    delta.context.add_dot(base.sibling_at(gap + found).dot);
+  }
+  delta.siblings.reserve(sibling_count() - kept);
+  for (size_t rank = kept; rank < sibling_count(); ++rank) {
+    delta.context.add_dot(delta.siblings.emplace_back(sibling_at(rank)).dot);
+  }
+  delta.context.add_dot(through);
+  delta.floor = head().floor;
+  result.through = through;
+  result.after = base.head().context.stamp_of(actor);
+  return result;
+}
+
+State StagedKey::full_state() const {
+  return is_large() ? large_->full_state() : head();
+}
+
+const State& StagedKey::head() const {
+  static const State kNeverWritten;
+  return small_ != nullptr ? *small_ : is_large() ? large_->head() : kNeverWritten;
+}
+
+uint64_t StagedKey::last_expiry_ms(uint64_t now_ms) const {
+  uint64_t last_ms = 0;
+  const auto consider = [&](const Sibling& sibling) {
+    last_ms = sibling.expired(now_ms) ? std::max(last_ms, sibling.expire_at_ms) : last_ms;
+  };
+  if (is_large()) {
+    for (const Sibling* end : large_->expiry_markers()) {
+      consider(*end);
+    }
+  } else {
+    std::ranges::for_each(head().siblings, consider);
+  }
+  return last_ms;
+}
+
+Dot StagedKey::highest_dot() const {
+  return is_large() ? large_->highest_dot() : head().highest_dot();
+}
+
+Digest StagedKey::digest() const {
+  return is_large() ? large_->digest() : kindred::digest(head());
+}
+
+uint64_t StagedKey::value_bytes() const {
+  return is_large() ? large_->value_bytes() : kindred::value_bytes(head());
+}
+
+size_t StagedKey::sibling_count() const {
+  return is_large() ? large_->size() : head().siblings.size();
+}
+
+const Sibling& StagedKey::sibling_at(size_t rank) const {
+  return is_large() ? *large_->by_dot().at(rank) : small_->siblings[rank];
+}
+
+Outcome StagedKey::write(const Operation& operation, const StagingContext& context) {
+  if (!is_write(operation.kind) || operation.modification == Modification::kMigrate ||
+      lacks_stamps(head(), std::max(context.stamp_above, operation.context.highest_stamp()))) {
+    return failure(OutcomeCode::kStorageFailed);
+  }
+  if (operation.kind == OpKind::kPut || operation.kind == OpKind::kRemove) {
+    return put_version(operation, context);
+  }
+  Outcome outcome = is_large() ? write_large(operation, context) : write_small(operation, context);
+  set_field_reply_context(operation, &outcome);
+  return outcome;
+}
+
+Outcome StagedKey::write_small(const Operation& operation, const StagingContext& context) {
+  const bool is_private = small_.use_count() == 1;
+  Mutation mutation = is_private
+                          ? compute_by_moving(operation, small_.get(), OmittedElements(), context)
+                          : compute_write(operation, head(), OmittedElements(), context);
+  if (mutation.effect == Mutation::Effect::kNothing) {
+    return std::move(mutation.outcome);
+  }
+  if (!is_private) {
+    auto copy = std::make_shared<State>();
+    copy->context = head().context;
+    copy->floor = head().floor;
+    // A kElements mutation brings its own copy of the elements, so only other mutations need the
+    // existing versions.
+    if (mutation.effect != Mutation::Effect::kElements) {
+      copy->siblings = head().siblings;
+    }
+    small_ = std::move(copy);
+  }
+  stamp_mutation(mutation, context, small_.get());
+  promote_if_large(context);
+  return std::move(mutation.outcome);
+}
+
+Outcome StagedKey::write_large(const Operation& operation, const StagingContext& context) {
+  const bool has_ended = large_->has_passed_expiry(context.time.now_ms);
+  CollectionSubset subset(*large_);
+  OmittedElements omitted =
+      !has_ended && subset.add(operation) ? subset.omitted() : OmittedElements();
+  State part;
+  if (omitted.count > 0) {
+    subset.prefetch();
+    part = subset.state();
+  } else {
+    omitted = OmittedElements();
+    part = large_->is_fully_expired(context.time.now_ms) ? large_->summary() : large_->full_state();
+  }
+  constexpr size_t kUsualDots = 8;
+  boost::container::small_vector<Dot, kUsualDots> read;
+  std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
+  Mutation mutation = compute_by_moving(operation, &part, omitted, context);
+  if (mutation.effect == Mutation::Effect::kNothing) {
+    return std::move(mutation.outcome);
+  }
+  const bool replaces_all =
+      has_ended || mutation.effect != Mutation::Effect::kElements || mutation.elements.drops_unread;
+  stamp_mutation(mutation, context, &part);
+  if (replaces_all || (omitted.count == 0 && 2 * part.siblings.size() < read.size())) {
+    assign(std::move(part), context);
+    return std::move(mutation.outcome);
+  }
+  if (large_.use_count() > 1) {
+    large_ = std::make_shared<Collection>(*large_);
+  }
+  write_back_subset({read.data(), read.size()}, part, large_.get());
+  if (large_->size() < context.large_elements_min / 2 ||
+      large_->size() == large_->expiry_markers().size()) {
+    assign(large_->full_state(), context);
+  }
+  return std::move(mutation.outcome);
+}
+
+Outcome StagedKey::put_version(const Operation& operation, const StagingContext& context) {
+  State state = full_state();
+  const bool adds = operation.kind == OpKind::kPut;
+  const size_t allowed = std::max(context.limits.siblings_max, strings_in(state));
+  Outcome outcome;
+  if (adds && operation.has_flag(op_flag::kWantEffects) &&
+      !state.has_live_sibling(context.time.now_ms)) {
+    outcome.effects = effect::kCreated;
+  }
+  const Stamp above =
+      std::max({context.stamp_above, state.highest_stamp(), operation.context.highest_stamp()});
+  outcome.dot = {above + 1, context.actor};
+  const NewVersion version{outcome.dot, expiry_or_default(operation.expire_at_ms, context),
+                           operation.value};
+  apply_put(state, operation.context, outcome.dot, adds ? &version : nullptr);
+  if (const size_t count = strings_in(state); count > allowed) {
+    return sibling_error(OutcomeCode::kTooManySiblings, context.limits.siblings_max, count);
+  }
+  outcome.applied = true;
+  outcome.context = context_of_put(operation.context, state, outcome.dot);
+  assign(std::move(state), context);
+  return outcome;
+}
+
+void StagedKey::assign(State state, const StagingContext& context) {
+  *this = StagedKey(std::move(state));
+  promote_if_large(context);
+}
+
+void StagedKey::promote_if_large(const StagingContext& context) {
+  if (Collection::should_index(*small_, context.large_elements_min)) {
+    large_ = std::make_shared<Collection>(*small_);
+    small_.reset();
+  }
+}
+
+}  // namespace kindred

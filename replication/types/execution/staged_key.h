@@ -1,0 +1,93 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+
+#include "replication/causal/state.h"
+#include "replication/keyspace/keyspace.h"
+#include "replication/ports/operation.h"
+#include "replication/types/collections/collection.h"
+#include "replication/types/execution/resolution.h"
+#include "replication/types/execution/workspace.h"
+
+namespace kindred {
+
+/// Everything that an operation on a StagedKey depends on besides the key itself.
+struct StagingContext {
+  MutationTime time{0};
+  MutationLimits limits;
+  const Keyspace* keyspace = nullptr;  // The key's keyspace, or null.
+  const Resolve* resolve = nullptr;    // Must not be null.
+  /// A key with at least this many elements is kept in the indexed form (see Collection).
+  size_t large_elements_min = kManyElements;
+  /// The writer id for new versions. Their timestamps are chosen above `stamp_above` and above
+  /// every timestamp already in the key.
+  ActorId actor = 0;
+  Stamp stamp_above = 0;
+};
+
+/// The update that the leader sends to replicas after changing a key. See KeyEffect for the meaning
+/// of the fields.
+struct StagedEffect {
+  State state;
+  Dot through;
+  Stamp after = 0;
+};
+
+/// The state of a key as its partition's leader sees it, including writes that are not committed
+/// yet. The object owns its values. Copying it takes constant time and gives an independent
+/// snapshot.
+class StagedKey {
+ public:
+  /// Creates the state of a key that was never written.
+  StagedKey() = default;
+  explicit StagedKey(State state);
+  explicit StagedKey(const Collection& collection);
+
+  /// Executes a kRead, kSet, kModify, kPut or kRemove operation on this key. Scripts, transactions
+  /// (Modification::kProcedure) and key migrations are not supported. The outcome is the same as
+  /// for an operation that runs without a leader, and owns its values. Its `dot` is the highest
+  /// write id that the operation used, or zero if the key did not change.
+  Outcome run(const Operation& operation, const StagingContext& context);
+  /// The version fingerprint for WATCH; see version_fingerprint().
+  [[nodiscard]] uint64_t fingerprint(uint64_t now_ms) const;
+
+  /// Returns the update that brings a replica from the earlier snapshot `base` to this one. There
+  /// must have been at least one write since `base`, and all of them by `actor`.
+  /// For a collection, the update is usually a delta with only the added and removed elements. It
+  /// is the full state for a string, if few of the old elements remain, or if a delta cannot
+  /// express the change to the version metadata.
+  [[nodiscard]] StagedEffect effect_since(const StagedKey& base, ActorId actor) const;
+  [[nodiscard]] State full_state() const;
+
+  /// Returns the key's state. If is_large(), the state has only the version metadata and no
+  /// elements.
+  const State& head() const;
+  bool is_large() const { return large_ != nullptr; }
+  /// Returns the most recent expiry time stored in the key that has passed by `now_ms`, or 0 if
+  /// none has.
+  uint64_t last_expiry_ms(uint64_t now_ms) const;
+  Dot highest_dot() const;
+  Digest digest() const;
+  /// Returns the total size of the key's values in bytes.
+  uint64_t value_bytes() const;
+
+ private:
+  size_t sibling_count() const;
+  /// Returns the stored version at index `rank`, counting from the oldest write.
+  const Sibling& sibling_at(size_t rank) const;
+
+  Outcome write(const Operation& operation, const StagingContext& context);
+  Outcome write_small(const Operation& operation, const StagingContext& context);
+  Outcome write_large(const Operation& operation, const StagingContext& context);
+  Outcome put_version(const Operation& operation, const StagingContext& context);
+  void assign(State state, const StagingContext& context);
+  void promote_if_large(const StagingContext& context);
+
+  // The key's data, as a plain state or as an indexed large collection. At most one of the two is
+  // set. Snapshots share the data until one of them writes.
+  std::shared_ptr<State> small_;
+  std::shared_ptr<Collection> large_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,350 @@
+#include "replication/types/execution/workspace.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "replication/causal/bug_bank.h"
+#include "replication/types/collections/collection_subset.h"
+#include "replication/types/collections/collection_type.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/collections/overlay.h"
+#include "replication/types/execution/read_answer.h"
+#include "replication/types/list/list_commands.h"
+#include "replication/types/outcomes.h"
+
+namespace kindred {
+
+namespace {
+
+/// Returns whether the write creates the key or resets its TTL, so that the default TTL applies.
+bool resets_ttl(const Operation& operation, const Sibling* old) {
+  return old == nullptr || (operation.modification == Modification::kSet &&
+                            !operation.has_flag(op_flag::kKeepExpiry));
+}
+
+/// Returns whether the request is a DPUT or DDEL on a field. These depend on the real write ids of
+/// elements, so they cannot run on an Overlay, which gives new elements temporary ids.
+bool differs_on_overlay(const Operation& action) {
+  const auto write = element_write_of(action);
+  return write && write->needs_own_dot();
+}
+
+}  // namespace
+
+Workspace::Workspace(const State& state, const Sibling* old, const MutationTime& time,
+                     uint64_t ttl_ms, ReadCoverage coverage, const OmittedElements& omitted)
+    : time_(time), ttl_ms_(ttl_ms), coverage_(coverage), omitted_(omitted) {
+  // Keep a collection until it has expired by every node's clock, because SET NX must still see it.
+  if (omitted.count > 0 || (has_elements(state) && (coverage == ReadCoverage::kPart ||
+                                                    is_collection(state, time_.earliest_now_ms)))) {
+    state_.siblings = state.siblings;
+  } else if (old != nullptr) {
+    state_.siblings.push_back(*old);
+  }
+  const ExpiryTimes expiry(state);
+  last_expiry_ms_ = expiry.last_passed_expiry_ms(time_.now_ms);
+  may_have_ttl_markers_ = expiry.has_expiry_markers();
+}
+
+Workspace::Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms,
+                     const OmittedElements& omitted)
+    : time_(time),
+      ttl_ms_(ttl_ms),
+      coverage_(ReadCoverage::kQuorum),
+      omitted_(omitted),
+      may_have_ttl_markers_(false) {
+  state_.siblings = std::move(elements);
+}
+
+Workspace::Workspace(Workspace&&) noexcept = default;
+Workspace& Workspace::operator=(Workspace&&) noexcept = default;
+Workspace::~Workspace() = default;
+
+void Workspace::begin_write() {
+  if (may_have_ttl_markers_ && coverage_ == ReadCoverage::kQuorum && has_elements(state_)) {
+    const uint64_t last_expiry_ms = ExpiryTimes(state_).last_passed_expiry_ms(time_.now_ms);
+    if (last_expiry_ms != 0) {
+      last_expiry_ms_ = std::max(last_expiry_ms_, last_expiry_ms);
+      drop_dead_elements(&state_, time_.now_ms);
+    }
+  }
+}
+
+bool Workspace::has_collection() const {
+  return omitted_.count > 0 || is_collection(state_, time_.now_ms);
+}
+
+void Workspace::drop_omitted() {
+  omitted_ = OmittedElements();
+  drops_omitted_ = true;
+}
+
+void Workspace::update_expiry(uint64_t expiry_ms) {
+  may_have_ttl_markers_ = may_have_ttl_markers_ || expiry_ms != 0;
+  set_collection_expiry(&state_, expiry_ms, time_.now_ms);
+}
+
+Outcome Workspace::run(const Operation& action, const MutationLimits& limits) {
+  const bool wants_effects = action.has_flag(op_flag::kWantEffects);
+  const bool existed = wants_effects && value() != nullptr;
+  Outcome outcome = overlay_ ? compute_on_overlay(action, limits) : compute(action, limits);
+  if (!wants_effects) {
+    outcome.effects = 0;
+  } else if (existed != (value() != nullptr)) {
+    outcome.effects |= existed ? effect::kRemoved : effect::kCreated;
+  }
+  return outcome;
+}
+
+Outcome Workspace::compute(const Operation& action, const MutationLimits& limits) {
+  if (action.kind == OpKind::kRead) {
+    Outcome outcome;
+    const Sibling* shown = value();
+    if (answer_elements(action.flags, action.value.bytes(), state_, omitted_, shown, time_.now_ms,
+                        &outcome)) {
+      return outcome;
+    }
+    if (shown != nullptr) {
+      outcome.state = state_;
+    }
+    answer_read(action.flags, action.value.bytes(), time_.now_ms, &outcome);
+    return outcome;
+  }
+  if (action.modification == Modification::kElements) {
+    return run_elements(action, limits);
+  }
+  Operation operation = action;
+  if (action.kind == OpKind::kSet) {
+    operation.modification = Modification::kSet;
+  }
+  const bool is_lock =
+      operation.modification == Modification::kSet && operation.has_flag(op_flag::kIfAbsent);
+  if (!is_lock) {
+    begin_write();
+  }
+  const Sibling* old = value_at(is_lock ? time_.earliest_now_ms : time_.now_ms);
+  // A HyperLogLog counts as a collection here, although clients see it as a string.
+  const bool is_collection = collection_.has_value();
+  Mutation mutation = mutate(operation, state_, old, time_.now_ms, limits);
+  if (mutation.effect == Mutation::Effect::kRegister && mutation.expire_at_ms == 0 &&
+      ttl_ms_ != 0 && resets_ttl(operation, old)) {
+    mutation.expire_at_ms = time_.now_ms + ttl_ms_;
+  }
+  apply(mutation, is_collection);
+  return std::move(mutation.outcome);
+}
+
+/// Modifies the elements in place, because a batch may have many requests for one large collection.
+Outcome Workspace::run_elements(const Operation& action, const MutationLimits& limits) {
+  ElementRequest request;
+  if (!decode_request(action.value.bytes(), &request) || !request.writes()) {
+    return malformed_request();
+  }
+  begin_write();
+  // For a large collection the type is already known, so this dummy value supplies it to the checks
+  // below without a scan of the elements.
+  Sibling large;
+  large.type = omitted_.type;
+  const Sibling* old = omitted_.count > 0 ? &large : value();
+  const bool exists = old != nullptr;
+  const bool replaces = request.what == ElementRequest::What::kReplace;
+  if (request.type == kTypeString) {
+    request.type = exists ? old->type : kTypeHash;
+  }
+  const DataType& type = data_type(request.type);
+  const uint8_t expected = type.traits().appears_as_string ? kTypeString : request.type;
+  if (exists && !replaces && (old->type != expected || request.type == kTypeString)) {
+    return failure(OutcomeCode::kWrongType);
+  }
+  if (exists && replaces && action.has_flag(op_flag::kIfAbsent)) {
+    return {};
+  }
+  if (!exists && coverage_ == ReadCoverage::kQuorum) {
+    state_.siblings.clear();
+  }
+  const OmittedElements omitted = omitted_;
+  const bool dropped_before = drops_omitted_;
+  if (replaces) {
+    drop_omitted();
+  }
+  MutationLimits limits_here = limits;
+  limits_here.omitted = omitted_;
+  if (coverage_ == ReadCoverage::kPart) {
+    type.adapt_to_partial_read(&request);
+  }
+  const bool is_versioned_write = ElementRequest::is_versioned_write(request.what);
+  Outcome outcome = is_versioned_write ? replace_versions(request, action.context, &state_,
+                                                          time_.now_ms, limits_here)
+                                       : type.write(request, &state_, time_.now_ms, limits_here);
+  if (!outcome.applied) {
+    omitted_ = omitted;
+    drops_omitted_ = dropped_before;
+    return outcome;
+  }
+  has_changed_ = is_collection_update_ = true;
+  replaces_ = replaces_ || replaces;
+  const bool is_left = has_collection();
+  if (request.what == ElementRequest::What::kRemove) {
+    outcome.has_value = !is_left;
+    replaces_ = replaces_ || (!is_left && KINDRED_BUG(removal_by_stamp));
+  }
+  const uint64_t given_ms = ttl_ms_ == 0 ? 0 : time_.now_ms + ttl_ms_;
+  if (!is_left && !KINDRED_BUG(end_outlives_elements)) {
+    // The collection is now empty, so remove its TTL. Otherwise the TTL would apply to elements
+    // added later.
+    update_expiry(0);
+  } else if (replaces) {
+    update_expiry(action.expire_at_ms != 0 ? action.expire_at_ms : given_ms);
+  } else if (!exists && given_ms != 0) {
+    update_expiry(given_ms);
+  }
+  return outcome;
+}
+
+size_t Workspace::copied_bytes() const {
+  return state_.siblings.size() == 1 ? state_.siblings.front().value.size()
+                                     : state_.siblings.size() * sizeof(Sibling);
+}
+
+/// Applies a mutation to the working state. On a collection, DEL removes only the elements that
+/// were read, so concurrent additions survive, and a TTL change only replaces the TTL marker.
+void Workspace::apply(const Mutation& mutation, bool is_collection) {
+  using Effect = Mutation::Effect;
+  if (mutation.effect == Effect::kNothing) {
+    return;
+  }
+  has_changed_ = true;
+  is_collection_update_ =
+      is_collection && mutation.effect != Effect::kRegister &&
+      !(mutation.effect == Effect::kDelete && KINDRED_BUG(collection_deleted_by_stamp));
+  replaces_ = replaces_ || (!is_collection_update_ && mutation.effect != Effect::kKeepSiblings);
+  switch (mutation.effect) {
+    case Effect::kNothing:
+    case Effect::kElements:  // Only result() produces this effect.
+      break;
+    case Effect::kRegister: {
+      drop_omitted();
+      Sibling written;
+      // This write id is temporary and is never stored. The real id is assigned when the mutation
+      // from result() is applied.
+      written.dot = {stamp_at_ms(time_.now_ms), 1};
+      written.value = mutation.value;
+      written.expire_at_ms = mutation.expire_at_ms;
+      state_.siblings.assign(1, written);
+      break;
+    }
+    case Effect::kDelete:
+      drop_omitted();
+      if (is_collection_update_) {
+        remove_living(&state_, time_.now_ms);
+      } else {
+        state_.siblings.clear();
+      }
+      break;
+    case Effect::kKeepSiblings:
+      if (is_collection_update_) {
+        update_expiry(mutation.expire_at_ms);
+        break;
+      }
+      for (Sibling& sibling : state_.siblings) {
+        sibling.expire_at_ms = mutation.expire_at_ms;
+      }
+      break;
+  }
+}
+
+const Sibling* Workspace::value_at(uint64_t now_ms) const {
+  collection_ = collection_of(state_, now_ms);
+  if (omitted_.count > 0 && !collection_) {
+    collection_.emplace();
+    collection_->type = omitted_.type;
+    collection_->is_register = true;
+    collection_->expire_at_ms = ExpiryTimes(state_).next_expiry_ms(now_ms);
+  }
+  return collection_ ? &*collection_ : winner(state_, now_ms);
+}
+
+Mutation Workspace::result() {
+  Mutation result;
+  if (!has_changed_) {
+    return result;
+  }
+  if (is_collection_update_) {
+    result.effect = Mutation::Effect::kElements;
+    if (overlay_) [[unlikely]] {
+      state_.siblings = overlay_->changed();
+      read_outside_subset_ = overlay_->removed();
+    }
+    result.elements.left = std::move(state_.siblings);
+    result.elements.read_outside_subset = std::move(read_outside_subset_);
+    result.elements.replaces = replaces_;
+    result.elements.last_expiry_ms = last_expiry_ms_;
+    result.elements.is_expiry_confirmed =
+        coverage_ == ReadCoverage::kQuorum || KINDRED_BUG(one_copy_ends_elements);
+    result.elements.drops_unread = drops_omitted_;
+    return result;
+  }
+  const Sibling* left = value();
+  result.effect = left != nullptr ? Mutation::Effect::kRegister : Mutation::Effect::kDelete;
+  if (left != nullptr) {
+    result.value = left->value;
+    result.value.own();
+    result.expire_at_ms = left->expire_at_ms;
+  }
+  return result;
+}
+
+Workspace::Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms,
+                     ReadCoverage coverage)
+    : Workspace(CollectionSubset(all).state(), nullptr, time, ttl_ms, coverage,
+                CollectionSubset(all).omitted()) {
+  overlay_ = std::make_unique<Overlay>(all);
+  if (omitted_.count == 0) {
+    leave_overlay();
+  }
+}
+
+Outcome Workspace::compute_on_overlay(const Operation& action, const MutationLimits& limits) {
+  const Collection& all = overlay_->collection();
+  const bool is_read = action.kind == OpKind::kRead;
+  if (is_read && !action.has_flag(op_flag::kWantState)) {
+    if (auto answer = read_collection(all, action.flags, action.value.bytes(), time_.now_ms)) {
+      return std::move(*answer);
+    }
+  }
+  CollectionSubset part(all);
+  omitted_ = is_read || differs_on_overlay(action) || !part.add(action) ? OmittedElements()
+                                                                        : part.omitted();
+  if (omitted_.count == 0) {
+    leave_overlay();
+    return compute(action, limits);
+  }
+  const Siblings before = part.state().siblings;
+  state_.siblings = before;
+  Outcome outcome = compute(action, limits);
+  if (drops_omitted_) {
+    overlay_.reset();
+    return outcome;
+  }
+  outcome.value.own();
+  overlay_->apply(before, state_.siblings);
+  const CollectionSubset markers_only(all);
+  state_.siblings = markers_only.state().siblings;
+  omitted_ = markers_only.omitted();
+  return outcome;
+}
+
+/// Copies the entire collection into `state_` and stops using the overlay.
+void Workspace::leave_overlay() {
+  state_.siblings = overlay_->all();
+  omitted_ = OmittedElements();
+  read_outside_subset_ = overlay_->removed();
+  for (const Sibling& sibling : state_.siblings) {
+    if (!sibling.dot.is_zero()) {
+      read_outside_subset_.push_back(sibling.dot);
+    }
+  }
+  overlay_.reset();
+}
+
+}  // namespace kindred

@@ -1,0 +1,114 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "replication/causal/state.h"
+#include "replication/ports/operation.h"
+#include "replication/types/mutation.h"
+
+namespace kindred {
+
+class Collection;
+class Overlay;
+
+/// The times against which a read-modify-write checks expiry.
+struct MutationTime {
+  /// Assumes that there is no clock skew.
+  MutationTime(uint64_t now)
+      : now_ms(now), earliest_now_ms(now) {}  // NOLINT(google-explicit-constructor)
+  MutationTime(uint64_t now, uint64_t earliest) : now_ms(now), earliest_now_ms(earliest) {}
+
+  uint64_t now_ms;
+  /// A time that every node's clock has passed. SET NX uses it, so that a lock is never freed
+  /// early.
+  uint64_t earliest_now_ms;
+};
+
+/// Whether the state that a write starts from was read from a quorum of replicas (kQuorum) or from
+/// fewer (kPart). With fewer, the state may have missed a TTL change, so elements that look expired
+/// must not be removed.
+enum class ReadCoverage : uint8_t { kQuorum, kPart };
+
+/// Executes a sequence of requests on a private copy of a key and combines them into one Mutation.
+class Workspace {
+ public:
+  /// Creates a workspace from a key's state. `old` is the key's string value after conflict
+  /// resolution, even if it has expired, or null if it has none. `ttl_ms` is the keyspace's default
+  /// TTL, or 0 for none. If `state` is a subset of a large collection, it must have every element
+  /// that the requests need, and `omitted` summarizes the rest.
+  Workspace(const State& state, const Sibling* old, const MutationTime& time, uint64_t ttl_ms,
+            ReadCoverage coverage = ReadCoverage::kQuorum,
+            const OmittedElements& omitted = OmittedElements());
+  /// Creates a workspace from a snapshot of a large collection whose expiry time has not passed.
+  /// Each request copies only the elements that it uses, unless it needs the entire collection. The
+  /// mutation from result() must be applied to a state that has the collection's TTL markers but
+  /// none of its elements.
+  Workspace(const Collection& all, const MutationTime& time, uint64_t ttl_ms,
+            ReadCoverage coverage = ReadCoverage::kQuorum);
+  /// Creates a workspace by moving a collection's elements into it, which avoids a copy. The
+  /// collection must not be empty, and its expiry time must not have passed.
+  Workspace(Siblings&& elements, const MutationTime& time, uint64_t ttl_ms,
+            const OmittedElements& omitted);
+  Workspace(Workspace&&) noexcept;
+  Workspace& operator=(Workspace&&) noexcept;
+  ~Workspace();
+
+  /// Executes a kRead, kSet or kModify operation. Scripts, transactions (Modification::kProcedure)
+  /// and key migrations are not supported.
+  Outcome run(const Operation& action, const MutationLimits& limits);
+
+  /// Returns the key's current value, or null if it does not exist. Valid until the next call.
+  const Sibling* value() const { return value_at(time_.now_ms); }
+  /// Estimates how many bytes a command that changes part of the value, such as APPEND, would copy.
+  size_t copied_bytes() const;
+  /// Returns the combined mutation of all requests. Call it once, after the last request.
+  Mutation result();
+  /// Gives back the elements that were moved into the constructor. Call this only if result() had
+  /// nothing to write.
+  Siblings release() { return std::move(state_.siblings); }
+
+ private:
+  Outcome compute(const Operation& action, const MutationLimits& limits);
+  const Sibling* value_at(uint64_t now_ms) const;
+  bool has_collection() const;
+  void drop_omitted();
+  /// Removes expired elements before a write, but only if the state was read from a quorum and so
+  /// cannot have missed a TTL change.
+  void begin_write();
+  void update_expiry(uint64_t expiry_ms);
+  Outcome run_elements(const Operation& action, const MutationLimits& limits);
+  void apply(const Mutation& mutation, bool is_collection);
+
+  // Execution on large collections.
+  Outcome compute_on_overlay(const Operation& action, const MutationLimits& limits);
+  void leave_overlay();
+
+  /// The working copy of a large collection, or null. While it is set, each request copies the
+  /// elements that it needs into `state_`. Between requests, `state_` has only the entries that
+  /// hold the key's TTL.
+  std::unique_ptr<Overlay> overlay_;
+  /// The write ids of the elements that were taken out of `overlay_`. result() passes them on as
+  /// ElementsWrite::read_outside_subset.
+  std::vector<Dot> read_outside_subset_;
+  State state_;
+  mutable std::optional<Sibling> collection_;  // The collection summary that value() returns.
+  MutationTime time_;
+  uint64_t ttl_ms_;
+  ReadCoverage coverage_;
+  OmittedElements omitted_;
+  bool drops_omitted_ = false;
+  /// The collection's most recent expiry time that has already passed, or 0 if there is none.
+  uint64_t last_expiry_ms_ = 0;
+  /// If false, the collection is known to have no expired elements, so writes skip the search for
+  /// them.
+  bool may_have_ttl_markers_ = true;
+  bool has_changed_ = false;
+  bool is_collection_update_ = false;  // Whether the last change was a collection update.
+  bool replaces_ = false;              // Whether a request replaced the key's entire value.
+};
+
+}  // namespace kindred

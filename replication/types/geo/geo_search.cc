@@ -1,0 +1,233 @@
+#include "replication/types/geo/geo_search.h"
+
+#include <algorithm>
+#include <cmath>
+
+#include "replication/types/outcomes.h"
+#include "replication/types/packing.h"
+#include "replication/types/zset/sorted_set.h"
+
+namespace kindred {
+
+namespace {
+
+enum SearchFlag : uint8_t { kAroundMember = 1, kIsCircle = 2, kIsAny = 4 };
+
+constexpr double kMapHalfM = 20037726.37;  // Half the length of the equator, in metres.
+
+/// Estimates the finest grid precision at which a cell and its neighbours cover the radius.
+unsigned bits_for(double radius_m, double latitude) {
+  if (radius_m == 0) {
+    return kGeoBits;
+  }
+  int bits = -1;
+  for (double reach_m = radius_m; reach_m < kMapHalfM; reach_m *= 2) {
+    ++bits;
+  }
+  // Cells get narrower towards the poles, so use a coarser grid beyond these latitudes.
+  constexpr double kNarrow = 66;
+  constexpr double kNarrower = 80;
+  bits -= (std::abs(latitude) > kNarrow ? 1 : 0) + (std::abs(latitude) > kNarrower ? 1 : 0);
+  return static_cast<unsigned>(std::clamp(bits, 1, static_cast<int>(kGeoBits)));
+}
+
+/// Returns a bounding box of the search area.
+GeoBounds bounds_around(const GeoSearch& search, const GeoPoint& center) {
+  const double half_height_m = search.unit_m * search.radius.value_or(search.height / 2);
+  const double half_width_m = search.unit_m * search.radius.value_or(search.width / 2);
+  const double up = half_height_m / kEarthRadiusM / kRadiansPerDegree;
+  // Compute the width in degrees at the edge nearer to the pole, where the same distance spans the
+  // most longitude.
+  const double edge = center.latitude < 0 ? center.latitude - up : center.latitude + up;
+  const double across =
+      half_width_m / kEarthRadiusM / std::cos(edge * kRadiansPerDegree) / kRadiansPerDegree;
+  return {{center.longitude - across, center.latitude - up},
+          {center.longitude + across, center.latitude + up}};
+}
+
+/// The score ranges of the grid cells that may contain matches, starting with the centre cell.
+class SearchedCells {
+ public:
+  static constexpr size_t kNone = SIZE_MAX;
+
+  SearchedCells(const GeoSearch& search, const GeoPoint& center) {
+    const GeoBounds wanted = bounds_around(search, center);
+    const double reach = search.radius.value_or(std::sqrt(
+        (search.width / 2) * (search.width / 2) + (search.height / 2) * (search.height / 2)));
+    unsigned bits = bits_for(reach * search.unit_m, center.latitude);
+    if (bits > 1 && !covers(geo_cell(center, bits), wanted)) {
+      --bits;
+    }
+    const GeoCell middle = geo_cell(center, bits);
+    const GeoBounds held = bounds_of(middle);
+    GeoCell last = middle;
+    for (const auto& [north, east] : kAround) {
+      const bool is_needless =
+          bits > 1 && ((north < 0 && held.low.latitude < wanted.low.latitude) ||
+                       (north > 0 && held.high.latitude > wanted.high.latitude) ||
+                       (east < 0 && held.low.longitude < wanted.low.longitude) ||
+                       (east > 0 && held.high.longitude > wanted.high.longitude));
+      const GeoCell cell = neighbour_of(middle, north, east);
+      // On the coarsest grid, opposite neighbours wrap around to the same cell, so skip the
+      // duplicate.
+      if (!is_needless && (ranges_.empty() || cell != last)) {
+        ranges_.push_back(scores_in(cell));
+        last = cell;
+      }
+    }
+  }
+
+  /// Returns the index of the range that contains the score, or kNone.
+  size_t find(double score) const {
+    for (size_t i = 0; i < ranges_.size(); ++i) {
+      if (score >= ranges_[i].first && score < ranges_[i].end) {
+        return i;
+      }
+    }
+    return kNone;
+  }
+
+ private:
+  struct Direction {
+    int north;
+    int east;
+  };
+  static constexpr Direction kAround[] = {{0, 0}, {1, 0},  {-1, 0}, {0, 1},  {0, -1},
+                                          {1, 1}, {1, -1}, {-1, 1}, {-1, -1}};
+
+  /// Returns whether the cell and its neighbours cover the bounding box.
+  static bool covers(const GeoCell& cell, const GeoBounds& wanted) {
+    return bounds_of(neighbour_of(cell, 1, 0)).high.latitude >= wanted.high.latitude &&
+           bounds_of(neighbour_of(cell, -1, 0)).low.latitude <= wanted.low.latitude &&
+           bounds_of(neighbour_of(cell, 0, 1)).high.longitude >= wanted.high.longitude &&
+           bounds_of(neighbour_of(cell, 0, -1)).low.longitude <= wanted.low.longitude;
+  }
+
+  std::vector<GeoScores> ranges_;
+};
+
+/// Returns the point's distance from the centre, or nullopt if it is outside the search area.
+std::optional<double> distance_within(const GeoSearch& search, const GeoPoint& center,
+                                      const GeoPoint& point) {
+  if (search.radius) {
+    const double distance = distance_m(center, point);
+    return distance > *search.radius * search.unit_m ? std::nullopt : std::optional(distance);
+  }
+  if (latitude_distance_m(point.latitude, center.latitude) > search.height * search.unit_m / 2 ||
+      distance_m(point, {center.longitude, point.latitude}) > search.width * search.unit_m / 2) {
+    return std::nullopt;
+  }
+  return distance_m(center, point);
+}
+
+struct Found {
+  size_t cell = 0;
+  double score = 0;
+  GeoMatch match;
+};
+
+bool is_before(const Found& a, const Found& b) {
+  if (a.cell != b.cell) {
+    return a.cell < b.cell;
+  }
+  return a.score != b.score ? a.score < b.score : a.match.element.name < b.match.element.name;
+}
+
+}  // namespace
+
+std::string encode_search(const GeoSearch& search) {
+  std::string bytes;
+  put(&bytes, static_cast<uint8_t>((search.member ? kAroundMember : 0) |
+                                   (search.radius ? kIsCircle : 0) | (search.is_any ? kIsAny : 0)));
+  put(&bytes, search.order, search.count);
+  for (const double number :
+       {search.center.longitude, search.center.latitude, search.radius.value_or(0), search.width,
+        search.height, search.unit_m}) {
+    put(&bytes, number);
+  }
+  put_bytes(&bytes, search.member.value_or(std::string_view()));
+  return bytes;
+}
+
+bool decode_search(std::string_view bytes, GeoSearch* search) {
+  PackedDecoder decoder(bytes);
+  const auto flags = decoder.take<uint8_t>();
+  decoder.read(&search->order, &search->count);
+  search->is_any = (flags & kIsAny) != 0;
+  decoder.read(&search->center.longitude, &search->center.latitude);
+  const auto radius = decoder.take<double>();
+  search->radius = (flags & kIsCircle) != 0 ? std::optional(radius) : std::nullopt;
+  decoder.read(&search->width, &search->height, &search->unit_m);
+  const std::string_view member = decoder.take_bytes();
+  search->member = (flags & kAroundMember) != 0 ? std::optional(member) : std::nullopt;
+  return decoder.ok() && decoder.at_end() && flags < 8 && search->count >= 0 &&
+         search->order <= GeoSearch::Order::kFarthest && is_on_map(search->center);
+}
+
+std::vector<GeoMatch> find_geo_matches(const GeoSearch& search, const GeoPoint& center,
+                                       const std::vector<Element>& members) {
+  const SearchedCells cells(search, center);
+  std::vector<Found> found;
+  for (const Element& member : members) {
+    const double score = score_of(member.value);
+    const size_t cell = cells.find(score);
+    if (cell == SearchedCells::kNone) {
+      continue;
+    }
+    if (const auto distance = distance_within(search, center, geo_point(score)); distance) {
+      found.push_back({cell, score, {member, *distance}});
+    }
+  }
+  std::sort(found.begin(), found.end(), is_before);
+  const auto most = static_cast<size_t>(search.count);
+  if (search.is_any && found.size() > most) {
+    found.resize(most);
+  }
+  if (search.order != GeoSearch::Order::kNone) {
+    const bool is_nearest = search.order == GeoSearch::Order::kNearest;
+    std::stable_sort(found.begin(), found.end(), [is_nearest](const Found& a, const Found& b) {
+      return is_nearest ? a.match.distance_m < b.match.distance_m
+                        : a.match.distance_m > b.match.distance_m;
+    });
+  }
+  if (most != 0 && found.size() > most) {
+    found.resize(most);
+  }
+  std::vector<GeoMatch> matches;
+  matches.reserve(found.size());
+  for (const Found& one : found) {
+    matches.push_back(one.match);
+  }
+  return matches;
+}
+
+Outcome run_geo_search(const ElementRequest& request, const State& state, uint64_t now_ms) {
+  GeoSearch search;
+  if (request.arguments.size() != 1 || !decode_search(request.arguments.front(), &search)) {
+    return malformed_request();
+  }
+  const Elements elements(state, kTypeSortedSet, now_ms);
+  const std::vector<Element> members = elements.all();
+  Outcome outcome;
+  outcome.has_value = true;
+  if (search.member && !members.empty()) {
+    const auto around = elements.find(*search.member);
+    if (!around) {
+      outcome.integer = kNoSuchMember;
+      return outcome;
+    }
+    search.center = geo_point(score_of(around->value));
+  }
+  const std::vector<GeoMatch> matches = find_geo_matches(search, search.center, members);
+  ItemWriter items;
+  for (const GeoMatch& match : matches) {
+    items.add(match.element.name);
+    items.add(match.element.value);
+    items.add(score_bytes(match.distance_m / search.unit_m));
+  }
+  outcome.integer = static_cast<int64_t>(matches.size());
+  outcome.value = Value::copied(items.bytes());
+  return outcome;
+}
+
+}  // namespace kindred

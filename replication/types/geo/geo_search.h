@@ -1,0 +1,56 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/causal/state.h"
+#include "replication/ports/operation.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/element_request.h"
+#include "replication/types/geo/geo_hash.h"
+
+namespace kindred {
+
+/// The parameters of GEOSEARCH and GEORADIUS.
+struct GeoSearch {
+  enum class Order : uint8_t { kNone, kNearest, kFarthest };
+
+  /// The member at the centre of the search. If unset, `center` is used.
+  std::optional<std::string_view> member;
+  GeoPoint center;
+  /// The search radius. If unset, the area is a box. All lengths are in units of `unit_m` metres.
+  std::optional<double> radius;
+  double width = 0;
+  double height = 0;
+  double unit_m = 1;
+  Order order = Order::kNone;
+  int64_t count = 0;    // The maximum number of results, or 0 for no limit.
+  bool is_any = false;  // The ANY option, which keeps the first `count` matches found.
+};
+
+/// These convert a search to and from a request argument. Decoding returns false for malformed
+/// input. The decoded `member` points into `bytes`.
+[[nodiscard]] std::string encode_search(const GeoSearch& search);
+[[nodiscard]] bool decode_search(std::string_view bytes, GeoSearch* search);
+
+struct GeoMatch {
+  Element element;  // The member and its score.
+  double distance_m = 0;
+};
+
+/// Returns the members within the search area around `center`, in the requested order. Unsorted
+/// results come in the order in which Redis visits the grid cells.
+[[nodiscard]] std::vector<GeoMatch> find_geo_matches(const GeoSearch& search,
+                                                     const GeoPoint& center,
+                                                     const std::vector<Element>& members);
+
+/// The result of a search whose centre member does not exist. Otherwise `run_geo_search()` returns
+/// the number of matches, and for each its name, score and distance (encoded by score_bytes()).
+inline constexpr int64_t kNoSuchMember = -1;
+[[nodiscard]] Outcome run_geo_search(const ElementRequest& request, const State& state,
+                                     uint64_t now_ms);
+
+}  // namespace kindred

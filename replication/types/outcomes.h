@@ -1,0 +1,43 @@
+#pragma once
+
+#include <algorithm>
+#include <cstdint>
+#include <utility>
+
+#include "replication/ports/operation.h"
+
+namespace kindred {
+
+// Helpers with which the data types build their results.
+
+/// Returns the error for a request that no command handler builds, such as one with too few
+/// arguments. Only a faulty peer sends such requests.
+[[nodiscard]] inline Outcome malformed_request() {
+  return failure(OutcomeCode::kStorageFailed);
+}
+
+[[nodiscard]] inline Outcome count_outcome(size_t count) {
+  Outcome outcome;
+  outcome.integer = static_cast<int64_t>(count);
+  return outcome;
+}
+
+[[nodiscard]] inline Outcome value_outcome(Value value) {
+  Outcome outcome;
+  outcome.has_value = true;
+  outcome.value = std::move(value);
+  return outcome;
+}
+[[nodiscard]] inline Outcome value_outcome(std::string_view bytes) {
+  return value_outcome(Value::copied(bytes));
+}
+
+/// Returns an error that reports how many concurrent versions are allowed and how many were found.
+[[nodiscard]] inline Outcome sibling_error(OutcomeCode code, size_t allowed, size_t found) {
+  Outcome outcome = failure(code);
+  outcome.needed = static_cast<uint8_t>(std::min<size_t>(allowed, UINT8_MAX));
+  outcome.seen = static_cast<uint8_t>(std::min<size_t>(found, UINT8_MAX));
+  return outcome;
+}
+
+}  // namespace kindred

@@ -1,0 +1,438 @@
+#include "replication/types/stream/stream_groups.h"
+
+#include <algorithm>
+#include <map>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "replication/types/outcomes.h"
+#include "replication/types/stream/stream_outcomes.h"
+
+namespace kindred {
+
+namespace {
+
+using What = ElementRequest::What;
+
+int64_t idle_ms(const PendingEntry& pending, uint64_t now_ms) {
+  return static_cast<int64_t>(now_ms) - static_cast<int64_t>(pending.delivered_ms);
+}
+
+/// Executes one write request on a consumer group.
+class GroupWrite {
+ public:
+  GroupWrite(const ElementRequest& request, State* state, uint64_t now_ms,
+             const MutationLimits& limits)
+      : request_(request),
+        state_(state),
+        now_ms_(now_ms),
+        limits_(limits),
+        stream_(read_stream(*state, now_ms, StreamReader::Parts::kAll)),
+        name_(argument(1)) {
+    stream_.length += limits.omitted.count;
+    if (const StreamGroup* group = stream_.find_group(name_); group != nullptr) {
+      group_ = *group;
+    }
+  }
+
+  Outcome create() {
+    if (!stream_.exists && !has_flag(stream_flag::kMakesStream)) {
+      return stream_error_outcome(StreamError::kNoKey);
+    }
+    if (group_.exists) {
+      return stream_error_outcome(StreamError::kGroupExists);
+    }
+    if (!stream_.exists) {
+      change_.put_metadata(stream_.metadata);
+    }
+    change_.remove_group(name_);  // Clears any leftovers of an earlier group with this name.
+    return store_last_id();
+  }
+
+  Outcome set_id() { return is_missing() ? missing() : store_last_id(); }
+
+  Outcome destroy() {
+    if (is_missing()) {
+      return stream_.exists ? Outcome{} : missing();
+    }
+    change_.remove_group(name_);
+    return done(count_outcome(1));
+  }
+
+  Outcome create_consumer() {
+    if (is_missing()) {
+      return missing();
+    }
+    if (group_.consumers.contains(consumer())) {
+      return {};
+    }
+    touch_consumer();
+    return done(count_outcome(1));
+  }
+
+  Outcome delete_consumer() {
+    if (is_missing()) {
+      return missing();
+    }
+    if (!group_.consumers.contains(consumer())) {
+      return {};
+    }
+    change_.remove_consumer(name_, consumer());
+    size_t pending = 0;
+    for (const PendingEntry& entry : group_.pending) {
+      if (entry.consumer == consumer()) {
+        change_.remove_pending(name_, entry.id);
+        ++pending;
+      }
+    }
+    return done(count_outcome(pending));
+  }
+
+  Outcome acknowledge() {
+    auto ids = ids_of(request_, 2);
+    if (!ids) {
+      return malformed_request();
+    }
+    std::sort(ids->begin(), ids->end());
+    ids->erase(std::unique(ids->begin(), ids->end()), ids->end());
+    size_t acknowledged = 0;
+    for (const StreamId& id : *ids) {
+      if (find_pending(id) != nullptr) {
+        change_.remove_pending(name_, id);
+        ++acknowledged;
+      }
+    }
+    return acknowledged == 0 ? Outcome{} : done(count_outcome(acknowledged));
+  }
+
+  /// Executes XREADGROUP. `has_value` is false if there are no new entries.
+  Outcome read() {
+    if (is_missing()) {
+      return missing();
+    }
+    if (request_.arguments.size() > 3) {
+      const auto after = id_from(argument(3));
+      return after ? redeliver(*after) : malformed_request();
+    }
+    const auto from = id_after(group_.last_id);
+    size_t index = from ? stream_.index_of(*from) : stream_.entries.size();
+    if (index == stream_.entries.size()) {
+      return {};
+    }
+    ItemWriter items;
+    for (size_t left = wanted(); index < stream_.entries.size() && left > 0; ++index, --left) {
+      const StreamEntry& entry = stream_.entries[index];
+      note_read(entry.id);
+      encode_stream_entry(entry, &items);
+      if (!has_flag(stream_flag::kNotPending)) {
+        change_.put_pending(name_, {entry.id, consumer(), now_ms_, 1});
+      }
+    }
+    change_.put_group(name_, group_);
+    touch_consumer();
+    return done(value_outcome(items.bytes()));
+  }
+
+  Outcome claim() {
+    StreamClaim claim;
+    const auto ids = ids_of(request_, 4);
+    if (!ids || !decode(argument(3), &claim)) {
+      return malformed_request();
+    }
+    if (is_missing()) {
+      return missing();
+    }
+    if (claim.last_id > group_.last_id) {
+      group_.last_id = claim.last_id;
+      change_.put_group(name_, group_);
+      has_changed_ = true;
+    }
+    ItemWriter items;
+    // The entries claimed so far, which are tracked because the request may repeat an id.
+    std::map<StreamId, PendingEntry> claimed;
+    for (const StreamId& id : *ids) {
+      const PendingEntry* existing = find_pending(id);
+      const auto again = claimed.find(id);
+      const StreamEntry* entry = stream_.find_entry(id);
+      if (entry == nullptr) {
+        forget(existing);
+        continue;
+      }
+      PendingEntry pending{id, consumer(), 0, 1};
+      if (again != claimed.end() || existing != nullptr) {
+        pending = again != claimed.end() ? again->second : *existing;
+        if (!is_idle_for(claim.idle_min_ms, pending)) {
+          continue;
+        }
+      } else if (!claim.is_forced) {
+        continue;
+      }
+      take_over(claim, &pending);
+      claimed[id] = pending;
+      encode_claimed(claim, *entry, &items);
+      if (items.bytes().size() > limits_.value_bytes_max) {
+        return failure(OutcomeCode::kTooLong);
+      }
+    }
+    for (const auto& [id, pending] : claimed) {
+      change_.put_pending(name_, pending);
+    }
+    return finish_claim(!claimed.empty(), value_outcome(items.bytes()));
+  }
+
+  /// Executes XAUTOCLAIM. The outcome's `integer` is the number of claimed entries.
+  Outcome claim_next() {
+    constexpr int64_t kAttemptsPerEntry = 10;
+    StreamClaim claim;
+    if (!decode(argument(3), &claim) || claim.count <= 0) {
+      return malformed_request();
+    }
+    if (is_missing()) {
+      return missing();
+    }
+    auto next = std::lower_bound(
+        group_.pending.begin(), group_.pending.end(), claim.from,
+        [](const PendingEntry& pending, const StreamId& id) { return pending.id < id; });
+    int64_t left = claim.count;
+    ItemWriter entries;
+    ItemWriter lost;
+    int64_t claimed_count = 0;
+    for (int64_t tries = kAttemptsPerEntry * claim.count;
+         tries > 0 && left > 0 && next != group_.pending.end(); --tries, ++next) {
+      const StreamEntry* entry = stream_.find_entry(next->id);
+      if (entry == nullptr) {
+        forget(&*next);
+        lost.add(bytes_of(next->id));
+        --left;
+      } else if (is_idle_for(claim.idle_min_ms, *next)) {
+        PendingEntry pending = *next;
+        take_over(claim, &pending);
+        change_.put_pending(name_, pending);
+        encode_claimed(claim, *entry, &entries);
+        ++claimed_count;
+        --left;
+      }
+    }
+    ItemWriter items;
+    items.add(bytes_of(next == group_.pending.end() ? StreamId{} : next->id));
+    Outcome outcome =
+        value_outcome(std::string(items.bytes()).append(entries.bytes()).append(lost.bytes()));
+    outcome.integer = claimed_count;
+    return finish_claim(claimed_count > 0, std::move(outcome));
+  }
+
+ private:
+  std::string_view argument(size_t index) const {
+    return index < request_.arguments.size() ? request_.arguments[index] : std::string_view();
+  }
+  std::string_view consumer() const { return argument(2); }
+  bool has_flag(uint64_t flag) const { return (request_.cursor & flag) != 0; }
+  size_t wanted() const {
+    return request_.integer <= 0 ? SIZE_MAX : static_cast<size_t>(request_.integer);
+  }
+  bool is_missing() const { return !group_.exists; }
+  Outcome missing() const {
+    return stream_error_outcome(stream_.exists ? StreamError::kNoGroup : StreamError::kNoKey);
+  }
+  Outcome done(Outcome outcome) {
+    outcome.effects = has_new_consumer_ ? effect::kSecondaryChange : 0;
+    return apply_stream_change(change_, std::move(outcome), state_, now_ms_, limits_);
+  }
+
+  /// Sets the group's last delivered id and entries-read counter from the request.
+  Outcome store_last_id() {
+    const auto id = id_from(argument(2));
+    if (!id) {
+      return malformed_request();
+    }
+    group_.last_id = has_flag(stream_flag::kOfLastEntry) ? stream_.metadata.last_id : *id;
+    group_.entries_read = request_.integer;
+    change_.put_group(name_, group_);
+    return done({});
+  }
+
+  void touch_consumer() {
+    has_new_consumer_ = !group_.consumers.contains(consumer());
+    change_.put_consumer(name_, consumer(), now_ms_);
+  }
+
+  const PendingEntry* find_pending(const StreamId& id) const {
+    const auto found = std::lower_bound(
+        group_.pending.begin(), group_.pending.end(), id,
+        [](const PendingEntry& pending, const StreamId& wanted) { return pending.id < wanted; });
+    return found != group_.pending.end() && found->id == id ? &*found : nullptr;
+  }
+
+  bool is_idle_for(int64_t least_ms, const PendingEntry& pending) const {
+    return least_ms <= 0 || idle_ms(pending, now_ms_) >= least_ms;
+  }
+
+  void note_read(const StreamId& id) {
+    if (group_.entries_read != StreamGroup::kUnknown && !stream_.has_gap_after(id)) {
+      ++group_.entries_read;
+    } else {
+      group_.entries_read = stream_.entries_up_to(id);
+    }
+    group_.last_id = id;
+  }
+
+  /// Redelivers the consumer's pending entries after an id. Deleted entries have nil fields.
+  Outcome redeliver(const StreamId& after) {
+    ItemWriter items;
+    size_t left = wanted();
+    for (const PendingEntry& existing : group_.pending) {
+      if (existing.id <= after || existing.consumer != consumer() || left == 0) {
+        continue;
+      }
+      --left;
+      if (const StreamEntry* entry = stream_.find_entry(existing.id); entry != nullptr) {
+        encode_stream_entry(*entry, &items);
+        change_.put_pending(name_,
+                            {existing.id, existing.consumer, now_ms_, existing.deliveries + 1});
+      } else {
+        items.add(bytes_of(existing.id));
+        items.add_missing();
+      }
+    }
+    touch_consumer();
+    return done(value_outcome(items.bytes()));
+  }
+
+  void take_over(const StreamClaim& claim, PendingEntry* pending) const {
+    const auto now_ms = static_cast<int64_t>(now_ms_);
+    int64_t delivered_ms =
+        claim.idle_ms ? now_ms - *claim.idle_ms : claim.delivered_ms.value_or(now_ms);
+    if (delivered_ms < 0 || delivered_ms > now_ms) {
+      delivered_ms = now_ms;
+    }
+    pending->consumer = consumer();
+    pending->delivered_ms = static_cast<uint64_t>(delivered_ms);
+    pending->deliveries = claim.deliveries.value_or(pending->deliveries + (claim.ids_only ? 0 : 1));
+  }
+
+  static void encode_claimed(const StreamClaim& claim, const StreamEntry& entry,
+                             ItemWriter* items) {
+    if (claim.ids_only) {
+      items->add(bytes_of(entry.id));
+    } else {
+      encode_stream_entry(entry, items);
+    }
+  }
+
+  /// Drops the pending record of an entry that has been deleted from the stream.
+  void forget(const PendingEntry* existing) {
+    if (existing != nullptr) {
+      change_.remove_pending(name_, existing->id);
+      has_changed_ = true;
+    }
+  }
+
+  Outcome finish_claim(bool any_claimed, Outcome outcome) {
+    if (any_claimed) {
+      touch_consumer();
+    }
+    return any_claimed || has_changed_ ? done(std::move(outcome)) : std::move(outcome);
+  }
+
+  const ElementRequest& request_;
+  State* state_;
+  uint64_t now_ms_;
+  const MutationLimits& limits_;
+  Stream stream_;
+  std::string_view name_;
+  bool has_new_consumer_ = false;
+  StreamGroup group_;  // The working copy of the group.
+  StreamChange change_;
+  bool has_changed_ = false;
+};
+
+Outcome pending_summary(const StreamGroup& group) {
+  ItemWriter items;
+  if (!group.pending.empty()) {
+    std::map<std::string_view, size_t> counts;
+    for (const PendingEntry& pending : group.pending) {
+      ++counts[pending.consumer];
+    }
+    items.add(bytes_of(group.pending.front().id));
+    items.add(bytes_of(group.pending.back().id));
+    for (const auto& [consumer, count] : counts) {
+      items.add(consumer);
+      items.add(std::to_string(count));
+    }
+  }
+  Outcome outcome = value_outcome(items.bytes());
+  outcome.integer = static_cast<int64_t>(group.pending.size());
+  return outcome;
+}
+
+}  // namespace
+
+Outcome list_pending_entries(const ElementRequest& request, const Stream& stream, uint64_t now_ms) {
+  const StreamGroup* group =
+      request.arguments.size() < 2 ? nullptr : stream.find_group(request.arguments[1]);
+  if (group == nullptr) {
+    return stream_error_outcome(stream.exists ? StreamError::kNoGroup : StreamError::kNoKey);
+  }
+  if (request.arguments.size() == 2) {
+    return pending_summary(*group);
+  }
+  PendingRange range;
+  if (!decode(request.arguments[2], &range)) {
+    return malformed_request();
+  }
+  ItemWriter items;
+  int64_t left = range.count;
+  for (const PendingEntry& pending : group->pending) {
+    const int64_t idle = idle_ms(pending, now_ms);
+    const bool matches = pending.id >= range.from && pending.id <= range.to &&
+                         (range.idle_min_ms == 0 || idle >= range.idle_min_ms) &&
+                         (!range.consumer || *range.consumer == pending.consumer);
+    if (matches && left > 0) {
+      items.add(bytes_of(pending.id));
+      items.add(pending.consumer);
+      items.add(std::to_string(std::max<int64_t>(idle, 0)));
+      items.add(std::to_string(pending.deliveries));
+      --left;
+    }
+  }
+  return value_outcome(items.bytes());
+}
+
+Outcome write_to_groups(const ElementRequest& request, State* state, uint64_t now_ms,
+                        const MutationLimits& limits) {
+  GroupWrite write(request, state, now_ms, limits);
+  switch (request.what) {
+    case What::kCreateGroup:
+      return write.create();
+    case What::kSetGroupId:
+      return write.set_id();
+    case What::kDestroyGroup:
+      return write.destroy();
+    case What::kCreateConsumer:
+      return write.create_consumer();
+    case What::kDeleteConsumer:
+      return write.delete_consumer();
+    case What::kReadGroup:
+      return write.read();
+    case What::kAcknowledge:
+      return write.acknowledge();
+    case What::kClaim:
+      return write.claim();
+    case What::kClaimNext:
+      return write.claim_next();
+    default:
+      return malformed_request();
+  }
+}
+
+void put_parts_of_group(std::string_view name, const StreamGroup& group, StreamChange* change) {
+  for (const auto& [consumer, seen_ms] : group.consumers) {
+    change->put_consumer(name, consumer, seen_ms);
+  }
+  for (const PendingEntry& pending : group.pending) {
+    change->put_pending(name, pending);
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,96 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <string>
+#include <string_view>
+
+#include "replication/types/element_request.h"
+#include "replication/types/stream/stream.h"
+
+namespace kindred {
+
+/// Returns whether this kind of request is specific to streams.
+[[nodiscard]] constexpr bool is_stream_request(ElementRequest::What what) {
+  return (what >= ElementRequest::What::kEntries &&
+          what <= ElementRequest::What::kPendingEntries) ||
+         (what >= ElementRequest::What::kAddEntry && what <= ElementRequest::What::kClaimNext);
+}
+
+/// Errors of stream commands, returned as negative values of Outcome::integer.
+enum class StreamError : int64_t {
+  kNoKey = -1,
+  kNoGroup = -2,
+  kGroupExists = -3,
+  kIdTooLow = -4,              // The id given to XADD is not above the last id.
+  kNoIdLeft = -5,              // The stream has used the highest possible id.
+  kBelowTopEntry = -6,         // The id given to XSETID is below the newest entry.
+  kEntriesAddedTooSmall = -7,  // XSETID's ENTRIESADDED is below the stream's length.
+  kNoSequenceLeft = -8,        // The millisecond given to XADD has no sequence numbers left.
+};
+
+/// The options of a stream request, stored in its `cursor` field.
+namespace stream_flag {
+inline constexpr uint64_t kReversed = 1;       // XREVRANGE.
+inline constexpr uint64_t kAnyId = 2;          // XADD with the id "*".
+inline constexpr uint64_t kAnySequence = 4;    // XADD with the id "<ms>-*".
+inline constexpr uint64_t kOnlyIfPresent = 8;  // XADD NOMKSTREAM.
+inline constexpr uint64_t kMakesStream = 16;   // XGROUP CREATE MKSTREAM.
+inline constexpr uint64_t kNotPending = 32;    // XREADGROUP NOACK.
+inline constexpr uint64_t kOfLastEntry = 64;   // XGROUP CREATE or SETID with the id "$".
+/// Makes XINFO include each group's consumers and pending entries.
+inline constexpr uint64_t kFullGroups = 128;
+}  // namespace stream_flag
+
+/// The trimming options of XADD and XTRIM.
+struct StreamTrim {
+  enum class By : uint8_t { kNothing, kLength, kId };
+  By by = By::kNothing;
+  /// The "~" option. Entries are then removed in multiples of 100, unless the stream is trimmed to
+  /// nothing.
+  bool is_approximate = false;
+  uint64_t length = 0;
+  StreamId id;
+  uint64_t limit = 0;  // The LIMIT for "~", or 0 for none.
+};
+
+/// The arguments of XSETID.
+struct StreamSetIdArgs {
+  StreamId last_id;
+  int64_t entries_added = -1;  // -1 keeps the current value.
+  StreamId max_deleted_id;     // 0-0 keeps the current value.
+};
+
+/// The options of XCLAIM and XAUTOCLAIM.
+struct StreamClaim {
+  int64_t idle_min_ms = 0;
+  std::optional<int64_t> idle_ms = {};       // XCLAIM's IDLE option.
+  std::optional<int64_t> delivered_ms = {};  // XCLAIM's TIME option.
+  std::optional<int64_t> deliveries = {};    // XCLAIM's RETRYCOUNT option.
+  StreamId last_id;                          // XCLAIM's LASTID option.
+  bool is_forced = false;                    // XCLAIM's FORCE option.
+  bool ids_only = false;                     // The JUSTID option.
+  StreamId from;                             // XAUTOCLAIM's start id.
+  int64_t count = 0;                         // XAUTOCLAIM's COUNT option.
+};
+
+/// The arguments of the extended form of XPENDING. `consumer` points into the encoded request.
+struct PendingRange {
+  StreamId from;
+  StreamId to = kHighestStreamId;
+  int64_t count = 0;
+  int64_t idle_min_ms = 0;
+  std::optional<std::string_view> consumer = {};
+};
+
+/// These convert options to and from request arguments. Decoding returns false for malformed input.
+[[nodiscard]] std::string encode(const StreamTrim& trim);
+[[nodiscard]] std::string encode(const StreamSetIdArgs& metadata);
+[[nodiscard]] std::string encode(const StreamClaim& claim);
+[[nodiscard]] std::string encode(const PendingRange& range);
+[[nodiscard]] bool decode(std::string_view bytes, StreamTrim* trim);
+[[nodiscard]] bool decode(std::string_view bytes, StreamSetIdArgs* metadata);
+[[nodiscard]] bool decode(std::string_view bytes, StreamClaim* claim);
+[[nodiscard]] bool decode(std::string_view bytes, PendingRange* range);
+
+}  // namespace kindred

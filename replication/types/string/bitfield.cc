@@ -1,0 +1,177 @@
+#include "replication/types/string/bitfield.h"
+#include "replication/types/packing.h"
+
+#include <algorithm>
+#include <limits>
+
+namespace kindred {
+
+namespace {
+
+__extension__ using Wide = __int128;
+
+uint64_t read_bits(std::string_view bytes, uint64_t offset, unsigned count) {
+  uint64_t value = 0;
+  for (uint64_t bit = offset; bit < offset + count; ++bit) {
+    const uint64_t byte = bit / 8;
+    const unsigned set =
+        byte < bytes.size() ? (static_cast<uint8_t>(bytes[byte]) >> (7 - bit % 8)) & 1U : 0U;
+    value = value << 1 | set;
+  }
+  return value;
+}
+
+void write_bits(std::string& bytes, uint64_t offset, unsigned count, uint64_t value) {
+  for (unsigned i = 0; i < count; ++i) {
+    const uint64_t bit = offset + i;
+    const auto mask = static_cast<uint8_t>(1U << (7 - bit % 8));
+    char& byte = bytes[bit / 8];
+    const bool set = (value >> (count - 1 - i) & 1U) != 0;
+    byte = static_cast<char>(set ? static_cast<uint8_t>(byte) | mask
+                                 : static_cast<uint8_t>(byte) & static_cast<uint8_t>(~mask));
+  }
+}
+
+/// Interprets the low bits as an integer of the operation's width and signedness.
+Wide as_integer(uint64_t low_bits, const BitfieldOp& op) {
+  const unsigned unused = 64U - op.bits;
+  return op.is_signed ? Wide{static_cast<int64_t>(low_bits << unused) >> unused}
+                      : Wide{low_bits << unused >> unused};
+}
+
+/// Applies the operation's overflow policy. Returns nullopt if OVERFLOW FAIL rejects the number.
+BitfieldResult fitted(Wide number, const BitfieldOp& op) {
+  const Wide max = (Wide{1} << (op.is_signed ? op.bits - 1 : op.bits)) - 1;
+  const Wide min = op.is_signed ? -max - 1 : 0;
+  if (number >= min && number <= max) {
+    return static_cast<int64_t>(number);
+  }
+  switch (op.overflow) {
+    case BitfieldOp::Overflow::kFail:
+      return std::nullopt;
+    case BitfieldOp::Overflow::kSaturate:
+      return static_cast<int64_t>(number > max ? max : min);
+    case BitfieldOp::Overflow::kWrap:
+      break;
+  }
+  return static_cast<int64_t>(as_integer(static_cast<uint64_t>(number), op));
+}
+
+Wide read_integer(const BitfieldOp& op, std::string_view bytes) {
+  return as_integer(read_bits(bytes, op.offset_bits, op.bits), op);
+}
+
+BitfieldResult run_one(const BitfieldOp& op, std::string& bytes) {
+  const Wide old = read_integer(op, bytes);
+  if (!op.writes()) {
+    return static_cast<int64_t>(old);
+  }
+  const bool adds = op.kind == BitfieldOp::Kind::kIncrement;
+  // As in Redis, a negative value for an unsigned field is treated as a very large unsigned number,
+  // so OVERFLOW SAT stores the maximum instead of 0.
+  const Wide given = op.is_signed || adds ? Wide{op.value} : Wide{static_cast<uint64_t>(op.value)};
+  const BitfieldResult now = fitted(adds ? old + given : given, op);
+  if (!now) {
+    return std::nullopt;
+  }
+  write_bits(bytes, op.offset_bits, op.bits, static_cast<uint64_t>(*now));
+  return adds ? now : static_cast<int64_t>(old);
+}
+
+bool is_valid_field(const BitfieldOp& op) {
+  return op.kind <= BitfieldOp::Kind::kIncrement && op.overflow <= BitfieldOp::Overflow::kFail &&
+         op.bits >= 1 && op.bits <= (op.is_signed ? 64 : 63) &&
+         op.offset_bits <= kBitfieldOffsetMax;
+}
+
+}  // namespace
+
+uint64_t bytes_written(std::span<const BitfieldOp> ops) {
+  uint64_t bytes = 0;
+  for (const BitfieldOp& op : ops) {
+    if (op.writes()) {
+      bytes = std::max(bytes, (op.offset_bits + op.bits + 7) / 8);
+    }
+  }
+  return bytes;
+}
+
+std::vector<BitfieldResult> run_bitfield(std::span<const BitfieldOp> ops, std::string* bytes) {
+  std::vector<BitfieldResult> results;
+  results.reserve(ops.size());
+  for (const BitfieldOp& op : ops) {
+    results.push_back(run_one(op, *bytes));
+  }
+  return results;
+}
+
+std::vector<BitfieldResult> read_bitfield(std::span<const BitfieldOp> ops, std::string_view bytes) {
+  std::vector<BitfieldResult> results;
+  results.reserve(ops.size());
+  for (const BitfieldOp& op : ops) {
+    results.emplace_back(static_cast<int64_t>(read_integer(op, bytes)));
+  }
+  return results;
+}
+
+std::string combine_bits(BitwiseOp op, std::span<const std::string_view> values) {
+  size_t size = 0;
+  for (const std::string_view value : values) {
+    size = std::max(size, value.size());
+  }
+  std::string result(values.front());
+  result.resize(size, '\0');
+  if (op == BitwiseOp::kNot) {
+    for (char& byte : result) {
+      byte = static_cast<char>(~byte);
+    }
+    return result;
+  }
+  for (const std::string_view value : values.subspan(1)) {
+    for (size_t at = 0; at < size; ++at) {
+      const char other = at < value.size() ? value[at] : '\0';
+      result[at] = static_cast<char>(op == BitwiseOp::kAnd  ? result[at] & other
+                                     : op == BitwiseOp::kOr ? result[at] | other
+                                                            : result[at] ^ other);
+    }
+  }
+  return result;
+}
+
+std::string encode_bitfield(std::span<const BitfieldOp> ops) {
+  std::string bytes;
+  for (const BitfieldOp& op : ops) {
+    put(&bytes, op.kind, op.overflow, op.is_signed, op.bits, op.offset_bits, op.value);
+  }
+  return bytes;
+}
+
+bool decode_bitfield(std::string_view bytes, std::vector<BitfieldOp>* ops) {
+  ops->clear();
+  PackedDecoder decoder(bytes);
+  while (decoder.ok() && !decoder.at_end()) {
+    BitfieldOp& op = ops->emplace_back();
+    decoder.read(&op.kind, &op.overflow, &op.is_signed, &op.bits, &op.offset_bits, &op.value);
+    decoder.expect(is_valid_field(op));
+  }
+  return decoder.ok();
+}
+
+std::string encode_results(std::span<const BitfieldResult> results) {
+  std::string bytes;
+  for (const BitfieldResult& result : results) {
+    put(&bytes, result);
+  }
+  return bytes;
+}
+
+bool decode_results(std::string_view bytes, std::vector<BitfieldResult>* results) {
+  results->clear();
+  PackedDecoder decoder(bytes);
+  while (!decoder.at_end()) {
+    decoder.read(&results->emplace_back());
+  }
+  return decoder.ok();
+}
+
+}  // namespace kindred

@@ -1,3 +1,0 @@
-kindred_room(kindred_waiting
-  WARM key_waits.cc wait_queue.cc
-  DEPENDS kindred_core kindred_types)

@@ -1,0 +1,365 @@
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "protocol/command/command_table.h"
+#include "protocol/command/errors.h"
+#include "protocol/command/key_access.h"
+#include "protocol/resp/number.h"
+#include "server/commands/common/node_requests.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/replies.h"
+#include "server/commands/handlers.h"
+#include "server/session/diagnostics/ring_view.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr int64_t kPasswordBitsMax = 4096;
+constexpr int64_t kPasswordBits = 256;
+
+void change_users(Call& call, const UserChange& change) {
+  const auto request = [change](NodeService& service, ClientToken token) {
+    service.change_users(token, change);
+  };
+  request_number(call, request, change.kind == UserChange::Kind::kDelete);
+}
+
+std::vector<std::string> words_from(Call& call, size_t first) {
+  return {call.args().begin() + static_cast<std::ptrdiff_t>(first), call.args().end()};
+}
+
+/// Writes one selector's fields for ACL GETUSER.
+void write_selector(ReplyWriter& reply, const Selector& selector) {
+  write_text_field(reply, "commands", selector.commands_text());
+  write_text_field(reply, "keys", selector.keys_text());
+  write_text_field(reply, "channels", selector.channels_text());
+}
+
+std::string dry_run_text(const Refusal& refusal, const CommandSpec& spec, std::string_view object) {
+  switch (refusal.denial) {
+    case Denial::kNone:
+      break;
+    case Denial::kCommand:
+      return "This user has no permissions to run the '" + std::string(spec.name) + "' command";
+    case Denial::kKey:
+      return "This user has no permissions to access the '" + std::string(object) + "' key";
+    case Denial::kChannel:
+      return "This user has no permissions to access the '" + std::string(object) + "' channel";
+  }
+  return "OK";
+}
+
+void write_log_entry(ReplyWriter& reply, const AccessLog::Entry& entry, uint64_t now_ms) {
+  reply.map(7);
+  write_number_field(reply, "count", entry.count);
+  const std::pair<std::string_view, std::string_view> texts[] = {{"reason", entry.reason},
+                                                                 {"context", entry.context},
+                                                                 {"object", entry.object},
+                                                                 {"username", entry.user}};
+  for (const auto& [field, value] : texts) {
+    reply.bulk(field);
+    reply.bulk(value);
+  }
+  reply.bulk("age-seconds");
+  reply.number(static_cast<double>(std::max(now_ms, entry.logged_at_ms) - entry.logged_at_ms) /
+               1000);
+  write_text_field(reply, "client-info", entry.client);
+}
+
+void run_acl_whoami(Call& call) {
+  call.reply().bulk(call.session().user().name());
+}
+
+void run_acl_users(Call& call) {
+  write_bulks(call.reply(), call.hub().users().names());
+}
+
+void run_acl_list(Call& call) {
+  write_bulks(call.reply(), call.hub().users().lines());
+}
+
+void run_acl_getuser(Call& call) {
+  const std::shared_ptr<const User> user = call.hub().users().find(call.arg(2));
+  ReplyWriter& reply = call.reply();
+  if (user == nullptr) {
+    reply.null();
+    return;
+  }
+  const RateLimits& limits = user->limits();
+  reply.map(limits.none() ? 6 : 7);
+  reply.bulk("flags");
+  const auto flags = user->flags();
+  reply.set(flags.size());
+  for (const std::string_view flag : flags) {
+    reply.bulk(flag);
+  }
+  reply.bulk("passwords");
+  reply.array(user->passwords().size());
+  for (const PasswordDigest& digest : user->passwords()) {
+    reply.bulk(to_hex(digest));
+  }
+  const std::span<const Selector> selectors = user->selectors();
+  write_selector(reply, selectors.front());
+  reply.bulk("selectors");
+  reply.array(selectors.size() - 1);
+  for (const Selector& selector : selectors.subspan(1)) {
+    reply.map(3);
+    write_selector(reply, selector);
+  }
+  if (!limits.none()) {
+    write_text_field(reply, "limits",
+                     "ratelimit:" + std::to_string(limits.requests) +
+                         " bytelimit:" + std::to_string(limits.bytes));
+  }
+}
+
+void run_acl_setuser(Call& call) {
+  UserChange change;
+  change.kind = UserChange::Kind::kSet;
+  change.name = call.arg(2);
+  change.words = words_from(call, 3);
+  change_users(call, change);
+}
+
+void run_acl_deluser(Call& call) {
+  UserChange change;
+  change.kind = UserChange::Kind::kDelete;
+  change.words = words_from(call, 2);
+  change_users(call, change);
+}
+
+void run_acl_load(Call& call) {
+  UserChange change;
+  change.kind = UserChange::Kind::kLoad;
+  change_users(call, change);
+}
+
+void run_acl_save(Call& call) {
+  UserChange change;
+  change.kind = UserChange::Kind::kSave;
+  change_users(call, change);
+}
+
+void run_acl_cat(Call& call) {
+  if (call.arg_count() > 3) {
+    return call.error(subcommand_arity_error(*find_command("acl"), call.arg(1)));
+  }
+  std::vector<std::string> names;
+  if (call.arg_count() == 2) {
+    for (size_t i = 0; i < static_cast<size_t>(AclCategory::kCount); ++i) {
+      names.emplace_back(name_of(static_cast<AclCategory>(i)));
+    }
+    write_bulks(call.reply(), names);
+    return;
+  }
+  const auto category = find_category(call.arg(2));
+  if (!category) {
+    return call.error("ERR Unknown category '" + std::string(call.arg(2)) + "'");
+  }
+  for (const CommandSpec* command : all_commands()) {
+    if (acl_categories(*command).has(*category)) {
+      names.emplace_back(command->name);
+    }
+    for (const CommandSpec& subcommand : command->subcommands) {
+      if (acl_categories(subcommand).has(*category)) {
+        names.emplace_back(subcommand.name);
+      }
+    }
+  }
+  write_bulks(call.reply(), names);
+}
+
+void run_acl_dryrun(Call& call) {
+  const std::shared_ptr<const User> user = call.hub().users().find(call.arg(2));
+  if (user == nullptr) {
+    return call.error("ERR User '" + std::string(call.arg(2)) + "' not found");
+  }
+  const std::span<const std::string_view> request = call.args().subspan(3);
+  const CommandSpec* spec = find_requested(request);
+  if (spec == nullptr) {
+    return call.error("ERR Command '" + std::string(request[0]) + "' not found");
+  }
+  if (!spec->accepts_arg_count(request.size())) {
+    return call.error(arity_error(*spec));
+  }
+  const Refusal refusal = user->check(*spec, request);
+  if (refusal.denial == Denial::kNone) {
+    call.reply().ok();
+  } else {
+    call.reply().bulk(dry_run_text(refusal, *spec, request[refusal.argument]));
+  }
+}
+
+void run_acl_genpass(Call& call) {
+  int64_t bits = kPasswordBits;
+  if (call.arg_count() > 3) {
+    return call.error(subcommand_arity_error(*find_command("acl"), call.arg(1)));
+  }
+  if (call.arg_count() == 3) {
+    const auto given = integer_argument(call, 2);
+    if (!given) {
+      return;
+    }
+    bits = *given;
+  }
+  if (bits <= 0 || bits > kPasswordBitsMax) {
+    return call.error(
+        "ERR ACL GENPASS argument must be the number of bits for the output password, a positive "
+        "number up to 4096");
+  }
+  call.reply().bulk(random_password(static_cast<unsigned>(bits)));
+}
+
+void run_acl_log(Call& call) {
+  AccessLog& log = call.hub().access_log();
+  if (call.arg_count() > 3) {
+    return call.error(subcommand_arity_error(*find_command("acl"), call.arg(1)));
+  }
+  size_t limit = 10;
+  if (call.arg_count() == 3) {
+    if (is_word(call.arg(2), "reset")) {
+      log.clear();
+      call.reply().ok();
+      return;
+    }
+    const auto given = integer_argument(call, 2);
+    if (!given) {
+      return;
+    }
+    limit = static_cast<size_t>(std::max<int64_t>(*given, 0));
+  }
+  const std::vector<AccessLog::Entry> entries = log.entries(limit);
+  ReplyWriter& reply = call.reply();
+  reply.array(entries.size());
+  const uint64_t now_ms = call.now_ms();
+  for (const AccessLog::Entry& entry : entries) {
+    write_log_entry(reply, entry, now_ms);
+  }
+}
+
+constexpr CommandFlags kAclQueryFlags = {CommandFlag::kNoscript, CommandFlag::kLoading,
+                                         CommandFlag::kStale};
+
+constexpr CommandSpec kAclSubcommands[] = {
+    {.name = "acl|cat",
+     .run = run_acl_cat,
+     .arity = -2,
+     .flags = kAclQueryFlags,
+     .since = "6.0.0",
+     .complexity = "O(1)",
+     .summary = "Lists the ACL categories, or the commands in one category.",
+     .syntax = "[categoryname]"},
+    {.name = "acl|deluser",
+     .id = CommandId::kAclDeluser,
+     .run = run_acl_deluser,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = kAdminFlags,
+     .since = "6.0.0",
+     .complexity = "O(1) for each user",
+     .summary = "Deletes users and closes their connections.",
+     .syntax = "username [username ...]"},
+    {.name = "acl|dryrun",
+     .run = run_acl_dryrun,
+     .arity = -4,
+     .flags = kAdminFlags,
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .summary = "Checks whether a user may run a command, without running it.",
+     .syntax = "username command [arg [arg ...]]"},
+    {.name = "acl|genpass",
+     .run = run_acl_genpass,
+     .arity = -2,
+     .flags = kAclQueryFlags,
+     .since = "6.0.0",
+     .complexity = "O(1)",
+     .summary = "Generates a random password, by default of 256 bits.",
+     .syntax = "[bits]"},
+    {.name = "acl|getuser",
+     .run = run_acl_getuser,
+     .arity = 3,
+     .flags = kAdminFlags,
+     .since = "6.0.0",
+     .complexity = "O(N) in the number of the user's rules",
+     .summary = "Returns the rules of a user.",
+     .syntax = "username"},
+    help_subcommand("acl|help", "6.0.0"),
+    {.name = "acl|list",
+     .run = run_acl_list,
+     .arity = 2,
+     .flags = kAdminFlags,
+     .since = "6.0.0",
+     .complexity = "O(N) in the number of users",
+     .summary = "Lists the users and their rules in ACL file format."},
+    {.name = "acl|load",
+     .id = CommandId::kAclLoad,
+     .run = run_acl_load,
+     .waits_for_all = true,
+     .arity = 2,
+     .flags = kAdminFlags,
+     .since = "6.0.0",
+     .complexity = "O(N) in the number of users",
+     .summary = "Reloads the users from the ACL file. Nothing changes if the file has errors."},
+    {.name = "acl|log",
+     .run = run_acl_log,
+     .arity = -2,
+     .flags = kAdminFlags,
+     .since = "6.0.0",
+     .complexity = "O(N) in the number of entries",
+     .summary = "Lists recent ACL denials, newest first, or clears the log.",
+     .syntax = "[count | RESET]"},
+    {.name = "acl|save",
+     .run = run_acl_save,
+     .waits_for_all = true,
+     .arity = 2,
+     .flags = kAdminFlags,
+     .since = "6.0.0",
+     .complexity = "O(N) in the number of users",
+     .summary = "Writes the users to the ACL file."},
+    {.name = "acl|setuser",
+     .id = CommandId::kAclSetuser,
+     .run = run_acl_setuser,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = kAdminFlags,
+     .since = "6.0.0",
+     .complexity = "O(N) in the number of rules",
+     .summary = "Creates a user or changes a user's rules.",
+     .syntax = "username [rule [rule ...]]"},
+    {.name = "acl|users",
+     .run = run_acl_users,
+     .arity = 2,
+     .flags = kAdminFlags,
+     .since = "6.0.0",
+     .complexity = "O(N) in the number of users",
+     .summary = "Lists the names of the users."},
+    {.name = "acl|whoami",
+     .run = run_acl_whoami,
+     .arity = 2,
+     .flags = kAclQueryFlags,
+     .since = "6.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns the name of the connection's user."},
+};
+
+constexpr CommandSpec kAclCommands[] = {
+    {.name = "acl",
+     .arity = -2,
+     .group = "server",
+     .since = "6.0.0",
+     .complexity = "Depends on the subcommand",
+     .summary = "Manages users and their permissions.",
+     .subcommands = kAclSubcommands},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> acl_commands() {
+  return kAclCommands;
+}
+
+}  // namespace kindred

@@ -1,0 +1,53 @@
+// Implements RING BACKUP.
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "server/commands/common/node_requests.h"
+#include "server/commands/handlers.h"
+#include "server/session/diagnostics/ring_view.h"
+#include "server/session/task.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kNameBytesMax = 64;
+
+/// Returns whether a backup name is safe to use as a directory name.
+bool is_valid_backup_name(std::string_view name) {
+  return !name.empty() && name.size() <= kNameBytesMax && name.front() != '.' &&
+         std::all_of(name.begin(), name.end(), [](char c) {
+           return (c >= 'a' && c <= 'z') || (c >= 'A' && c <= 'Z') || (c >= '0' && c <= '9') ||
+                  c == '-' || c == '_' || c == '.';
+         });
+}
+
+/// Replies with one entry for each member of the cluster.
+void render_backups(Call& call, RingMetrics& metrics) {
+  ReplyWriter& reply = call.reply();
+  reply.array(metrics.backups.size());
+  for (const BackupSummary& backup : metrics.backups) {
+    reply.map(3);
+    write_text_field(reply, "node", backup.node);
+    write_text_field(reply, "result", backup.error.empty() ? "complete" : backup.error);
+    write_text_field(reply, "directory", backup.directory);
+  }
+}
+
+}  // namespace
+
+void run_ring_backup(Call& call) {
+  const std::string name(call.arg(2));
+  if (!is_valid_backup_name(name)) {
+    return call.error(
+        "ERR a backup's name must consist of 1 to 64 letters, digits, '-', '_' or '.', and must "
+        "not start with '.'");
+  }
+  const auto request = [name](NodeService& service, ClientToken token) {
+    service.backup(token, {name, /*everywhere=*/true});
+  };
+  request_ring_metrics(call, request, render_backups);
+}
+
+}  // namespace kindred

@@ -1,0 +1,362 @@
+#include <algorithm>
+#include <string>
+#include <vector>
+
+#include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
+#include "replication/ring/slot.h"
+#include "server/commands/common/node_requests.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/replies.h"
+#include "server/commands/handlers.h"
+#include "server/session/diagnostics/cluster_text.h"
+#include "server/session/diagnostics/ring_view.h"
+
+namespace kindred {
+
+namespace {
+
+/// A snapshot of the cluster, from which the CLUSTER subcommands build their replies.
+struct SlotMapView {
+  const ClusterConfig* cluster = nullptr;  // Null if the node has not joined a cluster.
+  NodeId self = 0;
+  std::vector<MemberStatus> statuses;
+  std::vector<HeldRange> ranges;
+};
+
+SlotMapView view_of(Call& call) {
+  SlotMapView view;
+  view.cluster = call.hub().gateway().cluster();
+  view.self = call.service().self();
+  view.statuses = call.service().member_statuses();
+  if (view.cluster != nullptr) {
+    view.ranges = held_ranges(view.cluster->ring, call.service().first_live_holders());
+    // Drop slot ranges whose node is not a member. That can happen because first_live_holders() may
+    // be based on a slightly older or newer cluster configuration than `view.cluster`.
+    std::erase_if(view.ranges, [&](const HeldRange& range) {
+      return view.cluster->find_member(range.holder) == nullptr;
+    });
+  }
+  return view;
+}
+
+bool is_up(const SlotMapView& view, const Member& member) {
+  return member.id == view.self || status_of(view.statuses, member.id).up;
+}
+
+size_t ranges_of(const SlotMapView& view, NodeId id) {
+  return static_cast<size_t>(
+      std::count_if(view.ranges.begin(), view.ranges.end(),
+                    [&](const HeldRange& range) { return range.holder == id; }));
+}
+
+/// Formats a CLUSTER NODES line:
+/// "<id> ip:port@cport flags master - ping pong epoch link-state range ..."
+std::string node_line(const SlotMapView& view, const Member& member) {
+  const MemberStatus status = status_of(view.statuses, member.id);
+  const bool up = is_up(view, member);
+  std::string flags = member.id == view.self ? "myself,master" : "master";
+  if (!up) {
+    flags += ",fail";
+  }
+  const bool is_self = member.id == view.self;
+  std::string line = node_name_hex(member.id);
+  line += ' ' + member.client_address.host + ':' + std::to_string(member.client_address.port) +
+          '@' + std::to_string(member.peer_address.port);
+  line += ' ' + flags + " - ";
+  line += std::to_string(is_self ? 0 : status.ping_sent_ms) + ' ';
+  line += std::to_string(is_self ? 0 : status.pong_received_ms) + ' ';
+  line += std::to_string(view.cluster->epoch) + (up ? " connected" : " disconnected");
+  for (const HeldRange& range : view.ranges) {
+    if (range.holder == member.id) {
+      line += ' ' + std::to_string(range.first);
+      if (range.last != range.first) {
+        line += '-' + std::to_string(range.last);
+      }
+    }
+  }
+  line += '\n';
+  return line;
+}
+
+void write_slot_node(ReplyWriter& reply, const Member& member) {
+  reply.array(4);
+  reply.bulk(member.client_address.host);
+  reply.integer(member.client_address.port);
+  reply.bulk(node_name_hex(member.id));
+  reply.map(0);  // There is no additional networking metadata, such as a hostname.
+}
+
+void write_shard(ReplyWriter& reply, const SlotMapView& view, const Member& member) {
+  reply.map(2);
+  reply.bulk("slots");
+  reply.array(2 * ranges_of(view, member.id));
+  for (const HeldRange& range : view.ranges) {
+    if (range.holder == member.id) {
+      reply.integer(range.first);
+      reply.integer(range.last);
+    }
+  }
+  reply.bulk("nodes");
+  reply.array(1);
+  reply.map(7);
+  write_text_field(reply, "id", node_name_hex(member.id));
+  reply.bulk("port");
+  reply.integer(member.client_address.port);
+  write_text_field(reply, "ip", member.client_address.host);
+  write_text_field(reply, "endpoint", member.client_address.host);
+  write_text_field(reply, "role", "master");
+  reply.bulk("replication-offset");
+  reply.integer(0);
+  write_text_field(reply, "health", is_up(view, member) ? "online" : "fail");
+}
+
+std::string cluster_info_text(const SlotMapView& view) {
+  size_t slots_held = 0;
+  for (const HeldRange& range : view.ranges) {
+    slots_held += range.last - range.first + 1U;
+  }
+  size_t holders = 0;
+  const size_t known = view.cluster != nullptr ? view.cluster->members.size() : 1;
+  if (view.cluster != nullptr) {
+    for (const Member& member : view.cluster->members) {
+      holders += ranges_of(view, member.id) != 0 ? 1 : 0;
+    }
+  }
+  const uint64_t epoch = view.cluster != nullptr ? view.cluster->epoch : 0;
+  const bool all_held = slots_held == kSlotCount;
+  std::string text;
+  const auto line = [&text](std::string_view name, const std::string& value) {
+    text += name;
+    text += ':' + value + "\r\n";
+  };
+  line("cluster_state", all_held ? "ok" : "fail");
+  line("cluster_slots_assigned", std::to_string(view.cluster != nullptr ? kSlotCount : 0));
+  line("cluster_slots_ok", std::to_string(slots_held));
+  line("cluster_slots_pfail", "0");
+  line("cluster_slots_fail", std::to_string(view.cluster != nullptr ? kSlotCount - slots_held : 0));
+  line("cluster_known_nodes", std::to_string(known));
+  line("cluster_size", std::to_string(holders));
+  line("cluster_current_epoch", std::to_string(epoch));
+  line("cluster_my_epoch", std::to_string(epoch));
+  line("cluster_stats_messages_sent", "0");
+  line("cluster_stats_messages_received", "0");
+  line("total_cluster_links_buffer_limit_exceeded", "0");
+  return text;
+}
+
+/// Parses a hash slot number. On failure, writes an error reply and returns nullopt.
+std::optional<uint16_t> slot_argument(Call& call, size_t index) {
+  const auto slot = integer_argument(call, index);
+  if (!slot) {
+    return std::nullopt;
+  }
+  if (*slot < 0 || *slot >= kSlotCount) {
+    return reject_arguments(call, "ERR Invalid slot");
+  }
+  return static_cast<uint16_t>(*slot);
+}
+
+ServiceRequest keys_in_slot(uint16_t slot, uint32_t limit) {
+  return [slot, limit](NodeService& service, ClientToken token) {
+    service.keys_in_slot(token, slot, limit);
+  };
+}
+
+void run_ok(Call& call) {
+  call.reply().ok();
+}
+
+void run_cluster_myid(Call& call) {
+  call.reply().bulk(node_name_hex(call.service().self()));
+}
+
+void run_cluster_keyslot(Call& call) {
+  call.reply().integer(key_slot(call.arg(2)));
+}
+
+void run_cluster_countkeysinslot(Call& call) {
+  if (const auto slot = slot_argument(call, 2)) {
+    request_strings(call, keys_in_slot(*slot, UINT32_MAX),
+                    [](Call& later, std::vector<std::string>& keys) {
+                      later.reply().integer(static_cast<int64_t>(keys.size()));
+                    });
+  }
+}
+
+void run_cluster_getkeysinslot(Call& call) {
+  const auto slot = integer_argument(call, 2);
+  if (!slot) {
+    return;
+  }
+  const auto limit = integer_argument(call, 3);
+  if (!limit) {
+    return;
+  }
+  if (*slot < 0 || *slot >= kSlotCount || *limit < 0) {
+    return call.error("ERR Invalid slot or number of keys");
+  }
+  const auto capped = static_cast<uint32_t>(std::min<int64_t>(*limit, UINT32_MAX));
+  request_strings(
+      call, keys_in_slot(static_cast<uint16_t>(*slot), capped),
+      [](Call& later, std::vector<std::string>& keys) { write_bulks(later.reply(), keys); });
+}
+
+void run_cluster_info(Call& call) {
+  call.reply().verbatim("txt", cluster_info_text(view_of(call)));
+}
+
+void run_cluster_nodes(Call& call) {
+  const SlotMapView view = view_of(call);
+  std::string text;
+  if (view.cluster != nullptr) {
+    for (const Member& member : view.cluster->members) {
+      text += node_line(view, member);
+    }
+  }
+  call.reply().verbatim("txt", text);
+}
+
+void run_cluster_slots(Call& call) {
+  const SlotMapView view = view_of(call);
+  ReplyWriter& reply = call.reply();
+  reply.array(view.ranges.size());
+  for (const HeldRange& range : view.ranges) {
+    reply.array(3);
+    reply.integer(range.first);
+    reply.integer(range.last);
+    write_slot_node(reply, *view.cluster->find_member(range.holder));
+  }
+}
+
+void run_cluster_shards(Call& call) {
+  const SlotMapView view = view_of(call);
+  ReplyWriter& reply = call.reply();
+  if (view.cluster == nullptr) {
+    reply.array(0);
+    return;
+  }
+  reply.array(view.cluster->members.size());
+  for (const Member& member : view.cluster->members) {
+    write_shard(reply, view, member);
+  }
+}
+
+constexpr CommandSpec kClusterSubcommands[] = {
+    {.name = "cluster|countkeysinslot",
+     .run = run_cluster_countkeysinslot,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 3,
+     .flags = {CommandFlag::kStale},
+     .since = "3.0.0",
+     .complexity = "O(N) in the number of keys of the slot",
+     .summary = "Counts the keys of a slot on this node.",
+     .syntax = "slot"},
+    {.name = "cluster|getkeysinslot",
+     .run = run_cluster_getkeysinslot,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 4,
+     .flags = {CommandFlag::kStale},
+     .since = "3.0.0",
+     .complexity = "O(N) in the number of keys requested",
+     .summary = "Lists keys of a slot on this node.",
+     .syntax = "slot count",
+     .tips = "nondeterministic_output"},
+    help_subcommand("cluster|help", "5.0.0"),
+    {.name = "cluster|info",
+     .run = run_cluster_info,
+     .arity = 2,
+     .flags = {CommandFlag::kStale},
+     .since = "3.0.0",
+     .complexity = "O(1)",
+     .summary = "Reports on the state of the cluster.",
+     .tips = "nondeterministic_output"},
+    {.name = "cluster|keyslot",
+     .run = run_cluster_keyslot,
+     .arity = 3,
+     .flags = {CommandFlag::kStale},
+     .since = "3.0.0",
+     .complexity = "O(N) in the length of the key",
+     .summary = "Returns the slot of a key.",
+     .syntax = "key-name"},
+    {.name = "cluster|myid",
+     .run = run_cluster_myid,
+     .arity = 2,
+     .flags = {CommandFlag::kStale},
+     .since = "3.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns the id of this node."},
+    {.name = "cluster|nodes",
+     .run = run_cluster_nodes,
+     .arity = 2,
+     .flags = {CommandFlag::kStale},
+     .since = "3.0.0",
+     .complexity = "O(N) in the number of nodes",
+     .summary = "Lists the nodes and their slots, one per line.",
+     .tips = "nondeterministic_output"},
+    {.name = "cluster|shards",
+     .run = run_cluster_shards,
+     .arity = 2,
+     .flags = {CommandFlag::kStale},
+     .since = "7.0.0",
+     .complexity = "O(N) in the number of nodes",
+     .summary = "Lists each node with the slot ranges that it serves.",
+     .tips = "nondeterministic_output"},
+    {.name = "cluster|slots",
+     .run = run_cluster_slots,
+     .arity = 2,
+     .flags = {CommandFlag::kStale},
+     .since = "3.0.0",
+     .complexity = "O(N) in the number of slot ranges",
+     .summary = "Lists each slot range with the node that serves it.",
+     .tips = "nondeterministic_output",
+     .deprecated_since = "7.0.0",
+     .replaced_by = "CLUSTER SHARDS"},
+};
+
+constexpr CommandSpec kClusterCommands[] = {
+    {.name = "asking",
+     .run = run_ok,
+     .arity = 1,
+     .flags = {CommandFlag::kFast},
+     .categories = {AclCategory::kConnection},
+     .group = "cluster",
+     .since = "3.0.0",
+     .complexity = "O(1)",
+     .summary = "Has no effect. It is accepted for compatibility with Redis Cluster clients."},
+    {.name = "cluster",
+     .arity = -2,
+     .group = "cluster",
+     .since = "3.0.0",
+     .complexity = "Depends on the subcommand",
+     .summary = "Describes the cluster in the format that Redis Cluster clients expect.",
+     .subcommands = kClusterSubcommands},
+    {.name = "readonly",
+     .run = run_ok,
+     .arity = 1,
+     .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
+     .categories = {AclCategory::kConnection},
+     .group = "cluster",
+     .since = "3.0.0",
+     .complexity = "O(1)",
+     .summary = "Has no effect. It is accepted for compatibility with Redis Cluster clients."},
+    {.name = "readwrite",
+     .run = run_ok,
+     .arity = 1,
+     .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
+     .categories = {AclCategory::kConnection},
+     .group = "cluster",
+     .since = "3.0.0",
+     .complexity = "O(1)",
+     .summary = "Has no effect. It is accepted for compatibility with Redis Cluster clients."},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> cluster_commands() {
+  return kClusterCommands;
+}
+
+}  // namespace kindred

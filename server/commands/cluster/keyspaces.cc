@@ -1,0 +1,156 @@
+// Implements KEYSPACE, which configures keys by name pattern.
+#include <algorithm>
+#include <span>
+#include <string>
+#include <utility>
+
+#include "replication/keyspace/keyspace_parser.h"
+#include "server/commands/common/node_requests.h"
+#include "server/commands/handlers.h"
+#include "server/commands/keys/databases.h"
+#include "server/session/diagnostics/ring_view.h"
+#include "server/session/service/keyspace_request.h"
+#include "server/session/task.h"
+
+namespace kindred {
+
+namespace {
+
+void change_keyspaces(Call& call, const KeyspaceRequest& change) {
+  const auto request = [change](NodeService& service, ClientToken token) {
+    service.change_keyspaces(token, change);
+  };
+  request_number(call, request, change.kind == KeyspaceRequest::kDelete);
+}
+
+/// Writes a keyspace's settings. For n, r and w, 0 means the default. For ttl, 0 means no expiry.
+void write_keyspace(ReplyWriter& reply, const Keyspace& keyspace) {
+  reply.map(keyspace.together ? 8 : 7);
+  write_text_field(reply, "pattern", key_name(keyspace.pattern));
+  write_number_field(reply, "n", keyspace.replicas);
+  write_number_field(reply, "r", keyspace.read);
+  write_number_field(reply, "w", keyspace.write);
+  write_text_field(reply, "registers", keyspace.has_registers ? "on" : "off");
+  write_text_field(reply, "resolver", keyspace.resolver);
+  write_number_field(reply, "ttl", keyspace.ttl_ms);
+  if (keyspace.together) {
+    write_number_field(reply, "together", *keyspace.together);
+  }
+}
+
+/// Returns the replication factor that a pattern inherits if it does not set its own.
+uint32_t inherited_replicas(const ClusterConfig& cluster, std::string_view pattern) {
+  Keyspaces others = cluster.keyspaces;
+  remove_keyspace(others, pattern);
+  return replication_factor_for(others, pattern, cluster.replicas);
+}
+
+void run_keyspace_set(Call& call) {
+  KeyspaceRequest request;
+  const std::string error = parse_keyspace(
+      call.args().subspan(2),
+      inherited_replicas(*call.service().cluster(), full_pattern(call.database_id(), call.arg(2))),
+      &request.keyspace, call.database_id());
+  if (!error.empty()) {
+    return call.error("ERR " + error);
+  }
+  change_keyspaces(call, request);
+}
+
+void run_keyspace_del(Call& call) {
+  KeyspaceRequest request;
+  request.kind = KeyspaceRequest::kDelete;
+  for (const std::string_view pattern : call.args().subspan(2)) {
+    request.patterns.push_back(full_pattern(call.database_id(), pattern));
+  }
+  change_keyspaces(call, request);
+}
+
+void run_keyspace_get(Call& call) {
+  const auto cluster = call.service().cluster();
+  const Keyspace* keyspace =
+      find_pattern(cluster->keyspaces, full_pattern(call.database_id(), call.arg(2)));
+  if (keyspace == nullptr) {
+    call.reply().null();
+  } else {
+    write_keyspace(call.reply(), *keyspace);
+  }
+}
+
+void run_keyspace_list(Call& call) {
+  Keyspaces keyspaces = call.service().cluster()->keyspaces;
+  std::erase_if(keyspaces, [&call](const Keyspace& one) {
+    return database_of(one.pattern) != call.database_id();
+  });
+  ReplyWriter& reply = call.reply();
+  reply.array(keyspaces.size());
+  for (const Keyspace& keyspace : keyspaces) {
+    write_keyspace(reply, keyspace);
+  }
+}
+
+constexpr CommandFlags kKeyspaceQueryFlags = {CommandFlag::kAdmin, CommandFlag::kStale};
+constexpr CommandFlags kKeyspaceChangeFlags = {CommandFlag::kAdmin, CommandFlag::kNoscript,
+                                               CommandFlag::kStale, CommandFlag::kNoMulti};
+
+constexpr CommandSpec kKeyspaceSubcommands[] = {
+    {.name = "keyspace|del",
+     .run = run_keyspace_del,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -3,
+     .flags = kKeyspaceChangeFlags,
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of keyspaces",
+     .summary = "Removes keyspace settings and returns the number removed. No keys are deleted.",
+     .syntax = "pattern [pattern ...]"},
+    {.name = "keyspace|get",
+     .run = run_keyspace_get,
+     .needs_cluster = true,
+     .arity = 3,
+     .flags = kKeyspaceQueryFlags,
+     .since = "0.1.0",
+     .complexity = "O(log N) in the number of keyspaces",
+     .summary = "Returns the settings for a key pattern.",
+     .syntax = "pattern"},
+    help_subcommand("keyspace|help", "0.1.0"),
+    {.name = "keyspace|list",
+     .run = run_keyspace_list,
+     .needs_cluster = true,
+     .arity = 2,
+     .flags = kKeyspaceQueryFlags,
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of keyspaces",
+     .summary = "Lists the keyspaces of the selected database."},
+    {.name = "keyspace|set",
+     .run = run_keyspace_set,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -3,
+     .flags = kKeyspaceChangeFlags,
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of partitions",
+     .summary = "Configures the keys that match a pattern, which is a key name or a prefix "
+                "followed by *. Omitted options take their defaults.",
+     .syntax = "pattern [N copies] [R copies] [W copies] [REGISTERS <ON | OFF>] [RESOLVER name] "
+               "[TTL milliseconds] [TOGETHER parts]"},
+};
+
+constexpr CommandSpec kKeyspacesCommands[] = {
+    {.name = "keyspace",
+     .arity = -2,
+     .group = "keyspace",
+     .since = "0.1.0",
+     .complexity = "Depends on the subcommand",
+     .summary =
+         "Configures replication, quorums, conflict resolution, TTL and colocation by key pattern.",
+     .subcommands = kKeyspaceSubcommands},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> keyspaces_commands() {
+  return kKeyspacesCommands;
+}
+
+}  // namespace kindred

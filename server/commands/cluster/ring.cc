@@ -1,0 +1,320 @@
+// The RING command table and most of its reporting subcommands. ring_changes.cc has the subcommands
+// that change the ring.
+#include <algorithm>
+#include <charconv>
+#include <map>
+#include <optional>
+#include <span>
+
+#include "protocol/command/errors.h"
+#include "replication/ring/slot.h"
+#include "server/commands/common/node_requests.h"
+#include "server/commands/common/options.h"
+#include "server/commands/handlers.h"
+#include "server/session/diagnostics/ring_view.h"
+#include "server/session/task.h"
+
+namespace kindred {
+
+namespace {
+
+/// Returns the value of a numeric directive, or 0 if it is not a number.
+uint64_t directive_number(Call& call, std::string_view name) {
+  uint64_t number = 0;
+  for (const auto& [key, value] : call.service().config_get({std::string(name)})) {
+    std::from_chars(value.data(), value.data() + value.size(), number);
+  }
+  return number;
+}
+
+std::string directive_text(Call& call, std::string_view name) {
+  const auto found = call.service().config_get({std::string(name)});
+  return found.empty() ? std::string() : found.front().second;
+}
+
+void render_ring_status(Call& call, RingMetrics& metrics) {
+  const RingView view = ring_view(call);
+  write_ring_status(call.reply(), view,
+                    {.read_quorum = directive_number(call, "read-quorum"),
+                     .write_quorum = directive_number(call, "write-quorum"),
+                     .sloppy_quorum = directive_text(call, "sloppy-quorum") == "yes",
+                     .hints = hint_count(metrics)});
+}
+
+void render_hints(Call& call, RingMetrics& metrics) {
+  const RingView view = ring_view(call);
+  ReplyWriter& reply = call.reply();
+  reply.array(metrics.hints.size());
+  for (const HintSummary& summary : metrics.hints) {
+    reply.map(5);
+    write_text_field(reply, "node", view.name_of(summary.target));
+    write_text_field(reply, "state", view.is_up(summary.target) ? "up" : "down");
+    write_number_field(reply, "hints", summary.hints);
+    write_number_field(reply, "bytes", summary.bytes);
+    write_number_field(reply, "oldest_ms", summary.oldest_ms);
+  }
+}
+
+std::string_view local_replica_state(const ClusterConfig& cluster, NodeId self,
+                                     PartitionIndex partition) {
+  return cluster.holds(partition, self) ? "whole" : "none";
+}
+
+void write_transfer(ReplyWriter& reply, const RingView& view, PartitionIndex partition,
+                    const TransferSummary& summary) {
+  const ClusterConfig& cluster = *view.cluster;
+  const Move* move = cluster.find_move(partition);
+  const std::span<const NodeId> old_owners = cluster.ring.owners(partition);
+  reply.map(8);
+  write_number_field(reply, "partition", partition);
+  write_text_field(reply, "phase",
+                   move == nullptr                      ? "settled"
+                   : move->phase == MovePhase::kReadOld ? "read-old"
+                                                        : "read-new");
+  write_names(reply, view, "from", old_owners);
+  write_names(reply, view, "to",
+              move == nullptr ? old_owners : std::span<const NodeId>(move->new_replicas));
+  write_text_field(reply, "copy", summary.copy);
+  write_text_field(reply, "source",
+                   summary.source == 0 ? std::string() : view.name_of(summary.source));
+  write_number_field(reply, "keys", summary.keys);
+  write_number_field(reply, "bytes", summary.bytes);
+}
+
+/// Replies to RING TRANSFERS, which lists the partitions that are moving between nodes and the
+/// replicas on this node that are still copying their data.
+void render_transfers(Call& call, RingMetrics& metrics) {
+  const RingView view = ring_view(call);
+  std::map<PartitionIndex, TransferSummary> rows;
+  for (const Move& move : view.cluster->moves) {
+    rows[move.partition] = {.copy = local_replica_state(*view.cluster, view.self, move.partition)};
+  }
+  for (const TransferSummary& summary : metrics.transfers) {
+    rows[summary.partition] = summary;
+  }
+  call.reply().array(rows.size());
+  for (const auto& [partition, summary] : rows) {
+    write_transfer(call.reply(), view, partition, summary);
+  }
+}
+
+/// Replies to RING REPAIR with one entry for each compared partition.
+void write_repairs(Call& call, RingMetrics& metrics, std::optional<PartitionIndex> partition) {
+  const RingView view = ring_view(call);
+  if (partition && metrics.repairs.empty()) {
+    std::string error = "ERR this node holds no replica of partition " +
+                        std::to_string(*partition) + "; run the command on one of:";
+    for (const NodeId owner : view.cluster->serving_replicas(*partition)) {
+      error += ' ' + view.name_of(owner);
+    }
+    return call.error(error);
+  }
+  std::sort(
+      metrics.repairs.begin(), metrics.repairs.end(),
+      [](const RepairSummary& a, const RepairSummary& b) { return a.partition < b.partition; });
+  ReplyWriter& reply = call.reply();
+  reply.array(metrics.repairs.size());
+  for (const RepairSummary& summary : metrics.repairs) {
+    reply.map(6);
+    write_number_field(reply, "partition", summary.partition);
+    write_text_field(reply, "result", summary.is_complete ? "complete" : "incomplete");
+    write_number_field(reply, "exchanges", summary.exchanges);
+    write_number_field(reply, "keys_compared", summary.keys_compared);
+    write_number_field(reply, "keys_repaired", summary.keys_repaired);
+    write_number_field(reply, "bytes", summary.bytes);
+  }
+}
+
+void run_ring_repair(Call& call) {
+  std::optional<PartitionIndex> partition;
+  if (call.arg_count() > 3) {
+    return call.error(error_text::kSyntax);
+  }
+  if (call.arg_count() == 3) {
+    const auto number = integer_argument(call, 2);
+    if (!number) {
+      return;
+    }
+    const uint32_t partitions = call.hub().gateway().layout().partitions().count();
+    if (*number < 0 || *number >= partitions) {
+      return call.error("ERR partitions are numbered from 0 to " + std::to_string(partitions - 1));
+    }
+    partition = static_cast<PartitionIndex>(*number);
+  }
+  request_ring_metrics(
+      call,
+      [partition](NodeService& service, ClientToken token) { service.repair(token, partition); },
+      [partition](Call& later, RingMetrics& metrics) { write_repairs(later, metrics, partition); });
+}
+
+void run_ring_status(Call& call) {
+  request_ring_metrics(call, &NodeService::ring_metrics, render_ring_status);
+}
+
+void run_ring_hints(Call& call) {
+  request_ring_metrics(call, &NodeService::ring_metrics, render_hints);
+}
+
+void run_ring_members(Call& call) {
+  write_members(call.reply(), ring_view(call));
+}
+
+void run_ring_owners(Call& call) {
+  const RingView view = ring_view(call);
+  const ClusterConfig& cluster = *view.cluster;
+  const uint32_t partitions = cluster.ring.partition_count();
+  ReplyWriter& reply = call.reply();
+  reply.array(partitions);
+  for (PartitionIndex p = 0; p < partitions; ++p) {
+    const SlotRange slots = cluster.ring.slots_of(p);
+    const uint32_t layer = p / cluster.ring.slot_partitions();
+    reply.map(6);
+    write_number_field(reply, "partition", p);
+    write_text_field(reply, "keyspace",
+                     layer == 0 ? "" : key_name(cluster.layers[layer - 1].pattern));
+    write_number_field(reply, "first_slot", slots.first);
+    write_number_field(reply, "last_slot", slots.last);
+    write_number_field(reply, "step", cluster.epoch_of(p));
+    write_names(reply, view, "nodes", cluster.serving_replicas(p));
+  }
+}
+
+void run_ring_preflist(Call& call) {
+  write_preference_list(call.reply(), ring_view(call), call.session().key(call.arg(2)).partition);
+}
+
+void run_ring_transfers(Call& call) {
+  request_ring_metrics(call, &NodeService::ring_metrics, render_transfers);
+}
+
+constexpr std::string_view kNondeterministic = "nondeterministic_output";
+
+/// Builds the table entry of a read-only RING subcommand.
+constexpr CommandSpec ring_query(std::string_view name, CommandHandler run,
+                                 std::string_view summary, std::string_view complexity) {
+  return {.name = name,
+          .run = run,
+          .needs_cluster = true,
+          .arity = 2,
+          .flags = {CommandFlag::kAdmin, CommandFlag::kStale},
+          .group = "ring",
+          .since = "0.1.0",
+          .complexity = complexity,
+          .summary = summary,
+          .tips = kNondeterministic};
+}
+
+/// Builds the table entry of a RING subcommand that changes the cluster.
+constexpr CommandSpec ring_change(std::string_view name, CommandHandler run, int arity,
+                                  std::string_view summary, std::string_view syntax) {
+  return {.name = name,
+          .run = run,
+          .waits_for_all = true,
+          // RING JOIN also runs on a node that has not joined yet.
+          .needs_cluster = name != "ring|join",
+          .arity = arity,
+          .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kStale,
+                    CommandFlag::kNoMulti},
+          .group = "ring",
+          .since = "0.1.0",
+          .complexity = "O(N) in the number of partitions",
+          .summary = summary,
+          .syntax = syntax};
+}
+
+constexpr CommandSpec kRingSubcommands[] = {
+    {.name = "ring|backup",
+     .run = run_ring_backup,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 3,
+     .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoMulti},
+     .since = "0.1.0",
+     .complexity = "O(N) in the size of the data that has not been flushed to data files",
+     .summary = "Creates a named backup of the current data on every node.",
+     .syntax = "name",
+     .tips = kNondeterministic},
+    ring_change(
+        "ring|clear", run_ring_clear, -2,
+        "Discards the staged changes. With GOSSIP, clears this node's gossip state instead.",
+        "[GOSSIP]"),
+    ring_change("ring|commit", run_ring_commit, 2,
+                "Commits the staged membership changes and returns the new epoch.", ""),
+    ring_change("ring|drain", run_ring_drain, 2,
+                "Stops this node from coordinating requests until it is restarted.", ""),
+    help_subcommand("ring|help", "0.1.0"),
+    ring_query("ring|hints", run_ring_hints,
+               "Lists the writes that this node holds for unreachable nodes (hints), by target.",
+               "O(N) in the number of members"),
+    ring_change("ring|join", run_ring_join, -3,
+                "Stages a join. On a member, name the new node. On the new node, name any member. "
+                "NOW also commits the change, so that no RING COMMIT is needed.",
+                "host:peerport [NOW]"),
+    ring_change("ring|leave", run_ring_leave, -2,
+                "Stages the graceful removal of a node, by default this one, with data handoff. "
+                "NOW also commits the change, so that no RING COMMIT is needed.",
+                "[node] [NOW]"),
+    ring_query("ring|members", run_ring_members,
+               "Lists the members with their state and their share of the partitions.",
+               "O(N) in the number of partitions"),
+    ring_query("ring|owners", run_ring_owners,
+               "Lists the hash slots and replicas of each partition.",
+               "O(N) in the number of partitions"),
+    {.name = "ring|preflist",
+     .run = run_ring_preflist,
+     .needs_cluster = true,
+     .arity = 3,
+     .flags = {CommandFlag::kAdmin, CommandFlag::kStale},
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of members",
+     .summary = "Lists a key's replicas and then its fallback nodes, in order of preference.",
+     .syntax = "key",
+     .tips = kNondeterministic},
+    ring_query("ring|plan", run_ring_plan,
+               "Shows the data transfers that the staged changes would cause.",
+               "O(N) in the number of partitions"),
+    ring_change("ring|remove", run_ring_remove, -3,
+                "Stages the removal of a dead node. FORCE removes it at once, without a majority. "
+                "NOW also commits the change, so that no RING COMMIT is needed.",
+                "node [FORCE] [NOW]"),
+    {.name = "ring|repair",
+     .run = run_ring_repair,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -2,
+     .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoMulti},
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of partitions and differing keys",
+     .summary = "Compares this node's partitions, or one of them, with their other replicas and "
+                "repairs any differences.",
+     .syntax = "[partition]",
+     .tips = kNondeterministic},
+    ring_change("ring|replace", run_ring_replace, -4,
+                "Stages the replacement of a dead node by a node that is waiting to join. "
+                "NOW also commits the change, so that no RING COMMIT is needed.",
+                "dead host:peerport [NOW]"),
+    ring_query("ring|status", run_ring_status,
+               "Summarizes the ring's epoch, quorums, members and pending transfers.",
+               "O(N) in the number of partitions"),
+    ring_query("ring|transfers", run_ring_transfers, "Lists the partitions that are moving.",
+               "O(N) in the number of moving partitions"),
+};
+
+constexpr CommandSpec kRingCommands[] = {
+    {.name = "ring",
+     .arity = -2,
+     .flags = {CommandFlag::kAdmin},
+     .group = "ring",
+     .since = "0.1.0",
+     .complexity = "Depends on the subcommand",
+     .summary = "Inspects and changes cluster membership and partition ownership.",
+     .subcommands = kRingSubcommands},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> ring_commands() {
+  return kRingCommands;
+}
+
+}  // namespace kindred

@@ -1,0 +1,287 @@
+#include "server/commands/common/elements.h"
+
+#include <algorithm>
+#include <deque>
+#include <limits>
+#include <memory>
+#include <utility>
+
+#include "protocol/command/errors.h"
+#include "protocol/resp/glob.h"
+#include "protocol/resp/number.h"
+#include "replication/types/data_type.h"
+#include "replication/types/execution/read_answer.h"
+#include "replication/types/zset/sorted_set.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/replies.h"
+#include "server/commands/common/stages.h"
+
+namespace kindred {
+
+namespace {
+
+Operation operation_of(const KeyRef& key, const ElementRequest& request, Value packed) {
+  Operation operation;
+  operation.key = key;
+  operation.kind = request.writes() ? OpKind::kModify : OpKind::kRead;
+  operation.modification = request.writes() ? Modification::kElements : Modification::kNone;
+  operation.flags = request.writes() ? uint16_t{0} : op_flag::kWantAnswer;
+  operation.value = std::move(packed);
+  return operation;
+}
+
+/// Writes a large element, after encoding the request on a background thread.
+class LargeElementWrite final : public Stages {
+ public:
+  LargeElementWrite(const ElementRequest& request, OutcomeRenderer render, size_t key_index)
+      : owned_(std::make_shared<Owned>(request)), render_(render), key_index_(key_index) {
+    for (std::string_view& argument : owned_->request.arguments) {
+      argument = owned_->arguments.emplace_back(Value::kept(argument)).bytes();
+    }
+  }
+
+ private:
+  struct Owned {
+    explicit Owned(ElementRequest of) : request(std::move(of)) {}
+    ElementRequest request;
+    std::vector<Value> arguments;
+  };
+
+  void begin(Call& call) override {
+    make_value(
+        call, kBackgroundBytesMin, [owned = owned_] { return encode_request(owned->request); },
+        [this](Call& later, const Value& packed) {
+          submit_one(later,
+                     operation_of(later.session().key(arg(key_index_)), owned_->request, packed),
+                     render_);
+        });
+  }
+
+  std::shared_ptr<Owned> owned_;
+  OutcomeRenderer render_;
+  size_t key_index_;
+};
+
+/// Returns whether the request is a write so large that a background thread should encode it.
+/// Stream commands other than XADD never qualify: some build their reply from the encoded request
+/// in ReplySlot::key, which the background path does not fill in.
+bool is_slow_to_encode(Call& call, const ElementRequest& request) {
+  const auto is_large = [](std::string_view argument) {
+    return argument.size() >= kBackgroundBytesMin;
+  };
+  return std::ranges::any_of(request.arguments, is_large) && request.writes() &&
+         (request.type != kTypeStream || call.spec().id == CommandId::kXadd) && call.may_wait() &&
+         call.slot().task == nullptr;
+}
+
+}  // namespace
+
+Operation request_operation(const KeyRef& key, const ElementRequest& request, std::string* bytes) {
+  *bytes = encode_request(request);
+  return operation_of(key, request, Value::borrowed(*bytes));
+}
+
+void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer render,
+                    size_t key_index) {
+  if (is_slow_to_encode(call, request)) {
+    if (!call.stall_until_first()) {
+      call.start(std::make_unique<LargeElementWrite>(request, render, key_index));
+    }
+    return;
+  }
+  call.submit(request_operation(call.key(key_index), request, &call.slot().key), render);
+}
+
+ElementRequest request_of(Call& call, uint8_t type, ElementRequest::What what, size_t first) {
+  ElementRequest request{.what = what, .type = type};
+  const auto args = call.args();
+  if (first < args.size()) {
+    request.arguments.assign(args.begin() + static_cast<std::ptrdiff_t>(first), args.end());
+  }
+  return request;
+}
+
+std::vector<std::string_view> items_of(const Outcome& outcome) {
+  std::vector<std::string_view> items;
+  ItemReader reader(outcome.value.bytes());
+  for (size_t left = reader.count(); left > 0; --left) {
+    items.push_back(reader.next().value_or(std::string_view()));
+  }
+  return items;
+}
+
+void render_exists(Call& call, Outcome& outcome) {
+  if (!call.failed(outcome)) {
+    call.reply().integer(ItemReader(outcome.value.bytes()).next() ? 1 : 0);
+  }
+}
+
+void render_one(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  ItemReader items(outcome.value.bytes());
+  const auto item = items.count() > 0 ? items.next() : std::nullopt;
+  if (item) {
+    call.reply().bulk(*item);
+  } else {
+    call.reply().null();
+  }
+}
+
+namespace {
+
+void write_items(Outcome& outcome, ReplyWriter& reply) {
+  ItemReader items(outcome.value.bytes());
+  for (size_t left = items.count(); left > 0; --left) {
+    if (const auto item = items.next(); item) {
+      reply.bulk(*item);
+    } else {
+      reply.null();
+    }
+  }
+}
+
+/// The MATCH and COUNT options of HSCAN, SSCAN and ZSCAN.
+struct PageOptions {
+  std::string pattern = "*";
+  int64_t count = 10;
+};
+
+/// Parses the options. Returns the error text, or an empty string on success.
+std::string_view read_page_options(Call& call, PageOptions* options) {
+  for (size_t i = 3; i < call.arg_count(); i += 2) {
+    const bool has_value = i + 1 < call.arg_count();
+    if (has_value && is_word(call.arg(i), "count")) {
+      const auto count = parse_int64(call.arg(i + 1));
+      if (!count) {
+        return error_text::kNotAnInteger;
+      }
+      options->count = *count;
+    } else if (has_value && is_word(call.arg(i), "match")) {
+      options->pattern = call.arg(i + 1);
+    } else {
+      return error_text::kSyntax;
+    }
+    if (options->count < 1) {
+      return error_text::kSyntax;
+    }
+  }
+  return {};
+}
+
+void write_page(std::string_view cursor, const std::vector<std::string_view>& items,
+                ReplyWriter& reply) {
+  reply.array(2);
+  reply.bulk(cursor);
+  write_bulks(reply, items);
+}
+
+/// Redis checks the key before the options, so an invalid option is reported only if the key
+/// exists.
+void render_scan_option_error(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  if (outcome.integer == 0) {
+    write_page("0", {}, call.reply());
+  } else {
+    call.error(call.slot().number == 0 ? error_text::kSyntax : error_text::kNotAnInteger);
+  }
+}
+
+/// Replies with the elements that match the pattern, including hash values or scores.
+void render_page(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  const std::vector<std::string_view> items = items_of(outcome);
+  // Recover the type and the pattern from the request that was sent.
+  ElementRequest request;
+  static_cast<void>(decode_request(call.slot().key, &request));
+  const bool has_scores = data_type(request.type).traits().has_scores;
+  const size_t stride = data_type(request.type).traits().items_per_element();
+  std::vector<std::string_view> matching;
+  std::deque<std::string> scores;  // Owns the formatted scores.
+  for (size_t i = 1; i + stride <= items.size(); i += stride) {
+    if (!glob_match(request.arguments.front(), items[i])) {
+      continue;
+    }
+    matching.push_back(items[i]);
+    if (has_scores) {
+      matching.push_back(scores.emplace_back(format_double(score_of(items[i + 1]))));
+    } else if (stride == 2) {
+      matching.push_back(items[i + 1]);
+    }
+  }
+  write_page(items.empty() ? std::string_view("0") : items.front(), matching, call.reply());
+}
+
+}  // namespace
+
+void render_items(Call& call, Outcome& outcome) {
+  if (!call.failed(outcome)) {
+    call.reply().array(ItemReader(outcome.value.bytes()).count());
+    write_items(outcome, call.reply());
+  }
+}
+
+void render_items_as_set(Call& call, Outcome& outcome) {
+  if (!call.failed(outcome)) {
+    call.reply().set(ItemReader(outcome.value.bytes()).count());
+    write_items(outcome, call.reply());
+  }
+}
+
+void run_random_elements(Call& call, uint8_t type, std::string_view values_word,
+                         const RandomRenderers& renderers) {
+  ElementRequest request = request_of(call, type, ElementRequest::What::kPick, call.arg_count());
+  request.integer = 1;
+  request.cursor = call.hub().random();
+  if (call.arg_count() == 2) {
+    submit_request(call, request, renderers.one);
+    return;
+  }
+  const auto count = integer_argument(call, 2);
+  if (!count) {
+    return;
+  }
+  constexpr int64_t kMax = std::numeric_limits<int64_t>::max();
+  if (*count < -kMax) {
+    return call.error(kCountOutOfRange);
+  }
+  const bool with_values = call.arg_count() == 4 && is_word(call.arg(3), values_word);
+  if (call.arg_count() > 4 || (call.arg_count() == 4 && !with_values)) {
+    return call.error(error_text::kSyntax);
+  }
+  if (with_values && (*count < -kMax / 2 || *count > kMax / 2)) {
+    return call.error("ERR value is out of range");
+  }
+  request.integer = *count;
+  submit_request(call, request, with_values ? renderers.with_values : renderers.names);
+}
+
+void run_element_scan(Call& call, uint8_t type) {
+  const auto cursor = cursor_argument(call, 2);
+  if (!cursor) {
+    return;
+  }
+  PageOptions options;
+  const std::string_view error = read_page_options(call, &options);
+  ElementRequest request;
+  request.type = type;
+  if (!error.empty()) {
+    request.what = ElementRequest::What::kCount;
+    call.slot().number = error == error_text::kSyntax ? 0 : 1;
+    submit_request(call, request, render_scan_option_error);
+    return;
+  }
+  request.what = ElementRequest::What::kPage;
+  request.cursor = *cursor;
+  request.integer = options.count;
+  // The pattern is stored in the request only so that render_page() can filter the results with it.
+  request.arguments = {options.pattern};
+  submit_request(call, request, render_page);
+}
+
+}  // namespace kindred

@@ -1,0 +1,54 @@
+#pragma once
+
+#include <optional>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/types/element_request.h"
+#include "server/session/call.h"
+
+namespace kindred {
+
+/// Redis's error for a count of INT64_MIN, which cannot be negated.
+inline constexpr std::string_view kCountOutOfRange =
+    "ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807";
+
+/// Submits a request that reads or changes the collection at argument `key_index`. `render` writes
+/// the reply.
+void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer render,
+                    size_t key_index = 1);
+
+/// Builds the operation for a collection request. The request is encoded into `bytes`, which must
+/// stay valid until the operation is submitted.
+[[nodiscard]] Operation request_operation(const KeyRef& key, const ElementRequest& request,
+                                          std::string* bytes);
+
+/// Builds a request from the command's arguments, starting at index `first`.
+[[nodiscard]] ElementRequest request_of(Call& call, uint8_t type, ElementRequest::What what,
+                                        size_t first = 2);
+
+// The following functions turn an operation's outcome into a reply. The hash, set, sorted set, list
+// and stream commands share them.
+void render_exists(Call& call, Outcome& outcome);  // Replies 1 if the item exists, else 0.
+void render_one(Call& call, Outcome& outcome);     // Replies with the only item, or null.
+void render_items(Call& call, Outcome& outcome);   // Replies with an array of all items.
+void render_items_as_set(Call& call, Outcome& outcome);
+
+/// Returns views of the outcome's items. A missing item becomes an empty string.
+[[nodiscard]] std::vector<std::string_view> items_of(const Outcome& outcome);
+
+struct RandomRenderers {
+  OutcomeRenderer one;          // Used if no count was given.
+  OutcomeRenderer names;        // Used if only a count was given.
+  OutcomeRenderer with_values;  // Used with WITHVALUES or WITHSCORES.
+};
+/// Implements HRANDFIELD and ZRANDMEMBER. `values_word` is the lowercase option that also requests
+/// the values.
+void run_random_elements(Call& call, uint8_t type, std::string_view values_word,
+                         const RandomRenderers& renderers);
+
+// Implements HSCAN, SSCAN and ZSCAN.
+void run_element_scan(Call& call, uint8_t type);
+
+}  // namespace kindred

@@ -1,0 +1,75 @@
+#include "server/commands/common/gather.h"
+
+#include <utility>
+
+#include "server/session/service/outcome_text.h"
+
+namespace kindred {
+
+void Gather::start(Call& call) {
+  args_ = call.args();
+  total_ = (args_.size() - first_ + stride_ - 1) / stride_;
+  begin(call);
+  submit_next(call);
+}
+
+Operation Gather::operation(Call& call, size_t index) {
+  Operation operation;
+  operation.key = call.session().key(args_[index]);
+  prepare(index, &operation);
+  return operation;
+}
+
+/// Submits the next batch of operations. A response identifies its operation only by its index
+/// within the batch, so a batch starts only after the previous one has completed.
+void Gather::submit_next(Call& call) {
+  pump_.run([&] {
+    if (submitted_ == total_) {
+      return false;
+    }
+    if (submitted_ - batch_begin_ == kPartsMax) {
+      if (completed_ != submitted_) {
+        return false;
+      }
+      batch_begin_ = submitted_;
+    }
+    const size_t index = first_ + submitted_ * stride_;
+    const Operation next = operation(call, index);
+    const auto part = static_cast<uint32_t>(submitted_ - batch_begin_);
+    ++submitted_;
+    call.ask(next, part);
+    return true;
+  });
+  if (completed_ == total_ && !ended_) {
+    ended_ = true;
+    end(call);
+  }
+}
+
+void Gather::operation_done(Call& call, uint32_t part, Outcome& outcome) {
+  ++completed_;
+  record_outcome(call, batch_begin_ + part, outcome);
+  submit_next(call);
+}
+
+void Gather::record_outcome(Call& call, size_t part, Outcome& outcome) {
+  some_written_ |= outcome.code == OutcomeCode::kOk || outcome.code == OutcomeCode::kNoQuorumWrite;
+  if (outcome.code == OutcomeCode::kOk || accepts_errors()) {
+    take(call, part, outcome);
+  } else if (failure_.code == OutcomeCode::kOk) {
+    failure_ = std::move(outcome);
+  }
+}
+
+void Gather::end(Call& call) {
+  if (failure_.code == OutcomeCode::kOk) {
+    finish(call);
+    return;
+  }
+  if (call.spec().has(CommandFlag::kWrite) && some_written_) {
+    return call.error(partial_write_error(failure_, call.hub().settings().request_timeout_ms));
+  }
+  static_cast<void>(call.failed(failure_));
+}
+
+}  // namespace kindred

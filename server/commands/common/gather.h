@@ -1,0 +1,60 @@
+#pragma once
+
+#include <cstdint>
+#include <span>
+#include <string_view>
+#include <vector>
+
+#include "server/session/call.h"
+#include "server/session/task.h"
+
+namespace kindred {
+
+/// The base class of multi-key commands that submit one operation for each key. Up to kPartsMax
+/// operations run in parallel.
+class Gather : public Task {
+ public:
+  /// The keys are the arguments at `first`, `first + stride`, and so on.
+  Gather(size_t first, size_t stride) : first_(first), stride_(stride) {}
+
+  void start(Call& call) final;
+  bool holds_arguments() const final { return submitted_ < total_; }
+  void operation_done(Call& call, uint32_t part, Outcome& outcome) final;
+
+ protected:
+  size_t total() const { return total_; }
+  /// Returns a command argument, for use in prepare().
+  std::string_view arg(size_t index) const { return args_[index]; }
+
+  /// Fills in the operation for the key at argument `index`. `operation->key` is already set.
+  virtual void prepare(size_t index, Operation* operation) = 0;
+  /// Called before the first operation.
+  virtual void begin(Call&) {}
+  /// Receives the outcome for key number `part`. Failures are passed only if accepts_errors() is
+  /// true.
+  virtual void take(Call& call, size_t part, Outcome& outcome) = 0;
+  virtual bool accepts_errors() const { return false; }
+  /// Writes the reply. Unless accepts_errors() is true, this is called only if all operations
+  /// succeeded.
+  virtual void finish(Call& call) = 0;
+
+ private:
+  Operation operation(Call& call, size_t index);
+  void record_outcome(Call& call, size_t part, Outcome& outcome);
+  void submit_next(Call& call);
+  void end(Call& call);
+
+  size_t first_;
+  size_t stride_;
+  std::span<const std::string_view> args_;
+  size_t total_ = 0;
+  size_t submitted_ = 0;
+  size_t completed_ = 0;
+  size_t batch_begin_ = 0;  // The first key of the batch in flight.
+  Pump pump_;
+  bool ended_ = false;
+  bool some_written_ = false;  // Whether any key may have been written.
+  Outcome failure_;            // The first failed outcome.
+};
+
+}  // namespace kindred

@@ -1,0 +1,226 @@
+#include "server/commands/common/key_wait.h"
+
+#include <algorithm>
+#include <cmath>
+#include <limits>
+#include <numeric>
+#include <utility>
+
+#include "protocol/record/key.h"
+#include "replication/types/floats.h"
+#include "server/commands/common/replies.h"
+
+namespace kindred {
+
+namespace {
+
+/// A blocked client periodically tells the nodes that serve its keys that it is still waiting.
+/// These are the interval and its random jitter. The time is rounded up to a multiple of the tick,
+/// so that one thread wake-up handles many clients.
+constexpr uint64_t kWaitRenewalMs = 1000;
+constexpr uint64_t kWaitRenewalJitterMs = 400;
+constexpr uint64_t kWaitRenewalTickMs = 100;
+
+constexpr std::string_view kUnblockedByClient = "UNBLOCKED client unblocked via CLIENT UNBLOCK";
+constexpr std::string_view kUnblockedByStop =
+    "UNBLOCKED force unblock from blocking operation, the node is stopping";
+
+}  // namespace
+
+void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
+  args_ = args;
+  seen_.resize(options_.keys);
+  if (!call.session().transaction().running() && !call.session().is_internal()) {
+    hub_ = &call.hub();
+    database_ = call.session().database();
+    token_ = call.token(0);
+    // Round up, so that the wait never ends early.
+    const uint64_t begins_ms = (call.service().mono_us() + 999) / 1000;
+    deadline_ms_ = options_.timeout_ms == 0 ? 0 : begins_ms + options_.timeout_ms;
+    call.session().set_waiter(this);
+    // Check now whether the client has already closed its sending side, because end_wait() will not
+    // be called for a close that happened earlier.
+    end_ = call.session().lifecycle().is_ending() ? WaitEnd::kGone : WaitEnd::kNone;
+  }
+}
+
+void KeyWait::found_nothing(Call& call) {
+  if (hub_ == nullptr) {
+    return render_timeout_(call);
+  }
+  if (end_ != WaitEnd::kNone || has_timed_out(call)) {
+    return render_end(call);
+  }
+  if (!woken_.empty()) {
+    return try_again(call, std::exchange(woken_, {}));
+  }
+  is_trying_ = false;
+  if (!has_waited()) {
+    ticket_ = call.hub().blocked_clients().next_ticket(call.service().cluster_now_ms());
+    send_wait_for_all_keys(AwaitStatus::kBegin);
+  } else {
+    for (const uint32_t key : tried_) {
+      send_wait(AwaitStatus::kBegin, key);
+    }
+  }
+  tried_.clear();
+  schedule_timer(call);
+}
+
+bool KeyWait::is_client_gone(Call& call) const {
+  return hub_ != nullptr &&
+         (call.session().lifecycle().is_closed() || call.session().has_abandoned_wait());
+}
+
+void KeyWait::set_wait_position(Operation* operation) const {
+  if (has_waited()) {
+    operation->set_blocked_since(ticket_);
+  } else if (is_behind_others()) {
+    operation->flags |= op_flag::kBehindOthers;
+  }
+}
+
+bool KeyWait::should_keep_waiting(const Outcome& outcome) {
+  switch (outcome.code) {
+    // A client that is already blocked keeps waiting if the key is replaced by another type.
+    case OutcomeCode::kWrongType:
+      return has_waited();
+    case OutcomeCode::kNoReplicas:
+    case OutcomeCode::kNoQuorumRead:
+    case OutcomeCode::kKeyMigrating:
+    case OutcomeCode::kKeyInDoubt:
+    case OutcomeCode::kLocksLost:
+    case OutcomeCode::kOverloaded:
+      retries_ = has_waited();
+      return has_waited();
+    default:
+      return false;
+  }
+}
+
+void KeyWait::woken(Call& call, uint32_t part) {
+  if (call.hub().client_pause().is_active()) {
+    // Ignore wake-ups during CLIENT PAUSE. The client registers for its keys again when the pause
+    // ends.
+    return;
+  }
+  // `part` is the key's index modulo kPartsMax, so try every key that it could refer to.
+  for (uint32_t key = part; key < options_.keys; key += kPartsMax) {
+    if (std::find(woken_.begin(), woken_.end(), key) == woken_.end()) {
+      woken_.push_back(key);
+    }
+  }
+  if (!is_trying_) {
+    try_again(call, std::exchange(woken_, {}));
+  }
+}
+
+void KeyWait::try_again(Call& call, std::vector<uint32_t> keys) {
+  // Time spent blocked does not count as command latency.
+  call.slot().started_us = call.service().mono_us();
+  is_trying_ = true;
+  tried_.insert(tried_.end(), keys.begin(), keys.end());
+  retry_(call, keys);
+}
+
+void KeyWait::on_timer(Call& call) {
+  if (is_trying_) {
+    return schedule_timer(call);  // Let the attempt in flight finish first.
+  }
+  if (has_timed_out(call)) {
+    return render_end(call);
+  }
+  if (std::exchange(retries_, false) && !call.hub().client_pause().is_active()) {
+    std::vector<uint32_t> all(options_.keys);
+    std::iota(all.begin(), all.end(), 0);
+    return try_again(call, std::move(all));
+  }
+  send_wait_for_all_keys(AwaitStatus::kRenew);
+  schedule_timer(call);
+  if (options_.checks && !call.hub().client_pause().is_active()) {
+    try_again(call, {});
+  }
+}
+
+void KeyWait::owners_changed(Call&) {
+  if (!is_trying_) {
+    send_wait_for_all_keys(AwaitStatus::kBegin);
+  }
+}
+
+void KeyWait::end_wait(Call& call, WaitEnd why) {
+  end_ = why;
+  if (why == WaitEnd::kGone && has_waited()) {
+    call.session().mark_wait_abandoned();
+  }
+  if (!is_trying_) {
+    render_end(call);
+  }
+}
+
+void KeyWait::send_wait(AwaitStatus part, uint32_t key) {
+  Await wait;
+  wait.part = part;
+  wait.type = options_.type;
+  wait.takes = options_.takes;
+  wait.since = ticket_;
+  wait.seen = seen_[key];
+  const KeyLayout& layout = hub_->gateway().layout();
+  const std::string full =
+      layout.full_key(layout.id_of(database_), args_[options_.first_key + key]);
+  wait.key = make_key(full, layout.partitions());
+  hub_->service().await(token_ + key % kPartsMax, wait);
+}
+
+void KeyWait::send_wait_for_all_keys(AwaitStatus part) {
+  for (uint32_t key = 0; key < options_.keys; ++key) {
+    send_wait(part, key);
+  }
+}
+
+void KeyWait::schedule_timer(Call& call) {
+  const uint64_t now_ms = call.service().mono_ms();
+  const uint64_t due_ms = now_ms + kWaitRenewalMs + call.hub().random() % kWaitRenewalJitterMs;
+  const uint64_t next_ms = (due_ms / kWaitRenewalTickMs + 1) * kWaitRenewalTickMs;
+  const uint64_t end_ms = deadline_ms_ > now_ms ? deadline_ms_ : next_ms;
+  call.hub().blocked_clients().set_timer(call.session().id(), std::min(next_ms, end_ms));
+}
+
+bool KeyWait::has_timed_out(Call& call) const {
+  return deadline_ms_ != 0 && call.service().mono_ms() >= deadline_ms_;
+}
+
+void KeyWait::replied() {
+  if (has_waited()) {
+    send_wait_for_all_keys(AwaitStatus::kEnd);
+  }
+}
+
+void KeyWait::render_end(Call& call) {
+  call.slot().started_us = call.service().mono_us();
+  if (end_ == WaitEnd::kGone) {
+    call.session().mark_wait_abandoned();
+  }
+  if (end_ == WaitEnd::kUnblocked) {
+    call.error(kUnblockedByClient);
+  } else if (end_ == WaitEnd::kStopping) {
+    call.error(kUnblockedByStop);
+  } else {
+    render_timeout_(call);
+  }
+}
+
+std::optional<uint64_t> wait_seconds(Call& call, size_t index) {
+  long double seconds = 0;
+  if (!parse_long_double(call.arg(index), &seconds)) {
+    return reject_arguments(call, "ERR timeout is not a float or out of range");
+  }
+  const long double ms = std::ceil(seconds * 1000);
+  constexpr long double kMsMax = std::numeric_limits<int64_t>::max();
+  if (ms < 0 || ms > kMsMax) {  // Redis reports an overflowing timeout as negative too.
+    return reject_arguments(call, "ERR timeout is negative");
+  }
+  return static_cast<uint64_t>(ms);
+}
+
+}  // namespace kindred

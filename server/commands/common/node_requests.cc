@@ -1,0 +1,87 @@
+#include "server/commands/common/node_requests.h"
+
+#include <memory>
+#include <utility>
+
+namespace kindred {
+namespace {
+
+/// How to reply to each kind of result. A command sets only the member for the kind it expects.
+struct ServiceRenderers {
+  const char* success = "OK";
+  bool returns_number = false;
+  ResultRenderer<std::string> text = {};
+  ResultRenderer<std::vector<std::string>> strings = {};
+  ResultRenderer<RingMetrics> ring_metrics = {};
+};
+
+class ServiceTask final : public Task {
+ public:
+  ServiceTask(ServiceRequest request, ServiceRenderers render)
+      : request_(std::move(request)), render_(std::move(render)) {}
+
+  void start(Call& call) override { call.call_service(std::move(request_)); }
+
+  void status_done(Call& call, std::string& error) override {
+    error.empty() ? call.reply().simple_string(render_.success) : call.error(error);
+  }
+  void number_done(Call& call, uint64_t number) override {
+    render_.returns_number ? call.reply().integer(static_cast<int64_t>(number)) : call.reply().ok();
+  }
+  void text_done(Call& call, std::string& text) override { render_.text(call, text); }
+  void keys_done(Call& call, std::vector<std::string>& keys) override {
+    render_.strings(call, keys);
+  }
+  void ring_metrics_done(Call& call, RingMetrics& metrics) override {
+    render_.ring_metrics(call, metrics);
+  }
+
+ private:
+  ServiceRequest request_;
+  ServiceRenderers render_;
+};
+
+void start_service_task(Call& call, ServiceRequest request, ServiceRenderers render) {
+  call.start(std::make_unique<ServiceTask>(std::move(request), std::move(render)));
+}
+
+}  // namespace
+
+void request_status(Call& call, ServiceRequest request, const char* success) {
+  start_service_task(call, std::move(request), {.success = success});
+}
+
+void request_number(Call& call, ServiceRequest request, bool returns_number) {
+  start_service_task(call, std::move(request), {.returns_number = returns_number});
+}
+
+void request_text(Call& call, ServiceRequest request, ResultRenderer<std::string> render) {
+  start_service_task(call, std::move(request), {.text = std::move(render)});
+}
+
+void request_strings(Call& call, ServiceRequest request,
+                     ResultRenderer<std::vector<std::string>> render) {
+  start_service_task(call, std::move(request), {.strings = std::move(render)});
+}
+
+void request_ring_metrics(Call& call, ServiceRequest request, ResultRenderer<RingMetrics> render) {
+  start_service_task(call, std::move(request), {.ring_metrics = std::move(render)});
+}
+
+void query_workers(Call& call, NodeService::HubVisit visit,
+                   ResultRenderer<std::vector<std::string>> render) {
+  const auto request = [visit = std::move(visit)](NodeService& service, ClientToken token) {
+    service.visit_hubs(token, visit);
+  };
+  request_strings(call, request, std::move(render));
+}
+
+void update_workers(Call& call, std::function<void(SessionHub& hub)> update) {
+  const auto visit = [update = std::move(update)](SessionHub& hub) {
+    update(hub);
+    return std::string();
+  };
+  query_workers(call, visit, [](Call& later, std::vector<std::string>&) { later.reply().ok(); });
+}
+
+}  // namespace kindred

@@ -1,0 +1,36 @@
+#pragma once
+
+#include <functional>
+#include <string>
+#include <vector>
+
+#include "server/session/call.h"
+
+namespace kindred {
+
+// These functions run a command that consists of one asynchronous NodeService request. They differ
+// in the kind of result that the request produces. If it fails, they reply with its error.
+
+/// Calls one asynchronous method of NodeService with the given token.
+using ServiceRequest = std::function<void(NodeService& service, ClientToken token)>;
+
+/// Writes the reply for a result. It cannot use the command's arguments, which may be gone by then.
+template <typename Result>
+using ResultRenderer = std::function<void(Call& call, Result& result)>;
+
+/// Replies with the simple string `success` when the request has succeeded.
+void request_status(Call& call, ServiceRequest request, const char* success = "OK");
+/// Replies with the resulting number, or with OK if `returns_number` is false.
+void request_number(Call& call, ServiceRequest request, bool returns_number);
+void request_text(Call& call, ServiceRequest request, ResultRenderer<std::string> render);
+void request_strings(Call& call, ServiceRequest request,
+                     ResultRenderer<std::vector<std::string>> render);
+void request_ring_metrics(Call& call, ServiceRequest request, ResultRenderer<RingMetrics> render);
+
+/// Calls `visit` on every worker thread, and passes the strings that it returns to `render`.
+void query_workers(Call& call, NodeService::HubVisit visit,
+                   ResultRenderer<std::vector<std::string>> render);
+/// Calls `update` on every worker thread, and then replies OK.
+void update_workers(Call& call, std::function<void(SessionHub& hub)> update);
+
+}  // namespace kindred

@@ -1,0 +1,135 @@
+#include "server/commands/common/read.h"
+
+#include <iterator>
+#include <vector>
+
+#include "protocol/command/errors.h"
+#include "protocol/rdb/payload.h"
+#include "replication/types/string/bitfield.h"
+#include "replication/types/type_table.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/stages.h"
+
+namespace kindred {
+
+std::optional<uint8_t> type_named(std::string_view name) {
+  for (const auto instance : kDataTypes) {
+    const TypeTraits& traits = instance().traits();
+    if (!traits.appears_as_string && is_word(name, traits.name)) {
+      return traits.tag;
+    }
+  }
+  return std::nullopt;
+}
+
+StringRead read_string(Call& call, const Outcome& outcome, std::string_view* value) {
+  *value = {};
+  if (call.failed(outcome)) {
+    return StringRead::kFailed;
+  }
+  const Sibling* sibling = found_sibling(outcome, call.now_ms());
+  if (sibling == nullptr) {
+    return StringRead::kMissing;
+  }
+  if (sibling->type != kTypeString) {
+    call.error(error_text::kWrongType);
+    return StringRead::kFailed;
+  }
+  *value = sibling->value.bytes();
+  return StringRead::kFound;
+}
+
+namespace {
+
+/// Encodes the DUMP payload of a large value on a background thread.
+class DumpPayloadTask final : public Stages {
+ public:
+  DumpPayloadTask(uint8_t type, Value contents) : type_(type), contents_(std::move(contents)) {}
+
+  bool holds_arguments() const override { return false; }
+  void begin(Call& call) override {
+    make_value(
+        call, contents_.size(),
+        [type = type_, contents = contents_] {
+          return rdb::encode_payload(type, contents.bytes());
+        },
+        [](Call& later, const Value& payload) { later.reply().bulk(payload.bytes()); });
+  }
+
+ private:
+  uint8_t type_;
+  Value contents_;
+};
+
+void render_payload(Call& call, const Outcome& outcome) {
+  const auto type = static_cast<uint8_t>(outcome.integer);
+  if (outcome.value.size() < kBackgroundBytesMin || !call.may_wait()) {
+    return call.reply().bulk(rdb::encode_payload(type, outcome.value.bytes()));
+  }
+  auto task = std::make_unique<DumpPayloadTask>(type, Value::kept(outcome.value.bytes()));
+  DumpPayloadTask& started = *task;
+  call.slot().task = std::move(task);
+  started.begin(call);
+}
+
+void render_answer(Call& call, Outcome& outcome) {
+  StringQuery query;
+  // Decoding cannot fail, because submit_string_query() encoded the query.
+  static_cast<void>(decode_string_query(call.slot().key, &query));
+  if (call.failed(outcome)) {
+    return;
+  }
+  switch (query.what) {
+    case StringQuery::What::kBitfield:
+      return render_bitfield_results(call, outcome);
+    case StringQuery::What::kRange:
+    case StringQuery::What::kEncoding:
+      return outcome.has_value ? call.reply().bulk(outcome.value.bytes()) : call.reply().null();
+    case StringQuery::What::kContents:
+      return outcome.has_value ? render_payload(call, outcome) : call.reply().null();
+    default:
+      return call.reply().integer(outcome.integer);
+  }
+}
+
+}  // namespace
+
+void render_bitfield_results(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  std::vector<BitfieldResult> results;
+  if (!decode_results(outcome.value.bytes(), &results)) {
+    return call.error("ERR could not decode the response from the coordinating node");
+  }
+  ReplyWriter& reply = call.reply();
+  reply.array(results.size());
+  for (const BitfieldResult& result : results) {
+    if (result) {
+      reply.integer(*result);
+    } else {
+      reply.null();
+    }
+  }
+}
+
+void submit_string_query(Call& call, const StringQuery& query, size_t key_index) {
+  call.slot().key = encode_string_query(query);
+  Operation operation = call.operation(OpKind::kRead, key_index);
+  operation.flags = op_flag::kWantAnswer;
+  operation.value = Value::borrowed(call.slot().key);
+  call.submit(operation, render_answer);
+}
+
+bool find_string(Call& call, Outcome& outcome, Value* value) {
+  const Sibling* sibling = found_sibling(outcome, call.now_ms());
+  if (sibling == nullptr || sibling->type != kTypeString) {
+    return false;
+  }
+  const bool is_kept = sibling->value.fills_its_block() ||
+                       (sibling->value.is_owned() && sibling->value.size() < kLargeValueBytes);
+  *value = is_kept ? sibling->value : Value::copied(sibling->value.bytes());
+  return true;
+}
+
+}  // namespace kindred

@@ -1,0 +1,33 @@
+#pragma once
+
+#include <optional>
+#include <string_view>
+
+#include "server/session/call.h"
+
+namespace kindred {
+
+/// Writes an array of bulk strings.
+template <typename Strings>
+void write_bulks(ReplyWriter& reply, const Strings& strings) {
+  reply.array(strings.size());
+  for (const std::string_view text : strings) {
+    reply.bulk(text);
+  }
+}
+
+/// Writes an error reply and returns nullopt, for use in the return statement of a parser.
+inline std::nullopt_t reject_arguments(Call& call, std::string_view error) {
+  call.error(error);
+  return std::nullopt;
+}
+
+// Each of these renderers replies with the error if the operation failed.
+
+void render_ok(Call& call, Outcome& outcome);
+/// Replies with the outcome's integer, such as a count or a length.
+void render_integer(Call& call, Outcome& outcome);
+/// Replies 1 if the write was applied, and 0 if its condition was not met.
+void render_applied(Call& call, Outcome& outcome);
+
+}  // namespace kindred

@@ -1,0 +1,340 @@
+#include <algorithm>
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "protocol/command/command_table.h"
+#include "protocol/command/errors.h"
+#include "server/commands/handlers.h"
+
+// Implements the pub/sub commands.
+
+namespace kindred {
+
+namespace {
+
+SubscriptionKind subscription_kind_of(CommandId id) {
+  switch (id) {
+    case CommandId::kPsubscribe:
+    case CommandId::kPunsubscribe:
+      return SubscriptionKind::kPattern;
+    case CommandId::kSsubscribe:
+    case CommandId::kSunsubscribe:
+    case CommandId::kSpublish:
+    case CommandId::kPubsubShardchannels:
+    case CommandId::kPubsubShardnumsub:
+      return SubscriptionKind::kShardChannel;
+    default:
+      return SubscriptionKind::kChannel;
+  }
+}
+
+/// Returns the subscription count for a reply. Channels and patterns are counted together, and
+/// shard channels separately.
+int64_t counted_channels(const Session& session, SubscriptionKind kind) {
+  const Subscriptions& names = session.subscriber().subscriptions();
+  const size_t count = kind == SubscriptionKind::kShardChannel
+                           ? names.of(kind).size()
+                           : names.of(SubscriptionKind::kChannel).size() +
+                                 names.of(SubscriptionKind::kPattern).size();
+  return static_cast<int64_t>(count);
+}
+
+/// Writes one confirmation, such as ["subscribe", name, count]. It is a push message, so CLIENT
+/// REPLY OFF does not suppress it.
+void render_change(Call& call, SubscriptionKind kind, const std::string* name) {
+  call.slot().suppressed = false;
+  ReplyWriter& reply = call.reply();
+  reply.push(3);
+  reply.bulk(call.spec().name);
+  if (name != nullptr) {
+    reply.bulk(*name);
+  } else {
+    reply.null();
+  }
+  reply.integer(counted_channels(call.session(), kind));
+}
+
+/// Sends a PUBLISH or PUBSUB query to all nodes. A message is handed to the subscribers before the
+/// publisher receives its reply.
+class PubSubQuery final : public Task {
+ public:
+  PubSubQuery(Call& call, PollQuery::Kind kind, std::span<const std::string_view> words)
+      : query_{kind,
+               subscription_kind_of(call.spec().id) == SubscriptionKind::kShardChannel,
+               {words.begin(), words.end() - (kind == PollQuery::Kind::kPublish ? 1 : 0)}} {
+    if (kind == PollQuery::Kind::kPublish) {
+      query_.add_message(words.back());
+    }
+  }
+
+  void start(Call& call) override {
+    PollQuery query =
+        query_.kind == PollQuery::Kind::kListeners ? query_ : std::exchange(query_, {query_.kind});
+    call.call_service(
+        [&](NodeService& service, ClientToken token) { service.poll(token, std::move(query)); });
+  }
+
+  void keys_done(Call& call, std::vector<std::string>& packed) override {
+    Tally tally = unpack_tally(packed);
+    ReplyWriter& reply = call.reply();
+    switch (query_.kind) {
+      case PollQuery::Kind::kChannels:
+        reply.array(tally.size());
+        for (const auto& [name, count] : tally) {
+          reply.bulk(name);
+        }
+        break;
+      case PollQuery::Kind::kListeners:
+        reply.array(2 * query_.words.size());
+        for (const std::string& name : query_.words) {
+          reply.bulk(name);
+          reply.integer(static_cast<int64_t>(tally[name]));
+        }
+        break;
+      case PollQuery::Kind::kPatterns:
+        reply.integer(static_cast<int64_t>(tally.size()));
+        break;
+      default:
+        reply.integer(static_cast<int64_t>(tally[""]));
+    }
+  }
+
+ private:
+  // The query to send. start() moves out everything that is not needed to build the reply.
+  PollQuery query_;
+};
+
+void run_subscribe(Call& call) {
+  const SubscriptionKind kind = subscription_kind_of(call.spec().id);
+  for (size_t i = 1; i < call.arg_count(); ++i) {
+    const std::string name(call.arg(i));
+    call.session().subscriber().subscribe(kind, name);
+    render_change(call, kind, &name);
+  }
+}
+
+void run_unsubscribe(Call& call) {
+  const SubscriptionKind kind = subscription_kind_of(call.spec().id);
+  Session& session = call.session();
+  std::vector<std::string> names;
+  for (size_t i = 1; i < call.arg_count(); ++i) {
+    names.emplace_back(call.arg(i));
+  }
+  if (names.empty()) {
+    const Subscriptions::Names& all = session.subscriber().subscriptions().of(kind);
+    names.assign(all.begin(), all.end());
+  }
+  if (names.empty()) {
+    render_change(call, kind, nullptr);
+  }
+  for (const std::string& name : names) {
+    session.subscriber().unsubscribe(kind, name);
+    render_change(call, kind, &name);
+  }
+}
+
+void run_publish(Call& call) {
+  call.start(
+      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kPublish, call.args().subspan(1)));
+}
+
+void run_pubsub_channels(Call& call) {
+  if (call.arg_count() > 3) {
+    return call.error(subcommand_arity_error(*find_command("pubsub"), call.arg(1)));
+  }
+  const std::string_view pattern = call.arg_count() == 3 ? call.arg(2) : "*";
+  call.start(
+      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kChannels, std::span(&pattern, 1)));
+}
+
+void run_pubsub_numsub(Call& call) {
+  call.start(
+      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kListeners, call.args().subspan(2)));
+}
+
+void run_pubsub_numpat(Call& call) {
+  call.start(
+      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kPatterns, call.args().subspan(2)));
+}
+
+constexpr CommandSpec kPubsubSubcommands[] = {
+    {.name = "pubsub|channels",
+     .run = run_pubsub_channels,
+     .arity = -2,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .since = "2.8.0",
+     .complexity = "O(N) in the number of channels",
+     .summary = "Lists the channels that have subscribers on any node.",
+     .syntax = "[pattern]"},
+    help_subcommand("pubsub|help", "6.2.0"),
+    {.name = "pubsub|numpat",
+     .run = run_pubsub_numpat,
+     .arity = 2,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .since = "2.8.0",
+     .complexity = "O(1)",
+     .summary = "Returns the number of distinct patterns subscribed to across all nodes."},
+    {.name = "pubsub|numsub",
+     .run = run_pubsub_numsub,
+     .arity = -2,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .since = "2.8.0",
+     .complexity = "O(N) in the number of channels named",
+     .summary = "Returns the number of subscribers of channels across all nodes.",
+     .syntax = "[channel ...]"},
+    {.name = "pubsub|shardchannels",
+     .id = CommandId::kPubsubShardchannels,
+     .run = run_pubsub_channels,
+     .arity = -2,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .since = "7.0.0",
+     .complexity = "O(N) in the number of channels",
+     .summary = "Lists the shard channels that have subscribers on any node.",
+     .syntax = "[pattern]"},
+    {.name = "pubsub|shardnumsub",
+     .id = CommandId::kPubsubShardnumsub,
+     .run = run_pubsub_numsub,
+     .arity = -2,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .since = "7.0.0",
+     .complexity = "O(N) in the number of channels named",
+     .summary = "Returns the number of subscribers of shard channels across all nodes.",
+     .syntax = "[shardchannel ...]"},
+};
+
+constexpr CommandSpec kPubsubCommands[] = {
+    {.name = "psubscribe",
+     .id = CommandId::kPsubscribe,
+     .run = run_subscribe,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
+               CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .channels = {.first = 1, .is_list = true, .is_pattern = true},
+     .group = "pubsub",
+     .since = "2.0.0",
+     .complexity = "O(N) in the number of patterns",
+     .summary = "Subscribes to the channels that match patterns.",
+     .syntax = "pattern [pattern ...]"},
+    {.name = "publish",
+     .id = CommandId::kPublish,
+     .run = run_publish,
+     .arity = 3,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale,
+               CommandFlag::kFast},
+     .categories = {AclCategory::kPubsub},
+     .channels = {.first = 1},
+     .group = "pubsub",
+     .since = "2.0.0",
+     .complexity = "O(N) in the number of subscribers and patterns",
+     .summary = "Sends a message to a channel's subscribers on all nodes, and returns their "
+                "number. Delivery is at most once.",
+     .syntax = "channel message"},
+    {.name = "pubsub",
+     .arity = -2,
+     .group = "pubsub",
+     .since = "2.8.0",
+     .complexity = "Depends on the subcommand",
+     .summary = "Inspects channels and subscriptions.",
+     .subcommands = kPubsubSubcommands},
+    {.name = "punsubscribe",
+     .id = CommandId::kPunsubscribe,
+     .run = run_unsubscribe,
+     .waits_for_all = true,
+     .arity = -1,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
+               CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .group = "pubsub",
+     .since = "2.0.0",
+     .complexity = "O(N) in the number of patterns",
+     .summary = "Unsubscribes from the given patterns, or from all patterns.",
+     .syntax = "[pattern ...]"},
+    {.name = "spublish",
+     .id = CommandId::kSpublish,
+     .run = run_publish,
+     .arity = 3,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale,
+               CommandFlag::kFast},
+     .categories = {AclCategory::kPubsub},
+     .keys = single_key({KeyFlag::kNotKey}),
+     .channels = {.first = 1},
+     .group = "pubsub",
+     .since = "7.0.0",
+     .complexity = "O(N) in the number of subscribers",
+     .summary =
+         "Sends a message to a shard channel's subscribers on all nodes. Delivery is at most once.",
+     .syntax = "shardchannel message"},
+    {.name = "ssubscribe",
+     .id = CommandId::kSsubscribe,
+     .run = run_subscribe,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
+               CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kNotKey}},
+     .channels = {.first = 1, .is_list = true},
+     .group = "pubsub",
+     .since = "7.0.0",
+     .complexity = "O(N) in the number of channels",
+     .summary = "Subscribes to shard channels.",
+     .syntax = "shardchannel [shardchannel ...]"},
+    {.name = "subscribe",
+     .id = CommandId::kSubscribe,
+     .run = run_subscribe,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
+               CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .channels = {.first = 1, .is_list = true},
+     .group = "pubsub",
+     .since = "2.0.0",
+     .complexity = "O(N) in the number of channels",
+     .summary = "Subscribes to channels.",
+     .syntax = "channel [channel ...]"},
+    {.name = "sunsubscribe",
+     .id = CommandId::kSunsubscribe,
+     .run = run_unsubscribe,
+     .waits_for_all = true,
+     .arity = -1,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
+               CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kNotKey}},
+     .group = "pubsub",
+     .since = "7.0.0",
+     .complexity = "O(N) in the number of channels",
+     .summary = "Unsubscribes from the given shard channels, or from all shard channels.",
+     .syntax = "[shardchannel ...]"},
+    {.name = "unsubscribe",
+     .id = CommandId::kUnsubscribe,
+     .run = run_unsubscribe,
+     .waits_for_all = true,
+     .arity = -1,
+     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
+               CommandFlag::kStale},
+     .categories = {AclCategory::kPubsub},
+     .group = "pubsub",
+     .since = "2.0.0",
+     .complexity = "O(N) in the number of channels",
+     .summary = "Unsubscribes from the given channels, or from all channels.",
+     .syntax = "[channel ...]"},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> pubsub_commands() {
+  return kPubsubCommands;
+}
+
+}  // namespace kindred

@@ -1,0 +1,84 @@
+// Implements WATCH, which records a fingerprint of each key for EXEC to compare.
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "replication/types/execution/fingerprint.h"
+#include "server/commands/common/stages.h"
+
+namespace kindred {
+
+namespace {
+
+class Watch final : public Stages {
+ private:
+  void begin(Call& call) override {
+    std::vector<Operation> reads;
+    for (size_t i = 1; i < args().size(); ++i) {
+      reads.push_back(operation(call, OpKind::kRead, i));
+      reads.back().flags =
+          op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
+    }
+    submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
+      if (any_failed(later, outcomes, false)) {
+        return;
+      }
+      for (size_t i = 0; i < outcomes.size(); ++i) {
+        later.session().watches().add(later.session().key(arg(i + 1)),
+                                      version_fingerprint(outcomes[i], later.now_ms()));
+      }
+      later.reply().ok();
+    });
+  }
+};
+
+void run_watch(Call& call) {
+  if (call.session().transaction().queueing()) {
+    return call.error("ERR WATCH inside MULTI is not allowed");
+  }
+  if (call.arg_count() - 1 > kPartsMax) {
+    return call.error("ERR WATCH takes at most " + std::to_string(kPartsMax) + " keys");
+  }
+  call.start(std::make_unique<Watch>());
+}
+
+void run_unwatch(Call& call) {
+  call.session().watches().clear();
+  call.reply().ok();
+}
+
+constexpr CommandSpec kWatchCommands[] = {
+    {.name = "unwatch",
+     .run = run_unwatch,
+     .waits_for_all = true,
+     .arity = 1,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
+               CommandFlag::kFast, CommandFlag::kAllowBusy},
+     .categories = {AclCategory::kTransaction},
+     .group = "transactions",
+     .since = "2.2.0",
+     .complexity = "O(1)",
+     .summary = "Stops watching all keys."},
+    {.name = "watch",
+     .id = CommandId::kWatch,
+     .run = run_watch,
+     .waits_for_all = true,
+     .arity = -2,
+     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
+               CommandFlag::kFast, CommandFlag::kAllowBusy},
+     .categories = {AclCategory::kTransaction},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo}},
+     .group = "transactions",
+     .since = "2.2.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Makes the next EXEC abort if any of the keys is modified first.",
+     .syntax = "key [key ...]"},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> watch_commands() {
+  return kWatchCommands;
+}
+
+}  // namespace kindred

@@ -1,0 +1,452 @@
+#include <algorithm>
+#include <bit>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
+#include "replication/types/string/bitfield.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/read.h"
+#include "server/commands/common/replies.h"
+#include "server/commands/common/stages.h"
+
+// Implements the bitmap commands, which operate on the bits of a string.
+
+namespace kindred {
+
+namespace {
+
+constexpr std::string_view kBadBitOffset = "ERR bit offset is not an integer or out of range";
+constexpr std::string_view kBadBit = "ERR bit is not an integer or out of range";
+constexpr std::string_view kBadBitType =
+    "ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 "
+    "is.";
+
+/// Parses a bit offset. If `takes_hash` is set, "#n" means n times `bits`. On failure, writes an
+/// error reply and returns nullopt.
+std::optional<uint64_t> bit_offset(Call& call, std::string_view text, unsigned bits,
+                                   bool takes_hash) {
+  const bool hash = takes_hash && !text.empty() && text.front() == '#';
+  const auto number = parse_int64(hash ? text.substr(1) : text);
+  uint64_t offset = 0;
+  const bool valid =
+      number && *number >= 0 &&
+      !__builtin_mul_overflow(static_cast<uint64_t>(*number), hash ? bits : 1U, &offset) &&
+      offset / 8 < call.hub().settings().value_bytes_max();
+  if (!valid) {
+    return reject_arguments(call, kBadBitOffset);
+  }
+  return offset;
+}
+
+// --- SETBIT, GETBIT, BITFIELD ---
+
+void render_first_result(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  std::vector<BitfieldResult> results;
+  if (!decode_results(outcome.value.bytes(), &results) || results.empty()) {
+    return call.error("ERR could not decode the response from the coordinating node");
+  }
+  call.reply().integer(results.front().value_or(0));
+}
+
+/// Parses a BITFIELD type such as "i16" or "u8" into its signedness and width.
+bool parse_bitfield_type(Call& call, std::string_view text, BitfieldOp* op) {
+  const bool is_signed = !text.empty() && text.front() == 'i';
+  const bool known = is_signed || (!text.empty() && text.front() == 'u');
+  const auto bits = known ? parse_int64(text.substr(1)) : std::nullopt;
+  if (!bits || *bits < 1 || *bits > (is_signed ? 64 : 63)) {
+    call.error(kBadBitType);
+    return false;
+  }
+  op->is_signed = is_signed;
+  op->bits = static_cast<uint8_t>(*bits);
+  return true;
+}
+
+std::optional<BitfieldOp::Overflow> overflow_word(std::string_view text) {
+  if (is_word(text, "wrap")) {
+    return BitfieldOp::Overflow::kWrap;
+  }
+  if (is_word(text, "sat")) {
+    return BitfieldOp::Overflow::kSaturate;
+  }
+  if (is_word(text, "fail")) {
+    return BitfieldOp::Overflow::kFail;
+  }
+  return std::nullopt;
+}
+
+/// Parses the subcommands of BITFIELD.
+class BitfieldParser {
+ public:
+  std::optional<std::vector<BitfieldOp>> read(Call& call) {
+    for (size_t i = 2; i < call.arg_count();) {
+      const size_t taken = parse(call, i);
+      if (taken == 0) {
+        return std::nullopt;
+      }
+      i += taken;
+    }
+    const bool read_only = call.spec().id == CommandId::kBitfieldRo;
+    if (read_only && bytes_written(ops_) > 0) {
+      return reject_arguments(call, "ERR BITFIELD_RO only supports the GET subcommand");
+    }
+    return std::move(ops_);
+  }
+
+ private:
+  /// Parses the subcommand at `index`. Returns the number of arguments consumed, or 0 after writing
+  /// an error reply.
+  size_t parse(Call& call, size_t index) {
+    const std::string_view word = call.arg(index);
+    const size_t more = call.arg_count() - 1 - index;
+    BitfieldOp op;
+    size_t count = 0;
+    if (is_word(word, "get") && more >= 2) {
+      count = 3;
+    } else if (is_word(word, "set") && more >= 3) {
+      op.kind = BitfieldOp::Kind::kSet;
+      count = 4;
+    } else if (is_word(word, "incrby") && more >= 3) {
+      op.kind = BitfieldOp::Kind::kIncrement;
+      count = 4;
+    } else if (is_word(word, "overflow") && more >= 1) {
+      return parse_overflow(call, call.arg(index + 1));
+    } else {
+      call.error(error_text::kSyntax);
+      return 0;
+    }
+    op.overflow = overflow_;
+    if (!parse_bitfield_type(call, call.arg(index + 1), &op)) {
+      return 0;
+    }
+    const auto offset = bit_offset(call, call.arg(index + 2), op.bits, true);
+    if (!offset) {
+      return 0;
+    }
+    op.offset_bits = *offset;
+    if (op.writes()) {
+      const auto value = integer_argument(call, index + 3);
+      if (!value) {
+        return 0;
+      }
+      op.value = *value;
+    }
+    ops_.push_back(op);
+    return count;
+  }
+
+  size_t parse_overflow(Call& call, std::string_view text) {
+    const auto overflow = overflow_word(text);
+    if (!overflow) {
+      call.error("ERR Invalid OVERFLOW type specified");
+      return 0;
+    }
+    overflow_ = *overflow;
+    return 2;
+  }
+
+  std::vector<BitfieldOp> ops_;
+  BitfieldOp::Overflow overflow_ = BitfieldOp::Overflow::kWrap;
+};
+
+// --- BITCOUNT, BITPOS ---
+
+/// Parses [start [end [BYTE|BIT]]] at `index` and returns the error text, if any. The error is not
+/// written yet, because Redis reports it only if the key exists.
+std::string_view parse_bit_range(Call& call, size_t index, StringQuery* range) {
+  const size_t given = call.arg_count() - std::min(index, call.arg_count());
+  if (given > 3) {
+    return error_text::kSyntax;
+  }
+  if (given >= 1) {
+    const auto start = parse_int64(call.arg(index));
+    if (!start) {
+      return error_text::kNotAnInteger;
+    }
+    range->first = *start;
+  }
+  if (given == 3) {
+    range->is_in_bits = is_word(call.arg(index + 2), "bit");
+    if (!range->is_in_bits && !is_word(call.arg(index + 2), "byte")) {
+      return error_text::kSyntax;
+    }
+  }
+  if (given >= 2) {
+    const auto end = parse_int64(call.arg(index + 1));
+    if (!end) {
+      return error_text::kNotAnInteger;
+    }
+    range->last = *end;
+    range->is_end_given = true;
+  }
+  return {};
+}
+
+/// Runs a BITCOUNT or BITPOS query. `range_error` is the error from parsing the range, or empty. As
+/// in Redis, that error is reported only if the key exists.
+void submit_bit_query(Call& call, const StringQuery& query, std::string_view range_error) {
+  if (range_error.empty()) {
+    submit_string_query(call, query);
+    return;
+  }
+  read_key(call, 1, [query, range_error](Call& later, Outcome& outcome) {
+    std::string_view value;
+    const StringRead read = read_string(later, outcome, &value);
+    if (read == StringRead::kFound) {
+      later.error(range_error);
+    } else if (read == StringRead::kMissing) {
+      evaluate_string_query(query, nullptr, &outcome);
+      later.reply().integer(outcome.integer);
+    }
+  });
+}
+
+// --- BITOP ---
+
+std::optional<BitwiseOp> bitwise_word(std::string_view text) {
+  if (is_word(text, "and")) {
+    return BitwiseOp::kAnd;
+  }
+  if (is_word(text, "or")) {
+    return BitwiseOp::kOr;
+  }
+  if (is_word(text, "xor")) {
+    return BitwiseOp::kXor;
+  }
+  if (is_word(text, "not")) {
+    return BitwiseOp::kNot;
+  }
+  return std::nullopt;
+}
+
+class CombineBits final : public Stages {
+ public:
+  explicit CombineBits(BitwiseOp op) : op_(op) {}
+
+ private:
+  static constexpr size_t kFirstSource = 3;
+
+  void begin(Call& call) override {
+    std::vector<Operation> reads;
+    for (size_t i = kFirstSource; i < args().size(); ++i) {
+      reads.push_back(operation(call, OpKind::kRead, i));
+    }
+    submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
+      combine_read(later, outcomes);
+    });
+  }
+
+  void combine_read(Call& call, std::vector<Outcome>& outcomes) {
+    std::vector<std::string_view> values(outcomes.size());
+    for (size_t i = 0; i < outcomes.size(); ++i) {
+      if (read_string(call, outcomes[i], &values[i]) == StringRead::kFailed) {
+        return;
+      }
+    }
+    std::vector<Value> kept;
+    size_t bytes = 0;
+    for (const std::string_view value : values) {
+      bytes += kept.emplace_back(Value::kept(value)).size();
+    }
+    const auto combine = [op = op_, kept = std::move(kept)] {
+      std::vector<std::string_view> sources;
+      std::ranges::transform(kept, std::back_inserter(sources), &Value::bytes);
+      return combine_bits(op, sources);
+    };
+    make_value(call, bytes, combine,
+               [this](Call& later, const Value& result) { write_result(later, result); });
+  }
+
+  void write_result(Call& call, const Value& result) {
+    Operation write = operation(call, OpKind::kSet, 2);
+    if (result.size() == 0) {
+      pack_change(string_change::Delete{}, &write);
+    }
+    write.value = result;
+    submit_or_fail(call, write, [size = result.size()](Call& later, Outcome&) {
+      later.reply().integer(static_cast<int64_t>(size));
+    });
+  }
+
+  BitwiseOp op_;
+};
+
+void run_setbit(Call& call) {
+  const auto offset = bit_offset(call, call.arg(2), 1, false);
+  if (!offset) {
+    return;
+  }
+  const auto bit = parse_int64(call.arg(3));
+  if (!bit || (*bit != 0 && *bit != 1)) {
+    return call.error(kBadBit);
+  }
+  BitfieldOp op;
+  op.kind = BitfieldOp::Kind::kSet;
+  op.offset_bits = *offset;
+  op.value = *bit;
+  const std::string program = encode_bitfield({&op, 1});
+  call.submit(call.modification(string_change::EditBits{.program = program}), render_first_result);
+}
+
+void run_getbit(Call& call) {
+  const auto offset = bit_offset(call, call.arg(2), 1, false);
+  if (offset) {
+    submit_string_query(call,
+                        {.what = StringQuery::What::kBit, .first = static_cast<int64_t>(*offset)});
+  }
+}
+
+void run_bitfield_command(Call& call) {
+  auto ops = BitfieldParser().read(call);
+  if (!ops) {
+    return;
+  }
+  if (bytes_written(*ops) > 0) {
+    const std::string program = encode_bitfield(*ops);
+    call.submit(call.modification(string_change::EditBits{.program = program}),
+                render_bitfield_results);
+    return;
+  }
+  const std::string program = encode_bitfield(*ops);
+  submit_string_query(call, {.what = StringQuery::What::kBitfield, .program = program});
+}
+
+void run_bitcount(Call& call) {
+  StringQuery range{.what = StringQuery::What::kBitCount};
+  std::string_view range_error = parse_bit_range(call, 2, &range);
+  if (range_error.empty() && call.arg_count() == 3) {
+    range_error = error_text::kSyntax;
+  }
+  submit_bit_query(call, range, range_error);
+}
+
+void run_bitpos(Call& call) {
+  const auto bit = integer_argument(call, 2);
+  if (!bit) {
+    return;
+  }
+  if (*bit != 0 && *bit != 1) {
+    return call.error("ERR The bit argument must be 1 or 0.");
+  }
+  StringQuery range{.what = StringQuery::What::kBitPosition, .is_set_wanted = *bit == 1};
+  const std::string_view range_error = parse_bit_range(call, 3, &range);
+  submit_bit_query(call, range, range_error);
+}
+
+void run_bitop(Call& call) {
+  const auto op = bitwise_word(call.arg(1));
+  if (!op) {
+    return call.error(error_text::kSyntax);
+  }
+  if (*op == BitwiseOp::kNot && call.arg_count() != 4) {
+    return call.error("ERR BITOP NOT must be called with a single source key.");
+  }
+  if (call.arg_count() - 3 > kPartsMax) {
+    return call.error("ERR BITOP takes at most " + std::to_string(kPartsMax) + " source keys");
+  }
+  call.start(std::make_unique<CombineBits>(*op));
+}
+
+constexpr CommandSpec kBitmapsCommands[] = {
+    {.name = "bitcount",
+     .run = run_bitcount,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kBitmap},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "bitmap",
+     .since = "2.6.0",
+     .complexity = "O(N) in the length of the range",
+     .summary = "Counts the bits that are set in a value.",
+     .syntax = "key [start end [BYTE | BIT]]"},
+    {.name = "bitfield",
+     .id = CommandId::kBitfield,
+     .run = run_bitfield_command,
+     .arity = -2,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kBitmap},
+     .keys =
+         single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate, KeyFlag::kVariableFlags}),
+     .group = "bitmap",
+     .since = "3.2.0",
+     .complexity = "O(1) for each operation",
+     .summary = "Reads, sets and increments integer fields within a string.",
+     .syntax = "key [<GET encoding offset | [OVERFLOW <WRAP | SAT | FAIL>] <SET encoding offset "
+               "value | INCRBY encoding offset increment>> ...]"},
+    {.name = "bitfield_ro",
+     .id = CommandId::kBitfieldRo,
+     .run = run_bitfield_command,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kBitmap},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "bitmap",
+     .since = "6.0.0",
+     .complexity = "O(1) for each operation",
+     .summary = "Reads integer fields from a string.",
+     .syntax = "key [GET encoding offset ...]"},
+    {.name = "bitop",
+     .run = run_bitop,
+     .waits_for_all = true,
+     .arity = -4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kBitmap},
+     .keys = {.first = 2,
+              .last = -1,
+              .stride = 1,
+              .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
+              .rest = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .group = "bitmap",
+     .since = "2.6.0",
+     .complexity = "O(N) in the length of the longest value",
+     .summary = "Performs a bitwise operation on strings and stores the result.",
+     .syntax = "<AND | OR | XOR | NOT> destkey key [key ...]"},
+    {.name = "bitpos",
+     .run = run_bitpos,
+     .arity = -3,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kBitmap},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "bitmap",
+     .since = "2.8.7",
+     .complexity = "O(N) in the length of the range",
+     .summary = "Finds the first bit that is set or clear.",
+     .syntax = "key bit [start [end [BYTE | BIT]]]"},
+    {.name = "getbit",
+     .run = run_getbit,
+     .arity = 3,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kBitmap},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "bitmap",
+     .since = "2.2.0",
+     .complexity = "O(1)",
+     .summary = "Returns the bit at an offset in a string.",
+     .syntax = "key offset"},
+    {.name = "setbit",
+     .run = run_setbit,
+     .arity = 4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kBitmap},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .group = "bitmap",
+     .since = "2.2.0",
+     .complexity = "O(N) in the length of the value",
+     .summary = "Sets or clears a bit in a string and returns its previous value.",
+     .syntax = "key offset value"},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> bitmaps_commands() {
+  return kBitmapsCommands;
+}
+
+}  // namespace kindred

@@ -1,0 +1,219 @@
+#include <algorithm>
+#include <array>
+#include <memory>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "protocol/command/errors.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/read.h"
+#include "server/commands/common/replies.h"
+#include "server/commands/common/stages.h"
+
+// LCS: the longest common subsequence of two strings. Source: https://redis.io/commands/lcs/.
+
+namespace kindred {
+
+namespace {
+
+/// The size limit of the dynamic programming table, which takes about 4 * len(a) * len(b) bytes. It
+/// also bounds how long LCS blocks the worker's event loop.
+constexpr uint64_t kTableBytesMax = uint64_t{64} << 20;
+
+struct LcsOptions {
+  bool only_length = false;
+  bool with_ranges = false;
+  bool with_lengths = false;
+  int64_t length_min = 0;
+};
+
+/// A run of matching bytes, given as an inclusive range in each string.
+struct LcsMatch {
+  uint32_t a_first, a_last;
+  uint32_t b_first, b_last;
+  uint32_t length() const { return a_last - a_first + 1; }
+};
+
+class LcsTable {
+ public:
+  LcsTable(std::string_view a, std::string_view b)
+      : a_(a), b_(b), cells_((a.size() + 1) * (b.size() + 1)) {
+    for (size_t i = 1; i <= a.size(); ++i) {
+      for (size_t j = 1; j <= b.size(); ++j) {
+        at(i, j) =
+            a[i - 1] == b[j - 1] ? at(i - 1, j - 1) + 1 : std::max(at(i - 1, j), at(i, j - 1));
+      }
+    }
+  }
+
+  uint32_t length() { return at(a_.size(), b_.size()); }
+
+  /// Backtracks through the table. Returns the subsequence, and stores its matches in reverse
+  /// order.
+  std::string trace(std::vector<LcsMatch>* matches) {
+    std::string common(length(), '\0');
+    size_t left = common.size();
+    size_t i = a_.size();
+    size_t j = b_.size();
+    while (i > 0 && j > 0) {
+      if (a_[i - 1] == b_[j - 1]) {
+        common[--left] = a_[i - 1];
+        add(static_cast<uint32_t>(i - 1), static_cast<uint32_t>(j - 1), matches);
+        --i;
+        --j;
+      } else if (at(i - 1, j) > at(i, j - 1)) {
+        --i;
+      } else {
+        --j;
+      }
+    }
+    return common;
+  }
+
+ private:
+  uint32_t& at(size_t i, size_t j) { return cells_[i * (b_.size() + 1) + j]; }
+
+  static void add(uint32_t a, uint32_t b, std::vector<LcsMatch>* matches) {
+    if (!matches->empty() && matches->back().a_first == a + 1 && matches->back().b_first == b + 1) {
+      matches->back().a_first = a;
+      matches->back().b_first = b;
+    } else {
+      matches->push_back({a, a, b, b});
+    }
+  }
+
+  std::string_view a_;
+  std::string_view b_;
+  std::vector<uint32_t> cells_;
+};
+
+void write_match_range(uint32_t first, uint32_t last, ReplyWriter& reply) {
+  reply.array(2);
+  reply.integer(first);
+  reply.integer(last);
+}
+
+class Lcs final : public Stages {
+ public:
+  explicit Lcs(LcsOptions options) : options_(options) {}
+
+ private:
+  void begin(Call& call) override {
+    const auto reads = both_reads(call);
+    submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
+      write_reply(later, outcomes);
+    });
+  }
+
+  std::array<Operation, 2> both_reads(Call& call) const {
+    return {operation(call, OpKind::kRead, 1), operation(call, OpKind::kRead, 2)};
+  }
+
+  void write_reply(Call& call, std::vector<Outcome>& outcomes) {
+    if (any_failed(call, outcomes, false)) {
+      return;
+    }
+    std::string_view values[2];
+    for (size_t i = 0; i < 2; ++i) {
+      const Sibling* found = found_sibling(outcomes[i], call.now_ms());
+      if (found != nullptr && found->type != kTypeString) {
+        return call.error("ERR The specified keys must contain string values");
+      }
+      values[i] = found != nullptr ? found->value.bytes() : std::string_view();
+    }
+    const uint64_t cells = uint64_t{values[0].size() + 1} * (values[1].size() + 1);
+    if (cells > kTableBytesMax / sizeof(uint32_t)) {
+      return call.error("ERR String too long for LCS");
+    }
+    LcsTable table(values[0], values[1]);
+    if (options_.only_length) {
+      call.reply().integer(table.length());
+      return;
+    }
+    std::vector<LcsMatch> matches;
+    const std::string common = table.trace(&matches);
+    if (options_.with_ranges) {
+      render_matches(table.length(), matches, call.reply());
+    } else {
+      call.reply().bulk(common);
+    }
+  }
+
+  void render_matches(uint32_t length, std::vector<LcsMatch>& matches, ReplyWriter& reply) const {
+    std::erase_if(matches, [&](const LcsMatch& match) {
+      return options_.length_min > 0 && match.length() < options_.length_min;
+    });
+    reply.map(2);
+    reply.bulk("matches");
+    reply.array(matches.size());
+    for (const LcsMatch& match : matches) {
+      reply.array(options_.with_lengths ? 3 : 2);
+      write_match_range(match.a_first, match.a_last, reply);
+      write_match_range(match.b_first, match.b_last, reply);
+      if (options_.with_lengths) {
+        reply.integer(match.length());
+      }
+    }
+    reply.bulk("len");
+    reply.integer(length);
+  }
+
+  LcsOptions options_;
+};
+
+std::optional<LcsOptions> lcs_options(Call& call) {
+  LcsOptions options;
+  for (size_t i = 3; i < call.arg_count(); ++i) {
+    if (is_word(call.arg(i), "idx")) {
+      options.with_ranges = true;
+    } else if (is_word(call.arg(i), "len")) {
+      options.only_length = true;
+    } else if (is_word(call.arg(i), "withmatchlen")) {
+      options.with_lengths = true;
+    } else if (is_word(call.arg(i), "minmatchlen") && i + 1 < call.arg_count()) {
+      const auto length = integer_argument(call, ++i);
+      if (!length) {
+        return std::nullopt;
+      }
+      options.length_min = std::max<int64_t>(*length, 0);
+    } else {
+      return reject_arguments(call, error_text::kSyntax);
+    }
+  }
+  if (options.with_ranges && options.only_length) {
+    return reject_arguments(call,
+                            "ERR If you want both the length and indexes, please just use IDX.");
+  }
+  return options;
+}
+
+void run_lcs(Call& call) {
+  const auto options = lcs_options(call);
+  if (options) {
+    call.start(std::make_unique<Lcs>(*options));
+  }
+}
+
+constexpr CommandSpec kLcsCommands[] = {
+    {.name = "lcs",
+     .run = run_lcs,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kString},
+     .keys = {.first = 1, .last = 2, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .group = "string",
+     .since = "7.0.0",
+     .complexity = "O(N*M) in the lengths of the values",
+     .summary = "Finds the longest common subsequence of two values.",
+     .syntax = "key1 key2 [LEN] [IDX] [MINMATCHLEN min-match-len] [WITHMATCHLEN]"},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> lcs_commands() {
+  return kLcsCommands;
+}
+
+}  // namespace kindred

@@ -1,0 +1,501 @@
+#include <algorithm>
+#include <limits>
+#include <memory>
+#include <unordered_map>
+#include <vector>
+
+#include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
+#include "server/commands/common/elements.h"
+#include "server/commands/common/gather.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/read.h"
+#include "server/commands/common/replies.h"
+
+namespace kindred {
+
+namespace {
+
+// --- renderers ---
+
+void render_ok_or_null(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  if (outcome.applied) {
+    call.reply().ok();
+  } else {
+    call.reply().null();
+  }
+}
+
+void render_value(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  if (outcome.has_value) {
+    call.reply().bulk(outcome.value.bytes());
+  } else {
+    call.reply().null();
+  }
+}
+
+void render_string(Call& call, Outcome& outcome) {
+  std::string_view value;
+  switch (read_string(call, outcome, &value)) {
+    case StringRead::kFailed:
+      return;
+    case StringRead::kMissing:
+      call.reply().null();
+      return;
+    case StringRead::kFound:
+      call.reply().bulk(value);
+      return;
+  }
+}
+
+// --- commands on many keys ---
+
+class GetMany final : public Gather {
+ public:
+  GetMany() : Gather(1, 1) {}
+
+ private:
+  struct Found {
+    Value value;
+    bool found = false;
+  };
+
+  void begin(Call&) override { values_.resize(total()); }
+  void prepare(size_t, Operation* operation) override { operation->kind = OpKind::kRead; }
+  void take(Call& call, size_t part, Outcome& outcome) override {
+    // As in Redis, a key of another type is reported as missing.
+    values_[part].found = find_string(call, outcome, &values_[part].value);
+  }
+  void finish(Call& call) override {
+    ReplyWriter& reply = call.reply();
+    reply.array(values_.size());
+    for (const Found& found : values_) {
+      if (found.found) {
+        call.reply().bulk(found.value.bytes());
+      } else {
+        reply.null();
+      }
+    }
+  }
+
+  std::vector<Found> values_;
+};
+
+/// Implements MSET with parallel writes. If a key is repeated, each of its writes uses the last
+/// value, so their order does not matter.
+class SetMany final : public Gather {
+ public:
+  SetMany() : Gather(1, 2) {}
+
+ private:
+  void begin(Call& call) override {
+    for (size_t index = 1; index < call.arg_count(); index += 2) {
+      last_.insert_or_assign(arg(index), index);
+    }
+  }
+  void prepare(size_t index, Operation* operation) override {
+    const auto last = last_.find(arg(index));
+    operation->kind = OpKind::kSet;
+    operation->value = Value::borrowed(arg((last == last_.end() ? index : last->second) + 1));
+  }
+  void take(Call&, size_t, Outcome&) override {}
+  void finish(Call& call) override { call.reply().ok(); }
+
+  std::unordered_map<std::string_view, size_t> last_;
+};
+
+/// Submits a conditional SET.
+void submit_set(Call& call, uint64_t expire_at_ms, string_change::SetConditions terms,
+                OutcomeRenderer render) {
+  call.submit(call.modification(
+                  string_change::ConditionalSet{Value::borrowed(call.arg(2)), expire_at_ms, terms}),
+              render);
+}
+
+void run_get(Call& call) {
+  call.submit(call.operation(OpKind::kRead), render_string);
+}
+
+void run_strlen(Call& call) {
+  submit_string_query(call, {.what = StringQuery::What::kLength});
+}
+
+void run_set(Call& call) {
+  uint64_t expire_at_ms = 0;
+  if (call.arg_count() > 3) {
+    const auto options = string_options(call, 3, StringCommand::kSet);
+    if (!options) {
+      return;
+    }
+    if (options->terms != string_change::SetConditions{}) {
+      return submit_set(call, options->expire_at_ms, options->terms,
+                        options->terms.returns_old ? render_value : render_ok_or_null);
+    }
+    expire_at_ms = options->expire_at_ms;
+  }
+  Operation operation = call.operation(OpKind::kSet);
+  operation.value = Value::borrowed(call.arg(2));
+  operation.expire_at_ms = expire_at_ms;
+  call.submit(operation, render_ok);
+}
+
+void run_setex(Call& call) {
+  const bool in_seconds = call.spec().id == CommandId::kSetex;
+  const auto at_ms = expiry_argument(call, 2, {.in_seconds = in_seconds, .is_absolute = false});
+  if (!at_ms) {
+    return;
+  }
+  Operation operation = call.operation(OpKind::kSet);
+  operation.value = Value::borrowed(call.arg(3));
+  operation.expire_at_ms = *at_ms;
+  call.submit(operation, render_ok);
+}
+
+void run_setnx(Call& call) {
+  submit_set(call, 0, {.if_absent = true}, render_applied);
+}
+
+void run_getset(Call& call) {
+  submit_set(call, 0, {.returns_old = true}, render_value);
+}
+
+void run_getdel(Call& call) {
+  call.submit(call.modification(string_change::Delete{.returns_old = true}), render_value);
+}
+
+void run_getex(Call& call) {
+  const auto options = string_options(call, 2, StringCommand::kGetex);
+  if (!options) {
+    return;
+  }
+  if (!options->persist && options->expire_at_ms == 0) {
+    run_get(call);
+    return;
+  }
+  call.submit(options->persist ? call.modification(string_change::Persist{.returns_old = true})
+                               : call.modification(string_change::Expire{
+                                     .at_ms = options->expire_at_ms, .returns_old = true}),
+              render_value);
+}
+
+void run_append(Call& call) {
+  call.submit(call.modification(string_change::Append{.tail = call.arg(2)}), render_integer);
+}
+
+void run_setrange(Call& call) {
+  const auto offset = integer_argument(call, 2);
+  if (!offset) {
+    return;
+  }
+  if (*offset < 0) {
+    return call.error(error_text::kOffsetOutOfRange);
+  }
+  call.submit(call.modification(string_change::SetRange{.offset = *offset, .patch = call.arg(3)}),
+              render_integer);
+}
+
+void run_getrange(Call& call) {
+  const auto start = integer_argument(call, 2);
+  if (!start) {
+    return;
+  }
+  const auto end = integer_argument(call, 3);
+  if (!end) {
+    return;
+  }
+  submit_string_query(call, {.what = StringQuery::What::kRange, .first = *start, .last = *end});
+}
+
+void run_increment(Call& call) {
+  const CommandId id = call.spec().id;
+  int64_t by = 1;
+  if (id == CommandId::kIncrby || id == CommandId::kDecrby) {
+    const auto given = integer_argument(call, 2);
+    if (!given) {
+      return;
+    }
+    by = *given;
+  }
+  if (id == CommandId::kDecr || id == CommandId::kDecrby) {
+    if (by == std::numeric_limits<int64_t>::min()) {
+      return call.error(error_text::kDecrementOverflow);
+    }
+    by = -by;
+  }
+  call.submit(call.modification(string_change::Increment{.by = by}), render_integer);
+}
+
+void run_incrbyfloat(Call& call) {
+  call.submit(call.modification(string_change::IncrementByFloat{.by = call.arg(2)}), render_value);
+}
+
+void run_mget(Call& call) {
+  call.start(std::make_unique<GetMany>());
+}
+
+void run_mset(Call& call) {
+  if (call.arg_count() % 2 == 0) {
+    return call.error(arity_error(call.spec()));
+  }
+  call.start(std::make_unique<SetMany>());
+}
+
+constexpr CommandSpec kStringsCommands[] = {
+    {.name = "append",
+     .id = CommandId::kAppend,
+     .run = run_append,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
+     .group = "string",
+     .since = "2.0.0",
+     .complexity = "O(N) in the length of the value",
+     .summary = "Appends to a string and returns its new length.",
+     .syntax = "key value"},
+    {.name = "decr",
+     .id = CommandId::kDecr,
+     .run = run_increment,
+     .arity = 2,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .group = "string",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Decrements an integer by one.",
+     .syntax = "key"},
+    {.name = "decrby",
+     .id = CommandId::kDecrby,
+     .run = run_increment,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .group = "string",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Decrements an integer by an amount.",
+     .syntax = "key decrement"},
+    {.name = "get",
+     .id = CommandId::kGet,
+     .run = run_get,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "string",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns the value of a key.",
+     .syntax = "key"},
+    {.name = "getdel",
+     .id = CommandId::kGetdel,
+     .run = run_getdel,
+     .arity = 2,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
+     .group = "string",
+     .since = "6.2.0",
+     .complexity = "O(1)",
+     .summary = "Returns the value of a key and deletes it.",
+     .syntax = "key"},
+    {.name = "getex",
+     .id = CommandId::kGetex,
+     .run = run_getex,
+     .arity = -2,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .group = "string",
+     .since = "6.2.0",
+     .complexity = "O(1)",
+     .summary = "Returns the value of a key and optionally changes its expiry time.",
+     .syntax = "key [EX seconds | PX milliseconds | EXAT unix-time-seconds | PXAT "
+               "unix-time-milliseconds | PERSIST]"},
+    {.name = "getrange",
+     .run = run_getrange,
+     .arity = 4,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "string",
+     .since = "2.4.0",
+     .complexity = "O(N) in the length of the substring",
+     .summary = "Returns a substring of a value.",
+     .syntax = "key start end"},
+    {.name = "getset",
+     .id = CommandId::kGetset,
+     .run = run_getset,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .group = "string",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Sets a key and returns its previous value.",
+     .syntax = "key value",
+     .deprecated_since = "6.2.0",
+     .replaced_by = "SET with GET"},
+    {.name = "incr",
+     .id = CommandId::kIncr,
+     .run = run_increment,
+     .arity = 2,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .group = "string",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Increments an integer by one.",
+     .syntax = "key"},
+    {.name = "incrby",
+     .id = CommandId::kIncrby,
+     .run = run_increment,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .group = "string",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Increments an integer by an amount.",
+     .syntax = "key increment"},
+    {.name = "incrbyfloat",
+     .run = run_incrbyfloat,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .group = "string",
+     .since = "2.6.0",
+     .complexity = "O(1)",
+     .summary = "Adds an amount to a floating point number.",
+     .syntax = "key float-increment"},
+    {.name = "mget",
+     .id = CommandId::kMget,
+     .run = run_mget,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .group = "string",
+     .since = "1.0.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Returns the values of several keys.",
+     .syntax = "key [key ...]",
+     .tips = "request_policy:multi_shard"},
+    {.name = "mset",
+     .id = CommandId::kMset,
+     .run = run_mset,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kString},
+     .keys = {.first = 1, .last = -1, .stride = 2, .flags = {KeyFlag::kOw, KeyFlag::kUpdate}},
+     .group = "string",
+     .since = "1.0.1",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Sets several keys. Outside a transaction, it is not atomic across partitions.",
+     .syntax = "key value [key value ...]",
+     .tips = "request_policy:multi_shard response_policy:all_succeeded"},
+    {.name = "psetex",
+     .id = CommandId::kPsetex,
+     .run = run_setex,
+     .arity = 4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kOw, KeyFlag::kUpdate}),
+     .group = "string",
+     .since = "2.6.0",
+     .complexity = "O(1)",
+     .summary = "Sets a key with a time to live in milliseconds.",
+     .syntax = "key milliseconds value"},
+    {.name = "set",
+     .id = CommandId::kSet,
+     .run = run_set,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kString},
+     .keys =
+         single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate, KeyFlag::kVariableFlags}),
+     .group = "string",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Sets a key.",
+     .syntax = "key value [NX | XX] [GET] [EX seconds | PX milliseconds | EXAT unix-time-seconds | "
+               "PXAT unix-time-milliseconds | KEEPTTL]"},
+    {.name = "setex",
+     .id = CommandId::kSetex,
+     .run = run_setex,
+     .arity = 4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kOw, KeyFlag::kUpdate}),
+     .group = "string",
+     .since = "2.0.0",
+     .complexity = "O(1)",
+     .summary = "Sets a key with a time to live in seconds.",
+     .syntax = "key seconds value"},
+    {.name = "setnx",
+     .run = run_setnx,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kOw, KeyFlag::kInsert}),
+     .group = "string",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Sets a key unless it exists.",
+     .syntax = "key value"},
+    {.name = "setrange",
+     .run = run_setrange,
+     .arity = 4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .group = "string",
+     .since = "2.2.0",
+     .complexity = "O(N) in the length of the value",
+     .summary = "Overwrites a part of a value.",
+     .syntax = "key offset value"},
+    {.name = "strlen",
+     .run = run_strlen,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRo}),
+     .group = "string",
+     .since = "2.2.0",
+     .complexity = "O(1)",
+     .summary = "Returns the length of a value.",
+     .syntax = "key"},
+    {.name = "substr",
+     .run = run_getrange,
+     .arity = 4,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kString},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "string",
+     .since = "1.0.0",
+     .complexity = "O(N) in the length of the substring",
+     .summary = "Returns a substring of a value. It is identical to GETRANGE.",
+     .syntax = "key start end",
+     .deprecated_since = "2.0.0",
+     .replaced_by = "GETRANGE"},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> strings_commands() {
+  return kStringsCommands;
+}
+
+}  // namespace kindred

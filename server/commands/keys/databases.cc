@@ -1,0 +1,188 @@
+#include "server/commands/keys/databases.h"
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
+#include "replication/membership/changes/key_edits.h"
+#include "server/commands/common/options.h"
+#include "server/session/transactions/store_overlay.h"
+
+namespace kindred {
+
+namespace {
+
+/// Makes one NodeService request and replies with its result: an integer, OK or an error.
+class DatabaseTask final : public Task {
+ public:
+  explicit DatabaseTask(std::function<void(NodeService&, ClientToken)> request)
+      : request_(std::move(request)) {}
+
+  void start(Call& call) override { call.call_service(request_); }
+  // Returning true makes the connection's later commands wait until this one has finished.
+  bool holds_arguments() const override { return true; }
+  void number_done(Call& call, uint64_t number) override {
+    if (const StoreOverlay* const overlay = call.session().internal().store_overlay) {
+      number = overlay->corrected_count(call.database_id(), number);
+    }
+    call.reply().integer(static_cast<int64_t>(number));
+  }
+  void status_done(Call& call, std::string& error) override {
+    error.empty() ? call.reply().ok() : call.error(error);
+  }
+
+ private:
+  std::function<void(NodeService&, ClientToken)> request_;
+};
+
+void run_select(Call& call) {
+  if (const auto database = database_argument(call, 1)) {
+    call.session().select(*database);
+    call.reply().ok();
+  }
+}
+
+void run_dbsize(Call& call) {
+  if (!reject_during_migration(call)) {
+    call.start(std::make_unique<DatabaseTask>(
+        [id = call.database_id()](NodeService& service, ClientToken token) {
+          service.count_keys(token, id);
+        }));
+  }
+}
+
+void run_flush(Call& call) {
+  const bool valid =
+      call.arg_count() == 1 ||
+      (call.arg_count() == 2 && (is_word(call.arg(1), "async") || is_word(call.arg(1), "sync")));
+  if (!valid) {
+    return call.error(error_text::kSyntax);
+  }
+  const bool flushes_all = call.spec().id == CommandId::kFlushall;
+  call.session().last_write().clear();
+  const DatabaseSet databases = flushes_all ? kAllDatabases : only_database(call.database_id());
+  call.start(std::make_unique<DatabaseTask>(
+      [databases](NodeService& service, ClientToken token) { service.flush(token, databases); }));
+}
+
+void run_swapdb(Call& call) {
+  constexpr std::string_view kSecond = "ERR invalid second DB index";
+  if (parse_int64(call.arg(1)) && !parse_int64(call.arg(2))) {
+    return call.error(kSecond);
+  }
+  const auto one = database_argument(call, 1, "ERR invalid first DB index");
+  const auto other = one ? database_argument(call, 2, kSecond) : std::nullopt;
+  if (!other) {
+    return;
+  }
+  if (one == other) {
+    return call.reply().ok();
+  }
+  call.start(std::make_unique<DatabaseTask>([one, other](NodeService& service, ClientToken token) {
+    service.swap_databases(token, *one, *other);
+  }));
+}
+
+constexpr CommandSpec kDatabasesCommands[] = {
+    {.name = "dbsize",
+     .id = CommandId::kDbsize,
+     .run = run_dbsize,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 1,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .group = "server",
+     .since = "1.0.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Counts the keys of the selected database across the whole cluster.",
+     .tips = "request_policy:all_shards response_policy:agg_sum"},
+    {.name = "flushall",
+     .id = CommandId::kFlushall,
+     .run = run_flush,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -1,
+     .flags = {CommandFlag::kWrite},
+     .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
+     .group = "server",
+     .since = "1.0.0",
+     .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
+     .summary = "Deletes every key of every database.",
+     .syntax = "[ASYNC | SYNC]",
+     .tips = "request_policy:all_shards response_policy:all_succeeded"},
+    {.name = "flushdb",
+     .id = CommandId::kFlushdb,
+     .run = run_flush,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = -1,
+     .flags = {CommandFlag::kWrite},
+     .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
+     .group = "server",
+     .since = "1.0.0",
+     .complexity = "O(1) to take effect, O(N) in the number of keys to free space",
+     .summary = "Deletes every key of the selected database.",
+     .syntax = "[ASYNC | SYNC]",
+     .tips = "request_policy:all_shards response_policy:all_succeeded"},
+    {.name = "select",
+     .id = CommandId::kSelect,
+     .run = run_select,
+     .waits_for_all = true,
+     .arity = 2,
+     .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
+     .categories = {AclCategory::kConnection},
+     .group = "connection",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Selects a database from 0 to 15.",
+     .syntax = "index"},
+    {.name = "swapdb",
+     .id = CommandId::kSwapdb,
+     .run = run_swapdb,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
+     .group = "server",
+     .since = "4.0.0",
+     .complexity = "O(1)",
+     .summary = "Swaps two databases across the whole cluster.",
+     .syntax = "index1 index2"},
+};
+
+}  // namespace
+
+std::optional<uint8_t> database_argument(Call& call, size_t index, std::string_view not_a_number) {
+  const auto number = parse_int64(call.arg(index));
+  if (!number || *number > INT32_MAX || *number < INT32_MIN) {
+    call.error(!not_a_number.empty() ? not_a_number
+               : !number
+                   ? error_text::kNotAnInteger
+                   : "ERR value is out of range, value must between -2147483648 and 2147483647");
+  } else if (*number < 0 || *number >= kDatabases) {
+    call.error(error_text::kDbIndexOutOfRange);
+  } else {
+    return static_cast<uint8_t>(*number);
+  }
+  return std::nullopt;
+}
+
+bool reject_during_migration(Call& call) {
+  const bool is_migrating =
+      call.hub().gateway().layout().is_being_migrated(call.session().database());
+  if (is_migrating) {
+    call.error(kKeyMigrationUnderWay);
+  }
+  return is_migrating;
+}
+
+std::span<const CommandSpec> databases_commands() {
+  return kDatabasesCommands;
+}
+
+}  // namespace kindred

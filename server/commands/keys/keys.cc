@@ -1,0 +1,446 @@
+#include <algorithm>
+#include <limits>
+#include <memory>
+
+#include "protocol/command/errors.h"
+#include "protocol/record/key.h"
+#include "protocol/resp/number.h"
+#include "replication/types/data_type.h"
+#include "server/commands/common/elements.h"
+#include "server/commands/common/gather.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/read.h"
+#include "server/commands/common/replies.h"
+
+namespace kindred {
+
+namespace {
+
+void render_whether_found(Call& call, Outcome& outcome) {
+  if (!call.failed(outcome)) {
+    call.reply().integer(found_sibling(outcome, call.now_ms()) != nullptr ? 1 : 0);
+  }
+}
+
+void render_type(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  const Sibling* sibling = found_sibling(outcome, call.now_ms());
+  if (sibling == nullptr) {
+    call.reply().simple_string("none");
+  } else {
+    call.reply().simple_string(data_type(sibling->type).traits().name);
+  }
+}
+
+/// Replies to TTL, PTTL, EXPIRETIME and PEXPIRETIME. The result is -2 for a missing key and -1 for
+/// a key without an expiry time. Seconds are rounded to the nearest integer.
+void render_expiry(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  const CommandId id = call.spec().id;
+  const uint64_t now_ms = call.now_ms();
+  const Sibling* sibling = found_sibling(outcome, now_ms);
+  if (sibling == nullptr || sibling->expire_at_ms == 0) {
+    call.reply().integer(sibling == nullptr ? -2 : -1);
+    return;
+  }
+  const bool is_absolute = id == CommandId::kExpiretime || id == CommandId::kPexpiretime;
+  const bool in_seconds = id == CommandId::kExpiretime || id == CommandId::kTtl;
+  const uint64_t time_ms = sibling->expire_at_ms - (is_absolute ? 0 : now_ms);
+  call.reply().integer(static_cast<int64_t>(in_seconds ? (time_ms + 500) / 1000 : time_ms));
+}
+
+/// Implements DEL and UNLINK for several keys.
+class DeleteMany final : public Gather {
+ public:
+  DeleteMany() : Gather(1, 1) {}
+
+ private:
+  void prepare(size_t, Operation* operation) override {
+    pack_change(string_change::Delete{}, operation);
+  }
+  void take(Call&, size_t, Outcome& outcome) override { deleted_ += outcome.integer; }
+  void finish(Call& call) override { call.reply().integer(deleted_); }
+
+  int64_t deleted_ = 0;
+};
+
+/// Implements EXISTS and TOUCH for several keys. A repeated key is counted each time.
+class CountMany final : public Gather {
+ public:
+  CountMany() : Gather(1, 1) {}
+
+ private:
+  void prepare(size_t, Operation* operation) override {
+    operation->kind = OpKind::kRead;
+    operation->flags = op_flag::kWithoutValues;
+  }
+  void take(Call& call, size_t, Outcome& outcome) override {
+    found_ += found_sibling(outcome, call.now_ms()) != nullptr ? 1 : 0;
+  }
+  void finish(Call& call) override { call.reply().integer(found_); }
+
+  int64_t found_ = 0;
+};
+
+/// Returns the field of `terms` that an NX, XX, GT or LT option sets, or null for any other text.
+bool* expire_condition(std::string_view text, string_change::ExpireConditions* terms) {
+  return is_word(text, "nx")   ? &terms->if_none
+         : is_word(text, "xx") ? &terms->if_any
+         : is_word(text, "gt") ? &terms->if_later
+         : is_word(text, "lt") ? &terms->if_earlier
+                               : nullptr;
+}
+
+/// Parses the conditions of EXPIRE. On failure, writes an error reply and returns false.
+bool expire_conditions(Call& call, string_change::ExpireConditions* terms) {
+  for (size_t i = 3; i < call.arg_count(); ++i) {
+    bool* const term = expire_condition(call.arg(i), terms);
+    if (term == nullptr) {
+      call.error("ERR Unsupported option " +
+                 std::string(call.arg(i).substr(0, call.arg(i).find('\0'))));
+      return false;
+    }
+    *term = true;
+  }
+  if (terms->if_none && (terms->if_any || terms->if_later || terms->if_earlier)) {
+    call.error("ERR NX and XX, GT or LT options at the same time are not compatible");
+    return false;
+  }
+  if (terms->if_later && terms->if_earlier) {
+    call.error("ERR GT and LT options at the same time are not compatible");
+    return false;
+  }
+  return true;
+}
+
+/// Implements WAIT. It asks the coordinator of the last written key to replicate the key and count
+/// the replicas. It uses short repeated attempts, so that it stops soon after a client disconnects.
+class Wait final : public Task {
+ public:
+  Wait(int64_t replicas, uint64_t until_ms) : replicas_(replicas), until_ms_(until_ms) {}
+
+  void start(Call& call) override { ask(call); }
+
+  void operation_done(Call& call, uint32_t, Outcome& outcome) override {
+    const uint64_t now_ms = call.now_ms();
+    reached_ = std::max(reached_, outcome.code == OutcomeCode::kOk
+                                      ? outcome.integer
+                                      : std::max<int64_t>(int64_t{outcome.seen} - 1, 0));
+    // Ask again only if this attempt used at least half of its timeout. A quicker answer means that
+    // no more replicas were left to wait for, so the count would not grow.
+    const bool is_wanted = !call.session().lifecycle().is_closed() && !call.hub().is_stopping();
+    const bool may_grow = is_wanted && now_ms - sent_at_ms_ >= attempt_ms_ / 2;
+    if (reached_ >= replicas_ || now_ms >= until_ms_ || !may_grow) {
+      call.reply().integer(reached_);
+      return;
+    }
+    ask(call);
+  }
+
+ private:
+  static constexpr uint64_t kAttemptMs = 1000;
+
+  void ask(Call& call) {
+    sent_at_ms_ = call.now_ms();
+    const uint64_t left_ms = until_ms_ > sent_at_ms_ ? until_ms_ - sent_at_ms_ : 1;
+    attempt_ms_ = std::min(left_ms, kAttemptMs);
+    Operation operation;
+    operation.kind = OpKind::kWaitForReplicas;
+    operation.key = call.hub().gateway().layout().client_key(call.session().last_write().database(),
+                                                             call.session().last_write().key());
+    operation.set_replicas_wanted(replicas_);
+    if (const Dot& dot = call.session().last_write().dot(); !dot.is_zero()) {
+      operation.context.covered.add_dot(dot);
+    }
+    operation.quorum.timeout_ms = static_cast<uint32_t>(attempt_ms_);
+    call.ask(operation, 0);
+  }
+
+  int64_t replicas_;
+  uint64_t until_ms_;
+  uint64_t sent_at_ms_ = 0;
+  uint64_t attempt_ms_ = 0;
+  int64_t reached_ = 0;
+};
+
+/// Reads a key's metadata without its value.
+void read_key_metadata(Call& call, OutcomeRenderer render) {
+  Operation operation = call.operation(OpKind::kRead);
+  operation.flags = op_flag::kWithoutValues;
+  call.submit(operation, render);
+}
+
+void run_type(Call& call) {
+  read_key_metadata(call, render_type);
+}
+
+void run_ttl(Call& call) {
+  read_key_metadata(call, render_expiry);
+}
+
+void run_persist(Call& call) {
+  call.submit(call.modification(string_change::Persist{}), render_applied);
+}
+
+void run_expire(Call& call) {
+  const CommandId id = call.spec().id;
+  string_change::Expire expire;
+  if (!expire_conditions(call, &expire.terms)) {
+    return;
+  }
+  const auto given = integer_argument(call, 2);
+  if (!given) {
+    return;
+  }
+  const TimeArgument kind{.in_seconds = id == CommandId::kExpire || id == CommandId::kExpireat,
+                          .is_absolute = id == CommandId::kExpireat || id == CommandId::kPexpireat};
+  const auto at_ms = absolute_ms(*given, kind, call.now_ms());
+  if (!at_ms) {
+    return call.error(invalid_expire_error(call.spec()));
+  }
+  // Use at least 1, because 0 means no expiry. Any time in the past deletes the key.
+  expire.at_ms = static_cast<uint64_t>(std::max<int64_t>(*at_ms, 1));
+  call.submit(call.modification(expire), render_applied);
+}
+
+void run_del(Call& call) {
+  if (call.arg_count() == 2) {
+    call.submit(call.modification(string_change::Delete{}), render_integer);
+    return;
+  }
+  call.start(std::make_unique<DeleteMany>());
+}
+
+void run_exists(Call& call) {
+  if (call.arg_count() == 2) {
+    read_key_metadata(call, render_whether_found);
+    return;
+  }
+  call.start(std::make_unique<CountMany>());
+}
+
+void run_wait(Call& call) {
+  const auto replicas = integer_argument(call, 1);
+  if (!replicas) {
+    return;
+  }
+  const auto timeout_ms = parse_int64(call.arg(2));
+  if (!timeout_ms) {
+    return call.error(error_text::kTimeoutNotAnInteger);
+  }
+  if (*timeout_ms < 0) {
+    return call.error(error_text::kTimeoutNegative);
+  }
+  const uint64_t now_ms = call.now_ms();
+  if (*timeout_ms > std::numeric_limits<int64_t>::max() - static_cast<int64_t>(now_ms)) {
+    return call.error("ERR timeout is out of range");
+  }
+  if (call.session().last_write().key().empty()) {
+    call.reply().integer(0);
+    return;
+  }
+  const uint64_t until_ms = *timeout_ms == 0 ? std::numeric_limits<uint64_t>::max()
+                                             : now_ms + static_cast<uint64_t>(*timeout_ms);
+  call.start(std::make_unique<Wait>(std::max<int64_t>(*replicas, 0), until_ms));
+}
+
+constexpr CommandSpec kKeysCommands[] = {
+    {.name = "del",
+     .id = CommandId::kDel,
+     .run = run_del,
+     .arity = -2,
+     .flags = {CommandFlag::kWrite},
+     .categories = {AclCategory::kKeyspace},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRm, KeyFlag::kDelete}},
+     .group = "generic",
+     .since = "1.0.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Deletes keys and returns the number deleted.",
+     .syntax = "key [key ...]",
+     .tips = "request_policy:multi_shard response_policy:agg_sum"},
+    {.name = "exists",
+     .id = CommandId::kExists,
+     .run = run_exists,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo}},
+     .group = "generic",
+     .since = "1.0.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Counts how many of the keys exist.",
+     .syntax = "key [key ...]",
+     .tips = "request_policy:multi_shard response_policy:agg_sum"},
+    {.name = "expire",
+     .id = CommandId::kExpire,
+     .run = run_expire,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .group = "generic",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Sets a key's time to live in seconds.",
+     .syntax = "key seconds [NX | XX | GT | LT]"},
+    {.name = "expireat",
+     .id = CommandId::kExpireat,
+     .run = run_expire,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .group = "generic",
+     .since = "1.2.0",
+     .complexity = "O(1)",
+     .summary = "Sets a key's expiry time as a Unix timestamp in seconds.",
+     .syntax = "key unix-time-seconds [NX | XX | GT | LT]"},
+    {.name = "expiretime",
+     .id = CommandId::kExpiretime,
+     .run = run_ttl,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "generic",
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns the Unix time in seconds at which a key expires.",
+     .syntax = "key"},
+    {.name = "persist",
+     .id = CommandId::kPersist,
+     .run = run_persist,
+     .arity = 2,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .group = "generic",
+     .since = "2.2.0",
+     .complexity = "O(1)",
+     .summary = "Removes the expiry time of a key.",
+     .syntax = "key"},
+    {.name = "pexpire",
+     .id = CommandId::kPexpire,
+     .run = run_expire,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .group = "generic",
+     .since = "2.6.0",
+     .complexity = "O(1)",
+     .summary = "Sets a key's time to live in milliseconds.",
+     .syntax = "key milliseconds [NX | XX | GT | LT]"},
+    {.name = "pexpireat",
+     .id = CommandId::kPexpireat,
+     .run = run_expire,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .group = "generic",
+     .since = "2.6.0",
+     .complexity = "O(1)",
+     .summary = "Sets a key's expiry time as a Unix timestamp in milliseconds.",
+     .syntax = "key unix-time-milliseconds [NX | XX | GT | LT]"},
+    {.name = "pexpiretime",
+     .id = CommandId::kPexpiretime,
+     .run = run_ttl,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "generic",
+     .since = "7.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns the Unix time in milliseconds at which a key expires.",
+     .syntax = "key"},
+    {.name = "pttl",
+     .run = run_ttl,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "generic",
+     .since = "2.6.0",
+     .complexity = "O(1)",
+     .summary = "Returns a key's remaining time to live in milliseconds.",
+     .syntax = "key",
+     .tips = "nondeterministic_output"},
+    {.name = "touch",
+     .id = CommandId::kTouch,
+     .run = run_exists,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo}},
+     .group = "generic",
+     .since = "3.2.1",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Counts how many of the keys exist.",
+     .syntax = "key [key ...]",
+     .tips = "request_policy:multi_shard response_policy:agg_sum"},
+    {.name = "ttl",
+     .id = CommandId::kTtl,
+     .run = run_ttl,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "generic",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns a key's remaining time to live in seconds.",
+     .syntax = "key",
+     .tips = "nondeterministic_output"},
+    {.name = "type",
+     .run = run_type,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRo}),
+     .group = "generic",
+     .since = "1.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns the type of the value stored at a key.",
+     .syntax = "key"},
+    {.name = "unlink",
+     .id = CommandId::kUnlink,
+     .run = run_del,
+     .arity = -2,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRm, KeyFlag::kDelete}},
+     .group = "generic",
+     .since = "4.0.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Deletes keys and returns the number deleted. It is identical to DEL.",
+     .syntax = "key [key ...]",
+     .tips = "request_policy:multi_shard response_policy:agg_sum"},
+    {.name = "wait",
+     .run = run_wait,
+     .waits_for_all = true,
+     .needs_cluster = true,
+     .arity = 3,
+     .flags = {CommandFlag::kNoscript},
+     .categories = {AclCategory::kConnection},
+     .group = "generic",
+     .since = "3.0.0",
+     .complexity = "O(1)",
+     .summary = "Waits until the connection's last write has reached a number of additional "
+                "replicas, and returns how many it has reached.",
+     .syntax = "numreplicas timeout",
+     .tips = "request_policy:all_shards response_policy:agg_min"},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> keys_commands() {
+  return kKeysCommands;
+}
+
+}  // namespace kindred

@@ -1,0 +1,338 @@
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/data_type.h"
+#include "server/commands/common/elements.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/read.h"
+#include "server/commands/common/stages.h"
+#include "server/commands/keys/databases.h"
+
+// Implements COPY, MOVE, RENAME, RENAMENX and MSETNX, which always run atomically at a partition
+// leader. Each command first performs the step that can fail, such as writing RENAME's destination,
+// so a failed command changes nothing.
+
+namespace kindred {
+
+namespace {
+
+constexpr std::string_view kSameObjects = "ERR source and destination objects are the same";
+
+/// The destination of a copy.
+struct CopyTarget {
+  uint8_t database = 0;
+  size_t argument = 2;
+  bool only_if_absent = false;
+};
+
+/// Copies the value and expiry time of the key in argument 1 to another key.
+class CopyTo : public Stages {
+ public:
+  explicit CopyTo(CopyTarget target) : target_(target) {}
+
+ protected:
+  virtual void source_missing(Call& call) = 0;
+  /// Called if the destination exists and must not be overwritten.
+  virtual void target_exists(Call& call) = 0;
+  virtual void copied(Call& call) = 0;
+
+ private:
+  KeyRef target_key(Call& call) const {
+    return call.hub().gateway().layout().client_key(target_.database, arg(target_.argument));
+  }
+
+  void begin(Call& call) final {
+    Operation read = operation(call, OpKind::kRead, 1);
+    read.flags = op_flag::kWantState | op_flag::kWantResolved;
+    submit_one(call, read, [this](Call& later, Outcome& outcome) { write(later, outcome); });
+  }
+
+  void write(Call& call, Outcome& read) {
+    if (call.failed(read)) {
+      return;
+    }
+    const Sibling* found = found_sibling(read, call.now_ms());
+    if (found == nullptr) {
+      source_missing(call);
+      return;
+    }
+    const bool is_resolved = read.has_value;
+    const Value resolved = std::move(read.value);
+    source_ = std::move(read.state);
+    found = winner(source_, call.now_ms());
+    Operation write;
+    write.kind = target_.only_if_absent ? OpKind::kModify : OpKind::kSet;
+    write.key = target_key(call);
+    const auto collection = collection_of(source_, call.now_ms());
+    if (collection && collection->type != kTypeString) {
+      write = write_elements(call, *collection);
+    } else {
+      const Sibling& shown = collection ? *collection : *found;
+      write.modification = target_.only_if_absent ? Modification::kSet : Modification::kNone;
+      write.value = is_resolved ? resolved : shown.value;
+      write.expire_at_ms = shown.expire_at_ms;
+    }
+    write.flags = target_.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
+    submit_or_fail(call, write, [this](Call& later, Outcome& outcome) {
+      if (target_.only_if_absent && !outcome.applied) {
+        target_exists(later);
+        return;
+      }
+      copied(later);
+    });
+  }
+
+  Operation write_elements(Call& call, const Sibling& collection) {
+    ElementRequest request{.what = ElementRequest::What::kReplace, .type = collection.type};
+    for (const Element& element : Elements(source_, collection.type, call.now_ms()).all()) {
+      request.arguments.push_back(element.name);
+      if (data_type(collection.type).traits().has_values) {
+        request.arguments.push_back(element.value);
+      }
+    }
+    Operation write = request_operation(target_key(call), request, &elements_);
+    write.expire_at_ms = collection.expire_at_ms;
+    return write;
+  }
+
+  CopyTarget target_;
+  State source_;
+  std::string elements_;  // The encoded request that writes a collection's elements.
+};
+
+class CopyKey final : public CopyTo {
+ public:
+  using CopyTo::CopyTo;
+
+ private:
+  void source_missing(Call& call) override { call.reply().integer(0); }
+  void target_exists(Call& call) override { call.reply().integer(0); }
+  void copied(Call& call) override { call.reply().integer(1); }
+};
+
+class Rename final : public CopyTo {
+ public:
+  explicit Rename(CopyTarget target) : CopyTo(target), returns_number_(target.only_if_absent) {}
+
+ private:
+  void source_missing(Call& call) override {
+    call.spec().id == CommandId::kMove ? call.reply().integer(0)
+                                       : call.error(error_text::kNoSuchKey);
+  }
+  void target_exists(Call& call) override { call.reply().integer(0); }
+  void copied(Call& call) override {
+    Operation remove = operation(call, OpKind::kModify, 1);
+    pack_change(string_change::Delete{}, &remove);
+    submit_one(call, remove, [this](Call& later, Outcome& outcome) {
+      if (!any_failed(later, {&outcome, 1}, true)) {
+        done(later);
+      }
+    });
+  }
+  void done(Call& call) const {
+    if (returns_number_) {
+      call.reply().integer(1);
+    } else {
+      call.reply().ok();
+    }
+  }
+
+  bool returns_number_;
+};
+
+/// Handles renaming a key to itself, which only checks that the key exists.
+void rename_to_itself(Call& call, bool returns_number) {
+  read_key(call, 1, [returns_number](Call& later, Outcome& outcome) {
+    if (later.failed(outcome)) {
+      return;
+    }
+    if (found_sibling(outcome, later.now_ms()) == nullptr) {
+      later.error(error_text::kNoSuchKey);
+    } else if (returns_number) {
+      later.reply().integer(0);
+    } else {
+      later.reply().ok();
+    }
+  });
+}
+
+/// MSETNX reads all its keys, and then sets them if none exists.
+class SetManyIfAbsent final : public Stages {
+ private:
+  void begin(Call& call) override { check_from(call, 1); }
+
+  void check_from(Call& call, size_t index) {
+    if (index == args().size()) {
+      return write_from(call, 1);
+    }
+    Operation read = operation(call, OpKind::kRead, index);
+    read.flags = op_flag::kWithoutValues;
+    submit_or_fail(call, read, [this, index](Call& later, Outcome& outcome) {
+      if (found_sibling(outcome, later.now_ms()) != nullptr) {
+        return later.reply().integer(0);
+      }
+      check_from(later, index + 2);
+    });
+  }
+
+  /// Writes the key-value pairs from argument `index` onwards. Although the keys are known to be
+  /// absent, it writes them like SET NX, because such a write waits until a key that has just
+  /// expired has expired on every node's clock. The NX condition fails only if the command names a
+  /// key twice. The write is then repeated without it, so that the last value wins.
+  void write_from(Call& call, size_t index, bool if_absent = true) {
+    if (index == args().size()) {
+      return call.reply().integer(1);
+    }
+    Operation write = operation(call, OpKind::kModify, index);
+    pack_change(string_change::ConditionalSet{.value = Value::borrowed(arg(index + 1)),
+                                              .terms = {.if_absent = if_absent}},
+                &write);
+    submit_one(call, write, [this, index, if_absent](Call& later, Outcome& outcome) {
+      if (any_failed(later, {&outcome, 1}, index > 1)) {
+        return;
+      }
+      if (if_absent && !outcome.applied) {
+        return write_from(later, index, /*if_absent=*/false);
+      }
+      write_from(later, index + 2);
+    });
+  }
+};
+
+void run_rename(Call& call) {
+  const bool only_if_absent = call.spec().id == CommandId::kRenamenx;
+  if (call.arg(1) == call.arg(2)) {
+    rename_to_itself(call, only_if_absent);
+    return;
+  }
+  call.start(std::make_unique<Rename>(CopyTarget{call.session().database(), 2, only_if_absent}));
+}
+
+void run_move(Call& call) {
+  const auto database = database_argument(call, 2);
+  if (database == call.session().database()) {
+    call.error(kSameObjects);
+  } else if (database) {
+    call.start(std::make_unique<Rename>(CopyTarget{*database, 1, true}));
+  }
+}
+
+void run_copy(Call& call) {
+  CopyTarget target{call.session().database(), 2, true};
+  for (size_t i = 3; i < call.arg_count(); ++i) {
+    if (is_word(call.arg(i), "replace")) {
+      target.only_if_absent = false;
+    } else if (is_word(call.arg(i), "db") && i + 1 < call.arg_count()) {
+      const auto database = database_argument(call, ++i);
+      if (!database) {
+        return;
+      }
+      target.database = *database;
+    } else {
+      return call.error(error_text::kSyntax);
+    }
+  }
+  if (call.arg(1) == call.arg(2) && target.database == call.session().database()) {
+    return call.error(kSameObjects);
+  }
+  call.start(std::make_unique<CopyKey>(target));
+}
+
+void run_msetnx(Call& call) {
+  if (call.arg_count() % 2 == 0) {
+    return call.error(arity_error(call.spec()));
+  }
+  call.start(std::make_unique<SetManyIfAbsent>());
+}
+
+constexpr CommandSpec kMovesCommands[] = {
+    {.name = "copy",
+     .id = CommandId::kCopy,
+     .run = run_copy,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kKeyspace},
+     .keys = {.first = 1,
+              .last = 2,
+              .stride = 1,
+              .flags = {KeyFlag::kRo, KeyFlag::kAccess},
+              .rest = {KeyFlag::kOw, KeyFlag::kUpdate}},
+     .group = "generic",
+     .since = "6.2.0",
+     .complexity = "O(N) in the length of the value",
+     .summary = "Copies the value and expiry of a key to another.",
+     .syntax = "source destination [DB destination-db] [REPLACE]"},
+    {.name = "move",
+     .id = CommandId::kMove,
+     .run = run_move,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+     .group = "generic",
+     .since = "1.0.0",
+     .complexity = "O(N) in the length of the value",
+     .summary = "Moves a key to another database.",
+     .syntax = "key db"},
+    {.name = "msetnx",
+     .run = run_msetnx,
+     .waits_for_all = true,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kString},
+     .keys = {.first = 1, .last = -1, .stride = 2, .flags = {KeyFlag::kOw, KeyFlag::kInsert}},
+     .group = "string",
+     .since = "1.0.1",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Sets several keys unless one of them exists.",
+     .syntax = "key value [key value ...]",
+     .tips = "request_policy:multi_shard response_policy:agg_min"},
+    {.name = "rename",
+     .id = CommandId::kRename,
+     .run = run_rename,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite},
+     .categories = {AclCategory::kKeyspace},
+     .keys = {.first = 1,
+              .last = 2,
+              .stride = 1,
+              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+              .rest = {KeyFlag::kOw, KeyFlag::kUpdate}},
+     .group = "generic",
+     .since = "1.0.0",
+     .complexity = "O(N) in the length of the value",
+     .summary = "Renames a key.",
+     .syntax = "key newkey"},
+    {.name = "renamenx",
+     .id = CommandId::kRenamenx,
+     .run = run_rename,
+     .waits_for_all = true,
+     .arity = 3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace},
+     .keys = {.first = 1,
+              .last = 2,
+              .stride = 1,
+              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+              .rest = {KeyFlag::kOw, KeyFlag::kInsert}},
+     .group = "generic",
+     .since = "1.0.0",
+     .complexity = "O(N) in the length of the value",
+     .summary = "Renames a key unless the new name exists.",
+     .syntax = "key newkey"},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> moves_commands() {
+  return kMovesCommands;
+}
+
+}  // namespace kindred

@@ -1,0 +1,558 @@
+#include <algorithm>
+#include <charconv>
+#include <iterator>
+#include <memory>
+#include <span>
+#include <string>
+#include <vector>
+
+#include "protocol/command/errors.h"
+#include "protocol/context/context_codec.h"
+#include "protocol/resp/number.h"
+#include "replication/causal/write.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/data_type.h"
+#include "replication/types/zset/sorted_set.h"
+#include "server/commands/common/elements.h"
+#include "server/commands/common/gather.h"
+#include "server/commands/common/options.h"
+#include "server/session/diagnostics/cluster_text.h"
+#include "server/session/diagnostics/ring_view.h"
+
+namespace kindred {
+
+namespace {
+
+std::string dot_text(const Dot& dot) {
+  return hex(dot.actor) + "@" + std::to_string(dot.stamp);
+}
+
+/// Returns the key name, qualified by its database, that is signed into a causal context (the
+/// version token that DGET returns), so that the token cannot be used for another key. The name
+/// stays the same if the key moves to another partition.
+std::string bound_name(Call& call, std::string_view key) {
+  return full_pattern(call.database_id(), key);
+}
+
+std::string context_text(Call& call, std::string_view key, const ClientContext& context) {
+  ContextCodec* codec = call.hub().gateway().contexts();
+  return codec != nullptr && !context.empty() ? codec->encode(bound_name(call, key), context)
+                                              : std::string();
+}
+
+std::string_view bad_context_text(ContextStatus status) {
+  switch (status) {
+    case ContextStatus::kOk:
+      break;
+    case ContextStatus::kMalformed:
+      return "BADCONTEXT the context is malformed or has an unsupported format";
+    case ContextStatus::kUnknownTagKey:
+      return "BADCONTEXT the context's signing key is no longer valid; get a new context with DGET";
+    case ContextStatus::kForged:
+      return "BADCONTEXT the context was altered or belongs to another cluster";
+    case ContextStatus::kOtherKey:
+      return "BADCONTEXT the context belongs to another key";
+  }
+  return "BADCONTEXT refused";
+}
+
+void refuse_context(Call& call, ContextStatus status) {
+  ++call.hub().stats().rejected_contexts;
+  call.error(bad_context_text(status));
+}
+
+/// Decodes a causal context. An empty string is the empty context. On failure, writes an error
+/// reply and returns false.
+bool context_argument(Call& call, std::string_view key, std::string_view text,
+                      ClientContext* context) {
+  if (text.empty()) {
+    return true;
+  }
+  ContextCodec* codec = call.hub().gateway().contexts();
+  const ContextStatus status = codec != nullptr
+                                   ? codec->decode(bound_name(call, key), text, context)
+                                   : ContextStatus::kForged;
+  if (status != ContextStatus::kOk) {
+    refuse_context(call, status);
+    return false;
+  }
+  return true;
+}
+
+// --- reading ---
+
+// Bits of ReplySlot::flags.
+constexpr uint16_t kWithMeta = 1;
+// Marks a DGET with the FIELD option. ReplySlot::key then holds the key followed by the field name,
+// and ReplySlot::number holds the field name's length.
+constexpr uint16_t kOfField = 2;
+
+void write_sibling(ReplyWriter& reply, const Sibling& sibling, bool with_meta, uint64_t now_ms) {
+  if (!with_meta) {
+    reply.bulk(sibling.value.bytes());
+    return;
+  }
+  reply.array(4);
+  reply.bulk(sibling.value.bytes());
+  reply.bulk(dot_text(sibling.dot));
+  reply.integer(static_cast<int64_t>(stamp_unix_ms(sibling.dot.stamp)));
+  reply.integer(sibling.expire_at_ms == 0 ? -1
+                                          : static_cast<int64_t>(sibling.expire_at_ms - now_ms));
+}
+
+/// Returns the versions that DGET reports for a key. For a string, these are all concurrent values
+/// that have not expired. A collection is reported as one version whose value is its element count.
+std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
+  const State& state = read.state;
+  std::vector<Sibling> shown;
+  if (const auto collection = collection_of(state, now_ms); collection) {
+    shown.push_back(*collection);
+    // Replace the value with the element count. A HyperLogLog has the string type, so it skips this
+    // and keeps its value.
+    if (collection->type != kTypeString) {
+      const size_t count = read.is_answered ? static_cast<size_t>(read.integer)
+                                            : data_type(collection->type).count(state, now_ms);
+      shown.back().value = Value::copied(std::to_string(count));
+    }
+    return shown;
+  }
+  const ExpiryTimes expiry_times(state);
+  std::copy_if(state.siblings.begin(), state.siblings.end(), std::back_inserter(shown),
+               [&](const Sibling& sibling) { return expiry_times.is_alive(sibling, now_ms); });
+  return shown;
+}
+
+/// Returns the live versions of one field or member.
+std::vector<Sibling> versions_of_field(const State& state, std::string_view field,
+                                       uint64_t now_ms) {
+  std::vector<Sibling> shown;
+  const auto collection = collection_of(state, now_ms);
+  const ExpiryTimes expiry_times(state);
+  for (const Sibling& sibling : state.siblings) {
+    const Element element = element_of(sibling);
+    if (collection && sibling.type == collection->type && element.name == field &&
+        expiry_times.is_alive(sibling, now_ms)) {
+      shown.push_back(sibling);
+      shown.back().value = Value::copied(data_type(collection->type).traits().has_scores
+                                             ? format_double(score_of(element.value))
+                                             : std::string(element.value));
+      shown.back().expire_at_ms = collection->expire_at_ms;
+    }
+  }
+  return shown;
+}
+
+/// Returns the causal context that DGET sends to the client, which records the writes that the read
+/// has seen. Its size is limited, so it may have to omit some writes. In that case it prefers to
+/// keep `of_field`, the versions of the requested field.
+ClientContext context_shown(const Outcome& read, std::span<const Sibling> of_field) {
+  State part;
+  if (!read.is_answered) {  // The read returned the full state, not just part of a collection.
+    ClientContext context = context_of_read(read.state);
+    if (std::all_of(of_field.begin(), of_field.end(), [&context](const Sibling& version) {
+          return context.covered.covers(version.dot);
+        })) {
+      return context;
+    }
+    part.siblings.assign(of_field.begin(), of_field.end());
+  }
+  part.context = read.state.context;
+  part.floor = read.state.floor;
+  return context_of_read(part);
+}
+
+/// Encodes a request that limits how much of a large collection DGET fetches: only the given field,
+/// or only the element count if there is none. See read_collection().
+std::string subset_request(std::optional<std::string_view> field) {
+  ElementRequest request;
+  request.what = field ? ElementRequest::What::kFind : ElementRequest::What::kCount;
+  if (field) {
+    request.arguments = {*field};
+  }
+  return encode_request(request);
+}
+
+/// Writes a DGET reply: the causal context and the key's concurrent values. WITHMETA adds "strict"
+/// if the key's own replicas met the quorum, or "sloppy" if the read needed fallback nodes or ran
+/// without a leader.
+void write_versions(Call& call, std::string_view key, const Outcome& outcome, bool with_meta,
+                    std::optional<std::string_view> field = std::nullopt) {
+  const uint64_t now_ms = call.now_ms();
+  const std::vector<Sibling> versions =
+      field ? versions_of_field(outcome.state, *field, now_ms) : versions_shown(outcome, now_ms);
+  const std::string context = context_text(
+      call, key, context_shown(outcome, field ? std::span(versions) : std::span<const Sibling>()));
+  ReplyWriter& reply = call.reply();
+  reply.array(with_meta ? 3 : 2);
+  reply.bulk(context);
+  reply.array(versions.size());
+  for (const Sibling& sibling : versions) {
+    write_sibling(reply, sibling, with_meta, now_ms);
+  }
+  if (with_meta) {
+    reply.bulk(outcome.strict ? "strict" : "sloppy");
+  }
+}
+
+void render_versions(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  const ReplySlot& slot = call.slot();
+  const bool with_meta = (slot.flags & kWithMeta) != 0;
+  if ((slot.flags & kOfField) == 0) {
+    return write_versions(call, slot.key, outcome, with_meta);
+  }
+  const auto collection = collection_of(outcome.state, call.now_ms());
+  const uint8_t type = collection ? collection->type : kTypeString;
+  const bool has_fields = data_type(type).traits().has_fields;
+  if (!has_fields && outcome.state.has_live_sibling(call.now_ms())) {
+    return call.error(error_text::kWrongType);
+  }
+  const size_t key_size = slot.key.size() - static_cast<size_t>(slot.number);
+  const std::string_view both = slot.key;
+  write_versions(call, both.substr(0, key_size), outcome, with_meta, both.substr(key_size));
+}
+
+/// Implements DMGET. Each element of the reply is the DGET reply or the error for one key.
+class ReadMany final : public Gather {
+ public:
+  ReadMany() : Gather(1, 1) {}
+
+ private:
+  struct Answer {
+    std::string key;
+    Outcome outcome;
+  };
+
+  void begin(Call& call) override {
+    answers_.resize(total());
+    for (size_t i = 0; i < answers_.size(); ++i) {
+      answers_[i].key = call.arg(i + 1);
+    }
+  }
+  void prepare(size_t, Operation* operation) override {
+    operation->kind = OpKind::kRead;
+    operation->flags = op_flag::kWantState;
+    operation->value = Value::borrowed(part_);
+  }
+  bool accepts_errors() const override { return true; }
+  void take(Call&, size_t part, Outcome& outcome) override {
+    outcome.state.own();
+    answers_[part].outcome = std::move(outcome);
+  }
+  void finish(Call& call) override {
+    call.reply().array(answers_.size());
+    for (const Answer& answer : answers_) {
+      if (!call.failed(answer.outcome)) {
+        write_versions(call, answer.key, answer.outcome, false);
+      }
+    }
+  }
+
+  const std::string part_ = subset_request(std::nullopt);
+  std::vector<Answer> answers_;
+};
+
+void render_context(Call& call, Outcome& outcome) {
+  if (!call.failed(outcome)) {
+    call.reply().bulk(context_text(call, call.slot().key, outcome.context));
+  }
+}
+
+// --- DEXPLAIN and DCONTEXT ---
+
+void write_replica(Call& call, ReplyWriter& reply, const ReplicaReport& report) {
+  const std::string context = context_text(call, call.slot().key, context_of_read(report.state));
+  reply.map(5);
+  write_text_field(reply, "node", ring_view(call).name_of(report.node));
+  write_text_field(reply, "copy", report.is_bootstrapped ? "whole" : "filling");
+  write_text_field(reply, "context", context);
+  write_text_field(reply, "digest", hex(digest(report.state)));
+  reply.bulk("versions");
+  reply.array(report.state.siblings.size());
+  for (const Sibling& sibling : report.state.siblings) {
+    reply.map(2);
+    write_text_field(reply, "dot", dot_text(sibling.dot));
+    write_number_field(reply, "size", sibling.value.size());
+  }
+}
+
+void render_explanation(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  const auto slot = static_cast<SlotIndex>(call.slot().number);
+  const PartitionIndex partition = call.session().key(call.slot().key).partition;
+  size_t answered = 0;
+  bool agree = true;
+  const ReplicaReport* first = nullptr;
+  for (const ReplicaReport& report : outcome.replicas) {
+    if (report.answered) {
+      ++answered;
+      first = first != nullptr ? first : &report;
+      agree &= digest(report.state) == digest(first->state);
+    }
+  }
+  ReplyWriter& reply = call.reply();
+  reply.map(7);
+  write_text_field(reply, "key", call.slot().key);
+  write_number_field(reply, "slot", slot);
+  write_number_field(reply, "partition", partition);
+  write_number_field(reply, "ring_epoch", outcome.epoch);
+  reply.bulk("preference_list");
+  write_preference_list(reply, ring_view(call), partition);
+  reply.bulk("replicas");
+  reply.array(answered);
+  for (const ReplicaReport& report : outcome.replicas) {
+    if (report.answered) {
+      write_replica(call, reply, report);
+    }
+  }
+  reply.bulk("agree");
+  reply.integer(agree ? 1 : 0);
+}
+
+/// Implements DCONTEXT, which decodes a causal context for display. A context identifies writers by
+/// actor id, so this task asks the cluster which node each id belongs to.
+class ExplainContext final : public Task {
+ public:
+  explicit ExplainContext(ContextDescription description) : description_(std::move(description)) {}
+
+  void start(Call& call) override {
+    const CausalContext& covered = description_.context.covered;
+    std::vector<ActorId> actors;
+    for (const CausalContext::Entry& entry : covered.vector()) {
+      actors.push_back(entry.actor);
+    }
+    for (const Dot& dot : covered.dots()) {
+      actors.push_back(dot.actor);
+    }
+    call.call_service([&](NodeService& service, ClientToken token) {
+      service.name_actors(token, std::move(actors));
+    });
+  }
+
+  void keys_done(Call& call, std::vector<std::string>& names) override {
+    std::string key_hash;
+    for (const uint8_t byte : description_.key_digest) {
+      key_hash += hex(byte).substr(14);
+    }
+    const CausalContext& covered = description_.context.covered;
+    const Dot floor = description_.context.floor;
+    ReplyWriter& reply = call.reply();
+    reply.map(3);
+    write_text_field(reply, "key_hash", description_.context.empty() ? std::string() : key_hash);
+    reply.bulk("entries");
+    reply.array(covered.vector().size() + covered.dots().size());
+    auto name = names.begin();
+    for (const CausalContext::Entry& entry : covered.vector()) {
+      write_entry(reply, Dot{.stamp = entry.stamp, .actor = entry.actor}, *name++, "up to");
+    }
+    for (const Dot& dot : covered.dots()) {
+      write_entry(reply, dot, *name++, "only");
+    }
+    write_text_field(reply, "floor", floor.is_zero() ? std::string() : dot_text(floor));
+  }
+
+ private:
+  /// Writes one entry of DCONTEXT's reply. `covers` is "up to" if the entry stands for all writes
+  /// of its writer up to `last`, or "only" if it stands for that single write.
+  static void write_entry(ReplyWriter& reply, const Dot& last, std::string_view node,
+                          std::string_view covers) {
+    reply.map(4);
+    write_text_field(reply, "actor", hex(last.actor));
+    write_text_field(reply, "node", node);
+    write_number_field(reply, "counter", last.stamp);
+    write_text_field(reply, "covers", covers);
+  }
+
+  ContextDescription description_;
+};
+
+void run_dget(Call& call) {
+  const auto options = version_options(call, 2);
+  if (!options) {
+    return;
+  }
+  Operation operation = call.operation(options->local ? OpKind::kReadLocal : OpKind::kRead);
+  operation.flags = op_flag::kWantState;
+  const std::string part = subset_request(options->field);
+  operation.value = Value::borrowed(part);
+  if (!options->local) {
+    operation.quorum = options->quorum;
+  }
+  call.slot().key = call.arg(1);
+  call.slot().flags = options->with_meta ? kWithMeta : 0;
+  if (options->field) {
+    call.slot().flags |= kOfField;
+    call.slot().key += *options->field;
+    call.slot().number = static_cast<int64_t>(options->field->size());
+  }
+  call.submit(operation, render_versions);
+}
+
+void run_dmget(Call& call) {
+  call.start(std::make_unique<ReadMany>());
+}
+
+/// Builds the operation for DPUT or DDEL with the FIELD option. The request is encoded into
+/// `bytes`, which must stay valid until the operation is submitted.
+Operation on_field(const KeyRef& key, ElementRequest::What what,
+                   std::vector<std::string_view> arguments, std::string* bytes) {
+  ElementRequest request{.what = what, .type = kTypeString};
+  request.arguments = std::move(arguments);
+  return request_operation(key, request, bytes);
+}
+
+void run_dput(Call& call) {
+  const auto options = version_options(call, 4);
+  if (!options) {
+    return;
+  }
+  Operation operation = call.operation(OpKind::kPut);
+  std::string request;
+  if (options->field) {
+    operation = on_field(operation.key, ElementRequest::What::kPutVersion,
+                         {*options->field, call.arg(3)}, &request);
+  } else {
+    operation.value = Value::borrowed(call.arg(3));
+    operation.expire_at_ms = options->expire_at_ms;
+  }
+  if (!context_argument(call, call.arg(1), call.arg(2), &operation.context)) {
+    return;
+  }
+  operation.quorum = options->quorum;
+  call.slot().key = call.arg(1);
+  call.submit(operation, render_context);
+}
+
+void run_ddel(Call& call) {
+  const auto options = version_options(call, 3);
+  if (!options) {
+    return;
+  }
+  Operation operation = call.operation(OpKind::kRemove);
+  std::string request;
+  if (options->field) {
+    operation =
+        on_field(operation.key, ElementRequest::What::kRemoveVersion, {*options->field}, &request);
+  }
+  if (!context_argument(call, call.arg(1), call.arg(2), &operation.context)) {
+    return;
+  }
+  if (operation.context.empty()) {
+    call.reply().bulk("");
+    return;
+  }
+  operation.quorum = options->quorum;
+  call.slot().key = call.arg(1);
+  call.submit(operation, render_context);
+}
+
+void run_dexplain(Call& call) {
+  const Operation operation = call.operation(OpKind::kExplain);
+  call.slot().key = call.arg(1);
+  call.slot().number = operation.key.slot;
+  call.submit(operation, render_explanation);
+}
+
+void run_dcontext(Call& call) {
+  ContextDescription description;
+  ContextCodec* codec = call.hub().gateway().contexts();
+  const std::string_view text = call.arg(1);
+  if (!text.empty()) {
+    const ContextStatus status =
+        codec != nullptr ? codec->describe(text, &description) : ContextStatus::kForged;
+    if (status != ContextStatus::kOk) {
+      refuse_context(call, status);
+      return;
+    }
+  }
+  call.start(std::make_unique<ExplainContext>(std::move(description)));
+}
+
+constexpr CommandSpec kVersionsCommands[] = {
+    {.name = "dcontext",
+     .run = run_dcontext,
+     .needs_cluster = true,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .group = "kindred",
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of entries",
+     .summary = "Decodes a causal context and lists the versions that it covers.",
+     .syntax = "context"},
+    {.name = "ddel",
+     .run = run_ddel,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
+     .group = "kindred",
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of versions",
+     .summary = "Deletes exactly the versions that a context covers and returns the new context.",
+     .syntax = "key context [FIELD field] [W copies] [TIMEOUT milliseconds]"},
+    {.name = "dexplain",
+     .id = CommandId::kDexplain,
+     .run = run_dexplain,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kKeyspace},
+     .keys = single_key({KeyFlag::kRo}),
+     .group = "kindred",
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of replicas",
+     .summary = "Shows which nodes store a key and which versions each replica has.",
+     .syntax = "key",
+     .tips = "nondeterministic_output"},
+    {.name = "dget",
+     .id = CommandId::kDget,
+     .run = run_dget,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace, AclCategory::kString},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "kindred",
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of versions",
+     .summary = "Returns the causal context of a key and all its sibling values.",
+     .syntax =
+         "key [FIELD field] [R copies] [PR copies] [TIMEOUT milliseconds] [WITHMETA] [LOCAL]"},
+    {.name = "dmget",
+     .run = run_dmget,
+     .arity = -2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kKeyspace, AclCategory::kString},
+     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
+     .group = "kindred",
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of keys",
+     .summary = "Returns the DGET reply for each of several keys.",
+     .syntax = "key [key ...]",
+     .tips = "request_policy:multi_shard"},
+    {.name = "dput",
+     .id = CommandId::kDput,
+     .run = run_dput,
+     .arity = -4,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
+     .categories = {AclCategory::kKeyspace, AclCategory::kString},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .group = "kindred",
+     .since = "0.1.0",
+     .complexity = "O(N) in the number of versions",
+     .summary = "Writes a value that replaces exactly the versions that a context covers, and "
+                "returns the new context.",
+     .syntax = "key context value [FIELD field] [W copies] [DW copies] [PW copies] [EX seconds | "
+               "PX milliseconds "
+               "| EXAT unix-time-seconds | PXAT unix-time-milliseconds] [TIMEOUT milliseconds]"},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> versions_commands() {
+  return kVersionsCommands;
+}
+
+}  // namespace kindred

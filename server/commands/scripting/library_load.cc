@@ -1,0 +1,138 @@
+#include "server/commands/scripting/library_load.h"
+
+#include <utility>
+
+#include "server/commands/common/node_requests.h"
+#include "server/scripting/runtime/runner.h"
+
+namespace kindred {
+
+namespace {
+
+using Pause = ScriptRunner::Pause;
+
+/// FUNCTION LOAD fails if a library's code runs for this many time slices of one millisecond. That
+/// is ample, because the code only has to register its functions.
+constexpr int kLoadTimeSlicesMax = 500;
+
+}  // namespace
+
+void replicate_libraries(Call& call, CatalogUpdate update) {
+  const auto shared = std::make_shared<const CatalogUpdate>(std::move(update));
+  request_status(call, [shared](NodeService& service, ClientToken token) {
+    service.replicate_libraries(token, shared);
+  });
+}
+
+CatalogStamp stamp_of(Call& call) {
+  return {call.service().cluster_now_ms(), call.service().self()};
+}
+
+LoadLibraries::LoadLibraries(Call& call, std::vector<std::shared_ptr<Library>> libraries,
+                             Catalog::Policy policy, From from)
+    : scripts_(call.hub().scripts()),
+      libraries_(std::move(libraries)),
+      policy_(policy),
+      from_(from) {}
+
+LoadLibraries::~LoadLibraries() {
+  if (runner_ != nullptr) {
+    scripts_.recycle(runner_);
+  }
+}
+
+void LoadLibraries::start(Call& call) {
+  runner_ = scripts_.take_runner();
+  if (runner_ == nullptr) {
+    return call.error("TRYAGAIN too many scripts are running on this node, nothing was applied");
+  }
+  advance(call);
+}
+
+void LoadLibraries::number_done(Call& call, uint64_t) {
+  advance(call);
+}
+
+void LoadLibraries::advance(Call& call) {
+  ScriptRunner& runner = *runner_;
+  std::string error;
+  while (next_ < libraries_.size()) {
+    if (!runner.is_loading()) {
+      time_slices_ = 0;
+      if (!runner.start_load(libraries_[next_], &error)) {
+        fail(call, error);
+        return;
+      }
+    }
+    if (runner.resume() != Pause::kEnd) {
+      if (++time_slices_ == kLoadTimeSlicesMax) {
+        runner.abort("FUNCTION LOAD timeout");
+      }
+      call.yield_task();
+      return;
+    }
+    if (!take_functions(call)) {
+      return;
+    }
+    if (next_ < libraries_.size()) {
+      call.yield_task();
+      return;
+    }
+  }
+  add(call);
+}
+
+bool LoadLibraries::take_functions(Call& call) {
+  ScriptRunner& runner = *runner_;
+  std::string error;
+  if (!runner.end_load(&error)) {
+    fail(call, error);
+    return false;
+  }
+  libraries_[next_]->functions = runner.take_functions();
+  if (libraries_[next_]->functions.empty()) {
+    fail(call, "No functions registered");
+    return false;
+  }
+  ++next_;
+  return true;
+}
+
+void LoadLibraries::fail(Call& call, const std::string& error) {
+  call.error("ERR " + error);
+}
+
+/// Redis quotes the name in errors from FUNCTION LOAD, but not in those from FUNCTION RESTORE.
+std::string LoadLibraries::name_for_error(const std::string& name) const {
+  return from_ == From::kText ? "'" + name + "'" : name;
+}
+
+void LoadLibraries::add(Call& call) {
+  Catalog::Change change = scripts_.catalog().with_lock([&](Catalog& catalog) {
+    return catalog.add_libraries({libraries_.begin(), libraries_.end()}, policy_, stamp_of(call));
+  });
+  if (!change.library.empty()) {
+    fail(call, "Library " + name_for_error(change.library) + " already exists");
+  } else if (!change.function.empty()) {
+    fail(call, "Function " + change.function + " already exists");
+  } else if (!change.fits) {
+    call.error(
+        "OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");
+  } else {
+    call.call_service([&](NodeService& service, ClientToken token) {
+      service.replicate_libraries(token, std::make_shared<CatalogUpdate>(std::move(change.update)));
+    });
+  }
+}
+
+void LoadLibraries::status_done(Call& call, std::string& error) {
+  if (!error.empty()) {
+    call.error(error);
+  } else if (from_ == From::kText) {
+    call.reply().bulk(libraries_.front()->name);
+  } else {
+    call.reply().ok();
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,313 @@
+#include <algorithm>
+#include <map>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "protocol/command/command_table.h"
+#include "protocol/command/errors.h"
+#include "replication/types/stream/stream_requests.h"
+#include "server/commands/common/elements.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/replies.h"
+#include "server/commands/handlers.h"
+#include "server/commands/streams/stream_ids.h"
+#include "server/session/diagnostics/ring_view.h"
+
+// Implements XINFO.
+
+namespace kindred {
+
+namespace {
+
+/// Requests a stream's metadata, its consumer groups and up to `entries` of its entries.
+void request_stream_parts(Call& call, int64_t entries, uint64_t flags, OutcomeRenderer render) {
+  ElementRequest request{.what = ElementRequest::What::kStreamParts, .type = kTypeStream};
+  request.integer = entries;
+  request.cursor = flags;
+  // The arguments are stored in the request only so that `render` can get the key and group names
+  // from it.
+  request.arguments.assign(call.args().begin() + 2, call.args().end());
+  submit_request(call, request, render, 2);
+}
+
+/// Decodes the requested parts of the stream. The result points into `outcome`. On failure, writes
+/// an error reply and returns nullopt.
+std::optional<Stream> decode_stream_outcome(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return std::nullopt;
+  }
+  if (outcome.integer < 0) {
+    return reject_arguments(call, error_text::kNoSuchKey);
+  }
+  StreamReader reader(StreamReader::Parts::kAll);
+  ItemReader items(outcome.value.bytes());
+  for (size_t left = items.count() / 2; left > 0; --left) {
+    const std::string_view name = items.next().value_or(std::string_view());
+    reader.add({name, items.next().value_or(std::string_view())});
+  }
+  Stream stream = reader.finish();
+  stream.length = static_cast<uint64_t>(outcome.integer);
+  return stream;
+}
+
+void write_id(std::string_view name, const StreamId& id, ReplyWriter& reply) {
+  reply.bulk(name);
+  reply.bulk(text_of(id));
+}
+
+/// Writes a consumer group's entries-read and lag fields.
+void write_progress(const Stream& stream, const StreamGroup& group, ReplyWriter& reply) {
+  reply.bulk("entries-read");
+  if (group.entries_read == StreamGroup::kUnknown) {
+    reply.null();
+  } else {
+    reply.integer(group.entries_read);
+  }
+  reply.bulk("lag");
+  if (const auto lag = stream.lag_of(group); lag) {
+    reply.integer(*lag);
+  } else {
+    reply.null();
+  }
+}
+
+/// The pending entries of each consumer, ordered by id.
+using PendingOfConsumers = std::map<std::string_view, std::vector<const PendingEntry*>>;
+
+PendingOfConsumers pending_of_consumers(const StreamGroup& group) {
+  PendingOfConsumers pending;
+  for (const auto& [consumer, seen_ms] : group.consumers) {
+    pending[consumer];
+  }
+  for (const PendingEntry& entry : group.pending) {
+    pending[entry.consumer].push_back(&entry);
+  }
+  return pending;
+}
+
+void render_groups(Call& call, Outcome& outcome) {
+  const auto stream = decode_stream_outcome(call, outcome);
+  if (!stream) {
+    return;
+  }
+  ReplyWriter& reply = call.reply();
+  reply.array(stream->groups.size());
+  for (const auto& [name, group] : stream->groups) {
+    reply.map(6);
+    write_text_field(reply, "name", name);
+    write_number_field(reply, "consumers", group.consumers.size());
+    write_number_field(reply, "pending", group.pending.size());
+    write_id("last-delivered-id", group.last_id, reply);
+    write_progress(*stream, group, reply);
+  }
+}
+
+void run_xinfo_groups(Call& call) {
+  request_stream_parts(call, 1, stream_flag::kFullGroups, render_groups);
+}
+
+void render_consumers(Call& call, Outcome& outcome) {
+  const auto stream = decode_stream_outcome(call, outcome);
+  if (!stream) {
+    return;
+  }
+  ElementRequest request;
+  // Decoding cannot fail, because request_stream_parts() built the request.
+  static_cast<void>(decode_request(call.slot().key, &request));
+  const StreamGroup* group = stream->find_group(request.arguments[1]);
+  if (group == nullptr) {
+    return call.error(no_group_of_key_error(request.arguments[0], request.arguments[1]));
+  }
+  const uint64_t now_ms = call.now_ms();
+  ReplyWriter& reply = call.reply();
+  const PendingOfConsumers pending = pending_of_consumers(*group);
+  reply.array(group->consumers.size());
+  for (const auto& [name, seen_ms] : group->consumers) {
+    reply.map(3);
+    write_text_field(reply, "name", name);
+    write_number_field(reply, "pending", pending.at(name).size());
+    write_number_field(reply, "idle", now_ms - std::min(now_ms, seen_ms));
+  }
+}
+
+void run_xinfo_consumers(Call& call) {
+  request_stream_parts(call, 1, stream_flag::kFullGroups, render_consumers);
+}
+
+/// Writes the fields that XINFO STREAM reports both with and without FULL.
+void write_metrics(const Stream& stream, ReplyWriter& reply) {
+  constexpr uint64_t kEntriesPerNode = 100;  // Redis's default stream-node-max-entries.
+  const uint64_t keys = (stream.length + kEntriesPerNode - 1) / kEntriesPerNode;
+  write_number_field(reply, "length", stream.length);
+  write_number_field(reply, "radix-tree-keys", keys);
+  write_number_field(reply, "radix-tree-nodes", keys + 1);
+  write_id("last-generated-id", stream.metadata.last_id, reply);
+  write_id("max-deleted-entry-id", stream.metadata.max_deleted_id, reply);
+  write_number_field(reply, "entries-added", stream.metadata.entries_added);
+  write_id("recorded-first-entry-id", stream.first_id(), reply);
+}
+
+void write_entry(const StreamEntry& entry, ReplyWriter& reply) {
+  write_stream_entry(bytes_of(entry.id), entry.fields, reply);
+}
+
+void render_stream(Call& call, Outcome& outcome) {
+  const auto stream = decode_stream_outcome(call, outcome);
+  if (!stream) {
+    return;
+  }
+  ReplyWriter& reply = call.reply();
+  reply.map(10);
+  write_metrics(*stream, reply);
+  write_number_field(reply, "groups", stream->groups.size());
+  for (const bool is_first : {true, false}) {
+    reply.bulk(is_first ? "first-entry" : "last-entry");
+    if (stream->entries.empty()) {
+      reply.null();
+    } else {
+      write_entry(is_first ? stream->entries.front() : stream->entries.back(), reply);
+    }
+  }
+}
+
+/// Writes up to `count` pending entries, each with its consumer's name if `names_consumer` is set.
+void write_pending(std::span<const PendingEntry* const> pending, bool names_consumer, size_t count,
+                   ReplyWriter& reply) {
+  pending = pending.first(std::min(count, pending.size()));
+  reply.bulk("pending");
+  reply.array(pending.size());
+  for (const PendingEntry* entry : pending) {
+    reply.array(names_consumer ? 4 : 3);
+    reply.bulk(text_of(entry->id));
+    if (names_consumer) {
+      reply.bulk(entry->consumer);
+    }
+    reply.integer(static_cast<int64_t>(entry->delivered_ms));
+    reply.integer(entry->deliveries);
+  }
+}
+
+void write_full_group(const Stream& stream, std::string_view name, const StreamGroup& group,
+                      size_t count, ReplyWriter& reply) {
+  reply.map(7);
+  write_text_field(reply, "name", name);
+  write_id("last-delivered-id", group.last_id, reply);
+  write_progress(stream, group, reply);
+  write_number_field(reply, "pel-count", group.pending.size());
+  std::vector<const PendingEntry*> all;
+  all.reserve(group.pending.size());
+  for (const PendingEntry& entry : group.pending) {
+    all.push_back(&entry);
+  }
+  write_pending(all, true, count, reply);
+  const PendingOfConsumers pending = pending_of_consumers(group);
+  reply.bulk("consumers");
+  reply.array(group.consumers.size());
+  for (const auto& [consumer, seen_ms] : group.consumers) {
+    reply.map(4);
+    write_text_field(reply, "name", consumer);
+    write_number_field(reply, "seen-time", seen_ms);
+    write_number_field(reply, "pel-count", pending.at(consumer).size());
+    write_pending(pending.at(consumer), false, count, reply);
+  }
+}
+
+void render_full_stream(Call& call, Outcome& outcome) {
+  const auto stream = decode_stream_outcome(call, outcome);
+  if (!stream) {
+    return;
+  }
+  const size_t count = call.slot().number == 0 ? SIZE_MAX : static_cast<size_t>(call.slot().number);
+  ReplyWriter& reply = call.reply();
+  reply.map(9);
+  write_metrics(*stream, reply);
+  reply.bulk("entries");
+  const size_t entries = std::min(count, stream->entries.size());
+  reply.array(entries);
+  for (size_t i = 0; i < entries; ++i) {
+    write_entry(stream->entries[i], reply);
+  }
+  reply.bulk("groups");
+  reply.array(stream->groups.size());
+  for (const auto& [name, group] : stream->groups) {
+    write_full_group(*stream, name, group, count, reply);
+  }
+}
+
+void run_xinfo_stream(Call& call) {
+  constexpr int64_t kDefaultCount = 10;
+  if (call.arg_count() == 3) {
+    request_stream_parts(call, 1, 0, render_stream);
+    return;
+  }
+  const bool has_count = call.arg_count() == 6;
+  if ((call.arg_count() != 4 && !has_count) || !is_word(call.arg(3), "full") ||
+      (has_count && !is_word(call.arg(4), "count"))) {
+    return call.error(subcommand_arity_error(*find_command("xinfo"), call.arg(1)));
+  }
+  int64_t count = kDefaultCount;
+  if (has_count) {
+    const auto given = integer_argument(call, 5);
+    if (!given) {
+      return;
+    }
+    count = *given < 0 ? kDefaultCount : *given;
+  }
+  call.slot().number = count;
+  request_stream_parts(call, count, stream_flag::kFullGroups, render_full_stream);
+}
+
+constexpr CommandSpec kXinfoSubcommands[] = {
+    {.name = "xinfo|consumers",
+     .run = run_xinfo_consumers,
+     .arity = 4,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kStream},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
+     .since = "5.0.0",
+     .complexity = "O(N) in the number of entries",
+     .summary = "Lists the consumers of a group.",
+     .syntax = "key group",
+     .tips = "nondeterministic_output"},
+    {.name = "xinfo|groups",
+     .run = run_xinfo_groups,
+     .arity = 3,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kStream},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
+     .since = "5.0.0",
+     .complexity = "O(N) in the number of entries",
+     .summary = "Lists the groups of a stream.",
+     .syntax = "key"},
+    help_subcommand("xinfo|help", "5.0.0", {AclCategory::kStream}),
+    {.name = "xinfo|stream",
+     .run = run_xinfo_stream,
+     .arity = -3,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kStream},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
+     .since = "5.0.0",
+     .complexity = "O(N) in the number of entries",
+     .summary = "Describes a stream. FULL includes its entries and consumer groups.",
+     .syntax = "key [FULL [COUNT count]]"},
+};
+
+constexpr CommandSpec kStreamInfoCommands[] = {
+    {.name = "xinfo",
+     .arity = -2,
+     .group = "stream",
+     .since = "5.0.0",
+     .complexity = "Depends on the subcommand",
+     .summary = "Inspects streams, consumer groups and consumers.",
+     .subcommands = kXinfoSubcommands},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> stream_info_commands() {
+  return kStreamInfoCommands;
+}
+
+}  // namespace kindred

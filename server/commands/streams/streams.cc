@@ -1,0 +1,409 @@
+#include <algorithm>
+#include <limits>
+#include <optional>
+#include <string>
+#include <vector>
+
+#include "protocol/command/errors.h"
+#include "protocol/resp/number.h"
+#include "replication/types/stream/stream_requests.h"
+#include "server/commands/common/elements.h"
+#include "server/commands/common/options.h"
+#include "server/commands/common/replies.h"
+#include "server/commands/streams/stream_ids.h"
+
+// Implements the commands on stream entries. Consumer groups, XREAD and XINFO are in separate
+// files.
+
+namespace kindred {
+
+namespace {
+
+using What = ElementRequest::What;
+
+/// XADD's id argument, which is an explicit id, "*", or a partial id such as "5-*".
+struct IdToAdd {
+  StreamId id;
+  uint64_t flags = 0;
+};
+
+std::optional<IdToAdd> parse_id_to_add(std::string_view text) {
+  if (text == "*") {
+    return IdToAdd{{}, stream_flag::kAnyId};
+  }
+  const size_t hyphen = text.find('-');
+  const bool has_any_sequence = hyphen != std::string_view::npos && text.substr(hyphen) == "-*";
+  const auto id = parse_stream_id(has_any_sequence ? text.substr(0, hyphen) : text);
+  if (!id) {
+    return std::nullopt;
+  }
+  return IdToAdd{*id, has_any_sequence ? stream_flag::kAnySequence : 0};
+}
+
+/// The options of XADD and XTRIM.
+struct TrimOptions {
+  StreamTrim trim;
+  bool only_if_present = false;
+  size_t end = 0;  // The index of the first argument after the options.
+};
+
+/// Parses the threshold that follows MAXLEN or MINID.
+bool read_trim(Call& call, size_t* index, StreamTrim::By by, StreamTrim* trim) {
+  if (trim->by != StreamTrim::By::kNothing) {
+    call.error("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
+    return false;
+  }
+  trim->by = by;
+  size_t at = *index + 1;
+  const bool has_sign = at + 1 < call.arg_count() && (call.arg(at) == "~" || call.arg(at) == "=");
+  trim->is_approximate = has_sign && call.arg(at) == "~";
+  at += has_sign ? 1 : 0;
+  *index = at;
+  if (by == StreamTrim::By::kId) {
+    const auto id = stream_id_argument(call, at);
+    trim->id = id.value_or(StreamId{});
+    return id.has_value();
+  }
+  const auto length = integer_argument(call, at);
+  if (length && *length < 0) {
+    call.error("ERR The MAXLEN argument must be >= 0.");
+    return false;
+  }
+  trim->length = static_cast<uint64_t>(length.value_or(0));
+  return length.has_value();
+}
+
+/// Returns the error for an invalid combination of options, or an empty string.
+std::string_view trim_options_error(const StreamTrim& trim, bool has_limit, bool adds) {
+  if (trim.limit != 0 && trim.by == StreamTrim::By::kNothing) {
+    return "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
+  }
+  if (!adds && trim.by == StreamTrim::By::kNothing) {
+    return "ERR syntax error, XTRIM must be called with a trimming strategy";
+  }
+  if (has_limit && !trim.is_approximate) {
+    return "ERR syntax error, LIMIT cannot be used without the special ~ option";
+  }
+  return {};
+}
+
+/// Parses the options. For XADD, they end at the first argument that is not an option. On failure,
+/// writes an error reply and returns nullopt.
+std::optional<TrimOptions> trim_options(Call& call, bool adds) {
+  constexpr uint64_t kDefaultLimit = 10'000;  // Redis's default, 100 * stream-node-max-entries.
+  TrimOptions options;
+  bool has_limit = false;
+  size_t i = 2;
+  for (; i < call.arg_count(); ++i) {
+    const std::string_view word = call.arg(i);
+    const bool has_value = i + 1 < call.arg_count();
+    if (has_value && is_word(word, "maxlen")) {
+      if (!read_trim(call, &i, StreamTrim::By::kLength, &options.trim)) {
+        return std::nullopt;
+      }
+    } else if (has_value && is_word(word, "minid")) {
+      if (!read_trim(call, &i, StreamTrim::By::kId, &options.trim)) {
+        return std::nullopt;
+      }
+    } else if (has_value && is_word(word, "limit")) {
+      const auto limit = integer_argument(call, ++i);
+      if (!limit) {
+        return std::nullopt;
+      }
+      if (*limit < 0) {
+        return reject_arguments(call, "ERR The LIMIT argument must be >= 0.");
+      }
+      options.trim.limit = static_cast<uint64_t>(*limit);
+      has_limit = true;
+    } else if (adds && is_word(word, "nomkstream")) {
+      options.only_if_present = true;
+    } else if (adds) {
+      break;
+    } else {
+      return reject_arguments(call, error_text::kSyntax);
+    }
+  }
+  options.end = i;
+  if (const std::string_view error = trim_options_error(options.trim, has_limit, adds);
+      !error.empty()) {
+    // Redis reports an invalid XADD id before an invalid combination of options.
+    const bool is_id = !adds || i >= call.arg_count() || parse_id_to_add(call.arg(i)).has_value();
+    return reject_arguments(call, is_id ? error : kInvalidStreamId);
+  }
+  if (options.trim.is_approximate && !has_limit) {
+    options.trim.limit = kDefaultLimit;
+  }
+  return options;
+}
+
+void render_added(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  if (outcome.has_value) {
+    write_stream_id(outcome.value.bytes(), call.reply());
+    return;
+  }
+  switch (static_cast<StreamError>(outcome.integer)) {
+    case StreamError::kIdTooLow:
+      return call.error(
+          "ERR The ID specified in XADD is equal or smaller than the target stream top item");
+    case StreamError::kNoSequenceLeft:
+      // Redis uses this text when the sequence number overflows.
+      return call.error("ERR Elements are too large to be stored");
+    case StreamError::kNoIdLeft:
+      return call.error(
+          "ERR The stream has exhausted the last possible ID, unable to add more items");
+    default:
+      call.reply().null();  // The key is missing and NOMKSTREAM was given.
+      return;
+  }
+}
+
+void run_xadd(Call& call) {
+  const auto options = trim_options(call, true);
+  if (!options) {
+    return;
+  }
+  const size_t first = options->end + 1;
+  const auto id = options->end < call.arg_count() ? parse_id_to_add(call.arg(options->end))
+                                                  : std::optional(IdToAdd{});
+  if (!id) {
+    return call.error(kInvalidStreamId);
+  }
+  if (first + 2 > call.arg_count() || (call.arg_count() - first) % 2 != 0) {
+    return call.error(arity_error(call.spec()));
+  }
+  if (id->flags == 0 && id->id.is_zero()) {
+    return call.error("ERR The ID specified in XADD must be greater than 0-0");
+  }
+  ItemWriter fields;
+  for (size_t i = first; i < call.arg_count(); ++i) {
+    fields.add(call.arg(i));
+  }
+  const std::string trim = encode(options->trim);
+  ElementRequest request{.what = What::kAddEntry, .type = kTypeStream};
+  request.cursor = id->flags | (options->only_if_present ? stream_flag::kOnlyIfPresent : 0);
+  request.arguments = {bytes_of(id->id), trim, fields.bytes()};
+  submit_request(call, request, render_added);
+}
+
+void run_xtrim(Call& call) {
+  const auto options = trim_options(call, false);
+  if (!options) {
+    return;
+  }
+  const std::string trim = encode(options->trim);
+  ElementRequest request{.what = What::kTrimEntries, .type = kTypeStream};
+  request.arguments = {trim};
+  submit_request(call, request, render_integer);
+}
+
+void run_xdel(Call& call) {
+  ElementRequest request{.what = What::kRemoveEntries, .type = kTypeStream};
+  std::vector<StreamId> ids;
+  if (!add_stream_ids(call, 2, &ids, &request)) {
+    refuse_stream_ids(call, {});
+    return;
+  }
+  submit_request(call, request, render_integer);
+}
+
+void run_xlen(Call& call) {
+  submit_request(call, request_of(call, kTypeStream, What::kCount), render_integer);
+}
+
+void render_last_id_set(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  switch (static_cast<StreamError>(outcome.integer)) {
+    case StreamError::kNoKey:
+      return call.error(error_text::kNoSuchKey);
+    case StreamError::kBelowTopEntry:
+      return call.error(
+          "ERR The ID specified in XSETID is smaller than the target stream top item");
+    case StreamError::kEntriesAddedTooSmall:
+      return call.error(
+          "ERR The entries_added specified in XSETID is smaller than the target stream length");
+    default:
+      call.reply().ok();
+      return;
+  }
+}
+
+void run_xsetid(Call& call) {
+  const auto id = stream_id_argument(call, 2);
+  if (!id) {
+    return;
+  }
+  StreamSetIdArgs given;
+  given.last_id = *id;
+  for (size_t i = 3; i < call.arg_count(); i += 2) {
+    const bool has_value = i + 1 < call.arg_count();
+    if (has_value && is_word(call.arg(i), "entriesadded")) {
+      const auto added = integer_argument(call, i + 1);
+      if (!added) {
+        return;
+      }
+      if (*added < 0) {
+        return call.error("ERR entries_added must be positive");
+      }
+      given.entries_added = *added;
+    } else if (has_value && is_word(call.arg(i), "maxdeletedid")) {
+      const auto deleted = stream_id_argument(call, i + 1);
+      if (!deleted) {
+        return;
+      }
+      if (given.last_id < *deleted) {
+        return call.error(
+            "ERR The ID specified in XSETID is smaller than the provided max_deleted_entry_id");
+      }
+      given.max_deleted_id = *deleted;
+    } else {
+      return call.error(error_text::kSyntax);
+    }
+  }
+  const std::string metadata = encode(given);
+  ElementRequest request{.what = What::kSetLastId, .type = kTypeStream};
+  request.arguments = {metadata};
+  submit_request(call, request, render_last_id_set);
+}
+
+void render_stream_range(Call& call, Outcome& outcome) {
+  if (call.failed(outcome)) {
+    return;
+  }
+  const bool wants_none = call.slot().number == 0;
+  if (wants_none && outcome.has_value) {
+    // For COUNT 0, Redis returns null if the key exists and an empty array otherwise.
+    call.reply().null_array();
+  } else if (wants_none) {
+    call.reply().array(0);
+  } else {
+    write_stream_entries(outcome, call.reply());
+  }
+}
+
+/// Handles XRANGE and XREVRANGE.
+void run_range(Call& call) {
+  const bool is_reversed = call.spec().id == CommandId::kXrevrange;
+  const auto lowest = range_end_argument(call, is_reversed ? 3 : 2, RangeEnd::kLowest);
+  if (!lowest) {
+    return;
+  }
+  const auto highest = range_end_argument(call, is_reversed ? 2 : 3, RangeEnd::kHighest);
+  if (!highest) {
+    return;
+  }
+  int64_t wanted = std::numeric_limits<int64_t>::max();
+  for (size_t i = 4; i < call.arg_count(); i += 2) {
+    if (i + 1 == call.arg_count() || !is_word(call.arg(i), "count")) {
+      return call.error(error_text::kSyntax);
+    }
+    const auto count = integer_argument(call, i + 1);
+    if (!count) {
+      return;
+    }
+    wanted = std::max<int64_t>(*count, 0);
+  }
+  ElementRequest request{.what = What::kEntries, .type = kTypeStream};
+  request.integer = std::max<int64_t>(wanted, 1);
+  request.cursor = is_reversed ? stream_flag::kReversed : 0;
+  request.arguments = {bytes_of(*lowest), bytes_of(*highest)};
+  call.slot().number = wanted;
+  submit_request(call, request, render_stream_range);
+}
+
+constexpr CommandSpec kStreamsCommands[] = {
+    {.name = "xadd",
+     .id = CommandId::kXadd,
+     .run = run_xadd,
+     .arity = -5,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .categories = {AclCategory::kStream},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .group = "stream",
+     .since = "5.0.0",
+     .complexity = "O(log N) for each entry added or trimmed, where N is the length of the stream",
+     .summary = "Appends an entry to a stream, creating the stream if needed, and returns its id.",
+     .syntax = "key [NOMKSTREAM] [<MAXLEN | MINID> [= | ~] threshold [LIMIT count]] <* | id> field "
+               "value [field value ...]",
+     .tips = "nondeterministic_output"},
+    {.name = "xdel",
+     .run = run_xdel,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+     .categories = {AclCategory::kStream},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
+     .group = "stream",
+     .since = "5.0.0",
+     .complexity = "O(log N) for each element given, where N is the size of the collection",
+     .summary = "Removes entries from a stream and returns the number removed.",
+     .syntax = "key id [id ...]"},
+    {.name = "xlen",
+     .run = run_xlen,
+     .arity = 2,
+     .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
+     .categories = {AclCategory::kStream},
+     .keys = single_key({KeyFlag::kRo}),
+     .group = "stream",
+     .since = "5.0.0",
+     .complexity = "O(1)",
+     .summary = "Returns how many entries a stream has.",
+     .syntax = "key"},
+    {.name = "xrange",
+     .run = run_range,
+     .arity = -4,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kStream},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "stream",
+     .since = "5.0.0",
+     .complexity = "O(log N) for each element returned, where N is the size of the collection",
+     .summary = "Returns the entries of a stream between two ids.",
+     .syntax = "key start end [COUNT count]"},
+    {.name = "xrevrange",
+     .id = CommandId::kXrevrange,
+     .run = run_range,
+     .arity = -4,
+     .flags = {CommandFlag::kReadonly},
+     .categories = {AclCategory::kStream},
+     .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
+     .group = "stream",
+     .since = "5.0.0",
+     .complexity = "O(log N) for each element returned, where N is the size of the collection",
+     .summary = "Returns the entries of a stream between two ids, the highest first.",
+     .syntax = "key end start [COUNT count]"},
+    {.name = "xsetid",
+     .run = run_xsetid,
+     .arity = -3,
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+     .categories = {AclCategory::kStream},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+     .group = "stream",
+     .since = "5.0.0",
+     .complexity = "O(N) in the number of entries",
+     .summary = "Sets the last id of a stream.",
+     .syntax = "key last-id [ENTRIESADDED entries-added] [MAXDELETEDID max-deleted-id]"},
+    {.name = "xtrim",
+     .run = run_xtrim,
+     .arity = -4,
+     .flags = {CommandFlag::kWrite},
+     .categories = {AclCategory::kStream},
+     .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
+     .group = "stream",
+     .since = "5.0.0",
+     .complexity = "O(log N) for each element removed, where N is the size of the collection",
+     .summary = "Removes the oldest entries of a stream and returns the number removed.",
+     .syntax = "key <MAXLEN | MINID> [= | ~] threshold [LIMIT count]",
+     .tips = "nondeterministic_output"},
+};
+
+}  // namespace
+
+std::span<const CommandSpec> streams_commands() {
+  return kStreamsCommands;
+}
+
+}  // namespace kindred

@@ -1,0 +1,72 @@
+#include "server/io/allocator.h"
+
+#include <jemalloc/jemalloc.h>
+
+#include <string_view>
+
+// As weak symbols, these functions are null in a program that is not linked with jemalloc.
+#pragma weak mallctl
+#pragma weak malloc_stats_print
+
+namespace kindred {
+
+namespace {
+
+/// Reads a jemalloc control, or returns zero if it is unavailable.
+template <typename T>
+T read_mallctl(const char* name) {
+  T value{};
+  size_t size = sizeof value;
+  return mallctl != nullptr && mallctl(name, &value, &size, nullptr, 0) == 0 ? value : T{};
+}
+
+template <typename T>
+void write_mallctl(const char* name, T value) {
+  if (mallctl != nullptr) {
+    mallctl(name, nullptr, nullptr, &value, sizeof value);
+  }
+}
+
+}  // namespace
+
+void configure_allocator() {
+  // jemalloc 5.3 ignores the oversize_threshold option for its first arena, whose threads would
+  // therefore still release large blocks inside free().
+  write_mallctl("arena.0.oversize_threshold", size_t{SIZE_MAX});
+}
+
+std::string allocator_name() {
+  const char* const version = read_mallctl<const char*>("version");
+  if (version == nullptr) {
+    return "libc";
+  }
+  const std::string_view text = version;
+  return std::string("jemalloc-").append(text.substr(0, text.find('-')));
+}
+
+AllocatorStats allocator_stats() {
+  write_mallctl("epoch", uint64_t{1});  // Refreshes jemalloc's cached statistics.
+  return {.allocated_bytes = read_mallctl<size_t>("stats.allocated"),
+          .active_bytes = read_mallctl<size_t>("stats.active"),
+          .resident_bytes = read_mallctl<size_t>("stats.resident")};
+}
+
+std::string allocator_report() {
+  if (malloc_stats_print == nullptr) {
+    return "Stats not supported for the current allocator";
+  }
+  std::string report;
+  malloc_stats_print(
+      [](void* out, const char* text) { static_cast<std::string*>(out)->append(text); }, &report,
+      nullptr);
+  return report;
+}
+
+void purge_allocator() {
+  if (mallctl != nullptr) {
+    const std::string name = "arena." + std::to_string(MALLCTL_ARENAS_ALL) + ".purge";
+    mallctl(name.c_str(), nullptr, nullptr, nullptr, 0);
+  }
+}
+
+}  // namespace kindred

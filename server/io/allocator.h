@@ -1,0 +1,26 @@
+// Statistics and controls of jemalloc. Tests and sanitizer builds run without jemalloc, in which
+// case the statistics are 0 and the controls do nothing.
+#pragma once
+
+#include <cstdint>
+#include <string>
+
+namespace kindred {
+
+struct AllocatorStats {
+  uint64_t allocated_bytes = 0;  // The size of all live allocations.
+  uint64_t active_bytes = 0;     // The size of the pages that contain live allocations.
+  uint64_t resident_bytes = 0;   // Also counts metadata, and freed pages not yet released.
+};
+
+/// Applies the settings that `malloc_conf` in main.cc cannot express. Call it once at startup.
+void configure_allocator();
+/// Returns a name such as "jemalloc-5.3.0", or "libc".
+std::string allocator_name();
+AllocatorStats allocator_stats();
+/// Returns the text for MEMORY MALLOC-STATS.
+std::string allocator_report();
+/// Returns all unused pages to the operating system at once.
+void purge_allocator();
+
+}  // namespace kindred

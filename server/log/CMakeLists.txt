@@ -1,4 +1,0 @@
-find_package(spdlog REQUIRED)
-kindred_room(kindred_log
-  CATCHING log.cc
-  DEPENDS kindred_config spdlog::spdlog)

@@ -1,0 +1,135 @@
+#include "server/node/catalog_service.h"
+
+#include <optional>
+
+#include "protocol/scripts/catalog_bytes.h"
+#include "server/io/loop.h"
+#include "server/node/disk/backup_files.h"
+
+namespace kindred {
+
+namespace {
+
+const char* catalog_file(CatalogKind kind) {
+  return kind == CatalogKind::kScripts ? kScriptsFile : kLibrariesFile;
+}
+
+std::string catalog_noun(CatalogKind kind) {
+  return kind == CatalogKind::kScripts ? "scripts" : "function libraries";
+}
+
+}  // namespace
+
+void CatalogService::load() {
+  for (const CatalogKind kind : kCatalogKinds) {
+    std::string error;
+    const std::optional<std::string> file = directory_.read(catalog_file(kind), &error);
+    if (!error.empty()) {
+      log_.warning("Could not load the " + catalog_noun(kind) + ": " + error);
+    }
+    CatalogUpdate contents{kind};
+    if (file && !decode_catalog_file(*file, &contents)) {
+      log_.warning("'" + directory_.path_of(catalog_file(kind)) +
+                   "' is damaged: its contents will be fetched from other nodes; if there are "
+                   "none, load the " +
+                   catalog_noun(kind) + " again or restore the file from a backup");
+    }
+    store_->merge(contents);
+    saved_versions_[kind] = version(kind);
+  }
+}
+
+uint64_t CatalogService::version(CatalogKind kind) const {
+  return store_->with_lock(
+      [kind](const Catalog& catalog) { return catalog.section(kind).version; });
+}
+
+std::string CatalogService::file_contents(CatalogKind kind) const {
+  return encode_catalog_file(
+      store_->with_lock([kind](const Catalog& catalog) { return catalog.section(kind).contents; }));
+}
+
+/// Saves a section in the background, then calls `done` on this thread.
+void CatalogService::save(CatalogKind kind, Done done) {
+  if (!tasks_.has_background_thread()) {
+    return done("the node is shutting down");
+  }
+  tasks_.run_in_background([this, kind, done = std::move(done)] {
+    // Skip the write if an earlier queued save has already stored this version.
+    const uint64_t current = version(kind);
+    std::string error;
+    if (current != saved_versions_[kind]) {
+      error = directory_.write(catalog_file(kind), file_contents(kind));
+    }
+    if (error.empty()) {
+      saved_versions_[kind] = current;
+    } else {
+      log_.warning("Could not save the " + catalog_noun(kind) + ": " + error);
+    }
+    tasks_.run_on_main([done, error] { done(error); });
+  });
+}
+
+void CatalogService::send(const Address& to, CatalogSync::Messages messages) {
+  for (CatalogMessage& message : messages) {
+    channel_.send_to(to, control_frame(channel_.origin(), std::move(message)));
+  }
+}
+
+void CatalogService::replicate(const CatalogUpdate& update, Done done) {
+  for (const MemberStatus& status : channel_.member_statuses()) {
+    const Address* address = channel_.peer_address_of(status.id);
+    if (status.up && status.id != channel_.self_id() && address != nullptr) {
+      send(*address, sync_.push(status.id, update, Loop::mono_us()));
+    }
+  }
+  save(update.kind, std::move(done));
+}
+
+void CatalogService::compare_with(const Address& peer) {
+  send(peer, store_->with_lock(CatalogSync::compare));
+}
+
+void CatalogService::compare_with(NodeId peer) {
+  const Address* address = channel_.peer_address_of(peer);
+  if (peer != channel_.self_id() && address != nullptr) {
+    compare_with(*address);
+  }
+}
+
+void CatalogService::resync(NodeId peer) {
+  sync_.forget_transfers(peer);
+  compare_with(peer);
+}
+
+bool CatalogService::receive(const LinkHello& from, const ControlMessage& message) {
+  const auto* received = std::get_if<CatalogMessage>(&message);
+  if (received == nullptr) {
+    return false;
+  }
+  if (const auto* update = std::get_if<CatalogUpdate>(received)) {
+    merge(*update);
+  } else {
+    send(from.peer_address, store_->with_lock([&](const Catalog& catalog) {
+      return sync_.answer(catalog, from.node, *received, Loop::mono_us());
+    }));
+  }
+  return true;
+}
+
+void CatalogService::merge(const CatalogUpdate& update) {
+  const Catalog::Merged merged = store_->merge(update);
+  for (const std::string& name : merged.superseded) {
+    log_.warning("The library '" + name +
+                 "' was deleted because a library loaded concurrently on another node defines a "
+                 "function of the same name");
+  }
+  if (merged.has_changed) {
+    save(update.kind, ignore_result);
+  }
+  if (merged.has_flushed && update.kind == CatalogKind::kScripts) {
+    on_script_flush_();
+  }
+}
+
+}  // namespace kindred

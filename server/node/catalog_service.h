@@ -1,0 +1,69 @@
+#pragma once
+
+#include <functional>
+#include <map>
+#include <memory>
+#include <string>
+#include <utility>
+
+#include "protocol/peer/control/peer_messages.h"
+#include "replication/catalog/catalog_sync.h"
+#include "server/log/log.h"
+#include "server/node/cluster/control_channel.h"
+#include "server/node/disk/node_directory.h"
+#include "server/node/task_runner.h"
+#include "server/scripting/shared_catalog.h"
+
+namespace kindred {
+
+/// Connects the catalog of scripts and function libraries to the node's disk and peer links. Use it
+/// on the main thread.
+class CatalogService {
+ public:
+  /// Receives an error message, or an empty string on success.
+  using Done = std::function<void(const std::string& error)>;
+
+  /// `on_script_flush` is called after a SCRIPT FLUSH from another node has been applied.
+  CatalogService(const NodeDirectory& directory, ControlChannel& channel, TaskRunner& tasks,
+                 Log& log, std::function<void()> on_script_flush)
+      : directory_(directory),
+        channel_(channel),
+        tasks_(tasks),
+        log_(log),
+        on_script_flush_(std::move(on_script_flush)) {}
+
+  const std::shared_ptr<SharedCatalog>& store() const { return store_; }
+  /// Loads the catalog from disk. Missing entries are fetched from other nodes later.
+  void load();
+  /// Returns the contents for a section's file. May be called from any thread.
+  std::string file_contents(CatalogKind kind) const;
+
+  /// Sends a local change to the live peers and saves it. `done` receives the result of the save.
+  void replicate(const CatalogUpdate& update, Done done = ignore_result);
+  /// Starts a comparison, after which both nodes have each other's changes.
+  void compare_with(const Address& peer);
+  void compare_with(NodeId peer);
+  /// Starts a comparison with a member that has come back up.
+  void resync(NodeId peer);
+  /// Handles a catalog message. Returns false for any other message.
+  bool receive(const LinkHello& from, const ControlMessage& message);
+
+ private:
+  static void ignore_result(const std::string& /*error*/) {}
+  uint64_t version(CatalogKind kind) const;
+  void merge(const CatalogUpdate& update);
+  void save(CatalogKind kind, Done done);
+  void send(const Address& to, CatalogSync::Messages messages);
+
+  const NodeDirectory& directory_;
+  ControlChannel& channel_;
+  TaskRunner& tasks_;
+  Log& log_;
+  std::function<void()> on_script_flush_;
+  std::shared_ptr<SharedCatalog> store_ = std::make_shared<SharedCatalog>();
+  CatalogSync sync_;
+  /// The version of each section on disk. After startup, only the background thread uses this.
+  std::map<CatalogKind, uint64_t> saved_versions_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,121 @@
+#include "server/node/cluster/key_counts.h"
+
+#include <algorithm>
+#include <iterator>
+#include <numeric>
+#include <utility>
+
+namespace kindred {
+
+namespace {
+constexpr std::string_view kNoLiveReplica = "NOREPLICAS read needs R=1 replicas, up=0";
+}
+
+void KeyCounts::begin(Requester requester, DatabaseId database, uint32_t partition_count,
+                      uint32_t timeout_ms, uint64_t now_us) {
+  const auto at = counts_.try_emplace(++last_number_).first;
+  Count& count = at->second;
+  count.requester = requester;
+  count.database = database;
+  count.timeout_ms = timeout_ms;
+  count.retry_at_us = now_us + uint64_t{timeout_ms} * 500;
+  count.deadline_us = now_us + uint64_t{timeout_ms} * 1000;
+  std::vector<uint16_t> all(partition_count);
+  std::iota(all.begin(), all.end(), uint16_t{0});
+  if (!ask(count, all)) {
+    fail(at, kNoLiveReplica);
+  }
+}
+
+NodeId KeyCounts::holder_of(const Count& count, uint16_t partition) {
+  const std::vector<NodeId> owners = ports_.reachable_replicas(partition);
+  const auto holder = std::find_if(owners.begin(), owners.end(), [&](NodeId owner) {
+    return !count.unresponsive.contains(owner);
+  });
+  return holder == owners.end() ? 0 : *holder;
+}
+
+/// Requests counts for `partitions`. Returns false and sends nothing if a partition has no replica
+/// left to ask.
+bool KeyCounts::ask(Count& count, const std::vector<uint16_t>& partitions) {
+  std::map<NodeId, std::vector<uint16_t>> by_holder;
+  for (const uint16_t partition : partitions) {
+    const NodeId holder = holder_of(count, partition);
+    if (holder == 0) {
+      return false;
+    }
+    by_holder[holder].push_back(partition);
+  }
+  for (auto& [holder, asked] : by_holder) {
+    const uint64_t query_id = ++last_number_;
+    count.open[query_id] = {holder, asked};
+    ports_.ask_count(holder, query_id, count.database, std::move(asked));
+  }
+  return true;
+}
+
+void KeyCounts::answered(uint64_t query_id, uint64_t keys) {
+  for (auto at = counts_.begin(); at != counts_.end(); ++at) {
+    Count& count = at->second;
+    const auto open = count.open.find(query_id);
+    if (open == count.open.end()) {
+      continue;
+    }
+    count.keys += keys;
+    count.open.erase(open);
+    if (count.open.empty()) {
+      ports_.counted(count.requester, count.keys);
+      counts_.erase(at);
+    }
+    return;
+  }
+}
+
+/// Redirects the queries that were sent to the unresponsive nodes in `unresponsive` to other
+/// replicas. A query for which no other replica is available stays with its original node. Returns
+/// false if that node is down, because the count can then never complete.
+bool KeyCounts::ask_others(Count& count, const std::set<NodeId>& unresponsive) {
+  count.unresponsive.insert(unresponsive.begin(), unresponsive.end());
+  std::vector<uint64_t> unanswered;
+  for (const auto& [query_id, asked] : count.open) {
+    if (unresponsive.contains(asked.holder)) {
+      unanswered.push_back(query_id);
+    }
+  }
+  for (const uint64_t query_id : unanswered) {
+    const Query asked = count.open[query_id];
+    if (ask(count, asked.partitions)) {
+      count.open.erase(query_id);
+    } else if (!ports_.is_node_reachable(asked.holder)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+void KeyCounts::tick(uint64_t now_us) {
+  for (auto at = counts_.begin(); at != counts_.end();) {
+    Count& count = at->second;
+    if (now_us >= count.deadline_us) {
+      at = fail(at, "NOQUORUM read R=1 answered=0 within " + std::to_string(count.timeout_ms) +
+                        " ms for some of the keys");
+      continue;
+    }
+    const bool is_retry_due = now_us >= count.retry_at_us;
+    std::set<NodeId> unresponsive;
+    for (const auto& [query_id, open] : count.open) {
+      if (is_retry_due || !ports_.is_node_reachable(open.holder)) {
+        unresponsive.insert(open.holder);
+      }
+    }
+    count.retry_at_us = is_retry_due ? count.deadline_us : count.retry_at_us;
+    at = ask_others(count, unresponsive) ? std::next(at) : fail(at, kNoLiveReplica);
+  }
+}
+
+KeyCounts::CountMap::iterator KeyCounts::fail(CountMap::iterator at, std::string_view error) {
+  ports_.count_failed(at->second.requester, error);
+  return counts_.erase(at);
+}
+
+}  // namespace kindred

@@ -1,0 +1,67 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <optional>
+#include <string_view>
+#include <utility>
+
+#include "replication/colocation/migration_driver.h"
+#include "server/node/cluster/control_channel.h"
+#include "server/node/cluster/membership_host.h"
+#include "server/node/cluster/view_publisher.h"
+#include "server/node/node_context.h"
+#include "server/node/notification_service.h"
+
+namespace kindred {
+
+/// Implements KEYSPACE SET, KEYSPACE DEL and SWAPDB, which change the cluster configuration. It
+/// also runs the key migration that is needed if a change assigns keys to different hash slots.
+class KeyspaceChanges final : private MigrationDriverPorts {
+ public:
+  KeyspaceChanges(const NodeContext& context, ControlChannel& channel, MembershipHost& membership,
+                  const ViewPublisher& views, NotificationService& notifications,
+                  const plugins::ResolverRegistry& resolvers)
+      : context_(context),
+        channel_(channel),
+        membership_(membership),
+        views_(views),
+        notifications_(notifications),
+        resolvers_(resolvers) {}
+
+  /// Sets or deletes keyspaces. The client is answered once every worker uses the new cluster
+  /// configuration.
+  void change_keyspaces(Requester requester, const KeyspaceRequest& request);
+  void swap_databases(Requester requester, uint8_t one, uint8_t other);
+  /// Reacts to a new cluster configuration. `before` is null for the first one after startup.
+  void cluster_changed(const ClusterConfig* before);
+
+ private:
+  void begin_key_migration(Requester requester, Keyspaces wanted, uint64_t count);
+  void tick_key_migration();
+  void answer_once_known(Requester requester, uint64_t epoch, uint64_t deadline_us);
+  /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
+  /// have. `is_first` is true for the first cluster configuration after startup. In that case, it
+  /// also warns about local `keyspace` directives that differ from the cluster's settings.
+  void warn_about_keyspaces(const Keyspaces& before, bool is_first);
+
+  std::shared_ptr<const ClusterConfig> cluster_config() override { return channel_.cluster_config(); }
+  NodeId driver_for(NodeId named) override;
+  void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) override;
+  void edit_cluster_config(Edit edit, MembershipHost::ChangeDone done) override {
+    membership_.edit_cluster_config(std::move(edit), std::move(done));
+  }
+  void migrate_all(std::function<void(bool ok, uint64_t keys)> done) override;
+  void log_notice(std::string_view text) override { context_.log.notice(text); }
+
+  const NodeContext& context_;
+  ControlChannel& channel_;
+  MembershipHost& membership_;
+  const ViewPublisher& views_;
+  NotificationService& notifications_;
+  const plugins::ResolverRegistry& resolvers_;
+  std::optional<MigrationDriver> migration_driver_;  // Present once the node is in a cluster.
+  Timer migration_timer_{context_.workers.main_loop(), [this] { tick_key_migration(); }};
+};
+
+}  // namespace kindred

@@ -1,0 +1,280 @@
+#include "server/node/cluster/membership_host.h"
+
+#include <algorithm>
+#include <optional>
+#include <string>
+
+#include "protocol/peer/membership/message_codec.h"
+#include "protocol/peer/membership/node_record_codec.h"
+
+namespace kindred {
+namespace {
+
+constexpr uint64_t kLinkSweepUs = 10'000'000;
+
+}  // namespace
+
+void MembershipHost::start(NodeRecord record) {
+  // Until a worker has reported its progress, assume that its partition transfers to and from other
+  // nodes are unfinished.
+  worker_progress_.assign(context_.workers.size(), MemberProgress{0, {}, true});
+  membership_.set_progress(worker_progress_.front(), local_time());
+  membership_.start(std::move(record), local_time());
+  after_step();
+}
+
+bool MembershipHost::receive(const Address& from, std::string_view payload) {
+  const std::optional<MembershipMessage> message = decode_membership(payload);
+  if (!message) {
+    return false;
+  }
+  if (std::holds_alternative<Gossip>(*message)) {
+    gossip_.received(kFrameHeaderBytes + payload.size());
+  }
+  membership_.receive(from, *message, local_time());
+  after_step();
+  return true;
+}
+
+void MembershipHost::link_changed(const Address& address, bool is_up) {
+  link_changes_.emplace_back(address, is_up);
+  timer_.start(0);
+}
+
+void MembershipHost::apply_config() {
+  membership_.set_read_quorum(context_.config->read_quorum, local_time());
+  after_step();
+}
+
+void MembershipHost::change_ring(const RingRequest& request, ChangeDone done) {
+  const ChangeToken token = register_change(std::move(done));
+  const auto stage = [&](ChangeKind kind) {
+    RingChange change;
+    change.kind = kind;
+    change.node = request.node;
+    change.replacement = request.replacement;
+    change.now = request.now;
+    change.force = request.force;
+    membership_.changes().request_change(token, change, local_time());
+  };
+  switch (request.kind) {
+    case RingRequest::kCommit:
+      membership_.changes().commit_staged(token, local_time());
+      break;
+    case RingRequest::kClear:
+      membership_.changes().clear_staged(token, local_time());
+      break;
+    case RingRequest::kJoin:
+      stage(ChangeKind::kJoin);
+      break;
+    case RingRequest::kLeave:
+      stage(ChangeKind::kLeave);
+      break;
+    case RingRequest::kRemove:
+      stage(ChangeKind::kRemove);
+      break;
+    case RingRequest::kReplace:
+      stage(ChangeKind::kReplace);
+      break;
+  }
+  after_step();
+}
+
+void MembershipHost::edit_cluster_config(ChangeRequests::ConfigEdit edit, ChangeDone done) {
+  membership_.changes().request_edit(register_change(std::move(done)), std::move(edit),
+                                     local_time());
+  after_step();
+}
+
+void MembershipHost::flush(Requester requester, DatabaseSet databases) {
+  const FlushToken token = register_change([this, requester](std::string_view error, uint64_t) {
+    context_.workers.reply_status(requester, error);
+  });
+  membership_.request_flush(token, local_time(), databases);
+  after_step();
+}
+
+void MembershipHost::clear_gossip(Requester requester) {
+  membership_.clear_gossip();
+  after_step();
+  context_.log.notice("Cleared the gossip state of all members");
+  context_.workers.reply_status(requester, "");
+}
+
+void MembershipHost::replicas_changed() {
+  if (!context_.state.has_failed) {
+    after_step();
+  }
+}
+
+// Records one worker's progress in transferring partitions, and reports the combined progress to
+// Membership. The node has finished only when all of its workers have.
+void MembershipHost::report_replica_progress(uint8_t worker, MemberProgress progress) {
+  worker_progress_[worker] = std::move(progress);
+  MemberProgress sum = worker_progress_.front();
+  for (size_t i = 1; i < worker_progress_.size(); ++i) {
+    const MemberProgress& each = worker_progress_[i];
+    sum.epoch = std::min(sum.epoch, each.epoch);
+    sum.not_bootstrapped.insert(sum.not_bootstrapped.end(), each.not_bootstrapped.begin(),
+                                each.not_bootstrapped.end());
+    sum.is_handing_off |= each.is_handing_off;
+  }
+  std::sort(sum.not_bootstrapped.begin(), sum.not_bootstrapped.end());
+  if (!context_.state.has_failed) {
+    membership_.set_progress(std::move(sum), local_time());
+    timer_.start(0);
+  }
+}
+
+void MembershipHost::fetch_config_from(NodeId holder) {
+  if (!context_.state.has_failed) {
+    membership_.fetch_config_from(holder, local_time());
+  }
+}
+
+Address MembershipHost::announced(uint16_t announce_port, uint16_t port) const {
+  return {context_.config->announce_host.empty() ? context_.config->bind.front()
+                                                 : context_.config->announce_host,
+          announce_port != 0 ? announce_port : port};
+}
+
+MembershipConfig MembershipHost::membership_config() const {
+  MembershipConfig config;
+  config.name = context_.config->node_name;
+  config.client_address = announced(context_.config->announce_port, context_.config->client_port());
+  config.peer_address =
+      announced(context_.config->announce_peer_port, context_.config->effective_peer_port());
+  config.zone = context_.config->zone;
+  config.weight = context_.config->weight;
+  for (const SeedAddress& seed : context_.config->seeds) {
+    config.seeds.push_back({seed.host, seed.port});
+  }
+  config.partition_count = context_.config->ring_partitions;
+  config.replicas = context_.config->replicas;
+  config.read_quorum = context_.config->read_quorum;
+  config.request_timeout_ms = context_.config->request_timeout_ms;
+  config.auto_join = context_.config->auto_join;
+  for (const Keyspace& keyspace : context_.config->keyspaces) {
+    static_cast<void>(put_keyspace(config.keyspaces, keyspace));
+  }
+  return config;
+}
+
+void MembershipHost::update_hello() {
+  channel_.links().set_hello(
+      {membership_.self(),
+       announced(context_.config->announce_peer_port, context_.config->effective_peer_port())});
+}
+
+ChangeToken MembershipHost::register_change(ChangeDone done) {
+  pending_changes_[++last_token_] = std::move(done);
+  return last_token_;
+}
+
+void MembershipHost::tick() {
+  membership_.tick(local_time());
+  after_step();
+}
+
+// Runs after each call into the Membership state machine. It passes queued link events to
+// Membership, publishes the new state and schedules the next tick.
+void MembershipHost::after_step() {
+  while (!link_changes_.empty()) {
+    for (const auto& [address, is_up] : std::exchange(link_changes_, {})) {
+      if (is_up) {
+        membership_.link_up(address, local_time());
+      } else {
+        membership_.link_down(address, local_time());
+      }
+    }
+  }
+  if (context_.state.has_failed) {
+    return;
+  }
+  if (channel_.self_id() == 0 && membership_.self() != 0) {
+    update_hello();
+  }
+  const ClockSetting& clock = membership_.clock_setting();
+  context_.shared.clock_offset_ms.store(clock.offset_ms, std::memory_order_relaxed);
+  context_.shared.clock_base_ms.store(clock.base_ms, std::memory_order_relaxed);
+  context_.shared.clock_error_ms.store(membership_.clock_error_ms(), std::memory_order_relaxed);
+  if (channel_.cluster_config() != nullptr) {
+    listener_.membership_stepped();
+  }
+  const uint64_t now_us = Loop::mono_us();
+  gossip_.sample(now_us);
+  if (now_us > links_swept_us_ + kLinkSweepUs) {
+    links_swept_us_ = now_us;
+    channel_.links().forget_unused();
+  }
+  const uint64_t deadline_us = membership_.next_deadline_us();
+  if (deadline_us == Liveness::kNever) {
+    timer_.stop();
+  } else {
+    timer_.start(deadline_us > now_us ? (deadline_us - now_us) / 1000 + 1 : 0);
+  }
+}
+
+void MembershipHost::send(const Address& to, const MembershipMessage& message) {
+  std::string payload;
+  std::string frame;
+  encode_membership(message, &payload);
+  encode_frame(FrameKind::kMembership, {}, payload, &frame);
+  if (std::holds_alternative<Gossip>(message)) {
+    gossip_.sent(frame.size());
+  }
+  channel_.links().send(to, frame);
+}
+
+void MembershipHost::persist(const NodeRecord& record, PersistToken token) {
+  std::string bytes;
+  encode_node_record(record, &bytes);
+  record_writer_.save(std::move(bytes), [this, token] {
+    membership_.persisted(token, local_time());
+    after_step();
+  });
+}
+
+void MembershipHost::installed(std::shared_ptr<const ClusterConfig> cluster, NodeId self,
+                               bool replicas_bootstrapping) {
+  const auto before = channel_.cluster_config();
+  channel_.set_cluster(std::move(cluster), self);
+  update_hello();
+  listener_.cluster_changed(before.get(), replicas_bootstrapping);
+}
+
+// Finds the highest write timestamp on any worker and passes it to Membership. The query goes
+// through the workers' mailboxes, so each worker first installs any cluster configuration that was
+// sent to it earlier.
+void MembershipHost::collect_stamp(StampToken token) {
+  context_.workers.gather<Stamp>(
+      [](Worker& worker, const auto& answer) {
+        answer(worker.driver() != nullptr ? worker.driver()->shard().highest_stamp() : 0);
+      },
+      [this, token](const std::vector<Stamp>& stamps) {
+        membership_.stamp_collected(token, std::ranges::max(stamps), local_time());
+        after_step();
+      });
+}
+
+void MembershipHost::change_done(ChangeToken token, std::string_view error, uint64_t epoch) {
+  if (const auto pending = pending_changes_.extract(token)) {
+    pending.mapped()(error, epoch);
+  }
+}
+
+void MembershipHost::log(LogLevel level, std::string_view text) {
+  switch (level) {
+    case LogLevel::kDebug:
+      context_.log.debug(text);
+      break;
+    case LogLevel::kNotice:
+      context_.log.notice(text);
+      break;
+    case LogLevel::kWarning:
+      context_.log.warning(text);
+      break;
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,56 @@
+#pragma once
+
+#include <set>
+#include <string>
+#include <string_view>
+
+#include "server/node/catalog_service.h"
+#include "server/node/cluster/cluster_queries.h"
+#include "server/node/cluster/data_frame_router.h"
+#include "server/node/cluster/membership_host.h"
+#include "server/node/cluster/peer_channel.h"
+#include "server/node/cluster/view_publisher.h"
+#include "server/node/node_context.h"
+#include "server/node/notification_service.h"
+
+namespace kindred {
+
+/// Passes each frame and event from the peer links to the part of the node that handles it.
+class PeerDispatcher final : public PeerLinkEvents {
+ public:
+  struct Receivers {
+    DataFrameRouter& data;
+    MembershipHost& membership;
+    ViewPublisher& views;
+    ClusterQueries& queries;
+    NotificationService& notifications;
+    CatalogService& catalog;
+  };
+
+  PeerDispatcher(const NodeContext& context, PeerChannel& channel, const Receivers& receivers)
+      : context_(context), channel_(channel), receivers_(receivers) {}
+
+ private:
+  bool frame_arrived(const LinkHello& from, const Frame& frame) override;
+  bool large_frame_arrived(const LinkHello& from, const Frame& frame,
+                           const boost::intrusive_ptr<ByteBlock>& assembled) override;
+  void frame_rejected(const std::string& from, std::string_view why) override;
+  void link_up(const Address& to) override { receivers_.membership.link_changed(to, true); }
+  void link_down(const Address& to) override { receivers_.membership.link_changed(to, false); }
+  void note_key_progress(uint64_t key_hash) override { channel_.note_key_progress(key_hash); }
+  void note_frame_progress(MessageId id) override {
+    context_.shared.transfers.record(id, Loop::mono_us());
+  }
+  uint64_t large_pause_ms(size_t bytes) override {
+    return context_.shared.large_value_throttle.pause_ms(bytes, Loop::mono_us());
+  }
+
+  void receive_control(const LinkHello& from, const ControlMessage& message);
+
+  const NodeContext& context_;
+  PeerChannel& channel_;
+  const Receivers receivers_;
+  std::set<NodeId> known_peers_;  // The peers that have sent a frame since this node started.
+};
+
+}  // namespace kindred

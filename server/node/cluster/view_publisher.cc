@@ -1,0 +1,147 @@
+#include "server/node/cluster/view_publisher.h"
+
+#include <algorithm>
+#include <span>
+#include <string>
+#include <utility>
+
+#include "protocol/peer/control/peer_messages.h"
+
+namespace kindred {
+namespace {
+
+// A peer counts as drained (RING DRAIN) for this long after it last announced that state.
+constexpr uint64_t kDrainNoticeUs = 4 * Membership::kHeartbeatUs;
+
+}  // namespace
+
+std::shared_ptr<const ClusterView> ViewPublisher::reset() {
+  members_of_view_.reset();
+  view_ = std::make_shared<const ClusterView>(
+      ClusterView{channel_.cluster_config(), channel_.self_id(), {}, context_.state.is_ready});
+  return view_;
+}
+
+void ViewPublisher::refresh() {
+  std::vector<MemberStatus> statuses = {{.id = channel_.self_id(),
+                                         .up = true,
+                                         .word = SwimState::kAlive,
+                                         .incarnation = membership_.incarnation()}};
+  for (const MemberView& member : membership_.others()) {
+    statuses.push_back({.id = member.id,
+                        .up = member.is_up,
+                        .ping_sent_ms = static_cast<int64_t>(member.ping_sent_ms),
+                        .pong_received_ms = static_cast<int64_t>(member.pong_received_ms),
+                        .answered_ms = member.answered_us / 1000,
+                        .word = member.gossip.state,
+                        .incarnation = member.gossip.incarnation,
+                        .phi = member.phi});
+  }
+  context_.shared.set_member_statuses(std::move(statuses));
+
+  // Building the view iterates over all partitions, so skip it if its inputs are unchanged, as they
+  // usually are.
+  LiveMembers members = live_members();
+  if (members_of_view_ == members && view_->cluster_config == channel_.cluster_config() &&
+      view_->ready == context_.state.is_ready) {
+    return;
+  }
+  ClusterView view{channel_.cluster_config(), channel_.self_id(), first_live_holders(members),
+                   context_.state.is_ready};
+  members_of_view_ = std::move(members);
+  if (view.cluster_config == view_->cluster_config && view.ready == view_->ready &&
+      view.first_live_holders == view_->first_live_holders) {
+    return;
+  }
+  view_ = std::make_shared<const ClusterView>(std::move(view));
+  context_.workers.run_on_all([shown = view_](Worker& worker) { worker.set_view(shown); });
+}
+
+ViewPublisher::LiveMembers ViewPublisher::live_members() const {
+  LiveMembers members;
+  members.live.push_back(channel_.self_id());
+  if (context_.workers.all_replicas_bootstrapped() && !is_member_drained(channel_.self_id())) {
+    members.preferred.push_back(channel_.self_id());
+  }
+  for (const MemberView& member : membership_.others()) {
+    if (member.is_up) {
+      members.live.push_back(member.id);
+      if (member.is_bootstrapped && !is_member_drained(member.id)) {
+        members.preferred.push_back(member.id);
+      }
+    }
+  }
+  return members;
+}
+
+std::vector<NodeId> ViewPublisher::reachable_replicas(uint16_t partition) {
+  const LiveMembers members = live_members();
+  const std::span<const NodeId> owners = channel_.cluster_config()->serving_replicas(partition);
+  std::vector<NodeId> reachable;
+  for (const std::vector<NodeId>* wanted : {&members.preferred, &members.live}) {
+    for (const NodeId owner : owners) {
+      const bool is_new = std::find(reachable.begin(), reachable.end(), owner) == reachable.end();
+      if (is_new && std::find(wanted->begin(), wanted->end(), owner) != wanted->end()) {
+        reachable.push_back(owner);
+      }
+    }
+  }
+  return reachable;
+}
+
+void ViewPublisher::drain(Requester requester) {
+  is_drained_ = true;
+  context_.workers.post_to_all([](Worker& worker) {
+    if (worker.driver() != nullptr) {
+      worker.driver()->shard().yield();
+    }
+  });
+  announce_drain();
+  refresh();
+  context_.log.notice("Drained: other nodes will coordinate requests from now on");
+  context_.workers.reply_status(requester, "");
+}
+
+void ViewPublisher::announce_drain() {
+  const uint64_t now_us = Loop::mono_us();
+  if (!is_drained_ || now_us < drain_announced_us_ + kDrainNoticeUs / 4) {
+    return;
+  }
+  drain_announced_us_ = now_us;
+  const std::string frame = control_frame(channel_.origin(), DrainNotice{});
+  for (const NodeId peer : live_members().live) {
+    if (peer != channel_.self_id()) {
+      channel_.send_frame(peer, frame);
+    }
+  }
+}
+
+void ViewPublisher::receive_drain_notice(NodeId member) {
+  drained_until_us_[member] = Loop::mono_us() + kDrainNoticeUs;
+  refresh();
+}
+
+std::vector<NodeId> ViewPublisher::first_live_holders(const LiveMembers& members) const {
+  const auto first_of = [](std::span<const NodeId> owners, const std::vector<NodeId>& among) {
+    const auto found = std::find_first_of(owners.begin(), owners.end(), among.begin(), among.end());
+    return found == owners.end() ? NodeId{0} : *found;
+  };
+  const auto cluster = channel_.cluster_config();
+  const Ring& ring = cluster->ring;
+  std::vector<NodeId> holders(ring.partition_count());
+  for (uint32_t partition = 0; partition < ring.partition_count(); ++partition) {
+    const std::span<const NodeId> owners = cluster->serving_replicas(partition);
+    const NodeId preferred = first_of(owners, members.preferred);
+    holders[partition] = preferred != 0 ? preferred : first_of(owners, members.live);
+  }
+  return holders;
+}
+
+bool ViewPublisher::is_member_drained(NodeId member) const {
+  const auto found = drained_until_us_.find(member);
+  return member == channel_.self_id()
+             ? is_drained_
+             : found != drained_until_us_.end() && found->second > Loop::mono_us();
+}
+
+}  // namespace kindred

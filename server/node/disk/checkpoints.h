@@ -1,0 +1,68 @@
+#pragma once
+
+#include <atomic>
+#include <functional>
+#include <optional>
+#include <string>
+#include <utility>
+
+#include "server/io/background_thread.h"
+#include "server/log/log.h"
+#include "server/metrics/metrics.h"
+#include "server/node/disk/storage_lifecycle.h"
+#include "server/node/task_runner.h"
+
+namespace kindred {
+
+/// Writes checkpoints of this node's data, for SAVE, BGSAVE and RING BACKUP.
+class Checkpoints {
+ public:
+  /// Receives an error, or an empty string on success.
+  using Done = std::function<void(const std::string& error)>;
+  struct Sources {
+    /// Calls its argument once all pending writes have reached the engines.
+    std::function<void(const std::function<void()>&)> after_pending_writes;
+    // These return the contents of the files that accompany the engines' data.
+    std::function<std::string()> node_record;
+    std::function<std::string()> libraries_file;
+    std::function<std::string()> scripts_file;  // Called on the checkpoint thread.
+  };
+
+  /// The time that LASTSAVE returns is published in `last_save_s`.
+  Checkpoints(const StorageLifecycle& storage, Sources sources, std::atomic<uint64_t>& last_save_s,
+              TaskRunner& tasks, Log& log)
+      : storage_(storage),
+        sources_(std::move(sources)),
+        last_save_s_(last_save_s),
+        tasks_(tasks),
+        log_(log) {
+    note_saved();
+  }
+
+  void start_thread() { thread_.emplace(); }
+  /// Waits for the queued checkpoints and ends the thread.
+  void stop_thread() { thread_.reset(); }
+
+  /// Returns why the engine cannot make checkpoints, or an empty string if it can.
+  std::string why_unsupported() const;
+  /// Creates the directory `target` with a checkpoint of all writes acknowledged so far.
+  void create(const std::string& target, const Done& done);
+  /// Implements SAVE and BGSAVE, which keep only their latest checkpoint.
+  void save(bool in_background, const Done& answer);
+  const SaveMetrics& metrics() const { return saves_; }
+
+ private:
+  void write_checkpoint(const std::string& target, const Done& done);
+  void note_saved();
+  void save_done(const std::string& target, const std::string& error);
+
+  const StorageLifecycle& storage_;
+  Sources sources_;
+  std::atomic<uint64_t>& last_save_s_;
+  TaskRunner& tasks_;
+  Log& log_;
+  SaveMetrics saves_;
+  std::optional<BackgroundThread> thread_;  // Checkpoints are slow, so they have their own thread.
+};
+
+}  // namespace kindred

@@ -1,0 +1,50 @@
+#pragma once
+
+#include <deque>
+#include <functional>
+#include <string>
+#include <utility>
+
+#include "server/io/loop.h"
+#include "server/log/log.h"
+#include "server/node/task_runner.h"
+
+namespace kindred {
+
+/// Saves successive versions of the node record (the node's identity and membership state) in
+/// order, on the background thread. A failed write is retried until it succeeds, because the disk
+/// may recover.
+class NodeRecordWriter {
+ public:
+  /// Replaces the file. Returns an error message, or an empty string on success.
+  using WriteFile = std::function<std::string(const std::string& bytes)>;
+
+  NodeRecordWriter(Loop& loop, TaskRunner& tasks, Log& log, WriteFile write_file)
+      : tasks_(tasks),
+        log_(log),
+        write_file_(std::move(write_file)),
+        retry_timer_(loop, [this] { write_oldest(); }) {}
+
+  /// Queues an encoded record, and calls `done` on the main thread once it is on disk.
+  void save(std::string bytes, std::function<void()> done);
+
+ private:
+  static constexpr uint64_t kRetryMs = 200;
+
+  struct Pending {
+    std::string bytes;
+    std::function<void()> done;
+  };
+
+  void write_oldest();
+  void write_done(const std::string& error);
+
+  TaskRunner& tasks_;
+  Log& log_;
+  const WriteFile write_file_;
+  std::deque<Pending> queue_;  // The first entry is being written.
+  Timer retry_timer_;
+  bool is_failing_ = false;
+};
+
+}  // namespace kindred

@@ -1,0 +1,121 @@
+#include "server/node/listeners.h"
+
+#include <functional>
+#include <string_view>
+#include <utility>
+
+namespace kindred {
+namespace {
+
+constexpr std::string_view kTooManyClients = "-ERR max number of clients reached\r\n";
+constexpr std::string_view kProtected =
+    "-DENIED Kindred is running in protected mode because protected mode is enabled and no "
+    "password is set for the default user. In this mode connections are only accepted from the "
+    "loopback interface. If you want to connect from external computers you may adopt one of the "
+    "following solutions: 1) Disable protected mode by sending the command 'CONFIG SET "
+    "protected-mode no' from the loopback interface by connecting from the same host the server "
+    "is running, however MAKE SURE it is not publicly accessible from internet if you do so. 2) "
+    "Set the protected-mode option to 'no' in the configuration file, and restart the server. 3) "
+    "Set up an authentication password for the default user. NOTE: You only need to do one of the "
+    "above things in order for the server to start accepting connections from the outside.\r\n";
+
+TlsFiles::PeerVerification peer_verification(TlsClients clients) {
+  switch (clients) {
+    case TlsClients::kNo:
+      return TlsFiles::PeerVerification::kNeedsNoCertificate;
+    case TlsClients::kOptional:
+      return TlsFiles::PeerVerification::kMayHaveCertificate;
+    case TlsClients::kYes:
+      break;
+  }
+  return TlsFiles::PeerVerification::kNeedsCertificate;
+}
+
+}  // namespace
+
+std::string Listeners::listen() {
+  Loop& loop = context_.workers.main_loop();
+  std::string error = load_tls(*context_.config);
+  const auto open = [&](const std::string& host, uint16_t port, std::function<void(int)> serve) {
+    if (error.empty() && port != 0) {
+      listeners_.push_back(TcpListener::open(loop, {host, port}, std::move(serve), &error));
+    }
+  };
+  for (const std::string& host : context_.config->bind) {
+    open(host, context_.config->port, [this](int socket) { accept(socket, false); });
+    open(host, context_.config->tls_port, [this](int socket) { accept(socket, true); });
+    open(host, context_.config->effective_peer_port(),
+         [this](int socket) { channel_.links().serve(socket); });
+  }
+  return error;
+}
+
+std::string Listeners::load_tls(const Config& config) {
+  if (!config.uses_tls()) {
+    return "";
+  }
+  TlsFiles files;
+  files.certificate = config.tls_cert_file;
+  files.key = config.tls_key_file;
+  files.key_password = config.tls_key_file_pass;
+  files.authorities = config.tls_ca_cert_file;
+  files.authorities_folder = config.tls_ca_cert_dir;
+  const bool asks_for_certificates = config.tls_peers || config.tls_auth_clients != TlsClients::kNo;
+  if (asks_for_certificates && files.authorities.empty() && files.authorities_folder.empty()) {
+    return "tls-ca-cert-file or tls-ca-cert-dir must be given with tls-peers, and with tls-port "
+           "unless tls-auth-clients is 'no'";
+  }
+  std::string error;
+  std::shared_ptr<const TlsContext> for_peers;
+  if (config.tls_peers) {
+    for_peers = TlsContext::load(files, &error);
+  }
+  std::shared_ptr<const TlsContext> for_clients;
+  if (error.empty() && config.tls_port != 0) {
+    files.peer_verification = peer_verification(config.tls_auth_clients);
+    for_clients = TlsContext::load(files, &error);
+  }
+  if (error.empty()) {
+    client_tls_ = std::move(for_clients);
+    channel_.links().set_tls(std::move(for_peers));
+  }
+  return error;
+}
+
+void Listeners::reload_tls() {
+  const std::string error = load_tls(*context_.config);
+  if (!error.empty()) {
+    context_.log.warning("Could not reload the TLS certificates; keeping the previous ones: " +
+                         error);
+  } else if (context_.config->uses_tls()) {
+    context_.log.notice("Reloaded the TLS certificates and keys");
+  }
+}
+
+bool Listeners::is_untrusted(int socket) const {
+  return context_.config->protected_mode && users_.current()->default_user().needs_no_password() &&
+         !is_loopback(peer_of(socket).host);
+}
+
+void Listeners::accept(int socket, bool with_tls) {
+  if (context_.shared.client_count.load(std::memory_order_relaxed) >= context_.config->maxclients) {
+    ++rejected_connections_;
+    refuse_socket(socket, kTooManyClients);
+    return;
+  }
+  if (is_untrusted(socket)) {
+    ++rejected_connections_;
+    refuse_socket(socket, kProtected);
+    return;
+  }
+  context_.shared.client_count.fetch_add(1, std::memory_order_relaxed);
+  Worker& worker = context_.workers[next_worker_++ % context_.workers.size()];
+  NewClient client{socket, with_tls ? client_tls_ : nullptr};
+  if (worker.index() == 0) {
+    worker.serve(client);
+  } else {
+    worker.mail().post(std::move(client));
+  }
+}
+
+}  // namespace kindred

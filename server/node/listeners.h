@@ -1,0 +1,43 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/node/cluster/peer_channel.h"
+#include "server/node/node_context.h"
+#include "server/node/user_directory.h"
+
+namespace kindred {
+
+/// Accepts connections on the client, TLS and peer ports, and assigns clients to workers in turn.
+class Listeners {
+ public:
+  Listeners(const NodeContext& context, PeerChannel& channel, const UserDirectory& users)
+      : context_(context), channel_(channel), users_(users) {}
+
+  /// Opens the ports. Returns an error message, or an empty string on success.
+  std::string listen();
+  void close() { listeners_.clear(); }
+  /// Loads the TLS files for new connections. Existing connections are unaffected. On failure,
+  /// returns an error and changes nothing.
+  std::string load_tls(const Config& config);
+  /// Loads the current TLS files again and logs the result.
+  void reload_tls();
+  /// Returns true if protected mode rejects the client: it is remote and no password is required.
+  bool is_untrusted(int socket) const;
+  uint64_t rejected_connections() const { return rejected_connections_; }
+
+ private:
+  void accept(int socket, bool with_tls);
+
+  const NodeContext& context_;
+  PeerChannel& channel_;
+  const UserDirectory& users_;
+  std::vector<std::unique_ptr<TcpListener>> listeners_;
+  std::shared_ptr<const TlsContext> client_tls_;  // Null unless tls-port is set.
+  uint64_t rejected_connections_ = 0;
+  size_t next_worker_ = 0;
+};
+
+}  // namespace kindred

@@ -1,0 +1,27 @@
+#pragma once
+
+#include <memory>
+
+#include "server/node/task_runner.h"
+#include "server/worker/worker_pool.h"
+
+namespace kindred {
+
+/// The progress of a node through startup and shutdown.
+struct RunState {
+  bool is_ready = false;  // True once the stored records are scanned and the cluster time is known.
+  bool is_stopping = false;
+  bool has_failed = false;  // True after a fatal error.
+};
+
+/// The facilities that most parts of a node use. The parts run on the main thread.
+struct NodeContext {
+  const std::shared_ptr<const Config>& config;  // Follows CONFIG SET.
+  const RunState& state;
+  Log& log;
+  NodeShared& shared;
+  WorkerPool& workers;
+  TaskRunner& tasks;
+};
+
+}  // namespace kindred

@@ -1,0 +1,58 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "server/admin/admin_server.h"
+#include "server/metrics/process_metrics.h"
+#include "server/node/catalog_service.h"
+#include "server/node/cluster/membership_host.h"
+#include "server/node/cluster/peer_channel.h"
+#include "server/node/disk/checkpoints.h"
+#include "server/node/disk/storage_lifecycle.h"
+#include "server/node/listeners.h"
+#include "server/node/node_context.h"
+#include "server/node/user_directory.h"
+
+namespace kindred {
+
+/// Reports the node's state through INFO and the HTTP admin pages.
+class NodeStatus {
+ public:
+  struct Sources {
+    std::string version;
+    uint64_t started_us;
+    const MembershipHost& membership;
+    const StorageLifecycle& storage;
+    const Checkpoints& checkpoints;
+    const Listeners& listeners;
+    const UserDirectory& users;
+    CatalogService& catalog;
+    std::function<std::string()> why_not_ready;  // Returns an empty string if the node is ready.
+  };
+
+  NodeStatus(const NodeContext& context, PeerChannel& channel, const Sources& sources)
+      : context_(context), channel_(channel), sources_(sources) {}
+
+  /// Opens admin-port if it is set. Returns an error message, or an empty string on success.
+  std::string open_admin();
+  void report_info(Requester requester, std::vector<std::string> sections);
+  void record_startup_memory() { startup_bytes_ = process_metrics().used_bytes; }
+  void add_damaged_records(uint64_t count) { inventory_damaged_ += count; }
+
+ private:
+  void answer_admin(AdminPage page, const AdminServer::Respond& respond);
+  std::string ring_status(const RingMetrics& sum) const;
+  NodeMetrics snapshot(const WorkerMetrics& sum) const;
+
+  const NodeContext& context_;
+  PeerChannel& channel_;
+  const Sources sources_;
+  std::unique_ptr<AdminServer> admin_;  // Null unless admin-port is set.
+  uint64_t startup_bytes_ = 0;
+  uint64_t inventory_damaged_ = 0;  // The number of damaged records found at startup.
+};
+
+}  // namespace kindred

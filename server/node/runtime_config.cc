@@ -1,0 +1,167 @@
+#include "server/node/runtime_config.h"
+
+#include <algorithm>
+#include <cerrno>
+#include <cstring>
+#include <fstream>
+#include <sstream>
+#include <string_view>
+
+#include "protocol/command/keyspace_events.h"
+#include "protocol/resp/ascii.h"
+#include "server/config/directives.h"
+#include "server/config/rewrite.h"
+#include "server/node/disk/backup_files.h"
+#include "server/worker/settings.h"
+
+namespace kindred {
+namespace {
+
+/// Rewrites the configuration file. Returns an error reply, or an empty string on success. May be
+/// called from any thread.
+std::string rewrite_file(const Config& config) {
+  constexpr std::string_view kFailed = "ERR Rewriting config file: ";
+  const std::string& path = config.config_file;
+  std::ifstream stream(path, std::ios::binary);
+  std::ostringstream text;
+  // An empty file sets failbit, which is not an error here.
+  if (!stream || (!(text << stream.rdbuf()) && stream.bad())) {
+    return std::string(kFailed) + std::strerror(errno);
+  }
+  std::string rewritten;
+  const std::string wrong = rewrite_config(path, text.str(), config, &rewritten);
+  const std::string error = wrong.empty() ? replace_file(path, rewritten) : wrong;
+  return error.empty() ? "" : std::string(kFailed) + error;
+}
+
+bool has_setting(const RuntimeConfig::Settings& settings, std::string_view name) {
+  return std::ranges::any_of(
+      settings, [name](const auto& setting) { return lower_case(setting.first) == name; });
+}
+
+std::string set_failure(const std::string& directive, const std::string& reason) {
+  return "ERR CONFIG SET failed (possibly related to argument '" + directive + "') - " + reason;
+}
+
+}  // namespace
+
+void RuntimeConfig::set(Requester requester, Settings settings) {
+  Config changed = *config_;
+  std::string error = set_at_runtime(changed, settings);
+  const Durability durability =
+      effective_durability(changed.durability, parts_.storage.capabilities());
+  const bool weakens_durability = durability < parts_.storage.least_durability();
+  if (error.empty()) {
+    error = find_conflict(settings, weakens_durability);
+  }
+  if (error.empty() && weakens_durability) {
+    return record_durability(requester, std::move(settings), durability);
+  }
+  if (error.empty()) {
+    error = update_tls(settings, changed);
+  }
+  if (!error.empty()) {
+    return context_.workers.reply_status(requester, error);
+  }
+  config_ = std::make_shared<const Config>(std::move(changed));
+  apply(requester, settings);
+}
+
+void RuntimeConfig::rewrite(Requester requester) {
+  if (config_->config_file.empty()) {
+    return context_.workers.reply_status(requester,
+                                         "ERR The server is running without a config file");
+  }
+  context_.tasks.run_in_background([this, requester, config = config_] {
+    const std::string error = rewrite_file(*config);
+    context_.tasks.run_on_main([this, requester, error] {
+      if (error.empty()) {
+        context_.log.notice("CONFIG REWRITE executed with success.");
+      } else {
+        context_.log.warning("CONFIG REWRITE failed: " + error);
+      }
+      context_.workers.reply_status(requester, error);
+    });
+  });
+}
+
+void RuntimeConfig::adopt_event_classes(uint32_t classes) {
+  if (classes == config_->notify_events) {
+    return;
+  }
+  context_.log.notice("notify-keyspace-events is '" + event_classes_text(classes) +
+                      "' now, as it was set at another node");
+  auto changed = std::make_shared<Config>(*config_);
+  changed->notify_events = classes;
+  config_ = std::move(changed);
+  publish();
+}
+
+std::string RuntimeConfig::find_conflict(const Settings& settings, bool weakens_durability) const {
+  const auto cluster = parts_.channel.cluster_config();
+  if (has_setting(settings, "requirepass") && cluster != nullptr &&
+      std::ranges::count(cluster->users, kDefaultUser, &CommittedUser::name) != 0) {
+    return set_failure(
+        "requirepass",
+        "requirepass no longer applies, because ACL SETUSER or ACL LOAD has defined the default "
+        "user for the whole cluster; change the password with ACL SETUSER default");
+  }
+  if (weakens_durability && parts_.storage.are_writes_held()) {
+    return set_failure("durability", "the disk is not writable");
+  }
+  return "";
+}
+
+// Handles a CONFIG SET that weakens `durability`: saves the new level in the boot file, and only
+// then applies the settings. After a crash, that file tells the node whether acknowledged writes
+// may have been lost, so it must be updated before any write uses the weaker level.
+void RuntimeConfig::record_durability(Requester requester, Settings settings,
+                                      Durability durability) {
+  context_.tasks.run_in_background([this, requester, wanted = std::move(settings), durability,
+                                    record = parts_.storage.prepare_durability(durability)] {
+    const std::string error = parts_.storage.directory().write(kBootFile, record);
+    context_.tasks.run_on_main([this, requester, wanted, durability, error] {
+      if (error.empty()) {
+        parts_.storage.commit_durability(durability);
+        parts_.monitor.schedule_reopen_if_unsynced();
+        set(requester, wanted);
+        return;
+      }
+      context_.workers.reply_status(requester, set_failure("durability", error));
+    });
+  });
+}
+
+std::string RuntimeConfig::update_tls(const Settings& settings, const Config& changed) {
+  const auto tls = std::ranges::find_if(
+      settings, [](const auto& setting) { return lower_case(setting.first).starts_with("tls-"); });
+  const std::string error = tls != settings.end() ? parts_.listeners.load_tls(changed) : "";
+  return error.empty() ? ""
+                       : set_failure(tls->first, "Unable to update TLS configuration: " + error);
+}
+
+void RuntimeConfig::apply(Requester requester, const Settings& settings) {
+  context_.log.set_level(config_->loglevel);
+  parts_.access_log.set_entries_max(config_->acllog_max_len);
+  parts_.membership.apply_config();
+  publish();
+  if (has_setting(settings, "requirepass")) {
+    parts_.users.apply_requirepass();
+  }
+  const bool sets_events = has_setting(settings, "notify-keyspace-events");
+  parts_.notifications.set_config(*config_, sets_events);
+  if (!sets_events) {
+    return context_.workers.reply_status(requester, "");
+  }
+  // This setting applies to the whole cluster. Reply only after an empty query has made a round
+  // trip to every node, because the nodes have then received the new value too.
+  parts_.notifications.poll(PollQuery{}, [this, requester](const Tally&, bool) {
+    context_.workers.reply_status(requester, "");
+  });
+}
+
+void RuntimeConfig::publish() {
+  context_.workers.post_to_all([config = config_](Worker& worker) { worker.set_config(config); });
+}
+
+}  // namespace kindred

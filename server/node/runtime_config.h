@@ -1,0 +1,60 @@
+#pragma once
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "server/node/cluster/control_channel.h"
+#include "server/node/cluster/membership_host.h"
+#include "server/node/disk/storage_lifecycle.h"
+#include "server/node/disk/storage_monitor.h"
+#include "server/node/listeners.h"
+#include "server/node/node_context.h"
+#include "server/node/notification_service.h"
+#include "server/node/user_directory.h"
+
+namespace kindred {
+
+/// Changes the node's directives while it runs, for CONFIG SET and CONFIG REWRITE.
+class RuntimeConfig {
+ public:
+  using Settings = std::vector<std::pair<std::string, std::string>>;
+
+  /// The parts of the node that must validate or apply a change.
+  struct Parts {
+    ControlChannel& channel;
+    StorageLifecycle& storage;
+    StorageMonitor& monitor;
+    Listeners& listeners;
+    MembershipHost& membership;
+    UserDirectory& users;
+    AccessLog& access_log;
+    NotificationService& notifications;
+  };
+
+  RuntimeConfig(const NodeContext& context, std::shared_ptr<const Config>& config,
+                const Parts& parts)
+      : context_(context), config_(config), parts_(parts) {}
+
+  /// Applies either all the settings or none, and replies to the client.
+  void set(Requester requester, Settings settings);
+  void rewrite(Requester requester);
+  /// Applies a notify-keyspace-events value that was set on another node.
+  void adopt_event_classes(uint32_t classes);
+
+ private:
+  /// Returns an error reply if the node's current state rules out otherwise valid settings.
+  std::string find_conflict(const Settings& settings, bool weakens_durability) const;
+  void record_durability(Requester requester, Settings settings, Durability durability);
+  /// Reloads the certificates if a tls-* directive is set. Returns an error reply on failure.
+  std::string update_tls(const Settings& settings, const Config& changed);
+  void apply(Requester requester, const Settings& settings);
+  void publish();
+
+  const NodeContext& context_;
+  std::shared_ptr<const Config>& config_;
+  const Parts parts_;
+};
+
+}  // namespace kindred

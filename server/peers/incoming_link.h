@@ -1,0 +1,91 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <span>
+#include <string_view>
+
+#include "server/peers/link_context.h"
+#include "server/peers/outgoing_link.h"
+
+namespace kindred {
+
+class IncomingLink;
+
+/// The services that an IncomingLink needs from its owner.
+class IncomingLinkPorts {
+ public:
+  virtual ~IncomingLinkPorts() = default;
+  virtual void send(const Address& to, std::string_view frame) = 0;
+  /// Returns the link in the opposite direction, or null if there is none.
+  virtual OutgoingLink* find_link_to(const Address& to) = 0;
+  /// Requests periodic calls of IncomingLink::has_stalled().
+  virtual void watch_for_stalls() = 0;
+  virtual void destroy(const IncomingLink& link) = 0;
+};
+
+/// A link opened by another node. It only receives frames, except during the cluster-secret
+/// handshake.
+class IncomingLink final : public TcpHandler {
+ public:
+  IncomingLink(LinkContext& context, IncomingLinkPorts& ports)
+      : context_(context),
+        ports_(ports),
+        resume_timer_(context_.loop, [this] { connection_->start_reading(); }) {
+    set_cluster(context_.cluster_id);
+    reader_.set_payload_max(kHelloBytesMax);
+  }
+  bool adopt(int socket);
+  bool is_unidentified() const { return !is_identified_; }
+  uint64_t accepted_us() const { return accepted_us_; }
+  void set_cluster(ClusterId cluster_id);
+  std::span<char> read_buffer() override;
+  void received(size_t bytes) override;
+  /// Returns true if a partially received frame has stalled. It is called every
+  /// `LinkContext::kStallCheckMs` and counts calls instead of elapsed time, so that a pause of this
+  /// node is not blamed on the peer.
+  bool has_stalled();
+  bool has_partial_frame() const { return reader_.buffered_bytes() > 0; }
+  void close_stalled() { reject("timed out waiting for the rest of a frame"); }
+
+  // The TLS handshake is complete, so continue as on a plain connection.
+  void connected() override;
+  void drained() override {}
+  void closed(std::string_view reason) override;
+
+ private:
+  static constexpr size_t kReadBytes = 64 * 1024;
+  static constexpr size_t kHelloBytesMax = 1024;
+
+  /// Processes all complete frames. Returns false if the link was closed, which destroys this
+  /// object.
+  bool handle_frames();
+  bool handle_part(std::string_view part);
+  void offer_kept_parts();
+  bool handle_resume_offset(const Frame& frame);
+  void reject_for(FrameError error, std::string_view why);
+  bool send_challenge();
+  bool send_handshake(FrameKind kind, std::string_view payload);
+  /// Verifies the peer's proof of the cluster secret and replies with this node's proof.
+  bool authenticate(const Frame& frame);
+  bool handle_frame(const Frame& frame);
+  void reject(std::string_view why);
+  void close();
+
+  LinkContext& context_;
+  IncomingLinkPorts& ports_;
+  Timer resume_timer_;  // Resumes reading a large frame after other connections have been served.
+  std::unique_ptr<Connection> connection_;
+  FrameReader reader_;
+  PartReader large_;
+  LinkHello from_;
+  const uint64_t accepted_us_ = Loop::mono_us();
+  std::optional<LinkHandshake> handshake_;  // Present until the peer has authenticated.
+  bool is_authenticated_ = false;
+  bool is_identified_ = false;
+  /// The number of has_stalled() checks since the link last made progress. Progress means
+  /// completing a frame, or receiving more bytes of a frame whose length is already known.
+  uint64_t stalled_checks_ = 0;
+};
+
+}  // namespace kindred

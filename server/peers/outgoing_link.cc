@@ -1,0 +1,287 @@
+#include "server/peers/outgoing_link.h"
+
+#include <algorithm>
+
+#include "replication/atomic/progress_ids.h"
+#include "replication/core/op_table.h"
+#include "server/peers/large_value_throttle.h"
+#include "server/tls/tls_connection.h"
+
+namespace kindred {
+
+void OutgoingLink::send(std::string_view frame) {
+  if (!admit(frame.size(), queue_.size() - queue_sent_, LinkContext::kQueuedBytesMax,
+             is_essential(frame))) {
+    return;
+  }
+  if (up_ && queue_.empty() && !mac_) {
+    frame.remove_prefix(connection_->send(frame));
+  }
+  const bool is_first = queue_.empty();
+  append(frame);
+  if (mac_ && is_first) {
+    drained();
+  }
+}
+
+void OutgoingLink::send_large(LargeFrame frame) {
+  if (admit(frame.size(), large_.waiting_bytes(), LinkContext::kLargeBytesMax,
+            /*ignores_limit=*/false)) {
+    large_.push(std::move(frame));
+    drained();
+  }
+}
+
+void OutgoingLink::drop_large() {
+  if (!large_.empty()) {
+    large_.clear();
+    fail();  // Reset the link, because the peer may have received part of a dropped frame.
+  }
+}
+
+void OutgoingLink::reconnect_now() {
+  if (connection_ == nullptr) {
+    pause_ms_ = kFirstPauseMs;
+    redial_.stop();
+    dial();
+  }
+}
+
+void OutgoingLink::connected() {
+  if (context_.secret.empty()) {
+    begin();
+    return;
+  }
+  handshake_.emplace(context_.secret);
+  reader_.emplace(LinkHandshake::kPayloadBytesMax);
+  connect_timer_.start(kHandshakeMsMax);
+}
+
+std::span<char> OutgoingLink::read_buffer() {
+  return reader_ ? reader_->writable(LinkContext::kHandshakeReadBytes)
+                 : std::span<char>(unexpected_);
+}
+
+void OutgoingLink::received(size_t bytes) {
+  if (!reader_) {
+    fail_authentication("the peer requires a cluster-secret, but this node has none");
+    return;
+  }
+  reader_->commit(bytes);
+  Frame frame;
+  FrameStatus status = FrameStatus::kFrame;
+  while ((status = reader_->next(&frame)) == FrameStatus::kFrame) {
+    if (!handle_handshake_frame(frame)) {
+      fail_authentication("the peer has a different cluster-secret, or none");
+      return;
+    }
+  }
+  if (status == FrameStatus::kError) {
+    fail_authentication(reader_->error_text());
+  }
+}
+
+void OutgoingLink::drained() {
+  if (connection_ == nullptr || !up_) {
+    return;
+  }
+  for (int parts = 0; up_; ++parts) {
+    while (queue_sent_ < queue_.size()) {
+      const size_t taken = connection_->send(std::string_view(queue_).substr(queue_sent_));
+      if (taken == 0) {
+        return;
+      }
+      queue_sent_ += taken;
+      progress_us_ = Loop::mono_us();
+    }
+    clear_queue();
+    if (large_.empty() || resume_timer_.active()) {
+      return;
+    }
+    if (parts == kPartsPerIteration) {
+      return resume_timer_.start(0);
+    }
+    append_part();
+  }
+}
+
+void OutgoingLink::closed(std::string_view reason) {
+  if (reason.starts_with("TLS")) {
+    fail_authentication(reason);
+  } else if (reader_ && !up_) {
+    fail_authentication(
+        "the peer disconnected during authentication; check that the cluster-secret matches");
+  } else {
+    fail();
+  }
+}
+
+bool OutgoingLink::is_essential(std::string_view frame) {
+  constexpr size_t kEssentialBytesMax = 64 * 1024;
+  FrameHeader header;
+  return frame.size() <= kEssentialBytesMax &&
+         read_frame_header(frame, kFramePayloadBytesMax, &header) == FrameError::kNone &&
+         header.kind != FrameKind::kData && header.kind != FrameKind::kPublication;
+}
+
+bool OutgoingLink::admit(size_t bytes, size_t waiting, size_t waiting_max, bool ignores_limit) {
+  used_us_ = Loop::mono_us();
+  if (connection_ == nullptr) {
+    ++context_.metrics.frames_dropped;
+    return false;
+  }
+  if (queue_.size() == queue_sent_ && large_.empty()) {
+    progress_us_ = used_us_;
+  } else if (waiting != 0 && waiting + bytes > waiting_max && !ignores_limit) {
+    ++context_.metrics.frames_dropped;
+    if (used_us_ > progress_us_ + context_.stuck_us_max) {
+      fail();
+    }
+    return false;
+  }
+  ++context_.metrics.frames_sent;
+  context_.metrics.bytes_sent += bytes;
+  return true;
+}
+
+void OutgoingLink::dial() {
+  std::string error;
+  const SocketAddress remote{address_.host, address_.port};
+  if (context_.tls != nullptr) {
+    connection_ = TlsConnection::dial(context_.loop, context_.local_host, remote, *this,
+                                      *context_.tls, &error);
+  } else {
+    connection_ = TcpConnection::dial(context_.loop, context_.local_host, remote, *this, &error);
+  }
+  if (connection_ == nullptr) {
+    redial_later();
+  }
+}
+
+bool OutgoingLink::handle_handshake_frame(const Frame& frame) {
+  if (up_) {
+    return false;
+  }
+  if (frame.header.kind == FrameKind::kWelcome) {
+    if (!handshake_->accepts(frame.payload)) {
+      return false;
+    }
+    mac_.emplace(handshake_->frame_mac());
+    begin();
+    return true;
+  }
+  const auto answer =
+      frame.header.kind == FrameKind::kChallenge ? handshake_->answer(frame.payload) : std::nullopt;
+  if (!answer) {
+    return false;
+  }
+  std::string reply;
+  encode_frame(FrameKind::kAnswer, {}, *answer, &reply);
+  return connection_->send(reply) == reply.size();
+}
+
+void OutgoingLink::begin() {
+  up_ = true;
+  pause_ms_ = kFirstPauseMs;
+  connect_timer_.stop();
+  std::string gathered = context_.hello_frame + queue_;
+  queue_.clear();
+  for (std::string_view rest = gathered; !rest.empty();) {
+    FrameHeader header;
+    static_cast<void>(read_frame_header(rest, kFramePayloadBytesMax, &header));
+    const size_t size = kFrameHeaderBytes + header.payload_bytes;
+    append(rest.substr(0, size));
+    rest.remove_prefix(std::min(size, rest.size()));
+  }
+  if (!std::exchange(is_reconnecting_, false)) {
+    context_.events.link_up(address_);
+  }
+  drained();
+}
+
+void OutgoingLink::append_part() {
+  bool may_pause = true;
+  for (const LargeFrame& frame : large_.frames()) {
+    context_.events.note_frame_progress(frame.id);
+    context_.events.note_key_progress(frame.key_hash);
+    if (frame.size() >= LargeValueThrottle::kValueBytesMin) {
+      context_.events.note_key_progress(kVeryLargeProgressId);
+    }
+    may_pause = may_pause && frame.size() >= LargeValueThrottle::kValueBytesMin &&
+                TableId::kind_of(frame.id) != IdKind::kLog;
+  }
+  size_t bytes = kPartBytes / LargeValueThrottle::kChecksumCostDivisor;
+  if (large_.is_ready()) {
+    std::string part;
+    large_.next_part(&part,
+                     may_pause && is_throttled_ ? LargeValueThrottle::kChunkBytes : kPartBytes);
+    append(part);
+    bytes = part.size();
+  }
+  const uint64_t pause_ms = may_pause ? context_.events.large_pause_ms(bytes) : 0;
+  is_throttled_ = pause_ms != 0;
+  if (is_throttled_) {
+    resume_timer_.start(pause_ms);
+  }
+}
+
+void OutgoingLink::append(std::string_view frame) {
+  queue_.append(frame);
+  if (mac_) {
+    const FrameMac::Tag tag = mac_->next_tag(frame);
+    queue_.append(tag.data(), tag.size());
+  }
+}
+
+void OutgoingLink::on_connect_timeout() {
+  if (handshake_) {
+    fail_authentication("the peer did not complete the cluster-secret handshake in time");
+  } else {
+    fail();
+  }
+}
+
+void OutgoingLink::fail_authentication(std::string_view why) {
+  ++context_.metrics.unproven_links;
+  context_.log_rejection({address_.host, address_.port}, why);
+  fail();
+}
+
+void OutgoingLink::fail() {
+  const uint64_t now_us = Loop::mono_us();
+  const bool is_reconnecting = up_ && now_us > reconnected_us_ + kReconnectAgainUs;
+  connection_.reset();
+  connect_timer_.stop();
+  handshake_.reset();
+  mac_.reset();
+  reader_.reset();
+  up_ = false;
+  clear_queue();
+  is_reconnecting_ = is_reconnecting;
+  if (is_reconnecting) {
+    large_.restart_front();
+    reconnected_us_ = now_us;
+    connect_timer_.start(kReconnectMsMax);
+    dial();
+  } else {
+    large_.clear();
+    redial_later();
+    context_.events.link_down(address_);
+  }
+}
+
+void OutgoingLink::redial_later() {
+  context_.jitter = context_.jitter * 6364136223846793005ULL + 1442695040888963407ULL;
+  redial_.start(pause_ms_ / 2 + (context_.jitter >> 33) % (pause_ms_ / 2 + 1));
+  pause_ms_ = std::min(pause_ms_ * 2, kPauseMsMax);
+}
+
+void OutgoingLink::clear_queue() {
+  queue_sent_ = 0;
+  queue_.clear();
+  if (queue_.capacity() > LinkContext::kRetainedBytes) {
+    queue_.shrink_to_fit();
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,105 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <utility>
+
+#include "server/peers/link_context.h"
+#include "server/peers/part_queue.h"
+
+namespace kindred {
+
+/// A link opened by this node. It only sends frames, except during the cluster-secret handshake.
+class OutgoingLink final : public TcpHandler {
+ public:
+  OutgoingLink(LinkContext& context, Address address)
+      : context_(context),
+        address_(std::move(address)),
+        redial_(context_.loop, [this] { dial(); }),
+        resume_timer_(context_.loop, [this] { drained(); }),
+        connect_timer_(context_.loop, [this] { on_connect_timeout(); }) {
+    dial();
+  }
+  void send(std::string_view frame);
+  void send_large(LargeFrame frame);
+  void drop_large();
+  void skip_to(const ResumeOffset& offset) { large_.skip_to(offset); }
+  /// Reconnects without waiting for the backoff, because the peer is known to be up.
+  void reconnect_now();
+  bool is_unused(uint64_t now_us) const { return now_us > used_us_ + kUnusedUsMax; }
+  bool up() const { return up_; }
+  void connected() override;
+  std::span<char> read_buffer() override;
+  void received(size_t bytes) override;
+  void drained() override;
+  void closed(std::string_view reason) override;
+
+ private:
+  static constexpr uint64_t kFirstPauseMs = 50;
+  static constexpr uint64_t kPauseMsMax = 1000;
+  static constexpr uint64_t kUnusedUsMax = 10'000'000;
+  static constexpr uint64_t kHandshakeMsMax = 3000;
+  static constexpr uint64_t kReconnectMsMax = 250;
+  static constexpr uint64_t kReconnectAgainUs = 1'000'000;
+  /// The number of parts of a large frame that are sent before yielding to other work on the event
+  /// loop.
+  static constexpr int kPartsPerIteration = 4;
+
+  /// Returns true for small membership and control frames. They are rare and essential, so they are
+  /// sent even if the queue is full.
+  static bool is_essential(std::string_view frame);
+  /// Decides whether a frame can be queued and updates the metrics. Returns false if it must be
+  /// dropped. `waiting` is the number of bytes already in its queue.
+  bool admit(size_t bytes, size_t waiting, size_t waiting_max, bool ignores_limit);
+  void dial();
+  /// Processes one handshake frame. Returns false if the peer fails authentication.
+  bool handle_handshake_frame(const Frame& frame);
+  /// Marks the link as up, then sends the hello frame followed by the queued frames.
+  void begin();
+  /// Queues the next part of a large frame, and pauses afterwards if the frame is throttled. A
+  /// pause also delays the large frames queued behind it, so throttling applies only if all of them
+  /// are very large. It never applies while a replicated log entry is queued, because the
+  /// partition's other requests wait for that entry.
+  void append_part();
+  /// Queues a frame, followed by its authentication tag if a cluster secret is set.
+  void append(std::string_view frame);
+  void on_connect_timeout();
+  void fail_authentication(std::string_view why);
+  /// Handles a connection failure. A healthy peer also closes the link if it receives a corrupt
+  /// frame, so an established link is first reconnected immediately. It is reported as down only if
+  /// that attempt fails too, or if it breaks again within a second.
+  void fail();
+  void redial_later();
+  void clear_queue();
+
+  LinkContext& context_;
+  const Address address_;
+  Timer redial_;
+  Timer resume_timer_;  // Resumes sending a large frame after a pause.
+  std::unique_ptr<Connection> connection_;
+  bool up_ = false;
+  /// True while reconnecting without having reported the link as down.
+  bool is_reconnecting_ = false;
+  uint64_t reconnected_us_ = 0;  // The time of the last immediate reconnect.
+  uint64_t pause_ms_ = kFirstPauseMs;
+  uint64_t used_us_ = Loop::mono_us();
+  std::string queue_;
+  size_t queue_sent_ = 0;
+  PartQueue large_;  // Large frames, which are sent only while `queue_` is empty.
+  /// True if the throttle required a pause after the most recently sent part of a large frame.
+  bool is_throttled_ = false;
+  uint64_t progress_us_ = 0;  // The last time at which bytes were sent or the queues were empty.
+  char unexpected_[16];
+  // The members below hold the state of the cluster-secret handshake.
+  Timer connect_timer_;  // Limits the duration of the handshake or of an immediate reconnect.
+  std::optional<LinkHandshake> handshake_;
+  std::optional<FrameReader> reader_;
+  /// Computes the authentication tags of outgoing frames. It is present once the peer has
+  /// authenticated.
+  std::optional<FrameMac> mac_;
+};
+
+}  // namespace kindred

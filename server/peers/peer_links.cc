@@ -1,0 +1,113 @@
+#include "server/peers/peer_links.h"
+
+namespace kindred {
+
+PeerLinks::PeerLinks(Loop& loop, std::string local_host, PeerLinkEvents& events,
+                     uint64_t stuck_us_max)
+    : context_{loop, std::move(local_host), stuck_us_max, events},
+      stall_check_(loop, [this] { drop_stalled(); }) {}
+
+void PeerLinks::set_hello(const LinkHello& hello) {
+  encode_frame(FrameKind::kHello, {}, encode_hello(hello), &context_.hello_frame);
+  for (const auto& [address, link] : outgoing_) {
+    if (link->up()) {
+      link->send(context_.hello_frame);
+    }
+  }
+}
+
+void PeerLinks::set_cluster(ClusterId cluster_id) {
+  context_.cluster_id = cluster_id;
+  for (const auto& link : incoming_) {
+    link->set_cluster(cluster_id);
+  }
+}
+
+OutgoingLink* PeerLinks::find_link_to(const Address& to) {
+  const auto found = outgoing_.find(to);
+  return found != outgoing_.end() ? found->second.get() : nullptr;
+}
+
+OutgoingLink& PeerLinks::link_to(const Address& to) {
+  auto found = outgoing_.find(to);
+  if (found == outgoing_.end()) {
+    found = outgoing_.emplace(to, std::make_unique<OutgoingLink>(context_, to)).first;
+  }
+  return *found->second;
+}
+
+void PeerLinks::send(const Address& to, std::string_view frame) {
+  if (frame.size() <= kPartBytes) {
+    return link_to(to).send(frame);
+  }
+  send_large(to, large_frame_of(Value::kept(frame)));
+}
+
+void PeerLinks::send_large(const Address& to, LargeFrame frame) {
+  link_to(to).send_large(std::move(frame));
+}
+
+void PeerLinks::drop_large(const Address& to) {
+  if (OutgoingLink* link = find_link_to(to)) {
+    link->drop_large();
+  }
+}
+
+void PeerLinks::serve(int socket) {
+  drop_unidentified(Loop::mono_us());
+  auto link = std::make_unique<IncomingLink>(context_, static_cast<IncomingLinkPorts&>(*this));
+  if (link->adopt(socket)) {
+    incoming_.push_back(std::move(link));
+  }
+}
+
+void PeerLinks::forget_unused() {
+  const uint64_t now_us = Loop::mono_us();
+  std::erase_if(outgoing_, [now_us](const auto& link) { return link.second->is_unused(now_us); });
+  std::erase_if(context_.interrupted,
+                [now_us](const auto& one) { return now_us > one.second.since_us + kKeptUsMax; });
+  drop_unidentified(now_us);
+}
+
+/// Closes unidentified incoming links that have timed out, and the oldest ones if there are too
+/// many.
+void PeerLinks::drop_unidentified(uint64_t now_us) {
+  size_t unidentified = 0;
+  for (const auto& link : incoming_) {
+    unidentified += link->is_unidentified() ? 1 : 0;
+  }
+  incoming_.remove_if([&](const auto& link) {
+    const bool is_late = now_us > link->accepted_us() + kGreetingUsMax;
+    if (!link->is_unidentified() || (!is_late && unidentified < kUnidentifiedMax)) {
+      return false;
+    }
+    --unidentified;
+    return true;
+  });
+}
+
+void PeerLinks::watch_for_stalls() {
+  if (!stall_check_.active()) {
+    stall_check_.start(LinkContext::kStallCheckMs, LinkContext::kStallCheckMs);
+  }
+}
+
+void PeerLinks::drop_stalled() {
+  bool is_needed = false;
+  for (auto next = incoming_.begin(); next != incoming_.end();) {
+    IncomingLink& link = **next++;  // Advance first, because the link may be removed below.
+    is_needed = is_needed || link.has_partial_frame();
+    if (link.has_stalled()) {
+      link.close_stalled();
+    }
+  }
+  if (!is_needed) {
+    stall_check_.stop();
+  }
+}
+
+void PeerLinks::destroy(const IncomingLink& link) {
+  incoming_.remove_if([&link](const auto& each) { return each.get() == &link; });
+}
+
+}  // namespace kindred

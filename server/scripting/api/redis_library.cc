@@ -1,0 +1,245 @@
+// The redis.* API of Redis 7.0. Lua errors unwind with longjmp, so these functions must not hold
+// objects with destructors. Source: https://redis.io/docs/interact/programmability/lua-api/.
+#include <algorithm>
+#include <cmath>
+#include <span>
+#include <string>
+
+#include "protocol/scripts/script.h"
+#include "server/scripting/api/libraries.h"
+#include "server/scripting/runtime/engine.h"
+#include "server/scripting/runtime/runner.h"
+#include "server/scripting/runtime/values.h"
+
+namespace kindred {
+
+namespace {
+
+ScriptRunner& runner_of(lua_State* lua) {
+  return ScriptEngine::of(lua).running();
+}
+
+int fail(lua_State* lua, const char* text) {
+  push_error(lua, text);
+  return lua_error(lua);
+}
+
+int call_command(lua_State* lua, bool raises) {
+  ScriptRunner& runner = runner_of(lua);
+  if (runner.is_loading()) {
+    return fail(lua, "redis.call/pcall can only be called inside a script invocation");
+  }
+  if (!runner.take_arguments(lua)) {
+    return raises ? lua_error(lua) : 1;
+  }
+  runner.pause(lua, ScriptRunner::Pause::kCommand);
+  lua_settop(lua, 0);
+  return runner.push_answer(lua) && raises ? lua_error(lua) : 1;
+}
+
+int call(lua_State* lua) {
+  return call_command(lua, true);
+}
+
+int pcall(lua_State* lua) {
+  return call_command(lua, false);
+}
+
+int acl_check_cmd(lua_State* lua) {
+  ScriptRunner& runner = runner_of(lua);
+  if (!runner.take_arguments(lua)) {
+    return lua_error(lua);
+  }
+  runner.pause(lua, ScriptRunner::Pause::kAccess);
+  return runner.push_access(lua) ? 1 : lua_error(lua);
+}
+
+int error_reply(lua_State* lua) {
+  if (lua_gettop(lua) != 1 || lua_type(lua, 1) != LUA_TSTRING) {
+    push_error(lua, "wrong number or type of arguments");
+    return 1;
+  }
+  if (lua_tostring(lua, 1)[0] != '-') {
+    lua_pushliteral(lua, "-");
+    lua_insert(lua, 1);
+    lua_concat(lua, 2);
+  }
+  push_error(lua, lua_tostring(lua, 1));
+  return 1;
+}
+
+int status_reply(lua_State* lua) {
+  if (lua_gettop(lua) != 1 || lua_type(lua, 1) != LUA_TSTRING) {
+    push_error(lua, "wrong number or type of arguments");
+    return 1;
+  }
+  lua_createtable(lua, 0, 1);
+  lua_pushvalue(lua, 1);
+  lua_setfield(lua, -2, "ok");
+  return 1;
+}
+
+int sha1hex(lua_State* lua) {
+  if (lua_gettop(lua) != 1) {
+    return fail(lua, "wrong number of arguments");
+  }
+  size_t size = 0;
+  const char* bytes = lua_tolstring(lua, 1, &size);
+  std::string& hex = ScriptEngine::of(lua).scratch();
+  hex = sha1_hex(std::string_view(bytes == nullptr ? "" : bytes, size));
+  lua_pushlstring(lua, hex.data(), hex.size());
+  return 1;
+}
+
+int log(lua_State* lua) {
+  const int count = lua_gettop(lua);
+  if (count < 2) {
+    return fail(lua, "redis.log() requires two arguments or more.");
+  }
+  if (lua_isnumber(lua, 1) == 0) {
+    return fail(lua, "First argument must be a number (log level).");
+  }
+  const auto level = static_cast<int>(lua_tonumber(lua, 1));
+  if (level < 0 || level > 3) {
+    return fail(lua, "Invalid debug level.");
+  }
+  ScriptEngine& engine = ScriptEngine::of(lua);
+  std::string& text = engine.scratch();
+  text.clear();
+  constexpr size_t kLoggedMax = 1024;
+  for (int i = 2; i <= count && text.size() < kLoggedMax; ++i) {
+    size_t size = 0;
+    const char* bytes = lua_tolstring(lua, i, &size);
+    if (bytes != nullptr) {
+      text.append(i == 2 ? 0 : 1, ' ').append(bytes, std::min(size, kLoggedMax - text.size()));
+    }
+  }
+  engine.log(level, text);
+  return 0;
+}
+
+int setresp(lua_State* lua) {
+  if (lua_gettop(lua) != 1) {
+    return fail(lua, "redis.setresp() requires one argument.");
+  }
+  const lua_Number version = lua_tonumber(lua, 1);
+  if (version != 2 && version != 3) {
+    return fail(lua, "RESP version must be 2 or 3.");
+  }
+  runner_of(lua).set_resp_version(version == 3 ? RespVersion::kResp3 : RespVersion::kResp2);
+  return 0;
+}
+
+/// Only validates the flags, because every write is always replicated.
+int set_repl(lua_State* lua) {
+  if (lua_gettop(lua) != 1) {
+    return fail(lua, "redis.set_repl() requires two arguments.");
+  }
+  const auto flags = static_cast<int>(lua_tonumber(lua, 1));
+  if ((flags & ~3) != 0) {
+    return fail(lua,
+                "Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.");
+  }
+  return 0;
+}
+
+int replicate_commands(lua_State* lua) {
+  lua_pushboolean(lua, 1);
+  return 1;
+}
+
+/// Always returns false, because Kindred has no script debugger.
+int breakpoint(lua_State* lua) {
+  lua_pushboolean(lua, 0);
+  return 1;
+}
+
+int debug(lua_State*) {
+  return 0;
+}
+
+int random(lua_State* lua) {
+  const lua_Number chance = runner_of(lua).random().next();
+  switch (lua_gettop(lua)) {
+    case 0:
+      lua_pushnumber(lua, chance);
+      return 1;
+    case 1: {
+      const int highest = luaL_checkint(lua, 1);
+      luaL_argcheck(lua, 1 <= highest, 1, "interval is empty");
+      lua_pushnumber(lua, std::floor(chance * highest) + 1);
+      return 1;
+    }
+    case 2: {
+      const int lowest = luaL_checkint(lua, 1);
+      const int highest = luaL_checkint(lua, 2);
+      luaL_argcheck(lua, lowest <= highest, 2, "interval is empty");
+      const lua_Number width = lua_Number{1} + highest - lowest;
+      lua_pushnumber(lua, std::floor(chance * width) + lowest);
+      return 1;
+    }
+    default:
+      return luaL_error(lua, "wrong number of arguments");
+  }
+}
+
+int randomseed(lua_State* lua) {
+  runner_of(lua).random().seed(luaL_checkint(lua, 1));
+  return 0;
+}
+
+struct Constant {
+  const char* name;
+  int number;
+};
+constexpr Constant kLogConstants[] = {{"LOG_DEBUG", 0},
+                                      {"LOG_VERBOSE", 1},
+                                      {"LOG_NOTICE", 2},
+                                      {"LOG_WARNING", 3},
+                                      {"REDIS_VERSION_NUM", 0x0007000f}};
+constexpr Constant kWriteConstants[] = {
+    {"REPL_NONE", 0}, {"REPL_AOF", 1}, {"REPL_REPLICA", 2}, {"REPL_SLAVE", 2}, {"REPL_ALL", 3}};
+
+void set_constants(lua_State* lua, std::span<const Constant> constants) {
+  for (const Constant& constant : constants) {
+    lua_pushinteger(lua, constant.number);
+    lua_setfield(lua, -2, constant.name);
+  }
+}
+
+}  // namespace
+
+void open_log(lua_State* lua) {
+  lua_pushcfunction(lua, log);
+  lua_setfield(lua, -2, "log");
+  set_constants(lua, kLogConstants);
+  lua_pushliteral(lua, "7.0.15");
+  lua_setfield(lua, -2, "REDIS_VERSION");
+}
+
+void open_redis(lua_State* lua) {
+  constexpr luaL_Reg kFunctions[] = {{"acl_check_cmd", acl_check_cmd},
+                                     {"breakpoint", breakpoint},
+                                     {"call", call},
+                                     {"debug", debug},
+                                     {"error_reply", error_reply},
+                                     {"pcall", pcall},
+                                     {"replicate_commands", replicate_commands},
+                                     {"set_repl", set_repl},
+                                     {"setresp", setresp},
+                                     {"sha1hex", sha1hex},
+                                     {"status_reply", status_reply},
+                                     {nullptr, nullptr}};
+  lua_newtable(lua);
+  luaL_register(lua, nullptr, kFunctions);
+  set_constants(lua, kWriteConstants);
+  open_log(lua);
+}
+
+void replace_random(lua_State* lua) {
+  constexpr luaL_Reg kFunctions[] = {
+      {"random", random}, {"randomseed", randomseed}, {nullptr, nullptr}};
+  luaL_register(lua, nullptr, kFunctions);
+}
+
+}  // namespace kindred

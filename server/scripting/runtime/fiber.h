@@ -1,0 +1,45 @@
+#pragma once
+
+#include <cstddef>
+#include <functional>
+#include <memory>
+
+namespace kindred {
+
+/// Runs a function on its own stack, so that it can be suspended anywhere and resumed later. Not
+/// thread-safe.
+class Fiber {
+ public:
+  /// `body` starts at the first resume(), and must not throw.
+  explicit Fiber(std::function<void()> body);
+  /// The fiber must either never have been resumed or have finished.
+  ~Fiber();
+  Fiber(const Fiber&) = delete;
+  Fiber& operator=(const Fiber&) = delete;
+
+  /// Runs the body until it suspends or returns. Must be called from outside the fiber.
+  void resume();
+  /// Returns control to the caller of resume(). Must be called from inside the fiber.
+  void suspend();
+  bool is_over() const { return is_over_; }
+
+ private:
+  /// Describes one stack to the sanitizers, so that they can follow stack switches.
+  struct Side {
+    const void* bottom = nullptr;
+    size_t bytes = 0;
+    void* fake_stack = nullptr;
+    void* thread = nullptr;
+  };
+  void leave(Side& from, const Side& to);
+  static void arrive(Side& at, Side* from);
+
+  std::function<void()> body_;
+  struct Contexts;  // Keeps the Boost.Context headers out of this one.
+  std::unique_ptr<Contexts> contexts_;
+  Side inner_;
+  Side outer_;
+  bool is_over_ = false;
+};
+
+}  // namespace kindred

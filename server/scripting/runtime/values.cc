@@ -1,0 +1,376 @@
+#include "server/scripting/runtime/values.h"
+
+#include <algorithm>
+#include <cstdlib>
+#include <string>
+
+namespace kindred {
+
+namespace {
+
+// --- replies to values ---
+
+/// Parses a trusted reply from this node. It owns no resources, because Lua errors unwind with
+/// longjmp.
+class ReplyPusher {
+ public:
+  ReplyPusher(lua_State* lua, std::string_view reply) : lua_(lua), rest_(reply) {}
+
+  void push() {
+    luaL_checkstack(lua_, 6, "too many results");
+    const char type = rest_.front();
+    const std::string_view line = take_line();
+    switch (type) {
+      case '+':
+        return push_field("ok", line);
+      case '-':
+        return push_failure(line);
+      case ':':
+        return lua_pushnumber(lua_, static_cast<lua_Number>(number_in(line)));
+      case '$':
+        return push_bulk(line);
+      case '*':
+        return push_array(line);
+      case '%':
+        return push_table("map", number_in(line), true);
+      case '~':
+        return push_table("set", number_in(line), false);
+      case '#':
+        return lua_pushboolean(lua_, line == "t" ? 1 : 0);
+      case '_':
+        return lua_pushnil(lua_);
+      case '(':
+        return push_field("big_number", line);
+      case ',':
+        return push_double(line);
+      case '=':
+        return push_verbatim(line);
+      default:
+        luaL_error(lua_, "the command returned an unknown RESP type");
+    }
+  }
+
+ private:
+  std::string_view take_line() {
+    const size_t end = rest_.find("\r\n");
+    const std::string_view line = rest_.substr(1, end - 1);
+    rest_.remove_prefix(end + 2);
+    return line;
+  }
+
+  std::string_view take_bytes(int64_t size) {
+    const std::string_view bytes = rest_.substr(0, static_cast<size_t>(size));
+    rest_.remove_prefix(bytes.size() + 2);
+    return bytes;
+  }
+
+  /// Parses the integer in a RESP line. `line` is not NUL-terminated, but strtoll() stops at the CR
+  /// that follows it in the buffer.
+  static int64_t number_in(std::string_view line) { return std::strtoll(line.data(), nullptr, 10); }
+
+  void push_bytes(std::string_view bytes) { lua_pushlstring(lua_, bytes.data(), bytes.size()); }
+
+  void push_field(const char* name, std::string_view text) {
+    lua_createtable(lua_, 0, 1);
+    push_bytes(text);
+    lua_setfield(lua_, -2, name);
+  }
+
+  void push_failure(std::string_view line) {
+    push_field("err", line);
+    // Redis sets this field too, and scripts can see it.
+    lua_pushboolean(lua_, 1);
+    lua_setfield(lua_, -2, "ignore_error_stats_update");
+  }
+
+  void push_bulk(std::string_view line) {
+    const int64_t size = number_in(line);
+    if (size < 0) {
+      lua_pushboolean(lua_, 0);
+    } else {
+      push_bytes(take_bytes(size));
+    }
+  }
+
+  void push_array(std::string_view line) {
+    const int64_t size = number_in(line);
+    if (size < 0) {
+      lua_pushboolean(lua_, 0);
+      return;
+    }
+    lua_createtable(lua_, static_cast<int>(size), 0);
+    for (int i = 1; i <= size; ++i) {
+      push();
+      lua_rawseti(lua_, -2, i);
+    }
+  }
+
+  void push_table(const char* kind, int64_t size, bool has_values) {
+    lua_createtable(lua_, 0, 1);
+    lua_createtable(lua_, 0, static_cast<int>(size));
+    for (int64_t i = 0; i < size; ++i) {
+      push();
+      if (has_values) {
+        push();
+      } else {
+        lua_pushboolean(lua_, 1);
+      }
+      lua_settable(lua_, -3);
+    }
+    lua_setfield(lua_, -2, kind);
+  }
+
+  void push_double(std::string_view line) {
+    lua_createtable(lua_, 0, 1);
+    lua_pushnumber(lua_, std::strtod(line.data(), nullptr));
+    lua_setfield(lua_, -2, "double");
+  }
+
+  void push_verbatim(std::string_view line) {
+    const std::string_view bytes = take_bytes(number_in(line));
+    // A verbatim string starts with a format such as "txt" and a colon.
+    constexpr size_t kFormatBytes = 3;
+    lua_createtable(lua_, 0, 1);
+    push_field("string", bytes.substr(kFormatBytes + 1));
+    push_bytes(bytes.substr(0, kFormatBytes));
+    lua_setfield(lua_, -2, "format");
+    lua_setfield(lua_, -2, "verbatim_string");
+  }
+
+  lua_State* lua_;
+  std::string_view rest_;
+};
+
+// --- values to replies ---
+
+/// If the table on top of the stack has a field of this name and type, pushes it and returns true.
+bool has_field(lua_State* lua, const char* name, int type) {
+  lua_pushstring(lua, name);
+  lua_rawget(lua, -2);
+  if (lua_type(lua, -1) == type) {
+    return true;
+  }
+  lua_pop(lua, 1);
+  return false;
+}
+
+std::string_view bytes_at(lua_State* lua, int index) {
+  size_t size = 0;
+  const char* bytes = lua_tolstring(lua, index, &size);
+  return {bytes, size};
+}
+
+/// Returns the string up to its first NUL byte, as Redis does.
+std::string_view text_at(lua_State* lua, int index) {
+  return {lua_tostring(lua, index)};
+}
+
+/// Replaces line breaks with spaces.
+std::string one_line(std::string_view text) {
+  std::string line(text);
+  std::replace_if(
+      line.begin(), line.end(), [](char c) { return c == '\r' || c == '\n'; }, ' ');
+  return line;
+}
+
+class ValueWriter {
+ public:
+  ValueWriter(lua_State* lua, RespVersion version, ReplyWriter& reply)
+      : lua_(lua), version_(version), reply_(reply) {}
+
+  /// Pops and writes the top value. The output is limited, because a table that contains itself
+  /// could expand without bound.
+  void write_all() {
+    const size_t begin = reply_.size();
+    write();
+    if (is_too_large_) {
+      reply_.buffer().truncate(begin);
+      reply_.error("ERR the script's reply is too large");
+    }
+  }
+
+ private:
+  void write() {
+    constexpr size_t kReplyValuesMax = size_t{4} << 20;
+    constexpr size_t kReplyBytesMax = size_t{256} << 20;
+    is_too_large_ = is_too_large_ || ++values_ > kReplyValuesMax || reply_.size() > kReplyBytesMax;
+    if (is_too_large_) {
+      lua_pop(lua_, 1);
+      return;
+    }
+    if (lua_checkstack(lua_, 6) == 0) {
+      reply_.error("ERR reached lua stack limit");
+      lua_pop(lua_, 1);
+      return;
+    }
+    switch (lua_type(lua_, -1)) {
+      case LUA_TSTRING:
+        reply_.bulk(bytes_at(lua_, -1));
+        break;
+      case LUA_TBOOLEAN:
+        write_boolean(lua_toboolean(lua_, -1) != 0);
+        break;
+      case LUA_TNUMBER:
+        reply_.integer(to_integer(lua_tonumber(lua_, -1)));
+        break;
+      case LUA_TTABLE:
+        write_table();
+        break;
+      default:
+        reply_.null();
+    }
+    lua_pop(lua_, 1);
+  }
+
+  void write_boolean(bool value) {
+    if (version_ == RespVersion::kResp3) {
+      reply_.boolean(value);
+    } else if (value) {
+      reply_.integer(1);
+    } else {
+      reply_.null();
+    }
+  }
+
+  /// Converts as x86 does, so an out-of-range number becomes INT64_MIN.
+  static int64_t to_integer(lua_Number number) {
+    constexpr lua_Number kEnd = 9223372036854775808.0;
+    return number >= -kEnd && number < kEnd ? static_cast<int64_t>(number) : INT64_MIN;
+  }
+
+  void write_table() {
+    if (has_field(lua_, "err", LUA_TSTRING)) {
+      reply_.error(text_at(lua_, -1));
+    } else if (has_field(lua_, "ok", LUA_TSTRING)) {
+      reply_.simple_string(one_line(text_at(lua_, -1)));
+    } else if (has_field(lua_, "double", LUA_TNUMBER)) {
+      reply_.number(lua_tonumber(lua_, -1));
+    } else if (has_field(lua_, "big_number", LUA_TSTRING)) {
+      write_big_number();
+    } else if (has_field(lua_, "verbatim_string", LUA_TTABLE)) {
+      if (!write_verbatim()) {
+        lua_pop(lua_, 1);
+        write_array();
+        return;
+      }
+    } else if (has_field(lua_, "map", LUA_TTABLE)) {
+      write_keys(true);
+    } else if (has_field(lua_, "set", LUA_TTABLE)) {
+      write_keys(false);
+    } else {
+      write_array();
+      return;
+    }
+    lua_pop(lua_, 1);
+  }
+
+  void write_big_number() {
+    const std::string digits = one_line(bytes_at(lua_, -1));
+    if (reply_.version() == RespVersion::kResp3) {
+      reply_.raw("(" + digits + "\r\n");
+    } else {
+      reply_.bulk(digits);
+    }
+  }
+
+  bool write_verbatim() {
+    if (!has_field(lua_, "format", LUA_TSTRING)) {
+      return false;
+    }
+    std::string format(text_at(lua_, -1).substr(0, 3));
+    format.resize(3, ' ');
+    lua_pop(lua_, 1);
+    if (!has_field(lua_, "string", LUA_TSTRING)) {
+      return false;
+    }
+    reply_.verbatim(format, bytes_at(lua_, -1));
+    lua_pop(lua_, 1);
+    return true;
+  }
+
+  /// Writes the table on top of the stack as a map, or only its keys as a set.
+  void write_keys(bool with_values) {
+    size_t size = 0;
+    for (lua_pushnil(lua_); lua_next(lua_, -2) != 0; lua_pop(lua_, 1)) {
+      ++size;
+    }
+    if (with_values) {
+      reply_.map(size);
+    } else {
+      reply_.set(size);
+    }
+    lua_pushnil(lua_);
+    while (lua_next(lua_, -2) != 0) {
+      if (is_too_large_) {
+        lua_pop(lua_, 2);  // Pops the key and the value that lua_next() pushed.
+        return;
+      }
+      lua_pushvalue(lua_, -2);
+      write();
+      if (with_values) {
+        write();
+      } else {
+        lua_pop(lua_, 1);
+      }
+    }
+  }
+
+  void write_array() {
+    int size = 0;
+    while (has_item(size + 1)) {
+      lua_pop(lua_, 1);
+      ++size;
+    }
+    reply_.array(static_cast<size_t>(size));
+    for (int i = 1; i <= size && !is_too_large_; ++i) {
+      lua_rawgeti(lua_, -1, i);
+      write();
+    }
+  }
+
+  bool has_item(int index) {
+    lua_rawgeti(lua_, -1, index);
+    if (lua_isnil(lua_, -1)) {
+      lua_pop(lua_, 1);
+      return false;
+    }
+    return true;
+  }
+
+  lua_State* lua_;
+  RespVersion version_;
+  ReplyWriter& reply_;
+  size_t values_ = 0;
+  bool is_too_large_ = false;
+};
+
+}  // namespace
+
+void push_reply(lua_State* lua, std::string_view reply) {
+  ReplyPusher(lua, reply).push();
+}
+
+void push_error(lua_State* lua, std::string_view text) {
+  while (!text.empty() && (text.back() == '\r' || text.back() == '\n')) {
+    text.remove_suffix(1);
+  }
+  lua_createtable(lua, 0, 1);
+  const bool has_code = text.starts_with('-') && text.find(' ') != std::string_view::npos;
+  if (text.starts_with('-')) {
+    text.remove_prefix(1);
+  }
+  if (has_code) {
+    lua_pushlstring(lua, text.data(), text.size());
+  } else {
+    lua_pushliteral(lua, "ERR ");
+    lua_pushlstring(lua, text.data(), text.size());
+    lua_concat(lua, 2);
+  }
+  lua_setfield(lua, -2, "err");
+}
+
+void write_value(lua_State* lua, RespVersion version, ReplyWriter& reply) {
+  ValueWriter(lua, version, reply).write_all();
+}
+
+}  // namespace kindred

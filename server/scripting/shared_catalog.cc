@@ -1,0 +1,126 @@
+#include "server/scripting/shared_catalog.h"
+
+#include <algorithm>
+#include <array>
+
+#include "protocol/resp/ascii.h"
+#include "replication/base/assert.h"
+
+namespace kindred {
+
+std::shared_ptr<const LibraryTable> SharedCatalog::table() {
+  const std::scoped_lock lock(mutex_);
+  return catalog_.table();
+}
+
+std::shared_ptr<const Script> SharedCatalog::look_up(std::string_view sha, bool is_use) {
+  constexpr size_t kShaDigits = 40;
+  if (sha.size() != kShaDigits) {
+    return nullptr;
+  }
+  std::array<char, kShaDigits> digits{};
+  std::ranges::transform(sha, digits.begin(), ascii_lower);
+  const std::string_view lowercase(digits.data(), digits.size());
+  if (const CatalogEntry* entry = catalog_.find(CatalogKind::kScripts, lowercase)) {
+    return entry->source;
+  }
+  const auto found = cached_by_sha_.find(lowercase);
+  if (found == cached_by_sha_.end()) {
+    return nullptr;
+  }
+  if (is_use) {
+    cached_.splice(cached_.begin(), cached_, found->second);
+  }
+  return *found->second;
+}
+
+std::shared_ptr<const Script> SharedCatalog::find_script(std::string_view sha) {
+  const std::scoped_lock lock(mutex_);
+  return look_up(sha, /*is_use=*/true);
+}
+
+bool SharedCatalog::has_script(std::string_view sha) {
+  const std::scoped_lock lock(mutex_);
+  return look_up(sha, /*is_use=*/false) != nullptr;
+}
+
+bool SharedCatalog::is_loaded(std::string_view sha) {
+  const std::scoped_lock lock(mutex_);
+  return catalog_.find(CatalogKind::kScripts, sha) != nullptr;
+}
+
+bool SharedCatalog::cache_script(const std::shared_ptr<const Script>& script) {
+  const std::scoped_lock lock(mutex_);
+  if (look_up(script->sha, /*is_use=*/false) != nullptr) {
+    return true;
+  }
+  if (catalog_bytes(*script) > catalog_.free_bytes(CatalogKind::kScripts)) {
+    return false;
+  }
+  cached_.push_front(script);
+  cached_by_sha_.emplace(script->sha, cached_.begin());
+  cached_bytes_ += catalog_bytes(*script);
+  evict_to_fit();
+  return true;
+}
+
+std::optional<CatalogUpdate> SharedCatalog::load_script(const std::shared_ptr<const Script>& script,
+                                                        uint64_t now_ms) {
+  const std::scoped_lock lock(mutex_);
+  std::optional<CatalogUpdate> update = catalog_.load_script(script, now_ms);
+  evict(script->sha);
+  evict_to_fit();
+  return update;
+}
+
+CatalogUpdate SharedCatalog::flush_scripts(uint64_t now_ms) {
+  const std::scoped_lock lock(mutex_);
+  clear_cache();
+  return catalog_.flush_scripts(now_ms);
+}
+
+Catalog::Merged SharedCatalog::merge(const CatalogUpdate& update) {
+  const std::scoped_lock lock(mutex_);
+  Catalog::Merged merged = catalog_.merge(update);
+  if (update.kind != CatalogKind::kScripts) {
+    return merged;
+  }
+  if (merged.has_flushed) {
+    clear_cache();
+  }
+  for (const auto& [sha, entry] : update.entries) {
+    if (loaded().contents.entries.contains(sha)) {
+      evict(sha);
+    }
+  }
+  evict_to_fit();
+  return merged;
+}
+
+size_t SharedCatalog::script_count() {
+  const std::scoped_lock lock(mutex_);
+  return loaded().contents.entries.size() + cached_.size();
+}
+
+void SharedCatalog::evict(std::string_view sha) {
+  if (const auto removed = cached_by_sha_.extract(sha)) {
+    cached_bytes_ -= catalog_bytes(**removed.mapped());
+    cached_.erase(removed.mapped());
+  }
+}
+
+void SharedCatalog::evict_to_fit() {
+  while (loaded().bytes + cached_bytes_ > Catalog::kBytesMax ||
+         loaded().contents.entries.size() + cached_.size() > Catalog::kEntriesMax) {
+    KINDRED_ASSERT(!cached_.empty(), "The loaded scripts alone never exceed the limits.");
+    evict(cached_.back()->sha);
+  }
+}
+
+void SharedCatalog::clear_cache() {
+  cached_by_sha_.clear();
+  cached_.clear();
+  cached_bytes_ = 0;
+}
+
+}  // namespace kindred

@@ -1,0 +1,63 @@
+#pragma once
+
+#include <list>
+#include <memory>
+#include <mutex>
+#include <optional>
+#include <string_view>
+#include <unordered_map>
+
+#include "protocol/scripts/library.h"
+#include "replication/catalog/catalog.h"
+
+namespace kindred {
+
+/// Shares a node's Catalog between threads, and adds the node's cache of scripts from EVAL. Cached
+/// scripts are not replicated. They use the space that the loaded scripts leave, and are evicted in
+/// LRU order.
+class SharedCatalog {
+ public:
+  /// Calls `action` with the locked catalog and returns its result. `action` must not change the
+  /// scripts; use the methods below for that, which also update the cache.
+  auto with_lock(const auto& action) {
+    const std::scoped_lock lock(mutex_);
+    return action(catalog_);
+  }
+  std::shared_ptr<const LibraryTable> table();
+
+  /// Looks up a loaded or cached script by its SHA-1, ignoring case. Returns null if it is unknown.
+  [[nodiscard]] std::shared_ptr<const Script> find_script(std::string_view sha);
+  /// Like find_script(), but does not count as a use of the script.
+  [[nodiscard]] bool has_script(std::string_view sha);
+  /// Returns whether SCRIPT LOAD, on any node, has added the script with this lowercase SHA-1.
+  [[nodiscard]] bool is_loaded(std::string_view sha);
+  /// Caches a script for EVAL. Returns false if the loaded scripts leave no space for it.
+  [[nodiscard]] bool cache_script(const std::shared_ptr<const Script>& script);
+
+  /// These call the Catalog methods of the same names.
+  std::optional<CatalogUpdate> load_script(const std::shared_ptr<const Script>& script,
+                                           uint64_t now_ms);
+  CatalogUpdate flush_scripts(uint64_t now_ms);
+  Catalog::Merged merge(const CatalogUpdate& update);
+
+  /// Returns the number of loaded and cached scripts together.
+  size_t script_count();
+
+ private:
+  using Scripts = std::list<std::shared_ptr<const Script>>;
+
+  const Catalog::Section& loaded() const { return catalog_.section(CatalogKind::kScripts); }
+  std::shared_ptr<const Script> look_up(std::string_view sha, bool is_use);
+  void evict(std::string_view sha);
+  void evict_to_fit();
+  void clear_cache();
+
+  std::mutex mutex_;
+  Catalog catalog_;
+  Scripts cached_;  // The most recently used script comes first.
+  /// The index of `cached_`. Its keys point into the scripts' own SHA-1 strings.
+  std::unordered_map<std::string_view, Scripts::iterator> cached_by_sha_;
+  size_t cached_bytes_ = 0;
+};
+
+}  // namespace kindred

@@ -1,0 +1,213 @@
+#include "server/session/admission.h"
+
+#include <utility>
+
+#include "protocol/command/errors.h"
+#include "server/session/diagnostics/client_list.h"
+#include "server/session/hub.h"
+
+namespace kindred {
+
+namespace {
+
+/// Returns whether a subscribed RESP2 connection may run the command. Other replies could not be
+/// distinguished from pub/sub messages.
+bool is_allowed_while_subscribed(CommandId id) {
+  switch (id) {
+    case CommandId::kSubscribe:
+    case CommandId::kPsubscribe:
+    case CommandId::kSsubscribe:
+    case CommandId::kUnsubscribe:
+    case CommandId::kPunsubscribe:
+    case CommandId::kSunsubscribe:
+    case CommandId::kPing:
+    case CommandId::kQuit:
+    case CommandId::kReset:
+      return true;
+    default:
+      return false;
+  }
+}
+
+std::string denied_text(Denial denial, const CommandSpec& spec) {
+  switch (denial) {
+    case Denial::kNone:
+      return "";
+    case Denial::kCommand:
+      return "NOPERM this user has no permissions to run the '" + std::string(spec.name) +
+             "' command";
+    case Denial::kKey:
+      return "NOPERM this user has no permissions to access one of the keys used as arguments";
+    case Denial::kChannel:
+      return "NOPERM this user has no permissions to access one of the channels used as arguments";
+  }
+  return "";
+}
+
+std::string_view denied_at_exec(Denial denial) {
+  switch (denial) {
+    case Denial::kNone:
+      return "";
+    case Denial::kCommand:
+      return "no permission to execute the command or subcommand";
+    case Denial::kKey:
+      return "no permission to touch the specified keys";
+    case Denial::kChannel:
+      return "no permission to access one of the channels used as arguments to the command";
+  }
+  return "";
+}
+
+bool is_acl_change(const CommandSpec* spec) {
+  return spec != nullptr && (spec->id == CommandId::kAclDeluser ||
+                             spec->id == CommandId::kAclLoad || spec->id == CommandId::kAclSetuser);
+}
+
+/// Charges the request to the user's rate limits. Returns an error reply if one is exceeded, and
+/// otherwise an empty string. Commands that end a session or transaction are always accepted.
+std::string charge_rate_limits(Session& session, const CommandSpec& spec,
+                               std::span<const std::string_view> args) {
+  if (spec.has(CommandFlag::kNoAuth) || spec.id == CommandId::kExec ||
+      spec.id == CommandId::kDiscard) {
+    return {};
+  }
+  size_t bytes = 0;
+  for (const std::string_view arg : args) {
+    bytes += arg.size();
+  }
+  const RateLimits& limits = session.user().limits();
+  const RateMeter::Over over =
+      session.user().meter().take(limits, bytes, session.hub().service().mono_us());
+  if (over == RateMeter::Over::kNothing) {
+    return {};
+  }
+  const bool of_requests = over == RateMeter::Over::kRequests;
+  return "TRYAGAIN user '" + session.user().name() + "' is over its limit of " +
+         std::to_string(of_requests ? limits.requests : limits.bytes) +
+         (of_requests ? " requests" : " bytes") + " a second at this node; nothing was done";
+}
+
+/// Disconnects the client because its ACL user was changed or deleted. If the client made that
+/// change itself, it receives the reply first.
+void end_for_user(Session& session, std::string_view reason) {
+  const bool is_own_change =
+      session.replies().slots().size() == 1 && is_acl_change(session.replies().first().spec);
+  return is_own_change ? session.start_close(reason) : session.kill(reason);
+}
+
+void add_to_acl_log(Session& session, std::string_view reason, std::string_view object,
+                    std::string_view user, bool is_from_script) {
+  const bool is_in_multi = session.transaction().queueing() || session.transaction().running();
+  const uint64_t now_ms = session.hub().gateway().now_ms();
+  AccessLog::Entry entry;
+  entry.reason = reason;
+  entry.context = is_from_script ? "lua" : is_in_multi ? "multi" : "toplevel";
+  entry.object = object;
+  entry.user = user;
+  entry.client = client_line(session, now_ms);
+  session.hub().access_log().add(std::move(entry), now_ms);
+}
+
+}  // namespace
+
+std::string admit_request(Session& session, const CommandSpec* spec,
+                          std::span<const std::string_view> args) {
+  if (spec == nullptr) {
+    return unknown_command_error(args);
+  }
+  if (spec->is_container() && args.size() > 1) {
+    return unknown_subcommand_error(*spec, args[1]);
+  }
+  if (!spec->accepts_arg_count(args.size())) {
+    return arity_error(*spec);
+  }
+  if (session.login_needed() && !spec->has(CommandFlag::kNoAuth)) {
+    return std::string(error_text::kNoAuth);
+  }
+  if (session.transaction().queueing() && spec->has(CommandFlag::kNoMulti)) {
+    return std::string(error_text::kNotInMulti);
+  }
+  if (!session.auth().may_do_everything()) {
+    if (const Refusal refusal = session.user().check(*spec, args);
+        refusal.denial != Denial::kNone) {
+      log_denial(session, refusal, *spec, args);
+      return denied_text(refusal.denial, *spec);
+    }
+  }
+  if (session.auth().is_limited()) {
+    if (std::string error = charge_rate_limits(session, *spec, args); !error.empty()) {
+      return error;
+    }
+  }
+  if (session.subscriber().has_subscriptions() && session.resp_version() == RespVersion::kResp2 &&
+      !is_allowed_while_subscribed(spec->id)) {
+    return "ERR Can't execute '" + std::string(spec->name) +
+           "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
+           "in this context";
+  }
+  if (!session.hub().gateway().ready() && spec->needs_cluster) {
+    return "LOADING Kindred is forming or joining a cluster";
+  }
+  if (session.hub().is_stopping() && (spec->needs_cluster || spec->id == CommandId::kExec)) {
+    return std::string(error_text::kStopping);
+  }
+  return {};
+}
+
+std::string revoked_permission_error(Denial denial) {
+  return "NOPERM ACLs rules changed between the moment the transaction was accumulated and "
+         "the EXEC call. This command is no longer allowed for the following reason: " +
+         std::string(denied_at_exec(denial));
+}
+
+void log_denial(Session& session, const Refusal& refusal, const CommandSpec& spec,
+                std::span<const std::string_view> args, bool is_from_script) {
+  const bool is_command = refusal.denial == Denial::kCommand;
+  const std::string_view reason = is_command                       ? "command"
+                                  : refusal.denial == Denial::kKey ? "key"
+                                                                   : "channel";
+  add_to_acl_log(session, reason, is_command ? spec.name : args[refusal.argument],
+                 session.user().name(), is_from_script);
+}
+
+void log_failed_login(Session& session, std::string_view command, std::string_view user) {
+  add_to_acl_log(session, "auth", command, user, /*is_from_script=*/false);
+}
+
+void note_wrong_password(Session& session) {
+  if (session.hub().settings().login_delay_ms == 0) {
+    return;
+  }
+  const uint32_t failures = session.auth().note_wrong_password();
+  session.hub().scheduler().schedule_login_delay(
+      session, uint64_t{session.hub().settings().login_delay_ms} * failures);
+  // Close the connection after too many wrong passwords. The socket is neither read nor written
+  // during a login delay, so a client that pipelined many attempts and then disconnected would
+  // otherwise keep its session for a long time.
+  if (failures == Authentication::kWrongPasswordsMax && session.login_needed()) {
+    session.start_close(session.info().describe() + ": " +
+                        std::to_string(Authentication::kWrongPasswordsMax) +
+                        " wrong passwords in a row");
+  }
+}
+
+void update_user(Session& session, const Users& users, bool end_changed) {
+  std::shared_ptr<const User> now = users.find(session.user().name());
+  const bool is_default = session.user().name() == kDefaultUser;
+  if (now == nullptr || (end_changed && !is_default && *now != session.user())) {
+    end_for_user(session, "its ACL user was deleted or reloaded with different rules");
+    return;
+  }
+  for (const SubscriptionKind kind :
+       {SubscriptionKind::kChannel, SubscriptionKind::kPattern, SubscriptionKind::kShardChannel}) {
+    for (const std::string& name : session.subscriber().subscriptions().of(kind)) {
+      if (!now->may_subscribe(name, kind == SubscriptionKind::kPattern)) {
+        end_for_user(session, "its ACL user lost access to a subscribed channel");
+        return;
+      }
+    }
+  }
+  session.set_user(std::move(now), session.auth().is_authenticated());
+}
+
+}  // namespace kindred

@@ -1,0 +1,33 @@
+#pragma once
+
+#include <span>
+#include <string>
+#include <string_view>
+
+#include "server/access/users.h"
+#include "server/session/session.h"
+
+namespace kindred {
+
+// Decides whether a client may run a command, and handles logins and changes of ACL users.
+
+/// Returns the error reply if the request may not run, and otherwise an empty string. Logs ACL
+/// denials and charges rate limits. `spec` is null for an unknown command.
+[[nodiscard]] std::string admit_request(Session& session, const CommandSpec* spec,
+                                        std::span<const std::string_view> args);
+/// Returns the error reply for a command whose permission was revoked between MULTI and EXEC.
+[[nodiscard]] std::string revoked_permission_error(Denial denial);
+
+/// Adds a denied command to ACL LOG.
+void log_denial(Session& session, const Refusal& refusal, const CommandSpec& spec,
+                std::span<const std::string_view> args, bool is_from_script = false);
+/// Adds a failed AUTH or HELLO to ACL LOG.
+void log_failed_login(Session& session, std::string_view command, std::string_view user);
+
+/// Suspends output and execution for a delay that grows with each consecutive wrong password.
+void note_wrong_password(Session& session);
+/// Applies a change of the ACL users. The client is disconnected if its user was deleted or, with
+/// `end_changed`, if the user's rules changed.
+void update_user(Session& session, const Users& users, bool end_changed);
+
+}  // namespace kindred

@@ -1,0 +1,89 @@
+#include "server/session/command_routing.h"
+
+#include <algorithm>
+
+#include "replication/causal/bug_bank.h"
+#include "server/session/command_traits.h"
+#include "server/session/diagnostics/observers.h"
+#include "server/session/hub.h"
+#include "server/session/transactions/footprint.h"
+#include "server/session/transactions/procedure_call.h"
+
+namespace kindred {
+
+namespace {
+
+/// Returns whether a standalone command can be sent to a partition leader for atomic execution.
+/// Blocking commands and the versioned commands (DGET, DPUT and so on) cannot.
+bool suits_procedure(const CommandSpec& spec, std::span<const std::string_view> args) {
+  return (spec.has(CommandFlag::kWrite) || spec.has(CommandFlag::kReadonly)) &&
+         !may_block(spec, args) && !is_on_versions(spec);
+}
+
+/// Returns whether a command on the partitions in `footprint` can start while earlier commands of
+/// the connection are in flight, without the risk of overtaking them.
+bool may_pipeline(Session& session, const Footprint& footprint) {
+  const ReplySlot& head = session.replies().first();
+  const bool follows_barrier =
+      head.procedure.bytes == 0 && head.spec != nullptr && head.spec->waits_for_all;
+  return footprint.keys != 0 && session.order().admits(footprint) && !follows_barrier &&
+         !session.order().has_stale_routes() && !session.hub().gateway().router().is_migrating() &&
+         (footprint.is_one_partition() || session.replies().has_only_procedures(std::nullopt));
+}
+
+/// Returns whether a script or EXEC can start while earlier commands are in flight. It never can
+/// while MONITOR or CLIENT TRACKING is active, because they must see the commands inside it in
+/// order.
+bool may_pipeline_script_or_exec(Session& session, const CommandSpec& spec,
+                                 std::span<const std::string_view> args) {
+  Footprint footprint;
+  if (spec.id != CommandId::kExec) {
+    footprint.add(session.hub().gateway().layout(), session.database(), spec, args);
+  } else if (session.watches().empty() && session.transaction().is_self_contained() &&
+             session.transaction().queued_bytes() < kLargeValueBytes) {
+    session.transaction().for_each(
+        [&](const CommandSpec& queued, std::span<const std::string_view> words) {
+          footprint.add(session.hub().gateway().layout(), session.database(), queued, words);
+        });
+  }
+  return !is_observed(session) && may_pipeline(session, footprint);
+}
+
+}  // namespace
+
+CommandHandler route_command(Session& session, const CommandSpec& spec,
+                             std::span<const std::string_view> args) {
+  const bool is_idle = session.replies().slots().empty();
+  if (is_idle) {
+    session.order().set_stale_routes(false);
+  }
+  if (spec.id == CommandId::kExec) {
+    session.transaction().check_access(session.user());
+  }
+  if (spec.id == CommandId::kExec || is_script_call(spec)) {
+    return is_idle || may_pipeline_script_or_exec(session, spec, args) ? spec.run : nullptr;
+  }
+  Footprint footprint;
+  if (is_on_keys(spec)) {
+    footprint.add(session.hub().gateway().layout(), session.database(), spec, args);
+  }
+  const bool is_chained = !KINDRED_BUG(command_passes_procedure) &&
+                          std::ranges::any_of(footprint.partitions, [&](const auto& used) {
+                            return session.order().has_chain(used.first);
+                          });
+  const bool has_stages =
+      footprint.keys > 1 || computes_keys(spec) ||
+      (spec.waits_for_all && spec.has(CommandFlag::kWrite) && !spec.keys.are_streams);
+  const bool stays_parallel =
+      is_per_key(spec) &&
+      (footprint.spans_partitions() || !fits_procedure(footprint, Transaction::bytes_of(args)));
+  if (footprint.keys != 0 && (has_stages || is_chained) && suits_procedure(spec, args) &&
+      !stays_parallel) {
+    return is_idle || may_pipeline(session, footprint) ? run_as_procedure : nullptr;
+  }
+  const bool may_overlap = session.order().empty() || spec.id == CommandId::kMulti ||
+                           (!is_chained && may_pipeline(session, footprint));
+  return is_idle || (may_overlap && !spec.waits_for_all) ? spec.run : nullptr;
+}
+
+}  // namespace kindred

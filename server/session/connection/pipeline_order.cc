@@ -1,0 +1,50 @@
+#include "server/session/connection/pipeline_order.h"
+
+#include <algorithm>
+
+#include "replication/base/assert.h"
+#include "server/session/transactions/footprint.h"
+
+namespace kindred {
+
+bool PipelineOrder::admits(const Footprint& footprint) const {
+  const uint16_t home = footprint.home.partition;
+  if (barriers_ != 0 || (unconfined_ != 0 && unconfined_home_ != home)) {
+    return false;
+  }
+  return std::ranges::all_of(footprint.partitions, [&](const auto& used) {
+    const auto chain = chains_.find(used.first);
+    return chain == chains_.end() || (chain->second.home == home && !chain->second.is_ended);
+  });
+}
+
+uint64_t PipelineOrder::add(const Entry& entry, const Footprint& footprint) {
+  bytes_ += entry.bytes;
+  if (!entry.is_confined) {
+    ++unconfined_;
+    unconfined_home_ = entry.home;
+  }
+  const Chain chain{entry.id, entry.home, entry.ends_chain};
+  const uint64_t predecessor = std::exchange(chains_[entry.home], chain).last_id;
+  for (const auto& used : footprint.partitions) {
+    chains_[used.first] = chain;
+  }
+  return predecessor;
+}
+
+void PipelineOrder::remove(Entry& entry) {
+  KINDRED_ASSERT(entry.bytes != 0 && entry.bytes <= bytes_,
+                 "Only a request that was added can be removed.");
+  bytes_ -= entry.bytes;
+  unconfined_ -= entry.is_confined ? 0 : 1;
+  barriers_ -= entry.is_barrier ? 1 : 0;
+  if (entry.spans_partitions) {
+    const auto is_last = [&](const auto& chain) { return chain.second.last_id == entry.id; };
+    chains_.erase(std::remove_if(chains_.begin(), chains_.end(), is_last), chains_.end());
+  } else if (chains_[entry.home].last_id == entry.id) {
+    chains_.erase(entry.home);
+  }
+  entry = {};
+}
+
+}  // namespace kindred

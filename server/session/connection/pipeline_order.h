@@ -1,0 +1,77 @@
+#pragma once
+
+#include <boost/container/flat_map.hpp>
+#include <cstddef>
+#include <cstdint>
+#include <utility>
+
+namespace kindred {
+
+struct Footprint;
+
+/// Keeps a connection's pipelined commands in order while procedures (scripts, transactions and
+/// multi-key commands) are in flight. The replication layer orders only requests that are sent to
+/// the same partition. A later command could therefore overtake a procedure that uses several
+/// partitions, or one that is rolled back and sent again. This class decides when later commands
+/// must wait (docs/design/transactions.md).
+class PipelineOrder {
+ public:
+  /// The ordering state of one script, transaction or multi-key command in flight. It is stored in
+  /// the command's ReplySlot.
+  struct Entry {
+    uint64_t id = 0;
+    uint32_t bytes = 0;  // The memory that the request occupies, or 0 if this entry is unused.
+    uint16_t home = 0;
+    bool spans_partitions = false;
+    /// Whether later commands on the same partitions must wait for this request to finish, instead
+    /// of being pipelined behind it.
+    bool ends_chain = false;
+    /// Whether the request is expected to access only the keys named in its arguments, and to
+    /// publish nothing.
+    bool is_confined = false;
+    /// Whether all later commands of the connection must wait for this request to finish.
+    bool is_barrier = false;
+    /// Whether to wake the task once all earlier commands have been answered.
+    bool awaits_head = false;
+  };
+
+  bool empty() const { return chains_.empty(); }
+  size_t bytes() const { return bytes_; }
+  /// Returns whether a procedure (a script, transaction or multi-key command) in flight uses the
+  /// partition. Later commands on that partition must then be sent as procedures too, so that they
+  /// cannot overtake it.
+  bool has_chain(uint16_t partition) const { return chains_.contains(partition); }
+  /// Returns whether a command on the partitions in `footprint` can start now without overtaking a
+  /// script, transaction or multi-key command in flight.
+  bool admits(const Footprint& footprint) const;
+
+  /// Registers a request that admits() has allowed to start. Returns the id of the request in
+  /// flight that must run directly before it at the same leader, or 0 if there is none.
+  uint64_t add(const Entry& entry, const Footprint& footprint);
+  void make_barrier(Entry& entry) { barriers_ += std::exchange(entry.is_barrier, true) ? 0 : 1; }
+  /// Unregisters a finished request. Requests must be removed in the order in which they were
+  /// added.
+  void remove(Entry& entry);
+
+  /// Whether commands that were routed under an older cluster configuration may be in flight.
+  bool has_stale_routes() const { return has_stale_routes_; }
+  void set_stale_routes(bool are_stale) { has_stale_routes_ = are_stale; }
+
+ private:
+  /// The sequence of requests in flight that use one partition. All of them were sent to the leader
+  /// of the same partition, `home`, which runs them in order.
+  struct Chain {
+    uint64_t last_id = 0;
+    uint16_t home = 0;
+    bool is_ended = false;
+  };
+
+  boost::container::flat_map<uint16_t, Chain> chains_;  // Keyed by partition.
+  size_t bytes_ = 0;
+  uint32_t barriers_ = 0;
+  uint32_t unconfined_ = 0;
+  uint16_t unconfined_home_ = 0;
+  bool has_stale_routes_ = false;
+};
+
+}  // namespace kindred

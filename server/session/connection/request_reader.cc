@@ -1,0 +1,97 @@
+#include "server/session/connection/request_reader.h"
+
+#include "protocol/command/command_table.h"
+#include "replication/colocation/key_layout.h"
+
+namespace kindred {
+
+namespace {
+
+/// Up to this many requests are parsed at once, so that their keys can be prefetched together.
+constexpr size_t kBatchMax = 32;
+
+/// Returns the command or subcommand that a request names. Returns the parent command if the
+/// subcommand is unknown, and null if the command is unknown.
+const CommandSpec* find_spec(std::span<const std::string_view> args) {
+  const CommandSpec* spec = find_command(args[0]);
+  if (spec != nullptr && spec->is_container() && args.size() > 1) {
+    const CommandSpec* subcommand = find_subcommand(*spec, args[1]);
+    return subcommand != nullptr ? subcommand : spec;
+  }
+  return spec;
+}
+
+}  // namespace
+
+ParseStatus RequestReader::parse(const KeyLayout& layout, uint8_t database, bool login_needed) {
+  batch_.clear();
+  batch_args_.clear();
+  batch_next_ = 0;
+  // Parse one request at a time until the client has authenticated. Unauthenticated clients have
+  // lower size limits, which must not be applied to the requests that follow an AUTH.
+  const size_t batch_max = login_needed ? 1 : kBatchMax;
+  Request request;
+  ParseStatus status = ParseStatus::kNeedMore;
+  while (batch_.size() < batch_max && (status = parser_.next(request)) == ParseStatus::kRequest) {
+    add_to_batch(request.args, layout, database);
+  }
+  requests_since_yield_ += batch_.size();
+  return status;
+}
+
+void RequestReader::add_to_batch(std::span<const std::string_view> args, const KeyLayout& layout,
+                                 uint8_t database) {
+  ParsedRequest& parsed = batch_.emplace_back();
+  parsed.spec = find_spec(args);
+  parsed.first_arg = static_cast<uint32_t>(batch_args_.size());
+  parsed.arg_count = static_cast<uint32_t>(args.size());
+  batch_args_.insert(batch_args_.end(), args.begin(), args.end());
+  if (parsed.spec != nullptr) {
+    const auto first = static_cast<size_t>(parsed.spec->keys.first);
+    if (first != 0 && first < args.size()) {
+      parsed.has_key = true;
+      parsed.key = layout.client_key(database, args[first]);
+    }
+  }
+}
+
+void RequestReader::remap_keys(const KeyLayout& layout, uint8_t database) {
+  for (size_t i = batch_next_; i < batch_.size(); ++i) {
+    if (batch_[i].has_key) {
+      batch_[i].key = layout.client_key(database, batch_[i].key.key);
+    }
+  }
+}
+
+void RequestReader::list_keys(std::vector<KeyRef>* keys) const {
+  for (const ParsedRequest& parsed : batch_) {
+    if (parsed.has_key) {
+      keys->push_back(parsed.key);
+    }
+  }
+}
+
+bool RequestReader::take_waiting_input() {
+  if (waiting_input_.empty()) {
+    return false;
+  }
+  const std::string_view next = waiting_input_.front();
+  const std::span<char> space = parser_.writable(next.size());
+  const size_t size = std::min(space.size(), next.size());
+  std::copy_n(next.data(), size, space.data());
+  parser_.commit(size);
+  waiting_input_.consume(size);
+  // Count each block of input as a request, so that parsing one huge request also yields to other
+  // clients.
+  ++requests_since_yield_;
+  return true;
+}
+
+void RequestReader::shrink() {
+  batch_ = {};
+  batch_args_ = {};
+  batch_next_ = 0;
+  parser_.shrink_idle();
+}
+
+}  // namespace kindred

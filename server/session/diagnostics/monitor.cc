@@ -1,0 +1,117 @@
+#include "server/session/diagnostics/monitor.h"
+
+#include <cstdio>
+
+#include "protocol/resp/ascii.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr std::string_view kRedacted = "(redacted)";
+/// Each argument is truncated to this size, because quoting a large value would stall other
+/// clients.
+constexpr size_t kShownBytesMax = size_t{256} << 10;
+
+bool is_secret_directive(std::string_view name) {
+  return equals_ignoring_case(name, "requirepass") ||
+         equals_ignoring_case(name, "cluster-secret") ||
+         equals_ignoring_case(name, "tls-key-file-pass") || equals_ignoring_case(name, "user") ||
+         equals_ignoring_case(name, "storage-engine-setting");
+}
+
+/// Returns how many leading arguments are safe to show. The rest may contain passwords.
+size_t visible_arg_count(const CommandSpec& spec, std::span<const std::string_view> args) {
+  if (spec.id == CommandId::kAuth) {
+    return 1;
+  }
+  if (spec.name == "acl|setuser") {
+    return 3;
+  }
+  if (spec.id == CommandId::kHello) {
+    for (size_t i = 2; i < args.size(); ++i) {
+      if (equals_ignoring_case(args[i], "auth")) {
+        return i + 1;
+      }
+    }
+  }
+  return args.size();
+}
+
+void append_quoted(std::string& line, std::string_view text) {
+  line += '"';
+  for (const char byte : text) {
+    switch (byte) {
+      case '\\':
+      case '"':
+        line += '\\';
+        line += byte;
+        break;
+      case '\n':
+        line += "\\n";
+        break;
+      case '\r':
+        line += "\\r";
+        break;
+      case '\t':
+        line += "\\t";
+        break;
+      case '\a':
+        line += "\\a";
+        break;
+      case '\b':
+        line += "\\b";
+        break;
+      default:
+        if (byte >= ' ' && byte <= '~') {
+          line += byte;
+        } else {
+          char code[5];
+          std::snprintf(code, sizeof code, "\\x%02x", static_cast<unsigned>(byte) & 0xffU);
+          line += code;
+        }
+    }
+  }
+  line += '"';
+}
+
+}  // namespace
+
+bool may_hold_secrets(const CommandSpec& spec) {
+  return spec.id == CommandId::kAuth || spec.id == CommandId::kHello ||
+         spec.id == CommandId::kConfigSet || spec.name == "acl|setuser";
+}
+
+std::vector<std::string_view> redacted_args(const CommandSpec& spec,
+                                            std::span<const std::string_view> args) {
+  std::vector<std::string_view> shown(args.begin(), args.end());
+  for (size_t i = visible_arg_count(spec, args); i < shown.size(); ++i) {
+    shown[i] = kRedacted;
+  }
+  if (spec.id == CommandId::kConfigSet) {
+    for (size_t i = 2; i + 1 < shown.size(); i += 2) {
+      shown[i + 1] = is_secret_directive(shown[i]) ? kRedacted : shown[i + 1];
+    }
+  }
+  return shown;
+}
+
+std::string monitor_line(uint64_t now_ms, uint8_t database, std::string_view peer_address,
+                         std::span<const std::string_view> args) {
+  char time[40];
+  std::snprintf(time, sizeof time, "%llu.%06llu", static_cast<unsigned long long>(now_ms / 1000),
+                static_cast<unsigned long long>(now_ms % 1000 * 1000));
+  std::string line = time;
+  line.append(" [").append(std::to_string(database)).append(" ").append(peer_address).append("]");
+  for (const std::string_view arg : args) {
+    line += ' ';
+    append_quoted(line, arg.substr(0, kShownBytesMax));
+    if (arg.size() > kShownBytesMax) {
+      line.insert(line.size() - 1,
+                  "... (" + std::to_string(arg.size() - kShownBytesMax) + " more bytes)");
+    }
+  }
+  return line;
+}
+
+}  // namespace kindred

@@ -1,0 +1,73 @@
+#include "server/session/diagnostics/observers.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "server/session/admission.h"
+#include "server/session/diagnostics/monitor.h"
+#include "server/session/hub.h"
+
+namespace kindred {
+
+namespace {
+
+void broadcast_monitor_line(SessionHub& hub, uint8_t database, std::string_view source,
+                            std::span<const std::string_view> args) {
+  hub.service().run_at_hubs([line = monitor_line(hub.gateway().now_ms(), database, source, args)](
+                                SessionHub& each) { each.pubsub().send_to_monitors(line); });
+}
+
+}  // namespace
+
+bool is_observed(Session& session) {
+  return session.tracker() != nullptr || session.hub().pubsub().is_monitored();
+}
+
+void note_script_call(Session& session, const CommandSpec& spec,
+                      std::span<const std::string_view> args, uint8_t database, bool is_denied) {
+  if (is_denied) {
+    if (const Refusal refusal = session.user().check(spec, args); refusal.denial != Denial::kNone) {
+      log_denial(session, refusal, spec, args, /*is_from_script=*/true);
+    }
+    return;
+  }
+  if (session.tracker() != nullptr) {
+    session.hub().tracking().note_script_command(*session.tracker(), spec, args);
+  }
+  if (session.hub().pubsub().is_monitored()) {
+    broadcast_monitor_line(session.hub(), database, "lua", redacted_args(spec, args));
+  }
+}
+
+void show_to_monitors(Session& session, const CommandSpec& spec,
+                      std::span<const std::string_view> args) {
+  broadcast_monitor_line(session.hub(), session.database(), session.info().peer_address,
+                         redacted_args(spec, args));
+}
+
+void note_latency(Session& session, const ReplySlot& slot, std::span<const std::string_view> args) {
+  SessionHub& hub = session.hub();
+  const uint64_t now_us = hub.service().mono_us();
+  const uint64_t took_us = now_us - std::min(slot.started_us, now_us);
+  hub.stats().of(slot.spec->id).latency.note(took_us);
+  const int64_t slow_us = hub.settings().slow_log_us;
+  if (slow_us < 0 || took_us < static_cast<uint64_t>(slow_us) ||
+      slot.spec->has(CommandFlag::kSkipSlowlog)) {
+    return;
+  }
+  std::string packed;
+  if (slot.shown.empty()) {
+    pack_slow_args(*slot.spec, args, &packed);
+  }
+  SlowCommand command;
+  command.at_ms = hub.service().cluster_now_ms();
+  command.took_us = took_us;
+  command.args = unpack_slow_args(slot.shown.empty() ? packed : slot.shown);
+  command.client_address = session.info().peer_address;
+  command.client_name = session.info().name;
+  command.id = hub.counters().slow_commands.fetch_add(1, std::memory_order_relaxed);
+  hub.slow_log().add(std::move(command), hub.settings().slow_log_length_max);
+}
+
+}  // namespace kindred

@@ -1,0 +1,256 @@
+#include "server/session/diagnostics/ring_view.h"
+
+#include <algorithm>
+
+#include <cstdio>
+#include <map>
+#include <numeric>
+#include <span>
+#include "replication/ring/walk.h"
+#include "server/session/call.h"
+#include "server/session/diagnostics/cluster_text.h"
+#include "server/session/service/ring_metrics.h"
+
+namespace kindred {
+
+namespace {
+
+void write_preference(ReplyWriter& reply, const RingView& view, NodeId id, std::string_view role) {
+  const Member* member = view.cluster->find_member(id);
+  reply.map(5);
+  write_text_field(reply, "node", view.name_of(id));
+  write_text_field(reply, "address",
+                   member == nullptr ? std::string() : address_text(member->client_address));
+  write_text_field(reply, "zone", member == nullptr ? std::string_view() : member->zone);
+  write_text_field(reply, "state", view.is_up(id) ? "up" : "down");
+  write_text_field(reply, "role", role);
+}
+
+bool is_among(std::span<const NodeId> nodes, NodeId node) {
+  return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
+}
+
+}  // namespace
+
+bool RingView::is_up(NodeId id) const {
+  return id == self || status_of(statuses, id).up;
+}
+
+std::string RingView::name_of(NodeId id) const {
+  const Member* member = cluster != nullptr ? cluster->find_member(id) : nullptr;
+  return member != nullptr && !member->name.empty() ? member->name : id_text(id);
+}
+
+RingView ring_view(Call& call) {
+  return {call.hub().gateway().cluster(), call.service().self(), call.service().member_statuses(),
+          call.service().mono_ms()};
+}
+
+MemberStatus status_of(std::span<const MemberStatus> statuses, NodeId id) {
+  const auto found = std::find_if(statuses.begin(), statuses.end(),
+                                  [id](const MemberStatus& status) { return status.id == id; });
+  return found == statuses.end() ? MemberStatus{.id = id} : *found;
+}
+
+void write_names(ReplyWriter& reply, const RingView& view, std::string_view name,
+                 std::span<const NodeId> nodes) {
+  reply.bulk(name);
+  reply.array(nodes.size());
+  for (const NodeId node : nodes) {
+    reply.bulk(view.name_of(node));
+  }
+}
+
+void write_text_field(ReplyWriter& reply, std::string_view name, std::string_view value) {
+  reply.bulk(name);
+  reply.bulk(value);
+}
+
+void write_number_field(ReplyWriter& reply, std::string_view name, uint64_t value) {
+  reply.bulk(name);
+  reply.integer(static_cast<int64_t>(value));
+}
+
+void write_preference_list(ReplyWriter& reply, const RingView& view, PartitionIndex partition) {
+  if (view.cluster == nullptr) {
+    reply.array(0);
+    return;
+  }
+  const ClusterConfig& cluster = *view.cluster;
+  struct Listed {
+    NodeId node;
+    std::string_view role;
+  };
+  std::vector<Listed> listed;
+  const std::span<const NodeId> primaries = cluster.serving_replicas(partition);
+  for (const NodeId node : primaries) {
+    listed.push_back({node, "primary"});
+  }
+  if (const Move* move = cluster.find_move(partition); move != nullptr) {
+    const bool reads_old = move->phase == MovePhase::kReadOld;
+    const std::span<const NodeId> others =
+        reads_old ? std::span<const NodeId>(move->new_replicas) : cluster.ring.owners(partition);
+    for (const NodeId node : others) {
+      if (!is_among(primaries, node)) {
+        listed.push_back({node, reads_old ? "arriving" : "departing"});
+      }
+    }
+  }
+  std::vector<ClaimMember> members;
+  for (const Member& member : cluster.members) {
+    members.push_back({.id = member.id, .weight = member.weight, .zone = member.zone});
+  }
+  const size_t owners = listed.size();
+  for (const NodeId node : ring_walk(cluster.ring, members, partition)) {
+    const bool is_owner =
+        std::any_of(listed.begin(), listed.begin() + static_cast<std::ptrdiff_t>(owners),
+                    [node](const Listed& one) { return one.node == node; });
+    if (!is_owner) {
+      listed.push_back({node, "fallback"});
+    }
+  }
+  reply.array(listed.size());
+  for (const Listed& one : listed) {
+    write_preference(reply, view, one.node, one.role);
+  }
+}
+
+namespace {
+
+/// One member's partition counts: how many it serves, how many of those list it as their first
+/// replica, and how many are being transferred to it.
+struct MemberLoad {
+  uint64_t partitions = 0;
+  uint64_t first_places = 0;
+  uint64_t arriving = 0;
+};
+
+struct ClusterLoad {
+  std::map<NodeId, MemberLoad> by_node;
+  uint64_t replicas = 0;  // The number of replicas that serve requests, summed over all partitions.
+};
+
+ClusterLoad cluster_load(const ClusterConfig& cluster) {
+  ClusterLoad all;
+  auto& result = all.by_node;
+  for (PartitionIndex p = 0; p < cluster.ring.partition_count(); ++p) {
+    const std::span<const NodeId> owners = cluster.serving_replicas(p);
+    all.replicas += owners.size();
+    for (const NodeId owner : owners) {
+      ++result[owner].partitions;
+    }
+    if (!owners.empty()) {
+      ++result[owners.front()].first_places;
+    }
+    const Move* move = cluster.find_move(p);
+    if (move != nullptr && move->phase == MovePhase::kReadOld) {
+      for (const NodeId node : move->new_replicas) {
+        const bool is_new = std::find(owners.begin(), owners.end(), node) == owners.end();
+        result[node].arriving += is_new ? 1 : 0;
+      }
+    }
+  }
+  return all;
+}
+
+/// Formats a share as a percentage, such as "33.3".
+std::string share_text(uint64_t part, uint64_t total) {
+  char text[16];
+  std::snprintf(text, sizeof(text), "%.1f",
+                total == 0 ? 0.0 : 100.0 * static_cast<double>(part) / static_cast<double>(total));
+  return text;
+}
+
+/// Returns "up", "down" or "leaving", as seen from this node.
+std::string_view state_of(const RingView& view, const Member& member) {
+  if (!view.is_up(member.id)) {
+    return "down";
+  }
+  return member.is_leaving ? "leaving" : "up";
+}
+
+std::string_view gossip_state_text(SwimState word) {
+  switch (word) {
+    case SwimState::kAlive:
+      return "alive";
+    case SwimState::kSuspect:
+      return "suspect";
+    case SwimState::kDead:
+      return "dead";
+    case SwimState::kUnknown:
+      break;
+  }
+  return "unknown";
+}
+
+/// Writes a member's gossip state and the time since its last response, which is -1 if it has never
+/// responded.
+void write_gossip(ReplyWriter& reply, const RingView& view, NodeId member) {
+  const MemberStatus status = status_of(view.statuses, member);
+  const uint64_t answered_ms = member == view.self ? view.mono_ms : status.answered_ms;
+  char phi[16];
+  std::snprintf(phi, sizeof(phi), "%.1f", status.phi);
+  write_text_field(reply, "gossip", gossip_state_text(status.word));
+  write_number_field(reply, "incarnation", status.incarnation);
+  write_text_field(reply, "phi", phi);
+  reply.bulk("answered_ms_ago");
+  reply.integer(answered_ms == 0
+                    ? -1
+                    : static_cast<int64_t>(std::max(view.mono_ms, answered_ms) - answered_ms));
+}
+
+}  // namespace
+
+void write_members(ReplyWriter& reply, const RingView& view) {
+  const ClusterConfig& cluster = *view.cluster;
+  const ClusterLoad held = cluster_load(cluster);
+  reply.array(cluster.members.size());
+  for (const Member& member : cluster.members) {
+    const auto found = held.by_node.find(member.id);
+    const MemberLoad load = found == held.by_node.end() ? MemberLoad() : found->second;
+    reply.map(15);
+    write_text_field(reply, "node", view.name_of(member.id));
+    write_text_field(reply, "id", id_text(member.id));
+    write_text_field(reply, "address", address_text(member.client_address));
+    write_text_field(reply, "peer_address", address_text(member.peer_address));
+    write_text_field(reply, "zone", member.zone);
+    write_number_field(reply, "weight", member.weight);
+    write_text_field(reply, "state", state_of(view, member));
+    write_number_field(reply, "partitions", load.partitions);
+    write_number_field(reply, "first_places", load.first_places);
+    write_number_field(reply, "arriving", load.arriving);
+    write_text_field(reply, "share_percent", share_text(load.partitions, held.replicas));
+    write_gossip(reply, view, member.id);
+  }
+}
+
+uint64_t hint_count(const RingMetrics& metrics) {
+  return std::accumulate(
+      metrics.hints.begin(), metrics.hints.end(), uint64_t{0},
+      [](uint64_t sum, const HintSummary& summary) { return sum + summary.hints; });
+}
+
+void write_ring_status(ReplyWriter& reply, const RingView& view, const RingStatusFacts& facts) {
+  const ClusterConfig& cluster = *view.cluster;
+  reply.array(1);
+  reply.map(16);
+  write_text_field(reply, "cluster_id", id_text(cluster.cluster_id));
+  write_text_field(reply, "node", view.name_of(view.self));
+  write_number_field(reply, "generation", cluster.generation);
+  write_number_field(reply, "epoch", cluster.epoch);
+  write_text_field(reply, "ring_hash", id_text(ring_hash(cluster.ring)));
+  write_number_field(reply, "partitions", cluster.ring.slot_partitions());
+  write_number_field(reply, "layers", cluster.ring.layers());
+  write_number_field(reply, "strategy", 3);
+  write_number_field(reply, "replicas", cluster.replicas);
+  write_number_field(reply, "read_quorum", facts.read_quorum);
+  write_number_field(reply, "write_quorum", facts.write_quorum);
+  write_text_field(reply, "sloppy_quorum", facts.sloppy_quorum ? "yes" : "no");
+  write_number_field(reply, "pending_transfers", cluster.moves.size());
+  write_number_field(reply, "staged_changes", cluster.staged.size());
+  write_number_field(reply, "hints", facts.hints);
+  reply.bulk("members");
+  write_members(reply, view);
+}
+
+}  // namespace kindred

@@ -1,0 +1,191 @@
+#include "server/session/pubsub/key_events.h"
+
+#include "protocol/command/keyspace_events.h"
+#include "replication/types/collections/elements.h"
+#include "replication/types/data_type.h"
+#include "replication/types/element_request.h"
+#include "replication/types/mutation.h"
+
+namespace kindred {
+
+namespace {
+
+struct Event {
+  std::string_view name;
+  uint32_t event_class = event_class::kString;
+};
+
+Event of_elements(const Operation& operation) {
+  ElementRequest request;
+  if (!decode_request(operation.value.bytes(), &request)) {
+    return {};
+  }
+  const DataType& type = data_type(request.type);
+  return {type.event_name(request), type.traits().events};
+}
+
+Event of_modification(const Operation& operation, uint64_t now_ms) {
+  switch (operation.modification) {
+    case Modification::kSet:
+      return {"set"};
+    case Modification::kDelete:
+    case Modification::kGetDelete:
+      return {"del", event_class::kGeneric};
+    case Modification::kAppend:
+      return {"append"};
+    case Modification::kSetRange:
+      return {"setrange"};
+    case Modification::kIncrement:
+      return {"incrby"};
+    case Modification::kIncrementByFloat:
+      return {"incrbyfloat"};
+    case Modification::kExpire:
+      return {operation.expire_at_ms <= now_ms ? std::string_view("del") : "expire",
+              event_class::kGeneric};
+    case Modification::kPersist:
+      return {"persist", event_class::kGeneric};
+    case Modification::kBitfield:
+      return {"setbit"};
+    case Modification::kElements:
+      return of_elements(operation);
+    case Modification::kProcedure:
+    case Modification::kMigrate:
+    case Modification::kNone:
+      break;
+  }
+  return {};
+}
+
+/// Returns the operation's main keyspace event, such as "set" or "lpush", as opposed to
+/// accompanying events such as "new". The name is empty if there is none.
+Event event_of(const CommandSpec& spec, const Operation& operation, uint64_t now_ms) {
+  const bool deletes =
+      operation.kind == OpKind::kRemove || operation.modification == Modification::kDelete;
+  switch (spec.id) {
+    case CommandId::kRename:
+    case CommandId::kRenamenx:
+      return {deletes ? std::string_view("rename_from") : "rename_to", event_class::kGeneric};
+    case CommandId::kMove:
+      return {deletes ? std::string_view("move_from") : "move_to", event_class::kGeneric};
+    case CommandId::kCopy:
+      return {"copy_to", event_class::kGeneric};
+    case CommandId::kRestore:
+    case CommandId::kRestoreAsking:
+      return {deletes ? std::string_view("del") : "restore", event_class::kGeneric};
+    case CommandId::kSort:
+      if (!deletes) {
+        return {"sortstore", event_class::kList};
+      }
+      break;
+    case CommandId::kSinterstore:
+    case CommandId::kSunionstore:
+    case CommandId::kSdiffstore:
+      if (!deletes) {
+        return {spec.name, event_class::kSet};
+      }
+      break;
+    case CommandId::kZinterstore:
+    case CommandId::kZunionstore:
+    case CommandId::kZdiffstore:
+    case CommandId::kZrangestore:
+    case CommandId::kZpopmin:
+    case CommandId::kZpopmax:
+    case CommandId::kZremrangebyrank:
+    case CommandId::kZremrangebyscore:
+    case CommandId::kZremrangebylex:
+      if (!deletes) {
+        return {spec.name, event_class::kSortedSet};
+      }
+      break;
+    case CommandId::kGeosearchstore:
+    case CommandId::kGeoradius:
+    case CommandId::kGeoradiusbymember:
+      if (!deletes) {
+        const bool is_search = spec.id == CommandId::kGeosearchstore;
+        return {is_search ? spec.name : "georadiusstore", event_class::kSortedSet};
+      }
+      break;
+    default:
+      break;
+  }
+  switch (operation.kind) {
+    case OpKind::kSet:
+      return {"set"};
+    case OpKind::kPut:
+      return {"dput"};
+    case OpKind::kRemove:
+      return {"ddel", event_class::kGeneric};
+    case OpKind::kModify:
+      return of_modification(operation, now_ms);
+    default:
+      return {};
+  }
+}
+
+}  // namespace
+
+bool looks_keys_up(const CommandSpec& spec) {
+  return (spec.has(CommandFlag::kReadonly) && spec.id != CommandId::kDexplain) ||
+         spec.id == CommandId::kGetdel || spec.id == CommandId::kGetex ||
+         spec.id == CommandId::kGetset;
+}
+
+bool is_hit(const Outcome& outcome, uint64_t now_ms) {
+  // `has_value` does not prove that the key exists if the outcome is a query result
+  // (`is_answered`). HMGET, for example, returns a list of nulls for a missing key.
+  return (outcome.has_value && !outcome.is_answered) || winner(outcome.state, now_ms) != nullptr;
+}
+
+KeyEvents::KeyEvents(const CommandSpec& spec, const Operation& operation, uint64_t now_ms)
+    : database_(operation.key.database),
+      key_(operation.key.key),
+      now_ms_(now_ms),
+      reads_(!is_write(operation.kind)),
+      may_miss_(looks_keys_up(spec)) {
+  if (reads_) {
+    return;
+  }
+  const Event event = event_of(spec, operation, now_ms);
+  name_ = event.name;
+  class_ = event.event_class;
+  sets_expiry_ = name_ == "set" && operation.expire_at_ms != 0;
+  is_of_elements_ = operation.modification == Modification::kElements;
+  is_deferred_event_ = name_ == "rename_to" || name_ == "move_to";
+}
+
+bool KeyEvents::has_changed(const Outcome& outcome) const {
+  if (name_ == "ltrim" && outcome.integer > 0) {
+    return true;  // Redis emits ltrim even if nothing was removed.
+  }
+  // SADD and PFADD perform a write even for elements that already exist, so that the addition wins
+  // over a concurrent removal. Redis emits no event in that case, so require at least one new
+  // element.
+  const bool counts_new_elements = name_ == "sadd" || name_ == "pfadd";
+  return !reads_ && outcome.applied && (outcome.effects & effect::kUnchanged) == 0 &&
+         (!counts_new_elements || outcome.integer > 0);
+}
+
+void KeyEvents::add_to(std::vector<KeyEvent>* events, const Outcome& outcome) const {
+  const auto add_if = [&](bool condition, std::string_view name, uint32_t its_class) {
+    if (condition) {
+      events->push_back({database_, key_, std::string(name), its_class});
+    }
+  };
+  if (outcome.code != OutcomeCode::kOk) {
+    return;
+  }
+  add_if(may_miss_ && !is_hit(outcome, now_ms_), "keymiss", event_class::kKeyMiss);
+  if (!has_changed(outcome)) {
+    return;
+  }
+  const bool did_more = (outcome.effects & effect::kSecondaryChange) != 0;
+  add_if((outcome.effects & effect::kCreated) != 0, "new", event_class::kNewKey);
+  add_if(!name_.empty(), name_, class_);
+  add_if(sets_expiry_, "expire", event_class::kGeneric);
+  add_if(did_more && name_ == "xadd", "xtrim", event_class::kStream);
+  add_if(did_more && name_.empty(), "xgroup-createconsumer", event_class::kStream);
+  add_if(is_of_elements_ && (outcome.effects & effect::kRemoved) != 0, "del",
+         event_class::kGeneric);
+}
+
+}  // namespace kindred

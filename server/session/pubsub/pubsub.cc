@@ -1,0 +1,125 @@
+#include "server/session/pubsub/pubsub.h"
+
+#include <string>
+
+#include "protocol/command/keyspace_events.h"
+#include "protocol/resp/glob.h"
+
+namespace kindred {
+
+size_t PubSub::publish(const Publication& publication) {
+  size_t receivers = 0;
+  const auto deliver = [&](const std::vector<SessionId>& listeners, std::string_view kind,
+                           const std::string* pattern) {
+    const auto write = [&](ReplyWriter& writer) {
+      writer.push(pattern != nullptr ? 4 : 3);
+      writer.bulk(kind);
+      if (pattern != nullptr) {
+        writer.bulk(*pattern);
+      }
+      writer.bulk(publication.channel);
+      writer.bulk(publication.message);
+    };
+    for (const SessionId id : listeners) {
+      push_(id, std::cref(write));
+    }
+    receivers += listeners.size();
+  };
+  const SubscriptionKind kind =
+      publication.to_shard_channel ? SubscriptionKind::kShardChannel : SubscriptionKind::kChannel;
+  if (const auto* listeners = channels_.listeners(kind, publication.channel)) {
+    deliver(*listeners, publication.to_shard_channel ? "smessage" : "message", nullptr);
+  }
+  if (!publication.to_shard_channel) {
+    channels_.for_each(SubscriptionKind::kPattern,
+                       [&](const std::string& pattern, const std::vector<SessionId>& listeners) {
+                         if (glob_match(pattern, publication.channel)) {
+                           deliver(listeners, "pmessage", &pattern);
+                         }
+                       });
+  }
+  return receivers;
+}
+
+Tally PubSub::answer(const PollQuery& query) {
+  const SubscriptionKind kind =
+      query.of_shard_channels ? SubscriptionKind::kShardChannel : SubscriptionKind::kChannel;
+  const std::vector<std::string>& words = query.words;
+  const auto listeners_of = [&](const std::string& channel) {
+    const auto* listeners = channels_.listeners(kind, channel);
+    return listeners != nullptr ? listeners->size() : 0;
+  };
+  Tally tally;
+  switch (query.kind) {
+    case PollQuery::Kind::kPublish:
+      tally[""] = publish({query.of_shard_channels, words[0], query.message()});
+      break;
+    case PollQuery::Kind::kReceivers:
+      tally[""] = listeners_of(words[0]);
+      channels_.for_each(
+          SubscriptionKind::kPattern, [&](const std::string& pattern, const auto& listeners) {
+            tally[""] +=
+                !query.of_shard_channels && glob_match(pattern, words[0]) ? listeners.size() : 0;
+          });
+      break;
+    case PollQuery::Kind::kChannels:
+      channels_.for_each(kind, [&](const std::string& name, const auto& listeners) {
+        if (glob_match(words[0], name)) {
+          tally[name] = listeners.size();
+        }
+      });
+      break;
+    case PollQuery::Kind::kListeners:
+      for (const std::string& name : words) {
+        tally[name] = listeners_of(name);
+      }
+      break;
+    case PollQuery::Kind::kPatterns:
+      channels_.for_each(
+          SubscriptionKind::kPattern,
+          [&](const std::string& name, const auto& listeners) { tally[name] = listeners.size(); });
+      break;
+    default:
+      break;
+  }
+  return tally;
+}
+
+void PubSub::publish_events(const Changes& changes, uint32_t classes) {
+  if (channels_.count(SubscriptionKind::kChannel) + channels_.count(SubscriptionKind::kPattern) ==
+      0) {
+    return;
+  }
+  for (const KeyEvent& event : changes.events) {
+    if ((classes & event.event_class) == 0) {
+      continue;
+    }
+    const std::string database =
+        std::string("@").append(std::to_string(event.database)).append("__:");
+    if ((classes & event_class::kKeyspace) != 0) {
+      publish({false, "__keyspace" + database + event.key, event.name});
+    }
+    if ((classes & event_class::kKeyevent) != 0) {
+      publish({false, "__keyevent" + database + event.name, event.key});
+    }
+  }
+}
+
+void PubSub::add_monitor(SessionId id) {
+  monitors_.push_back(id);
+  node_monitors_.fetch_add(1, std::memory_order_relaxed);
+}
+
+void PubSub::remove_monitor(SessionId id) {
+  std::erase(monitors_, id);
+  node_monitors_.fetch_sub(1, std::memory_order_relaxed);
+}
+
+void PubSub::send_to_monitors(std::string_view line) {
+  const auto write = [&](ReplyWriter& writer) { writer.simple_string(line); };
+  for (const SessionId id : monitors_) {
+    push_(id, std::cref(write));
+  }
+}
+
+}  // namespace kindred

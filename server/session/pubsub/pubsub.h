@@ -1,0 +1,50 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "protocol/resp/writer.h"
+#include "replication/notifications/changes.h"
+#include "replication/notifications/poll_query.h"
+#include "server/session/pubsub/channels.h"
+
+namespace kindred {
+
+/// Delivers pub/sub messages, keyspace events and MONITOR lines to the clients of one worker.
+class PubSub {
+ public:
+  using Write = std::function<void(ReplyWriter&)>;
+  /// Sends a push message to a session by calling the given function with the session's writer.
+  using Push = std::function<void(SessionId, const Write&)>;
+
+  /// `node_monitors` counts the MONITOR clients of all workers and must outlive this object.
+  PubSub(std::atomic<uint32_t>& node_monitors, Push push)
+      : node_monitors_(node_monitors), push_(std::move(push)) {}
+
+  Channels& channels() { return channels_; }
+  /// Delivers a message to this worker's subscribers and returns their number.
+  size_t publish(const Publication& publication);
+  /// Publishes the keyspace events that `classes`, a mask of event_class bits, enables.
+  void publish_events(const Changes& changes, uint32_t classes);
+  /// Answers a query about pub/sub. Returns an empty tally for other kinds of query.
+  Tally answer(const PollQuery& query);
+
+  /// Returns whether any client of this node is running MONITOR.
+  bool is_monitored() const { return node_monitors_.load(std::memory_order_relaxed) != 0; }
+  void add_monitor(SessionId id);
+  void remove_monitor(SessionId id);
+  /// Sends a line, which may come from any worker, to this worker's MONITOR clients.
+  void send_to_monitors(std::string_view line);
+
+ private:
+  std::atomic<uint32_t>& node_monitors_;
+  Push push_;
+  Channels channels_;
+  std::vector<SessionId> monitors_;
+};
+
+}  // namespace kindred

@@ -1,0 +1,457 @@
+#include "server/session/scripting/command_runner.h"
+
+#include <algorithm>
+#include <chrono>
+#include <utility>
+
+#include "protocol/command/command_table.h"
+#include "replication/causal/bug_bank.h"
+#include "server/scripting/runtime/call_site.h"
+#include "server/scripting/runtime/runner.h"
+#include "server/session/call.h"
+#include "server/session/command_traits.h"
+#include "server/session/diagnostics/observers.h"
+#include "server/session/transactions/procedure_call.h"
+#include "server/session/transactions/procedure_effects.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr auto kProcedureTimeSlice = std::chrono::milliseconds(1);
+/// A wait for a key that lasts this long is assumed to be a lock wait, and does not count towards
+/// busy-reply-threshold.
+constexpr uint64_t kLockWaitMsMin = 50;
+constexpr uint64_t kVerdictIntervalMs = 100;
+/// The node that runs a script regularly asks the client's node whether to continue. It aborts the
+/// script if it gets no answer for this long.
+constexpr uint64_t kVerdictTimeoutMs = 5000;
+constexpr size_t kTraceBytesMax = size_t{16} << 20;
+constexpr size_t kScriptWriteBytesMax = size_t{256} << 20;
+constexpr size_t kTransactionReplyBytesMax = size_t{256} << 20;
+
+std::string_view denial_text(Denial denial) {
+  switch (denial) {
+    case Denial::kKey:
+      return "can't access at least one of the keys mentioned in the command arguments";
+    case Denial::kChannel:
+      return "can't publish to the channel mentioned in the command";
+    default:
+      return "can't run this command or subcommand";
+  }
+}
+
+/// Returns whether the script ignores the result of the PUBLISH that it is calling, as most scripts
+/// do. The subscribers then need not be counted, which saves a round trip to all nodes while the
+/// script's keys are locked.
+bool ignores_receivers(const ScriptRequest& script, const ScriptRunner& lua) {
+  return is_call_statement(
+      script.script != nullptr ? script.script->code() : script.library->code(), lua.call_line(),
+      lua.arguments()[0]);
+}
+
+void skip_counting(Call& call) {
+  call.reply().integer(0);
+}
+
+/// Stands in for PUBLISH inside a script. It only counts the subscribers, to give the script its
+/// return value. The message itself is sent after the script's writes have committed.
+class CountReceivers final : public Task {
+ public:
+  static void run(Call& call) { call.start(std::make_unique<CountReceivers>()); }
+
+  void start(Call& call) override {
+    call.call_service([&](NodeService& service, ClientToken token) {
+      service.poll(token, {PollQuery::Kind::kReceivers,
+                           call.spec().id == CommandId::kSpublish,
+                           {std::string(call.arg(1))}});
+    });
+  }
+  void keys_done(Call& call, std::vector<std::string>& tally) override {
+    call.reply().integer(static_cast<int64_t>(unpack_tally(tally)[""]));
+  }
+};
+
+}  // namespace
+
+CommandRunner::CommandRunner(SessionHub& hub, const ProcedureRequest& request, Session* client,
+                             std::function<void()> wake)
+    : hub_(hub),
+      request_(request),
+      client_(client),
+      wake_(std::move(wake)),
+      keys_(hub, request, result_) {
+  result_.commands.reserve(request.commands.size());
+}
+
+CommandRunner::~CommandRunner() {
+  if (session_ != nullptr) {
+    hub_.scripts().recycle(std::move(session_));
+  }
+  release_lua();
+}
+
+CommandRunner::Progress CommandRunner::resume() {
+  if (is_yielding_ && result_.status == ProcedureResult::Status::kDone) {
+    return Progress::kSuspended;
+  }
+  if (blocked_ms_ != 0) {
+    const uint64_t waited_ms = hub_.service().mono_ms() - std::exchange(blocked_ms_, 0);
+    began_ms_ += waited_ms >= kLockWaitMsMin ? waited_ms : 0;
+  }
+  const auto slice_end = std::chrono::steady_clock::now() + kProcedureTimeSlice;
+  if (lua_ != nullptr) {
+    lua_->begin_time_slice();
+  }
+  while (result_.status == ProcedureResult::Status::kDone &&
+         result_.commands.size() < request_.commands.size()) {
+    if (is_cluster_call_due_) {
+      return schedule_cluster_call() ? Progress::kSuspended : Progress::kWaitsForKeys;
+    }
+    if (pending_ != nullptr) {
+      if (session_->poll()) {
+        take_reply();
+      } else if (result_.status == ProcedureResult::Status::kDone) {
+        if (session_->blocked_operation() == nullptr) {
+          return Progress::kSuspended;
+        }
+        blocked_ms_ = hub_.service().mono_ms();
+        return Progress::kWaitsForKeys;
+      }
+    } else if (lua_ != nullptr) {
+      if (!resume_lua()) {
+        return yield();
+      }
+    } else if (!result_.commands.empty() && std::chrono::steady_clock::now() > slice_end) {
+      return yield();
+    } else if (!start_command()) {
+      return Progress::kLacksRunner;
+    }
+  }
+  return Progress::kEnded;
+}
+
+void CommandRunner::run_next_iteration(std::function<void()> job) {
+  if (alive_ == nullptr) {
+    alive_ = std::make_shared<bool>();
+  }
+  hub_.run_next_iteration([alive = std::weak_ptr(alive_), run = std::move(job)] {
+    if (!alive.expired()) {
+      run();
+    }
+  });
+}
+
+CommandRunner::Progress CommandRunner::yield() {
+  is_yielding_ = true;
+  run_next_iteration([this] {
+    is_yielding_ = false;
+    wake_();
+  });
+  return Progress::kSuspended;
+}
+
+/// Starts the request's next command or script. Returns false if the worker has no free internal
+/// session or Lua runner for it.
+bool CommandRunner::start_command() {
+  WorkerScripts& scripts = hub_.scripts();
+  if (session_ == nullptr) {
+    session_ = scripts.take_session();
+    if (session_ == nullptr) {
+      return false;
+    }
+    session_->begin({scripts.user_with(request_.user_rules), is_atomic() ? 0 : client_->info().id,
+                     is_atomic() ? &keys_ : nullptr, wake_});
+  }
+  const ProcedureCommand& next = command();
+  session_->select(next.database, next.script.has_value());
+  if (!next.script) {
+    start_call(*next.spec);
+    return true;
+  }
+  lua_ = scripts.take_runner();
+  if (lua_ == nullptr) {
+    return false;
+  }
+  scripts.note_running(this);
+  began_ms_ = asked_ms_ = verdict_ms_ = hub_.service().mono_ms();
+  has_visible_writes_ = false;
+  start_lua();
+  return true;
+}
+
+void CommandRunner::run_pending(CommandHandler handler) {
+  lua_ != nullptr ? session_->run(*pending_, lua_->arguments(), lua_->resp_version(), handler)
+                  : session_->run(*pending_, command().args, command().version, handler);
+}
+
+void CommandRunner::count_call(CommandId id, std::string_view reply) {
+  const std::string_view prefix =
+      reply.starts_with('-') ? reply.substr(1, reply.find_first_of(" \r") - 1) : "";
+  for (CallCount& calls : result_.calls) {
+    if (calls.command == id && calls.error_prefix == prefix) {
+      ++calls.count;
+      return;
+    }
+  }
+  result_.calls.push_back({id, 1, std::string(prefix)});
+}
+
+void CommandRunner::take_reply() {
+  const CommandSpec& spec = *std::exchange(pending_, nullptr);
+  if (lua_ == nullptr) {
+    return end_command(session_->reply());
+  }
+  count_call(spec.id, session_->reply());
+  lua_->answer(session_->reply());
+  if (keys_.written_bytes() > kScriptWriteBytesMax) {
+    lua_->abort("the script writes too much data (over 256 MB)");
+  }
+}
+
+void CommandRunner::end_command(std::string_view reply) {
+  auto bulks = session_ != nullptr ? session_->take_bulks() : std::vector<DetachedBulk>();
+  for (const DetachedBulk& bulk : bulks) {
+    reply_bytes_ += bulk.value.size();
+  }
+  if (request_.is_transaction && reply_bytes_ + reply.size() > kTransactionReplyBytesMax) {
+    if (is_atomic()) {
+      result_.refuse(
+          "ERR too large to run atomically: the replies exceed 256 MB, nothing was applied");
+    }
+    reply = "-ERR the command was executed, but the transaction's replies exceed 256 MB\r\n";
+    bulks.clear();
+  } else {
+    reply_bytes_ += reply.size();
+  }
+  release_lua();
+  result_.commands.push_back({Value::copied(reply), std::exchange(trace_, {}), std::move(bulks)});
+}
+
+/// Fails the current command with `error`. If the commands run atomically, this aborts the whole
+/// request. Otherwise the remaining commands still run.
+void CommandRunner::abort(std::string_view error) {
+  end_command(encode_error(error).bytes());
+  result_.status = is_atomic() ? ProcedureResult::Status::kAborted : result_.status;
+}
+
+// --- Lua ---
+
+/// Starts the current script or function. If the Lua runner has not loaded the function's library
+/// yet, this starts loading it instead, and end_lua() calls this method again afterwards.
+void CommandRunner::start_lua() {
+  const ScriptRequest& script = *command().script;
+  const auto keys = command().args.subspan(kFirstScriptKey, script.key_count);
+  const auto args = command().args.subspan(kFirstScriptKey + script.key_count);
+  const auto seed = static_cast<int32_t>(request_.seed + result_.commands.size());
+  lua_->begin_time_slice();
+  if (script.script != nullptr) {
+    lua_->start(*script.script, keys, args, seed);
+  } else if (lua_->has_loaded(*script.library)) {
+    lua_->start(*script.library, {std::string(script.function), {}, {}}, keys, args, seed);
+  } else if (std::string error; !lua_->start_load(script.library, &error)) {
+    abort("ERR " + error);
+  }
+}
+
+/// Runs the script until it next pauses, and handles the reason for the pause. Returns false if its
+/// time slice is over.
+bool CommandRunner::resume_lua() {
+  switch (lua_->is_time_slice_over() ? ScriptRunner::Pause::kTimeSliceOver : lua_->resume()) {
+    case ScriptRunner::Pause::kCommand:
+      if (const CommandSpec* const spec = check_call()) {
+        trace(*spec, /*is_denied=*/false);
+        start_call(*spec);
+      }
+      break;
+    case ScriptRunner::Pause::kAccess:
+      check_access();
+      break;
+    case ScriptRunner::Pause::kEnd:
+      end_lua();
+      break;
+    case ScriptRunner::Pause::kTimeSliceOver:
+      return false;
+  }
+  return true;
+}
+
+void CommandRunner::end_lua() {
+  if (lua_->is_loading()) {
+    std::string error;
+    return lua_->end_load(&error) ? start_lua() : abort("ERR " + error);
+  }
+  if (lua_->is_aborted() && is_atomic()) {
+    result_.status = ProcedureResult::Status::kAborted;
+  }
+  ReplyWriter reply(command().version);
+  lua_->write_result(reply);
+  end_command(reply.view());
+}
+
+void CommandRunner::release_lua() {
+  if (lua_ != nullptr) {
+    hub_.scripts().note_ended(this);
+    hub_.scripts().recycle(std::exchange(lua_, nullptr));
+  }
+}
+
+/// Validates the script's pending redis.call() and returns the command to run. If the call is
+/// invalid or not permitted, passes an error to the script and returns null.
+const CommandSpec* CommandRunner::check_call() {
+  const std::span<const std::string_view> args = lua_->arguments();
+  const CommandSpec* const spec = find_requested(args);
+  const User& user = is_atomic() ? session_->session().user() : client_->user();
+  if (spec == nullptr || (spec->run == nullptr && args.size() > 1)) {
+    lua_->refuse("Unknown Redis command called from script");
+  } else if (!spec->accepts_arg_count(args.size())) {
+    lua_->refuse("Wrong number of args calling Redis command from script");
+  } else if (spec->has(CommandFlag::kNoscript)) {
+    lua_->refuse("This Redis command is not allowed from script");
+  } else if (const Denial denial =
+                 user.may_do_everything() ? Denial::kNone : user.check(*spec, args).denial;
+             denial != Denial::kNone) {
+    trace(*spec, /*is_denied=*/true);
+    lua_->refuse("The user executing the script " + std::string(denial_text(denial)));
+  } else if (command().script->reads_only && (spec->has(CommandFlag::kWrite) || publishes(*spec))) {
+    lua_->refuse("Write commands are not allowed from read-only scripts.");
+  } else {
+    return spec;
+  }
+  return nullptr;
+}
+
+void CommandRunner::check_access() {
+  const CommandSpec* const spec = find_requested(lua_->arguments());
+  if (spec == nullptr || !spec->accepts_arg_count(lua_->arguments().size())) {
+    return lua_->refuse("Invalid command passed to redis.acl_check_cmd()");
+  }
+  lua_->answer_access(session_->session().user().check(*spec, lua_->arguments()).denial ==
+                      Denial::kNone);
+}
+
+void CommandRunner::start_call(const CommandSpec& spec) {
+  pending_ = &spec;
+  result_.uses_whole_store |= reads_whole_store(spec) || changes_whole_store(spec);
+  CommandHandler handler = spec.run;
+  if (!is_atomic()) {
+    has_visible_writes_ |= spec.has(CommandFlag::kWrite);
+    if (is_on_keys(spec) && spec.has(CommandFlag::kWrite) && !is_per_key(spec)) {
+      handler = run_as_procedure;
+    }
+  } else if (publishes(spec)) {
+    result_.is_confined = false;
+    if (!KINDRED_BUG(published_before_the_write)) {
+      handler = ignores_receivers(*command().script, *lua_) ? skip_counting : CountReceivers::run;
+    }
+  } else if (!is_on_keys(spec) && spec.needs_cluster) {
+    return start_cluster_call(spec);
+  }
+  run_pending(handler);
+}
+
+/// Handles a cluster-wide command without keys inside a script or transaction. FLUSHDB and similar
+/// commands cannot be rolled back, so they end the atomic attempt. KEYS and similar commands read
+/// only committed data, so they could miss the writes of the connection's unanswered commands. If
+/// there are any, the client's node is told to send the request again later.
+void CommandRunner::start_cluster_call(const CommandSpec& spec) {
+  result_.is_confined = false;
+  if (changes_whole_store(spec)) {
+    result_.status = ProcedureResult::Status::kFlushes;
+  } else if (has_effect(spec) && spec.waits_for_all) {
+    result_.refuse("ERR a script cannot change the cluster configuration, nothing was applied");
+  } else if (!request_.is_first || (reads_whole_store(spec) && !keys_.start_overlay())) {
+    result_.status = ProcedureResult::Status::kResend;
+  } else {
+    is_cluster_call_due_ = true;
+  }
+}
+
+/// Schedules a cluster-wide command such as KEYS for the next event loop iteration. Running it now
+/// could re-enter the shard, which is this code's caller. Returns false, without scheduling it, if
+/// the keys written so far cannot be read yet.
+bool CommandRunner::schedule_cluster_call() {
+  if (!keys_.refresh_overlay()) {
+    return false;
+  }
+  is_cluster_call_due_ = false;
+  run_next_iteration([this] {
+    run_pending(pending_->run);
+    wake_();
+  });
+  return true;
+}
+
+void CommandRunner::trace(const CommandSpec& spec, bool is_denied) {
+  const std::span<const std::string_view> args = lua_->arguments();
+  const uint8_t database = session_->session().database();
+  if (!is_atomic()) {
+    return note_script_call(*client_, spec, args, database, is_denied);
+  }
+  const bool is_message = publishes(spec) && !is_denied;
+  if (!is_message && !is_denied && !request_.traces) {
+    return;
+  }
+  size_t& bytes = is_message ? published_bytes_ : trace_bytes_;
+  bytes += Transaction::bytes_of(args);
+  if (bytes <= kTraceBytesMax) {
+    trace_.push_back({&spec, database, is_denied, {args.begin(), args.end()}});
+  } else if (is_message) {
+    lua_->abort("the script publishes too much data (over 16 MB)");
+  } else {
+    result_.is_trace_complete = false;
+  }
+}
+
+// --- monitoring and stopping long-running scripts ---
+
+uint64_t CommandRunner::running_ms() const {
+  return lua_ != nullptr ? (blocked_ms_ != 0 ? blocked_ms_ : hub_.service().mono_ms()) - began_ms_
+                         : 0;
+}
+
+bool CommandRunner::is_busy() const {
+  return lua_ != nullptr && running_ms() >= hub_.settings().busy_script_ms;
+}
+
+std::string CommandRunner::describe() const {
+  ReplyWriter reply;
+  reply.bulk("name");
+  reply.bulk(command().script->function);
+  reply.bulk("command");
+  reply.array(command().args.size());
+  for (const std::string_view argument : command().args) {
+    reply.bulk(argument);
+  }
+  return std::string(reply.view());
+}
+
+bool CommandRunner::kill() {
+  if (!has_visible_writes_) {
+    lua_->abort("Script killed by user with SCRIPT KILL...");
+  }
+  return !has_visible_writes_;
+}
+
+void CommandRunner::take_verdict(std::string_view abort_reason) {
+  verdict_ms_ = hub_.service().mono_ms();
+  if (lua_ != nullptr && !abort_reason.empty()) {
+    lua_->abort(abort_reason);
+  }
+}
+
+void CommandRunner::request_verdict() {
+  const uint64_t now_ms = hub_.service().mono_ms();
+  if (lua_ == nullptr || now_ms < asked_ms_ + kVerdictIntervalMs) {
+    return;
+  }
+  if (asked_ms_ > verdict_ms_ + kVerdictTimeoutMs) {
+    return lua_->abort(kScriptClientGone);
+  }
+  asked_ms_ = now_ms;
+  hub_.service().announce({.kind = PollQuery::Kind::kScriptRuns,
+                           .words = {std::to_string(running_ms())},
+                           .number = request_.id});
+}
+
+}  // namespace kindred

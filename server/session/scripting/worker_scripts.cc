@@ -1,0 +1,163 @@
+#include "server/session/scripting/worker_scripts.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "protocol/resp/number.h"
+#include "server/scripting/runtime/runner.h"
+#include "server/session/hub.h"
+#include "server/session/scripting/command_runner.h"
+#include "server/session/scripting/script_session.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr size_t kCompletedRequestsMax = 16'384;
+constexpr size_t kFreeSessionsMax = 256;
+constexpr size_t kCachedUsersMax = 256;
+constexpr size_t kProfiledScriptsMax = 10'000;
+
+uint64_t script_identity(const ScriptRequest& script) {
+  const std::hash<std::string_view> hash;
+  return hash(script.sha) ^ hash(script.function);
+}
+
+/// Returns whether a script's source mentions PUBLISH. Observing its runs is not enough to rule out
+/// publishing, because many scripts publish only occasionally.
+bool mentions_publish(std::string_view text) {
+  return text.find("publish") != std::string_view::npos ||
+         text.find("PUBLISH") != std::string_view::npos;
+}
+
+}  // namespace
+
+WorkerScripts::WorkerScripts(SessionHub& hub, std::shared_ptr<SharedCatalog> shared_catalog,
+                             ScriptEngine::Log log)
+    : hub_(hub),
+      catalog_(std::move(shared_catalog)),
+      engine_(std::move(log)),
+      last_request_id_(hub.random() | 1) {}
+
+WorkerScripts::~WorkerScripts() = default;
+
+const std::string& WorkerScripts::sha_of(std::string_view body) {
+  constexpr size_t kKeptBytesMax = 64 << 10;
+  if (body.empty() || body != last_body_) {
+    last_sha_ = sha1_hex(body);
+    last_body_ = body.size() <= kKeptBytesMax ? body : std::string_view();
+  }
+  return last_sha_;
+}
+
+ScriptRunner* WorkerScripts::take_runner() {
+  if (free_runners_.empty()) {
+    return engine_.make_runner();
+  }
+  ScriptRunner* const runner = free_runners_.back();
+  free_runners_.pop_back();
+  return runner;
+}
+
+void WorkerScripts::recycle(ScriptRunner* runner) {
+  runner->finish();
+  engine_.clean(*runner);
+  free_runners_.push_back(runner);
+}
+
+std::unique_ptr<ScriptSession> WorkerScripts::take_session() {
+  if (free_sessions_.empty()) {
+    Session* const internal = hub_.sessions().add(hub_, {});
+    return internal != nullptr ? std::make_unique<ScriptSession>(*internal) : nullptr;
+  }
+  std::unique_ptr<ScriptSession> session = std::move(free_sessions_.back());
+  free_sessions_.pop_back();
+  return session;
+}
+
+void WorkerScripts::recycle(std::unique_ptr<ScriptSession> session) {
+  if (session->end() && free_sessions_.size() < kFreeSessionsMax) {
+    free_sessions_.push_back(std::move(session));
+  }
+}
+
+const std::string& WorkerScripts::rules_of(const std::shared_ptr<const User>& user) {
+  if (rules_.size() > kCachedUsersMax) {
+    rules_.clear();
+  }
+  const auto [entry, is_new] = rules_.try_emplace(user);
+  if (is_new && !user->may_do_everything()) {
+    User without_passwords = *user;
+    without_passwords.set_only_password("");
+    entry->second = without_passwords.rules_text();
+  }
+  return entry->second;
+}
+
+std::shared_ptr<const User> WorkerScripts::user_with(const std::string& rules) {
+  if (users_.size() > kCachedUsersMax) {
+    users_.clear();
+  }
+  std::shared_ptr<const User>& user = users_[rules];
+  if (user == nullptr) {
+    user = rules.empty() ? Users().find(kDefaultUser)
+                         : with_committed({}, {{"caller", rules}}).find("caller");
+  }
+  return user;
+}
+
+bool WorkerScripts::is_confined(const ScriptRequest& script) const {
+  const auto found = confined_.find(script_identity(script));
+  return found != confined_.end() && found->second;
+}
+
+void WorkerScripts::note_confined(const ScriptRequest& script, bool is_confined) {
+  if (confined_.size() > kProfiledScriptsMax) {
+    confined_.clear();
+  }
+  const auto [entry, is_new] = confined_.try_emplace(script_identity(script), true);
+  entry->second &= is_confined && !(is_new && mentions_publish(script.body));
+}
+
+void WorkerScripts::set_completed(uint64_t id, bool is_completed) {
+  completed_.resize(kCompletedRequestsMax);
+  completed_[id / 2 % kCompletedRequestsMax] = is_completed ? id : 0;
+}
+
+bool WorkerScripts::has_completed(uint64_t id) const {
+  return !completed_.empty() && completed_[id / 2 % kCompletedRequestsMax] == id;
+}
+
+void WorkerScripts::answer_leader(const PollQuery& query) {
+  const auto running_ms = static_cast<uint64_t>(parse_int64(query.words[0]).value_or(0));
+  for (ScriptCaller& caller : callers_) {
+    if (caller.request_id() == query.number) {
+      return hub_.service().announce({.kind = PollQuery::Kind::kScriptVerdict,
+                                      .words = {std::string(caller.abort_reason(running_ms))},
+                                      .number = query.number});
+    }
+  }
+}
+
+Tally WorkerScripts::answer(const PollQuery& query) {
+  Tally tally;
+  if (query.kind == PollQuery::Kind::kScriptRuns) {
+    answer_leader(query);
+  }
+  for (CommandRunner* const runner : running_) {
+    if (query.kind == PollQuery::Kind::kScriptVerdict && runner->request_id() == query.number) {
+      runner->take_verdict(query.words[0]);
+    } else if (query.kind == PollQuery::Kind::kBusyFunctions && runner->is_busy() &&
+               runner->is_function()) {
+      tally[runner->describe()] = runner->running_ms();
+    } else if (query.kind == PollQuery::Kind::kKillScripts && runner->is_busy()) {
+      const bool is_meant = runner->is_function() == (query.number != 0);
+      ++tally[!is_meant        ? kill_result::kOtherKind
+              : runner->kill() ? kill_result::kKilled
+                               : kill_result::kUnkillable];
+    }
+  }
+  return tally;
+}
+
+}  // namespace kindred

@@ -1,0 +1,104 @@
+#pragma once
+
+#include <boost/intrusive/list.hpp>
+#include <cstdint>
+#include <map>
+#include <memory>
+#include <string>
+#include <vector>
+
+#include "replication/notifications/poll_query.h"
+#include "server/scripting/runtime/engine.h"
+#include "server/scripting/shared_catalog.h"
+
+namespace kindred {
+
+class CommandRunner;
+class ScriptSession;
+class SessionHub;
+class User;
+struct ScriptRequest;
+
+inline std::string busy_error(bool is_function) {
+  return std::string("BUSY Redis is busy running a script. You can only call ") +
+         (is_function ? "FUNCTION" : "SCRIPT") + " KILL or SHUTDOWN NOSAVE.";
+}
+
+/// Represents a client that is waiting for its script to finish. The script may run on another
+/// node, which regularly asks through this interface whether to abort it.
+class ScriptCaller : public boost::intrusive::list_base_hook<
+                         boost::intrusive::link_mode<boost::intrusive::auto_unlink>> {
+ public:
+  virtual ~ScriptCaller() = default;
+  virtual uint64_t request_id() const = 0;
+  /// Why a script that has run for `running_ms` should be aborted. Empty if it should continue.
+  virtual std::string_view abort_reason(uint64_t running_ms) = 0;
+};
+
+/// The state that all scripts and transactions on one worker thread share, such as the Lua engine
+/// and the pools of runners and internal sessions. Not thread-safe.
+class WorkerScripts {
+ public:
+  WorkerScripts(SessionHub& hub, std::shared_ptr<SharedCatalog> shared_catalog,
+                ScriptEngine::Log log);
+  ~WorkerScripts();
+  WorkerScripts(const WorkerScripts&) = delete;
+  WorkerScripts& operator=(const WorkerScripts&) = delete;
+
+  SharedCatalog& catalog() { return *catalog_; }
+  ScriptEngine& engine() { return engine_; }
+  /// Returns sha1_hex(body), and caches the last result. It is valid until the next call.
+  const std::string& sha_of(std::string_view body);
+
+  /// These take a Lua runner or an internal session from its pool, creating one if necessary. They
+  /// return null if the worker already has the maximum number.
+  [[nodiscard]] ScriptRunner* take_runner();
+  [[nodiscard]] std::unique_ptr<ScriptSession> take_session();
+  /// These return an object to its pool, and abort whatever it is still running.
+  void recycle(ScriptRunner* runner);
+  void recycle(std::unique_ptr<ScriptSession> session);
+
+  /// These convert an ACL user to and from the rule text that is sent to the partition leader with
+  /// a script. Malformed text yields a user without any permissions.
+  const std::string& rules_of(const std::shared_ptr<const User>& user);
+  std::shared_ptr<const User> user_with(const std::string& rules);
+
+  /// Returns true if this worker has seen the script run, and in every run it accessed only its
+  /// declared KEYS and published nothing. Pipelined commands on other partitions need not wait for
+  /// such a script.
+  bool is_confined(const ScriptRequest& script) const;
+  void note_confined(const ScriptRequest& script, bool is_confined);
+
+  uint64_t next_request_id() { return last_request_id_ += 2; }
+  /// These record and look up which requests this worker has recently completed as a partition
+  /// leader, so that a pipelined request runs only after its predecessor. Entries may be
+  /// overwritten, which only causes the following request to be sent again.
+  void set_completed(uint64_t id, bool is_completed);
+  bool has_completed(uint64_t id) const;
+
+  void add_caller(ScriptCaller& caller) { callers_.push_back(caller); }
+  void note_running(CommandRunner* runner) { running_.push_back(runner); }
+  void note_ended(CommandRunner* runner) { std::erase(running_, runner); }
+  /// Answers the cluster-wide queries about running scripts.
+  Tally answer(const PollQuery& query);
+
+ private:
+  void answer_leader(const PollQuery& query);
+
+  SessionHub& hub_;
+  std::shared_ptr<SharedCatalog> catalog_;
+  ScriptEngine engine_;
+  std::vector<ScriptRunner*> free_runners_;
+  std::vector<std::unique_ptr<ScriptSession>> free_sessions_;
+  std::map<std::shared_ptr<const User>, std::string> rules_;
+  std::map<std::string, std::shared_ptr<const User>> users_;
+  std::map<uint64_t, bool> confined_;
+  uint64_t last_request_id_;         // Always odd, so that it is never 0.
+  std::vector<uint64_t> completed_;  // A direct-mapped cache of completed request ids.
+  boost::intrusive::list<ScriptCaller, boost::intrusive::constant_time_size<false>> callers_;
+  std::vector<CommandRunner*> running_;
+  std::string last_body_;
+  std::string last_sha_;
+};
+
+}  // namespace kindred

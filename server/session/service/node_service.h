@@ -1,0 +1,181 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "replication/membership/cluster.h"
+#include "replication/membership/gossip/rumours.h"
+#include "replication/notifications/changes.h"
+#include "replication/notifications/poll_query.h"
+#include "replication/ports/operation.h"
+#include "replication/ports/ports.h"
+#include "replication/ports/scan.h"
+#include "server/access/users.h"
+#include "server/session/service/keyspace_request.h"
+#include "server/session/service/ring_metrics.h"
+#include "server/session/service/ring_request.h"
+
+namespace kindred {
+
+class SessionHub;
+struct CatalogUpdate;
+struct Script;
+
+/// This node's current view of a cluster member's health.
+struct MemberStatus {
+  NodeId id = 0;
+  bool up = false;
+  int64_t ping_sent_ms = 0;  // The Unix time of the pending probe, or 0 if none is pending.
+  /// The Unix time of the last probe response, or 0 if there was none.
+  int64_t pong_received_ms = 0;
+  uint64_t answered_ms = 0;  // The monotonic time of the last response, or 0 if there was none.
+  SwimState word = SwimState::kUnknown;  // The member's state according to gossip.
+  uint64_t incarnation = 0;  // The SWIM incarnation number that the gossip state refers to.
+  double phi = 0;            // The suspicion level from the phi accrual failure detector.
+};
+
+struct BackupRequest {
+  std::string name;  // The directory to create under each node's `backups` directory.
+  bool everywhere = true;
+};
+
+/// The interface through which sessions use the node. Each worker implements it.
+///
+/// All calls are made on the worker's event loop thread. Every asynchronous call completes exactly
+/// once through ServiceClient with the given token, possibly before the call returns. status_done()
+/// receives an empty string on success, and otherwise an error reply without the leading '-'.
+class NodeService {
+ public:
+  virtual ~NodeService() = default;
+
+  /// Submits an operation. The memory that it views only has to stay valid until the call returns.
+  virtual void submit(ClientToken token, const Operation& operation) = 0;
+  virtual void submit_scan(ClientToken token, const ScanRequest& request) = 0;
+  /// Registers, renews or cancels a client's wait for a key (see Shard::await()). There is no
+  /// completion, but ServiceClient::wake() may be called with the token any number of times.
+  virtual void await(ClientToken token, const Await& wait) = 0;
+  /// Counts a database's live keys across the cluster, for DBSIZE. Completes with number_done(), or
+  /// with status_done() if some partitions could not be counted.
+  virtual void count_keys(ClientToken token, DatabaseId database) = 0;
+  /// Lists up to `limit` live keys that this node stores in a hash slot. Completes with
+  /// keys_done().
+  virtual void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) = 0;
+  /// Looks up which node each actor (writer id) belongs to, for DCONTEXT, and passes the node names
+  /// to keys_done() in the same order. A name is empty if no reachable node knows the actor, as
+  /// happens after a restart.
+  virtual void name_actors(ClientToken token, std::vector<ActorId> actors) = 0;
+  /// Implements FLUSHALL and FLUSHDB. Completes with status_done().
+  virtual void flush(ClientToken token, DatabaseSet databases) = 0;
+  /// Implements SWAPDB for two database numbers. Completes with status_done().
+  virtual void swap_databases(ClientToken token, uint8_t one, uint8_t other) = 0;
+  /// Builds the INFO text for the given sections, which may include "all", "default" and
+  /// "everything". Completes with text_done().
+  virtual void info(ClientToken token, std::vector<std::string> sections) = 0;
+  /// Stages or commits a ring change. number_done() receives the new epoch, or the current epoch if
+  /// the change was only staged. Errors go to status_done().
+  virtual void change_ring(ClientToken token, RingRequest request) = 0;
+  /// Implements RING DRAIN, after which other nodes coordinate all requests. Completes with
+  /// status_done().
+  virtual void drain(ClientToken token) = 0;
+  /// Implements RING CLEAR GOSSIP, which discards the gossiped member states. Completes with
+  /// status_done().
+  virtual void clear_gossip(ClientToken token) = 0;
+  /// Collects metrics on this node's partition transfers and on its hints, the writes that it holds
+  /// for unreachable nodes. Completes with ring_metrics_done().
+  virtual void ring_metrics(ClientToken token) = 0;
+  /// Runs RING REPAIR on one partition or, if none is given, on all partitions of this node.
+  /// Partitions without a local replica are skipped. Completes with ring_metrics_done().
+  virtual void repair(ClientToken token, std::optional<PartitionIndex> partition) = 0;
+  /// Implements KEYSPACE SET and KEYSPACE DEL. Completes with number_done(), which for DEL receives
+  /// the number of keyspaces removed. Errors go to status_done().
+  virtual void change_keyspaces(ClientToken token, KeyspaceRequest request) = 0;
+  /// Backs up all acknowledged writes, on every member or only on this node. There is no timeout.
+  /// Completes with ring_metrics_done().
+  virtual void backup(ClientToken token, BackupRequest request) = 0;
+  /// Replaces this node's checkpoint with a new one. status_done() is called when the checkpoint is
+  /// complete or, with `in_background`, as soon as it has started.
+  virtual void save(ClientToken token, bool in_background) = 0;
+  /// Returns the Unix time in seconds of the last checkpoint, or of the node's start if there was
+  /// none.
+  virtual uint64_t last_save_s() = 0;
+  /// Changes the ACL users. number_done() receives the number of affected users. Errors go to
+  /// status_done().
+  virtual void change_users(ClientToken token, UserChange change) = 0;
+  /// Implements CONFIG SET. Completes with status_done().
+  virtual void config_set(ClientToken token,
+                          std::vector<std::pair<std::string, std::string>> settings) = 0;
+  /// Implements CONFIG REWRITE. Completes with status_done().
+  virtual void rewrite_config(ClientToken token) = 0;
+  /// Returns the name and value of each directive that matches one of the glob patterns.
+  virtual std::vector<std::pair<std::string, std::string>> config_get(
+      const std::vector<std::string>& patterns) = 0;
+  /// visit_hubs() runs this function with each worker's hub, on that worker's thread. keys_done()
+  /// receives one result for each worker.
+  using HubVisit = std::function<std::string(SessionHub&)>;
+  virtual void visit_hubs(ClientToken token, HubVisit visit) = 0;
+  /// Runs a function with each worker's hub, on that worker's thread. There is no completion.
+  virtual void run_at_hubs(std::function<void(SessionHub&)> run) = 0;
+  /// Calls SessionHub::answer() on every worker of every node. keys_done() receives the summed
+  /// results, which unpack_tally() decodes.
+  virtual void poll(ClientToken token, PollQuery query) = 0;
+  /// Like poll(), for a query that needs no response. See is_announcement().
+  virtual void announce(PollQuery query) = 0;
+  /// Sends this worker's keyspace events and cache invalidations to SessionHub::deliver_changes()
+  /// on every worker in the cluster that needs them. The calling worker gets back only the events,
+  /// because it has already sent the invalidations to its own clients.
+  virtual void publish_changes(Changes changes) = 0;
+  /// Saves a SCRIPT LOAD or SCRIPT FLUSH in the background, and sends it to the other nodes.
+  virtual void replicate_scripts(const CatalogUpdate& update) = 0;
+  /// Replicates a local change of the function libraries to the other nodes. status_done() is
+  /// called once this node has persisted the change.
+  virtual void replicate_libraries(ClientToken token,
+                                   std::shared_ptr<const CatalogUpdate> update) = 0;
+  /// SHUTDOWN: starts an orderly stop of the process.
+  virtual void shut_down() = 0;
+
+  /// Returns the committed cluster configuration, or null if the node has not joined a cluster.
+  virtual std::shared_ptr<const ClusterConfig> cluster() = 0;
+  virtual NodeId self() = 0;
+  virtual std::vector<MemberStatus> member_statuses() = 0;
+  /// Returns, for each partition, the first of its replica nodes that is up and has a complete copy
+  /// of the data, or 0 if there is none.
+  virtual std::vector<NodeId> first_live_holders() = 0;
+
+  virtual uint64_t cluster_now_ms() = 0;
+  /// Returns the monotonic time, for measuring durations.
+  virtual uint64_t mono_us() = 0;
+  uint64_t mono_ms() { return mono_us() / 1000; }
+  /// Schedules SessionHub::end_pause() on this worker after `ms`, replacing any earlier schedule.
+  virtual void end_pause_after(uint64_t ms) = 0;
+  /// Returns false while the node is forming or joining a cluster. Key commands then fail with
+  /// LOADING.
+  virtual bool ready() = 0;
+  /// Prefetches the keys into the CPU cache before a batch of submits. It may do nothing.
+  virtual void prefetch(std::span<const KeyRef> keys) = 0;
+  /// Runs `job` on a background thread. The job must own all its data. Completes with
+  /// number_done().
+  virtual void run_in_background(ClientToken token, std::function<void()> job) = 0;
+};
+
+/// Receives the completions of NodeService calls. Each worker's SessionHub implements it.
+class ServiceClient {
+ public:
+  virtual ~ServiceClient() = default;
+  virtual void operation_done(ClientToken token, Outcome&& outcome) = 0;
+  virtual void scan_done(ClientToken token, ScanPage&& page) = 0;
+  virtual void number_done(ClientToken token, uint64_t number) = 0;
+  virtual void keys_done(ClientToken token, std::vector<std::string>&& keys) = 0;
+  virtual void text_done(ClientToken token, std::string&& text) = 0;
+  virtual void status_done(ClientToken token, std::string&& error) = 0;
+  virtual void ring_metrics_done(ClientToken token, RingMetrics&& metrics_snapshot) = 0;
+  /// Wakes a blocked client (see NodeService::await()). The client may have disconnected already.
+  virtual void wake(ClientToken token) = 0;
+};
+
+}  // namespace kindred

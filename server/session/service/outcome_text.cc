@@ -1,0 +1,145 @@
+#include "server/session/service/outcome_text.h"
+
+#include "replication/ports/large_ports.h"
+#include "replication/types/collections/collection_type.h"
+#include "server/session/scripting/worker_scripts.h"
+
+namespace kindred {
+
+namespace {
+
+std::string with_count(std::string_view before, unsigned needed, std::string_view between,
+                       unsigned seen) {
+  std::string text(before);
+  text += std::to_string(needed);
+  text += between;
+  text += std::to_string(seen);
+  return text;
+}
+
+std::string within(uint32_t timeout_ms) {
+  return " within " + std::to_string(timeout_ms) + " ms";
+}
+
+/// Returns the quorum's name: "W", "PW", "DW", "R" or "PR".
+std::string_view part_name(QuorumPart part, bool is_write) {
+  switch (part) {
+    case QuorumPart::kResponses:
+      break;
+    case QuorumPart::kPrimaries:
+      return is_write ? "PW" : "PR";
+    case QuorumPart::kDurable:
+      return "DW";
+  }
+  return is_write ? "W" : "R";
+}
+
+std::string no_quorum(const Outcome& outcome, bool is_write, uint32_t timeout_ms) {
+  const std::string before = (is_write ? "NOQUORUM write " : "NOQUORUM read ") +
+                             std::string(part_name(outcome.unmet, is_write)) + "=";
+  return with_count(before, outcome.needed, is_write ? " acked=" : " answered=", outcome.seen) +
+         within(timeout_ms);
+}
+
+std::string no_replicas(const Outcome& outcome, bool is_write) {
+  const std::string before = (is_write ? "NOREPLICAS write needs " : "NOREPLICAS read needs ") +
+                             std::string(part_name(outcome.unmet, is_write)) + "=";
+  return with_count(before, outcome.needed, " replicas, up=", outcome.seen);
+}
+
+}  // namespace
+
+std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeout_ms) {
+  switch (outcome.code) {
+    case OutcomeCode::kOk:
+      break;
+    case OutcomeCode::kNoReplicas:
+      return no_replicas(outcome, is_write);
+    case OutcomeCode::kNoQuorumWrite:
+      return no_quorum(outcome, true, timeout_ms) + ", it may still take effect";
+    case OutcomeCode::kNoQuorumRead:
+      return no_quorum(outcome, false, timeout_ms);
+    case OutcomeCode::kOverloaded:
+      return "TRYAGAIN overloaded, nothing was applied";
+    case OutcomeCode::kNotAReplica:
+      return "ERR this node holds no replica of the key";
+    case OutcomeCode::kQuorumTooLarge:
+      return with_count("ERR a quorum of ", outcome.needed,
+                        " is more than the number of replicas N=", outcome.seen);
+    case OutcomeCode::kTooManySiblings:
+      return with_count("ERR the key would have more than max-siblings=", outcome.needed,
+                        " siblings, nothing was applied; siblings=", outcome.seen);
+    case OutcomeCode::kCannotSync:
+      return "ERR the storage engine cannot sync, so DW cannot be met; nothing was applied";
+    case OutcomeCode::kStorageFailed:
+      return "MISCONF the storage engine failed, nothing was applied";
+    case OutcomeCode::kStorageFull:
+      return "MISCONF the storage engine is rejecting writes: no space left, nothing was applied";
+    case OutcomeCode::kStorageReadOnly:
+      return "MISCONF the storage engine is rejecting writes: its device is read-only, nothing was "
+             "applied";
+    case OutcomeCode::kWrongType:
+      return "WRONGTYPE Operation against a key holding the wrong kind of value";
+    case OutcomeCode::kNotAnInteger:
+      return "ERR value is not an integer or out of range";
+    case OutcomeCode::kNotAFloat:
+      return "ERR value is not a valid float";
+    case OutcomeCode::kOverflow:
+      return "ERR increment or decrement would overflow";
+    case OutcomeCode::kNanOrInfinity:
+      return "ERR increment would produce NaN or Infinity";
+    case OutcomeCode::kTooLong:
+      return "ERR string exceeds maximum allowed size (proto-max-bulk-len)";
+    case OutcomeCode::kRecordTooLarge:
+      return "ERR a write may not exceed " + std::to_string(kRecordBytesMax) +
+             " bytes, including all siblings of its keys (a fixed limit; see max-siblings and "
+             "proto-max-bulk-len), nothing was applied";
+    case OutcomeCode::kNoSpaceForRecord:
+      return "MISCONF no space left for a value this large: it must leave 5 % or 256 MB of the "
+             "disk under 'dir' free, whichever is less; nothing was applied";
+    case OutcomeCode::kBadOffset:
+      return "ERR offset is out of range";
+    case OutcomeCode::kTooManyElements:
+      return "ERR the key would have more than " + std::to_string(kElementsMax) +
+             " elements, nothing was applied";
+    case OutcomeCode::kKeyMigrating:
+      return "TRYAGAIN the key is being moved after a KEYSPACE TOGETHER change, nothing was "
+             "applied";
+    case OutcomeCode::kKeyInDoubt:
+      return "TRYAGAIN a key is locked by a transaction whose coordinator is unreachable, nothing "
+             "was applied";
+    case OutcomeCode::kLocksLost:
+      return "TRYAGAIN the transaction lost its locks during leader changes, nothing was applied";
+    case OutcomeCode::kBusyScript:
+    case OutcomeCode::kBusyFunction:
+      return busy_error(outcome.code == OutcomeCode::kBusyFunction);
+    case OutcomeCode::kConflict:
+      return "CONFLICT the key has " + std::to_string(outcome.seen) +
+             " versions that the application must resolve, nothing was applied; read them with "
+             "DGET, then replace them with DPUT and the returned context";
+  }
+  return "ERR internal error";
+}
+
+std::string partial_write_error(const Outcome& outcome, uint32_t timeout_ms) {
+  const bool none_applied = outcome.code == OutcomeCode::kNoReplicas ||
+                            outcome.code == OutcomeCode::kOverloaded ||
+                            outcome.code == OutcomeCode::kKeyInDoubt;
+  if (!none_applied) {
+    return outcome_error(outcome, true, timeout_ms);
+  }
+  // Other keys may have been written, so the error must not claim that nothing was applied. Clients
+  // would take that as permission to retry.
+  const std::string before = "NOQUORUM write " + std::string(part_name(outcome.unmet, true)) + "=";
+  return with_count(before, outcome.needed, " up=", outcome.seen) +
+         " for some of the keys, others may have been written";
+}
+
+std::string scan_error(const ScanPage& page, uint32_t timeout_ms) {
+  Outcome outcome;
+  outcome.needed = page.needed;
+  outcome.seen = page.seen;
+  return page.no_replicas ? no_replicas(outcome, false) : no_quorum(outcome, false, timeout_ms);
+}
+
+}  // namespace kindred

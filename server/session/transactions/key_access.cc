@@ -1,0 +1,159 @@
+#include "server/session/transactions/key_access.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "server/session/command_traits.h"
+#include "server/session/hub.h"
+
+namespace kindred {
+
+namespace {
+
+/// The most data that a read such as MGET may return through the partition leader, outside a script
+/// or transaction. A larger read is retried as one quorum read per key, so that it does not hold up
+/// the leader.
+constexpr size_t kAtomicReadBytesMax = size_t{16} << 20;
+constexpr size_t kWriteOverheadBytes = 128;
+
+}  // namespace
+
+KeyAccess::KeyAccess(SessionHub& hub, const ProcedureRequest& request, ProcedureResult& result)
+    : hub_(hub),
+      request_(request),
+      result_(result),
+      now_ms_(hub.service().cluster_now_ms()),
+      has_overlay_(request.needs_overlay) {}
+
+void KeyAccess::attach(ProcedureKeys& keys) {
+  keys_ = &keys;
+  now_ms_ = keys.now_ms();
+}
+
+std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
+  using enum ProcedureResult::Status;
+  const auto stop = [&](ProcedureResult::Status status) {
+    if (result_.status == kDone || (result_.status == kKeysMigrate && status == kKeysMigrate)) {
+      result_.status = status;
+      result_.keys.push_back({key.database, std::string(key.key)});
+    }
+    return std::nullopt;
+  };
+  if (keys_ == nullptr) {
+    return stop(kNeedsLeader);
+  }
+  if (result_.status == kDone && !request_.is_ordered &&
+      !declared_partitions_.contains(key.partition)) {
+    // The key is in a partition that the request did not declare, where an earlier command of the
+    // same connection may still be in flight. To keep their order, have the request sent again
+    // later.
+    result_.status = kResend;
+  }
+  KeyRef full = key;
+  if (const KeyLayout& layout = hub_.gateway().layout(); key.is_routed || !layout.is_plain()) {
+    const DatabaseId id = layout.id_of(key.database);
+    if (layout.moves(id, key.key) &&
+        !(layout.is_being_migrated(key.database) &&
+          std::binary_search(request_.migrated.begin(), request_.migrated.end(),
+                             KeyName{key.database, std::string(key.key)}))) {
+      return stop(kKeysMigrate);
+    }
+    full_key_ = layout.full_key(id, key.key);
+    full = make_key(full_key_, layout.partitions());
+  }
+  return result_.status == kDone && keys_->open(full) ? std::optional(full) : std::nullopt;
+}
+
+bool KeyAccess::declare(const KeyRef& key) {
+  hashes_.push_back(key.hash + key.database);
+  declared_partitions_.insert(key.partition);
+  return open(key);
+}
+
+bool KeyAccess::is_unchanged(const WatchedKey& watched) {
+  const auto full =
+      open_full_key(hub_.gateway().layout().client_key(watched.database, watched.name));
+  return full && keys_->fingerprint(*full) == watched.version_fingerprint;
+}
+
+void KeyAccess::count_key(const KeyRef& key) {
+  if (hashes_.size() > 2 * sorted_) {
+    std::ranges::sort(hashes_);
+    hashes_.erase(std::unique(hashes_.begin(), hashes_.end()), hashes_.end());
+    sorted_ = hashes_.size();
+  }
+  if (sorted_ > kKeysMax) {
+    result_.refuse(kTooManyKeys);
+  } else if (!std::ranges::binary_search(std::span(hashes_).first(sorted_),
+                                         key.hash + key.database)) {
+    result_.is_confined = false;
+    computed_prefix_.add(key.database, key.key);
+    hashes_.push_back(key.hash + key.database);
+  }
+}
+
+std::optional<Outcome> KeyAccess::run(const CommandSpec& spec, const Operation& operation) {
+  if (operation.kind != OpKind::kRead && !is_write(operation.kind)) {
+    result_.refuse("ERR a script cannot inspect single replicas, nothing was applied");
+  }
+  count_key(operation.key);
+  const std::optional<KeyRef> full = open_full_key(operation.key);
+  if (!full || (has_overlay_ && is_write(operation.kind) && !overlay_.note_write(*keys_, *full))) {
+    return std::nullopt;
+  }
+  Operation routed = operation;
+  routed.key = *full;
+  if ((request_.wanted_changes & ~kWantChangedKeys) != 0 && is_write(operation.kind)) {
+    routed.flags |= op_flag::kWantEffects;
+  }
+  if (!keys_->precompute(routed)) {
+    return std::nullopt;
+  }
+  std::optional<Outcome> outcome = keys_->run(routed);
+  note_outcome(spec, operation, *outcome);
+  if (read_bytes_ > kAtomicReadBytesMax) {
+    result_.refuse("ERR too large to run atomically: the values exceed 16 MB");
+    outcome.reset();
+  }
+  return outcome;
+}
+
+void KeyAccess::note_outcome(const CommandSpec& spec, const Operation& operation,
+                             const Outcome& outcome) {
+  const KeyRef& key = operation.key;
+  if (outcome.code == OutcomeCode::kOk && looks_keys_up(spec)) {
+    ++(is_hit(outcome, now_ms_) ? result_.hits : result_.misses);
+  }
+  if ((request_.wanted_changes & ~kWantChangedKeys) != 0) {
+    const size_t before = notifications_.gathered().events.size();
+    notifications_.note_action(request_.wanted_changes, spec, operation, outcome, now_ms_);
+    written_bytes_ +=
+        (notifications_.gathered().events.size() - before) * (sizeof(KeyEvent) + key.key.size());
+  }
+  if (!outcome.dot.is_zero()) {
+    last_dot_ = outcome.dot;
+    last_written_.database = key.database;
+    last_written_.name = key.key;
+    written_bytes_ += kWriteOverheadBytes + key.key.size() + operation.value.size();
+    if ((request_.wanted_changes & kWantChangedKeys) != 0) {
+      changed_.insert(last_written_);
+    }
+  } else if (!request_.is_transaction && !request_.commands.front().script &&
+             spec.has(CommandFlag::kReadonly) && is_per_key(spec)) {
+    read_bytes_ += outcome.value.size();
+    for (const Sibling& sibling : outcome.state.siblings) {
+      read_bytes_ += sibling.value.size();
+    }
+  }
+}
+
+void KeyAccess::finish() {
+  result_.events = std::move(notifications_.gathered().events);
+  if (!last_dot_.is_zero()) {
+    changed_.erase(last_written_);
+    result_.keys.assign(changed_.begin(), changed_.end());
+    result_.keys.push_back(std::move(last_written_));
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,96 @@
+#pragma once
+
+#include <boost/container/flat_set.hpp>
+#include <boost/container/small_vector.hpp>
+#include <optional>
+#include <set>
+#include <string>
+#include <vector>
+
+#include "replication/ports/procedure.h"
+#include "server/session/pubsub/notifications.h"
+#include "server/session/transactions/common_prefix.h"
+#include "server/session/transactions/procedure_messages.h"
+#include "server/session/transactions/store_overlay.h"
+
+namespace kindred {
+
+class SessionHub;
+
+/// Executes the reads and writes of a script, transaction or multi-key command at the partition
+/// leader. It converts the client's key names to storage keys, and records keyspace events, changed
+/// keys and statistics in the result.
+class KeyAccess {
+ public:
+  static constexpr size_t kKeysMax = size_t{1} << 20;
+  static constexpr std::string_view kTooManyKeys =
+      "ERR too large to run atomically: more than 1048576 keys, nothing was applied";
+
+  /// All three arguments outlive the object.
+  KeyAccess(SessionHub& hub, const ProcedureRequest& request, ProcedureResult& result);
+
+  /// Provides access to the leader's keys. Without this call, as on the client's node, any key
+  /// access stops execution with the status kNeedsLeader.
+  void attach(ProcedureKeys& keys);
+  uint64_t now_ms() const { return now_ms_; }
+
+  /// Makes a key available to run(). Returns false if the key is still being locked or loaded, or
+  /// if execution must stop, in which case the result's status gives the reason.
+  [[nodiscard]] bool open(const KeyRef& key) { return open_full_key(key).has_value(); }
+  /// Like open(), for a key that is known in advance because it is watched or named in a command's
+  /// arguments. Call this for all such keys before the first run().
+  [[nodiscard]] bool declare(const KeyRef& key);
+  /// Returns whether a watched key is unchanged since WATCH. The key must have been passed to
+  /// declare().
+  [[nodiscard]] bool is_unchanged(const WatchedKey& watched);
+  /// Executes one operation and returns its outcome. Returns nullopt if the operation must be
+  /// retried because its key is not ready, or if execution must stop (see the result's status).
+  [[nodiscard]] std::optional<Outcome> run(const CommandSpec& spec, const Operation& operation);
+  /// Starts recording writes in overlay(), so that SCAN and DBSIZE can show them before they
+  /// commit. Returns false if it is too late, because a key has already been written without being
+  /// recorded.
+  [[nodiscard]] bool start_overlay() { return has_overlay_ |= last_dot_.is_zero(); }
+  /// Brings overlay() up to date with the writes made so far. Returns false if a key cannot be read
+  /// yet, in which case the caller must try again later.
+  [[nodiscard]] bool refresh_overlay() { return keys_ == nullptr || overlay_.refresh(*keys_); }
+  const StoreOverlay& overlay() const { return overlay_; }
+  /// Adds the events and the changed keys to the result.
+  void finish();
+
+  /// Returns the common prefix of the keys that were accessed without being declared, such as names
+  /// that a script built itself.
+  const CommonPrefix& computed_prefix() const { return computed_prefix_; }
+  /// Returns the version id (dot) of the last write, or zero if nothing was written.
+  const Dot& last_dot() const { return last_dot_; }
+  /// Returns an estimate of the memory that the uncommitted writes occupy.
+  size_t written_bytes() const { return written_bytes_; }
+
+ private:
+  /// Like open(), but returns the storage form of the key, or nullopt on failure. The returned key
+  /// is valid until the next call.
+  std::optional<KeyRef> open_full_key(const KeyRef& key);
+  void count_key(const KeyRef& key);
+  void note_outcome(const CommandSpec& spec, const Operation& operation, const Outcome& outcome);
+
+  SessionHub& hub_;
+  const ProcedureRequest& request_;
+  ProcedureResult& result_;
+  ProcedureKeys* keys_ = nullptr;
+  uint64_t now_ms_;
+  bool has_overlay_;
+  StoreOverlay overlay_;
+  boost::container::small_flat_set<uint16_t, 4> declared_partitions_;
+  std::string full_key_;
+  /// Hashes of the keys in use. The first `sorted_` entries are sorted and distinct.
+  std::vector<uint64_t> hashes_;
+  size_t sorted_ = 0;
+  CommonPrefix computed_prefix_;
+  Notifications notifications_;
+  std::set<KeyName> changed_;
+  KeyName last_written_;
+  Dot last_dot_;
+  size_t written_bytes_ = 0;
+  size_t read_bytes_ = 0;
+};
+
+}  // namespace kindred

@@ -1,0 +1,423 @@
+#include "server/session/transactions/procedure_call.h"
+
+#include <algorithm>
+#include <set>
+#include <utility>
+
+#include "replication/ports/large_ports.h"
+#include "server/session/command_traits.h"
+#include "server/session/diagnostics/observers.h"
+#include "server/session/service/outcome_text.h"
+
+namespace kindred {
+
+namespace {
+
+/// A script may continue for this long after its client has gone or its node has begun to stop.
+constexpr uint64_t kScriptGraceMs = 1000;
+/// Identifies, in operation_done(), the read that resend() uses to wait until a key has moved to
+/// its new partition.
+constexpr uint32_t kMigrationPart = 1;
+
+/// Returns whether one of the script's KEYS also appears in its ARGV. The script might then be
+/// taking the key name from ARGV, so this call is no evidence that it accesses only declared keys.
+bool repeats_key_as_argument(const ProcedureCommand& command) {
+  const auto keys = command.args.subspan(kFirstScriptKey, command.script->key_count);
+  const std::set<std::string_view> names(keys.begin(), keys.end());
+  return std::ranges::any_of(command.args.subspan(kFirstScriptKey + keys.size()),
+                             [&](std::string_view arg) { return names.contains(arg); });
+}
+
+void profile_script(WorkerScripts& scripts, const ProcedureCommand& command, bool was_confined) {
+  if (!was_confined ||
+      (!scripts.is_confined(*command.script) && !repeats_key_as_argument(command))) {
+    scripts.note_confined(*command.script, was_confined);
+  }
+}
+
+bool only_reads(const ProcedureCommand& command) {
+  return command.script ? command.script->reads_only : command.spec->has(CommandFlag::kReadonly);
+}
+
+}  // namespace
+
+bool fits_procedure(const Footprint& footprint, size_t bytes) {
+  return footprint.keys <= KeyAccess::kKeysMax && bytes <= kRecordBytesMax - (size_t{64} << 20);
+}
+
+void run_as_procedure(Call& call) {
+  Session& session = call.session();
+  ProcedureCommand command{&call.spec(), {}, session.database(), session.resp_version()};
+  if (is_script_call(call.spec())) {
+    std::string error;
+    command.script = parse_script_request(call.hub().scripts(), call.spec(), call.args(), &error);
+    if (!command.script) {
+      return call.error(error);
+    }
+  }
+  auto input = std::make_shared<ProcedureCall::Input>();
+  input->queue.queue(call.spec(), call.args());
+  command.args = input->queue.args_of(0);
+  const bool is_exclusive = command.script && is_observed(session);
+  input->request.commands.push_back(std::move(command));
+  Footprint footprint;
+  footprint.add(call.hub().gateway().layout(), session.database(), call.spec(), call.args());
+  call.start(std::make_unique<ProcedureCall>(session, std::move(input), footprint, is_exclusive));
+}
+
+ProcedureCall::ProcedureCall(Session& session, std::shared_ptr<Input> input,
+                             const Footprint& footprint, bool is_exclusive)
+    : session_(session),
+      hub_(session.hub()),
+      input_(std::move(input)),
+      footprint_(footprint),
+      is_exclusive_(is_exclusive || footprint.keys == 0 ||
+                    input_->queue.queued_bytes() >= kLargeValueBytes),
+      write_order_(session.last_write().next_order()) {
+  if (footprint.keys != 0) {
+    key_ = {footprint.home.database, std::string(footprint.home.key)};
+  }
+}
+
+bool ProcedureCall::is_confined() const {
+  if (input_->request.commands.size() != input_->queue.size()) {
+    // Some queued commands are not sent to the leader, and one of them may be a PUBLISH.
+    return false;
+  }
+  return std::ranges::all_of(input_->request.commands, [this](const ProcedureCommand& command) {
+    return command.script ? hub_.scripts().is_confined(*command.script)
+                          : !computes_keys(*command.spec);
+  });
+}
+
+void ProcedureCall::start(Call& call) {
+  ProcedureRequest& request = input_->request;
+  if (!fits_procedure(footprint_, input_->queue.queued_bytes())) {
+    return fail(call, footprint_.keys > KeyAccess::kKeysMax
+                          ? KeyAccess::kTooManyKeys
+                          : "ERR too large to run atomically: the arguments exceed the size limit "
+                            "for one script or transaction; nothing was applied");
+  }
+  stamp_request(call, &request);
+  const bool has_computed_keys =
+      std::ranges::any_of(request.commands, [](const ProcedureCommand& command) {
+        return command.script || computes_keys(*command.spec);
+      });
+  const size_t bytes =
+      std::min<size_t>(sizeof(*this) + sizeof(Input) + input_->queue.queued_bytes(), UINT32_MAX);
+  // `ends_chain` keeps later commands from being pipelined behind a cross-partition request that
+  // may fall back to running key by key. The leader starts the next request before it knows whether
+  // this one commits, so that request could run before the fallback does.
+  call.slot().procedure = {.id = request.id,
+                           .bytes = static_cast<uint32_t>(bytes),
+                           .home = footprint_.home.partition,
+                           .spans_partitions = footprint_.spans_partitions(),
+                           .ends_chain = (footprint_.spans_partitions() || has_computed_keys) &&
+                                         works_without_majority(),
+                           .is_confined = is_confined()};
+  const PipelineOrder::Entry& entry = call.slot().procedure;
+  request.predecessor = session_.order().add(entry, footprint_);
+  if (has_computed_keys) {
+    request.user_rules = hub_.scripts().rules_of(session_.auth().user());
+    request.seed = static_cast<uint32_t>(hub_.random());
+    request.is_ordered = session_.replies().has_only_procedures(entry.home);
+    hub_.scripts().add_caller(*this);
+  }
+  if (has_computed_keys && entry.spans_partitions && !entry.is_confined && !request.is_ordered) {
+    // The request is likely to access undeclared keys while earlier commands of the connection are
+    // in flight, which would make the leader roll it back. Send it only after those commands have
+    // been answered.
+    continue_as_first(call, &ProcedureCall::resend);
+  } else if (key_) {
+    send(call);
+  } else {
+    run_locally(call, /*is_atomic=*/true);
+  }
+}
+
+void ProcedureCall::send(Call& call) {
+  encoded_ = std::make_shared<Value>();
+  // Scripts are normally sent by SHA-1, and the request is repeated with their source if the leader
+  // lacks one. Repeating a large request is expensive, so it includes the source from the start.
+  const size_t bytes = input_->queue.queued_bytes();
+  const auto encode = [input = input_, encoded = encoded_,
+                       with_texts = resend_deadline_ms_ != 0 || bytes >= kLargeValueBytes] {
+    *encoded = Value::taken(encode_procedure(input->request, with_texts));
+  };
+  if (bytes < kBackgroundBytesMin) {
+    encode();
+    return submit(call);
+  }
+  next_ = &ProcedureCall::submit;
+  call.run_in_background(encode);
+}
+
+void ProcedureCall::submit(Call& call) {
+  Operation operation = procedure_operation(
+      hub_.gateway().layout().client_key(key_->database, key_->name), std::move(*encoded_));
+  operation.quorum = input_->quorum;
+  prepare(&operation);
+  call.slot().timeout_ms = operation.quorum.timeout_ms;
+  call.ask(operation, 0, /*is_last_write=*/false);
+}
+
+void ProcedureCall::repeat(Call& call) {
+  resend_deadline_ms_ = 0;
+  // Forget which keys have moved to new partitions, because another key migration may have begun
+  // since the last attempt.
+  input_->request.migrated.clear();
+  resend(call);
+}
+
+/// Sends the request to the leader again. If some of its keys are moving to another partition, it
+/// first waits for each of them by reading it, because KeyRouter answers such a read only after the
+/// key has moved.
+void ProcedureCall::resend(Call& call) {
+  const KeyLayout& layout = hub_.gateway().layout();
+  ProcedureRequest& request = input_->request;
+  const uint64_t now_ms = call.service().mono_ms();
+  for (; !migrating_.empty(); migrating_.pop_back()) {
+    const KeyName& key = migrating_.back();
+    const auto at = std::lower_bound(request.migrated.begin(), request.migrated.end(), key);
+    if (layout.moves(layout.id_of(key.database), key.name) &&
+        (at == request.migrated.end() || *at != key)) {
+      request.migrated.insert(at, key);
+      resend_deadline_ms_ = 0;
+      Operation read;
+      read.key = layout.client_key(key.database, key.name);
+      read.flags = op_flag::kWithoutValues;
+      return call.ask(read, kMigrationPart);
+    }
+  }
+  if (resend_deadline_ms_ == 0) {
+    resend_deadline_ms_ = now_ms + hub_.settings().request_timeout_ms;
+  } else if (now_ms > resend_deadline_ms_) {
+    return fail(
+        call,
+        "TRYAGAIN the partition's leader has another cluster configuration, nothing was applied");
+  }
+  stamp_request(call, &request);
+  request.predecessor = 0;
+  write_order_ = session_.last_write().next_order();
+  send(call);
+}
+
+void ProcedureCall::operation_done(Call& call, uint32_t part, Outcome& outcome) {
+  if (outcome.code != OutcomeCode::kOk) {
+    take_failure(call, outcome);
+  } else if (part == kMigrationPart) {
+    continue_as_first(call, &ProcedureCall::resend);
+  } else if (ProcedureResult result;
+             accept_result(call, input_->request, write_order_, outcome, &result)) {
+    take_result(call, result);
+  }
+}
+
+void ProcedureCall::number_done(Call& call, uint64_t) {
+  (this->*next_)(call);
+}
+
+bool ProcedureCall::is_bare_per_key() const {
+  const ProcedureRequest& request = input_->request;
+  return !request.is_transaction && is_per_key(*request.commands.front().spec);
+}
+
+/// Returns whether the commands may run non-atomically, key by key, if a majority of a partition's
+/// replicas is unreachable.
+bool ProcedureCall::works_without_majority() const {
+  const ProcedureRequest& request = input_->request;
+  if (!request.is_transaction) {
+    const ProcedureCommand& command = request.commands.front();
+    return is_bare_per_key() || is_pure_read(*command.spec, command.args);
+  }
+  return request.watched.empty() && hub_.settings().sloppy_quorum &&
+         input_->quorum.as_configured() &&
+         std::ranges::all_of(request.commands, [](const ProcedureCommand& command) {
+           return is_mergeable_write(*command.spec, command.args) ||
+                  is_pure_read(*command.spec, command.args);
+         });
+}
+
+bool ProcedureCall::may_fall_back(const Outcome& outcome) const {
+  const ProcedureRequest& request = input_->request;
+  if (outcome.code == OutcomeCode::kRecordTooLarge) {
+    // The writes are too large for one log entry. A command such as MSET can be retried key by key,
+    // but only if no other command is in flight, because a later one may already have run.
+    return is_bare_per_key() && session_.replies().in_flight() == 1;
+  }
+  if (!works_without_majority()) {
+    return false;
+  }
+  if (!request.is_transaction &&
+      is_pure_read(*request.commands.front().spec, request.commands.front().args)) {
+    return outcome.code != OutcomeCode::kOverloaded;
+  }
+  // NOREPLICAS can also mean that a majority of the replicas is up but W asks for more. A
+  // transaction must then fail instead of giving up atomicity.
+  const bool has_majority = outcome.needed <= hub_.settings().write_quorum &&
+                            outcome.seen > hub_.gateway().cluster()->replicas / 2;
+  return outcome.code == OutcomeCode::kKeyInDoubt ||
+         (outcome.code == OutcomeCode::kNoReplicas && !(request.is_transaction && has_majority));
+}
+
+void ProcedureCall::take_failure(Call& call, const Outcome& outcome) {
+  const bool is_busy =
+      outcome.code == OutcomeCode::kBusyScript || outcome.code == OutcomeCode::kBusyFunction;
+  if (is_busy && input_->request.predecessor != 0) {
+    // The script that made the leader reply BUSY may be an earlier command in this client's own
+    // pipeline. Retry after the earlier commands have finished, instead of reporting the error.
+    continue_as_first(call, &ProcedureCall::resend);
+  } else if ((outcome.code == OutcomeCode::kLocksLost ||
+              outcome.code == OutcomeCode::kNoQuorumWrite) &&
+             resend_deadline_ms_ == 0 && !is_bare_per_key() && may_fall_back(outcome)) {
+    // This read-only command may have failed because the leader changed. Retry it once atomically
+    // before falling back to reading key by key.
+    continue_as_first(call, &ProcedureCall::resend);
+  } else if (!is_busy && may_fall_back(outcome)) {
+    hub_.stats().exec_not_isolated += !is_bare_per_key() && footprint_.keys > 1 ? 1 : 0;
+    continue_as_first(call, &ProcedureCall::fall_back);
+  } else {
+    const bool writes = !std::ranges::all_of(input_->request.commands, only_reads);
+    fail(call,
+         outcome_error(outcome, writes,
+                       std::max(input_->quorum.timeout_ms, hub_.settings().request_timeout_ms)));
+  }
+}
+
+/// Adds the commands that scripts called to the INFO statistics. A request may be executed several
+/// times, so call this only for its final result.
+void ProcedureCall::count(const ProcedureResult& result) {
+  SessionStats& stats = hub_.stats();
+  if (result.uses_whole_store && !std::exchange(input_->is_whole_store_counted, true)) {
+    ++stats.whole_store_not_isolated;
+  }
+  for (const CallCount& calls : result.calls) {
+    stats.commands_processed += calls.count;
+    stats.of(calls.command).calls += calls.count;
+    if (!calls.error_prefix.empty()) {
+      stats.of(calls.command).failed += calls.count;
+      stats.count_error(calls.error_prefix, calls.count);
+    }
+  }
+}
+
+void ProcedureCall::take_result(Call& call, ProcedureResult& result) {
+  using enum ProcedureResult::Status;
+  for (const ProcedureCommand& command : input_->request.commands) {
+    if (command.script && (result.status == kDone || result.status == kFlushes)) {
+      profile_script(hub_.scripts(), command, result.is_confined && result.status == kDone);
+    }
+  }
+  switch (result.status) {
+    case kDone:
+      count(result);
+      return finish(call, std::move(result.commands));
+    case kWatchFailed:
+      return call.reply().null_array();
+    case kAborted: {
+      count(result);
+      const std::string_view reply = result.commands.back().reply.bytes();
+      return fail(call, reply.substr(1, reply.size() - 3));
+    }
+    case kResend:
+    case kKeysMigrate:
+      if (result.uses_whole_store && !std::exchange(input_->request.needs_overlay, true)) {
+        // The script must run again with its writes recorded, so that SCAN or DBSIZE can see them.
+        // Reset the retry deadline, which a long script may have used up. This happens at most once
+        // per request.
+        resend_deadline_ms_ = 0;
+      }
+      migrating_ = std::move(result.keys);
+      return continue_as_first(call, &ProcedureCall::resend);
+    case kRefused:
+      return is_bare_per_key() ? continue_as_first(call, &ProcedureCall::fall_back)
+                               : fail(call, result.error);
+    case kFlushes:
+      return continue_as_first(call, &ProcedureCall::fall_back);
+    case kNeedsLeader:
+      key_ = std::move(result.keys.front());
+      return send(call);
+  }
+}
+
+void ProcedureCall::continue_as_first(Call& call, Continuation next) {
+  next_ = next;
+  session_.order().make_barrier(call.slot().procedure);
+  if (session_.replies().is_first(call.sequence())) {
+    call.yield_task();
+  } else {
+    call.slot().procedure.awaits_head = true;
+  }
+}
+
+void ProcedureCall::finish(Call& call, std::vector<CommandResult> results) {
+  replay(call, std::move(results), /*as_array=*/false);
+}
+
+void ProcedureCall::fall_back(Call& call) {
+  const ProcedureCommand& command = input_->request.commands.front();
+  if (command.script) {
+    return run_locally(call, /*is_atomic=*/false);
+  }
+  call.slot().replaced_task = std::move(call.slot().task);
+  Call direct(session_, call.sequence(), command.args, nullptr);
+  command.spec->run(direct);
+}
+
+void ProcedureCall::run_locally(Call& call, bool is_atomic) {
+  local_ = std::make_unique<CommandRunner>(
+      hub_, input_->request, is_atomic ? nullptr : &session_,
+      [this, sequence = call.sequence()] { session_.wake_task(sequence); });
+  next_ = &ProcedureCall::resume_locally;
+  resume_locally(call);
+}
+
+void ProcedureCall::resume_locally(Call& call) {
+  local_->take_verdict(abort_reason(local_->running_ms()));
+  const CommandRunner::Progress progress = local_->resume();
+  if (progress == CommandRunner::Progress::kLacksRunner) {
+    // No Lua runner or internal session is free, so try again in the next event loop iteration.
+    // This cannot deadlock, because a request that runs on the client's node holds no key locks.
+    return call.yield_task();
+  }
+  if (progress != CommandRunner::Progress::kEnded) {
+    return;
+  }
+  if (Session* const used = local_->session();
+      used != nullptr && !used->last_write().key().empty()) {
+    session_.last_write().note_finished(write_order_,
+                                        {used->last_write().database(), used->last_write().key()},
+                                        used->last_write().dot());
+  }
+  ProcedureResult result = std::move(local_->result());
+  local_.reset();
+  take_result(call, result);
+}
+
+/// Returns why the running script should be aborted, or an empty string if it may continue. A
+/// script is aborted shortly after its client disconnects or the node begins to stop. Inside EXEC,
+/// that happens only once the script has also exceeded busy-reply-threshold.
+std::string_view ProcedureCall::abort_reason(uint64_t running_ms) {
+  const bool is_in_exec = input_->request.is_transaction || session_.transaction().running();
+  if (is_in_exec && running_ms < hub_.settings().busy_script_ms) {
+    return {};
+  }
+  const bool is_long = running_ms > kScriptGraceMs;
+  if (is_long) {
+    session_.keep_reading();
+  }
+  // A client that has closed only its sending side may still be waiting for the reply, so it counts
+  // as disconnected only once the script has run for longer than kScriptGraceMs.
+  const uint64_t now_ms = hub_.service().mono_ms();
+  if (client_gone_ms_ == 0 &&
+      (session_.lifecycle().is_closed() || (is_long && session_.lifecycle().is_ending()))) {
+    client_gone_ms_ = now_ms;
+  }
+  if (session_.lifecycle().killed() ||
+      (client_gone_ms_ != 0 && now_ms - client_gone_ms_ > kScriptGraceMs)) {
+    return kScriptClientGone;
+  }
+  return is_long && hub_.is_stopping() ? "the node is stopping" : "";
+}
+
+}  // namespace kindred

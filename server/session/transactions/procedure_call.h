@@ -1,0 +1,99 @@
+#pragma once
+
+#include <memory>
+#include <optional>
+#include <vector>
+
+#include "server/session/scripting/command_runner.h"
+#include "server/session/transactions/footprint.h"
+#include "server/session/transactions/procedure_effects.h"
+
+namespace kindred {
+
+/// Sends the command to a partition leader, which runs it atomically. This is the handler of EVAL
+/// and FCALL, and route_command() also selects it for multi-key commands.
+void run_as_procedure(Call& call);
+/// Returns whether a group of commands is within the key count and size limits for running
+/// atomically. `bytes` is the sum of their Transaction::bytes_of().
+[[nodiscard]] bool fits_procedure(const Footprint& footprint, size_t bytes);
+
+/// Drives a procedure (a script, transaction or multi-key command) from the node that the client is
+/// connected to. It sends the request to a partition leader, and sends it again if the leader asks
+/// for that. If atomic execution is impossible, some requests fall back to running command by
+/// command (docs/design/transactions.md). Subclasses override how the reply is written.
+class ProcedureCall : public ReplayTask, private ScriptCaller {
+ public:
+  /// The request and its arguments, shared with the background thread that encodes large requests.
+  struct Input {
+    Transaction queue;  // Owns the memory of the arguments.
+    ProcedureRequest request;
+    QuorumSpec quorum;
+    bool is_whole_store_counted = false;
+  };
+
+  /// With `is_exclusive`, the connection starts nothing else until this call ends.
+  ProcedureCall(Session& session, std::shared_ptr<Input> input, const Footprint& footprint,
+                bool is_exclusive);
+
+  void start(Call& call) override;
+  bool holds_arguments() const final { return is_exclusive_; }
+  void operation_done(Call& call, uint32_t part, Outcome& outcome) override;
+  void number_done(Call& call, uint64_t number) final;
+
+ protected:
+  Input& input() { return *input_; }
+  /// Lets a subclass adjust the operation before each attempt to send it to the leader.
+  virtual void prepare(Operation* /*operation*/) const {}
+  /// Sends the request again after an attempt that changed nothing, such as a BLMOVE that found its
+  /// list empty. The object must have been constructed with `is_exclusive`.
+  void repeat(Call& call);
+  /// Writes the reply to the client. `results` has one entry for each command of the request.
+  virtual void finish(Call& call, std::vector<CommandResult> results);
+  virtual void fail(Call& call, std::string_view error) { call.error(error); }
+  /// Runs the commands non-atomically. All earlier commands of the connection have been answered.
+  virtual void fall_back(Call& call);
+  /// Runs the request on this node instead of at a partition leader. `is_atomic` is for requests
+  /// that declare no keys: if one accesses a key after all, it stops and is sent to that key's
+  /// leader. Without `is_atomic`, the commands take effect one by one.
+  void run_locally(Call& call, bool is_atomic);
+
+ private:
+  using Continuation = void (ProcedureCall::*)(Call&);
+
+  uint64_t request_id() const override { return input_->request.id; }
+  std::string_view abort_reason(uint64_t running_ms) override;
+
+  bool is_confined() const;
+  bool works_without_majority() const;
+  bool is_bare_per_key() const;
+  bool may_fall_back(const Outcome& outcome) const;
+  void count(const ProcedureResult& result);
+  void send(Call& call);
+  void submit(Call& call);
+  void resend(Call& call);
+  void take_failure(Call& call, const Outcome& outcome);
+  void take_result(Call& call, ProcedureResult& result);
+  void continue_as_first(Call& call, Continuation next);
+  void resume_locally(Call& call);
+
+  Session& session_;
+  SessionHub& hub_;
+  std::shared_ptr<Input> input_;
+  /// The request is sent to the leader of this key's partition. It is empty while no key is known.
+  std::optional<KeyName> key_;
+  /// The partitions of the request's keys. The key name in `footprint_.home` may dangle after the
+  /// constructor returns, so use `key_` instead.
+  Footprint footprint_;
+  bool is_exclusive_;
+  uint64_t write_order_;
+  /// The method with which to continue when number_done() wakes this task.
+  Continuation next_ = nullptr;
+  std::shared_ptr<Value> encoded_;
+  std::vector<KeyName> migrating_;
+  /// The monotonic deadline for retries, or 0 before the first retry.
+  uint64_t resend_deadline_ms_ = 0;
+  uint64_t client_gone_ms_ = 0;
+  std::unique_ptr<CommandRunner> local_;
+};
+
+}  // namespace kindred

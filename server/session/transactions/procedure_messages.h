@@ -1,0 +1,157 @@
+#pragma once
+
+#include <cstdint>
+#include <optional>
+#include <span>
+#include <string>
+#include <string_view>
+#include <vector>
+
+#include "protocol/resp/writer.h"
+#include "replication/notifications/changes.h"
+#include "replication/ports/operation.h"
+#include "server/session/scripting/script_request.h"
+#include "server/session/transactions/watches.h"
+
+namespace kindred {
+
+// The messages for running a procedure (a script, transaction or multi-key command): the request
+// from the client's node to a partition leader, and the leader's result. They identify keys by the
+// name and database number that the client used, not by storage key. See
+// docs/design/transactions.md.
+
+struct KeyName {
+  uint8_t database = 0;
+  std::string name;
+
+  friend auto operator<=>(const KeyName&, const KeyName&) = default;
+};
+
+struct ProcedureCommand {
+  const CommandSpec* spec = nullptr;
+  std::span<const std::string_view> args;
+  uint8_t database = 0;
+  RespVersion version = RespVersion::kResp2;
+  std::optional<ScriptRequest> script = {};
+};
+
+struct ProcedureRequest {
+  uint64_t id = 0;
+  /// The id of the connection's previous request to the same partition, or 0 if none is in flight.
+  /// To keep a pipeline in order, the leader runs this request only if it has completed that one.
+  uint64_t predecessor = 0;
+  /// The sender's KeyLayout::digest(). The leader compares it with its own to check that both nodes
+  /// map key names in the same way.
+  uint64_t layout_digest = 0;
+  uint32_t wanted_changes = 0;  // A bit mask of the changes to report; see kWantChangedKeys.
+  uint32_t seed = 0;            // The seed for math.random.
+  bool is_first = false;  // Whether all earlier commands of the connection have been answered.
+  /// Whether every earlier unanswered command of the connection is certain to run before this
+  /// request, because it is linked to it through `predecessor`. Only then can the request access
+  /// keys in undeclared partitions without overtaking one of those commands.
+  bool is_ordered = false;
+  /// Whether the leader must record the request's uncommitted writes in a StoreOverlay, so that a
+  /// SCAN or DBSIZE in the same request sees them.
+  bool needs_overlay = false;
+  bool is_transaction = false;
+  /// Whether to report the commands that scripts call, for MONITOR or CLIENT TRACKING.
+  bool traces = false;
+  std::string user_rules;  // The user's ACL rules, or empty if no check is needed.
+  std::vector<WatchedKey> watched;
+  /// The keys of this request that are known to have reached their new partition during a key
+  /// migration (KEYSPACE ... TOGETHER). The list is sorted.
+  std::vector<KeyName> migrated;
+  std::vector<ProcedureCommand> commands;
+};
+
+/// A command that a script called at the leader, reported back to the client's node. That node
+/// publishes the message of a PUBLISH, and passes the command to MONITOR, CLIENT TRACKING or ACL
+/// LOG.
+struct TracedCommand {
+  const CommandSpec* spec = nullptr;
+  uint8_t database = 0;
+  bool is_denied = false;  // Whether the user's ACL rules denied the command.
+  std::vector<std::string> args;
+};
+
+/// A large bulk string that is kept separate from its encoded reply to avoid copying it. The reply
+/// contains an empty bulk string, kPlaceholder, in its place.
+struct DetachedBulk {
+  static constexpr std::string_view kPlaceholder = "$0\r\n\r\n";
+  size_t offset = 0;  // The byte offset in the reply of the empty string that `value` replaces.
+  Value value;
+};
+
+struct CommandResult {
+  Value reply;  // The RESP-encoded reply.
+  std::vector<TracedCommand> trace = {};
+  std::vector<DetachedBulk> bulks = {};
+};
+
+/// How many times scripts called one command and either succeeded or got one kind of error, for
+/// INFO commandstats and errorstats.
+struct CallCount {
+  CommandId command{};
+  uint64_t count = 0;
+  std::string error_prefix;  // Empty for the calls that succeeded.
+};
+
+struct ProcedureResult {
+  /// With any status except kDone, nothing was applied.
+  enum class Status : uint8_t {
+    kDone,
+    kWatchFailed,
+    kAborted,  // A script was aborted, and the last reply contains the error.
+    /// The request must be sent again, with its script sources, once all earlier commands have been
+    /// answered.
+    kResend,
+    kKeysMigrate,  // The request must be sent again after `keys` have been migrated.
+    kRefused,      // The request cannot run atomically; see `error`.
+    kFlushes,      // A script calls FLUSHDB or a similar command, which cannot be rolled back.
+    /// A script that declared no keys was running on the client's node and tried to access the key
+    /// in `keys`. It must start again at that key's partition leader. This status is never sent
+    /// over the network.
+    kNeedsLeader,
+  };
+
+  Status status = Status::kDone;
+  std::vector<CommandResult> commands;
+  /// If the status is kDone, the keys that were written. The last entry is the key written last,
+  /// which WAIT needs. The others are included only if the request set kWantChangedKeys.
+  std::vector<KeyName> keys;
+  std::vector<KeyEvent> events;
+  uint64_t hits = 0;
+  uint64_t misses = 0;
+  /// Whether the commands accessed only the keys named in their arguments, and published nothing.
+  bool is_confined = true;
+  bool is_trace_complete = true;
+  bool uses_whole_store = false;
+  std::string error;
+  std::vector<CallCount> calls;
+
+  /// Stops execution with the error `reason`, unless it has already been stopped for another
+  /// reason.
+  void refuse(std::string_view reason) {
+    if (status == Status::kDone) {
+      status = Status::kRefused;
+      error = reason;
+    }
+  }
+};
+
+/// Encodes a request for the leader. The source of a long script or library that is called by
+/// EVALSHA or FCALL is included only if `with_texts` is set. Otherwise the leader looks it up by
+/// SHA-1.
+[[nodiscard]] std::string encode_procedure(const ProcedureRequest& request, bool with_texts);
+/// Decodes a request, or returns false if it is malformed. `request` points into `bytes` and
+/// `args`, so both must outlive it.
+[[nodiscard]] bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
+                                    std::vector<std::string_view>* args);
+/// Encodes the result into `outcome->value`. To avoid copying large strings (DetachedBulk), each is
+/// attached separately as an entry of `outcome->state.siblings`.
+void encode_procedure_result(const ProcedureResult& result, Outcome* outcome);
+/// Decodes the output of encode_procedure_result(), or returns false if it is malformed. The
+/// decoded replies share memory with `outcome.value`.
+[[nodiscard]] bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result);
+
+}  // namespace kindred

@@ -1,0 +1,108 @@
+#include "server/session/transactions/queue_plan.h"
+
+#include "protocol/resp/number.h"
+#include "server/session/command_traits.h"
+#include "server/session/hub.h"
+
+namespace kindred {
+
+namespace {
+
+class SegmentPlanner {
+ public:
+  SegmentPlanner(Session& session, size_t start)
+      : layout_(session.hub().gateway().layout()),
+        queue_(session.transaction()),
+        database_(session.database()),
+        version_(session.resp_version()) {
+    plan_.end = start;
+    if (start == 0) {
+      for (const WatchedKey& key : session.watches().all()) {
+        plan_.footprint.add(layout_, key.database, key.name);
+      }
+    }
+  }
+
+  QueuePlan plan() {
+    while (plan_.end < queue_.size() && !is_ended_) {
+      const size_t position = plan_.end++;
+      const ProcedureCommand command{&queue_.spec_of(position), queue_.args_of(position), database_,
+                                     version_};
+      if (!queue_.is_refused(position)) {
+        is_on_keys(*command.spec) ? add_on_keys(position, command) : add_other(position, command);
+      }
+    }
+    // Do not send the leader a SCAN, KEYS, DBSIZE or RANDOMKEY that comes after the last write. It
+    // can run after the commit instead, so that no key stays locked while it scans.
+    std::erase_if(plan_.commands, [this](const auto& entry) {
+      return entry.first >= writes_end_ && reads_whole_store(*entry.second.spec);
+    });
+    return std::move(plan_);
+  }
+
+ private:
+  void add_on_keys(size_t position, const ProcedureCommand& command) {
+    const CommandSpec& spec = *command.spec;
+    plan_.footprint.add(layout_, database_, spec, command.args);
+    plan_.commands.emplace_back(position, command);
+    if (has_effect(spec)) {
+      writes_end_ = position + 1;
+      plan_.needs_overlay = plan_.uses_whole_store;
+    }
+    if (plan_.obstacle == nullptr) {
+      plan_.obstacle = is_script_call(spec) ? affects_scripts_ : affects_replies_;
+    }
+  }
+
+  void add_other(size_t position, const ProcedureCommand& command) {
+    const CommandSpec& spec = *command.spec;
+    const int64_t number = command.args.size() > 1 ? parse_int64(command.args[1]).value_or(-1) : -1;
+    plan_.has_other_effects |= has_effect(spec);
+    plan_.changes_tracking |= spec.id == CommandId::kClientTracking;
+    if (changes_whole_store(spec)) {
+      plan_.uses_whole_store = is_ended_ = true;
+    } else if (reads_whole_store(spec)) {
+      plan_.uses_whole_store = true;
+      plan_.commands.emplace_back(position, command);
+    } else if (spec.id == CommandId::kSelect && number >= 0 && number < kDatabases) {
+      database_ = static_cast<uint8_t>(number);
+    } else if (spec.id == CommandId::kHello && (number == 2 || number == 3)) {
+      version_ = static_cast<RespVersion>(number);
+      // A HELLO with AUTH or SETNAME may fail, so the user and protocol version of the following
+      // commands are unknown until it has run.
+      if (command.args.size() > 2) {
+        affects_replies_ = version_ != command.version ? &spec : affects_replies_;
+        add_prerequisite(spec);
+      }
+    } else if (spec.id == CommandId::kAuth || spec.id == CommandId::kScriptFlush ||
+               spec.has(CommandFlag::kWrite)) {
+      add_prerequisite(spec);  // The only writes that reach this point are FUNCTION subcommands.
+    }
+  }
+
+  /// Records a command that later scripts depend on but that the leader cannot run, such as AUTH or
+  /// FUNCTION LOAD. If no key has been used or watched so far, the segment ends here, so that the
+  /// command runs before those scripts. Otherwise a later script makes EXEC fail.
+  void add_prerequisite(const CommandSpec& spec) {
+    affects_scripts_ = &spec;
+    is_ended_ = plan_.footprint.keys == 0 && writes_end_ == 0;
+  }
+
+  const KeyLayout& layout_;
+  const Transaction& queue_;
+  uint8_t database_;
+  RespVersion version_;
+  QueuePlan plan_;
+  size_t writes_end_ = 0;
+  const CommandSpec* affects_scripts_ = nullptr;
+  const CommandSpec* affects_replies_ = nullptr;
+  bool is_ended_ = false;
+};
+
+}  // namespace
+
+QueuePlan plan_segment(Session& session, size_t start) {
+  return SegmentPlanner(session, start).plan();
+}
+
+}  // namespace kindred

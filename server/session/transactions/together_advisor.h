@@ -1,0 +1,52 @@
+#pragma once
+
+#include <cstdint>
+#include <functional>
+#include <map>
+#include <mutex>
+#include <string>
+#include <string_view>
+#include <utility>
+#include <vector>
+
+#include "replication/keyspace/keyspace.h"
+#include "server/session/transactions/common_prefix.h"
+
+namespace kindred {
+
+/// Suggests to the operator which keys to store in one partition. It counts, by key prefix, the
+/// cross-partition transactions that competed for locks. When a prefix becomes frequent, it logs
+/// the KEYSPACE command that would colocate its keys, once per prefix. All workers of a node share
+/// one advisor.
+class TogetherAdvisor {
+ public:
+  /// Advice is logged for a key prefix once it has this many contended transactions within
+  /// kWindowMs.
+  static constexpr uint32_t kThreshold = 100;
+  static constexpr uint64_t kWindowMs = 60'000;
+  /// The maximum number of key patterns that are counted at a time, and also the maximum number for
+  /// which advice is ever logged.
+  static constexpr size_t kPatternsMax = 128;
+
+  using Log = std::function<void(std::string_view)>;
+  /// Must be called before the workers start. Without a log, the advisor does nothing.
+  void set_log(Log log) { log_ = std::move(log); }
+
+  /// Counts one transaction. `database` is the id of the prefix's database. Thread-safe.
+  void record(const CommonPrefix& prefix, DatabaseId database, const Keyspaces& keyspaces,
+              uint64_t mono_ms);
+
+ private:
+  /// Counts one transaction for the key pattern, and returns the pattern's count in the current
+  /// time window.
+  uint32_t count(const std::string& pattern, uint64_t mono_ms);
+  std::string widest_in_use(std::string pattern) const;
+
+  Log log_;
+  std::mutex mutex_;
+  uint64_t window_end_ms_ = 0;
+  std::map<std::string, uint32_t> counts_;  // Keyed by full_pattern().
+  std::vector<std::string> advised_;
+};
+
+}  // namespace kindred

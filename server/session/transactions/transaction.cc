@@ -1,0 +1,79 @@
+#include "server/session/transactions/transaction.h"
+
+#include <algorithm>
+#include <utility>
+
+namespace kindred {
+
+size_t Transaction::bytes_of(std::span<const std::string_view> args) {
+  size_t bytes = sizeof(Queued);
+  for (const std::string_view arg : args) {
+    bytes += arg.size() + sizeof(std::string);
+  }
+  return bytes;
+}
+
+void Transaction::discard_and_fail() {
+  clear();
+  begin();
+  set_broken();
+}
+
+/// Builds a queue entry that owns its arguments. Small arguments are copied into one allocation.
+/// Large ones keep a reference to their receive buffer if possible, which avoids a copy.
+Transaction::Queued Transaction::make_queued(const CommandSpec& spec,
+                                             std::span<const std::string_view> args) {
+  Queued queued;
+  queued.spec = &spec;
+  queued.args.reserve(args.size());
+  size_t small_bytes = 0;
+  for (const std::string_view arg : args) {
+    small_bytes += arg.size() < kLargeValueBytes ? arg.size() : 0;
+  }
+  const bool fit_a_block = small_bytes <= INT32_MAX;
+  const auto block = ByteBlock::make(fit_a_block ? static_cast<uint32_t>(small_bytes) : 0);
+  queued.kept.push_back(Value::shared(block, {}));
+  char* to = block->data();
+  for (const std::string_view arg : args) {
+    if (fit_a_block && arg.size() < kLargeValueBytes) {
+      queued.args.emplace_back(to, arg.size());
+      to = std::ranges::copy(arg, to).out;
+    } else {
+      queued.args.push_back(queued.kept.emplace_back(Value::copied(arg)).bytes());
+    }
+  }
+  return queued;
+}
+
+void Transaction::queue(const CommandSpec& spec, std::span<const std::string_view> args) {
+  if (broken_) {
+    return;
+  }
+  queued_bytes_ += bytes_of(args);
+  commands_.push_back(make_queued(spec, args));
+  if (has_effect(spec)) {
+    effects_end_ = commands_.size();
+  }
+}
+
+void Transaction::clear() {
+  *this = Transaction();
+}
+
+void Transaction::check_access(const User& user) {
+  if (user.may_do_everything()) {
+    return;
+  }
+  for (Queued& queued : commands_) {
+    queued.refusal = user.check(*queued.spec, queued.args);
+  }
+}
+
+bool Transaction::is_self_contained() const {
+  return std::ranges::all_of(commands_, [](const Queued& queued) {
+    return (is_on_keys(*queued.spec) || queued.spec->id == CommandId::kPublish) &&
+           !is_on_versions(*queued.spec) && queued.refusal.denial == Denial::kNone;
+  });
+}
+
+}  // namespace kindred

@@ -1,0 +1,288 @@
+#include "server/storage/threaded/storage_writer.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "protocol/record/collection_record.h"
+
+namespace kindred {
+
+namespace {
+
+/// The temporary key that is written to test whether the engine has recovered from an error. It
+/// sorts after all live data.
+constexpr std::string_view kProbeKey = "\x7d probe";
+constexpr size_t kProbeBytes = 64 << 10;
+// A batch buffer larger than this is freed instead of reused.
+constexpr size_t kRetainedBatchBytes = 1 << 20;
+constexpr std::chrono::milliseconds kBackoffFirst{100};
+constexpr std::chrono::milliseconds kBackoffMax{5000};
+/// An idle writer removes this many elements of deleted collections after each kSweepPause.
+constexpr size_t kSweptWhenIdle = 1024;
+constexpr std::chrono::milliseconds kSweepPause{10};
+// The probe backoff resets after the engine has been healthy for this long.
+constexpr std::chrono::seconds kBackoffResetAfter{30};
+
+/// Returns true if the error indicates a storage failure, as opposed to an invalid batch.
+bool is_fault(plugins::StatusCode code) {
+  return code == plugins::StatusCode::kIoError || code == plugins::StatusCode::kNoSpace ||
+         code == plugins::StatusCode::kReadOnly || code == plugins::StatusCode::kCorruption;
+}
+
+plugins::Durability engine_durability(Durability durability) {
+  switch (durability) {
+    case Durability::kMemory:
+      return plugins::Durability::kNone;
+    case Durability::kLogged:
+      return plugins::Durability::kAsync;
+    case Durability::kSynced:
+      return plugins::Durability::kGroup;
+  }
+  return plugins::Durability::kGroup;
+}
+
+}  // namespace
+
+StorageWriter::StorageWriter(plugins::Engine& engine, StorageReaders& readers,
+                             StorageResults& results, bool probes, HeldWrites* held)
+    : engine_(engine),
+      readers_(readers),
+      results_(results),
+      probes_(probes),
+      held_(held),
+      is_unwritable_since_start_(held != nullptr),
+      probe_at_(held != nullptr ? std::optional(Clock::now()) : std::nullopt),
+      writer_([this] { write_loop(); }) {}
+
+void StorageWriter::submit_large(const GroupedWrite* large) {
+  if (!large_writer_) {
+    large_writer_.emplace();
+  }
+  large_writer_->post([this, large] { write_large(*large); });
+}
+
+void StorageWriter::submit(WriteGroup* group) {
+  {
+    const std::lock_guard lock(mutex_);
+    groups_.push_back(group);
+  }
+  ready_.notify_one();
+}
+
+void StorageWriter::stop() {
+  if (writer_.joinable()) {
+    {
+      const std::lock_guard lock(mutex_);
+      is_stopping_ = true;
+    }
+    ready_.notify_one();
+    writer_.join();
+  }
+}
+
+void StorageWriter::write_loop() {
+  std::vector<WriteGroup*> groups;
+  std::vector<LargeDone> large;
+  while (true) {
+    {
+      std::unique_lock lock(mutex_);
+      const auto is_ready = [this] {
+        return is_stopping_ || !groups_.empty() || !large_done_.empty();
+      };
+      if (probe_at_) {
+        ready_.wait_until(lock, *probe_at_, is_ready);
+      } else if (has_to_sweep()) {
+        ready_.wait_for(lock, kSweepPause, is_ready);
+      } else {
+        ready_.wait(lock, is_ready);
+      }
+      if (groups_.empty() && large_done_.empty() && is_stopping_) {
+        return;
+      }
+      groups.swap(groups_);
+      large.swap(large_done_);
+      is_writing_ = true;
+    }
+    if (groups.empty() && large.empty() && has_to_sweep()) {
+      split_->sweep(kSweptWhenIdle);
+    }
+    for (const LargeDone& done : large) {
+      publish_large_result(*done.write, done.status);
+    }
+    large.clear();
+    for (WriteGroup* group : groups) {
+      apply(group);
+    }
+    groups.clear();
+    if (probe_at_ && Clock::now() >= *probe_at_) {
+      probe();
+    }
+    {
+      const std::lock_guard lock(mutex_);
+      is_writing_ = false;
+    }
+    idle_.notify_all();
+  }
+}
+
+bool StorageWriter::has_to_sweep() const {
+  return split_ != nullptr && split_->has_garbage() && fault_ == plugins::StatusCode::kOk &&
+         !is_unwritable_since_start_;
+}
+
+void StorageWriter::finish_groups() {
+  std::unique_lock lock(mutex_);
+  idle_.wait(lock, [this] { return groups_.empty() && large_done_.empty() && !is_writing_; });
+}
+
+// Applies `batch_` to the engine. If the disk was unwritable at startup, the node's startup
+// metadata must be saved first, and the write fails if that is still impossible.
+plugins::Status StorageWriter::write(plugins::Durability durability) {
+  plugins::Status status = held_ != nullptr ? held_->try_release() : plugins::Status();
+  return status.ok() ? engine_.apply(batch_, durability) : status;
+}
+
+bool StorageWriter::may_probe() const {
+  return probes_.load(std::memory_order_relaxed) || is_unwritable_since_start_;
+}
+
+void StorageWriter::record_write_error(const plugins::Status& status) {
+  if (!is_fault(status.code)) {
+    return;
+  }
+  if (!probe_at_ && may_probe()) {
+    const bool is_new = Clock::now() > recovered_at_ + kBackoffResetAfter;
+    backoff_ = is_new ? kBackoffFirst : std::max(backoff_, kBackoffFirst);
+    probe_at_ = Clock::now() + backoff_;
+  }
+  if (status.code != fault_) {
+    fault_ = status.code;
+    StorageResult result;
+    result.kind = StorageResult::Kind::kProbe;
+    result.status = status;
+    results_.publish(std::move(result));
+  }
+}
+
+// Tests whether the engine has recovered from an error. It writes a temporary key, syncs it to disk
+// if the engine supports that, and deletes it again.
+void StorageWriter::probe() {
+  if (!may_probe()) {
+    probe_at_.reset();
+    return;
+  }
+  batch_.clear();
+  batch_.put(kProbeKey, std::string(kProbeBytes, '\0'));
+  const bool can_sync = engine_.capabilities().can_sync;
+  plugins::Status status =
+      write(can_sync ? plugins::Durability::kGroup : plugins::Durability::kAsync);
+  if (status.ok()) {
+    batch_.clear();
+    batch_.remove(kProbeKey);
+    status = write(plugins::Durability::kAsync);
+  }
+  if (!status.ok()) {
+    backoff_ = std::min(backoff_ * 2, kBackoffMax);
+    probe_at_ = Clock::now() + backoff_;
+    return record_write_error(status);
+  }
+  recovered_at_ = Clock::now();
+  is_unwritable_since_start_ = false;
+  probe_at_.reset();
+  fault_ = plugins::StatusCode::kOk;
+  StorageResult result;
+  result.kind = StorageResult::Kind::kProbe;
+  result.ok = true;
+  results_.publish(std::move(result));
+}
+
+// Writes the group as one batch, with the highest durability that any of its writes requests.
+void StorageWriter::apply(WriteGroup* group) {
+  Durability durability = Durability::kMemory;
+  for (size_t i = 0; i < group->size(); ++i) {
+    durability = std::max(durability, (*group)[i].durability);
+  }
+  build_batch(*group);
+  const plugins::Status status =
+      batch_.empty() ? plugins::Status() : write(engine_durability(durability));
+  if (batch_.payload_bytes() > kRetainedBatchBytes) {
+    batch_ = plugins::WriteBatch();
+  }
+  StorageResult result;
+  result.ok = status.ok();
+  if (!result.ok) {
+    record_write_error(status);  // Report the storage error before the failed writes.
+    for (size_t i = 0; i < group->size(); ++i) {
+      const GroupedWrite& refused = (*group)[i];
+      result.current.push_back(refused.is_change ? CurrentRecord() : look_up(refused.stored_key));
+    }
+  }
+  // Move the range reads out of the group first, because the worker may reuse the group as soon as
+  // the result is published.
+  std::vector<PendingRangeRead> ranges = std::move(group->ranges);
+  results_.publish(std::move(result));
+  readers_.queue_range_reads(&ranges);
+}
+
+// Runs on the large-record thread. The result goes through the main writer thread, which owns the
+// error state.
+void StorageWriter::write_large(const GroupedWrite& write) {
+  plugins::Status status = held_ != nullptr ? held_->try_release() : plugins::Status();
+  if (status.ok()) {
+    const std::string changed = write.is_change ? change_key(write.stored_key) : std::string();
+    status = engine_.put(write.is_change ? changed : write.stored_key, write.encoded().bytes(),
+                         engine_durability(write.durability));
+  }
+  {
+    const std::lock_guard lock(mutex_);
+    large_done_.push_back({&write, std::move(status)});
+  }
+  ready_.notify_one();
+}
+
+void StorageWriter::publish_large_result(const GroupedWrite& write, const plugins::Status& status) {
+  StorageResult result;
+  result.kind = StorageResult::Kind::kLarge;
+  result.large = &write;
+  result.ok = status.ok();
+  if (!result.ok) {
+    record_write_error(status);  // Report the storage error before the failed write.
+    result.current.push_back(look_up(write.stored_key));
+  }
+  results_.publish(std::move(result));
+}
+
+// Builds batch_ from the group's writes.
+void StorageWriter::build_batch(const WriteGroup& group) {
+  batch_.clear();
+  for (size_t i = 0; i < group.size(); ++i) {
+    const GroupedWrite& write = group[i];
+    if (write.is_cancelled) {
+      continue;
+    }
+    if (write.is_change) {
+      batch_.put(change_key(write.stored_key), write.record.bytes());
+      continue;
+    }
+    if (write.record.size() > 0) {
+      batch_.put(write.stored_key, write.record.bytes());
+      continue;
+    }
+    std::string damaged;
+    if (write.is_quarantine && engine_.get(write.stored_key, &damaged).ok()) {
+      batch_.put(quarantine_key(write.stored_key), damaged);
+    }
+    batch_.remove(write.stored_key);
+  }
+}
+
+CurrentRecord StorageWriter::look_up(std::string_view stored_key) {
+  CurrentRecord current;
+  const plugins::Status status = engine_.get(stored_key, &current.record);
+  current.found = status.ok();
+  current.known = status.ok() || status.not_found();
+  return current;
+}
+
+}  // namespace kindred

@@ -1,0 +1,98 @@
+#pragma once
+
+#include <atomic>
+#include <chrono>
+#include <condition_variable>
+#include <mutex>
+#include <optional>
+#include <string>
+#include <thread>
+#include <vector>
+
+#include "plugins/api/engine.h"
+#include "server/io/background_thread.h"
+#include "server/storage/held_writes.h"
+#include "server/storage/split/split_records.h"
+#include "server/storage/threaded/storage_readers.h"
+#include "server/storage/threaded/write_group.h"
+
+namespace kindred {
+
+/// Performs blocking engine writes for one worker. One thread applies each group of writes as a
+/// batch and then passes the group's range reads to the readers. Another writes large records.
+/// After a write error, the engine is probed with exponential backoff until it recovers. Both the
+/// error and the recovery are reported as kProbe results.
+/// Create and stop this object on the worker thread.
+class StorageWriter {
+ public:
+  /// `probes` enables test writes that detect recovery from a storage error. It must be false if
+  /// such an error could lose acknowledged writes. `held` is non-null if the node started with an
+  /// unwritable disk, in which case the test writes start immediately.
+  StorageWriter(plugins::Engine& engine, StorageReaders& readers, StorageResults& results,
+                bool probes, HeldWrites* held = nullptr);
+  ~StorageWriter() { stop(); }
+  StorageWriter(const StorageWriter&) = delete;
+  StorageWriter& operator=(const StorageWriter&) = delete;
+
+  /// Queues a group of writes, which must not be modified until its result arrives. Groups complete
+  /// in submission order.
+  void submit(WriteGroup* group);
+  /// Queues a large record, which must not change until its result arrives.
+  void submit_large(const GroupedWrite* large);
+  /// Waits until all submitted large records have been written.
+  void finish_large() { large_writer_.reset(); }
+  /// Waits until all groups are written and all write results are published. Must not run
+  /// concurrently with submit().
+  void finish_groups();
+  /// Permanently disables the test writes that detect recovery from a storage error. Errors are
+  /// still reported.
+  void stop_probing() { probes_.store(false, std::memory_order_relaxed); }
+  /// Completes all submitted groups, and then stops the thread that writes them.
+  void stop();
+
+ private:
+  void write_loop();
+  void apply(WriteGroup* group);
+  void write_large(const GroupedWrite& write);
+  void publish_large_result(const GroupedWrite& write, const plugins::Status& status);
+  void build_batch(const WriteGroup& group);
+  void record_write_error(const plugins::Status& status);
+  void probe();
+  plugins::Status write(plugins::Durability durability);
+  bool may_probe() const;
+  CurrentRecord look_up(std::string_view stored_key);
+  bool has_to_sweep() const;
+
+  plugins::Engine& engine_;
+  SplitRecords* const split_ = dynamic_cast<SplitRecords*>(&engine_);
+  StorageReaders& readers_;
+  StorageResults& results_;
+
+  std::mutex mutex_;
+  std::condition_variable ready_;
+  std::condition_variable idle_;
+  bool is_writing_ = false;
+  std::vector<WriteGroup*> groups_;
+  struct LargeDone {
+    const GroupedWrite* write = nullptr;
+    plugins::Status status;
+  };
+  std::vector<LargeDone> large_done_;
+  bool is_stopping_ = false;
+
+  using Clock = std::chrono::steady_clock;
+  std::atomic<bool> probes_;
+  HeldWrites* const held_;
+  /// True while the disk has been unwritable since startup. No write has been accepted, so none can
+  /// have been lost, and automatic recovery is allowed even if `probes_` is false.
+  bool is_unwritable_since_start_;
+  plugins::WriteBatch batch_;  // Only the writer thread uses this batch and the probe state below.
+  plugins::StatusCode fault_ = plugins::StatusCode::kOk;
+  std::optional<Clock::time_point> probe_at_;
+  Clock::time_point recovered_at_;
+  std::chrono::milliseconds backoff_{0};
+  std::thread writer_;
+  std::optional<BackgroundThread> large_writer_;  // Started by the first large record.
+};
+
+}  // namespace kindred

@@ -1,0 +1,123 @@
+#pragma once
+
+#include <functional>
+#include <memory>
+#include <string>
+#include <unordered_map>
+#include <vector>
+
+#include "plugins/api/engine.h"
+#include "server/storage/key_prefetcher.h"
+#include "server/storage/state_store.h"
+#include "server/storage/threaded/absent_keys.h"
+#include "server/storage/threaded/large_writes.h"
+#include "server/storage/threaded/storage_writer.h"
+#include "server/storage/threaded/write_group.h"
+
+namespace kindred {
+
+/// A StateStore for engines that may block, with all blocking calls on storage threads. Pending
+/// writes stay in memory and are visible to loads. It uses group commit: writes that arrive while
+/// one batch is being written form the next batch, so more writes share each disk sync as traffic
+/// increases.
+class ThreadedStore final : public StateStore {
+ public:
+  /// `engine` must outlive the store. Storage threads call `wake` when deliver() has work. See
+  /// StorageWriter for `probes` and `held`.
+  ThreadedStore(plugins::Engine& engine, unsigned readers, std::function<void()> wake,
+                bool probes = true, HeldWrites* held = nullptr);
+
+  [[nodiscard]] LoadStatus try_load(const KeyRef& key, State* state) override;
+  void load(const KeyRef& key, StoreToken token) override;
+  [[nodiscard]] StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
+                                  StoreToken token) override;
+  [[nodiscard]] StoreStatus store_owned(const KeyRef& key, Value record, Durability durability,
+                                        StoreToken token) override;
+  [[nodiscard]] StoreStatus store_unencoded(const KeyRef& key, const State& state,
+                                            Durability durability, StoreToken token) override;
+  [[nodiscard]] StoreStatus store_collection(const KeyRef& key,
+                                             const std::shared_ptr<const Collection>& collection,
+                                             Durability durability, StoreToken token) override;
+  [[nodiscard]] StoreStatus amend(const KeyRef& key, std::string_view change, Durability durability,
+                                  StoreToken token) override;
+  [[nodiscard]] bool is_storing(const KeyRef& key) override;
+  void read_range(const FetchRange& range, StoreToken token) override;
+  void quarantine(const KeyRef& key) override;
+  void prefetch(std::span<const KeyRef> keys) override {
+    if (can_try_get_) {
+      prefetcher_.prefetch(engine_, keys);
+    }
+  }
+  void flush() override;
+  bool has_deferred_writes() const override { return !is_awaited_ && !open_group_->empty(); }
+  void release_deferred_writes() override { is_awaited_ = !open_group_->empty(); }
+  bool deliver(StoreClient& client) override;
+  void expect_unsynced() override { writer_.stop_probing(); }
+  void stop() override;
+
+ private:
+  struct Loading {
+    std::vector<StoreToken> tokens;
+    std::string key;
+    uint64_t hash = 0;
+    // True if a write has superseded the engine read in progress. `record` then holds the newer
+    // record.
+    bool is_superseded = false;
+    Value record;
+    /// True if the engine read must be repeated. This happens if the key is modified during the
+    /// read by a write that does not provide the full new record, such as an incremental update.
+    bool is_changed = false;
+  };
+
+  /// Returns the key's latest pending write, or null if there is none.
+  const GroupedWrite* find_pending_write(std::string_view stored_key) const;
+  LoadStatus decode_trusted(const KeyRef& key, const Value& record, State* state);
+  LoadStatus read_pending_write(const KeyRef& key, const GroupedWrite& write, State* state);
+  void queue_engine_read(std::string stored_key);
+  StoreStatus enqueue_write(const KeyRef& key, GroupedWrite* write, Durability durability,
+                            StoreToken token);
+  StoreStatus add_unencoded(const KeyRef& key, UnencodedRecord unencoded, Durability durability,
+                            StoreToken token);
+  void add(const GroupedWrite& write);
+  void finish_writes(const StorageResult& result, StoreClient& client);
+  void finish_large(const StorageResult& result, StoreClient& client);
+  void finish_write(const GroupedWrite& write, bool is_last, const CurrentRecord* refused,
+                    StoreClient& client);
+  void report_lost_write(const GroupedWrite& write, bool is_last, const CurrentRecord& current,
+                         StoreClient& client);
+  void report_storage_status(const plugins::Status& status, StoreClient& client);
+  void finish_load(const StorageResult& result, StoreClient& client);
+  void cancel_changes(std::string_view stored_key);
+  void load_again(const std::string& stored_key, StoreClient& client);
+  void retry_blocked_loads(StoreClient& client);
+  bool has_to_wait(std::string_view stored_key) const {
+    const GroupedWrite* newest = find_pending_write(stored_key);
+    return newest != nullptr && newest->blocks_loads;
+  }
+
+  plugins::Engine& engine_;
+  const bool can_try_get_;
+  KeyPrefetcher prefetcher_;
+  AbsentKeys absent_;
+  plugins::PinnedValue pinned_;
+  std::string stored_key_;
+  KeyPartitions reader_partitions_;
+  std::unique_ptr<WriteGroup> open_group_ = std::make_unique<WriteGroup>();
+  std::unique_ptr<WriteGroup> writing_group_ = std::make_unique<WriteGroup>();
+  bool is_group_writing_ = false;  // True while the writer thread is writing `writing_group_`.
+  /// True if something is waiting for the writes in `open_group_`, so that flush() must submit them
+  /// as soon as possible.
+  bool is_awaited_ = false;
+  LargeWrites large_;
+  std::unordered_map<std::string, Loading> loading_;  // The loads in progress, by engine key.
+  std::vector<StorageRead> loads_;                    // The reads to submit on the next flush().
+  /// Engine keys whose loads are waiting for a pending write to complete.
+  std::vector<std::string> blocked_loads_;
+  std::vector<StorageResult> results_;
+  std::vector<RangeEntry> entries_;
+  StorageResults result_queue_;
+  StorageReaders readers_;
+  StorageWriter writer_;
+};
+
+}  // namespace kindred

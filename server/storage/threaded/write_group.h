@@ -1,0 +1,99 @@
+#pragma once
+
+#include <cstddef>
+#include <cstdint>
+#include <memory>
+#include <memory_resource>
+#include <string_view>
+#include <vector>
+
+#include "protocol/record/record.h"
+#include "replication/causal/value.h"
+#include "replication/ports/ports.h"
+#include "server/storage/range_scan.h"
+
+namespace kindred {
+
+/// A key's state that the writing thread will encode into a record.
+struct UnencodedRecord {
+  KeyRef key;  // Only the hash is set.
+  State state;
+  /// If this is set, the collection is encoded instead of `state`.
+  std::shared_ptr<const Collection> collection = nullptr;
+};
+
+/// A pending write to the engine.
+struct GroupedWrite {
+  std::string_view stored_key;
+  Value record;  // An empty record deletes the key.
+  Durability durability = Durability::kMemory;
+  bool is_quarantine = false;  // True if the existing record is corrupt and must be quarantined.
+  bool is_change = false;  // True if `record` is an incremental change; see StateStore::amend().
+  /// True if loads of the key must wait for this write, because its full record is not available.
+  bool blocks_loads = false;
+  bool is_cancelled = false;  // True if this change was cancelled because an earlier write failed.
+  bool needs_ack = false;
+  StoreToken token = 0;
+  /// If this is set, it holds the state to encode and write, and `record` is unused. It is always
+  /// null for writes in a WriteGroup.
+  const UnencodedRecord* unencoded = nullptr;
+
+  /// Returns `record`, or encodes `unencoded` if it is set.
+  Value encoded() const;
+};
+
+/// A range read that starts only after the writes in the same WriteGroup have been applied.
+struct PendingRangeRead {
+  StoreToken token = 0;
+  RangeRead read;
+};
+
+/// The writes of one group commit, indexed by key so that loads can see them while they are
+/// pending. Only the worker modifies the writes, and never while the writer thread is using them.
+/// Memory is reused, so adding a write normally does not allocate.
+class WriteGroup {
+ public:
+  WriteGroup();
+  WriteGroup(const WriteGroup&) = delete;
+  WriteGroup& operator=(const WriteGroup&) = delete;
+
+  /// Adds a write. The key is always copied, and the record is copied if it only borrows its bytes.
+  void add(const GroupedWrite& write);
+  /// Returns the key's latest unfinished write, or null. The pointer is valid until the next add(),
+  /// and the bytes until clear().
+  const GroupedWrite* find(std::string_view stored_key) const;
+
+  size_t size() const { return writes_.size(); }
+  const GroupedWrite& operator[](size_t index) const { return writes_[index].write; }
+  bool empty() const { return writes_.empty() && ranges.empty(); }
+  /// Cancels the key's incremental updates after an earlier write that they build on has failed. It
+  /// stops at the next write of a full record, which does not depend on earlier writes, and returns
+  /// true if it found one.
+  bool cancel_changes(std::string_view stored_key);
+  /// Marks the first `count` writes as finished, so that find() ignores them.
+  void settle(size_t count) { settled_ = count; }
+  void clear();
+
+  /// Range reads that the writer thread takes and starts after the writes.
+  std::vector<PendingRangeRead> ranges;
+
+ private:
+  struct Entry {
+    GroupedWrite write;
+    uint32_t hash = 0;
+    uint32_t older = 0;  // The 1-based index of the previous entry in the bucket, or 0.
+  };
+
+  std::string_view copy(std::string_view bytes);
+  void add_to_bucket(size_t index);
+
+  std::unique_ptr<std::byte[]> first_bytes_;
+  std::pmr::monotonic_buffer_resource memory_;
+  std::vector<Entry> writes_;
+  /// The 1-based index of each hash bucket's newest entry, or 0. The size is a power of two.
+  std::vector<uint32_t> buckets_;
+  size_t settled_ = 0;
+  bool has_changes_ = false;
+};
+
+}  // namespace kindred

@@ -1,0 +1,343 @@
+#include "server/worker/client_connections.h"
+
+#include <algorithm>
+#include <string>
+#include <utility>
+
+#include "server/session/clients/eviction.h"
+#include "server/tls/tls_connection.h"
+
+namespace kindred {
+
+namespace {
+constexpr size_t kReadBytes = 16 * 1024;
+/// Input up to this size holds too few requests to benefit from prefetching on its own, so it is
+/// batched with the input of other clients.
+constexpr size_t kGatheredBytesMax = 512;
+/// The number of clients per prefetch batch. With more, data could leave the CPU cache before use.
+constexpr size_t kClientsAtOnce = 16;
+constexpr uint64_t kSessionCheckMs = 1000;
+}  // namespace
+
+struct ClientConnections::Client final : TcpHandler {
+  Client(ClientConnections& owner_in) : owner(owner_in) {}
+
+  std::span<char> read_buffer() override {
+    const std::span<char> buffer = session->writable(kReadBytes);
+    return session->reader().parser().arriving_bytes() < LargeValueThrottle::kValueBytesMin
+               ? buffer
+               : buffer.first(
+                     std::min(buffer.size(), owner.throttle_.chunk_bytes(Loop::mono_us())));
+  }
+
+  void received(size_t bytes) override {
+    session->commit(bytes);
+    if (std::exchange(gathered_bytes, gathered_bytes + bytes) == 0) {
+      owner.gathered_.push_back(session->id());
+    }
+    if (gathered_bytes > kGatheredBytesMax) {
+      // Process large input immediately. Input that other clients sent earlier is processed with
+      // it, to preserve the arrival order.
+      owner.process_gathered();
+    }
+  }
+
+  void process_gathered() {
+    const size_t bytes = std::exchange(gathered_bytes, 0);
+    if (bytes == 0) {
+      return;
+    }
+    owner.before_commands_();
+    const uint64_t now_us = owner.hub_.service().mono_us();
+    owner.batch_delay_.note_read(in_batches, now_us);
+    session->process();
+    if (session->reader().parser().arriving_bytes() >= LargeValueThrottle::kValueBytesMin) {
+      owner.pause(*this, bytes);
+    } else {
+      owner.throttle_.note_small_request(now_us);
+    }
+    // Stop reading while the session wants no input: it may hold pointers into its input buffer,
+    // which another read could move. Also stop while a large value is throttled, and after a long
+    // read so that other clients are served. update() resumes reading.
+    if (!session->wants_read() || is_paused || bytes >= LargeBulk::kReadBytesMax) {
+      connection->stop_reading();
+    }
+  }
+
+  void drained() override { owner.update(session->id()); }
+  bool input_ended() override {
+    process_gathered();
+    owner.before_commands_();
+    session->end_input();
+    return true;
+  }
+  // Only TLS failures are logged, because ordinary disconnects are routine.
+  void closed(std::string_view reason) override {
+    process_gathered();
+    owner.end(*this, reason.starts_with("TLS") ? reason : std::string_view());
+  }
+
+  ClientConnections& owner;
+  Session* session = nullptr;
+  std::unique_ptr<Connection> connection;
+  size_t chunk_bytes = 0;  // The bytes of a very large value transferred since the last pause.
+  // The reply bytes sent to an unauthenticated client since its input buffer was last empty.
+  // update() uses this as an estimate of the output that the client has not read.
+  size_t ahead_bytes = 0;
+  size_t gathered_bytes = 0;  // The bytes read in this loop iteration and not yet processed.
+  bool is_paused = false;
+  BatchDelay::Client in_batches;
+};
+
+ClientConnections::ClientConnections(Loop& loop, SessionHub& hub, LargeValueThrottle& throttle,
+                                     std::function<void()> before_commands,
+                                     std::function<void(std::string_view)> closed)
+    : loop_(loop),
+      hub_(hub),
+      throttle_(throttle),
+      before_commands_(std::move(before_commands)),
+      closed_(std::move(closed)),
+      login_delay_timer_(loop,
+                         [this] {
+                           before_commands_();
+                           hub_.scheduler().end_login_delays();
+                         }),
+      wait_check_(loop,
+                  [this] {
+                    before_commands_();
+                    // Forget the scheduled time, so that schedule_timers() starts the timer again
+                    // if it fired before the deadline.
+                    wait_check_ms_.reset();
+                    hub_.blocked_clients().fire_timers(hub_.service().mono_ms());
+                  }),
+      session_check_(loop,
+                     [this] {
+                       before_commands_();
+                       hub_.scheduler().maintain_sessions();
+                     }),
+      yield_timer_(loop,
+                   [this] {
+                     before_commands_();
+                     hub_.begin_iteration();
+                   }),
+      pause_end_(loop, [this] { end_pauses(); }) {}
+
+ClientConnections::~ClientConnections() = default;
+
+void ClientConnections::serve(int socket, const TlsContext* tls, uint32_t keepalive_s) {
+  auto client = std::make_unique<Client>(*this);
+  if (tls != nullptr) {
+    client->connection = TlsConnection::adopt(loop_, socket, *client, *tls, keepalive_s);
+  } else {
+    client->connection = TcpConnection::adopt(loop_, socket, *client, keepalive_s);
+  }
+  if (client->connection == nullptr) {
+    closed_("the connection failed during setup");
+    return;
+  }
+  client->session = hub_.open(to_text(client->connection->remote_address()),
+                              to_text(client->connection->local_address()), socket);
+  if (client->session == nullptr) {
+    closed_("too many connections for one worker");
+    return;
+  }
+  const uint32_t index = client->session->id().index;
+  if (clients_.size() <= index) {
+    clients_.resize(index + 1);
+  }
+  clients_[index] = std::move(client);
+  ++open_count_;
+}
+
+void ClientConnections::process_gathered() {
+  for (std::span<const SessionId> rest = gathered_; !rest.empty();) {
+    const auto some = rest.first(std::min(rest.size(), kClientsAtOnce));
+    rest = rest.subspan(some.size());
+    if (some.size() > 1) {
+      prefetch_keys(some);
+    }
+    for (const SessionId id : some) {
+      if (Client* client = find_gathered(id)) {
+        client->process_gathered();
+      }
+    }
+  }
+  gathered_.clear();
+}
+
+/// Returns the client, or null if it has disconnected or its input has already been processed.
+ClientConnections::Client* ClientConnections::find_gathered(SessionId id) {
+  Client* const client = clients_[id.index].get();
+  return client != nullptr && client->gathered_bytes != 0 ? client : nullptr;
+}
+
+void ClientConnections::prefetch_keys(std::span<const SessionId> ids) {
+  gathered_keys_.clear();
+  for (const SessionId id : ids) {
+    if (Client* client = find_gathered(id)) {
+      client->session->parse_ahead(&gathered_keys_);
+    }
+  }
+  hub_.service().prefetch(gathered_keys_);
+}
+
+bool ClientConnections::pump() {
+  hub_.scheduler().take_changed(&changed_);
+  for (const SessionId id : changed_) {
+    update(id);
+  }
+  evict_clients(hub_);
+  schedule_timers();
+  return !changed_.empty();
+}
+
+void ClientConnections::schedule_timers() {
+  const uint64_t delay_ms = hub_.scheduler().next_login_delay_ms();
+  if (delay_ms > 0 && !login_delay_timer_.active()) {
+    login_delay_timer_.start(delay_ms);
+  }
+  if (const auto wait_ms = hub_.blocked_clients().next_timer_ms(); wait_ms != wait_check_ms_) {
+    wait_check_ms_ = wait_ms;
+    const uint64_t now_ms = hub_.service().mono_ms();
+    wait_ms ? wait_check_.start(*wait_ms > now_ms ? *wait_ms - now_ms : 0) : wait_check_.stop();
+  }
+  if (hub_.scheduler().needs_maintenance() && !session_check_.active()) {
+    session_check_.start(kSessionCheckMs);
+  }
+  if (!paused_.empty() && !pause_end_.active()) {
+    pause_end_.start(pause_ms_);
+  }
+  if (hub_.any_yields() && !yield_timer_.active()) {
+    yield_timer_.start(0);
+  }
+}
+
+void ClientConnections::send_output(Client& client) {
+  Session& session = *client.session;
+  for (std::string_view output; !(output = session.output()).empty();) {
+    const bool is_throttled =
+        session.replies().leaving_value_bytes() >= LargeValueThrottle::kValueBytesMin;
+    if (is_throttled && client.is_paused) {
+      return;
+    }
+    const size_t taken = client.connection->send(
+        is_throttled ? output.substr(0, throttle_.chunk_bytes(Loop::mono_us())) : output);
+    if (taken == 0) {
+      return;
+    }
+    session.consumed(taken);
+    batch_delay_.note_answered(client.in_batches);
+    if (is_throttled) {
+      pause(client, taken);
+    }
+  }
+}
+
+/// Pauses the transfer of a very large value after each chunk, for at least one event loop
+/// iteration.
+void ClientConnections::pause(Client& client, size_t moved_bytes) {
+  client.chunk_bytes += moved_bytes;
+  if (client.chunk_bytes < LargeValueThrottle::kChunkBytes) {
+    return;
+  }
+  const size_t bytes = std::exchange(client.chunk_bytes, 0);
+  pause_ms_ = stopping_ ? 0 : throttle_.pause_ms(bytes, Loop::mono_us());
+  client.is_paused = true;
+  paused_.push_back(client.session->id());
+}
+
+void ClientConnections::end_pauses() {
+  before_commands_();
+  for (const SessionId id : std::exchange(paused_, {})) {
+    if (hub_.sessions().find(id) != nullptr) {
+      clients_[id.index]->is_paused = false;
+      update(id);
+    }
+  }
+}
+
+void ClientConnections::update(SessionId id) {
+  Session* session = hub_.sessions().find(id);
+  if (session == nullptr) {
+    return;
+  }
+  Client& client = *clients_[id.index];
+  const bool is_untrusted = session->login_needed();
+  if (is_untrusted) {
+    // Estimate how much output this unauthenticated client has not read, so that the session can
+    // limit it. The client's receive buffer is not visible from here, so assume that the client
+    // reads nothing for as long as it keeps pipelining commands.
+    client.ahead_bytes =
+        session->reader().buffered_bytes() == 0 ? 0 : client.ahead_bytes + session->output().size();
+  }
+  send_output(client);
+  const bool is_draining = client.connection->draining();
+  const size_t undelivered =
+      is_draining || is_untrusted ? client.connection->undelivered_bytes() : 0;
+  session->note_undelivered(std::max(undelivered, is_untrusted ? client.ahead_bytes : 0));
+  session->count_memory();
+  // Do not wait for a killed client's output to drain, because it may never be read.
+  if (session->wants_close() && (session->lifecycle().killed() || !is_draining)) {
+    end(client, session->lifecycle().close_reason());
+    return;
+  }
+  if (session->lifecycle().is_ending()) {
+    hub_.scheduler().schedule_maintenance(*session);
+  }
+  if (session->wants_read() && !stopping_ && !client.is_paused) {
+    client.connection->start_reading();
+  } else {
+    client.connection->stop_reading();
+  }
+}
+
+void ClientConnections::end(Client& client, std::string_view reason) {
+  const std::string kept_reason(reason);
+  const SessionId id = client.session->id();
+  // `client` is destroyed when this function returns. If the caller is one of the client's own
+  // callbacks, it must not access the client afterwards.
+  const std::unique_ptr<Client> keep = std::move(clients_[id.index]);
+  --open_count_;
+  hub_.close(id);
+  closed_(kept_reason);
+}
+
+void ClientConnections::stop_reading() {
+  stopping_ = true;
+  for (const auto& client : clients_) {
+    if (client != nullptr) {
+      client->connection->stop_reading();
+    }
+  }
+}
+
+void ClientConnections::close_idle(uint64_t cluster_ms) {
+  for (const auto& client : clients_) {
+    if (client != nullptr && client->session->replies().in_flight() == 0 &&
+        client->session->subscriber().subscriptions().empty() &&
+        !client->session->subscriber().monitors() &&
+        client->session->info().last_active_ms < cluster_ms) {
+      constexpr std::string_view kReason = "idle for longer than timeout";
+      if (client->session->output().empty() && !client->connection->draining()) {
+        client->session->start_close(kReason);
+      } else {
+        client->session->kill(kReason);  // The client is not reading, so discard its output.
+      }
+    }
+  }
+}
+
+// Wait until replies are delivered, not just sent. Closing a socket that has unread input resets
+// the connection and discards undelivered output.
+bool ClientConnections::is_quiet() {
+  for (const auto& client : clients_) {
+    if (client != nullptr &&
+        (client->session->replies().in_flight() > 0 || !client->session->output().empty() ||
+         client->connection->draining() || client->connection->undelivered_bytes() > 0)) {
+      return false;
+    }
+  }
+  return true;
+}
+
+}  // namespace kindred

@@ -1,0 +1,88 @@
+#pragma once
+
+#include <atomic>
+#include <cstdint>
+#include <functional>
+#include <memory>
+#include <optional>
+#include <span>
+#include <vector>
+
+#include "server/io/tcp.h"
+#include "server/peers/large_value_throttle.h"
+#include "server/session/hub.h"
+#include "server/tls/tls_context.h"
+#include "server/worker/batch_delay.h"
+
+namespace kindred {
+
+/// Owns one worker's client sockets and moves bytes between them and their sessions. Use this class
+/// only on the worker's thread.
+class ClientConnections {
+ public:
+  /// `before_commands` is called before sessions execute commands. `closed` is called after a
+  /// client disconnects, with a reason to log, or with an empty string for a routine disconnect.
+  ClientConnections(Loop& loop, SessionHub& hub, LargeValueThrottle& throttle,
+                    std::function<void()> before_commands,
+                    std::function<void(std::string_view)> closed);
+  ~ClientConnections();
+  ClientConnections(const ClientConnections&) = delete;
+  ClientConnections& operator=(const ClientConnections&) = delete;
+
+  /// Takes ownership of a connected socket, using TLS unless `tls` is null. TCP keepalive probes
+  /// start after `keepalive_s` idle seconds, or never if that is 0.
+  void serve(int socket, const TlsContext* tls, uint32_t keepalive_s);
+  /// Executes the short requests that were read from different clients during this event loop
+  /// iteration. Their keys are prefetched together, like those of a pipeline. Call this at the end
+  /// of an iteration, before any other end-of-iteration work.
+  void process_gathered();
+  /// Sends pending replies, and pauses or closes connections as their sessions request. Call this
+  /// at the end of an event loop iteration. Returns true if any session needed attention. Sending
+  /// may have freed output buffer space, so the caller should then call SessionHub::resume() again.
+  bool pump();
+  /// Stops reading from all clients. Requests in flight are still answered.
+  void stop_reading();
+  /// Returns true if no requests are in flight and all replies have been delivered.
+  bool is_quiet();
+  /// Disconnects clients that have been inactive since before `cluster_ms` and are not waiting for
+  /// a reply. Subscribers and monitors are exempt.
+  void close_idle(uint64_t cluster_ms);
+  BatchDelay& batch_delay() { return batch_delay_; }
+  size_t count() const { return open_count_; }
+
+ private:
+  struct Client;
+
+  Client* find_gathered(SessionId id);
+  void prefetch_keys(std::span<const SessionId> ids);
+  void update(SessionId id);
+  void send_output(Client& client);
+  void pause(Client& client, size_t moved_bytes);
+  void end_pauses();
+  void schedule_timers();
+  void end(Client& client, std::string_view reason);
+
+  Loop& loop_;
+  SessionHub& hub_;
+  LargeValueThrottle& throttle_;
+  const std::function<void()> before_commands_;
+  const std::function<void(std::string_view)> closed_;
+  std::vector<std::unique_ptr<Client>> clients_;  // Indexed by SessionId::index.
+  std::vector<SessionId> changed_;
+  std::vector<SessionId> gathered_;  // The sessions with input for process_gathered().
+  std::vector<KeyRef> gathered_keys_;
+  Timer
+      login_delay_timer_;  // Resumes sessions that were delayed, for example after a failed login.
+  Timer wait_check_;  // Fires the timeouts of clients that are blocked in commands such as BLPOP.
+  std::optional<uint64_t> wait_check_ms_;  // The time at which `wait_check_` fires.
+  Timer session_check_;                    // Runs the periodic checks on sessions that need them.
+  Timer yield_timer_;              // Resumes sessions that yielded to let other clients run.
+  std::vector<SessionId> paused_;  // The sessions pausing between chunks of a very large value.
+  uint64_t pause_ms_ = 0;          // The length of the most recently requested pause.
+  Timer pause_end_;
+  BatchDelay batch_delay_;
+  size_t open_count_ = 0;
+  bool stopping_ = false;
+};
+
+}  // namespace kindred

@@ -1,0 +1,79 @@
+#include "server/worker/key_change_relay.h"
+
+#include <memory>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "protocol/command/keyspace_events.h"
+#include "server/worker/shard/shard_driver.h"
+
+namespace kindred {
+
+void KeyChangeRelay::refresh() {
+  if (!state_.is_startup_scan_done) {
+    return;
+  }
+  const uint32_t wanted = state_.shared.sessions.wanted_changes.load(std::memory_order_relaxed);
+  is_subscribed_ = (wanted & (event_class::kExpired | kWantChangedKeys)) != 0;
+  state_.driver->shard().want_notifications(is_subscribed_, (wanted & kWantChangedKeys) != 0,
+                                            state_.refresh_now());
+  // Keep the timer running during a key migration too. The migration advances only at the end of an
+  // event loop iteration, so an idle loop has to be woken regularly.
+  if (!is_subscribed_ && !hub_.gateway().router().is_migrating()) {
+    timer_.stop();
+  } else if (!timer_.active()) {
+    timer_.start(Shard::kExpiryPollMs, Shard::kExpiryPollMs);
+  }
+}
+
+void KeyChangeRelay::post_changed_keys(const Changes& changes) {
+  if (state_.worker_count == 1 || state_.shared.sessions.tracking_clients == 0) {
+    return;
+  }
+  const auto keys =
+      std::make_shared<const Changes>(Changes{{}, {}, changes.keys, changes.all_keys});
+  mail_.broadcast_invalidations(keys);
+}
+
+void KeyChangeRelay::take_changed_keys() {
+  std::vector<std::shared_ptr<const Changes>> arrived;
+  mail_.take_invalidations(&arrived);
+  for (const auto& changes : arrived) {
+    hub_.tracking().invalidate(*changes);
+  }
+}
+
+void KeyChangeRelay::before_commands() {
+  state_.refresh_now();
+  if (hub_.tracking().metrics_snapshot().clients != 0) {
+    take_changed_keys();
+    hub_.tracking().end_iteration();
+  }
+}
+
+void KeyChangeRelay::collect_from_shard() {
+  if (!is_subscribed_) {
+    return;
+  }
+  ReplicaNotifications& notifications = state_.driver->shard().notifications();
+  Changes& changes = hub_.gateway().gathered_changes();
+  changes.all_keys = std::exchange(notifications.misses_expired, false) || changes.all_keys;
+  for (const ReplicaNotifications::Expired& expired : std::exchange(notifications.expired, {})) {
+    changes.votes.push_back({state_.view->cluster_config->database(database_of(expired.key)).number,
+                             std::string(key_name(expired.key)), expired.at_ms,
+                             expired.replicas_needed});
+  }
+  for (const std::string& key : std::exchange(notifications.late, {})) {
+    changes.keys.push_back({std::string(key_name(key))});
+  }
+}
+
+void KeyChangeRelay::tick() {
+  if (is_subscribed_) {
+    state_.driver->shard().poll_expired(state_.refresh_now());
+  }
+  refresh();
+}
+
+}  // namespace kindred

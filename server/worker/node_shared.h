@@ -1,0 +1,58 @@
+#pragma once
+
+#include <atomic>
+#include <memory>
+#include <mutex>
+#include <vector>
+
+#include "server/peers/large_value_throttle.h"
+#include "server/peers/transfer_progress.h"
+#include "server/session/service/node_service.h"
+#include "server/session/shared_counters.h"
+
+namespace kindred {
+
+/// A worker's immutable snapshot of the cluster.
+struct ClusterView {
+  std::shared_ptr<const ClusterConfig> cluster_config;
+  NodeId self = 0;
+  /// The first live replica of each partition, or 0 if all its replicas are down.
+  std::vector<NodeId> first_live_holders;
+  bool ready = false;
+};
+
+/// The thread-safe state shared by all workers of a node.
+struct NodeShared {
+  // The two offsets that convert local time to cluster time (see ClockSetting). They need no common
+  // lock: a reader that sees only one of them updated still computes either the old or the new
+  // cluster time.
+  std::atomic<int64_t> clock_offset_ms{0};
+  std::atomic<int64_t> clock_base_ms{0};
+  std::atomic<uint32_t> clock_error_ms{0};  // The measured clock error between members.
+  SharedCounters sessions;
+  std::atomic<uint32_t> client_count{0};
+  std::atomic<uint64_t> last_save_s{0};  // The Unix time in seconds that LASTSAVE returns.
+  TransferProgress transfers;
+  LargeValueThrottle large_value_throttle;
+
+  std::vector<MemberStatus> member_statuses() const {
+    const std::lock_guard lock(mutex_);
+    return statuses_;
+  }
+  void set_member_statuses(std::vector<MemberStatus> statuses) {
+    const std::lock_guard lock(mutex_);
+    statuses_.swap(statuses);
+  }
+
+ private:
+  mutable std::mutex mutex_;
+  std::vector<MemberStatus> statuses_;
+};
+
+/// Identifies the worker and client request to which a node-level reply must be sent.
+struct Requester {
+  uint8_t worker = 0;
+  ClientToken token = 0;
+};
+
+}  // namespace kindred

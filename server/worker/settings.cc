@@ -1,0 +1,83 @@
+#include "server/worker/settings.h"
+
+#include <algorithm>
+
+#include "server/config/machine_memory.h"
+
+namespace kindred {
+namespace {
+
+constexpr uint32_t kLoginDelayMs = 100;
+/// The cached large collections of all workers may use at most 1/kLargeShare of the memory.
+constexpr uint64_t kLargeShare = 8;
+// Cached huge collections (kHugeElements or more) have a separate limit of 1/kHugeShare of the
+// memory.
+constexpr uint64_t kHugeShare = 4;
+
+}  // namespace
+
+Durability effective_durability(DurabilityDirective configured,
+                                const plugins::Capabilities& engine) {
+  if (!engine.persistent || configured == DurabilityDirective::kNone) {
+    return Durability::kMemory;
+  }
+  return configured == DurabilityDirective::kGroup && engine.can_sync ? Durability::kSynced
+                                                                      : Durability::kLogged;
+}
+
+bool syncs_all(const Config& config, const plugins::Capabilities& engine) {
+  return effective_durability(config.durability, engine) == Durability::kSynced;
+}
+
+SessionSettings session_settings(const Config& config, uint8_t worker_count) {
+  SessionSettings settings;
+  settings.request_limits.proto_max_bulk_len =
+      static_cast<int64_t>(config.proto_max_bulk_len_bytes);
+  settings.request_limits.query_buffer_limit = config.client_query_buffer_limit_bytes;
+  settings.login_delay_ms = kLoginDelayMs;
+  const auto& [normal, replica, pubsub] = config.output_limits;
+  settings.output_limit = {normal.hard_bytes, normal.soft_bytes, normal.soft_s};
+  settings.pubsub_output_limit = {pubsub.hard_bytes, pubsub.soft_bytes, pubsub.soft_s};
+  settings.client_bytes_max = client_bytes_max(config);
+  settings.notify_events = config.notify_events;
+  settings.tracked_keys_max = config.tracking_table_max_keys;
+  settings.workers = worker_count;
+  settings.read_quorum = static_cast<uint8_t>(config.read_quorum);
+  settings.durable_quorum = static_cast<uint8_t>(config.durable_quorum);
+  settings.write_quorum = static_cast<uint8_t>(config.write_quorum);
+  settings.slow_log_us = config.slowlog_log_slower_than_us;
+  settings.slow_log_length_max = config.slowlog_max_len;
+  settings.request_timeout_ms = config.request_timeout_ms;
+  settings.sloppy_quorum = config.sloppy_quorum;
+  settings.strict_pipeline_order = config.strict_pipeline_order;
+  settings.busy_script_ms = config.busy_reply_threshold_ms;
+  return settings;
+}
+
+ShardConfig shard_config(const Config& config, const plugins::Capabilities& engine, uint8_t index,
+                         uint8_t worker_count) {
+  ShardConfig shard;
+  shard.shard_index = index;
+  shard.shard_count = worker_count;
+  shard.quorum.read = static_cast<uint8_t>(config.read_quorum);
+  shard.quorum.write = static_cast<uint8_t>(config.write_quorum);
+  shard.quorum.durable = static_cast<uint8_t>(config.durable_quorum);
+  shard.quorum.is_sloppy = config.sloppy_quorum;
+  shard.tombstone_grace_ms = config.tombstone_grace_ms;
+  shard.hint_ttl_ms = config.hint_ttl_ms;
+  shard.hint_bytes_max = config.hint_store_bytes_max;
+  shard.hint_bytes_per_s = config.hint_bytes_per_s;
+  shard.background_bytes_per_s = config.background_bytes_per_s;
+  shard.background_p99_target_us = config.background_p99_target_us;
+  shard.durability = effective_durability(config.durability, engine);
+  shard.engine_can_sync = engine.can_sync;
+  shard.request_timeout_ms = config.request_timeout_ms;
+  shard.siblings_max = config.max_siblings;
+  shard.value_bytes_max = config.proto_max_bulk_len_bytes;
+  shard.large_bytes_max = std::min<uint64_t>(shard.large_bytes_max,
+                                             usable_memory_bytes() / (kLargeShare * worker_count));
+  shard.huge_bytes_max = usable_memory_bytes() / (kHugeShare * worker_count);
+  return shard;
+}
+
+}  // namespace kindred

@@ -1,0 +1,421 @@
+#include "server/worker/shard/shard_driver.h"
+
+#include <algorithm>
+#include <utility>
+
+#include "protocol/peer/message_bytes.h"
+#include "protocol/record/collection_record.h"
+#include "protocol/record/record.h"
+#include "protocol/record/state_bytes.h"
+#include "replication/atomic/progress_ids.h"
+#include "server/io/random_number.h"
+#include "server/storage/threaded/large_writes.h"
+
+namespace kindred {
+
+namespace {
+
+/// Frames below this size are sent quickly enough that their keys need no progress reports.
+constexpr size_t kReportedFrameBytes = size_t{4} << 20;
+
+/// Returns whether a message may need a large frame. The most common kinds take a fast path.
+bool may_be_large(const Message& message) {
+  if (const auto* write = std::get_if<Replicate>(&message); write != nullptr) {
+    return write->record.size() > kPartBytes;
+  }
+  if (const auto* reply = std::get_if<FetchReply>(&message); reply != nullptr) {
+    return reply->record.size() > kPartBytes;
+  }
+  return !std::holds_alternative<ReplicateAck>(message) &&
+         !std::holds_alternative<Fetch>(message) && message_bytes_max(message) > kPartBytes;
+}
+
+}  // namespace
+
+ShardDriver::ShardDriver(const ShardConfig& config, const WorkerState& worker, StateStore& store,
+                         const plugins::ResolverRegistry& resolvers, ShardRequests& requests,
+                         ShardOutlet& outlet)
+    : worker_(worker),
+      self_(worker.view->self),
+      store_(store),
+      resolvers_(resolvers),
+      requests_(requests),
+      outlet_(outlet),
+      large_records_(store.large_records()),
+      shard_(config, self_, *this, this) {}
+
+void ShardDriver::set_cluster(const std::shared_ptr<const ClusterConfig>& cluster,
+                              ReplicaState initial_replica_state) {
+  origin_ = {cluster->cluster_id, cluster->generation};
+  messages_.set_partitions(cluster->partitions());
+  store_.set_partitions(cluster->partitions());
+  shard_.set_cluster(cluster, initial_replica_state, worker_.now);
+}
+
+// Handling messages one by one would incur a cache miss per key, so single-key messages are batched
+// and their keys are prefetched together.
+void ShardDriver::receive_frame(NodeId from, const Frame& frame) {
+  const Now now = worker_.now;
+  const bool is_large = frame.payload.size() > kPartBytes;
+  messages_.start(frame);
+  while (const Message* message = messages_.next()) {
+    if (is_large) [[unlikely]] {
+      note_large(from, *message);
+    }
+    if (prefetch_batch_.take(*message)) {
+      if (prefetch_batch_.is_full()) {
+        receive_prefetched(from, now);
+      }
+      continue;
+    }
+    if (!prefetch_batch_.messages().empty()) {
+      receive_prefetched(from, now);
+    }
+    shard_.receive(from, *message, now);
+  }
+  receive_prefetched(from, now);
+}
+
+void ShardDriver::receive_prefetched(NodeId from, Now now) {
+  if (prefetch_batch_.keys().size() > 1) {
+    shard_.prefetch(prefetch_batch_.keys());
+    store_.prefetch(prefetch_batch_.keys());
+  }
+  for (const Message& message : prefetch_batch_.messages()) {
+    shard_.receive(from, message, now);
+  }
+  prefetch_batch_.clear();
+}
+
+void ShardDriver::receive(NodeId from, const Message& message) {
+  note_large(from, message);
+  shard_.receive(from, message, worker_.now);
+}
+
+bool ShardDriver::deliver_storage() {
+  return store_.deliver(*this);
+}
+
+// Frames are sent before the storage batch is submitted. Submitting wakes the storage thread, which
+// could preempt this thread and delay the frames.
+void ShardDriver::flush() {
+  for (PeerOutput& output : outputs_) {
+    if (output.builder.message_count() > 0) {
+      finish_frame(output);
+    }
+  }
+  store_.flush();
+  large_key_hash_ = 0;
+}
+
+void ShardDriver::finish_frame(PeerOutput& output) {
+  outlet_.deliver_frame(output.node, output.builder.finish(origin_));
+  output.builder.clear();
+}
+
+FrameBuilder& ShardDriver::builder_for(NodeId to) {
+  for (PeerOutput& output : outputs_) {
+    if (output.node == to) {
+      return output.builder;
+    }
+  }
+  outputs_.emplace_back().node = to;
+  return outputs_.back().builder;
+}
+
+std::string_view ShardDriver::encode(const KeyRef& key, const State& state) {
+  if (has_large_value(state)) [[unlikely]] {
+    large_key_hash_ = key.hash;
+    return large_records_.encode(key, state);
+  }
+  return encode_record_in(key, state, &record_);
+}
+
+bool ShardDriver::decode(const KeyRef& key, std::string_view record, State* state) {
+  return record.size() < kLargeValueBytes ? decode_record(key, record, state)
+                                          : large_records_.decode(key, record, state);
+}
+
+StoreStatus ShardDriver::store(const KeyRef& key, std::string_view record, Durability durability,
+                               StoreToken token) {
+  return record.size() <= kPartBytes ? store_.store(key, record, durability, token)
+                                     : store_large(key, record, durability, token);
+}
+
+StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Durability durability,
+                                     StoreToken token) {
+  const size_t bytes = state_bytes_max(state);
+  if (bytes <= kLargeRecordBytes || !has_large_value(state) ||
+      !large_records_.find(key, state).empty() ||
+      (key.hint_for == 0 && !is_slow_to_encode(key, state))) {
+    return store(key, encode(key, state), durability, token);
+  }
+  if (!has_space_for(bytes)) {
+    return StoreStatus::kFailed;
+  }
+  return note_large_store(key, store_.store_unencoded(key, state, durability, token), token, bytes);
+}
+
+StoreStatus ShardDriver::amend(const KeyRef& key, const CollectionChange& change,
+                               Durability durability, StoreToken token) {
+  encode_collection_change(key, change, &change_);
+  const size_t size = change_.size();
+  const StoreStatus status = store_.amend(key, change_, durability, token);
+  if (size <= kPartBytes) {
+    return status;
+  }
+  std::string().swap(change_);
+  return note_large_store(key, status, token, size);
+}
+
+void ShardDriver::read_range(const FetchRange& range, StoreToken token) {
+  if (TableId::kind_of(range.id) == IdKind::kScan && !large_work_.empty()) {
+    // The scan has to wait for the pending large writes. Remember it, so that those writes are not
+    // throttled meanwhile.
+    waiting_scans_.push_back(token);
+  }
+  store_.read_range(range, token);
+}
+
+void ShardDriver::send(NodeId to, const Message& message) {
+  if (!large_work_.empty()) [[unlikely]] {
+    end_large_work(to, message);
+  }
+  if (may_be_large(message)) [[unlikely]] {
+    return send_large(to, message);
+  }
+  if (builder_for(to).append(message)) {
+    return;
+  }
+  send_buffered(to);  // The frame is full, so send it and start a new one.
+  // A message that cannot be encoded is dropped, and its sender times out.
+  static_cast<void>(builder_for(to).append(message));
+}
+
+void ShardDriver::send_buffered(NodeId to) {
+  for (PeerOutput& output : outputs_) {
+    if (output.node == to && output.builder.message_count() > 0) {
+      finish_frame(output);
+    }
+  }
+}
+
+void ShardDriver::repair(uint16_t partition, RepairAnswer answer) {
+  repairs_.emplace(++last_repair_, std::move(answer));
+  shard_.repair(partition, last_repair_, worker_.now);
+}
+
+void ShardDriver::reply_repair(RepairToken token, const RepairReport& report) {
+  const auto answer = repairs_.extract(token);
+  if (!answer.empty()) {
+    answer.mapped()(report);
+  }
+}
+
+bool ShardDriver::resolve(std::string_view resolver, const KeyRef& key,
+                          std::span<const std::string_view> values, std::string* resolved) {
+  const plugins::Resolver* found = resolvers_.find(resolver);
+  return found != nullptr && found->resolve(key_name(key.key), values, resolved).ok();
+}
+
+uint64_t ShardDriver::random() {
+  return random_number();
+}
+
+void ShardDriver::lost(const KeyRef& key, bool was_promised, const State& lost,
+                       const State* shown) {
+  shard_.lost(key, was_promised, lost, shown, worker_.now);
+}
+
+void ShardDriver::stored(StoreToken token, bool ok) {
+  if (!large_work_.empty()) {
+    large_work_.end(self_, token);
+  }
+  shard_.stored(token, ok, worker_.now);
+}
+
+void ShardDriver::range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
+                             bool done) {
+  std::erase(waiting_scans_, token);
+  if (LocalScans::owns(token)) {
+    scans_.range_read(token, ok, entries, done);
+  } else {
+    shard_.range_read(token, ok, entries, done, worker_.now);
+  }
+}
+
+void ShardDriver::storage_changed(StorageFault storage_fault, std::string_view text) {
+  shard_.set_storage(storage_fault);
+  outlet_.storage_changed(storage_fault, text);
+}
+
+std::vector<ActorId> ShardDriver::own_actors(const std::vector<ActorId>& actors) {
+  std::vector<ActorId> own;
+  const LocalReplicas& replicas = shard_.replicas();
+  for (uint32_t partition = 0; partition < replicas.size(); ++partition) {
+    const LocalReplica& replica = replicas.at(static_cast<uint16_t>(partition));
+    if (replica.state != ReplicaState::kNone &&
+        std::find(actors.begin(), actors.end(), replica.actor) != actors.end()) {
+      own.push_back(replica.actor);
+    }
+  }
+  return own;
+}
+
+uint64_t ShardDriver::count_live_keys(DatabaseId database,
+                                      const std::vector<uint16_t>& partitions) {
+  uint64_t keys = 0;
+  for (const uint16_t partition : partitions) {
+    if (partition < shard_.replicas().size()) {
+      keys += shard_.replicas().at(partition).count.of(database).live(worker_.now.cluster_ms);
+    }
+  }
+  return keys;
+}
+
+// Large records (docs/design/large-values.md).
+
+void ShardDriver::receive_large(NodeId from, const Frame& frame,
+                                const boost::intrusive_ptr<ByteBlock>& assembled) {
+  if (frame.header.message_count != 1) {
+    return receive_frame(from, frame);
+  }
+  messages_.start(frame);
+  const Message* message = messages_.next();
+  if (message == nullptr) {
+    return;
+  }
+  if (const auto* forwarded = std::get_if<Forward>(message); forwarded != nullptr) {
+    // To avoid copying the large value, its storage record is built in place, by writing a header
+    // just before the value. That overwrites the key in the frame, so copy the key first.
+    Operation operation = *forwarded->operation;
+    const std::string key(operation.key.key);
+    operation.key.key = key;
+    operation.value = Value::with_room(assembled, operation.value.bytes());
+    Forward request = *forwarded;
+    request.operation = &operation;
+    receive(from, request);
+  } else if (const auto* result = std::get_if<ForwardReply>(message); result && result->outcome) {
+    Outcome outcome = *result->outcome;
+    share_strings(&outcome.state);
+    ForwardReply reply = *result;
+    reply.outcome = &outcome;
+    receive(from, reply);
+  } else {
+    receive(from, *message);
+  }
+  messages_.release();
+}
+
+StoreStatus ShardDriver::store_large(const KeyRef& key, std::string_view record,
+                                     Durability durability, StoreToken token) {
+  if (!has_space_for(record.size())) {
+    return StoreStatus::kFailed;
+  }
+  return note_large_store(key, store_.store_owned(key, Value::kept(record), durability, token),
+                          token, record.size());
+}
+
+StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status, StoreToken token,
+                                          size_t bytes) {
+  if (status == StoreStatus::kPending) {
+    worker_.shared.transfers.record(token, Loop::mono_us());
+    large_work_.begin(self_, token, bytes, worker_.now.mono_us,
+                      key.hint_for == kLogRecords ? log_progress_id(key.partition) : key.hash);
+  }
+  return status;
+}
+
+/// If the message asks this node to store or coordinate a large value, starts sending progress
+/// reports to the sender so that its request does not time out.
+void ShardDriver::note_large(NodeId from, const Message& message) {
+  const auto begin = [&](MessageId id, size_t bytes) {
+    if (bytes > kPartBytes && id != 0) {
+      large_work_.begin(from, id, bytes, worker_.now.mono_us);
+    }
+  };
+  if (const auto* write = std::get_if<Replicate>(&message)) {
+    begin(write->id, write->record.size());
+  } else if (const auto* request = std::get_if<Forward>(&message); request && request->operation) {
+    begin(request->id, request->operation->value.size());
+  }
+}
+
+void ShardDriver::end_large_work(NodeId to, const Message& answer) {
+  if (const auto* ack = std::get_if<ReplicateAck>(&answer); ack != nullptr) {
+    large_work_.end(to, ack->id);
+  } else if (const auto* reply = std::get_if<ForwardReply>(&answer); reply != nullptr) {
+    large_work_.end(to, reply->id);
+  }
+}
+
+void ShardDriver::send_large(NodeId to, const Message& message) {
+  const auto* write = std::get_if<Replicate>(&message);
+  const bool fits = write != nullptr ? write->record.size() <= kRecordBytesMax
+                                     : message_bytes_max(message) <= kFramePayloadBytesMax;
+  if (!fits || !can_be_sent(message)) {
+    return;  // Drop the message. Its sender times out.
+  }
+  if (write != nullptr) {
+    worker_.shared.transfers.record(write->id, Loop::mono_us());
+  } else {
+    send_buffered(to);
+  }
+  LargeFrame frame = large_frame_of(message, origin_);
+  frame.key_hash = frame.size() >= kReportedFrameBytes ? large_key_hash_ : 0;
+  if (const auto* leader = std::get_if<LeaderMessage>(&message);
+      leader != nullptr && frame.size() > kPartBytes) {
+    worker_.shared.transfers.record(leader->id, Loop::mono_us());
+    if (frame.size() >= kReportedFrameBytes) {
+      frame.key_hash = log_progress_id(partitions().first_layer(leader->partition));
+    }
+  }
+  worker_.node.peers.note_key_progress(frame.key_hash);
+  if (frame.size() <= kPartBytes) {
+    // The frame turned out to be small, so send it in order with the other small frames.
+    FrameHeader header;
+    static_cast<void>(read_frame_header(frame.begin, kFramePayloadBytesMax, &header));
+    seal_frame(header, frame.begin.data());
+    return outlet_.deliver_frame(to, frame.begin);
+  }
+  outlet_.deliver_large(to, std::move(frame));
+}
+
+bool ShardDriver::is_slow_to_encode(const KeyRef& key, const State& state) {
+  return state_bytes_max(state) >= kBackgroundBytesMin && !can_encode_in_place(state) &&
+         large_records_.find(key, state).empty();
+}
+
+bool ShardDriver::has_space_for(size_t bytes) {
+  return bytes + large_work_.bytes_for(self_) <= outlet_.spare_disk_bytes();
+}
+
+void ShardDriver::loads_huge(uint64_t key_hash, uint64_t elements) {
+  constexpr size_t kBytesLikeAnElement = 64;
+  large_work_.begin(LargeRequests::kAnyNode, key_hash, elements * kBytesLikeAnElement,
+                    worker_.now.mono_us, key_hash);
+  worker_.node.peers.note_key_progress(key_hash);
+  shard_.set_long_load(key_hash, elements != 0, worker_.now);
+}
+
+void ShardDriver::run_in_background(BackgroundComputation&& work) {
+  const uint64_t key_hash = work.key_hash;
+  large_work_.begin(LargeRequests::kAnyNode, key_hash, work.bytes, worker_.now.mono_us, key_hash);
+  worker_.node.peers.note_key_progress(key_hash);
+  outlet_.run_in_background(
+      [compute = std::move(work.compute)] {
+        compute([](uint64_t hash, const State& state) {
+          KeyRef key;
+          key.hash = hash;
+          return encode_large_record(key, state);
+        });
+      },
+      [this, key_hash, done = std::move(work.then)] {
+        large_work_.end(LargeRequests::kAnyNode, key_hash);
+        worker_.node.peers.note_key_progress(key_hash);
+        large_key_hash_ = key_hash;
+        done(worker_.now);
+      });
+}
+
+}  // namespace kindred

@@ -1,0 +1,271 @@
+#include "server/worker/shard/shard_host.h"
+
+#include <algorithm>
+#include <filesystem>
+#include <string>
+#include <utility>
+#include <vector>
+
+#include "protocol/peer/framing/part_reader.h"
+#include "replication/atomic/progress_ids.h"
+#include "server/io/random_number.h"
+#include "server/session/transactions/leader_procedure.h"
+#include "server/storage/saved_replicas.h"
+#include "server/worker/settings.h"
+
+namespace kindred {
+namespace {
+
+/// Returns the interval at which anti-entropy and tombstone cleanup run. Tombstone cleanup runs
+/// even if anti-entropy is disabled.
+uint64_t cycle_interval_ms(const Config& config) {
+  const uint32_t asked_ms = config.anti_entropy_interval_ms;
+  return asked_ms != 0 ? asked_ms : std::clamp<uint64_t>(config.tombstone_grace_ms, 1000, 10'000);
+}
+
+}  // namespace
+
+void ShardHost::apply_cluster(ReplicaState initial_replica_state) {
+  if (!driver_) {
+    ShardConfig config = current_config();
+    config.id_seed = random_number();
+    ShardOutlet& outlet = *this;
+    state_.driver = &driver_.emplace(config, state_, store_, resolvers_, requests_, outlet);
+  }
+  driver_->set_cluster(state_.view->cluster_config, initial_replica_state);
+  driver_->shard().set_knows_time(state_.view->ready);
+  schedule_cycles();
+}
+
+void ShardHost::apply_config() {
+  if (!syncs_all(*state_.config, engine_capabilities_)) {
+    store_.expect_unsynced();
+  }
+  if (driver_) {
+    driver_->shard().set_config(current_config());
+  }
+  schedule_cycles();
+}
+
+Inventory ShardHost::take_inventory(const std::optional<ShutdownMarker>& marker,
+                                    const std::function<void(uint64_t)>& progress) {
+  Shard& shard = driver_->shard();
+  const Now at_start = state_.refresh_now();
+  const bool has_saved_trees = marker && fits(*marker, *state_.view->cluster_config);
+  std::vector<std::pair<std::string, KeyRef>> damaged;
+  InventoryVisitor visitor;
+  visitor.wanted = [this](uint32_t partition) {
+    return state_.worker_of(static_cast<uint16_t>(partition)) == state_.index;
+  };
+  visitor.knows = [&](uint32_t wanted) {
+    const auto partition = static_cast<uint16_t>(wanted);
+    SavedReplica saved;
+    return has_saved_trees && load_saved_replica(engine_, *marker, partition, &saved) &&
+           shard.restore_replica(partition, std::move(saved));
+  };
+  visitor.found = [&](const KeyRef& key, const State& state) {
+    shard.count_existing(key, state, at_start);
+  };
+  visitor.damaged = [&](const KeyRef& key) { damaged.emplace_back(key.key, key); };
+  visitor.progress = progress;
+  Inventory inventory =
+      kindred::take_inventory(engine_, state_.view->cluster_config->partitions(), visitor);
+  if (!inventory.status.ok()) {
+    // The scan failed partway, so do not report the damaged records to the shard. The shard would
+    // respond by rewriting the partition's stored tombstone cleanup state, which it may not have
+    // read yet.
+    damaged.clear();
+  }
+  for (auto& [bytes, key] : damaged) {
+    key.key = bytes;
+    shard.found_corrupt(key);
+  }
+  store_.flush();
+  return inventory;
+}
+
+void ShardHost::schedule_timers() {
+  if (!store_.has_deferred_writes()) {
+    deferred_writes_timer_.stop();
+  } else if (!deferred_writes_timer_.active()) {
+    deferred_writes_timer_.start(StateStore::kDeferMs);
+  }
+  if (driver_ && !tick_.active() && driver_->shard().needs_tick()) {
+    tick_.start(Shard::kTickMs, Shard::kTickMs);
+  }
+  if (driver_ && !driver_->large_work().empty() && !large_work_timer_.active()) {
+    constexpr uint64_t kIntervalMs = LargeRequests::kReportIntervalUs / 1000;
+    large_work_timer_.start(kIntervalMs, kIntervalMs);
+  }
+}
+
+void ShardHost::close_storage() {
+  if (driver_) {
+    driver_->shard().seal();
+  }
+  store_.stop();
+}
+
+std::optional<SavedReplica> ShardHost::saved_replica(uint16_t partition) {
+  const bool is_known = state_.is_startup_scan_done && store_.failed_writes() == 0;
+  return is_known ? driver_->shard().saved_replica(partition) : std::nullopt;
+}
+
+void ShardHost::receive_frame(NodeId from, const Frame& frame) {
+  if (driver_) {
+    state_.shared.large_value_throttle.note_small_request(state_.refresh_now().mono_us);
+    driver_->receive_frame(from, frame);
+  }
+}
+
+void ShardHost::receive_large(NodeId from, const Frame& frame,
+                              const boost::intrusive_ptr<ByteBlock>& assembled) {
+  if (driver_) {
+    state_.refresh_now();
+    driver_->receive_large(from, frame, assembled);
+  }
+}
+
+void ShardHost::handle(InboundFrame& inbound) {
+  Frame frame;
+  if (read_frame_header(inbound.bytes, kFramePayloadBytesMax, &frame.header) == FrameError::kNone) {
+    frame.payload = std::string_view(inbound.bytes).substr(kFrameHeaderBytes);
+    receive_frame(inbound.from, frame);
+  }
+}
+
+void ShardHost::handle(InboundLargeFrame& inbound) {
+  receive_large(inbound.from, frame_in(*inbound.assembled), inbound.assembled);
+}
+
+void ShardHost::handle(OutboundFrame& outbound) {
+  state_.node.peers.send_frame(outbound.to, outbound.bytes);
+}
+
+void ShardHost::handle(OutboundLargeFrame& outbound) {
+  state_.node.peers.send_large(outbound.to, std::move(outbound.frame));
+}
+
+void ShardHost::run_in_background(std::function<void()> job, std::function<void()> done) {
+  if (!background_thread_) {
+    background_thread_.emplace();
+  }
+  background_thread_->post([this, job = std::move(job), done = std::move(done)] {
+    job();
+    mail_.post(Job{[this, done] {
+      state_.refresh_now();
+      done();
+    }});
+  });
+}
+
+ShardConfig ShardHost::current_config() const {
+  return shard_config(*state_.config, engine_capabilities_, state_.index, state_.worker_count);
+}
+
+void ShardHost::tick() {
+  driver_->shard().tick(state_.refresh_now());
+  reporter_.update_bootstrap_count();
+  reporter_.check_rebuilt_trees();
+  if (!driver_->shard().needs_tick()) {
+    tick_.stop();
+  }
+}
+
+/// Starts or adjusts the timer for anti-entropy and tombstone cleanup. Does nothing until the shard
+/// has been created.
+void ShardHost::schedule_cycles() {
+  const uint64_t interval_ms = driver_ ? cycle_interval_ms(*state_.config) : 0;
+  if (interval_ms == cycle_interval_ms_) {
+    return;
+  }
+  cycle_interval_ms_ = interval_ms;
+  cycle_timer_.start(interval_ms, interval_ms);
+}
+
+void ShardHost::start_cycle() {
+  if (state_.config->anti_entropy_interval_ms != 0) {
+    driver_->shard().start_anti_entropy(state_.refresh_now());
+  }
+  driver_->shard().start_reaping(state_.refresh_now());
+}
+
+void ShardHost::report_large_work() {
+  const uint64_t now_us = state_.refresh_now().mono_us;
+  if (!state_.shared.large_value_throttle.is_disk_progressing(now_us)) {
+    driver_->large_work().expire(now_us);
+  }
+  if (driver_->is_disk_awaited()) {
+    state_.shared.large_value_throttle.suspend_disk_throttle(now_us);
+  }
+  const LargeRequests& work = driver_->large_work();
+  if (work.bytes_for(state_.view->self) + work.bytes_for(LargeRequests::kAnyNode) >=
+      LargeValueThrottle::kValueBytesMin) {
+    state_.node.peers.note_key_progress(kVeryLargeProgressId);
+  }
+  driver_->large_work().for_each([this, now_us](NodeId waiter, MessageId id, uint64_t key_hash) {
+    state_.node.peers.note_key_progress(key_hash);
+    if (waiter == state_.view->self) {
+      state_.shared.transfers.record(id, now_us);
+    } else if (waiter != LargeRequests::kAnyNode) {
+      mail_.post_to_main(
+          [&peers = state_.node.peers, waiter, id] { peers.send_progress_notice(waiter, id); });
+    }
+  });
+  if (driver_->large_work().empty()) {
+    large_work_timer_.stop();
+  }
+}
+
+std::unique_ptr<Procedure> ShardHost::make_procedure(const Operation& operation) {
+  return make_leader_procedure(hub_, operation, [this, partition = operation.key.partition] {
+    driver_->shard().wake_procedure(partition);
+  });
+}
+
+void ShardHost::deliver_frame(NodeId to, std::string_view frame) {
+  if (state_.index == 0) {
+    state_.node.peers.send_frame(to, frame);
+  } else {
+    mail_.send_to(0, OutboundFrame{to, std::string(frame)});
+  }
+}
+
+void ShardHost::deliver_large(NodeId to, LargeFrame frame) {
+  if (state_.index == 0) {
+    state_.node.peers.send_large(to, std::move(frame));
+  } else {
+    mail_.send_to(0, OutboundLargeFrame{to, std::move(frame)});
+  }
+}
+
+uint64_t ShardHost::spare_disk_bytes() {
+  constexpr uint64_t kReservedBytesMax = uint64_t{256} << 20;
+  constexpr uint64_t kReservedShare = 20;
+  if (!engine_capabilities_.persistent || engine_capabilities_.thread_bound) {
+    return UINT64_MAX;  // The engine does not use the local disk.
+  }
+  std::error_code unknown;
+  const std::filesystem::space_info disk = std::filesystem::space(state_.config->dir, unknown);
+  const uint64_t reserved = std::min<uint64_t>(disk.capacity / kReservedShare, kReservedBytesMax);
+  return unknown ? UINT64_MAX : std::max<uint64_t>(disk.available, reserved) - reserved;
+}
+
+void ShardHost::fetch_config_from(NodeId holder) {
+  mail_.post_to_main(
+      [&events = state_.node.replicas, holder] { events.fetch_config_from(holder); });
+}
+
+void ShardHost::storage_changed(StorageFault storage_fault, std::string_view text) {
+  mail_.post_to_main(
+      [&events = state_.node.storage, index = state_.index, storage_fault,
+       message = std::string(text)] { events.storage_changed(index, storage_fault, message); });
+}
+
+void ShardHost::engine_damaged(std::string_view text) {
+  mail_.post_to_main([&events = state_.node.storage, message = std::string(text)] {
+    events.engine_damaged(message);
+  });
+}
+
+}  // namespace kindred

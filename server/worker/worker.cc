@@ -1,0 +1,196 @@
+#include "server/worker/worker.h"
+
+#include <string>
+#include <variant>
+
+#include "server/io/random_number.h"
+#include "server/storage/direct_store.h"
+#include "server/storage/threaded/threaded_store.h"
+#include "server/worker/settings.h"
+
+namespace kindred {
+namespace {
+
+constexpr unsigned kReadersPerWorker = 2;
+constexpr uint64_t kIdleCheckMs = 1000;
+
+/// Creates the worker's store. The store may recover from a storage error by itself only if every
+/// write is synced to disk before it is acknowledged. Otherwise the error may have lost
+/// acknowledged writes, so the node must restart and copy its data from other replicas.
+std::unique_ptr<StateStore> make_store(plugins::Engine& engine, const Config& config,
+                                       HeldWrites* held, std::function<void()> wake,
+                                       DirectStore::RunInBackground run_in_background) {
+  const plugins::Capabilities capabilities = engine.capabilities();
+  if (capabilities.nonblocking) {
+    auto store =
+        std::make_unique<DirectStore>(engine, std::move(wake), std::move(run_in_background));
+    // With the memory engine, large collections can stay outside the engine, which avoids
+    // serializing them. They would then escape the engine's size limit (its only setting), so do
+    // this only if no limit is set.
+    if (config.storage_engine == "memory" && config.engine_settings.empty()) {
+      store->keep_collections();
+    }
+    return store;
+  }
+  return std::make_unique<ThreadedStore>(engine, kReadersPerWorker, std::move(wake),
+                                         syncs_all(config, capabilities), held);
+}
+
+}  // namespace
+
+Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, Loop& loop,
+               std::vector<WorkerMail*>& all_mail)
+    : state_{index, worker_count, loop, setup.shared, setup.node, setup.config},
+      mail_(loop, worker_count, all_mail, [this] { take_mail(); }),
+      engine_(setup.engine),
+      store_(make_store(
+          engine_, *setup.config, setup.held_writes, [this] { mail_.wake(); },
+          std::bind_front(&ShardHost::run_in_background, &shard_host_))),
+      settings_(session_settings(*setup.config, worker_count)),
+      hub_(settings_, setup.shared.sessions, random_number()),
+      clients_(
+          loop, hub_, setup.shared.large_value_throttle, [this] { key_changes_.before_commands(); },
+          std::bind_front(&Worker::client_closed, this)),
+      shard_host_(state_, mail_, engine_, *store_, setup.resolvers, hub_, requests_, reporter_) {
+  state_.refresh_now();
+  update_throttle();
+  watch_idle_clients();
+}
+
+void Worker::set_cluster(std::shared_ptr<const ClusterView> view,
+                         ReplicaState initial_replica_state) {
+  state_.view = std::move(view);
+  state_.refresh_now();
+  shard_host_.apply_cluster(initial_replica_state);
+  hub_.refresh();
+  hub_.renew_waits();
+  key_changes_.refresh();
+  reporter_.update_bootstrap_count();
+  reporter_.report_transfer_progress();
+}
+
+void Worker::set_view(std::shared_ptr<const ClusterView> view) {
+  KINDRED_ASSERT(state_.driver != nullptr, "set_cluster() must precede set_view().");
+  state_.view = std::move(view);
+  state_.driver->shard().set_knows_time(state_.view->ready);
+}
+
+void Worker::set_config(std::shared_ptr<const Config> config) {
+  state_.config = std::move(config);
+  settings_ = session_settings(*state_.config, state_.worker_count);
+  update_throttle();
+  watch_idle_clients();
+  shard_host_.apply_config();
+}
+
+void Worker::set_alive(NodeId peer, bool alive) {
+  if (state_.driver) {
+    state_.driver->shard().set_alive(peer, alive, state_.refresh_now());
+    hub_.renew_waits();
+  }
+}
+
+Inventory Worker::take_inventory(const std::optional<ShutdownMarker>& marker,
+                                 const std::function<void(uint64_t)>& progress) {
+  KINDRED_ASSERT(!state_.is_startup_scan_done, "Stored records must be counted only once.");
+  Inventory inventory = shard_host_.take_inventory(marker, progress);
+  reporter_.update_bootstrap_count();
+  state_.is_startup_scan_done = true;
+  requests_.deliver_early_steps();
+  key_changes_.refresh();
+  reporter_.report_transfer_progress();
+  return inventory;
+}
+
+void Worker::serve(const NewClient& client) {
+  clients_.serve(client.socket, client.tls.get(), state_.config->tcp_keepalive_s);
+}
+
+void Worker::prefetch(std::span<const KeyRef> keys) {
+  if (state_.worker_count == 1) {
+    if (state_.driver) {
+      state_.driver->shard().prefetch(keys);
+    }
+    store_->prefetch(keys);
+  }
+}
+
+Tally Worker::answer(const PollQuery& query) {
+  Tally tally = hub_.answer(query);
+  if (query.kind == PollQuery::Kind::kState && state_.driver) {
+    tally[worker_state::kWrites] += state_.driver->shard().has_late_writes() ? 1 : 0;
+    tally[worker_state::kSweeps] += state_.driver->shard().is_sweeping() ? 1 : 0;
+  }
+  return tally;
+}
+
+void Worker::take_mail() {
+  key_changes_.take_changed_keys();
+  mail_.take(&arrived_);
+  if (arrived_.empty()) {
+    return;
+  }
+  state_.refresh_now();
+  for (WorkerMessage& message : arrived_) {
+    std::visit([this](auto& content) { handle(content); }, message);
+  }
+  arrived_.clear();
+}
+
+// Finishes an event loop iteration. Completed storage operations produce replies, which let waiting
+// sessions issue new commands, which may in turn complete immediately. The steps below therefore
+// repeat until none of them has work left.
+void Worker::end_iteration() {
+  clients_.process_gathered();
+  const bool waits =
+      clients_.batch_delay().waits_for_more(state_.now.mono_us, state_.config->batch_delay_us);
+  if (waits) {
+    iteration_hook_.nap();
+  }
+  bool again = true;
+  while (again) {
+    again = state_.driver != nullptr && state_.driver->deliver_storage();
+    key_changes_.collect_from_shard();
+    hub_.resume();
+    if (state_.driver) {
+      again = state_.driver->shard().run_leaders(state_.now) || again;
+      again = state_.driver->shard().wake_clients(state_.now) || again;
+      if (!waits) {
+        state_.driver->flush();
+      }
+    }
+    again = clients_.pump() || again;
+  }
+  reporter_.flush();
+  mail_.flush();
+  shard_host_.schedule_timers();
+}
+
+/// Applies large-value-rate. Disk writes are throttled only if clients wait for them to be synced.
+/// Otherwise clients could write faster than the throttled rate, and their writes would pile up in
+/// memory.
+void Worker::update_throttle() {
+  state_.shared.large_value_throttle.set_rate(state_.config->large_value_bytes_per_s,
+                                              syncs_all(*state_.config, engine_.capabilities()));
+}
+
+void Worker::watch_idle_clients() {
+  if (state_.config->timeout_s == 0) {
+    idle_check_.stop();
+  } else {
+    idle_check_.start(kIdleCheckMs, kIdleCheckMs);
+  }
+}
+
+void Worker::close_idle_clients() {
+  clients_.close_idle(state_.refresh_now().cluster_ms - uint64_t{state_.config->timeout_s} * 1000);
+}
+
+void Worker::client_closed(std::string_view reason) {
+  state_.shared.client_count.fetch_sub(1, std::memory_order_relaxed);
+  if (!reason.empty()) {
+    state_.node.log.notice("Client closed: " + std::string(reason));
+  }
+}
+
+}  // namespace kindred

@@ -1,0 +1,119 @@
+"""Tests that KEYSPACE SET ... TOGETHER colocates new and existing keys without hash tags."""
+
+import concurrent.futures
+import itertools
+import threading
+import unittest
+
+import redis
+from harness.cluster import Cluster
+from harness.wait import wait_until
+
+
+class ColocationTest(unittest.TestCase):
+    def setUp(self):
+        self.cluster = self.enterContext(Cluster(4, {"workers": 2, "request-timeout-ms": 5000}))
+        self.clients = [redis.Redis(port=port, decode_responses=True) for port in self.cluster.ports]
+        self.client = self.clients[0]
+
+    @staticmethod
+    def partitions(client, *keys):
+        return {client.execute_command("DEXPLAIN", key)[5] for key in keys}
+
+    @staticmethod
+    def watched_write(client, one, other):
+        with client.pipeline() as queue:
+            queue.watch(one)
+            queue.multi()
+            return queue.incr(one).incr(other).execute()
+
+    def test_keys_migrate_with_their_versions_in_both_directions(self):
+        client = self.client
+        client.rpush("bull:mail:wait", *range(1000))
+        client.hset("bull:mail:1", "to", "ada")
+        client.expire("bull:mail:1", 1000)
+        context = client.execute_command("DPUT", "bull:mail:cart", "", "apples")
+        client.execute_command("DPUT", "bull:mail:cart", "", "pears")
+        client.mset({"bull:sms:id": 7, "bull:sms:gone": 1, "other": 1})
+        self.assertEqual(len(self.partitions(client, "bull:mail:a", "bull:mail:b")), 2)
+        self.assertEqual(client.execute_command("KEYSPACE", "SET", "bull:*", "TOGETHER", 2), "OK")
+        self.assertEqual(client.execute_command("KEYSPACE", "GET", "bull:*")[-2:], ["together", 2])
+        client = self.clients[3]
+        self.assertEqual(len(self.partitions(client, "bull:mail:wait", "bull:mail:1", "bull:mail", "bull:sms:id")), 2)
+        self.assertEqual(self.watched_write(client, "bull:mail:a", "bull:mail:b"), [1, 1])
+        client.execute_command("DPUT", "bull:mail:cart", context, "plums")
+        self.assertEqual((client.lpop("bull:mail:wait"), client.delete("bull:sms:gone")), ("0", 1))
+        for words in (["SET", "bull:*", "TOGETHER", 0], ["DEL", "bull:*"]):
+            self.clients[1].execute_command("KEYSPACE", *words)
+            self.assertEqual(client.lrange("bull:mail:wait", 0, -1), [str(number) for number in range(1, 1000)])
+            self.assertGreater(client.ttl("bull:mail:1"), 900)
+            self.assertCountEqual(client.execute_command("DGET", "bull:mail:cart")[1], ["pears", "plums"])
+            self.assertEqual(client.mget("bull:sms:id", "bull:sms:gone", "other"), ["7", None, "1"])
+            self.assertEqual((len(client.keys()), client.dbsize()), (7, 7))
+
+    def test_a_database_is_colocated(self):
+        client = redis.Redis(port=self.cluster.ports[1], db=1)
+        client.set("a", 1)
+        client.execute_command("KEYSPACE", "SET", "*", "TOGETHER", 0)
+        self.assertEqual(self.watched_write(client, "a", "b"), [2, 1])
+        self.assertEqual(len(self.partitions(self.client, "a", "b")), 2)
+
+    def test_scripts_lose_no_write_while_their_computed_keys_migrate(self):
+        script = "redis.call('INCR', KEYS[1]) return redis.call('INCR', KEYS[1] .. ':computed')"
+        self.client.mset({f"k:{number}": 1 for number in range(1000)})
+        done = threading.Event()
+
+        def count(client, key):
+            calls = 0
+            while not done.is_set():
+                calls += 1
+                self.assertEqual(client.eval(script, 1, key), calls)
+            self.assertEqual(client.mget(key, key + ":computed"), [str(calls)] * 2)
+
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            counting = [pool.submit(count, client, key)
+                        for client, key in zip(self.clients, ("k:a", "k:b", "k:{c}", "{d}"))]
+            try:
+                self.client.execute_command("KEYSPACE", "SET", "k:*", "TOGETHER", 0)
+            finally:
+                done.set()
+        for one in counting:
+            one.result()
+
+    def test_counters_work_while_another_node_finishes_an_interrupted_migration(self):
+        names = [f"k:{number}" for number in range(5000)]
+        self.client.mset({name: name for name in names})
+        answers, unknown, done = [], [], threading.Event()
+
+        def count(client):
+            for name in itertools.takewhile(lambda _: not done.is_set(), itertools.cycle(["k:a", "k:b", "k:c"])):
+                try:
+                    answers.append((name, client.incr(name)))
+                except redis.ResponseError as error:
+                    unknown.extend([name] if "NOQUORUM" in str(error) else [])
+
+        def is_moving():
+            try:
+                return self.clients[1].dbsize() is None
+            except redis.ResponseError as error:
+                return "being moved" in str(error)
+
+        with concurrent.futures.ThreadPoolExecutor(4) as pool:
+            counting = [pool.submit(count, client) for client in self.clients[1:]]
+            try:
+                pool.submit(self.client.execute_command, "KEYSPACE", "SET", "k:*", "TOGETHER", 0)
+                wait_until(is_moving, 30, "keys are being moved")
+                self.cluster.nodes[0].kill()
+                wait_until(lambda: not is_moving(), 120, "all are moved")
+            finally:
+                done.set()
+        for one in counting:
+            one.result()
+        self.cluster.start()
+        wait_until(lambda: len({client.info("kindred")["ring_epoch"] for client in self.clients}) == 1, 20,
+                   "all know that it is done")
+        self.assertEqual(self.client.mget(names), names)
+        self.assertEqual(len(answers), len(set(answers)))
+        for name in ("k:a", "k:b", "k:c"):
+            reported = sum(key == name for key, _ in answers)
+            self.assertIn(int(self.client.get(name)) - reported, range(unknown.count(name) + 1))

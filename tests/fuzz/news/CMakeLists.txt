@@ -1,1 +1,0 @@
-kindred_fuzzer(news_fuzzer SOURCES notifications_fuzzer.cc DEPENDS kindred_notifications)

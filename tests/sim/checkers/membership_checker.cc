@@ -1,0 +1,133 @@
+#include "tests/sim/checkers/membership_checker.h"
+
+#include <algorithm>
+
+#include "tests/sim/world/cluster.h"
+
+namespace kindred::sim {
+
+uint64_t MembershipChecker::epochs_since(uint64_t at_us) const {
+  const auto first = std::lower_bound(newer_at_us_.begin(), newer_at_us_.end(), at_us);
+  return static_cast<uint64_t>(newer_at_us_.end() - first);
+}
+
+void MembershipChecker::installed(Number number, const ClusterConfig* before,
+                                  const ClusterConfig& cluster_config) {
+  if (number_of(cluster_config) > newest_) {
+    newest_ = number_of(cluster_config);
+    newer_at_us_.push_back(cluster_.queue().now_us());
+  }
+  for (Number other = 1; before != nullptr && other <= cluster_.node_count(); ++other) {
+    const Address address = SimNode::address_of(other);
+    const bool is_new = before->find_peer_address(address) == nullptr &&
+                        cluster_config.find_peer_address(address) != nullptr;
+    if (is_new && !cluster_.node(other).is_up()) {
+      // A node that crashed while joining is considered up at first.
+      ++pairs_[number][other].faults;
+    }
+  }
+  for (Number other = 1; other <= cluster_.node_count(); ++other) {
+    const auto held = cluster_.node(other).cluster_config();
+    if (other == number || held == nullptr || held->generation != cluster_config.generation ||
+        held->epoch != cluster_config.epoch) {
+      continue;
+    }
+    if (!(cluster_config == *held)) {
+      cluster_.oracle().fail("two configurations have epoch " + std::to_string(cluster_config.epoch) +
+                             ": nodes " + std::to_string(number) + " and " + std::to_string(other) +
+                             " differ");
+    }
+  }
+}
+
+void MembershipChecker::alive_changed(Number observer, Number subject, NodeId id, bool is_up) {
+  std::set<NodeId>& believed = believed_up_[observer];
+  const bool has_changed = is_up ? believed.insert(id).second : believed.erase(id) != 0;
+  if (!has_changed) {
+    cluster_.oracle().fail("node " + std::to_string(observer) + " says twice that node " +
+                           std::to_string(subject) + (is_up ? " is up" : " is down"));
+  }
+  if (!is_up) {
+    ++pairs_[observer][subject].downs;
+  }
+}
+
+void MembershipChecker::fault(Number one, Number other) {
+  ++pairs_[one][other].faults;
+  ++pairs_[other][one].faults;
+}
+
+void MembershipChecker::fault_of(Number number) {
+  for (Number other = 1; other <= cluster_.node_count(); ++other) {
+    if (other != number) {
+      fault(number, other);
+    }
+  }
+}
+
+void MembershipChecker::lost(Number from, Number to) {
+  ++pairs_[from][to].lost;
+  ++pairs_[to][from].lost;
+}
+
+void MembershipChecker::watch_replicas() {
+  constexpr uint64_t kLookUs = 1'000'000;
+  cluster_.queue().after(kLookUs, [this] { watch_replicas(); });
+  cluster_.faults().refresh_loss();
+  for (Number number = 1; number <= cluster_.node_count(); ++number) {
+    const auto cluster_config = cluster_.node(number).cluster_config();
+    if (cluster_config == nullptr || !cluster_.node(number).is_ready()) {
+      continue;
+    }
+    for (uint32_t partition = 0; partition < cluster_config->ring.partition_count(); ++partition) {
+      if (!may_hold(*cluster_config, static_cast<uint16_t>(partition))) {
+        return cluster_.oracle().fail("no replica holds all of partition " +
+                                      std::to_string(partition) + " in epoch " +
+                                      std::to_string(cluster_config->epoch));
+      }
+    }
+    cluster_.probes().add("copies_watched");
+  }
+}
+
+/// Returns true if a serving replica holds all data of the partition. Nodes that are down or use
+/// another configuration cannot be inspected, and are assumed to hold it.
+bool MembershipChecker::may_hold(const ClusterConfig& cluster_config, uint16_t partition) {
+  const auto owners = cluster_config.serving_replicas(partition);
+  return std::any_of(owners.begin(), owners.end(), [&](NodeId owner) {
+    for (Number number = 1; number <= cluster_.node_count(); ++number) {
+      SimNode& node = cluster_.node(number);
+      if (node.id() == owner && node.is_ready() && node.cluster_config()->epoch == cluster_config.epoch) {
+        if (node.shard_of_partition(partition).config_epoch() != cluster_config.epoch) {
+          return true;  // The shard has not installed this configuration yet.
+        }
+        const ReplicaState state =
+            node.shard_of_partition(partition).shard().replicas().at(partition).state;
+        // A node that restarts after disk errors or during a bootstrap bootstraps all its replicas,
+        // although no acknowledged write is lost. Several nodes may do so at once.
+        const bool lacks_nothing =
+            !node.losses.concern(partition) && state == ReplicaState::kBootstrapping;
+        return state == ReplicaState::kBootstrapped || lacks_nothing;
+      }
+    }
+    return true;
+  });
+}
+
+/// A member is marked down after three missing replies, of which the third may only be late. Each
+/// detection that no fault explains therefore needs at least two lost messages.
+void MembershipChecker::check() {
+  for (Number observer = 1; observer <= cluster_.node_count(); ++observer) {
+    for (Number subject = 1; subject <= cluster_.node_count(); ++subject) {
+      const Pair& pair = pairs_[observer][subject];
+      if (pair.downs > pair.faults + pair.lost / 2) {
+        cluster_.oracle().fail("node " + std::to_string(observer) + " marked node " +
+                               std::to_string(subject) + " as down " + std::to_string(pair.downs) +
+                               " times, after " + std::to_string(pair.faults) + " faults and " +
+                               std::to_string(pair.lost) + " lost messages");
+      }
+    }
+  }
+}
+
+}  // namespace kindred::sim

@@ -1,0 +1,342 @@
+#include "tests/sim/checkers/workload_checker.h"
+
+#include <algorithm>
+#include <limits>
+#include <string>
+#include <utility>
+
+#include "replication/types/collections/elements.h"
+#include "replication/types/mutation.h"
+#include "replication/types/zset/sorted_set.h"
+#include "tests/sim/world/cluster.h"
+
+namespace kindred::sim {
+
+namespace {
+
+/// Returns the amount that a call adds to the sum of all accounts, which is 0 for transfers.
+int64_t adds(const Call& call) {
+  const Effect& effect = call.effects.front();
+  return call.effects.size() == 1 && effect.kind == Effect::Kind::kAdd ? effect.value : 0;
+}
+
+/// Returns true for GETDEL, which releases a lock regardless of its current owner.
+bool removes_blindly(const Call& call) {
+  return call.effects.size() == 2 && call.effects.front().kind == Effect::Kind::kRead &&
+         call.effects.back().kind == Effect::Kind::kDelete;
+}
+
+/// A plain SET that finds a higher timestamp is written again above it, and each attempt may be
+/// visible.
+std::vector<Call> with_repeats(std::vector<Call> calls) {
+  constexpr size_t kRepeatsMax = 3;
+  const size_t count = calls.size();
+  for (size_t i = 0; i < count; ++i) {
+    const Effect& effect = calls[i].effects.front();
+    if (effect.kind == Effect::Kind::kSet && !effect.is_watched) {
+      Call again = calls[i];
+      again.latest_us = again.ended_us;
+      again.ended_us = Call::kNever;
+      calls.insert(calls.end(), kRepeatsMax, again);
+    }
+  }
+  return calls;
+}
+
+/// Returns the lowest current cluster clock of the ready nodes, and the highest value that any has
+/// reached. A clock may have jumped back since.
+std::pair<uint64_t, uint64_t> clocks_ms(SimCluster& cluster) {
+  uint64_t first_ms = std::numeric_limits<uint64_t>::max();
+  uint64_t last_ms = cluster.oracle().highest_clock_ms();
+  for (SimNode* node : cluster.members()) {
+    if (node->is_ready()) {
+      first_ms = std::min(first_ms, node->now().cluster_ms);
+      last_ms = std::max(last_ms, node->now().cluster_ms);
+    }
+  }
+  return {std::min(first_ms, last_ms), last_ms};
+}
+
+bool is_plain_counter(Workload::Kind kind) {
+  return kind == Workload::Kind::kCounter || kind == Workload::Kind::kFieldCounter;
+}
+
+bool is_of_numbers(const Workload& workload) {
+  return workload.type == kTypeString || workload.kind == Workload::Kind::kFieldCounter;
+}
+
+/// Returns the number stored in a string or in the counter field of a hash.
+std::optional<int64_t> number_in(const State& state, uint64_t now_ms) {
+  if (const auto field = Elements(state, kTypeHash, now_ms).find(kCountedField); field) {
+    return std::stoll(std::string(field->value));
+  }
+  const Sibling* newest = winner(state, now_ms);
+  return newest == nullptr ? std::nullopt
+                           : std::optional<int64_t>(std::stoll(std::string(newest->value.bytes())));
+}
+
+std::string named(size_t workload) {
+  return " in workload " + std::to_string(workload) + ":\n    ";
+}
+
+}  // namespace
+
+WorkloadChecker::WorkloadChecker(SimCluster& cluster)
+    : cluster_(cluster), histories_(cluster.plan().workloads.size()) {
+  for (size_t i = 0; i < histories_.size(); ++i) {
+    histories_[i].left.resize(cluster.plan().workloads[i].keys);
+  }
+}
+
+void WorkloadChecker::begins(size_t workload, const Call& call) {
+  histories_[workload].may_be_added += adds(call);
+  histories_[workload].blind_removals += removes_blindly(call) ? 1 : 0;
+}
+
+void WorkloadChecker::refused(size_t workload, const Call& call) {
+  histories_[workload].may_be_added -= adds(call);
+  histories_[workload].blind_removals -= removes_blindly(call) ? 1 : 0;
+}
+
+void WorkloadChecker::ended(size_t workload, Call call) {
+  WorkloadHistory& book = histories_[workload];
+  if (call.is_known()) {
+    book.added += adds(call);
+    check_counter(workload, call);
+  }
+  if (call.is_known() && removes_blindly(call)) {
+    --book.blind_removals;
+    if (book.owner && call.effects.front().returned == book.owner->taken.effects.front().value) {
+      book.owner.reset();
+    }
+  }
+  book.calls.push_back(std::move(call));
+}
+
+void WorkloadChecker::check_counter(size_t workload, const Call& call) {
+  const Plan& plan = cluster_.plan();
+  if (!is_plain_counter(plan.workloads[workload].kind) ||
+      call.effects.front().kind != Effect::Kind::kAdd) {
+    return;
+  }
+  const auto [other, is_new] =
+      histories_[workload].by_answer.try_emplace(*call.effects.front().returned, call);
+  if (!is_new) {
+    cluster_.oracle().fail("two increments returned the same value" + named(workload) +
+                           describe(other->second) + "\n    " + describe(call));
+  }
+}
+
+/// Normally the lock lasts until the slowest clock reaches its expiry time. While clocks are far
+/// apart, after a restart or a jump, the fastest clock decides.
+uint64_t WorkloadChecker::left_ms(uint64_t expiry_ms) {
+  constexpr uint64_t kApartMsMax = 20;
+  const auto [first_ms, last_ms] = clocks_ms(cluster_);
+  const uint64_t now_ms = last_ms > first_ms + kApartMsMax ? last_ms : first_ms;
+  return expiry_ms - std::min(now_ms, expiry_ms);
+}
+
+void WorkloadChecker::took(size_t workload, const Call& call, uint64_t expiry_ms) {
+  std::optional<Owner>& owner = histories_[workload].owner;
+  if (clocks_ms(cluster_).second >= expiry_ms) {
+    return;  // The lock had expired when the reply arrived.
+  }
+  if (const uint64_t left = owner ? left_ms(owner->expiry_ms) : 0;
+      left != 0 && !may_be_taken_away(workload)) {
+    cluster_.oracle().fail("a lock has two owners" + named(workload) + describe(owner->taken) +
+                           ", valid for " + std::to_string(left) + " ms more\n    " +
+                           describe(call));
+  }
+  owner = Owner{call, expiry_ms};
+}
+
+void WorkloadChecker::release_started(size_t workload, uint32_t client) {
+  std::optional<Owner>& owner = histories_[workload].owner;
+  if (owner && owner->taken.client == client) {
+    owner.reset();
+  }
+}
+
+/// Returns true if a late GETDEL may have released the lock. Each GETDEL explains one loss.
+bool WorkloadChecker::may_be_taken_away(size_t workload) {
+  WorkloadHistory& book = histories_[workload];
+  if (book.blind_removals <= 0) {
+    return false;
+  }
+  --book.blind_removals;
+  book.owner.reset();
+  return true;
+}
+
+/// A read uses the clock of the node that receives it, so the fastest clock decides.
+void WorkloadChecker::lost(size_t workload, const Call& call, std::optional<int64_t> shown) {
+  const std::optional<Owner>& owner = histories_[workload].owner;
+  if (owner && owner->taken.client == call.client &&
+      clocks_ms(cluster_).second < owner->expiry_ms && !may_be_taken_away(workload)) {
+    cluster_.oracle().fail("a lock was lost before it expired: the key holds " +
+                           (shown ? std::to_string(*shown) : "nothing") + named(workload) +
+                           describe(owner->taken) + "\n    " + describe(call));
+  }
+}
+
+void WorkloadChecker::check_sum(size_t workload, const Call& look, int64_t least) {
+  int64_t sum = 0;
+  for (const Effect& effect : look.effects) {
+    sum += effect.returned.value_or(0);
+  }
+  const int64_t most = histories_[workload].may_be_added;
+  if (sum < least || sum > most) {
+    cluster_.oracle().fail("the accounts sum to " + std::to_string(sum) + ", expected " +
+                           std::to_string(least) + " to " + std::to_string(most) + named(workload) +
+                           describe(look));
+  }
+}
+
+void WorkloadChecker::counted(size_t workload, std::string_view visitor, bool is_known) {
+  histories_[workload].may_be_counted.add(visitor);
+  if (is_known) {
+    histories_[workload].counted.add(visitor);
+  }
+}
+
+void WorkloadChecker::check_counted(size_t workload, const State& state, uint64_t now_ms) {
+  HyperLogLog left;
+  const auto is_within = [](const HyperLogLog& less, const HyperLogLog& more) {
+    return std::ranges::equal(less.registers(), more.registers(), std::less_equal());
+  };
+  const bool is_read =
+      !has_elements(state) || left.merge(merged_hyperloglog(state, now_ms).bytes());
+  if (!is_read || !is_within(histories_[workload].counted, left) ||
+      !is_within(left, histories_[workload].may_be_counted)) {
+    cluster_.oracle().fail("a HyperLogLog lost an element or holds one that was never added");
+  }
+}
+
+/// Checks that reads through the replicas' indexes returned the stored elements.
+void WorkloadChecker::check_ranked(size_t workload, const State& state, uint64_t now_ms) {
+  std::vector<std::string> stored = jobs_in(state, kTypeList, now_ms);
+  for (const Element& member : sorted_members(state, now_ms)) {
+    stored.emplace_back(member.name);
+    stored.emplace_back(member.value);
+  }
+  for (const std::vector<std::string>& returned : histories_[workload].ranked) {
+    cluster_.probes().add("index_compared");
+    if (returned != stored) {
+      cluster_.oracle().fail("index and elements differ in workload " + std::to_string(workload));
+    }
+  }
+}
+
+void WorkloadChecker::found(uint32_t key, uint32_t migrations, const State& state) {
+  const uint64_t now_ms = cluster_.members().front()->now().cluster_ms;
+  for (size_t i = 0; i < histories_.size(); ++i) {
+    const Workload& workload = cluster_.plan().workloads[i];
+    const uint32_t first_key = cluster_.plan().key_after_migrations(workload.first_key, migrations);
+    if (key < first_key || key >= first_key + workload.keys) {
+      continue;
+    }
+    if (workload.kind == Workload::Kind::kSerial) {
+      return histories_[i].serial.found(key - first_key, state, now_ms);
+    }
+    if (workload.kind == Workload::Kind::kBank) {
+      return histories_[i].bank.found(key - first_key, state);
+    }
+    if (key == first_key) {
+      check_ranked(i, state, now_ms);
+    }
+    if (is_of_numbers(workload)) {
+      histories_[i].left[key - first_key] = number_in(state, now_ms);
+    } else if (workload.kind == Workload::Kind::kCart) {
+      histories_[i].cart.found(state, workload.type, now_ms);
+    } else if (workload.kind == Workload::Kind::kVisitors) {
+      check_counted(i, state, now_ms);
+    } else if (workload.kind != Workload::Kind::kBoard) {
+      histories_[i].queue.found(jobs_in(state, workload.type, now_ms));
+    }
+  }
+}
+
+/// Checks that the counter includes every acknowledged increment and no refused one.
+void WorkloadChecker::check_end_of_counter(size_t workload) {
+  if (!is_plain_counter(cluster_.plan().workloads[workload].kind)) {
+    return;
+  }
+  const WorkloadHistory& book = histories_[workload];
+  const auto known = std::count_if(book.calls.begin(), book.calls.end(), [](const Call& call) {
+    return call.is_known() && call.writes();
+  });
+  const auto unknown = std::count_if(book.calls.begin(), book.calls.end(),
+                                     [](const Call& call) { return !call.is_known(); });
+  const int64_t left = book.left.front().value_or(0);
+  if (left < known || left > known + unknown) {
+    cluster_.oracle().fail("a counter is " + std::to_string(left) + " after " +
+                           std::to_string(known) + " acknowledged increments and " +
+                           std::to_string(unknown) + " of unknown outcome, workload " +
+                           std::to_string(workload));
+  }
+}
+
+std::string WorkloadChecker::violation_in(size_t workload) {
+  const Plan& plan = cluster_.plan();
+  const uint64_t error_ms = cluster_.oracle().clock_error_ms_max();
+  if (plan.workloads[workload].kind == Workload::Kind::kCart) {
+    return histories_[workload].cart.check(plan.quorum.is_sloppy, cluster_.oracle());
+  }
+  const bool is_sure = plan.is_strict(plan.workloads[workload].first_key) && !plan.quorum.is_sloppy;
+  const bool has_order =
+      plan.workloads[workload].keys == 1 && plan.workloads[workload].type != kTypeSet;
+  const QueueChecker& queue = histories_[workload].queue;
+  const std::string defect = queue.check_each_once();
+  return defect.empty() && has_order ? queue.check_order(is_sure, is_sure ? 0 : error_ms * 1000)
+                                     : defect;
+}
+
+void WorkloadChecker::check() {
+  const uint64_t now_us = cluster_.queue().now_us();
+  for (size_t i = 0; i < histories_.size() && !cluster_.oracle().failed(); ++i) {
+    cluster_.probes().add("contest_judged");
+    const Workload& workload = cluster_.plan().workloads[i];
+    if (workload.kind == Workload::Kind::kBank) {
+      histories_[i].bank.check(cluster_, workload.first_key);
+      continue;
+    }
+    if (workload.kind == Workload::Kind::kSerial) {
+      histories_[i].serial.check(cluster_, workload.first_key);
+      continue;
+    }
+    if (!is_of_numbers(workload)) {
+      if (const std::string defect = violation_in(i); !defect.empty()) {
+        cluster_.oracle().fail("workload " + std::to_string(i) + ": " + defect);
+      }
+      continue;
+    }
+    check_end_of_counter(i);
+    Call look;
+    look.began_us = look.ended_us = now_us;
+    look.is_last = true;
+    for (uint32_t key = 0; key < histories_[i].left.size(); ++key) {
+      Effect effect;
+      effect.key = key;
+      effect.returned = histories_[i].left[key];
+      look.effects.push_back(effect);
+    }
+    for (Call& call : histories_[i].calls) {
+      call.taken_us = call.is_known() ? 0 : cluster_.oracle().write(call.write).taken_us;
+    }
+    histories_[i].calls.push_back(look);
+    // One node's clock sets the expiry time, and another node's clock may evaluate it.
+    const uint64_t error_ms = cluster_.oracle().clock_error_ms_max() +
+                              cluster_.oracle().lock_delay_ms_max() +
+                              static_cast<uint64_t>(cluster_.plan().clock_skew_ms_max);
+    const LinearizabilityResult found =
+        find_order(with_repeats(histories_[i].calls),
+                   static_cast<uint32_t>(histories_[i].left.size()), error_ms * 1000);
+    if (found.verdict == LinearizabilityResult::Verdict::kTooMany) {
+      cluster_.probes().add("order_given_up");
+    } else if (found.verdict == LinearizabilityResult::Verdict::kNotLinearizable) {
+      cluster_.oracle().fail("workload " + std::to_string(i) + ": " + found.text, found.at_us);
+    }
+  }
+}
+
+}  // namespace kindred::sim

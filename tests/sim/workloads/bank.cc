@@ -1,0 +1,366 @@
+// The `bank` workload: transactions over random keys of several partitions, beside single commands.
+#include <numeric>
+#include <string>
+#include <utility>
+
+#include "replication/types/execution/fingerprint.h"
+#include "tests/sim/workloads/workload_client.h"
+
+namespace kindred::sim {
+
+namespace {
+
+class BankClient final : public WorkloadClient {
+ public:
+  BankClient(Workload::Kind kind, SimCluster& cluster, WorkloadChecker& judge, uint32_t number)
+      : WorkloadClient(kind, cluster, judge, number),
+        workload_(cluster.plan().workloads.size() - 1) {
+    cluster.queue().at(cluster.end_us() + number * kRetryUs, [this] { commit_after_healing(); });
+  }
+
+ private:
+  using enum KeyUse::Kind;
+  using Result = AppendCall::Result;
+  using Guarantee = AppendCall::Guarantee;
+  using OnReply = std::function<void(const AppendCall&, const Reply&)>;
+  /// Values only grow, so the average rate of requests is limited to keep seeds cheap.
+  static constexpr uint64_t kRequestEveryUs = 60'000;
+  static constexpr uint64_t kRetryUs = 500'000;
+  static constexpr uint64_t kRecoveryUsMax = 15'000'000;
+  static constexpr int64_t kOverdraftMax = 3;
+
+  /// A script or transaction under construction. Each step has a matching KeyUse for the checker.
+  struct Script {
+    Program program;
+    AppendCall call;
+  };
+
+  BankChecker& checker() { return checker_.bank(workload_); }
+  uint64_t now_us() { return cluster_.queue().now_us(); }
+
+  void act(size_t) override {
+    if (checker().next_id() > now_us() / kRequestEveryUs) {
+      return think();
+    }
+    node_ = choose_node();
+    const OnReply then = [this](const AppendCall&, const Reply&) { think(); };
+    const uint64_t choice = prng_.below(20);
+    const std::vector<uint32_t> keys = shuffled(kBankKeys);
+    if (choice < 4) {
+      send_script(transfer(), then);
+    } else if (choice < 10) {
+      send_script(reads_and_appends(keys), then);
+    } else if (choice < 11) {
+      audit();
+    } else if (choice < 12) {
+      watch(keys[0], keys[1]);
+    } else if (choice < 13) {
+      send_pipeline(keys);
+    } else if (choice < 15) {
+      send_single({kAppend, keys[0]}, then);
+    } else if (choice < 17) {
+      send_single({kSet, static_cast<uint32_t>(prng_.between(kBankAccounts, kBankStrings - 1))},
+                  then);
+    } else if (choice < 18) {
+      race_with_commit(keys[0], keys[1]);
+    } else {
+      send_single({kRead, keys[0]}, [this, keys, then](const AppendCall&, const Reply&) {
+        send_single({kRead, keys[1]}, then);
+      });
+    }
+  }
+
+  std::vector<uint32_t> shuffled(uint32_t count) {
+    std::vector<uint32_t> keys;
+    for (uint32_t key = 0; key < count; ++key) {
+      keys.push_back(key);
+      std::swap(keys.back(), keys[prng_.below(keys.size())]);
+    }
+    return keys;
+  }
+
+  /// The request must be submitted before any other, because its entry holds the next id.
+  Request request_for(const KeyUse& use, char sign) {
+    if (use.kind == kRead) {
+      return use.key < kBankStrings ? on(workload_, use.key, OpKind::kRead, Modification::kNone)
+                                    : range_of(workload_, use.key);
+    }
+    const std::string entry = sign + std::to_string(checker().next_id());
+    if (use.key >= kBankStrings) {
+      return on_elements(workload_, use.key,
+                         {.what = ElementRequest::What::kPush, .arguments = {entry}});
+    }
+    Request request = use.kind == kSet
+                          ? on(workload_, use.key, OpKind::kSet, Modification::kNone)
+                          : on(workload_, use.key, OpKind::kModify, Modification::kAppend);
+    request.operation.value = Value::copied(entry);
+    return request;
+  }
+
+  static std::string entries_read(const Outcome& read) {
+    if (!read.is_answered) {
+      return bank_entries(read.state);
+    }
+    const std::vector<std::string> elements = items_of(read);
+    return std::accumulate(elements.begin(), elements.end(), std::string());
+  }
+
+  Program::Step& add(Script& script, const KeyUse& use, char sign = '.') {
+    script.call.uses.push_back(use);
+    Program::Step& step = script.program.steps.emplace_back();
+    step.operation = request_for(use, sign).operation;
+    if (prng_.one_in(4)) {
+      step.compute = [](const std::vector<Outcome>&, Operation*) { return true; };
+    }
+    if (prng_.one_in(20)) {
+      step.suspend_us = prng_.between(1, prng_.one_in(60) ? 900'000 : 20'000);
+    }
+    step.may_retry = prng_.one_in(100);
+    return step;
+  }
+
+  /// Builds a transfer that may overdraw its account if a second account covers the debt. The
+  /// second account is only read, so weak isolation would show up as write skew.
+  Script transfer() {
+    const std::vector<uint32_t> accounts = shuffled(kBankAccounts);
+    const uint32_t from = accounts[prng_.below(2)];
+    Script script;
+    add(script, {kRead, accounts[0]});
+    add(script, {kRead, accounts[1]});
+    add(script, {kAppend, from}, '-').compute = [](const std::vector<Outcome>& reads, Operation*) {
+      return balance_of(entries_read(reads[0]) + entries_read(reads[1])) > -kOverdraftMax;
+    };
+    add(script, {kAppend, accounts[2]}, '+');
+    script.program.rolls_back = prng_.one_in(12);
+    return script;
+  }
+
+  Script reads_and_appends(const std::vector<uint32_t>& keys) {
+    Script script;
+    for (const uint32_t key : std::span(keys).first(prng_.between(2, 4))) {
+      const bool appends = prng_.one_in(2);
+      if (!appends || prng_.one_in(3)) {
+        add(script, {kRead, key});
+      }
+      if (appends) {
+        add(script, {kAppend, key});
+      }
+      // A SET may replace the value before anyone else has read it.
+      if (appends && ((key >= kBankAccounts && key < kBankStrings) || prng_.one_in(4))) {
+        add(script, {kRead, key});
+      }
+    }
+    script.program.rolls_back = prng_.one_in(12);
+    return script;
+  }
+
+  void audit() {
+    Script script;
+    for (const uint32_t account : shuffled(kBankAccounts)) {
+      add(script, {kRead, account});
+    }
+    send_script(script,
+                [this, id = checker().next_id()](const AppendCall& call, const Reply& reply) {
+                  int64_t total = 0;
+                  for (const Outcome& read : step_outcomes(reply.outcome)) {
+                    total += balance_of(entries_read(read));
+                  }
+                  if (call.result == Result::kCommitted && total != 0) {
+                    cluster_.oracle().fail("an audit finds a total of " + std::to_string(total) +
+                                           ": " + describe(id, call));
+                  }
+                  think();
+                });
+  }
+
+  /// WATCH, followed by a transaction that must find the same value if it commits.
+  void watch(uint32_t watched, uint32_t written) {
+    Request request = on(workload_, watched, OpKind::kRead, Modification::kNone);
+    request.operation.flags = op_flag::kWantState;
+    submit(request, {{{kRead, watched}}}, [=, this](const AppendCall& read, const Reply& reply) {
+      if (read.result != Result::kCommitted) {
+        return think();
+      }
+      Script script;
+      add(script, {kAppend, written});
+      add(script, {kRead, watched}).fingerprint =
+          version_fingerprint(reply.outcome.state, reply.cluster_ms);
+      const uint32_t id = checker().next_id();
+      send_script(script, [this, read, id](const AppendCall& exec, const Reply&) {
+        if (exec.result == Result::kCommitted && exec.uses.back().seen != read.uses.back().seen) {
+          cluster_.oracle().fail("WATCH missed a write: " + describe(id, exec));
+        }
+        think();
+      });
+    });
+  }
+
+  OnReply think_after_two_answers() {
+    return [this, unanswered = std::make_shared<int>(2)](const AppendCall&, const Reply&) {
+      if (--*unanswered == 0) {
+        think();
+      }
+    };
+  }
+
+  /// A pipelined read of the home key is answered as soon as the transaction is decided. The read
+  /// that follows it races with the commit of the participant.
+  void race_with_commit(uint32_t home, uint32_t other) {
+    const OnReply then = think_after_two_answers();
+    Script script;
+    add(script, {kAppend, home});
+    add(script, {kAppend, other});
+    send_script(script, then);
+    send_single({kRead, home}, [this, other, then](const AppendCall&, const Reply&) {
+      send_single({kRead, other}, then);
+    });
+  }
+
+  /// Pipelines two transactions that the same partition coordinates. They must execute in order.
+  void send_pipeline(const std::vector<uint32_t>& keys) {
+    const OnReply then = think_after_two_answers();
+    send_script(reads_and_appends(keys), then);
+    Script second = reads_and_appends(keys);
+    // The simulated router has no connections, and a change of N moves keys between partitions.
+    if (cluster_.plan().key_locations == 1 && cluster_.plan().n_change_every_ms == 0) {
+      second.call.predecessor = checker().next_id() - 1;
+    }
+    send_script(second, then);
+  }
+
+  void commit_after_healing() {
+    if (checker().has_committed_after_healing() || now_us() > cluster_.end_us() + kRecoveryUsMax) {
+      return;
+    }
+    node_ = choose_node();
+    Script script;
+    for (const uint32_t key : shuffled(kBankKeys)) {
+      add(script, {kAppend, key}).compute = nullptr;
+    }
+    send_script(script, [this](const AppendCall& call, const Reply&) {
+      if (call.result == Result::kCommitted) {
+        checker().note_commit_after_healing();
+      }
+      cluster_.queue().after(kRetryUs, [this] { commit_after_healing(); });
+    });
+  }
+
+  void send_script(const Script& script, const OnReply& then) {
+    submit(procedure(script.program), script.call, then);
+  }
+  void send_single(const KeyUse& use, const OnReply& then) {
+    submit(request_for(use, '.'), {{use}}, then);
+  }
+
+  void submit(Request request, AppendCall call, const OnReply& then) {
+    const uint32_t id = checker().next_id();
+    const bool is_procedure = request.operation.modification == Modification::kProcedure;
+    call.began_us = now_us();
+    checker().add(std::move(call));
+    request.connection = number_;
+    if (request.operation.kind == OpKind::kSet && cluster_.plan().key_locations == 1) {
+      Write set;  // The oracle checks that a SET is not lost, even if it is leaderless.
+      set.key = cluster_.key_index(request.operation.key);
+      set.invoked_us = now_us();
+      request.write = cluster_.oracle().begin_write(std::move(set));
+    }
+    if (cluster_.trace().on()) {
+      cluster_.trace().add(now_us(), "bank sends to node " + std::to_string(node_) + " " +
+                                         describe(id, checker().call(id)));
+    }
+    const uint32_t write = request.write;
+    cluster_.ask(node_, std::move(request), [=, this](Reply&& reply) {
+      if (write != kNone) {
+        cluster_.oracle().end_write(write, write_result_of(reply), &reply.outcome, now_us());
+      }
+      record(checker().call(id), is_procedure, reply);
+      check_reply(id, reply);
+      then(AppendCall(checker().call(id)), reply);
+    });
+  }
+
+  void record(AppendCall& call, bool is_procedure, const Reply& reply) {
+    const WriteResult write_result = write_result_of(reply);
+    if (!is_procedure) {
+      call.guarantee = guarantee_of(call.uses.front(),
+                                    write_result == WriteResult::kAcked && reply.outcome.strict);
+    }
+    if (write_result != WriteResult::kAcked || (is_procedure && !reply.outcome.applied)) {
+      call.result = write_result == WriteResult::kUnknown ? Result::kUnknown : Result::kAborted;
+      return leave_node();
+    }
+    call.result = Result::kCommitted;
+    call.ended_us = now_us();
+    const std::vector<Outcome> outcomes =
+        is_procedure ? step_outcomes(reply.outcome) : std::vector{reply.outcome};
+    call.uses.resize(outcomes.size());  // A transfer without funds ends after its reads.
+    for (size_t i = 0; i < outcomes.size(); ++i) {
+      if (call.uses[i].kind == kRead) {
+        call.uses[i].seen = writers_of(entries_read(outcomes[i]));
+      }
+    }
+  }
+
+  /// Returns the consistency that a single command must provide. APPEND always needs a leader.
+  Guarantee guarantee_of(const KeyUse& use, bool is_strict) const {
+    const Plan& plan = cluster_.plan();
+    const uint32_t r = plan.read_quorum(key_of(workload_, use.key));
+    const uint32_t w = plan.write_quorum(key_of(workload_, use.key));
+    const bool is_string = use.key < kBankStrings;
+    if (use.kind != kRead) {
+      const bool is_ordered =
+          use.kind == kSet ? is_strict && 2 * w > plan.replicas : is_strict || is_string;
+      return is_ordered ? Guarantee::kSerializable : Guarantee::kUnordered;
+    }
+    if (!is_strict || r + w <= plan.replicas) {
+      return Guarantee::kUnordered;
+    }
+    // A single replica may have skipped the delta of a push that was never acknowledged.
+    return 2 * r > plan.replicas ? Guarantee::kSeesObserved
+           : is_string           ? Guarantee::kSeesAcknowledged
+                                 : Guarantee::kUnordered;
+  }
+
+  void check_reply(uint32_t id, const Reply& reply) {
+    const Plan& plan = cluster_.plan();
+    const AppendCall& call = checker().call(id);
+    const OutcomeCode code = reply.outcome.code;
+    const auto line = [&] {
+      return describe(id, call) + " code " + std::to_string(static_cast<int>(code));
+    };
+    if (cluster_.trace().on()) {
+      cluster_.trace().add(now_us(), "bank ends " + line());
+    }
+    cluster_.probes().add("bank_key_in_doubt", code == OutcomeCode::kKeyInDoubt ? 1 : 0);
+    cluster_.probes().add("bank_locks_lost", code == OutcomeCode::kLocksLost ? 1 : 0);
+    if (plan.is_fault_free &&
+        (write_result_of(reply) != WriteResult::kAcked || !reply.outcome.strict)) {
+      cluster_.oracle().fail("an error or a fallback without any fault: " + line());
+    }
+    // A pipelined request starts when its predecessor ends.
+    const uint64_t since_us = std::max(call.began_us, std::exchange(answered_us_, now_us()));
+    // Locks are granted by age, so a request waits for at most one transaction of each client.
+    const uint64_t queue_us = plan.workload_clients * plan.atomic_latency_us_max();
+    if (plan.is_fault_free && now_us() - since_us > queue_us + cluster_.paused_since(since_us)) {
+      cluster_.oracle().fail("a request starved without any fault: " + line());
+    }
+    // Waiting for locks extends the deadline. Once no older request is left, a request waits only
+    // for younger holders to finish, and for its own round trips.
+    const auto trips_ms = static_cast<uint32_t>(plan.atomic_latency_us_max() / 1000);
+    cluster_.check_answer_time(reply, checker().note_answer(id, now_us()),
+                               2 * plan.request_timeout_ms + trips_ms);
+  }
+
+  const size_t workload_;  // The index of the bank, which is always the plan's last workload.
+  Number node_ = 0;
+  uint64_t answered_us_ = 0;
+};
+
+}  // namespace
+
+std::unique_ptr<WorkloadClient> make_bank_client(Workload::Kind kind, SimCluster& cluster,
+                                                 WorkloadChecker& judge, uint32_t number) {
+  return std::make_unique<BankClient>(kind, cluster, judge, number);
+}
+
+}  // namespace kindred::sim

@@ -1,0 +1,376 @@
+// The `serial` workload: atomic commands, procedures, pipelines and blocking pops beside plain GETs
+// and SETs on the keys of one partition. SerialChecker checks it for strict serializability.
+#include <array>
+#include <string>
+#include <utility>
+
+#include "replication/types/execution/fingerprint.h"
+#include "tests/sim/workloads/workload_client.h"
+
+namespace kindred::sim {
+
+namespace {
+
+class SerialClient final : public WorkloadClient {
+ public:
+  using WorkloadClient::WorkloadClient;
+
+ private:
+  using enum Command::Kind;
+  /// Receives the request as it was recorded. It has no commands if it had no effect and no result.
+  using OnReply = std::function<void(const Transaction&, const Reply&)>;
+  static constexpr uint64_t kBlockUs = 600'000;
+
+  SerialChecker& checker() { return checker_.serial(workload_); }
+  uint64_t now_us() { return cluster_.queue().now_us(); }
+  uint32_t any_key(uint32_t count) { return static_cast<uint32_t>(prng_.below(count)); }
+
+  void act(size_t workload) override {
+    workload_ = workload;
+    node_ = choose_node();
+    pipeline_ = 0;
+    const uint64_t choice = prng_.below(20);
+    if (choice == 0) {
+      blocking_pop(0);
+    } else if (choice == 1) {
+      watch();
+    } else if (choice < 4) {
+      // A keyspace with an N of its own may move the keys to different partitions.
+      pipeline_ = cluster_.plan().n_change_every_ms == 0 ? checker().next_id() : 0;
+      send_requests(prng_.between(2, prng_.one_in(8) ? 12 : 5));
+    } else {
+      send_requests(1);
+    }
+  }
+
+  void send_requests(uint64_t count) {
+    unanswered_ = count;
+    const OnReply then = [this](const Transaction&, const Reply&) {
+      if (--unanswered_ == 0) {
+        think();
+      }
+    };
+    for (uint64_t i = 0; i < count; ++i) {
+      shares_iteration_ = i + 1 < count && !prng_.one_in(4);
+      if (prng_.one_in(3)) {
+        send_procedure(then);
+      } else {
+        const Command command = any_command(any_key(kSerialKeys));
+        submit(request_for(command), {command}, then);
+      }
+    }
+  }
+
+  Command make_command(Command::Kind kind, uint32_t key) {
+    const bool has_token = kind == kSet || kind == kGetSet || kind == kSetIfAbsent || kind == kPush;
+    return {kind, key, has_token ? checker().next_token() : 0};
+  }
+
+  Command any_command(uint32_t key) {
+    constexpr std::array kOnLists = {kPush, kPush, kPop, kPop, kPop, kRange};
+    constexpr std::array kOnNumbers = {kGet,    kGet,         kSet,       kSet,       kSet,
+                                       kGetSet, kSetIfAbsent, kGetDelete, kIncrement, kIncrement};
+    const Command::Kind kind = key == kListKey ? kOnLists[prng_.below(kOnLists.size())]
+                                               : kOnNumbers[prng_.below(kOnNumbers.size())];
+    return make_command(kind == kSet && key == kLeaderOnlyKey ? kGet : kind, key);
+  }
+
+  Request request_for(const Command& command) const {
+    using What = ElementRequest::What;
+    const std::string token = command.token == 0 ? "" : std::to_string(command.token);
+    Request request = on(workload_, command.key, OpKind::kModify, Modification::kNone);
+    Operation& operation = request.operation;
+    operation.value = Value::copied(token);
+    switch (command.kind) {
+      case kGet:
+      case kSet:
+        operation.kind = command.kind == kGet ? OpKind::kRead : OpKind::kSet;
+        break;
+      case kSetIfAbsent:
+        operation.flags = op_flag::kIfAbsent;
+        [[fallthrough]];
+      case kGetSet:
+        operation.modification = Modification::kSet;
+        operation.flags |= op_flag::kReturnOld;
+        break;
+      case kGetDelete:
+        operation.modification = Modification::kGetDelete;
+        break;
+      case kIncrement:
+        operation.modification = Modification::kIncrement;
+        operation.integer = 1;
+        break;
+      case kPush:
+        return on_elements(workload_, kListKey, {.what = What::kPush, .arguments = {token}});
+      case kPop:
+        return on_elements(workload_, kListKey, {.what = What::kPop, .integer = 1});
+      case kRange:
+        return range_of(workload_, kListKey);
+    }
+    return request;
+  }
+
+  static void take_result(const Outcome& outcome, Command& command) {
+    if (command.kind == kGet) {
+      command.seen = number_read(outcome).value_or(0);
+    } else if (command.kind == kIncrement || command.kind == kPush) {
+      command.seen = outcome.integer - (command.kind == kIncrement ? 1 : 0);
+    } else if (command.kind == kPop || command.kind == kRange) {
+      for (const std::string& item : items_of(outcome)) {
+        (command.kind == kPop ? command.seen : command.elements.emplace_back()) = std::stoll(item);
+      }
+    } else if (outcome.has_value) {
+      command.seen = std::stoll(std::string(outcome.value.bytes()));
+    }
+  }
+
+  /// Which of two optional commands a procedure executes, given its first read.
+  static size_t branch_of(const Outcome& read) {
+    return static_cast<size_t>(number_read(read).value_or(0) / kTokenSpacing % 2);
+  }
+
+  Program program_for(const std::vector<Command>& commands) {
+    Program program;
+    for (const Command& command : commands) {
+      program.steps.push_back({request_for(command).operation});
+      if (prng_.one_in(12)) {
+        program.steps.back().suspend_us = prng_.between(1, prng_.one_in(40) ? 900'000 : 20'000);
+      }
+    }
+    return program;
+  }
+
+  void send_procedure(const OnReply& then) {
+    const bool is_read_only = prng_.one_in(4);
+    std::vector<Command> commands;
+    for (uint64_t left = prng_.between(2, 4); left != 0; --left) {
+      const uint32_t key = any_key(kSerialKeys);
+      commands.push_back(is_read_only ? make_command(key == kListKey ? kRange : kGet, key)
+                                      : any_command(key));
+    }
+    const bool branches = !is_read_only && prng_.one_in(3);
+    if (branches) {
+      commands.front() = make_command(kGet, any_key(kListKey));
+    }
+    Program program = program_for(commands);
+    if (branches) {
+      std::array<Operation, 2> choices;
+      for (Operation& choice : choices) {
+        commands.emplace_back(make_command(kGetSet, any_key(kListKey))).is_optional = true;
+        choice = request_for(commands.back()).operation;
+      }
+      program.steps.emplace_back().compute = [choices](const std::vector<Outcome>& earlier,
+                                                       Operation* operation) {
+        *operation = choices[branch_of(earlier.front())];
+        return true;
+      };
+    }
+    program.rolls_back = prng_.one_in(10);
+    if (program.rolls_back) {
+      commands.clear();
+    }
+    submit(procedure(std::move(program)), std::move(commands), then);
+  }
+
+  static void take_results(const Outcome& outcome, std::vector<Command>& commands) {
+    const std::vector<Outcome> steps = step_outcomes(outcome);
+    if (!outcome.applied) {
+      commands.clear();
+    } else if (commands.back().is_optional) {
+      commands.erase(commands.end() - (branch_of(steps.front()) == 0 ? 1 : 2));
+    }
+    for (size_t i = 0; i < commands.size(); ++i) {
+      take_result(steps.at(i), commands[i]);
+    }
+  }
+
+  /// WATCH and GET, followed by a transaction that must find the same value if it commits.
+  void watch() {
+    const Command read = make_command(kGet, any_key(kListKey));
+    Request request = request_for(read);
+    request.operation.flags = op_flag::kWantState;
+    submit(std::move(request), {read},
+           [this, read](const Transaction& watched, const Reply& reply) {
+             if (!watched.is_known()) {
+               return think();
+             }
+             const std::vector<Command> commands = {read, any_command(any_key(kSerialKeys))};
+             Program program = program_for(commands);
+             program.steps.front().fingerprint =
+                 version_fingerprint(reply.outcome.state, reply.cluster_ms);
+             submit(procedure(std::move(program)), commands,
+                    [this, watched](const Transaction& exec, const Reply& answer) {
+                      if (exec.is_known() && answer.outcome.applied &&
+                          exec.commands.front().seen != watched.commands.front().seen) {
+                        cluster_.oracle().fail("WATCH missed a write: " + describe(watched) + ", " +
+                                               describe(exec));
+                      }
+                      think();
+                    });
+           });
+  }
+
+  /// BLPOP as a session runs it (docs/design/waiting.md). `turn` is 0 for the first attempt.
+  void blocking_pop(uint64_t turn) {
+    const Command pop = make_command(kPop, kListKey);
+    Request request = request_for(pop);
+    request.operation.set_blocked_since(turn);
+    if (turn == 0) {
+      request.operation.flags |= op_flag::kBehindOthers;
+      blocks_until_us_ = now_us() + kBlockUs;
+      wait_ = {.id = uint64_t{number_} << 32 | ++waits_,
+               .type = kTypeList,
+               .since = now_us(),
+               .key = request.operation.key};
+    }
+    submit(std::move(request), {pop}, [this, turn](const Transaction& attempt, const Reply&) {
+      const int64_t element = attempt.commands.empty() ? 0 : attempt.commands.front().seen;
+      if (attempt.is_known() && element == 0 && now_us() < blocks_until_us_) {
+        return block();
+      }
+      if (turn != 0) {
+        check_woken(element);
+        wait_.part = AwaitStatus::kEnd;
+        cluster_.node(node_).await(wait_, nullptr);
+      }
+      think();
+    });
+  }
+
+  void block() {
+    blocked_us_ = now_us();
+    const auto resume = [this, number = ++waits_](bool is_woken) {
+      if (number == waits_) {
+        ++waits_;
+        is_woken_ = is_woken;
+        blocking_pop(wait_.since);
+      }
+    };
+    cluster_.node(node_).await(wait_, [resume] { resume(true); });
+    cluster_.queue().at(blocks_until_us_, [resume] { resume(false); });
+  }
+
+  /// Checks for a missed wake-up. Without faults, a BLPOP must not time out while an element has
+  /// long been in the list.
+  void check_woken(int64_t element) {
+    cluster_.probes().add("serial_woken_pops", is_woken_ && element != 0 ? 1 : 0);
+    if (cluster_.plan().is_fault_free && !is_woken_ && element != 0 &&
+        cluster_.paused_since(blocked_us_) == 0 &&
+        std::max(blocked_us_, checker().acknowledged_us(element)) <
+            blocks_until_us_ - kBlockUs / 2) {
+      cluster_.oracle().fail("a blocked client was not woken for " + std::to_string(element));
+    }
+  }
+
+  void submit(Request request, std::vector<Command> commands, const OnReply& then) {
+    const Operation operation = request.operation;
+    const Transaction sent{.began_us = now_us(),
+                           .commands = std::move(commands),
+                           .is_plain = operation.kind != OpKind::kModify,
+                           .pipeline = pipeline_,
+                           .id = checker().next_id(),
+                           .node = node_};
+    request.connection = number_;
+    request.shares_iteration = std::exchange(shares_iteration_, false);
+    if (operation.kind == OpKind::kSet) {
+      Write set;  // the oracle checks that a SET is not lost, even if it is leaderless
+      set.key = cluster_.key_index(operation.key);
+      set.invoked_us = now_us();
+      request.write = cluster_.oracle().begin_write(std::move(set));
+    }
+    if (cluster_.trace().on()) {
+      cluster_.trace().add(now_us(),
+                           "workload " + std::to_string(workload_) + " sends " + describe(sent));
+    }
+    const uint32_t write = request.write;
+    cluster_.ask(node_, std::move(request), [=, this](Reply&& reply) {
+      if (write != kNone) {
+        cluster_.oracle().end_write(write, write_result_of(reply), &reply.outcome, now_us());
+      }
+      then(record(sent, operation, reply), reply);
+    });
+  }
+
+  Transaction record(Transaction ended, const Operation& operation, const Reply& reply) {
+    const WriteResult write_result = write_result_of(reply);
+    if (write_result == WriteResult::kAcked) {
+      ended.ended_us = now_us();
+      if (operation.modification == Modification::kProcedure) {
+        take_results(reply.outcome, ended.commands);
+      } else {
+        take_result(reply.outcome, ended.commands.front());
+        ended.is_leaderless = is_leaderless(ended.commands.front(), reply.outcome);
+      }
+    } else {
+      leave_node();
+    }
+    check_reply(ended, reply);
+    const bool has_yielded = operation.has_flag(op_flag::kBehindOthers) && ended.is_known() &&
+                             ended.commands.front().seen == 0;
+    if (write_result == WriteResult::kRefused || has_yielded) {
+      cluster_.probes().add("serial_refused", has_yielded ? 0 : 1);
+      ended.commands.clear();
+    }
+    if (!ended.commands.empty()) {
+      checker().record(ended);
+    }
+    return ended;
+  }
+
+  /// Returns true if the command may have run without a leader. Commands that require a leader are
+  /// always checked strictly, whatever their reply says.
+  bool is_leaderless(const Command& command, const Outcome& outcome) const {
+    const Plan& plan = cluster_.plan();
+    const uint32_t key = key_of(workload_, command.key);
+    if (command.kind == kGet || command.kind == kRange) {
+      // A single replica may have skipped the delta of a write that was never acknowledged.
+      return !outcome.strict || plan.read_quorum(key) + plan.write_quorum(key) <= plan.replicas ||
+             (command.kind == kRange && 2U * plan.read_quorum(key) <= plan.replicas);
+    }
+    if (command.kind == kSet) {
+      return !outcome.strict || 2U * plan.write_quorum(key) <= plan.replicas;
+    }
+    return command.kind == kPush && !outcome.strict;
+  }
+
+  void check_reply(const Transaction& ended, const Reply& reply) {
+    const auto line = [&] {
+      return describe(ended) +
+             (reply.is_lost ? " lost"
+                            : " code " + std::to_string(static_cast<int>(reply.outcome.code))) +
+             " " + text(reply.outcome.dot);
+    };
+    if (cluster_.trace().on()) {
+      cluster_.trace().add(now_us(), "workload " + std::to_string(workload_) + " ends " + line());
+    }
+    if (cluster_.plan().is_fault_free && (!ended.is_known() || !reply.outcome.strict)) {
+      cluster_.oracle().fail("an error or a fallback without any fault: " + line());
+    }
+    // The timeout of a pipelined request may start when its predecessor ends.
+    cluster_.check_answer_time(reply, std::max(ended.began_us, answered_us_),
+                               cluster_.plan().request_timeout_ms);
+    answered_us_ = now_us();
+  }
+
+  size_t workload_ = 0;
+  Number node_ = 0;
+  uint64_t pipeline_ = 0;
+  uint64_t unanswered_ = 0;
+  uint64_t answered_us_ = 0;
+  bool shares_iteration_ = false;  // The value of `Request::shares_iteration` for the next request.
+
+  Await wait_;
+  uint32_t waits_ = 0;  // Numbers the waits, so that late wake-ups and timeouts are ignored.
+  uint64_t blocked_us_ = 0;
+  uint64_t blocks_until_us_ = 0;
+  bool is_woken_ = false;
+};
+
+}  // namespace
+
+std::unique_ptr<WorkloadClient> make_serial_client(Workload::Kind kind, SimCluster& cluster,
+                                                   WorkloadChecker& judge, uint32_t number) {
+  return std::make_unique<SerialClient>(kind, cluster, judge, number);
+}
+
+}  // namespace kindred::sim

@@ -1,0 +1,57 @@
+#pragma once
+
+#include <cstdint>
+
+namespace kindred::sim {
+
+class SimCluster;
+class SimNode;
+
+/// Starts the nodes and injects the faults that the plan specifies.
+class Faults {
+ public:
+  explicit Faults(SimCluster& cluster) : cluster_(cluster) {}
+
+  /// Schedules the first start of each node.
+  void start_nodes();
+  void schedule();
+  /// Returns true if a fault may now destroy acknowledged data. The design tolerates that on one
+  /// replica at a time.
+  bool loss_allowed();
+  bool can_lose_voter();
+  /// Clears the data loss flag of nodes whose replicas are all fully bootstrapped again.
+  void refresh_loss();
+
+ private:
+  SimNode& any_node();
+  bool may_crash(const SimNode& node);
+  void every(uint32_t mean_ms, void (Faults::*fault)());
+  void start_later(SimNode& node, uint64_t delay_us);
+  void restart_later(SimNode& node);
+  void end_process(SimNode& node, bool with_machine, bool forgets);
+  void remove_unreachable_seed();
+  void disturb_formation();
+
+  void sync_disks();
+  void cut();
+  void crash();
+  void stop();
+  void crash_machine();
+  void lose();
+  void damage_record(SimNode& node);
+  void restore_later(SimNode& node);
+  void wipe(SimNode& node);
+  void break_disk();
+  void pause();
+  void hang();
+  void freeze(SimNode& node, uint64_t length_us);
+  void reset_connection();
+  void flush();
+  void jump_clock();
+
+  SimCluster& cluster_;
+  bool is_flushing_ = false;
+  bool has_lost_founder_ = false;
+};
+
+}  // namespace kindred::sim

@@ -1,0 +1,190 @@
+#include "tests/sim/world/routing.h"
+
+#include <utility>
+
+#include "protocol/record/key_codec.h"
+#include "tests/sim/world/cluster.h"
+
+namespace kindred::sim {
+
+namespace {
+
+/// Returns the keyspaces after `migrations` migrations: none, then TOGETHER 1, then TOGETHER 0.
+Keyspaces keyspaces_at(uint32_t migrations) {
+  Keyspace keyspace;
+  keyspace.pattern = "key:*";
+  keyspace.together = migrations == 1 ? 1 : 0;
+  return migrations == 0 ? Keyspaces{} : Keyspaces{keyspace};
+}
+
+}  // namespace
+
+std::string key_after_migrations(std::string_view name, uint32_t migrations) {
+  ClusterConfig cluster_config;
+  cluster_config.keyspaces = keyspaces_at(migrations);
+  return KeyLayout(kKeyCodec, cluster_config, KeyPartitions()).full_key(0, name);
+}
+
+uint32_t migrations_begun(const ClusterConfig& cluster_config) {
+  return cluster_config.keyspaces == keyspaces_at(2) ? 2 : cluster_config.keyspaces == keyspaces_at(1) ? 1 : 0;
+}
+
+SimRouting::SimRouting(SimNode& node, NodeId self)
+    : node_(node), router_(*this, kKeyCodec), migration_driver_(self, *this), up_{self} {
+  schedule_migration();
+}
+
+uint64_t SimRouting::now_ms() const {
+  return node_.local_time().mono_us / 1000;
+}
+
+void SimRouting::schedule_migration() {
+  SimCluster& cluster = node_.cluster();
+  node_.later(cluster.prng(RandomPurpose::kFaults).below(cluster.end_us() / 2), [this, &cluster] {
+    const uint32_t next = migrations_begun(*cluster_config()) + 1;
+    if (cluster.is_healing() || next == cluster.plan().key_locations) {
+      return;
+    }
+    migration_driver_.begin(
+        keyspaces_at(next),
+        [&cluster](std::string_view error) {
+          cluster.probes().add(error.empty() ? "regrouped" : "regrouping_refused");
+        },
+        now_ms());
+    keep_ticking();
+    schedule_migration();
+  });
+}
+
+void SimRouting::keep_ticking() {
+  if (migration_driver_.is_idle() || std::exchange(is_tick_due_, true)) {
+    return;
+  }
+  node_.later(MigrationDriver::kTickMs * 1000, [this] {
+    is_tick_due_ = false;
+    if (node_.is_serving()) {
+      router_.advance(now_ms());
+      migration_driver_.tick(now_ms());
+    }
+    keep_ticking();
+  });
+}
+
+void SimRouting::set_cluster(const std::shared_ptr<const ClusterConfig>& cluster_config) {
+  router_.set_cluster(cluster_config);
+  keep_ticking();
+}
+
+void SimRouting::set_alive(NodeId member, bool is_up) {
+  if (is_up) {
+    up_.insert(member);
+  } else {
+    up_.erase(member);
+  }
+}
+
+void SimRouting::submit(ClientToken token, const Operation& operation) {
+  node_.cluster().probes().add("asked_while_regrouping", router_.is_migrating() ? 1 : 0);
+  router_.submit(token, operation, now_ms() + node_.cluster().plan().request_timeout_ms);
+}
+
+bool SimRouting::takes_answer(ClientToken token, Outcome& outcome) {
+  if (token >= kFirstRouterToken) {
+    router_.migrator().answered(token, std::move(outcome));
+    return true;
+  }
+  if (sent_.erase(token) != 0) {
+    router_.note_answer(token);
+  }
+  return false;
+}
+
+/// Uses the mailbox, so that the shard first installs the configuration that the router used.
+void SimRouting::send(ClientToken token, const Operation& operation) {
+  if (token < kFirstRouterToken) {
+    sent_.insert(token);
+  }
+  Operation kept = operation;
+  kept.key = node_.cluster().keys()[node_.cluster().key_index(operation.key)];
+  kept.value.own();
+  node_.post(static_cast<uint8_t>(node_.index_of_partition(kept.key.partition)),
+             [this, token, kept] {
+               node_.shard_of_partition(kept.key.partition).submit(token, kept, kNone);
+             });
+}
+
+void SimRouting::send_scan(ClientToken token, const ScanRequest& request) {
+  node_.ask_scan(token, request, [&node = node_, token](const ScanPage& page) {
+    if (node.routing() != nullptr) {
+      node.routing()->router_.migrator().scanned(token, ScanPage(page));
+    }
+  });
+}
+
+void SimRouting::refuse(ClientToken token, Outcome&& outcome) {
+  node_.answer(token, std::move(outcome), [](uint32_t) { return nullptr; });
+}
+
+uint8_t SimRouting::write_quorum() {
+  return node_.cluster().plan().quorum.write;
+}
+
+std::shared_ptr<const ClusterConfig> SimRouting::cluster_config() {
+  return node_.cluster_config();
+}
+
+NodeId SimRouting::driver_for(NodeId named) {
+  const auto is_node_reachable = [this](NodeId node) {
+    return up_.contains(node) && cluster_config()->find_member(node) != nullptr;
+  };
+  const auto lowest = std::find_if(up_.begin(), up_.end(), is_node_reachable);
+  return is_node_reachable(named) || lowest == up_.end() ? named : *lowest;
+}
+
+void SimRouting::add_member_state(uint64_t epoch, MembersState* state) const {
+  state->any_writes |= !router_.is_drained();
+  for (ShardHost* host : node_.shards()) {
+    state->any_behind |= host->config_epoch() < epoch;
+    state->any_writes |= host->shard().has_late_writes();
+    state->any_sweeps |= host->shard().is_sweeping();
+  }
+}
+
+/// Inspects each member directly at a random time, instead of using the simulated network.
+void SimRouting::ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) {
+  SimCluster& cluster = node_.cluster();
+  const uint64_t trip_us = cluster.plan().delay_us + cluster.plan().delay_spread_us;
+  const auto state = std::make_shared<MembersState>(MembersState{node_.sees_all_up()});
+  for (const Member& member : cluster_config()->members) {
+    SimNode& asked = cluster.node(node_.number_at(member.peer_address));
+    cluster.queue().after(
+        cluster.prng(RandomPurpose::kThreads).below(trip_us), [&asked, epoch, state] {
+          if (asked.is_ready() && asked.paused_until_us <= asked.local_time().mono_us) {
+            asked.routing()->add_member_state(epoch, state.get());
+          } else {
+            state->all_answered = false;
+          }
+        });
+  }
+  node_.later(2 * trip_us, [state, then = std::move(done)] { then(*state); });
+}
+
+void SimRouting::edit_cluster_config(Edit edit,
+                                     std::function<void(std::string_view, uint64_t)> done) {
+  node_.ask_edit(std::move(edit),
+                 [&node = node_, then = std::move(done)](const std::string& error, uint64_t epoch) {
+                   if (node.routing() != nullptr) {
+                     then(error, epoch);
+                   }
+                 });
+}
+
+void SimRouting::migrate_all(std::function<void(bool ok, uint64_t keys)> done) {
+  router_.migrator().migrate_all(std::move(done));
+}
+
+void SimRouting::log_notice(std::string_view text) {
+  node_.log(LogLevel::kNotice, text);
+}
+
+}  // namespace kindred::sim

@@ -1,0 +1,89 @@
+#include "protocol/scripts/catalog_bytes.h"
+
+#include <gtest/gtest.h>
+
+#include <algorithm>
+#include <memory>
+#include <string>
+#include "protocol/scripts/library.h"
+#include "protocol/record/hash.h"
+
+namespace kindred {
+namespace {
+
+CatalogUpdate sample_update() {
+  std::string defect;
+  const std::shared_ptr<Library> library = make_library("#!lua name=lib\ncode", &defect);
+  LibraryFunction function;
+  function.name = "f";
+  function.flags.are_given = true;
+  function.flags.no_cluster = true;
+  library->functions.push_back(function);
+  function.name = "g";
+  function.description = "";
+  library->functions.push_back(function);
+  CatalogUpdate update{CatalogKind::kLibraries};
+  update.flushed = {7, 8};
+  update.entries["lib"] = {{9, 10}, false, library};
+  update.entries["gone"] = {{11, 12}, true, nullptr};
+  update.entries["listed"] = {{13, 14}, false, nullptr};
+  return update;
+}
+
+TEST(CatalogBytes, RoundTrip) {
+  const CatalogUpdate update = sample_update();
+  CatalogUpdate read{CatalogKind::kLibraries};
+  ASSERT_TRUE(decode_catalog_file(encode_catalog_file(update), &read));
+  EXPECT_EQ(read.flushed, update.flushed);
+  ASSERT_EQ(read.entries.size(), 3U);
+  EXPECT_EQ(read.entries["gone"].stamp, update.entries.at("gone").stamp);
+  EXPECT_TRUE(read.entries["gone"].is_deleted);
+  EXPECT_FALSE(read.entries["listed"].is_deleted);
+  const Library& library = *read.entries["lib"].library();
+  EXPECT_EQ(library.code(), "\ncode");
+  ASSERT_EQ(library.functions.size(), 2U);
+  EXPECT_TRUE(library.functions[0].flags.no_cluster);
+  EXPECT_FALSE(library.functions[0].flags.no_writes);
+  EXPECT_FALSE(library.functions[0].description);
+  EXPECT_EQ(library.functions[1].description, "");
+}
+
+TEST(CatalogBytes, ReadsScriptsFilesOfEarlierVersions) {
+  const std::string sha = sha1_hex("return 1");
+  std::string file = sha + " 8\nreturn 1";
+  CatalogUpdate read;
+  ASSERT_TRUE(decode_catalog_file(file, &read));
+  EXPECT_GT(read.entries.at(sha).stamp, read.flushed);
+
+  std::string stamps;
+  ByteWriter writer(&stamps);
+  writer.u64(7);
+  writer.u64(9);
+  writer.u64(hash64(stamps));
+  file += "stamps\n" + stamps;
+  ASSERT_TRUE(decode_catalog_file(file, &read));
+  EXPECT_EQ(read.flushed.ms, 7U);
+  EXPECT_EQ(read.entries.at(sha).stamp.ms, 9U);
+  for (char& byte : file) {
+    read = {};
+    byte ^= 1;
+    EXPECT_FALSE(decode_catalog_file(file, &read));
+    EXPECT_EQ(read.flushed.ms, 0U);
+    byte ^= 1;
+  }
+}
+
+TEST(CatalogBytes, DamagedFilesAreRejected) {
+  const std::string file = encode_catalog_file(sample_update());
+  CatalogUpdate read{CatalogKind::kLibraries};
+  EXPECT_TRUE(decode_catalog_file(file, &read));
+  for (size_t size = 0; size < file.size(); ++size) {
+    EXPECT_FALSE(decode_catalog_file(file.substr(0, size), &read));
+    std::string altered = file;
+    altered[size] = static_cast<char>(altered[size] ^ 1);
+    EXPECT_FALSE(decode_catalog_file(altered, &read));
+  }
+}
+
+}  // namespace
+}  // namespace kindred

@@ -1,0 +1,314 @@
+#include "tests/unit/session/ok_service.h"
+
+#include <algorithm>
+
+#include "protocol/resp/glob.h"
+#include "replication/membership/changes/key_edits.h"
+#include "replication/types/collections/elements.h"
+#include "server/session/hub.h"
+#include "server/session/transactions/leader_procedure.h"
+#include "server/session/transactions/store_overlay.h"
+
+namespace kindred {
+
+namespace {
+
+constexpr NodeId kSelf = 0x6b696e6472656401;
+constexpr ActorId kActor = 0xac70;
+constexpr uint32_t kPartitions = 16;
+
+std::shared_ptr<ClusterConfig> make_cluster() {
+  auto cluster = std::make_shared<ClusterConfig>();
+  cluster->cluster_id = 1;
+  cluster->epoch = 1;
+  cluster->replicas = 1;
+  Member member;
+  member.id = kSelf;
+  member.name = "ok";
+  member.client_address = {"127.0.0.1", 6379};
+  member.peer_address = {"127.0.0.1", 16379};
+  cluster->members.push_back(std::move(member));
+  cluster->ring = *Ring::make(kPartitions, 1, 1, std::vector<NodeId>(kPartitions, kSelf));
+  TagKey tag_key;
+  tag_key.secret.fill(7);
+  cluster->tag_keys.push_back(tag_key);
+  return cluster;
+}
+
+}  // namespace
+
+/// Private copies of the keys that a script or transaction uses. Its writes become visible only in
+/// commit().
+class OkService::Snapshot final : public ProcedureKeys {
+ public:
+  explicit Snapshot(OkService& service) : service_(service), now_ms_(service.now_ms_) {}
+
+  bool open(const KeyRef&) override { return true; }
+  bool precompute(const Operation&) override { return true; }
+  bool is_contended() const override { return false; }
+  Outcome run(const Operation& operation) override {
+    Outcome outcome = at(operation.key).run(operation, service_.context());
+    service_.last_stamp_ = std::max(service_.last_stamp_, outcome.dot.stamp);
+    return outcome;
+  }
+  uint64_t fingerprint(const KeyRef& key) override { return at(key).fingerprint(now_ms_); }
+  uint64_t now_ms() const override { return now_ms_; }
+
+  StagedKey& at(const KeyRef& key) {
+    const auto [entry, is_new] =
+        records_.try_emplace(std::string(key.key), Record{key.slot, key.hash, {}});
+    if (const auto stored = service_.records_.find(entry->first);
+        is_new && stored != service_.records_.end()) {
+      entry->second = stored->second;
+    }
+    return entry->second.key;
+  }
+  void commit() {
+    for (auto& [name, record] : records_) {
+      service_.records_[name] = std::move(record);
+    }
+  }
+
+ private:
+  OkService& service_;
+  uint64_t now_ms_;
+  std::unordered_map<std::string, Record> records_;
+};
+
+struct OkService::Queued {
+  ClientToken token = 0;
+  std::string name;
+  Operation operation;
+  std::optional<Snapshot> keys;
+  std::unique_ptr<Procedure> procedure;
+};
+
+OkService::OkService(SessionHub& hub) : hub_(hub), client_(hub), cluster_(make_cluster()) {}
+OkService::~OkService() = default;
+
+void OkService::set_address(std::string host, uint16_t port) {
+  auto cluster = std::make_shared<ClusterConfig>(*cluster_);
+  cluster->members[0].client_address = {std::move(host), port};
+  cluster_ = std::move(cluster);
+}
+
+void OkService::submit(ClientToken token, const Operation& operation) {
+  if (queue_.empty() && operation.modification != Modification::kProcedure) {
+    return client_.operation_done(token, execute(operation));
+  }
+  Queued& queued = *queue_.emplace_back(std::make_unique<Queued>());
+  queued.token = token;
+  queued.name = operation.key.key;
+  queued.operation = operation;
+  queued.operation.key.key = queued.name;
+  queued.operation.value.own();
+  if (queue_.size() == 1) {
+    run_queue();
+  }
+}
+
+void OkService::run_queue() {
+  for (bool has_more = !queue_.empty(); has_more;) {
+    Queued& next = *queue_.front();
+    if (next.operation.modification == Modification::kProcedure && !next.keys) {
+      next.keys.emplace(*this);
+      next.procedure = make_leader_procedure(
+          hub_, next.operation, [this] { hub_.run_next_iteration([this] { run_queue(); }); });
+    }
+    Outcome outcome = next.keys ? failure(OutcomeCode::kStorageFailed) : execute(next.operation);
+    if (next.procedure != nullptr) {
+      const Procedure::Status status = next.procedure->resume(*next.keys, &outcome);
+      if (status == Procedure::Status::kSuspended) {
+        return;
+      }
+      if (status == Procedure::Status::kRetry) {
+        next.procedure.reset();
+        next.keys.reset();
+        return hub_.run_next_iteration([this] { run_queue(); });
+      }
+      if (status == Procedure::Status::kCommit) {
+        next.keys->commit();
+      }
+    }
+    const ClientToken token = next.token;
+    queue_.pop_front();
+    has_more = !queue_.empty();
+    client_.operation_done(token, std::move(outcome));
+  }
+}
+
+StagingContext OkService::context() {
+  StagingContext context;
+  context.time = now_ms_;
+  context.resolve = &resolve_;
+  context.actor = kActor;
+  context.stamp_above = std::max(last_stamp_, stamp_at_ms(now_ms_));
+  return context;
+}
+
+Outcome OkService::execute(const Operation& operation) {
+  Snapshot keys(*this);
+  Outcome outcome;
+  if (operation.kind == OpKind::kRead || is_write(operation.kind)) {
+    outcome = keys.run(operation);
+  } else if (operation.kind != OpKind::kWaitForReplicas) {
+    outcome.state = keys.at(operation.key).full_state();
+  }
+  if (operation.kind == OpKind::kExplain) {
+    outcome.replicas.push_back({kSelf, true, true, true, outcome.state});
+  }
+  if (!outcome.dot.is_zero()) {
+    keys.commit();
+  }
+  outcome.epoch = cluster_->epoch;
+  return outcome;
+}
+
+void OkService::announce(PollQuery query) {
+  hub_.answer(query);
+}
+
+void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
+  struct Position {
+    uint64_t cursor;
+    const std::string* key;
+    uint8_t type;
+  };
+  std::vector<Position> positions;
+  for (const auto& [key, record] : records_) {
+    const State state = record.key.full_state();
+    const auto collection = collection_of(state, now_ms_);
+    const Sibling* found = collection ? &*collection : winner(state, now_ms_);
+    const uint64_t cursor = scan_position_of(record.slot, record.hash);
+    if (found != nullptr && cursor >= request.cursor) {
+      positions.push_back({cursor, &key, found->type});
+    }
+  }
+  std::sort(positions.begin(), positions.end(),
+            [](const Position& a, const Position& b) { return a.cursor < b.cursor; });
+  ScanPage page;
+  page.ok = true;
+  size_t i = 0;
+  for (; i < positions.size(); ++i) {
+    if (i >= request.count && positions[i].cursor != positions[i - 1].cursor) {
+      page.cursor = positions[i].cursor;
+      break;
+    }
+    page.keys.push_back({*positions[i].key, positions[i].type});
+  }
+  client_.scan_done(token, std::move(page));
+}
+
+void OkService::count_keys(ClientToken token, DatabaseId database) {
+  const auto living = std::count_if(records_.begin(), records_.end(), [&](const auto& entry) {
+    return database_of(entry.first) == database &&
+           entry.second.key.full_state().has_live_sibling(now_ms_);
+  });
+  client_.number_done(token, static_cast<uint64_t>(living));
+}
+
+void OkService::keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) {
+  std::vector<std::string> keys;
+  for (const auto& [key, record] : records_) {
+    if (record.slot == slot && keys.size() < limit &&
+        record.key.full_state().has_live_sibling(now_ms_)) {
+      keys.push_back(key);
+    }
+  }
+  client_.keys_done(token, std::move(keys));
+}
+
+void OkService::flush(ClientToken token, DatabaseSet databases) {
+  std::erase_if(records_, [databases](const auto& entry) {
+    return has_database(databases, database_of(entry.first));
+  });
+  client_.status_done(token, {});
+}
+
+void OkService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
+  auto next = std::make_shared<ClusterConfig>(*cluster_);
+  std::string error = kindred::swap_databases(one, other, *cluster_, next.get());
+  cluster_ = std::move(next);
+  hub_.refresh();
+  client_.status_done(token, std::move(error));
+}
+
+void OkService::poll(ClientToken token, PollQuery query) {
+  client_.keys_done(token, pack_tally(hub_.answer(query)));
+}
+
+void OkService::publish_changes(Changes changes) {
+  hub_.deliver_changes(changes, /*with_keys=*/false);
+}
+
+void OkService::info(ClientToken token, std::vector<std::string> sections) {
+  std::string text;
+  for (const std::string& section : sections) {
+    text += "# " + section + "\r\nredis_version:7.0.15\r\nloading:" + (ready_ ? "0" : "1") + "\r\n";
+  }
+  client_.text_done(token, std::move(text));
+}
+
+void OkService::change_users(ClientToken token, UserChange change) {
+  auto users = std::make_shared<Users>(hub_.users());
+  uint64_t count = 0;
+  const bool has_file =
+      change.kind == UserChange::Kind::kLoad || change.kind == UserChange::Kind::kSave;
+  const std::string error =
+      has_file ? std::string(kNoAclFile) : apply_change(change, *users, &count);
+  if (!error.empty()) {
+    client_.status_done(token, std::string(error));
+    return;
+  }
+  hub_.set_users(std::move(users));
+  client_.number_done(token, count);
+}
+
+void OkService::config_set(ClientToken token,
+                           std::vector<std::pair<std::string, std::string>> settings) {
+  for (const auto& setting : settings) {
+    const auto found = std::find_if(directives_.begin(), directives_.end(), [&](const auto& known) {
+      return known.first == setting.first;
+    });
+    if (found == directives_.end()) {
+      client_.status_done(token, "ERR Unknown option or number of arguments for CONFIG SET - '" +
+                                     setting.first + "'");
+      return;
+    }
+    found->second = setting.second;
+  }
+  client_.status_done(token, {});
+}
+
+std::vector<std::pair<std::string, std::string>> OkService::config_get(
+    const std::vector<std::string>& patterns) {
+  std::vector<std::pair<std::string, std::string>> found;
+  for (const auto& directive : directives_) {
+    const bool matches =
+        std::any_of(patterns.begin(), patterns.end(), [&](const std::string& pattern) {
+          return glob_match(pattern, directive.first, GlobCase::kInsensitive);
+        });
+    if (matches) {
+      found.push_back(directive);
+    }
+  }
+  return found;
+}
+
+void OkService::visit_hubs(ClientToken token, HubVisit visit) {
+  client_.keys_done(token, {visit(hub_)});
+}
+
+NodeId OkService::self() {
+  return kSelf;
+}
+
+std::vector<MemberStatus> OkService::member_statuses() {
+  return {{.id = kSelf, .up = true, .word = SwimState::kAlive, .incarnation = 1}};
+}
+
+std::vector<NodeId> OkService::first_live_holders() {
+  return std::vector<NodeId>(kPartitions, kSelf);
+}
+
+}  // namespace kindred

@@ -1,0 +1,126 @@
+#pragma once
+
+#include <cstdint>
+#include <memory>
+#include <string>
+#include <unordered_map>
+#include <utility>
+#include <vector>
+
+#include <list>
+#include "replication/ports/procedure.h"
+#include "replication/types/execution/staged_key.h"
+#include "server/session/service/node_service.h"
+
+namespace kindred {
+
+/// A single in-memory node that responds immediately, without quorums, durability or peers. It
+/// lets tests run sessions without a server. Not thread-safe.
+class OkService final : public NodeService {
+ public:
+  /// `hub` outlives the service.
+  explicit OkService(SessionHub& hub);
+  ~OkService() override;
+
+  void set_now_ms(uint64_t now_ms) { now_ms_ = now_ms; }
+  void set_ready(bool ready) { ready_ = ready; }
+  bool stopped() const { return stopped_; }
+  /// Sets the client address that CLUSTER commands report for this node.
+  void set_address(std::string host, uint16_t port);
+  std::vector<std::pair<std::string, std::string>>& directives() { return directives_; }
+
+  void submit(ClientToken token, const Operation& operation) override;
+  void submit_scan(ClientToken token, const ScanRequest& request) override;
+  /// Does nothing, because blocked clients also poll their keys.
+  void await(ClientToken, const Await&) override {}
+  void count_keys(ClientToken token, DatabaseId database) override;
+  void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
+  void name_actors(ClientToken token, std::vector<ActorId> actors) override {
+    client_.keys_done(token, std::vector<std::string>(actors.size(), "ok"));
+  }
+  void run_in_background(ClientToken token, std::function<void()> job) override {
+    job();
+    client_.number_done(token, 0);
+  }
+  void flush(ClientToken token, DatabaseSet databases) override;
+  void swap_databases(ClientToken token, uint8_t one, uint8_t other) override;
+  void info(ClientToken token, std::vector<std::string> sections) override;
+  void drain(ClientToken token) override { client_.status_done(token, ""); }
+  void clear_gossip(ClientToken token) override { client_.status_done(token, ""); }
+  void change_ring(ClientToken token, RingRequest) override {
+    client_.status_done(token, "ERR this standalone test server does not support ring changes");
+  }
+  void ring_metrics(ClientToken token) override { client_.ring_metrics_done(token, {}); }
+  void repair(ClientToken token, std::optional<PartitionIndex>) override {
+    client_.ring_metrics_done(token, {});
+  }
+  void backup(ClientToken token, BackupRequest) override { client_.ring_metrics_done(token, {}); }
+  void save(ClientToken token, bool) override {
+    last_save_s_ = now_ms_ / 1000;
+    client_.status_done(token, "");
+  }
+  uint64_t last_save_s() override { return last_save_s_; }
+  void change_users(ClientToken token, UserChange change) override;
+  void change_keyspaces(ClientToken token, KeyspaceRequest) override {
+    client_.status_done(token, "ERR this standalone test server does not support keyspaces");
+  }
+  void config_set(ClientToken token,
+                  std::vector<std::pair<std::string, std::string>> settings) override;
+  void rewrite_config(ClientToken token) override {
+    client_.status_done(token, "ERR The server is running without a config file");
+  }
+  std::vector<std::pair<std::string, std::string>> config_get(
+      const std::vector<std::string>& patterns) override;
+  void visit_hubs(ClientToken token, HubVisit visit) override;
+  void run_at_hubs(std::function<void(SessionHub&)> run) override { run(hub_); }
+  void poll(ClientToken token, PollQuery query) override;
+  void announce(PollQuery query) override;
+  void publish_changes(Changes changes) override;
+  void replicate_scripts(const CatalogUpdate&) override {}
+  void replicate_libraries(ClientToken token, std::shared_ptr<const CatalogUpdate>) override {
+    client_.status_done(token, "");
+  }
+  void shut_down() override { stopped_ = true; }
+
+  std::shared_ptr<const ClusterConfig> cluster() override { return cluster_; }
+  NodeId self() override;
+  std::vector<MemberStatus> member_statuses() override;
+  std::vector<NodeId> first_live_holders() override;
+  uint64_t cluster_now_ms() override { return now_ms_; }
+  uint64_t mono_us() override { return now_ms_ * 1000; }
+  void end_pause_after(uint64_t ms) override { pause_ends_ms_ = now_ms_ + ms; }
+  uint64_t pause_ends_ms() const { return pause_ends_ms_; }
+  bool ready() override { return ready_; }
+  void prefetch(std::span<const KeyRef>) override {}
+
+ private:
+  struct Record {
+    uint16_t slot = 0;
+    uint64_t hash = 0;
+    StagedKey key;
+  };
+  class Snapshot;
+  struct Queued;
+
+  StagingContext context();
+  Outcome execute(const Operation& operation);
+  void run_queue();
+
+  SessionHub& hub_;
+  ServiceClient& client_;  // The same object as `hub_`.
+  std::unordered_map<std::string, Record> records_;
+  /// The script or transaction that is running, followed by the operations that wait for it to
+  /// finish.
+  std::list<std::unique_ptr<Queued>> queue_;
+  Resolve resolve_ = [](auto&&...) { return false; };
+  Stamp last_stamp_ = 0;
+  uint64_t now_ms_ = 1'700'000'000'000;
+  uint64_t pause_ends_ms_ = 0;
+  uint64_t last_save_s_ = now_ms_ / 1000;
+  bool ready_ = true;
+  bool stopped_ = false;
+  std::shared_ptr<const ClusterConfig> cluster_;
+  std::vector<std::pair<std::string, std::string>> directives_;
+};
+
+}  // namespace kindred
