@@ -42,7 +42,7 @@ int fail(const std::string& error) {
   return 1;
 }
 
-std::string register_plugins(const Config& config, plugins::Registry* engines,
+std::string register_plugins(const config::Config& config, plugins::Registry* engines,
                              plugins::ResolverRegistry* resolvers) {
   for (const auto& [name, factory] :
        {std::pair("lmdb", plugins::lmdb::lmdb_engine_factory()),
@@ -68,7 +68,8 @@ std::string register_plugins(const Config& config, plugins::Registry* engines,
   return "";
 }
 
-std::string check_keyspaces(const Config& config, const plugins::ResolverRegistry& resolvers) {
+std::string check_keyspaces(const config::Config& config,
+                            const plugins::ResolverRegistry& resolvers) {
   for (const Keyspace& keyspace : config.keyspaces) {
     if (!resolvers.knows(keyspace.resolver)) {
       std::string known;
@@ -81,9 +82,10 @@ std::string check_keyspaces(const Config& config, const plugins::ResolverRegistr
   return "";
 }
 
-int run_node(const Config& config) {
+int run_node(const config::Config& config) {
   std::string error;
-  const std::unique_ptr<Log> log = Log::open(config.loglevel, config.logfile, &error);
+  const std::unique_ptr<logging::Log> log =
+      logging::Log::open(config.loglevel, config.logfile, &error);
   if (log == nullptr) {
     return fail("directive 'logfile': " + error);
   }
@@ -105,7 +107,7 @@ int run_node(const Config& config) {
                 "'; known:" + known);
   }
   log->notice("Kindred " KINDRED_VERSION " starts with the " + config.storage_engine + " engine");
-  const int exit_code = serve(config, KINDRED_VERSION, engines, resolvers, *log, &error);
+  const int exit_code = node::serve(config, KINDRED_VERSION, engines, resolvers, *log, &error);
   if (!error.empty()) {
     log->warning(error);
     // If the log goes to a file, print the error on the terminal as well.
@@ -115,25 +117,25 @@ int run_node(const Config& config) {
 }
 
 int run(const std::vector<std::string>& arguments) {
-  LoadedConfig loaded = load_config(arguments);
+  config::LoadedConfig loaded = config::load_config(arguments);
   if (!loaded.error.empty()) {
     return fail(loaded.error);
   }
   switch (loaded.action) {
-    case StartAction::kShowHelp:
-      std::fputs((kUsage + directives_help()).c_str(), stdout);
+    case config::StartAction::kShowHelp:
+      std::fputs((kUsage + config::directives_help()).c_str(), stdout);
       return 0;
-    case StartAction::kShowVersion:
+    case config::StartAction::kShowVersion:
       std::puts("kindred-server " KINDRED_VERSION);
       return 0;
-    case StartAction::kShowDirectivesPage:
-      std::fputs(directives_page().c_str(), stdout);
+    case config::StartAction::kShowDirectivesPage:
+      std::fputs(config::directives_page().c_str(), stdout);
       return 0;
-    case StartAction::kRun:
+    case config::StartAction::kRun:
       break;
   }
-  configure_allocator();
-  ignore_broken_pipes();
+  io::configure_allocator();
+  io::ignore_broken_pipes();
   return run_node(loaded.config);
 }
 

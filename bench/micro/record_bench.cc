@@ -26,7 +26,7 @@ State written_state(const std::string& value) {
 void make_key_of_name(benchmark::State& state) {
   const std::string name = "key:000000012345";
   for (auto _ : state) {
-    benchmark::DoNotOptimize(make_key(name, kPartitions));
+    benchmark::DoNotOptimize(record::make_key(name, kPartitions));
   }
 }
 BENCHMARK(make_key_of_name);
@@ -34,10 +34,10 @@ BENCHMARK(make_key_of_name);
 void encode(benchmark::State& state) {
   const std::string value(static_cast<size_t>(state.range(0)), 'v');
   const State written = written_state(value);
-  const KeyRef key = make_key("key:000000012345", kPartitions);
+  const KeyRef key = record::make_key("key:000000012345", kPartitions);
   std::string record;
   for (auto _ : state) {
-    encode_record(key, written, &record);
+    record::encode_record(key, written, &record);
     benchmark::DoNotOptimize(record.data());
   }
   state.SetBytesProcessed(state.iterations() * static_cast<int64_t>(record.size()));
@@ -46,12 +46,12 @@ BENCHMARK(encode)->Arg(100)->Arg(1024)->Arg(10240);
 
 void decode(benchmark::State& state) {
   const std::string value(static_cast<size_t>(state.range(0)), 'v');
-  const KeyRef key = make_key("key:000000012345", kPartitions);
+  const KeyRef key = record::make_key("key:000000012345", kPartitions);
   std::string record;
-  encode_record(key, written_state(value), &record);
+  record::encode_record(key, written_state(value), &record);
   for (auto _ : state) {
     State read;
-    if (!decode_record(key, record, &read)) {
+    if (!record::decode_record(key, record, &read)) {
       state.SkipWithError("the record was not read");
     }
     benchmark::DoNotOptimize(read);

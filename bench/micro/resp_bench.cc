@@ -23,15 +23,15 @@ std::string pipeline_of_sets(int64_t requests, int64_t value_bytes) {
 
 void parse_pipeline(benchmark::State& state) {
   const std::string bytes = pipeline_of_sets(state.range(0), state.range(1));
-  const RequestLimits limits;
-  RequestParser parser(limits);
-  Request request;
+  const resp::RequestLimits limits;
+  resp::RequestParser parser(limits);
+  resp::Request request;
   for (auto _ : state) {
     const auto room = parser.writable(bytes.size());
     std::memcpy(room.data(), bytes.data(), bytes.size());
     parser.commit(bytes.size());
     int64_t parsed = 0;
-    while (parser.next(request) == ParseStatus::kRequest) {
+    while (parser.next(request) == resp::ParseStatus::kRequest) {
       benchmark::DoNotOptimize(request.args.data());
       ++parsed;
     }
@@ -45,7 +45,7 @@ BENCHMARK(parse_pipeline)->Args({1, 100})->Args({16, 100})->Args({16, 10240});
 
 void write_replies(benchmark::State& state) {
   const std::string value(static_cast<size_t>(state.range(1)), 'v');
-  ReplyWriter writer;
+  resp::ReplyWriter writer;
   for (auto _ : state) {
     writer.buffer().clear();
     for (int64_t reply = 0; reply < state.range(0); ++reply) {

@@ -12,7 +12,7 @@ constexpr uint64_t kStride = 0x9e3779b97f4a7c15ULL;
 constexpr SlotRange kSlots{1024, 1087};
 
 void tree_update(benchmark::State& state) {
-  MerkleTree tree(kSlots, static_cast<uint8_t>(state.range(0)));
+  entropy::MerkleTree tree(kSlots, static_cast<uint8_t>(state.range(0)));
   uint64_t key = 1;
   for (auto _ : state) {
     key += kStride;
@@ -24,7 +24,7 @@ BENCHMARK(tree_update)->Arg(6)->Arg(14)->Arg(20);
 
 // Reads all nodes of one level, as anti-entropy does below nodes that differ.
 void tree_nodes(benchmark::State& state) {
-  const MerkleTree tree(kSlots, static_cast<uint8_t>(state.range(0)));
+  const entropy::MerkleTree tree(kSlots, static_cast<uint8_t>(state.range(0)));
   for (auto _ : state) {
     for (uint32_t node = 0; node < 64; ++node) {
       benchmark::DoNotOptimize(tree.node(6, node));

@@ -30,12 +30,12 @@ constexpr NodeId kWriter = 9;  // The fictitious sender of the writes that make 
 
 std::string stored_key(const KeyRef& key) {
   std::string stored;
-  encode_stored_key(key, &stored);
+  record::encode_stored_key(key, &stored);
   return stored;
 }
 
-ShardConfig unhurried() {
-  ShardConfig config;
+core::ShardConfig unhurried() {
+  core::ShardConfig config;
   // No throttling, because elapsed time is not measured.
   config.background_bytes_per_s = 1ULL << 40;
   return config;
@@ -46,25 +46,25 @@ ShardConfig unhurried() {
 Side::Side(Pair& pair, NodeId id) : pair_(pair), id_(id), shard_(unhurried(), id, *this) {}
 
 void Side::hold(const KeyRef& key, const State& state) {
-  encode_record(key, state, &engine_[stored_key(key)]);
+  record::encode_record(key, state, &engine_[stored_key(key)]);
   if (!shard_.count_existing(key, state, pair_.now_)) {
     give_up("the shard rejected an existing key");
   }
 }
 
 std::string_view Side::encode(const KeyRef& key, const State& state) {
-  encode_record(key, state, &record_);
+  record::encode_record(key, state, &record_);
   return record_;
 }
 
 bool Side::decode(const KeyRef& key, std::string_view record, State* state) {
-  return decode_record(key, record, state);
+  return record::decode_record(key, record, state);
 }
 
 LoadStatus Side::try_load(const KeyRef& key, State* state) {
   const auto place = engine_.find(stored_key(key));
-  const bool is_sound =
-      decode_record(key, place == engine_.end() ? std::string_view() : place->second, state);
+  const bool is_sound = record::decode_record(
+      key, place == engine_.end() ? std::string_view() : place->second, state);
   return is_sound ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
 }
 
@@ -78,7 +78,7 @@ StoreStatus Side::store(const KeyRef& key, std::string_view record, Durability, 
 }
 
 void Side::read_range(const FetchRange& range, StoreToken token) {
-  pair_.events_.emplace_back([this, token, bounds = fetch_range(range, Pair::kPartitions),
+  pair_.events_.emplace_back([this, token, bounds = record::fetch_range(range, Pair::kPartitions),
                               entries_max = range.entries_max, bytes_max = range.bytes_max] {
     std::vector<RangeEntry> entries;
     uint64_t bytes = 0;
@@ -86,7 +86,7 @@ void Side::read_range(const FetchRange& range, StoreToken token) {
     const auto is_behind = [&] { return place == engine_.end() || place->first >= bounds.end; };
     for (; !is_behind() && entries.size() < entries_max && bytes < bytes_max; ++place) {
       RangeEntry& entry = entries.emplace_back();
-      if (!decode_stored_key(place->first, Pair::kPartitions, &entry.key)) {
+      if (!record::decode_stored_key(place->first, Pair::kPartitions, &entry.key)) {
         give_up("a stored key can't be read");
       }
       entry.record = place->second;
@@ -125,19 +125,19 @@ Pair::Pair(uint64_t keys) : keys_(keys), sides_{Side(*this, 1), Side(*this, 2)} 
     const std::string key_name = name(number);
     const State made = state(1 + number % 2, value);
     for (Side& side : sides_) {
-      side.hold(make_key(key_name, kPartitions), made);
+      side.hold(record::make_key(key_name, kPartitions), made);
     }
   }
   settle();
 }
 
 void Pair::install(Side& side) {
-  auto cluster_config = std::make_shared<ClusterConfig>();
+  auto cluster_config = std::make_shared<membership::ClusterConfig>();
   cluster_config->epoch = 1;
   cluster_config->replicas = 2;
   std::vector<NodeId> flat;
   for (const NodeId id : {1, 2}) {
-    Member member;
+    membership::Member member;
     member.id = id;
     member.name = std::to_string(id);
     cluster_config->members.push_back(member);
@@ -146,7 +146,7 @@ void Pair::install(Side& side) {
     flat.insert(flat.end(), {1, 2});
   }
   cluster_config->ring = Ring::make(kPartitions, 2, 2, flat).value();
-  side.shard().set_cluster(cluster_config, ReplicaState::kBootstrapped, now_);
+  side.shard().set_cluster(cluster_config, core::ReplicaState::kBootstrapped, now_);
   for (const NodeId id : {1, 2}) {
     side.shard().set_alive(id, true, now_);
   }
@@ -171,9 +171,9 @@ void Pair::make_differ(uint64_t keys) {
     const std::string key_name = name(number);
     Replicate write;
     write.epoch = 1;
-    write.key = make_key(key_name, kPartitions);
+    write.key = record::make_key(key_name, kPartitions);
     std::string record;
-    encode_record(write.key, state(kWriter, value), &record);
+    record::encode_record(write.key, state(kWriter, value), &record);
     write.record = record;
     sides_[number % 2].shard().receive(kWriter, write, now_);
   }
@@ -232,21 +232,22 @@ void Pair::pass(NodeId from, NodeId to, const Message& message) {
   if (to == kWriter) {
     return;
   }
-  FrameBuilder builder;
+  peer::FrameBuilder builder;
   if (!builder.append(message)) {
     give_up("a message is too large");
   }
-  FrameOrigin origin;
+  peer::FrameOrigin origin;
   origin.cluster_id = 1;
   std::string bytes(builder.finish(origin));
-  count(message, bytes.size() - kFrameHeaderBytes);
+  count(message, bytes.size() - peer::kFrameHeaderBytes);
   events_.emplace_back([this, from, to, frame = std::move(bytes)] {
-    Frame read;
-    if (read_frame_header(frame, kFramePayloadBytesMax, &read.header) != FrameError::kNone) {
+    peer::Frame read;
+    if (peer::read_frame_header(frame, peer::kFramePayloadBytesMax, &read.header) !=
+        peer::FrameError::kNone) {
       give_up("a frame can't be read");
     }
-    read.payload = std::string_view(frame).substr(kFrameHeaderBytes);
-    MessageReader reader(kPartitions);
+    read.payload = std::string_view(frame).substr(peer::kFrameHeaderBytes);
+    peer::MessageReader reader(kPartitions);
     reader.start(read);
     while (const Message* received = reader.next()) {
       const auto* listing = std::get_if<KeyDigestsReply>(received);
@@ -276,7 +277,7 @@ void Pair::settle() {
       events_.pop_front();
       event();
     }
-    now_.mono_us += Shard::kTickMs * 1000;
+    now_.mono_us += shard::Shard::kTickMs * 1000;
     for (Side& side : sides_) {
       side.shard().tick(now_);
     }

@@ -31,7 +31,7 @@ class Side final : public ShardPorts {
  public:
   Side(Pair& pair, NodeId id);
 
-  Shard& shard() { return shard_; }
+  shard::Shard& shard() { return shard_; }
   std::map<std::string, std::string>& engine() { return engine_; }
   /// Stores a record as if the node had found it at startup.
   void hold(const KeyRef& key, const State& state);
@@ -64,7 +64,7 @@ class Side final : public ShardPorts {
   std::map<std::string, std::string> engine_;  // stored key -> record
   std::string record_;
   uint64_t randoms_ = 0;
-  Shard shard_;
+  shard::Shard shard_;
 };
 
 class Pair {

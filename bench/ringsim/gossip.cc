@@ -36,7 +36,7 @@ struct Metrics {
 
 class Trial {
  public:
-  explicit Trial(uint32_t nodes) : nodes_(nodes), world_(nodes, SwimConfig{}, nodes) {}
+  explicit Trial(uint32_t nodes) : nodes_(nodes), world_(nodes, membership::SwimConfig{}, nodes) {}
 
   Metrics run() {
     found_.all_up_ms = sampled([&] { return all_see(whole_cluster()); });

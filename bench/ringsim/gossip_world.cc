@@ -11,7 +11,7 @@ constexpr uint64_t kLatencyUsSpread = 800;
 
 }  // namespace
 
-GossipWorld::GossipWorld(uint32_t nodes, SwimConfig config, uint64_t prng_seed)
+GossipWorld::GossipWorld(uint32_t nodes, membership::SwimConfig config, uint64_t prng_seed)
     : config_(config),
       random_(prng_seed),
       nodes_(nodes),
@@ -27,7 +27,7 @@ GossipWorld::GossipWorld(uint32_t nodes, SwimConfig config, uint64_t prng_seed)
 }
 
 void GossipWorld::start(uint32_t node) {
-  nodes_[node].machine = std::make_unique<Swim>(ids_[node], config_, random_());
+  nodes_[node].machine = std::make_unique<membership::Swim>(ids_[node], config_, random_());
   nodes_[node].hangs = false;
   std::vector<NodeId> others = ids_;
   others.erase(others.begin() + node);
@@ -42,7 +42,7 @@ void GossipWorld::kill(uint32_t node, bool links_break) {
   }
   nodes_[node].machine = nullptr;
   nodes_[node].waiting.clear();
-  nodes_[node].tick_us = Swim::kNever;
+  nodes_[node].tick_us = membership::Swim::kNever;
   for (uint32_t other = 0; other < size() && links_break; ++other) {
     if (runs(other)) {
       nodes_[other].machine->link_lost(ids_[node], now_us_, &effects_);
@@ -64,7 +64,7 @@ void GossipWorld::set_loss(std::function<bool(uint32_t from, uint32_t to)> is_lo
   is_lost_ = std::move(is_lost);
 }
 
-void GossipWorld::deliver(uint32_t from, uint32_t to, SwimMessage message) {
+void GossipWorld::deliver(uint32_t from, uint32_t to, membership::SwimMessage message) {
   nodes_[to].machine->receive(ids_[from], message, now_us_, &effects_);
   take_effects(to);
 }
@@ -105,9 +105,9 @@ bool GossipWorld::step() {
 }
 
 void GossipWorld::handle(const Event& event) {
-  Swim* machine = nodes_[event.node].machine.get();
+  membership::Swim* machine = nodes_[event.node].machine.get();
   if (event.message == kTick) {
-    nodes_[event.node].tick_us = Swim::kNever;
+    nodes_[event.node].tick_us = membership::Swim::kNever;
     if (machine != nullptr) {
       machine->tick(now_us_, &effects_);
     }
@@ -123,13 +123,13 @@ void GossipWorld::handle(const Event& event) {
 }
 
 void GossipWorld::take_effects(uint32_t node) {
-  SwimEffects effects = std::exchange(effects_, {});
-  for (const SwimEffects::Change& change : effects.changes) {
+  membership::SwimEffects effects = std::exchange(effects_, {});
+  for (const membership::SwimEffects::Change& change : effects.changes) {
     const uint32_t member = index_of(change.member);
     seen_up_by_[member] += change.is_up ? 1 : -1;
     ++changes_[std::size_t{node} * size() + member];
   }
-  for (SwimEffects::Send& send : effects.sends) {
+  for (membership::SwimEffects::Send& send : effects.sends) {
     const uint32_t to = index_of(send.to);
     if (!is_lost_ || !is_lost_(node, to)) {
       const uint64_t at_us = now_us_ + kLatencyUsMin + random_() % kLatencyUsSpread;
@@ -141,7 +141,7 @@ void GossipWorld::take_effects(uint32_t node) {
 
 void GossipWorld::schedule_tick(uint32_t node) {
   const uint64_t deadline_us = std::max(nodes_[node].machine->next_deadline_us(), now_us_);
-  if (deadline_us != Swim::kNever && deadline_us != nodes_[node].tick_us) {
+  if (deadline_us != membership::Swim::kNever && deadline_us != nodes_[node].tick_us) {
     nodes_[node].tick_us = deadline_us;
     events_.push({deadline_us, ++order_, node, kTick, node});
   }
@@ -151,7 +151,7 @@ uint32_t GossipWorld::index_of(NodeId id) const {
   return static_cast<uint32_t>(std::ranges::lower_bound(ids_, id) - ids_.begin());
 }
 
-uint32_t GossipWorld::store(SwimMessage message) {
+uint32_t GossipWorld::store(membership::SwimMessage message) {
   if (pool_free_.empty()) {
     pool_.push_back(std::move(message));
     return static_cast<uint32_t>(pool_.size() - 1);

@@ -17,7 +17,7 @@ namespace kindred::bench {
 /// optional loss. The seed determines the run. Nodes are numbered from 0.
 class GossipWorld {
  public:
-  GossipWorld(uint32_t nodes, SwimConfig config, uint64_t prng_seed);
+  GossipWorld(uint32_t nodes, membership::SwimConfig config, uint64_t prng_seed);
 
   uint32_t size() const { return static_cast<uint32_t>(nodes_.size()); }
   uint64_t now_us() const { return now_us_; }
@@ -35,10 +35,10 @@ class GossipWorld {
   /// Drops the messages for which `is_lost` returns true.
   void set_loss(std::function<bool(uint32_t from, uint32_t to)> is_lost);
   /// Delivers a message directly, bypassing the network.
-  void deliver(uint32_t from, uint32_t to, SwimMessage message);
+  void deliver(uint32_t from, uint32_t to, membership::SwimMessage message);
 
-  const Swim& machine(uint32_t node) const { return *nodes_[node].machine; }
-  Swim& machine(uint32_t node) { return *nodes_[node].machine; }
+  const membership::Swim& machine(uint32_t node) const { return *nodes_[node].machine; }
+  membership::Swim& machine(uint32_t node) { return *nodes_[node].machine; }
   NodeId id(uint32_t node) const { return ids_[node]; }
   bool sees(uint32_t node, uint32_t other) const { return machine(node).is_up(ids_[other]); }
   bool runs(uint32_t node) const { return nodes_[node].machine != nullptr && !nodes_[node].hangs; }
@@ -67,9 +67,9 @@ class GossipWorld {
     }
   };
   struct Node {
-    std::unique_ptr<Swim> machine;
+    std::unique_ptr<membership::Swim> machine;
     bool hangs = false;
-    uint64_t tick_us = Swim::kNever;  // when its next tick is due
+    uint64_t tick_us = membership::Swim::kNever;  // when its next tick is due
     std::vector<Event> waiting;
   };
 
@@ -78,9 +78,9 @@ class GossipWorld {
   void take_effects(uint32_t node);
   void schedule_tick(uint32_t node);
   uint32_t index_of(NodeId id) const;
-  uint32_t store(SwimMessage message);
+  uint32_t store(membership::SwimMessage message);
 
-  const SwimConfig config_;
+  const membership::SwimConfig config_;
   std::mt19937_64 random_;
   uint64_t now_us_ = 1'000'000'000;
   uint64_t order_ = 0;
@@ -88,11 +88,11 @@ class GossipWorld {
   std::vector<Node> nodes_;
   std::function<bool(uint32_t, uint32_t)> is_lost_;
   std::priority_queue<Event, std::vector<Event>, std::greater<>> events_;
-  std::vector<SwimMessage> pool_;
+  std::vector<membership::SwimMessage> pool_;
   std::vector<uint32_t> pool_free_;
   std::vector<uint32_t> seen_up_by_;  // For each node, the number of nodes that consider it up.
   std::vector<uint16_t> changes_;     // by observer, then subject
-  SwimEffects effects_;
+  membership::SwimEffects effects_;
 };
 
 }  // namespace kindred::bench

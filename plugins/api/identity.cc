@@ -1,7 +1,6 @@
 #include "plugins/api/identity.h"
 
 #include <cerrno>
-#include <cstdint>
 #include <cstdio>
 #include <cstring>
 #include <filesystem>

@@ -12,7 +12,6 @@
 #include <cstdio>
 #include <cstring>
 #include <random>
-#include <vector>
 
 #include "plugins/api/files.h"
 

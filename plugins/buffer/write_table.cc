@@ -6,7 +6,6 @@
 #include <algorithm>
 #include <new>
 #include <random>
-#include <utility>
 
 namespace kindred::plugins::buffer {
 namespace {

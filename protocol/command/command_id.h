@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace kindred {
+namespace kindred::commands {
 
 // A unique number for each command and subcommand. A command needs an enumerator only if code
 // refers to it, for example because it shares a handler. The others are numbered at startup.
@@ -173,4 +173,4 @@ enum class CommandId : uint16_t {
 // The size of arrays that are indexed by CommandId.
 inline constexpr size_t kCommandIdsMax = 400;
 
-}  // namespace kindred
+}  // namespace kindred::commands

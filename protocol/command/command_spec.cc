@@ -2,7 +2,7 @@
 
 #include <array>
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -54,4 +54,4 @@ AclCategories acl_categories(const CommandSpec& spec) {
   return categories;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

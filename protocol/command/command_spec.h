@@ -11,7 +11,13 @@
 // Command metadata, used by dispatch, COMMAND, HELP and the generated command reference. The
 // metadata of Redis commands matches Redis 7.0.
 
-namespace kindred {
+namespace kindred::session {
+class Call;
+}  // namespace kindred::session
+
+namespace kindred::commands {
+
+using session::Call;
 
 // A set of enum values, each of which is a bit index.
 template <typename Enum>
@@ -139,8 +145,8 @@ struct ChannelPositions {
   bool is_pattern = false;  // True if the channels are patterns, as in PSUBSCRIBE.
 };
 
-// A function that executes a command. Call is defined in server/session.
-using CommandHandler = void (*)(class Call& call);
+// A function that executes a command.
+using CommandHandler = void (*)(Call& call);
 
 struct CommandSpec {
   std::string_view name;  // The lower-case name. Subcommands use the form "config|get".
@@ -181,4 +187,4 @@ struct CommandSpec {
 // Returns all ACL categories of a command, including those implied by its flags.
 AclCategories acl_categories(const CommandSpec& spec);
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -9,7 +9,7 @@
 #include "protocol/resp/ascii.h"
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -84,7 +84,7 @@ class CommandIndex {
     for (size_t slot = slot_of(key); slots_[slot].spec != nullptr; slot = after(slot)) {
       const Slot& found = slots_[slot];
       if (found.key == key && found.spec->name.size() == name.size() &&
-          (found.key_is_exact || equals_ignoring_case(found.spec->name, name))) {
+          (found.key_is_exact || resp::equals_ignoring_case(found.spec->name, name))) {
         return found.spec;
       }
     }
@@ -157,7 +157,7 @@ const CommandSpec* find_command(std::string_view name) {
 
 const CommandSpec* find_subcommand(const CommandSpec& container, std::string_view name) {
   for (const CommandSpec& spec : container.subcommands) {
-    if (equals_ignoring_case(short_name(spec), name)) {
+    if (resp::equals_ignoring_case(short_name(spec), name)) {
       return &spec;
     }
   }
@@ -185,4 +185,4 @@ std::string_view short_name(const CommandSpec& spec) {
   return spec.name.substr(spec.name.find('|') + 1);
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

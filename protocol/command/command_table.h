@@ -7,7 +7,7 @@
 
 // Look-up in the command table. The table is constant; all functions may be called by any thread.
 
-namespace kindred {
+namespace kindred::commands {
 
 // Returns the rows that the table is built from, with one span per source file. This function is
 // defined next to the handlers in server/commands, so users of the table must link that module.
@@ -31,4 +31,4 @@ const CommandSpec* find_command_by_full_name(std::string_view full_name);
 // Returns the name without the parent command, for example "get" for "config|get".
 std::string_view short_name(const CommandSpec& spec);
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -7,7 +7,7 @@
 #include "protocol/command/command_table.h"
 #include "protocol/resp/ascii.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -83,7 +83,7 @@ constexpr Family kFamilies[] = {
 };
 
 std::string upper_case_name(std::string_view name) {
-  std::string upper = upper_case(name);
+  std::string upper = resp::upper_case(name);
   std::replace(upper.begin(), upper.end(), '|', ' ');
   return upper;
 }
@@ -146,7 +146,7 @@ DocsPage page_of(const Family& family) {
 
 std::string link_to(const CommandSpec& spec, const Family& family) {
   const std::string name = upper_case_name(spec.name);
-  std::string anchor = lower_case(name);
+  std::string anchor = resp::lower_case(name);
   std::replace(anchor.begin(), anchor.end(), ' ', '-');
   return "[" + name + "](commands/" + std::string(family.file) + ".md#" + anchor + ")";
 }
@@ -177,4 +177,4 @@ std::vector<DocsPage> commands_pages() {
   return pages;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -3,7 +3,7 @@
 #include <string>
 #include <vector>
 
-namespace kindred {
+namespace kindred::commands {
 
 struct DocsPage {
   std::string path;  // Relative to docs/, for example "commands/strings.md".
@@ -13,4 +13,4 @@ struct DocsPage {
 // Generates docs/commands.md and one page per command family from the command table.
 std::vector<DocsPage> commands_pages();
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -4,7 +4,7 @@
 
 #include "protocol/resp/ascii.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -30,12 +30,13 @@ std::string unknown_command_error(std::span<const std::string_view> args) {
 
 std::string unknown_subcommand_error(const CommandSpec& container, std::string_view subcommand) {
   return "ERR unknown subcommand '" + quotable(subcommand, kQuotedBytes) + "'. Try " +
-         upper_case(container.name) + " HELP.";
+         resp::upper_case(container.name) + " HELP.";
 }
 
 std::string subcommand_arity_error(const CommandSpec& container, std::string_view subcommand) {
   return "ERR unknown subcommand or wrong number of arguments for '" +
-         quotable(subcommand, kQuotedBytes) + "'. Try " + upper_case(container.name) + " HELP.";
+         quotable(subcommand, kQuotedBytes) + "'. Try " + resp::upper_case(container.name) +
+         " HELP.";
 }
 
 std::string arity_error(const CommandSpec& spec) {
@@ -46,4 +47,4 @@ std::string invalid_expire_error(const CommandSpec& spec) {
   return "ERR invalid expire time in '" + std::string(spec.name) + "' command";
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

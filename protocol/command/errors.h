@@ -9,7 +9,7 @@
 // Error texts for ReplyWriter::error(). Those that Redis also has must match it exactly, because
 // clients parse them.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace error_text {
 
@@ -80,4 +80,4 @@ std::string arity_error(const CommandSpec& spec);
 // Returns an error such as "ERR invalid expire time in 'set' command".
 std::string invalid_expire_error(const CommandSpec& spec);
 
-}  // namespace kindred
+}  // namespace kindred::commands

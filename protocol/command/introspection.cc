@@ -1,6 +1,5 @@
 #include "protocol/command/introspection.h"
 
-#include <algorithm>
 #include <string>
 #include <vector>
 
@@ -8,10 +7,9 @@
 #include "protocol/command/errors.h"
 #include "protocol/command/key_access.h"
 #include "protocol/command/syntax.h"
-#include "protocol/resp/ascii.h"
 #include "protocol/resp/glob.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -27,7 +25,7 @@ std::vector<std::string_view> split_words(std::string_view text) {
 
 // Writes the names of the flags in `members` as a RESP set.
 template <typename Enum>
-void write_flag_names(BitSet<Enum> members, std::string_view prefix, ReplyWriter& writer) {
+void write_flag_names(BitSet<Enum> members, std::string_view prefix, resp::ReplyWriter& writer) {
   std::vector<std::string> names;
   for (size_t i = 0; i < static_cast<size_t>(Enum::kCount); ++i) {
     const auto value = static_cast<Enum>(i);
@@ -41,12 +39,12 @@ void write_flag_names(BitSet<Enum> members, std::string_view prefix, ReplyWriter
   }
 }
 
-void write_pair(std::string_view field, std::string_view value, ReplyWriter& writer) {
+void write_pair(std::string_view field, std::string_view value, resp::ReplyWriter& writer) {
   writer.bulk(field);
   writer.bulk(value);
 }
 
-void write_keyword_search(std::string_view keyword, int start, ReplyWriter& writer) {
+void write_keyword_search(std::string_view keyword, int start, resp::ReplyWriter& writer) {
   writer.bulk("begin_search");
   writer.map(2);
   write_pair("type", "keyword", writer);
@@ -57,7 +55,7 @@ void write_keyword_search(std::string_view keyword, int start, ReplyWriter& writ
   writer.integer(start);
 }
 
-void write_index_search(int index, ReplyWriter& writer) {
+void write_index_search(int index, resp::ReplyWriter& writer) {
   writer.bulk("begin_search");
   writer.map(2);
   write_pair("type", "index", writer);
@@ -69,7 +67,7 @@ void write_index_search(int index, ReplyWriter& writer) {
 
 // Writes a find_keys range. `last` is relative to the first key. A `limit` of 2 means that only
 // half of the arguments in the range are keys, and 0 means that all are.
-void write_key_range(int last, int stride, int limit, ReplyWriter& writer) {
+void write_key_range(int last, int stride, int limit, resp::ReplyWriter& writer) {
   writer.bulk("find_keys");
   writer.map(2);
   write_pair("type", "range", writer);
@@ -83,7 +81,7 @@ void write_key_range(int last, int stride, int limit, ReplyWriter& writer) {
   writer.integer(limit);
 }
 
-void write_key_spec(int first, int last, int stride, KeyFlags flags, ReplyWriter& writer) {
+void write_key_spec(int first, int last, int stride, KeyFlags flags, resp::ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
   write_flag_names(flags, "", writer);
@@ -92,7 +90,8 @@ void write_key_spec(int first, int last, int stride, KeyFlags flags, ReplyWriter
 }
 
 // Writes the key spec for a key that follows a keyword such as STORE.
-void write_named_key_spec(std::string_view word, const KeyPositions& keys, ReplyWriter& writer) {
+void write_named_key_spec(std::string_view word, const KeyPositions& keys,
+                          resp::ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
   write_flag_names(keys.rest, "", writer);
@@ -101,7 +100,7 @@ void write_named_key_spec(std::string_view word, const KeyPositions& keys, Reply
 }
 
 // Writes the key spec for keys that follow a numkeys argument.
-void write_counted_key_spec(const KeyPositions& keys, KeyFlags flags, ReplyWriter& writer) {
+void write_counted_key_spec(const KeyPositions& keys, KeyFlags flags, resp::ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
   write_flag_names(flags, "", writer);
@@ -120,7 +119,7 @@ void write_counted_key_spec(const KeyPositions& keys, KeyFlags flags, ReplyWrite
 }
 
 // Writes the key spec for the keys that follow STREAMS.
-void write_streams_key_spec(const KeyPositions& keys, ReplyWriter& writer) {
+void write_streams_key_spec(const KeyPositions& keys, resp::ReplyWriter& writer) {
   writer.map(3);
   writer.bulk("flags");
   write_flag_names(keys.flags, "", writer);
@@ -128,7 +127,7 @@ void write_streams_key_spec(const KeyPositions& keys, ReplyWriter& writer) {
   write_key_range(keys.last, keys.stride, 2, writer);
 }
 
-void write_key_specs(const KeyPositions& keys, ReplyWriter& writer) {
+void write_key_specs(const KeyPositions& keys, resp::ReplyWriter& writer) {
   if (keys.first == 0) {
     writer.set(0);
     return;
@@ -164,7 +163,7 @@ void write_key_specs(const KeyPositions& keys, ReplyWriter& writer) {
   write_key_spec(keys.first + keys.stride, keys.last, keys.stride, keys.rest, writer);
 }
 
-void write_info(const CommandSpec& spec, ReplyWriter& writer) {
+void write_info(const CommandSpec& spec, resp::ReplyWriter& writer) {
   writer.array(10);
   writer.bulk(spec.name);
   writer.integer(spec.arity);
@@ -187,9 +186,9 @@ void write_info(const CommandSpec& spec, ReplyWriter& writer) {
   }
 }
 
-void write_arguments(const std::vector<SyntaxArgument>& arguments, ReplyWriter& writer);
+void write_arguments(const std::vector<SyntaxArgument>& arguments, resp::ReplyWriter& writer);
 
-void write_argument(const SyntaxArgument& argument, ReplyWriter& writer) {
+void write_argument(const SyntaxArgument& argument, resp::ReplyWriter& writer) {
   const bool is_key = argument.type == SyntaxArgument::Type::kKey;
   const bool has_flags = argument.optional || argument.multiple;
   writer.map(2 + (is_key ? 1 : 0) + (argument.token.empty() ? 0 : 1) + (has_flags ? 1 : 0) +
@@ -219,14 +218,14 @@ void write_argument(const SyntaxArgument& argument, ReplyWriter& writer) {
   }
 }
 
-void write_arguments(const std::vector<SyntaxArgument>& arguments, ReplyWriter& writer) {
+void write_arguments(const std::vector<SyntaxArgument>& arguments, resp::ReplyWriter& writer) {
   writer.array(arguments.size());
   for (const SyntaxArgument& argument : arguments) {
     write_argument(argument, writer);
   }
 }
 
-void write_docs(const CommandSpec& spec, ReplyWriter& writer) {
+void write_docs(const CommandSpec& spec, resp::ReplyWriter& writer) {
   const bool deprecated = !spec.deprecated_since.empty();
   const std::vector<SyntaxArgument> arguments = parse_syntax(spec.syntax);
   writer.bulk(spec.name);
@@ -265,7 +264,7 @@ bool passes(const CommandSpec& spec, Filter filter, std::string_view value) {
     case Filter::kModule:
       return false;
     case Filter::kPattern:
-      return glob_match(value, spec.name, GlobCase::kInsensitive);
+      return resp::glob_match(value, spec.name, resp::GlobCase::kInsensitive);
     case Filter::kCategory:
       break;
   }
@@ -278,10 +277,10 @@ bool read_filter(std::span<const std::string_view> args, Filter& filter) {
     filter = Filter::kNone;
     return true;
   }
-  if (args.size() != 3 || !equals_ignoring_case(args[0], "FILTERBY")) {
+  if (args.size() != 3 || !resp::equals_ignoring_case(args[0], "FILTERBY")) {
     return false;
   }
-  const std::string kind = upper_case(args[1]);
+  const std::string kind = resp::upper_case(args[1]);
   filter = kind == "MODULE"    ? Filter::kModule
            : kind == "ACLCAT"  ? Filter::kCategory
            : kind == "PATTERN" ? Filter::kPattern
@@ -291,18 +290,18 @@ bool read_filter(std::span<const std::string_view> args, Filter& filter) {
 
 }  // namespace
 
-void write_command_table(ReplyWriter& writer) {
+void write_command_table(resp::ReplyWriter& writer) {
   writer.array(all_commands().size());
   for (const CommandSpec* spec : all_commands()) {
     write_info(*spec, writer);
   }
 }
 
-void write_command_count(ReplyWriter& writer) {
+void write_command_count(resp::ReplyWriter& writer) {
   writer.integer(static_cast<int64_t>(all_commands().size()));
 }
 
-void write_command_info(std::span<const std::string_view> names, ReplyWriter& writer) {
+void write_command_info(std::span<const std::string_view> names, resp::ReplyWriter& writer) {
   if (names.empty()) {
     write_command_table(writer);
     return;
@@ -318,7 +317,7 @@ void write_command_info(std::span<const std::string_view> names, ReplyWriter& wr
   }
 }
 
-void write_command_docs(std::span<const std::string_view> names, ReplyWriter& writer) {
+void write_command_docs(std::span<const std::string_view> names, resp::ReplyWriter& writer) {
   std::vector<const CommandSpec*> specs;
   for (const std::string_view name : names) {
     const CommandSpec* const spec = find_command_by_full_name(name);
@@ -335,7 +334,7 @@ void write_command_docs(std::span<const std::string_view> names, ReplyWriter& wr
   }
 }
 
-void write_command_list(std::span<const std::string_view> args, ReplyWriter& writer) {
+void write_command_list(std::span<const std::string_view> args, resp::ReplyWriter& writer) {
   Filter filter = Filter::kNone;
   if (!read_filter(args, filter)) {
     writer.error(error_text::kSyntax);
@@ -363,7 +362,7 @@ namespace {
 
 // Writes the array header for a request's keys and returns its command. If the keys cannot be
 // determined, writes an error and returns null.
-const CommandSpec* begin_keys(std::span<const std::string_view> args, ReplyWriter& writer) {
+const CommandSpec* begin_keys(std::span<const std::string_view> args, resp::ReplyWriter& writer) {
   const CommandSpec* const spec = find_requested(args);
   if (spec == nullptr) {
     writer.error(error_text::kInvalidCommand);
@@ -378,7 +377,7 @@ const CommandSpec* begin_keys(std::span<const std::string_view> args, ReplyWrite
     return nullptr;
   }
   if (const int count_at = spec->keys.count_at; count_at != 0) {
-    const auto numkeys = parse_int64(args[static_cast<size_t>(count_at)]);
+    const auto numkeys = resp::parse_int64(args[static_cast<size_t>(count_at)]);
     if (!numkeys || *numkeys < 1 || *numkeys > static_cast<int64_t>(args.size()) - count_at - 1) {
       writer.error("ERR Invalid arguments specified for command");
       return nullptr;
@@ -396,13 +395,14 @@ const CommandSpec* begin_keys(std::span<const std::string_view> args, ReplyWrite
 
 }  // namespace
 
-void write_command_getkeys(std::span<const std::string_view> args, ReplyWriter& writer) {
+void write_command_getkeys(std::span<const std::string_view> args, resp::ReplyWriter& writer) {
   if (const CommandSpec* const spec = begin_keys(args, writer)) {
     for_each_key(*spec, args, [&](size_t index) { writer.bulk(args[index]); });
   }
 }
 
-void write_command_getkeysandflags(std::span<const std::string_view> args, ReplyWriter& writer) {
+void write_command_getkeysandflags(std::span<const std::string_view> args,
+                                   resp::ReplyWriter& writer) {
   const CommandSpec* const spec = begin_keys(args, writer);
   if (spec == nullptr) {
     return;
@@ -416,12 +416,12 @@ void write_command_getkeysandflags(std::span<const std::string_view> args, Reply
   });
 }
 
-void write_help(const CommandSpec& container, ReplyWriter& writer) {
+void write_help(const CommandSpec& container, resp::ReplyWriter& writer) {
   writer.array(1 + 2 * container.subcommands.size());
-  writer.simple_string(upper_case(container.name) +
+  writer.simple_string(resp::upper_case(container.name) +
                        " <subcommand> [<arg> [value] [opt] ...]. Subcommands are:");
   for (const CommandSpec& subcommand : container.subcommands) {
-    std::string line = upper_case(short_name(subcommand));
+    std::string line = resp::upper_case(short_name(subcommand));
     if (!subcommand.syntax.empty()) {
       line += " " + std::string(subcommand.syntax);
     }
@@ -430,4 +430,4 @@ void write_help(const CommandSpec& container, ReplyWriter& writer) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

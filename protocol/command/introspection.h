@@ -16,40 +16,42 @@
 // Each function writes exactly one reply. `names` and `args` are the arguments after the subcommand
 // name. The caller must have checked the arity.
 
-namespace kindred {
+namespace kindred::commands {
 
 // Replies to COMMAND without arguments.
-void write_command_table(ReplyWriter& writer);
-void write_command_count(ReplyWriter& writer);
+void write_command_table(resp::ReplyWriter& writer);
+void write_command_count(resp::ReplyWriter& writer);
 // Replies to COMMAND INFO [name ...]. An empty list means all commands, and unknown names produce
 // null.
-void write_command_info(std::span<const std::string_view> names, ReplyWriter& writer);
+void write_command_info(std::span<const std::string_view> names, resp::ReplyWriter& writer);
 // Replies to COMMAND DOCS [name ...]. An empty list means all commands, and unknown names are
 // skipped.
-void write_command_docs(std::span<const std::string_view> names, ReplyWriter& writer);
+void write_command_docs(std::span<const std::string_view> names, resp::ReplyWriter& writer);
 // Replies to COMMAND LIST [FILTERBY <MODULE name | ACLCAT category | PATTERN pattern>].
-void write_command_list(std::span<const std::string_view> args, ReplyWriter& writer);
+void write_command_list(std::span<const std::string_view> args, resp::ReplyWriter& writer);
 // Replies to COMMAND GETKEYS command [arg ...].
-void write_command_getkeys(std::span<const std::string_view> args, ReplyWriter& writer);
+void write_command_getkeys(std::span<const std::string_view> args, resp::ReplyWriter& writer);
 
 // Replies to COMMAND GETKEYSANDFLAGS command [arg ...].
-void write_command_getkeysandflags(std::span<const std::string_view> args, ReplyWriter& writer);
+void write_command_getkeysandflags(std::span<const std::string_view> args,
+                                   resp::ReplyWriter& writer);
 
 // Replies to a command's HELP with the syntax and summary of each subcommand.
-void write_help(const CommandSpec& container, ReplyWriter& writer);
+void write_help(const CommandSpec& container, resp::ReplyWriter& writer);
 
 // Returns the index of the first key of XREAD or XREADGROUP, or args.size() if there is none.
 template <typename Args>
 size_t first_stream_key_index(const Args& args) {
   for (size_t i = 1; i < args.size(); ++i) {
-    if (equals_ignoring_case(args[i], "STREAMS")) {
+    if (resp::equals_ignoring_case(args[i], "STREAMS")) {
       return i + 1;
     }
-    if (equals_ignoring_case(args[i], "BLOCK") || equals_ignoring_case(args[i], "COUNT")) {
+    if (resp::equals_ignoring_case(args[i], "BLOCK") ||
+        resp::equals_ignoring_case(args[i], "COUNT")) {
       i += 1;
-    } else if (equals_ignoring_case(args[i], "GROUP")) {
+    } else if (resp::equals_ignoring_case(args[i], "GROUP")) {
       i += 2;
-    } else if (!equals_ignoring_case(args[i], "NOACK")) {
+    } else if (!resp::equals_ignoring_case(args[i], "NOACK")) {
       break;
     }
   }
@@ -62,7 +64,8 @@ template <typename Args>
 size_t index_of_stored_key(const KeyPositions& keys, const Args& args) {
   size_t found = 0;
   for (auto i = static_cast<size_t>(keys.store_from); i + 1 < args.size(); ++i) {
-    if (equals_ignoring_case(args[i], "STORE") || equals_ignoring_case(args[i], "STOREDIST")) {
+    if (resp::equals_ignoring_case(args[i], "STORE") ||
+        resp::equals_ignoring_case(args[i], "STOREDIST")) {
       found = ++i;
     }
   }
@@ -92,7 +95,7 @@ void for_each_key(const CommandSpec& spec, const Args& args, Visit visit) {
       visit(static_cast<size_t>(first));
       first = keys.count_at + 1;
     }
-    const auto numkeys = parse_int64(args[static_cast<size_t>(keys.count_at)]);
+    const auto numkeys = resp::parse_int64(args[static_cast<size_t>(keys.count_at)]);
     last = std::clamp<int64_t>(numkeys.value_or(0), 0, count) + first - 1;
   }
   for (int64_t i = first; i <= last && i < count; i += keys.stride) {
@@ -105,4 +108,4 @@ void for_each_key(const CommandSpec& spec, const Args& args, Visit visit) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

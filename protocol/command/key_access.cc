@@ -4,14 +4,15 @@
 
 #include "protocol/resp/ascii.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 bool has_word(std::span<const std::string_view> args, size_t from, std::string_view word) {
-  return args.size() > from &&
-         std::any_of(args.begin() + static_cast<std::ptrdiff_t>(from), args.end(),
-                     [word](std::string_view arg) { return equals_ignoring_case(arg, word); });
+  return args.size() > from && std::any_of(args.begin() + static_cast<std::ptrdiff_t>(from),
+                                           args.end(), [word](std::string_view arg) {
+                                             return resp::equals_ignoring_case(arg, word);
+                                           });
 }
 
 }  // namespace
@@ -30,11 +31,11 @@ KeyFlags key_flags_of(const CommandSpec& spec, std::span<const std::string_view>
 std::optional<AclCategory> find_category(std::string_view name) {
   for (size_t i = 0; i < static_cast<size_t>(AclCategory::kCount); ++i) {
     const auto category = static_cast<AclCategory>(i);
-    if (equals_ignoring_case(name, name_of(category))) {
+    if (resp::equals_ignoring_case(name, name_of(category))) {
       return category;
     }
   }
   return std::nullopt;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

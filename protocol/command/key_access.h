@@ -9,7 +9,7 @@
 
 // Determines which keys and channels a request accesses, for ACL checks.
 
-namespace kindred {
+namespace kindred::commands {
 
 // Returns the access flags of the first key. For SET and BITFIELD they depend on the arguments.
 KeyFlags key_flags_of(const CommandSpec& spec, std::span<const std::string_view> args);
@@ -48,4 +48,4 @@ void for_each_channel(const CommandSpec& spec, std::span<const std::string_view>
 // Finds an ACL category by its case-insensitive name, such as "keyspace".
 std::optional<AclCategory> find_category(std::string_view name);
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -1,6 +1,6 @@
 #include "protocol/command/keyspace_events.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -60,4 +60,4 @@ std::string event_classes_text(uint32_t classes) {
   return text;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -5,7 +5,7 @@
 
 #include "protocol/resp/ascii.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -16,8 +16,9 @@ constexpr std::string_view kMissingCommands[] = {"debug",      "failover", "lolw
 }  // namespace
 
 bool is_missing_command(std::string_view name) {
-  return std::any_of(std::begin(kMissingCommands), std::end(kMissingCommands),
-                     [name](std::string_view known) { return equals_ignoring_case(known, name); });
+  return std::any_of(
+      std::begin(kMissingCommands), std::end(kMissingCommands),
+      [name](std::string_view known) { return resp::equals_ignoring_case(known, name); });
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

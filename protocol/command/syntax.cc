@@ -12,7 +12,7 @@
 // "key [key ...]" is one repeatable argument. Any other bracket that ends in '...' is optional and
 // repeatable. The names that follow a token in the same sequence are that token's values.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -124,7 +124,7 @@ class SyntaxParser {
     }
     if (values.empty()) {
       SyntaxArgument pure;
-      pure.name = lower_case(token);
+      pure.name = resp::lower_case(token);
       pure.type = Type::kPureToken;
       pure.token = token;
       return pure;
@@ -226,4 +226,4 @@ bool is_valid_syntax(std::string_view syntax) {
   return parser.read_all();
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

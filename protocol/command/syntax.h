@@ -4,7 +4,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kindred {
+namespace kindred::commands {
 
 // One argument of a command, as COMMAND DOCS describes it.
 struct SyntaxArgument {
@@ -40,4 +40,4 @@ std::vector<SyntaxArgument> parse_syntax(std::string_view syntax);
 // Returns true if the entire syntax string can be parsed.
 bool is_valid_syntax(std::string_view syntax);
 
-}  // namespace kindred
+}  // namespace kindred::commands

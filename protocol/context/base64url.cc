@@ -3,7 +3,7 @@
 #include <array>
 #include <cstdint>
 
-namespace kindred {
+namespace kindred::context {
 
 namespace {
 
@@ -63,4 +63,4 @@ bool decode_base64url(std::string_view text, char* to) {
   return (bits & ((1U << bit_count) - 1)) == 0;
 }
 
-}  // namespace kindred
+}  // namespace kindred::context

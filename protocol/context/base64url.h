@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::context {
 
 /// Encodes bytes as URL-safe base64 without padding (RFC 4648, section 5). Thread-safe.
 [[nodiscard]] std::string encode_base64url(std::string_view bytes);
@@ -18,4 +18,4 @@ constexpr size_t base64url_decoded_size(size_t text_size) {
 /// for invalid characters, padding, an impossible length or non-zero trailing bits.
 [[nodiscard]] bool decode_base64url(std::string_view text, char* to);
 
-}  // namespace kindred
+}  // namespace kindred::context

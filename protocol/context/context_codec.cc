@@ -14,7 +14,7 @@
 #include "protocol/record/client_context.h"
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::context {
 
 namespace {
 
@@ -24,7 +24,8 @@ constexpr uint8_t kContextFormat = 1;
 constexpr size_t kTagBytes = 16;
 constexpr size_t kHeaderBytes = 2 + sizeof(KeyDigest);
 constexpr size_t kFieldBytesMin = 2;
-constexpr size_t kFieldBytesMax = 2 * kVarintBytesMax + kDotBytes * (kClientContextEntriesMax + 1);
+constexpr size_t kFieldBytesMax =
+    2 * record::kVarintBytesMax + record::kDotBytes * (kClientContextEntriesMax + 1);
 constexpr size_t kContextBytesMax = kHeaderBytes + kFieldBytesMax + kTagBytes;
 
 // Aborts the process if an OpenSSL call failed. That happens only if memory is exhausted or SHA-256
@@ -61,14 +62,14 @@ class ContextCodec::Crypto {
  public:
   using Tag = std::array<unsigned char, kTagBytes>;
 
-  Crypto(ClusterId cluster_id, std::span<const TagKey> tag_keys)
+  Crypto(membership::ClusterId cluster_id, std::span<const membership::TagKey> tag_keys)
       : cluster_id_(cluster_id),
         digest_(EVP_MD_fetch(nullptr, "SHA256", nullptr)),
         digest_context_(EVP_MD_CTX_new()) {
     require_sha256(digest_ != nullptr && digest_context_ != nullptr);
-    for (const TagKey& key : tag_keys) {
+    for (const membership::TagKey& key : tag_keys) {
       const auto* secret = reinterpret_cast<const char*>(key.secret.data());
-      signers_.push_back({key.id, Hmac({secret, key.secret.size()})});
+      signers_.push_back({key.id, hmac::Hmac({secret, key.secret.size()})});
     }
   }
 
@@ -83,8 +84,8 @@ class ContextCodec::Crypto {
       return false;
     }
     char cluster[sizeof cluster_id_];
-    store_le(cluster, cluster_id_);
-    const Hmac::Digest full_digest = signer->hmac.digest({{cluster, sizeof cluster}, bytes});
+    record::store_le(cluster, cluster_id_);
+    const hmac::Hmac::Digest full_digest = signer->hmac.digest({{cluster, sizeof cluster}, bytes});
     std::memcpy(tag->data(), full_digest.data(), kTagBytes);
     return true;
   }
@@ -104,10 +105,10 @@ class ContextCodec::Crypto {
  private:
   struct Signer {
     uint8_t key_id;
-    Hmac hmac;
+    hmac::Hmac hmac;
   };
 
-  ClusterId cluster_id_;
+  membership::ClusterId cluster_id_;
   struct Release {
     void operator()(EVP_MD* digest) const { EVP_MD_free(digest); }
     void operator()(EVP_MD_CTX* context) const { EVP_MD_CTX_free(context); }
@@ -120,7 +121,8 @@ class ContextCodec::Crypto {
   std::vector<Signer> signers_;
 };
 
-ContextCodec::ContextCodec(ClusterId cluster_id, std::span<const TagKey> tag_keys)
+ContextCodec::ContextCodec(membership::ClusterId cluster_id,
+                           std::span<const membership::TagKey> tag_keys)
     : crypto_(std::make_unique<Crypto>(cluster_id, tag_keys)) {}
 ContextCodec::~ContextCodec() = default;
 ContextCodec::ContextCodec(ContextCodec&&) noexcept = default;
@@ -139,7 +141,7 @@ std::string ContextCodec::encode(std::string_view key, const ClientContext& cont
   bytes[1] = static_cast<char>(crypto_->signing_key_id());
   const KeyDigest digest = crypto_->digest_key(key);
   std::memcpy(bytes + 2, digest.data(), digest.size());
-  char* end = store_client_context(bytes + kHeaderBytes, context);
+  char* end = record::store_client_context(bytes + kHeaderBytes, context);
   Crypto::Tag tag;
   require_sha256(
       crypto_->tag(crypto_->signing_key_id(), {bytes, static_cast<size_t>(end - bytes)}, &tag));
@@ -182,12 +184,12 @@ ContextStatus ContextCodec::describe(std::string_view text, ContextDescription* 
     return ContextStatus::kForged;
   }
   std::memcpy(description->key_digest.data(), bytes + 2, sizeof(KeyDigest));
-  ByteReader reader(tagged.substr(kHeaderBytes));
-  if (!load_client_context(reader, kClientContextEntriesMax, &description->context) ||
+  record::ByteReader reader(tagged.substr(kHeaderBytes));
+  if (!record::load_client_context(reader, kClientContextEntriesMax, &description->context) ||
       !reader.complete() || description->context.empty()) {
     return ContextStatus::kMalformed;
   }
   return ContextStatus::kOk;
 }
 
-}  // namespace kindred
+}  // namespace kindred::context

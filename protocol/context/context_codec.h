@@ -11,7 +11,7 @@
 #include "replication/causal/write.h"
 #include "replication/membership/cluster.h"
 
-namespace kindred {
+namespace kindred::context {
 
 enum class ContextStatus : uint8_t {
   kOk = 0,
@@ -41,7 +41,7 @@ class ContextCodec {
  public:
   /// The first of `tag_keys` signs new contexts, and all are accepted when verifying. Without any
   /// keys, only the empty context can be encoded or decoded.
-  ContextCodec(ClusterId cluster_id, std::span<const TagKey> tag_keys);
+  ContextCodec(membership::ClusterId cluster_id, std::span<const membership::TagKey> tag_keys);
   ~ContextCodec();
   ContextCodec(ContextCodec&&) noexcept;
   ContextCodec& operator=(ContextCodec&&) noexcept;
@@ -65,4 +65,4 @@ class ContextCodec {
   std::unique_ptr<Crypto> crypto_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::context

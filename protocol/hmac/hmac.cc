@@ -9,7 +9,7 @@
 #include <cstdio>
 #include <cstdlib>
 
-namespace kindred {
+namespace kindred::hmac {
 
 namespace {
 
@@ -72,4 +72,4 @@ void fill_random(char* to, size_t size) {
   require_hmac(RAND_bytes(reinterpret_cast<unsigned char*>(to), static_cast<int>(size)) == 1);
 }
 
-}  // namespace kindred
+}  // namespace kindred::hmac

@@ -8,7 +8,7 @@
 
 struct evp_mac_ctx_st;
 
-namespace kindred {
+namespace kindred::hmac {
 
 /// Computes HMAC-SHA-256 with a fixed key. Aborts the process if OpenSSL fails. Not thread-safe.
 class Hmac {
@@ -41,4 +41,4 @@ inline std::string_view as_bytes(const Hmac::Digest& digest) {
 /// Fills `to` with cryptographically secure random bytes.
 void fill_random(char* to, size_t size);
 
-}  // namespace kindred
+}  // namespace kindred::hmac

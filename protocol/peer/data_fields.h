@@ -8,7 +8,7 @@
 #include "replication/entropy/tree.h"
 #include "replication/ring/slot.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 // The fields of each Message in the order of their encoding. The same description is used to
 // measure, write and read a message. `io` provides these calls:
@@ -144,7 +144,7 @@ void data_fields(auto& io, MaybeConst<TreeFetch> auto& message) {
   io.partition(message.partition);
   io.fixed(message.flush_stamp, message.level);
   io.tree_nodes(message.nodes);
-  io.check(message.level <= MerkleTree::kLevelMax &&
+  io.check(message.level <= entropy::MerkleTree::kLevelMax &&
            (message.nodes.empty() || message.nodes.back() < uint64_t{1} << message.level));
 }
 
@@ -155,7 +155,7 @@ void data_fields(auto& io, MaybeConst<TreeReply> auto& message) {
   io.varint(message.keys);
   io.list(message.hashes, {.count_max = kTreeNodesMax, .element_bytes_min = 8},
           [&io](auto& hash) { io.fixed(hash); });
-  io.check(message.leaf_level <= MerkleTree::kLevelMax);
+  io.check(message.leaf_level <= entropy::MerkleTree::kLevelMax);
 }
 
 void data_fields(auto& io, MaybeConst<KeyDigestsFetch> auto& message) {
@@ -246,4 +246,4 @@ void data_fields(auto& io, MaybeConst<DifferenceReply> auto& message) {
   io.payload(message.record);
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

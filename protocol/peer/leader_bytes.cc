@@ -13,16 +13,16 @@
 #include "protocol/record/key.h"
 #include "protocol/record/large_records.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 namespace {
 
 /// An output for BodyWriter that writes nothing and only computes an upper bound on the encoded
 /// size.
 struct SizeBound {
-  void varint(uint64_t /*number*/) { bytes += kVarintBytesMax; }
+  void varint(uint64_t /*number*/) { bytes += record::kVarintBytesMax; }
   void wide(uint64_t number) { bytes += sizeof(number); }
-  void sized(std::string_view text) { bytes += kVarintBytesMax + text.size(); }
+  void sized(std::string_view text) { bytes += record::kVarintBytesMax + text.size(); }
   void add(const OwnedOperation& owned) { bytes += operation_bytes_max(owned.operation); }
   void add(const Outcome& outcome) { bytes += outcome_bytes_max(outcome); }
 
@@ -32,8 +32,8 @@ struct SizeBound {
 /// An output for BodyWriter that writes into a buffer, which must have the size computed by
 /// SizeBound.
 struct BufferOutput {
-  void varint(uint64_t number) { at = store_varint(at, number); }
-  void wide(uint64_t number) { at = store_le(at, number); }
+  void varint(uint64_t number) { at = record::store_varint(at, number); }
+  void wide(uint64_t number) { at = record::store_le(at, number); }
   void sized(std::string_view text) { at = store_sized_payload(at, text); }
   void add(const OwnedOperation& owned) { at = store_operation(at, owned.operation); }
   void add(const Outcome& outcome) { at = store_outcome(at, outcome); }
@@ -92,7 +92,7 @@ class BodyReader {
   template <typename T>
   using Of = T;
 
-  BodyReader(ByteReader& bytes, const KeyPartitions& partitions, uint16_t partition)
+  BodyReader(record::ByteReader& bytes, const KeyPartitions& partitions, uint16_t partition)
       : bytes_(bytes), partitions_(partitions), slots_(partitions.slots_of(partition)) {}
 
   template <size_t kIndex = 0>
@@ -137,7 +137,7 @@ class BodyReader {
   }
   void read(Value& value) { value = Value::copied(bytes_.sized()); }
   void read(KeyHolder& holder) {
-    const KeyRef key = make_key(bytes_.sized(), partitions_);
+    const KeyRef key = record::make_key(bytes_.sized(), partitions_);
     expect(is_in_partition(key));
     holder.assign(key);
   }
@@ -157,7 +157,7 @@ class BodyReader {
     if (bytes_.boolean()) {
       auto outcome = std::make_shared<Outcome>();
       expect(load_outcome(bytes_, outcome.get()) && outcome->replicas.empty());
-      share_strings(&outcome->state);
+      record::share_strings(&outcome->state);
       outcome->state.own();
       outcome->value.own();
       result = std::move(outcome);
@@ -184,7 +184,7 @@ class BodyReader {
     log_fields::fields(*this, value);
   }
 
-  ByteReader& bytes_;
+  record::ByteReader& bytes_;
   const KeyPartitions& partitions_;
   const SlotRange slots_;
 };
@@ -199,10 +199,10 @@ char* store_leader_body(char* to, const LeaderMessageBody& body) {
   return BodyWriter(BufferOutput{to}).write_body(body).at;
 }
 
-bool load_leader_body(ByteReader& bytes, const KeyPartitions& partitions, uint16_t partition,
-                      LeaderMessageBody* body) {
+bool load_leader_body(record::ByteReader& bytes, const KeyPartitions& partitions,
+                      uint16_t partition, LeaderMessageBody* body) {
   BodyReader(bytes, partitions, partition).read_body(bytes.varint(), body);
   return bytes.complete();
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

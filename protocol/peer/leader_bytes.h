@@ -9,7 +9,7 @@
 
 // The encoding of a LeaderMessageBody: its index in the variant, then the fields that
 // leader_fields.h lists.
-namespace kindred {
+namespace kindred::peer {
 
 /// Returns an upper bound on the number of bytes that store_leader_body() writes.
 [[nodiscard]] size_t leader_body_bytes_max(const LeaderMessageBody& body);
@@ -18,7 +18,7 @@ char* store_leader_body(char* to, const LeaderMessageBody& body);
 /// Decodes the rest of `bytes` into `body`. Returns false if the input is malformed or contains a
 /// key outside the hash slots of `partition`. The body stays valid after the input is released:
 /// small values are copied, and large ones keep a reference to the buffer in which they arrived.
-[[nodiscard]] bool load_leader_body(ByteReader& bytes, const KeyPartitions& partitions,
+[[nodiscard]] bool load_leader_body(record::ByteReader& bytes, const KeyPartitions& partitions,
                                     uint16_t partition, LeaderMessageBody* body);
 
-}  // namespace kindred
+}  // namespace kindred::peer

@@ -9,7 +9,7 @@
 #include "protocol/record/zero_copy_scope.h"
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 namespace {
 
@@ -23,18 +23,18 @@ struct MessageSizer {
   void choice(auto /*value*/, auto /*last*/) {}
   void flags(auto... /*flags*/) {}
   void partition(uint16_t /*partition*/) {}
-  void sized(std::string_view text) { bytes += kVarintBytesMax + text.size(); }
+  void sized(std::string_view text) { bytes += record::kVarintBytesMax + text.size(); }
   void key(const KeyRef& ref, NodeId /*hint_for*/ = 0) { sized(ref.key); }
   void rest(std::string_view text) { bytes += text.size(); }
   void rest(const KeyRef& ref) { rest(ref.key); }
   void payload(std::string_view text) { rest(text); }
   void sized_payload(std::string_view text) { sized(text); }
   void list(auto elements, ListShape shape, const auto& visit) {
-    bytes += kVarintBytesMax + elements.size() * shape.element_bytes_min;
+    bytes += record::kVarintBytesMax + elements.size() * shape.element_bytes_min;
     std::ranges::for_each(elements, visit);
   }
   void tree_nodes(std::span<const uint32_t> nodes) {
-    bytes += kVarintBytesMax * (nodes.size() + 1);
+    bytes += record::kVarintBytesMax * (nodes.size() + 1);
   }
   void field(const Rounds& /*rounds*/) {}
   void field(const Dot& /*dot*/) {}
@@ -58,8 +58,8 @@ struct MessageSizer {
 
 /// Encodes a message into a buffer of the size that MessageSizer computed. See data_fields.h.
 struct MessageEncoder {
-  void fixed(auto... numbers) { ((to = store_le(to, numbers)), ...); }
-  void varint(auto... numbers) { ((to = store_varint(to, numbers)), ...); }
+  void fixed(auto... numbers) { ((to = record::store_le(to, numbers)), ...); }
+  void varint(auto... numbers) { ((to = record::store_varint(to, numbers)), ...); }
   void choice(auto value, auto /*last*/) { to = store_enum(to, value); }
   void flags(auto... values) {
     unsigned bits = 0;
@@ -70,9 +70,9 @@ struct MessageEncoder {
   void partition(uint16_t index) { fixed(index); }
   void sized(std::string_view text) { to = store_sized(to, text); }
   void key(const KeyRef& ref, NodeId /*hint_for*/ = 0) { sized(ref.key); }
-  void rest(std::string_view text) { to = store_bytes(to, text); }
+  void rest(std::string_view text) { to = record::store_bytes(to, text); }
   void rest(const KeyRef& ref) { rest(ref.key); }
-  void payload(std::string_view text) { to = store_payload(to, text); }
+  void payload(std::string_view text) { to = record::store_payload(to, text); }
   void sized_payload(std::string_view text) { to = store_sized_payload(to, text); }
   void list(auto elements, ListShape /*shape*/, const auto& visit) {
     varint(elements.size());
@@ -94,7 +94,7 @@ struct MessageEncoder {
                    "The clean round is never behind the committed round.");
     varint(rounds.committed, rounds.clean - rounds.committed);
   }
-  void field(const Dot& dot) { to = store_dot(to, dot); }
+  void field(const Dot& dot) { to = record::store_dot(to, dot); }
   void field(const Operation* operation) { to = store_operation(to, *operation); }
   void field(const Outcome* outcome) { to = store_outcome(to, *outcome); }
   void leader_body(const LeaderMessageBody* body, uint16_t /*partition*/) {
@@ -118,8 +118,8 @@ char* store_message(char* to, const Message& message) {
   char* const body = to + kMessageHeaderBytes;
   MessageEncoder encoder{body};
   std::visit([&encoder](const auto& typed) { data_fields(encoder, typed); }, message);
-  store_le(store_enum(to, kMessageKinds[message.index()]),
-           static_cast<uint32_t>(encoder.to - body));
+  record::store_le(store_enum(to, kMessageKinds[message.index()]),
+                   static_cast<uint32_t>(encoder.to - body));
   return encoder.to;
 }
 
@@ -148,4 +148,4 @@ bool can_be_sent(const Message& message) {
   return true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

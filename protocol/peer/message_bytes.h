@@ -5,7 +5,7 @@
 
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 /// The type of a message in a data frame. Each message is encoded as its kind (1 byte), body length
 /// (4 bytes) and body.
@@ -67,4 +67,4 @@ inline constexpr uint8_t kAll = 7;
 /// or a `ForwardReply` with status kDone has no outcome.
 char* store_message(char* to, const Message& message);
 
-}  // namespace kindred
+}  // namespace kindred::peer

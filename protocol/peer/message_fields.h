@@ -6,22 +6,22 @@
 
 // Codecs for fields that many peer messages share. Malformed input marks the ByteReader as failed.
 
-namespace kindred {
+namespace kindred::peer {
 
 template <typename Enum>
 char* store_enum(char* to, Enum value) {
-  return store_le(to, static_cast<uint8_t>(value));
+  return record::store_le(to, static_cast<uint8_t>(value));
 }
 
 inline char* store_sized(char* to, std::string_view bytes) {
-  return store_bytes(store_varint(to, bytes.size()), bytes);
+  return record::store_bytes(record::store_varint(to, bytes.size()), bytes);
 }
 
 inline char* store_sized_payload(char* to, std::string_view bytes) {
-  return store_payload(store_varint(to, bytes.size()), bytes);
+  return record::store_payload(record::store_varint(to, bytes.size()), bytes);
 }
 
-inline uint8_t read_flag_byte(ByteReader& reader, uint8_t all) {
+inline uint8_t read_flag_byte(record::ByteReader& reader, uint8_t all) {
   const uint8_t flags = reader.u8();
   if ((flags & ~all) != 0) {
     reader.fail();
@@ -32,7 +32,7 @@ inline uint8_t read_flag_byte(ByteReader& reader, uint8_t all) {
 // Reads a one-byte enum value. A value outside [first, last] marks the reader as failed and returns
 // `first`, so callers never see an invalid enumerator.
 template <typename Enum>
-Enum read_enum(ByteReader& reader, Enum first, Enum last) {
+Enum read_enum(record::ByteReader& reader, Enum first, Enum last) {
   const uint8_t value = reader.u8();
   if (value < static_cast<uint8_t>(first) || value > static_cast<uint8_t>(last)) {
     reader.fail();
@@ -41,4 +41,4 @@ Enum read_enum(ByteReader& reader, Enum first, Enum last) {
   return static_cast<Enum>(value);
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

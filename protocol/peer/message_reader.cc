@@ -11,7 +11,7 @@
 #include "protocol/record/client_context.h"
 #include "protocol/record/key.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 namespace {
 
@@ -42,11 +42,11 @@ struct MessageDecoder {
   }
   void sized(std::string_view& text) { text = reader.sized(); }
   void key(KeyRef& ref, NodeId hint_for = 0) {
-    ref = make_key(reader.sized(), partitions);
+    ref = record::make_key(reader.sized(), partitions);
     ref.hint_for = hint_for;
   }
   void rest(std::string_view& text) { text = reader.rest(); }
-  void rest(KeyRef& ref) { ref = make_key(reader.rest(), partitions); }
+  void rest(KeyRef& ref) { ref = record::make_key(reader.rest(), partitions); }
   void payload(std::string_view& text) { rest(text); }
   void sized_payload(std::string_view& text) { sized(text); }
   template <typename T>
@@ -73,7 +73,7 @@ struct MessageDecoder {
     rounds.clean = rounds.committed + reader.varint();
     check(rounds.clean >= rounds.committed);
   }
-  void field(Dot& dot) { dot = load_dot(reader); }
+  void field(Dot& dot) { dot = record::load_dot(reader); }
   void field(const Operation*& operation) {
     operation = &storage.operation;
     check(load_operation(reader, partitions, &storage.operation));
@@ -98,7 +98,7 @@ struct MessageDecoder {
     check(partitions.first_layer(ref.partition) == index % partitions.slot_partitions());
   }
 
-  ByteReader reader;
+  record::ByteReader reader;
   const KeyPartitions& partitions;
   MessageStorage& storage;
 };
@@ -106,7 +106,7 @@ struct MessageDecoder {
 }  // namespace
 
 void MessageReader::start(const Frame& frame) {
-  payload_ = ByteReader(frame.payload);
+  payload_ = record::ByteReader(frame.payload);
   messages_left_ = frame.header.message_count;
   failed_ = false;
   auto& entries = std::get<std::vector<RangeEntry>>(storage_.lists);
@@ -142,11 +142,11 @@ bool MessageReader::read_body(uint8_t kind, std::string_view bytes) {
   if (found == std::end(kMessageKinds)) {
     return false;
   }
-  MessageDecoder decoder{ByteReader(bytes), partitions_, storage_};
+  MessageDecoder decoder{record::ByteReader(bytes), partitions_, storage_};
   boost::mp11::mp_with_index<std::variant_size_v<Message>>(
       static_cast<size_t>(found - kMessageKinds),
       [&](auto index) { data_fields(decoder, message_.emplace<decltype(index)::value>()); });
   return decoder.reader.complete();
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

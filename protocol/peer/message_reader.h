@@ -10,7 +10,7 @@
 #include "replication/keyspace/key_partitions.h"
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 /// The objects and lists that a decoded Message points to.
 struct MessageStorage {
@@ -53,7 +53,7 @@ class MessageReader {
   bool read_body(uint8_t kind, std::string_view bytes);
 
   KeyPartitions partitions_;
-  ByteReader payload_{{}};
+  record::ByteReader payload_{{}};
   uint32_t messages_left_ = 0;
   bool failed_ = false;
 
@@ -61,4 +61,4 @@ class MessageReader {
   MessageStorage storage_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::peer

@@ -6,7 +6,7 @@
 #include "protocol/record/key.h"
 #include "protocol/record/state_bytes.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 namespace {
 
@@ -23,29 +23,30 @@ constexpr size_t kNoLimit = SIZE_MAX;
 // Writes a key's state with a four-byte length prefix, which is filled in afterwards.
 char* store_sized_state(char* to, const State& state) {
   char* const begin = to + sizeof(uint32_t);
-  char* const end = state.never_written() ? begin : store_state(begin, state);
-  store_le(to, static_cast<uint32_t>(end - begin));
+  char* const end = state.never_written() ? begin : record::store_state(begin, state);
+  record::store_le(to, static_cast<uint32_t>(end - begin));
   return end;
 }
 
 char* store_report(char* to, const ReplicaReport& report) {
-  to = store_le(to, report.node);
-  to = store_le(to, static_cast<uint8_t>((report.up ? report_flag::kUp : 0) |
-                                         (report.answered ? report_flag::kAnswered : 0) |
-                                         (report.is_bootstrapped ? report_flag::kWhole : 0)));
+  to = record::store_le(to, report.node);
+  to = record::store_le(to,
+                        static_cast<uint8_t>((report.up ? report_flag::kUp : 0) |
+                                             (report.answered ? report_flag::kAnswered : 0) |
+                                             (report.is_bootstrapped ? report_flag::kWhole : 0)));
   return store_sized_state(to, report.state);
 }
 
-bool read_sized_state(ByteReader& reader, State* state) {
+bool read_sized_state(record::ByteReader& reader, State* state) {
   const std::string_view bytes = reader.raw(reader.u32());
   if (bytes.empty()) {
     *state = State{};
     return reader.ok();
   }
-  return load_state(bytes, state);
+  return record::load_state(bytes, state);
 }
 
-bool read_report(ByteReader& reader, ReplicaReport* report) {
+bool read_report(record::ByteReader& reader, ReplicaReport* report) {
   report->node = reader.u64();
   const uint8_t flags = read_flag_byte(reader, report_flag::kAll);
   report->up = (flags & report_flag::kUp) != 0;
@@ -57,28 +58,29 @@ bool read_report(ByteReader& reader, ReplicaReport* report) {
 }  // namespace
 
 size_t operation_bytes_max(const Operation& operation) {
-  return kScalarBytesMax + client_context_bytes_max(operation.context) + operation.key.key.size() +
-         operation.value.size();
+  return kScalarBytesMax + record::client_context_bytes_max(operation.context) +
+         operation.key.key.size() + operation.value.size();
 }
 
 char* store_operation(char* to, const Operation& operation) {
   to = store_enum(to, operation.kind);
   to = store_enum(to, operation.modification);
-  to = store_le(to, operation.flags);
-  to = store_le(to, operation.quorum.r);
-  to = store_le(to, operation.quorum.w);
-  to = store_le(to, operation.quorum.dw);
-  to = store_le(to, operation.quorum.pr);
-  to = store_le(to, operation.quorum.pw);
-  to = store_le(to, operation.quorum.timeout_ms);
-  to = store_le(to, operation.expire_at_ms);
-  to = store_le(to, operation.integer);
-  to = store_client_context(to, operation.context);
+  to = record::store_le(to, operation.flags);
+  to = record::store_le(to, operation.quorum.r);
+  to = record::store_le(to, operation.quorum.w);
+  to = record::store_le(to, operation.quorum.dw);
+  to = record::store_le(to, operation.quorum.pr);
+  to = record::store_le(to, operation.quorum.pw);
+  to = record::store_le(to, operation.quorum.timeout_ms);
+  to = record::store_le(to, operation.expire_at_ms);
+  to = record::store_le(to, operation.integer);
+  to = record::store_client_context(to, operation.context);
   to = store_sized(to, operation.key.key);
-  return store_payload(to, operation.value.bytes());
+  return record::store_payload(to, operation.value.bytes());
 }
 
-bool load_operation(ByteReader& body, const KeyPartitions& partitions, Operation* operation) {
+bool load_operation(record::ByteReader& body, const KeyPartitions& partitions,
+                    Operation* operation) {
   operation->kind = read_enum(body, OpKind::kRead, OpKind::kWaitForReplicas);
   operation->modification = read_enum(body, Modification::kNone, Modification::kMigrate);
   operation->flags = body.u16();
@@ -90,47 +92,48 @@ bool load_operation(ByteReader& body, const KeyPartitions& partitions, Operation
   operation->quorum.timeout_ms = body.u32();
   operation->expire_at_ms = body.u64();
   operation->integer = static_cast<int64_t>(body.u64());
-  if (!load_client_context(body, kNoLimit, &operation->context)) {
+  if (!record::load_client_context(body, kNoLimit, &operation->context)) {
     return false;
   }
-  operation->key = make_key(body.sized(), partitions);
+  operation->key = record::make_key(body.sized(), partitions);
   operation->value = Value::borrowed(body.rest());
   return body.complete();
 }
 
 size_t outcome_bytes_max(const Outcome& outcome) {
-  size_t size = client_context_bytes_max(outcome.context) + state_bytes_max(outcome.state) +
-                kScalarBytesMax + outcome.value.size();
+  size_t size = record::client_context_bytes_max(outcome.context) +
+                record::state_bytes_max(outcome.state) + kScalarBytesMax + outcome.value.size();
   for (const ReplicaReport& report : outcome.replicas) {
-    size += kReportBytes + state_bytes_max(report.state);
+    size += kReportBytes + record::state_bytes_max(report.state);
   }
   return size;
 }
 
 char* store_outcome(char* to, const Outcome& outcome) {
   to = store_enum(to, outcome.code);
-  to = store_le(to, outcome.needed);
-  to = store_le(to, outcome.seen);
+  to = record::store_le(to, outcome.needed);
+  to = record::store_le(to, outcome.seen);
   to = store_enum(to, outcome.unmet);
-  to = store_le(to, static_cast<uint8_t>((outcome.strict ? outcome_flag::kStrict : 0) |
-                                         (outcome.has_value ? outcome_flag::kHasValue : 0) |
-                                         (outcome.applied ? outcome_flag::kApplied : 0) |
-                                         (outcome.is_answered ? outcome_flag::kAnswered : 0) |
-                                         outcome.effects << effect::kShift));
-  to = store_le(to, outcome.integer);
-  to = store_dot(to, outcome.dot);
-  to = store_le(to, outcome.epoch);
-  to = store_client_context(to, outcome.context);
+  to = record::store_le(to,
+                        static_cast<uint8_t>((outcome.strict ? outcome_flag::kStrict : 0) |
+                                             (outcome.has_value ? outcome_flag::kHasValue : 0) |
+                                             (outcome.applied ? outcome_flag::kApplied : 0) |
+                                             (outcome.is_answered ? outcome_flag::kAnswered : 0) |
+                                             outcome.effects << effect::kShift));
+  to = record::store_le(to, outcome.integer);
+  to = record::store_dot(to, outcome.dot);
+  to = record::store_le(to, outcome.epoch);
+  to = record::store_client_context(to, outcome.context);
   to = store_sized_payload(to, outcome.value.bytes());
   to = store_sized_state(to, outcome.state);
-  to = store_varint(to, outcome.replicas.size());
+  to = record::store_varint(to, outcome.replicas.size());
   for (const ReplicaReport& report : outcome.replicas) {
     to = store_report(to, report);
   }
   return to;
 }
 
-bool load_outcome(ByteReader& body, Outcome* outcome) {
+bool load_outcome(record::ByteReader& body, Outcome* outcome) {
   outcome->code = read_enum(body, OutcomeCode::kOk, OutcomeCode::kLocksLost);
   outcome->needed = body.u8();
   outcome->seen = body.u8();
@@ -142,10 +145,10 @@ bool load_outcome(ByteReader& body, Outcome* outcome) {
   outcome->applied = (flags & outcome_flag::kApplied) != 0;
   outcome->is_answered = (flags & outcome_flag::kAnswered) != 0;
   outcome->integer = static_cast<int64_t>(body.u64());
-  outcome->dot = load_dot(body);
+  outcome->dot = record::load_dot(body);
   outcome->epoch = body.u64();
   outcome->replicas.clear();
-  if (!load_client_context(body, kNoLimit, &outcome->context)) {
+  if (!record::load_client_context(body, kNoLimit, &outcome->context)) {
     return false;
   }
   outcome->value = Value::borrowed(body.sized());
@@ -161,4 +164,4 @@ bool load_outcome(ByteReader& body, Outcome* outcome) {
   return body.ok() && outcome->code != OutcomeCode::kKeyMigrating;
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

@@ -16,7 +16,8 @@ struct Contents {
   uint8_t type = kTypeString;
   std::string_view string;  // A string that was stored verbatim. It points into the payload.
   std::string unpacked;     // A string that was compressed or encoded as an integer.
-  ItemWriter items;  // A collection's items, in the format of `StringQuery::What::kContents`.
+  types::ItemWriter
+      items;  // A collection's items, in the format of `StringQuery::What::kContents`.
 };
 
 /// Limits the decoded size of a payload, because a small payload can expand enormously.

@@ -41,7 +41,7 @@ constexpr Tables kTables = make_tables();
 
 uint64_t crc64(uint64_t crc, std::string_view bytes) {
   for (; bytes.size() >= kStride; bytes.remove_prefix(kStride)) {
-    crc ^= load_le<uint64_t>(bytes.data());
+    crc ^= record::load_le<uint64_t>(bytes.data());
     uint64_t next = 0;
     for (size_t i = 0; i < kStride; ++i) {
       next ^= kTables[kStride - 1 - i][(crc >> (8 * i)) & 0xff];

@@ -65,7 +65,7 @@ uint64_t FieldReader::count() {
 }
 
 std::string_view FieldReader::string() {
-  ByteReader ahead = reader_;
+  record::ByteReader ahead = reader_;
   const LengthHead head(ahead.u8());
   if (head.form != LengthHead::Form::kEncoded || !ahead.ok()) {
     return reader_.raw(length());

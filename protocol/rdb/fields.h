@@ -52,13 +52,13 @@ class FieldReader {
   /// Moves out the last string, if it was decompressed or converted from an integer. Invalidates
   /// its view.
   std::string take_string() { return std::move(buffer_); }
-  ByteReader& bytes() { return reader_; }
+  record::ByteReader& bytes() { return reader_; }
 
  private:
   std::string_view encoded_string(StringEncoding encoding);
   std::string_view unpack();
 
-  ByteReader reader_;
+  record::ByteReader reader_;
   uint64_t unpacked_left_;
   std::string buffer_;  // The buffer for decompressed strings and formatted integers.
   DecodeError defect_ = DecodeError::kNone;
@@ -74,10 +74,10 @@ class FieldWriter {
     length(bytes.size());
     bytes_.raw(bytes);
   }
-  ByteWriter& bytes() { return bytes_; }
+  record::ByteWriter& bytes() { return bytes_; }
 
  private:
-  ByteWriter bytes_;
+  record::ByteWriter bytes_;
 };
 
 }  // namespace kindred::rdb

@@ -253,7 +253,7 @@ void FileReader::skip_producers() {
 }
 
 void FileReader::skip_group(ValueType type) {
-  constexpr size_t kIdBytes = sizeof(StreamId);
+  constexpr size_t kIdBytes = sizeof(types::StreamId);
   constexpr size_t kTimeBytes = sizeof(uint64_t);
   skip_string();
   const int metadata_fields = type == ValueType::kStream1 ? 2 : 3;

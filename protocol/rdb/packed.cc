@@ -53,7 +53,7 @@ std::string_view PackedReader::text_of(int64_t number) {
 int64_t PackedReader::integer(size_t bytes) {
   const std::string_view raw = reader_.raw(bytes);
   uint64_t value = 0;
-  store_bytes(reinterpret_cast<char*>(&value), raw);
+  record::store_bytes(reinterpret_cast<char*>(&value), raw);
   const auto unused = static_cast<unsigned>(8 * (sizeof value - bytes));
   return static_cast<int64_t>(value << unused) >> unused;
 }
@@ -150,7 +150,7 @@ std::optional<std::string_view> ListpackReader::next() {
 std::optional<int64_t> ListpackReader::next_integer() {
   const auto item = next();
   int64_t number = 0;
-  if (!item || !parse_integer(*item, &number)) {
+  if (!item || !types::parse_integer(*item, &number)) {
     reader_.fail();
     return std::nullopt;
   }
@@ -213,7 +213,7 @@ void ListpackWriter::end_item(size_t item_bytes) {
 
 void ListpackWriter::add(std::string_view text) {
   const size_t before = bytes_.size();
-  ByteWriter writer(&bytes_);
+  record::ByteWriter writer(&bytes_);
   if (text.size() < 1 << 6) {
     writer.u8(static_cast<uint8_t>(0x80 | text.size()));
   } else if (text.size() < 1 << 12) {

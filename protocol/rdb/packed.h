@@ -38,7 +38,7 @@ class PackedReader {
     return std::nullopt;
   }
 
-  ByteReader reader_;
+  record::ByteReader reader_;
 
  private:
   std::array<char, 24> digits_{};

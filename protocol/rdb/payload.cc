@@ -14,14 +14,14 @@ std::string encode_payload(uint8_t type, std::string_view contents) {
   payload.reserve(contents.size() + 32);
   const std::optional<uint16_t> version = write_value(type, contents, &payload);
   if (!version) {
-    return encode_native_dump(type, contents);
+    return record::encode_native_dump(type, contents);
   }
   end_payload(*version, &payload);
   return payload;
 }
 
 void end_payload(uint16_t version, std::string* payload) {
-  ByteWriter writer(payload);
+  record::ByteWriter writer(payload);
   writer.u16(version);
   writer.u64(crc64(0, *payload));
 }
@@ -31,11 +31,11 @@ bool has_valid_footer(std::string_view payload) {
     return false;
   }
   const std::string_view summed = payload.substr(0, payload.size() - sizeof(uint64_t));
-  return load_le<uint64_t>(summed.data() + summed.size()) == crc64(0, summed);
+  return record::load_le<uint64_t>(summed.data() + summed.size()) == crc64(0, summed);
 }
 
 uint16_t version_of(std::string_view payload) {
-  return load_le<uint16_t>(payload.data() + payload.size() - kFooterBytes);
+  return record::load_le<uint16_t>(payload.data() + payload.size() - kFooterBytes);
 }
 
 bool is_payload(std::string_view bytes) {

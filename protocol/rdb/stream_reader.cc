@@ -29,14 +29,14 @@ class StreamDecoder {
       skip_producers();
     }
   }
-  ItemWriter items() const { return change_.items(); }
+  types::ItemWriter items() const { return change_.items(); }
 
  private:
   /// A group's pending entries whose consumer has not been read yet.
-  using Pending = std::map<StreamId, PendingEntry>;
+  using Pending = std::map<types::StreamId, types::PendingEntry>;
 
   /// Decodes a 16-byte big-endian stream id.
-  StreamId id_of(std::string_view bytes) {
+  types::StreamId id_of(std::string_view bytes) {
     const auto number = [bytes](size_t from) {
       uint64_t value = 0;
       for (const char byte : bytes.substr(from, sizeof value)) {
@@ -44,14 +44,14 @@ class StreamDecoder {
       }
       return value;
     };
-    if (bytes.size() != sizeof(StreamId)) {
+    if (bytes.size() != sizeof(types::StreamId)) {
       fields_.fail(DecodeError::kMalformed);
       return {};
     }
     return {number(0), number(sizeof(uint64_t))};
   }
-  StreamId raw_id() { return id_of(fields_.bytes().raw(sizeof(StreamId))); }
-  StreamId id() {
+  types::StreamId raw_id() { return id_of(fields_.bytes().raw(sizeof(types::StreamId))); }
+  types::StreamId id() {
     const uint64_t ms = fields_.length();
     return {ms, fields_.length()};
   }
@@ -59,12 +59,12 @@ class StreamDecoder {
   /// Reads one listpack of entries. It starts with the entry counts and the field names of its
   /// first entry.
   void read_node() {
-    const StreamId first = id_of(fields_.string());
+    const types::StreamId first = id_of(fields_.string());
     ListpackReader items(fields_.string());
     const auto entries = items.next_integer();
     const auto deleted = items.next_integer();
     const auto field_count = items.next_integer();
-    ItemWriter names;
+    types::ItemWriter names;
     for (int64_t left = field_count.value_or(0); left > 0; --left) {
       if (!take_item(items.next(), &names)) {
         return fields_.fail(DecodeError::kMalformed);
@@ -85,8 +85,8 @@ class StreamDecoder {
 
   /// Reads one entry. `names` holds the field names of the listpack's first entry. Returns false if
   /// the entry is malformed or exceeds the budget.
-  bool read_entry(const StreamId& first, std::string_view flag_text, const ItemWriter& names,
-                  ListpackReader& items) {
+  bool read_entry(const types::StreamId& first, std::string_view flag_text,
+                  const types::ItemWriter& names, ListpackReader& items) {
     constexpr int kFlagsMax = entry_flag::kDeleted | entry_flag::kSameFields;
     const int flags = flag_text.size() == 1 ? flag_text.front() - '0' : kFlagsMax + 1;
     const auto ms = items.next_integer();
@@ -94,9 +94,9 @@ class StreamDecoder {
     if (flags < 0 || flags > kFlagsMax || !ms || !sequence) {
       return false;
     }
-    ItemWriter fields;
+    types::ItemWriter fields;
     const bool is_read = (flags & entry_flag::kSameFields) != 0
-                             ? read_values(ItemReader(names.bytes()), items, &fields)
+                             ? read_values(types::ItemReader(names.bytes()), items, &fields)
                              : read_fields(items, &fields);
     if (!is_read || !items.next_integer()) {  // Each entry ends with its number of listpack items.
       return false;
@@ -104,14 +104,14 @@ class StreamDecoder {
     if ((flags & entry_flag::kDeleted) != 0) {
       return true;
     }
-    const StreamId id{first.ms + static_cast<uint64_t>(*ms),
-                      first.sequence + static_cast<uint64_t>(*sequence)};
+    const types::StreamId id{first.ms + static_cast<uint64_t>(*ms),
+                             first.sequence + static_cast<uint64_t>(*sequence)};
     ids_.entries.push_back({id, {}});
     change_.put_entry({id, fields.bytes()});
     return budget_.take_element(fields_);
   }
 
-  bool read_values(ItemReader names, ListpackReader& items, ItemWriter* fields) {
+  bool read_values(types::ItemReader names, ListpackReader& items, types::ItemWriter* fields) {
     for (size_t left = names.count(); left > 0; --left) {
       if (!take_item(names.next(), fields) || !take_item(items.next(), fields)) {
         return false;
@@ -120,7 +120,7 @@ class StreamDecoder {
     return true;
   }
 
-  bool read_fields(ListpackReader& items, ItemWriter* fields) {
+  bool read_fields(ListpackReader& items, types::ItemWriter* fields) {
     const auto count = items.next_integer();
     for (int64_t left = count.value_or(0); left > 0; --left) {
       if (!take_item(items.next(), fields) || !take_item(items.next(), fields)) {
@@ -130,7 +130,7 @@ class StreamDecoder {
     return count.has_value();
   }
 
-  bool take_item(std::optional<std::string_view> item, ItemWriter* items) {
+  bool take_item(std::optional<std::string_view> item, types::ItemWriter* items) {
     if (!item || !budget_.take_bytes(sizeof(uint32_t) + item->size(), fields_)) {
       return false;
     }
@@ -140,7 +140,7 @@ class StreamDecoder {
 
   void read_metadata() {
     fields_.length();  // Skip the number of entries.
-    StreamMetadata metadata;
+    types::StreamMetadata metadata;
     metadata.last_id = id();
     if (type_ == ValueType::kStream1) {
       metadata.entries_added = ids_.entries.size();
@@ -156,13 +156,13 @@ class StreamDecoder {
 
   void read_group() {
     const std::string name(fields_.string());
-    StreamGroup group;
+    types::StreamGroup group;
     group.last_id = id();
     group.entries_read = type_ == ValueType::kStream1 ? ids_.entries_up_to(group.last_id)
                                                       : static_cast<int64_t>(fields_.length());
     Pending pending;
     for (uint64_t left = fields_.count(); left > 0 && fields_.ok(); --left) {
-      PendingEntry entry;
+      types::PendingEntry entry;
       entry.id = raw_id();
       entry.delivered_ms = fields_.bytes().u64();
       entry.deliveries = static_cast<int64_t>(fields_.length());
@@ -229,8 +229,8 @@ class StreamDecoder {
   ValueType type_;
   FieldReader& fields_;
   Budget budget_;
-  Stream ids_;  // The entry ids read so far, used to estimate missing counters.
-  StreamChange change_;
+  types::Stream ids_;  // The entry ids read so far, used to estimate missing counters.
+  types::StreamChange change_;
 };
 
 }  // namespace

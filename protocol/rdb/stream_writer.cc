@@ -18,21 +18,21 @@ namespace {
 constexpr size_t kNodeEntriesMax = 100;
 constexpr size_t kNodeBytesMax = 4096;
 
-std::string raw_id(const StreamId& id) {
+std::string raw_id(const types::StreamId& id) {
   std::string bytes;
-  ByteWriter writer(&bytes);
+  record::ByteWriter writer(&bytes);
   writer.u64(__builtin_bswap64(id.ms));
   writer.u64(__builtin_bswap64(id.sequence));
   return bytes;
 }
 
-void write_id(const StreamId& id, FieldWriter& fields) {
+void write_id(const types::StreamId& id, FieldWriter& fields) {
   fields.length(id.ms);
   fields.length(id.sequence);
 }
 
 std::vector<std::string_view> items_in(std::string_view bytes) {
-  ItemReader reader(bytes);
+  types::ItemReader reader(bytes);
   std::vector<std::string_view> items(reader.count());
   for (std::string_view& item : items) {
     item = reader.next().value_or(std::string_view());
@@ -42,8 +42,8 @@ std::vector<std::string_view> items_in(std::string_view bytes) {
 
 /// Encodes entries as one listpack. The header holds the first entry's field names, and each id is
 /// a delta from the first id.
-std::string pack(std::span<const StreamEntry> entries) {
-  const StreamId first = entries.front().id;
+std::string pack(std::span<const types::StreamEntry> entries) {
+  const types::StreamId first = entries.front().id;
   const std::vector<std::string_view> first_items = items_in(entries.front().fields);
   ListpackWriter packed;
   packed.add(static_cast<int64_t>(entries.size()));
@@ -53,7 +53,7 @@ std::string pack(std::span<const StreamEntry> entries) {
     packed.add(first_items[i]);
   }
   packed.add(int64_t{0});
-  for (const StreamEntry& entry : entries) {
+  for (const types::StreamEntry& entry : entries) {
     const std::vector<std::string_view> items = items_in(entry.fields);
     bool has_same_fields = items.size() == first_items.size();
     for (size_t i = 0; i < items.size() && has_same_fields; i += 2) {
@@ -74,8 +74,9 @@ std::string pack(std::span<const StreamEntry> entries) {
   return packed.finish();
 }
 
-std::vector<std::span<const StreamEntry>> nodes_of(const std::vector<StreamEntry>& entries) {
-  std::vector<std::span<const StreamEntry>> nodes;
+std::vector<std::span<const types::StreamEntry>> nodes_of(
+    const std::vector<types::StreamEntry>& entries) {
+  std::vector<std::span<const types::StreamEntry>> nodes;
   size_t begin = 0;
   size_t bytes = 0;
   for (size_t i = 0; i < entries.size(); ++i) {
@@ -89,13 +90,13 @@ std::vector<std::span<const StreamEntry>> nodes_of(const std::vector<StreamEntry
   return nodes;
 }
 
-void write_group(std::string_view name, const StreamGroup& group, FieldWriter& fields) {
+void write_group(std::string_view name, const types::StreamGroup& group, FieldWriter& fields) {
   fields.string(name);
   write_id(group.last_id, fields);
   fields.length(static_cast<uint64_t>(group.entries_read));
   fields.length(group.pending.size());
-  std::map<std::string_view, std::vector<StreamId>> delivered;
-  for (const PendingEntry& entry : group.pending) {
+  std::map<std::string_view, std::vector<types::StreamId>> delivered;
+  for (const types::PendingEntry& entry : group.pending) {
     fields.bytes().raw(raw_id(entry.id));
     fields.bytes().u64(entry.delivered_ms);
     fields.length(static_cast<uint64_t>(entry.deliveries));
@@ -106,7 +107,7 @@ void write_group(std::string_view name, const StreamGroup& group, FieldWriter& f
     fields.string(consumer);
     fields.bytes().u64(seen_ms);
     fields.length(delivered[consumer].size());
-    for (const StreamId& id : delivered[consumer]) {
+    for (const types::StreamId& id : delivered[consumer]) {
       fields.bytes().raw(raw_id(id));
     }
   }
@@ -115,13 +116,13 @@ void write_group(std::string_view name, const StreamGroup& group, FieldWriter& f
 }  // namespace
 
 void write_stream(std::string_view contents, FieldWriter& fields) {
-  StreamReader reader(StreamReader::Parts::kAll);
-  ItemReader items(contents);
+  types::StreamReader reader(types::StreamReader::Parts::kAll);
+  types::ItemReader items(contents);
   for (size_t left = items.count() / 2; left > 0; --left) {
     const std::string_view name = items.next().value_or(std::string_view());
     static_cast<void>(reader.add({name, items.next().value_or(std::string_view())}));
   }
-  const Stream stream = reader.finish();
+  const types::Stream stream = reader.finish();
   const auto nodes = nodes_of(stream.entries);
   fields.length(nodes.size());
   for (const auto& node : nodes) {

@@ -8,7 +8,6 @@
 #include "protocol/rdb/packed.h"
 #include "protocol/rdb/stream_reader.h"
 #include "protocol/resp/number.h"
-#include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
 #include "replication/types/zset/sorted_set.h"
 
@@ -28,12 +27,12 @@ double score_of_text(FieldReader& fields) {
     case 255:
       return -HUGE_VAL;
     default:
-      return parse_double(fields.bytes().raw(size)).value_or(std::nan(""));
+      return resp::parse_double(fields.bytes().raw(size)).value_or(std::nan(""));
   }
 }
 
 double binary_score(FieldReader& fields) {
-  return score_of(fields.bytes().raw(sizeof(double)));
+  return types::score_of(fields.bytes().raw(sizeof(double)));
 }
 
 /// Gathers the items of a hash, set, sorted set or list.
@@ -43,7 +42,7 @@ class CollectionReader {
       : fields_(fields),
         budget_(budget),
         contents_(contents),
-        stride_(data_type(type).traits().items_per_element()) {
+        stride_(types::data_type(type).traits().items_per_element()) {
     contents_->type = type;
   }
 
@@ -62,8 +61,8 @@ class CollectionReader {
   void take_packed() {
     Reader items(fields_.string());
     while (const auto item = items.next()) {
-      if (data_type(contents_->type).traits().has_scores && count_ % stride_ == 1) {
-        add_score(parse_double(*item).value_or(std::nan("")));
+      if (types::data_type(contents_->type).traits().has_scores && count_ % stride_ == 1) {
+        add_score(resp::parse_double(*item).value_or(std::nan("")));
       } else {
         add(*item);
       }
@@ -121,7 +120,7 @@ class CollectionReader {
     if (std::isnan(score)) {
       fields_.fail(DecodeError::kMalformed);
     }
-    add(score_bytes(score));
+    add(types::score_bytes(score));
   }
 
   FieldReader& fields_;
@@ -155,7 +154,7 @@ constexpr CollectionForm kCollectionForms[] = {
 };
 
 void read_string(FieldReader& fields, Budget budget, Contents* contents) {
-  ByteReader ahead = fields.bytes();
+  record::ByteReader ahead = fields.bytes();
   const std::string_view input = ahead.rest();
   const std::string_view string = fields.string();
   if (!budget.take_bytes(string.size(), fields)) {

@@ -2,7 +2,6 @@
 
 #include "protocol/rdb/fields.h"
 #include "protocol/rdb/stream_writer.h"
-#include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
 #include "replication/types/element_request.h"
 
@@ -15,8 +14,8 @@ void write_type(ValueType type, FieldWriter& fields) {
 }
 
 void write_collection(uint8_t type, std::string_view contents, FieldWriter& fields) {
-  const TypeTraits& traits = data_type(type).traits();
-  ItemReader items(contents);
+  const types::TypeTraits& traits = types::data_type(type).traits();
+  types::ItemReader items(contents);
   const size_t count = items.count();
   fields.length(count / traits.items_per_element());
   for (size_t i = 0; i < count; ++i) {

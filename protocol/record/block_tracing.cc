@@ -6,7 +6,7 @@
 
 #include "replication/causal/block_index.h"
 
-namespace kindred {
+namespace kindred::record {
 
 namespace {
 
@@ -46,4 +46,4 @@ void trace_large_blocks() {
   [[maybe_unused]] static auto* const kBlocks = new LiveBlocks();
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::record {
 
 static_assert(__BYTE_ORDER__ == __ORDER_LITTLE_ENDIAN__, "Numbers are copied without conversion.");
 
@@ -175,4 +175,4 @@ class ByteReader {
   bool ok_ = true;
 };
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -1,6 +1,6 @@
 #include "protocol/record/client_context.h"
 
-namespace kindred {
+namespace kindred::record {
 
 size_t client_context_bytes_max(const ClientContext& context) {
   const size_t entries = context.covered.vector().size() + context.covered.dots().size();
@@ -67,4 +67,4 @@ bool load_causal_context(ByteReader& reader, size_t entry_count, size_t dot_coun
   return is_valid;
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

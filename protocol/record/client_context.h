@@ -5,7 +5,7 @@
 #include "protocol/record/bytes.h"
 #include "replication/causal/write.h"
 
-namespace kindred {
+namespace kindred::record {
 
 /// Returns an upper bound on the bytes that store_client_context() writes.
 [[nodiscard]] size_t client_context_bytes_max(const ClientContext& context);
@@ -39,4 +39,4 @@ inline Dot load_dot(ByteReader& reader) {
   return dot;
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

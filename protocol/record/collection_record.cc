@@ -8,7 +8,7 @@
 #include "protocol/record/record.h"
 #include "protocol/record/state_bytes.h"
 
-namespace kindred {
+namespace kindred::record {
 
 namespace {
 
@@ -207,4 +207,4 @@ bool decode_collection_change(uint64_t key_hash, std::string_view bytes, std::ve
   return reader.ok() && decode_record(key, reader.rest(), state) && !state->context.empty();
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -13,7 +13,7 @@
 // the head, is stored under the collection's key. Each version of each element has its own record,
 // so an update writes only what changed.
 
-namespace kindred {
+namespace kindred::record {
 
 /// The metadata record of a large collection, stored under the collection's own key.
 struct CollectionHead {
@@ -76,4 +76,4 @@ void encode_collection_change(const KeyRef& key, const CollectionChange& change,
 [[nodiscard]] bool decode_collection_change(uint64_t key_hash, std::string_view bytes,
                                             std::vector<Dot>* removed, State* state);
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -3,7 +3,7 @@
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 
-namespace kindred {
+namespace kindred::record {
 
 namespace {
 
@@ -35,4 +35,4 @@ bool decode_native_dump(std::string_view dump, uint8_t* type, std::string_view* 
   return is_known && reader.u64() == hash64(body) && reader.complete();
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::record {
 
 // Kindred's own DUMP format: magic, version, type tag, value and checksum. DUMP uses it for a type
 // that has no encoding in Redis's format (protocol/rdb). Early releases used it for all types.
@@ -14,4 +14,4 @@ namespace kindred {
 [[nodiscard]] bool decode_native_dump(std::string_view dump, uint8_t* type,
                                       std::string_view* value);
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -8,7 +8,7 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-namespace kindred {
+namespace kindred::record {
 
 namespace {
 
@@ -57,4 +57,4 @@ uint64_t HashStream::value() const {
   return XXH3_64bits_digest(&state_->hashed);
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

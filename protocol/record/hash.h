@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::record {
 
 /// Returns the unseeded 64-bit XXH3 of `bytes`, used for key hashes and checksums. It is not
 /// cryptographic. Thread-safe.
@@ -13,4 +13,4 @@ namespace kindred {
 /// in-memory tables.
 [[nodiscard]] uint64_t seeded_hash64(std::string_view bytes);
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -5,10 +5,10 @@
 #define XXH_INLINE_ALL
 #include <xxhash.h>
 
-namespace kindred {
+namespace kindred::record {
 
 uint64_t hash64_avx2(const char* bytes, size_t size) {
   return XXH3_64bits(bytes, size);
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -4,7 +4,7 @@
 #include <memory>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::record {
 
 /// Computes hash64() incrementally. Not thread-safe.
 class HashStream {
@@ -24,4 +24,4 @@ class HashStream {
   std::unique_ptr<State> state_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::record

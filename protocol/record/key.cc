@@ -7,7 +7,7 @@
 #include "protocol/record/hash.h"
 #include "replication/ring/slot.h"
 
-namespace kindred {
+namespace kindred::record {
 
 namespace {
 
@@ -202,4 +202,4 @@ StoredKeyRange fetch_range(const FetchRange& range, const KeyPartitions& partiti
   return bounds;
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

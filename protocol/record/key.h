@@ -8,7 +8,7 @@
 #include "replication/ports/messages.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::record {
 
 /// Computes the key's slot, hash and partition. The result points into `key`. Thread-safe.
 [[nodiscard]] KeyRef make_key(std::string_view key, const KeyPartitions& partitions);
@@ -69,4 +69,4 @@ struct StoredKeyRange {
 /// request starts past the partition's last slot.
 [[nodiscard]] StoredKeyRange fetch_range(const FetchRange& range, const KeyPartitions& partitions);
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -7,7 +7,7 @@
 #include "protocol/record/record.h"
 #include "protocol/record/state_bytes.h"
 
-namespace kindred {
+namespace kindred::record {
 
 namespace {
 
@@ -87,4 +87,4 @@ void share_strings(State* state) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

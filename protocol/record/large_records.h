@@ -7,7 +7,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::record {
 
 /// A large record whose checksum has already been computed or verified.
 struct CheckedRecord {
@@ -53,4 +53,4 @@ class LargeRecords {
   std::vector<CheckedRecord> checked_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -8,7 +8,7 @@
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 
-namespace kindred {
+namespace kindred::record {
 
 namespace {
 
@@ -27,12 +27,12 @@ constexpr uint8_t kMemberIsLeaving = 1;  // A bit in a member's flag byte.
 constexpr uint8_t kHasRegisters = 1;     // The bits in a keyspace's flag byte.
 constexpr uint8_t kIsTogether = 2;
 
-void write_address(ByteWriter& writer, const Address& address) {
+void write_address(ByteWriter& writer, const membership::Address& address) {
   writer.sized(address.host);
   writer.u16(address.port);
 }
 
-void write_member(ByteWriter& writer, const Member& member) {
+void write_member(ByteWriter& writer, const membership::Member& member) {
   writer.u64(member.id);
   writer.u64(member.directory);
   writer.sized(member.name);
@@ -51,9 +51,9 @@ void write_ring(ByteWriter& writer, const Ring& ring) {
   }
 }
 
-void write_moves(ByteWriter& writer, const std::vector<Move>& moves) {
+void write_moves(ByteWriter& writer, const std::vector<membership::Move>& moves) {
   writer.varint(moves.size());
-  for (const Move& move : moves) {
+  for (const membership::Move& move : moves) {
     writer.u16(static_cast<uint16_t>(move.partition));
     writer.u8(static_cast<uint8_t>(move.phase));
     writer.u8(static_cast<uint8_t>(move.new_replicas.size()));
@@ -77,18 +77,18 @@ void write_epochs(ByteWriter& writer, const std::vector<uint64_t>& epochs) {
   writer.varint(0);
 }
 
-void write_staged(ByteWriter& writer, const std::vector<StagedChange>& staged) {
+void write_staged(ByteWriter& writer, const std::vector<membership::StagedChange>& staged) {
   writer.varint(staged.size());
-  for (const StagedChange& change : staged) {
+  for (const membership::StagedChange& change : staged) {
     writer.u8(static_cast<uint8_t>(change.kind));
     writer.u64(change.node);
     write_member(writer, change.joining);
   }
 }
 
-void write_ancestors(ByteWriter& writer, const std::vector<Ancestor>& ancestors) {
+void write_ancestors(ByteWriter& writer, const std::vector<membership::Ancestor>& ancestors) {
   writer.varint(ancestors.size());
-  for (const Ancestor& ancestor : ancestors) {
+  for (const membership::Ancestor& ancestor : ancestors) {
     writer.u32(ancestor.generation);
     writer.u64(ancestor.epoch);
   }
@@ -110,18 +110,18 @@ void write_keyspaces(ByteWriter& writer, const Keyspaces& keyspaces) {
   }
 }
 
-void write_layers(ByteWriter& writer, const std::vector<Layer>& layers) {
+void write_layers(ByteWriter& writer, const std::vector<membership::Layer>& layers) {
   writer.varint(layers.size());
-  for (const Layer& layer : layers) {
+  for (const membership::Layer& layer : layers) {
     writer.sized(layer.pattern);
     writer.u8(layer.max_replicas);
     writer.u8(layer.reducing_to);
   }
 }
 
-void write_users(ByteWriter& writer, const std::vector<CommittedUser>& users) {
+void write_users(ByteWriter& writer, const std::vector<membership::CommittedUser>& users) {
   writer.varint(users.size());
-  for (const CommittedUser& user : users) {
+  for (const membership::CommittedUser& user : users) {
     writer.sized(user.name);
     writer.sized(user.rules);
   }
@@ -129,27 +129,27 @@ void write_users(ByteWriter& writer, const std::vector<CommittedUser>& users) {
 
 /// Returns true if the configuration uses databases, colocation or key migration, which need the
 /// newest format.
-bool needs_databases(const ClusterConfig& cluster) {
+bool needs_databases(const membership::ClusterConfig& cluster) {
   return !cluster.databases.empty() || cluster.key_migration.is_under_way() ||
          std::ranges::any_of(cluster.keyspaces, [](const Keyspace& keyspace) {
            return keyspace.together || has_key_prefix(keyspace.pattern);
          });
 }
 
-void write_databases(ByteWriter& writer, const ClusterConfig& cluster) {
+void write_databases(ByteWriter& writer, const membership::ClusterConfig& cluster) {
   writer.varint(cluster.databases.size());
-  for (const Database& database : cluster.databases) {
+  for (const membership::Database& database : cluster.databases) {
     writer.u8(database.number);
     writer.u64(database.flush_stamp);
   }
-  const KeyMigration& key_migration = cluster.key_migration;
+  const membership::KeyMigration& key_migration = cluster.key_migration;
   writer.u8(static_cast<uint8_t>(key_migration.phase));
   writer.u64(key_migration.since_epoch);
   writer.u64(key_migration.driver);
   write_keyspaces(writer, key_migration.other);
 }
 
-void write_tag_key(ByteWriter& writer, const TagKey& key) {
+void write_tag_key(ByteWriter& writer, const membership::TagKey& key) {
   writer.u8(key.id);
   writer.raw({reinterpret_cast<const char*>(key.secret.data()), key.secret.size()});
 }
@@ -163,15 +163,15 @@ std::string read_text(ByteReader& reader) {
   return std::string(text);
 }
 
-Address read_address(ByteReader& reader) {
-  Address address;
+membership::Address read_address(ByteReader& reader) {
+  membership::Address address;
   address.host = read_text(reader);
   address.port = reader.u16();
   return address;
 }
 
-Member read_member(ByteReader& reader) {
-  Member member;
+membership::Member read_member(ByteReader& reader) {
+  membership::Member member;
   member.id = reader.u64();
   member.directory = reader.u64();
   member.name = read_text(reader);
@@ -221,12 +221,12 @@ Ring make_ring(ByteReader& reader, RingFields fields, size_t layers) {
   return *std::move(ring);
 }
 
-std::vector<Move> read_moves(ByteReader& reader) {
+std::vector<membership::Move> read_moves(ByteReader& reader) {
   constexpr size_t kMoveBytesMin = 2 + 1 + 1;
-  std::vector<Move> moves(reader.count(kMoveBytesMin, size_t{kSlotCount} * kLayersMax));
-  for (Move& move : moves) {
+  std::vector<membership::Move> moves(reader.count(kMoveBytesMin, size_t{kSlotCount} * kLayersMax));
+  for (membership::Move& move : moves) {
     move.partition = reader.u16();
-    move.phase = static_cast<MovePhase>(reader.u8());
+    move.phase = static_cast<membership::MovePhase>(reader.u8());
     const uint8_t owner_count = reader.u8();
     for (uint8_t i = 0; i < owner_count && reader.ok(); ++i) {
       move.new_replicas.push_back(reader.u64());
@@ -249,25 +249,26 @@ std::vector<uint64_t> read_epochs(ByteReader& reader, size_t partition_count) {
   return epochs;
 }
 
-std::vector<StagedChange> read_staged(ByteReader& reader) {
-  std::vector<StagedChange> staged(reader.count(1 + 8 + kMemberBytesMin, kStagedMax));
-  for (StagedChange& change : staged) {
+std::vector<membership::StagedChange> read_staged(ByteReader& reader) {
+  std::vector<membership::StagedChange> staged(
+      reader.count(1 + 8 + kMemberBytesMin, membership::kStagedMax));
+  for (membership::StagedChange& change : staged) {
     const uint8_t kind = reader.u8();
-    if (kind < static_cast<uint8_t>(ChangeKind::kJoin) ||
-        kind > static_cast<uint8_t>(ChangeKind::kReplace)) {
+    if (kind < static_cast<uint8_t>(membership::ChangeKind::kJoin) ||
+        kind > static_cast<uint8_t>(membership::ChangeKind::kReplace)) {
       reader.fail();
       return {};
     }
-    change.kind = static_cast<ChangeKind>(kind);
+    change.kind = static_cast<membership::ChangeKind>(kind);
     change.node = reader.u64();
     change.joining = read_member(reader);
   }
   return staged;
 }
 
-std::vector<Ancestor> read_ancestors(ByteReader& reader) {
-  std::vector<Ancestor> ancestors(reader.count(4 + 8, kAncestorsMax));
-  for (Ancestor& ancestor : ancestors) {
+std::vector<membership::Ancestor> read_ancestors(ByteReader& reader) {
+  std::vector<membership::Ancestor> ancestors(reader.count(4 + 8, membership::kAncestorsMax));
+  for (membership::Ancestor& ancestor : ancestors) {
     ancestor.generation = reader.u32();
     ancestor.epoch = reader.u64();
   }
@@ -296,9 +297,9 @@ Keyspaces read_keyspaces(ByteReader& reader, uint16_t version) {
   return keyspaces;
 }
 
-std::vector<Layer> read_layers(ByteReader& reader) {
-  std::vector<Layer> layers(reader.count(3, kLayersMax - 1));
-  for (Layer& layer : layers) {
+std::vector<membership::Layer> read_layers(ByteReader& reader) {
+  std::vector<membership::Layer> layers(reader.count(3, kLayersMax - 1));
+  for (membership::Layer& layer : layers) {
     layer.pattern = read_text(reader);
     layer.max_replicas = reader.u8();
     layer.reducing_to = reader.u8();
@@ -306,17 +307,17 @@ std::vector<Layer> read_layers(ByteReader& reader) {
   return layers;
 }
 
-std::vector<CommittedUser> read_users(ByteReader& reader) {
-  std::vector<CommittedUser> users(reader.count(2, kUsersMax));
-  for (CommittedUser& user : users) {
+std::vector<membership::CommittedUser> read_users(ByteReader& reader) {
+  std::vector<membership::CommittedUser> users(reader.count(2, membership::kUsersMax));
+  for (membership::CommittedUser& user : users) {
     user.name = read_text(reader);
     user.rules = reader.sized();
   }
   return users;
 }
 
-TagKey read_tag_key(ByteReader& reader) {
-  TagKey key;
+membership::TagKey read_tag_key(ByteReader& reader) {
+  membership::TagKey key;
   key.id = reader.u8();
   const std::string_view secret = reader.raw(key.secret.size());
   if (reader.ok()) {
@@ -325,15 +326,15 @@ TagKey read_tag_key(ByteReader& reader) {
   return key;
 }
 
-void read_databases(ByteReader& reader, ClusterConfig* cluster) {
+void read_databases(ByteReader& reader, membership::ClusterConfig* cluster) {
   cluster->databases.resize(reader.count(1 + 8, kDatabases));
-  for (Database& database : cluster->databases) {
+  for (membership::Database& database : cluster->databases) {
     database.number = reader.u8();
     database.flush_stamp = reader.u64();
   }
-  KeyMigration& key_migration = cluster->key_migration;
-  key_migration.phase = static_cast<KeyMigration::Phase>(reader.u8());
-  if (key_migration.phase > KeyMigration::Phase::kMigrating) {
+  membership::KeyMigration& key_migration = cluster->key_migration;
+  key_migration.phase = static_cast<membership::KeyMigration::Phase>(reader.u8());
+  if (key_migration.phase > membership::KeyMigration::Phase::kMigrating) {
     reader.fail();
   }
   key_migration.since_epoch = reader.u64();
@@ -343,11 +344,11 @@ void read_databases(ByteReader& reader, ClusterConfig* cluster) {
 
 /// Reads the fields that successive format versions appended after the ring.
 void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_count,
-                       ClusterConfig* cluster) {
+                       membership::ClusterConfig* cluster) {
   if (version == kVersionWithoutMoves) {
     return;
   }
-  for (Member& member : cluster->members) {
+  for (membership::Member& member : cluster->members) {
     const uint8_t flags = reader.u8();
     member.is_leaving = flags == kMemberIsLeaving;
     if (flags > kMemberIsLeaving) {
@@ -375,7 +376,7 @@ void read_later_fields(ByteReader& reader, uint16_t version, uint32_t partition_
   }
 }
 
-void read_fields(ByteReader& reader, uint16_t version, ClusterConfig* cluster) {
+void read_fields(ByteReader& reader, uint16_t version, membership::ClusterConfig* cluster) {
   cluster->cluster_id = reader.u64();
   cluster->generation = reader.u32();
   cluster->epoch = reader.u64();
@@ -385,8 +386,8 @@ void read_fields(ByteReader& reader, uint16_t version, ClusterConfig* cluster) {
   for (size_t i = 0; i < member_count && reader.ok(); ++i) {
     cluster->members.push_back(read_member(reader));
   }
-  const size_t key_count =
-      reader.count(sizeof(TagKey::id) + sizeof(TagKey::secret), kClusterTagKeysMax);
+  const size_t key_count = reader.count(
+      sizeof(membership::TagKey::id) + sizeof(membership::TagKey::secret), kClusterTagKeysMax);
   for (size_t i = 0; i < key_count && reader.ok(); ++i) {
     cluster->tag_keys.push_back(read_tag_key(reader));
   }
@@ -397,7 +398,7 @@ void read_fields(ByteReader& reader, uint16_t version, ClusterConfig* cluster) {
 
 }  // namespace
 
-void encode_cluster(const ClusterConfig& cluster, std::string* out) {
+void encode_cluster(const membership::ClusterConfig& cluster, std::string* out) {
   out->assign(kNodeFileMagic);
   ByteWriter writer(out);
   const bool has_databases = needs_databases(cluster);
@@ -408,15 +409,15 @@ void encode_cluster(const ClusterConfig& cluster, std::string* out) {
   writer.u32(cluster.replicas);
   writer.u64(cluster.flush_stamp);
   writer.varint(cluster.members.size());
-  for (const Member& member : cluster.members) {
+  for (const membership::Member& member : cluster.members) {
     write_member(writer, member);
   }
   writer.varint(cluster.tag_keys.size());
-  for (const TagKey& key : cluster.tag_keys) {
+  for (const membership::TagKey& key : cluster.tag_keys) {
     write_tag_key(writer, key);
   }
   write_ring(writer, cluster.ring);
-  for (const Member& member : cluster.members) {
+  for (const membership::Member& member : cluster.members) {
     writer.u8(member.is_leaving ? kMemberIsLeaving : 0);
   }
   write_moves(writer, cluster.moves);
@@ -432,7 +433,7 @@ void encode_cluster(const ClusterConfig& cluster, std::string* out) {
   writer.u64(hash64(*out));
 }
 
-ClusterBytes decode_cluster(std::string_view bytes, ClusterConfig* cluster) {
+ClusterBytes decode_cluster(std::string_view bytes, membership::ClusterConfig* cluster) {
   if (!bytes.starts_with(kNodeFileMagic)) {
     return ClusterBytes::kForeign;
   }
@@ -448,7 +449,7 @@ ClusterBytes decode_cluster(std::string_view bytes, ClusterConfig* cluster) {
   if (version > kNodeFileVersion) {
     return ClusterBytes::kVersionNewer;
   }
-  *cluster = ClusterConfig{};
+  *cluster = membership::ClusterConfig{};
   if (version < kVersionWithoutMoves) {
     return ClusterBytes::kDamaged;
   }
@@ -456,4 +457,4 @@ ClusterBytes decode_cluster(std::string_view bytes, ClusterConfig* cluster) {
   return reader.complete() ? ClusterBytes::kValid : ClusterBytes::kDamaged;
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -6,7 +6,7 @@
 
 #include "replication/membership/cluster.h"
 
-namespace kindred {
+namespace kindred::record {
 
 /// Size limits of a cluster configuration. decode_cluster() enforces them, but encode_cluster()
 /// does not.
@@ -16,7 +16,7 @@ inline constexpr size_t kClusterTextBytesMax = 255;  // The limit for node names
 
 /// Encodes the cluster configuration into `out`, for files and frames alike: magic, version, fields
 /// and checksum (see docs/design/formats.md). Thread-safe.
-void encode_cluster(const ClusterConfig& cluster, std::string* out);
+void encode_cluster(const membership::ClusterConfig& cluster, std::string* out);
 
 enum class ClusterBytes : uint8_t {
   kValid,
@@ -27,6 +27,7 @@ enum class ClusterBytes : uint8_t {
 
 /// Decodes a cluster configuration. `cluster` is unspecified unless the result is kValid.
 /// Thread-safe.
-[[nodiscard]] ClusterBytes decode_cluster(std::string_view bytes, ClusterConfig* cluster);
+[[nodiscard]] ClusterBytes decode_cluster(std::string_view bytes,
+                                          membership::ClusterConfig* cluster);
 
-}  // namespace kindred
+}  // namespace kindred::record

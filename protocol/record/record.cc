@@ -7,7 +7,7 @@
 #include "protocol/record/hash_stream.h"
 #include "protocol/record/state_bytes.h"
 
-namespace kindred {
+namespace kindred::record {
 
 namespace {
 
@@ -139,4 +139,4 @@ bool decode_record(const KeyRef& key, std::string_view record, State* state) {
   return has_valid_checksum(key, record) && load_state(record.substr(kRecordChecksumBytes), state);
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -6,7 +6,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::record {
 
 /// The size of the checksum that starts each record. The checksum also covers the key's hash.
 inline constexpr size_t kRecordChecksumBytes = 4;
@@ -50,4 +50,4 @@ void encode_record(const KeyRef& key, const State& state, std::string* out);
 /// is used. Thread-safe.
 [[nodiscard]] bool decode_record(const KeyRef& key, std::string_view record, State* state);
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -7,7 +7,7 @@
 #include "protocol/record/hash.h"
 #include "replication/keyspace/full_key.h"
 
-namespace kindred {
+namespace kindred::record {
 
 namespace {
 
@@ -46,7 +46,7 @@ void read_histogram(ByteReader& reader, Histogram* histogram) {
   }
 }
 
-void write_count(ByteWriter& writer, const SavedKeyCounts& count) {
+void write_count(ByteWriter& writer, const entropy::SavedKeyCounts& count) {
   write_histogram(writer, count.by_siblings);
   write_histogram(writer, count.by_clock);
   for (const uint64_t total :
@@ -62,7 +62,7 @@ void write_count(ByteWriter& writer, const SavedKeyCounts& count) {
   }
 }
 
-void read_count(ByteReader& reader, SavedKeyCounts* count) {
+void read_count(ByteReader& reader, entropy::SavedKeyCounts* count) {
   read_histogram(reader, &count->by_siblings);
   read_histogram(reader, &count->by_clock);
   for (uint64_t* total :
@@ -111,8 +111,8 @@ bool decode_shutdown_marker(std::string_view bytes, ShutdownMarker* mark) {
   return reader.complete() && is_known;
 }
 
-void encode_saved_replica(uint64_t save_id, uint16_t partition, const SavedReplica& replica,
-                          std::string* out) {
+void encode_saved_replica(uint64_t save_id, uint16_t partition,
+                          const entropy::SavedReplica& replica, std::string* out) {
   out->clear();
   ByteWriter writer(out);
   writer.u8(kSaveVersion);
@@ -133,7 +133,7 @@ void encode_saved_replica(uint64_t save_id, uint16_t partition, const SavedRepli
 }
 
 bool decode_saved_replica(std::string_view bytes, uint64_t save_id, uint16_t partition,
-                          SavedReplica* replica) {
+                          entropy::SavedReplica* replica) {
   ByteReader reader(checked_content(bytes));
   const bool is_known = reader.u8() == kSaveVersion;
   const bool is_expected = reader.u64() == save_id && reader.u16() == partition;
@@ -160,7 +160,7 @@ bool decode_saved_replica(std::string_view bytes, uint64_t save_id, uint16_t par
     read_count(reader, &replica->other_counts[database]);
     last = database;
   }
-  return reader.complete() && is_sound(*replica);
+  return reader.complete() && entropy::is_sound(*replica);
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -5,10 +5,9 @@
 #include <string_view>
 
 #include "protocol/record/key.h"
-#include "replication/causal/state.h"
 #include "replication/entropy/saved_replica.h"
 
-namespace kindred {
+namespace kindred::record {
 
 /// A marker that a clean shutdown writes together with each replica's Merkle tree and key counts.
 /// Startup removes it before any other write, so if it is present, the saved trees and counts still
@@ -30,13 +29,13 @@ struct ShutdownMarker {
 
 /// The encoders overwrite `out`. See docs/design/formats.md for the format.
 void encode_shutdown_marker(const ShutdownMarker& mark, std::string* out);
-void encode_saved_replica(uint64_t save_id, uint16_t partition, const SavedReplica& replica,
-                          std::string* out);
+void encode_saved_replica(uint64_t save_id, uint16_t partition,
+                          const entropy::SavedReplica& replica, std::string* out);
 
 /// The decoders return false if the bytes are corrupt, have another format version, or were saved
 /// by another shutdown or for another partition.
 [[nodiscard]] bool decode_shutdown_marker(std::string_view bytes, ShutdownMarker* mark);
 [[nodiscard]] bool decode_saved_replica(std::string_view bytes, uint64_t save_id,
-                                        uint16_t partition, SavedReplica* replica);
+                                        uint16_t partition, entropy::SavedReplica* replica);
 
-}  // namespace kindred
+}  // namespace kindred::record

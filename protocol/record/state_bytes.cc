@@ -8,7 +8,7 @@
 #include "protocol/record/zero_copy_scope.h"
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::record {
 
 namespace {
 
@@ -396,4 +396,4 @@ bool load_state(std::string_view bytes, State* state) {
   return load_plain_register(bytes, state) || StateLoader(bytes, state).load();
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

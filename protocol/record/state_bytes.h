@@ -5,7 +5,7 @@
 
 #include "replication/causal/state.h"
 
-namespace kindred {
+namespace kindred::record {
 
 /// The canonical encoding of a key's state, without a checksum (see docs/design/formats.md). Each
 /// state has exactly one valid encoding. All functions are thread-safe.
@@ -30,4 +30,4 @@ char* store_state(char* to, const State& state);
 /// 0 if the header is invalid.
 [[nodiscard]] uint64_t siblings_in_state(std::string_view bytes);
 
-}  // namespace kindred
+}  // namespace kindred::record

@@ -7,7 +7,7 @@
 #include "protocol/record/bytes.h"
 #include "replication/causal/value.h"
 
-namespace kindred {
+namespace kindred::record {
 
 /// While this object exists, store_payload() on the same thread does not copy large values. It
 /// leaves gaps in the output and records them here, so the values can be sent from their original
@@ -51,4 +51,4 @@ inline char* store_payload(char* to, std::string_view bytes) {
                                          : ZeroCopyScope::store_large(to, bytes);
 }
 
-}  // namespace kindred
+}  // namespace kindred::record

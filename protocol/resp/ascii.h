@@ -6,7 +6,7 @@
 
 // Locale-independent ASCII case and whitespace helpers, for command names and options.
 
-namespace kindred {
+namespace kindred::resp {
 
 constexpr char ascii_lower(char c) {
   return c >= 'A' && c <= 'Z' ? static_cast<char>(c + ('a' - 'A')) : c;
@@ -39,4 +39,4 @@ constexpr bool equals_ignoring_case(std::string_view a, std::string_view b) {
          });
 }
 
-}  // namespace kindred
+}  // namespace kindred::resp

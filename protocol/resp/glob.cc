@@ -3,7 +3,7 @@
 #include <cstddef>
 #include <utility>
 
-namespace kindred {
+namespace kindred::resp {
 
 namespace {
 
@@ -90,4 +90,4 @@ bool glob_match(std::string_view pattern, std::string_view text, GlobCase letter
   return at == pattern.size();
 }
 
-}  // namespace kindred
+}  // namespace kindred::resp

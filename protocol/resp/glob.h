@@ -2,7 +2,7 @@
 
 #include <string_view>
 
-namespace kindred {
+namespace kindred::resp {
 
 enum class GlobCase { kSensitive, kInsensitive };
 
@@ -13,4 +13,4 @@ enum class GlobCase { kSensitive, kInsensitive };
 [[nodiscard]] bool glob_match(std::string_view pattern, std::string_view text,
                               GlobCase letter_case = GlobCase::kSensitive);
 
-}  // namespace kindred
+}  // namespace kindred::resp

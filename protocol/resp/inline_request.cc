@@ -2,7 +2,7 @@
 
 #include "protocol/resp/ascii.h"
 
-namespace kindred {
+namespace kindred::resp {
 
 namespace {
 
@@ -126,4 +126,4 @@ bool split_inline_request(char* line, size_t size, std::vector<std::string_view>
   return true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::resp

@@ -4,7 +4,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kindred {
+namespace kindred::resp {
 
 // Splits an inline command into arguments, following Redis's quoting rules:
 // - Double quotes support the escapes \n, \r, \t, \b, \a and \xHH. Any other escaped character
@@ -16,4 +16,4 @@ namespace kindred {
 [[nodiscard]] bool split_inline_request(char* line, size_t size,
                                         std::vector<std::string_view>& args);
 
-}  // namespace kindred
+}  // namespace kindred::resp

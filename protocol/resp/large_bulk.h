@@ -8,7 +8,7 @@
 
 #include "replication/causal/value.h"
 
-namespace kindred {
+namespace kindred::resp {
 
 // Receives a large argument into its own block, which can later become the stored record without a
 // copy (see docs/design/large-values.md). Memory use grows with the bytes received, not with the
@@ -78,4 +78,4 @@ class LargeBulk {
   boost::intrusive_ptr<ByteBlock> block_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::resp

@@ -10,7 +10,7 @@
 
 #include "protocol/resp/ascii.h"
 
-namespace kindred {
+namespace kindred::resp {
 
 namespace {
 
@@ -64,4 +64,4 @@ std::string format_double(double value) {
   return std::string(digits.data(), static_cast<size_t>(length));
 }
 
-}  // namespace kindred
+}  // namespace kindred::resp

@@ -7,7 +7,7 @@
 
 // Parses and formats numbers as Redis does. All functions are thread-safe.
 
-namespace kindred {
+namespace kindred::resp {
 
 // Parses a decimal 64-bit integer. Rejects a leading '+', spaces, leading zeros and "-0".
 [[nodiscard]] std::optional<int64_t> parse_int64(std::string_view text);
@@ -19,4 +19,4 @@ namespace kindred {
 // Formats a number as ZSCORE does in Redis 7.0: with 17 significant digits, or as "inf" or "-inf".
 [[nodiscard]] std::string format_double(double value);
 
-}  // namespace kindred
+}  // namespace kindred::resp

@@ -3,13 +3,12 @@
 #include <algorithm>
 #include <climits>
 #include <cstring>
-#include <memory>
 
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/inline_request.h"
 #include "protocol/resp/number.h"
 
-namespace kindred {
+namespace kindred::resp {
 
 namespace {
 
@@ -444,4 +443,4 @@ RequestParser::Advance RequestParser::parse_multibulk() {
   return Advance::kDone;
 }
 
-}  // namespace kindred
+}  // namespace kindred::resp

@@ -11,7 +11,7 @@
 
 #include "protocol/resp/large_bulk.h"
 
-namespace kindred {
+namespace kindred::resp {
 
 // Limits on client requests. All parsers of an event loop share one instance and read it on that
 // thread, so CONFIG SET also affects existing connections.
@@ -133,4 +133,4 @@ class RequestParser {
   int64_t refused_bulk_length_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::resp

@@ -5,7 +5,7 @@
 
 #include "protocol/resp/number.h"
 
-namespace kindred {
+namespace kindred::resp {
 
 namespace {
 
@@ -179,4 +179,4 @@ ReplyStatus ReplyParser::read_sized(char type, std::string_view size, size_t lin
   return ReplyStatus::kReply;
 }
 
-}  // namespace kindred
+}  // namespace kindred::resp

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kindred {
+namespace kindred::resp {
 
 enum class ReplyType : uint8_t {
   kSimpleString,
@@ -71,4 +71,4 @@ class ReplyParser {
   bool failed_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::resp

@@ -8,7 +8,7 @@
 
 #include "replication/causal/value.h"
 
-namespace kindred {
+namespace kindred::resp {
 
 namespace {
 
@@ -142,4 +142,4 @@ void ReplyWriter::verbatim(std::string_view format, std::string_view text) {
   buffer_.append("\r\n");
 }
 
-}  // namespace kindred
+}  // namespace kindred::resp

@@ -6,7 +6,7 @@
 #include <memory>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::resp {
 
 // A growable, move-only byte buffer that does not zero-fill new space.
 class ReplyBuffer {
@@ -120,4 +120,4 @@ class ReplyWriter {
   RespVersion version_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::resp

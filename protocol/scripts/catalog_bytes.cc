@@ -3,12 +3,12 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/scripts/library.h"
 #include "protocol/record/hash.h"
 #include "protocol/resp/number.h"
+#include "protocol/scripts/library.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::scripts {
 
 namespace {
 
@@ -19,21 +19,22 @@ constexpr size_t kFunctionBytesMin = 3;
 /// The content of an encoded entry: a timestamp only, a deletion, or the source code.
 enum class EntryForm : uint8_t { kStampOnly = 0, kDeleted = 1, kSource = 2 };
 
-constexpr bool ScriptFlags::*kFlagsByBit[] = {&ScriptFlags::no_writes, &ScriptFlags::allow_oom,
-                                              &ScriptFlags::allow_stale, &ScriptFlags::no_cluster,
-                                              &ScriptFlags::allow_cross_slot_keys};
+constexpr bool catalog::ScriptFlags::*kFlagsByBit[] = {
+    &catalog::ScriptFlags::no_writes, &catalog::ScriptFlags::allow_oom,
+    &catalog::ScriptFlags::allow_stale, &catalog::ScriptFlags::no_cluster,
+    &catalog::ScriptFlags::allow_cross_slot_keys};
 
-void write_stamp(ByteWriter& writer, const CatalogStamp& stamp) {
+void write_stamp(record::ByteWriter& writer, const catalog::CatalogStamp& stamp) {
   writer.u64(stamp.ms);
   writer.u64(stamp.node);
 }
 
-CatalogStamp read_stamp(ByteReader& reader) {
+catalog::CatalogStamp read_stamp(record::ByteReader& reader) {
   const uint64_t ms = reader.u64();
   return {ms, reader.u64()};
 }
 
-void write_function(ByteWriter& writer, const LibraryFunction& function) {
+void write_function(record::ByteWriter& writer, const catalog::LibraryFunction& function) {
   writer.sized(function.name);
   uint8_t bits = 0;
   for (size_t i = 0; i < std::size(kFlagsByBit); ++i) {
@@ -46,8 +47,8 @@ void write_function(ByteWriter& writer, const LibraryFunction& function) {
   }
 }
 
-LibraryFunction read_function(ByteReader& reader) {
-  LibraryFunction function;
+catalog::LibraryFunction read_function(record::ByteReader& reader) {
+  catalog::LibraryFunction function;
   function.name = reader.sized();
   const uint8_t bits = reader.u8();
   function.flags.are_given = true;
@@ -60,30 +61,32 @@ LibraryFunction read_function(ByteReader& reader) {
   return function;
 }
 
-void write_source(ByteWriter& writer, CatalogKind kind, const CatalogEntry& entry) {
+void write_source(record::ByteWriter& writer, catalog::CatalogKind kind,
+                  const catalog::CatalogEntry& entry) {
   writer.sized(entry.source->body);
-  if (kind == CatalogKind::kScripts) {
+  if (kind == catalog::CatalogKind::kScripts) {
     return;
   }
   if (KINDRED_BUG(functions_not_told)) {
     return writer.varint(0);
   }
-  const std::shared_ptr<const Library> library = entry.library();
+  const std::shared_ptr<const catalog::Library> library = entry.library();
   writer.varint(library->functions.size());
-  for (const LibraryFunction& function : library->functions) {
+  for (const catalog::LibraryFunction& function : library->functions) {
     write_function(writer, function);
   }
 }
 
 /// Returns null if the source code is malformed or does not belong to `name`.
-std::shared_ptr<const Script> read_source(ByteReader& reader, CatalogKind kind,
-                                          std::string_view name) {
+std::shared_ptr<const catalog::Script> read_source(record::ByteReader& reader,
+                                                   catalog::CatalogKind kind,
+                                                   std::string_view name) {
   std::string error;
-  if (kind == CatalogKind::kScripts) {
+  if (kind == catalog::CatalogKind::kScripts) {
     const auto script = make_script(reader.sized(), &error);
     return script != nullptr && script->sha == name ? script : nullptr;
   }
-  std::shared_ptr<Library> library = make_library(reader.sized(), &error);
+  std::shared_ptr<catalog::Library> library = make_library(reader.sized(), &error);
   if (library == nullptr || library->name != name) {
     return nullptr;
   }
@@ -93,7 +96,7 @@ std::shared_ptr<const Script> read_source(ByteReader& reader, CatalogKind kind,
   return library;
 }
 
-void write_entries(ByteWriter& writer, const CatalogUpdate& update) {
+void write_entries(record::ByteWriter& writer, const catalog::CatalogUpdate& update) {
   write_stamp(writer, update.flushed);
   writer.varint(update.entries.size());
   for (const auto& [name, entry] : update.entries) {
@@ -109,11 +112,11 @@ void write_entries(ByteWriter& writer, const CatalogUpdate& update) {
   }
 }
 
-CatalogUpdate read_entries(ByteReader& reader, CatalogKind kind) {
-  CatalogUpdate update{kind, read_stamp(reader)};
+catalog::CatalogUpdate read_entries(record::ByteReader& reader, catalog::CatalogKind kind) {
+  catalog::CatalogUpdate update{kind, read_stamp(reader)};
   for (size_t left = reader.count(kStampBytes); left > 0 && reader.ok(); --left) {
     const std::string name(reader.sized());
-    const CatalogStamp stamp = read_stamp(reader);
+    const catalog::CatalogStamp stamp = read_stamp(reader);
     const auto form = static_cast<EntryForm>(reader.u8());
     const auto source = form == EntryForm::kSource ? read_source(reader, kind, name) : nullptr;
     if (form >= EntryForm::kSource && source == nullptr) {
@@ -130,23 +133,23 @@ bool strip_checksum(std::string_view* bytes) {
     return false;
   }
   bytes->remove_suffix(sizeof(uint64_t));
-  return load_le<uint64_t>(bytes->data() + bytes->size()) == hash64(*bytes);
+  return record::load_le<uint64_t>(bytes->data() + bytes->size()) == record::hash64(*bytes);
 }
 
 /// Consumes the next script from a file in the old format. Returns null if no valid script follows.
-std::shared_ptr<const Script> next_script(std::string_view* file) {
+std::shared_ptr<const catalog::Script> next_script(std::string_view* file) {
   const size_t line = file->find('\n');
   const size_t blank = file->find(' ');
   if (line == std::string_view::npos || blank > line) {
     return nullptr;
   }
-  const auto size = parse_int64(file->substr(blank + 1, line - blank - 1));
+  const auto size = resp::parse_int64(file->substr(blank + 1, line - blank - 1));
   const std::string_view rest = file->substr(line + 1);
   if (!size || *size < 0 || static_cast<uint64_t>(*size) > rest.size()) {
     return nullptr;
   }
   std::string reason;
-  std::shared_ptr<const Script> script =
+  std::shared_ptr<const catalog::Script> script =
       make_script(rest.substr(0, static_cast<size_t>(*size)), &reason);
   if (script == nullptr || script->sha != file->substr(0, blank)) {
     return nullptr;
@@ -158,11 +161,11 @@ std::shared_ptr<const Script> next_script(std::string_view* file) {
 /// Decodes a scripts file that an earlier Kindred version wrote. Each script is a line with its
 /// SHA-1 and size, followed by its source. The timestamps of the last flush and of each script may
 /// follow. Without them, the scripts count as older than any flush.
-bool decode_old_scripts_file(std::string_view file, CatalogUpdate* contents) {
+bool decode_old_scripts_file(std::string_view file, catalog::CatalogUpdate* contents) {
   constexpr std::string_view kStampsLine = "stamps\n";
-  std::vector<CatalogEntry*> in_file_order;
+  std::vector<catalog::CatalogEntry*> in_file_order;
   while (const auto script = next_script(&file)) {
-    CatalogEntry& entry = contents->entries[script->sha];
+    catalog::CatalogEntry& entry = contents->entries[script->sha];
     entry = {{1}, false, script};
     in_file_order.push_back(&entry);
   }
@@ -173,9 +176,9 @@ bool decode_old_scripts_file(std::string_view file, CatalogUpdate* contents) {
   if (!strip_checksum(&file) || file.size() != (1 + in_file_order.size()) * sizeof(uint64_t)) {
     return false;
   }
-  ByteReader reader(file);
+  record::ByteReader reader(file);
   contents->flushed.ms = reader.u64();
-  for (CatalogEntry* entry : in_file_order) {
+  for (catalog::CatalogEntry* entry : in_file_order) {
     entry->stamp.ms = reader.u64();
   }
   return true;
@@ -185,33 +188,34 @@ enum CatalogMessageType : uint8_t { kDigestMessage, kInventoryMessage, kUpdateMe
 
 }  // namespace
 
-void write_catalog_message(ByteWriter& writer, const CatalogMessage& message) {
-  const auto write_header = [&writer](CatalogKind kind, CatalogMessageType type) {
-    writer.boolean(kind == CatalogKind::kLibraries);
+void write_catalog_message(record::ByteWriter& writer, const catalog::CatalogMessage& message) {
+  const auto write_header = [&writer](catalog::CatalogKind kind, CatalogMessageType type) {
+    writer.boolean(kind == catalog::CatalogKind::kLibraries);
     writer.u8(type);
   };
-  if (const auto* digest = std::get_if<CatalogDigest>(&message)) {
+  if (const auto* digest = std::get_if<catalog::CatalogDigest>(&message)) {
     write_header(digest->kind, kDigestMessage);
     writer.u64(digest->digest);
-  } else if (const auto* inventory = std::get_if<CatalogInventory>(&message)) {
+  } else if (const auto* inventory = std::get_if<catalog::CatalogInventory>(&message)) {
     write_header(inventory->listed.kind, kInventoryMessage);
     writer.boolean(inventory->is_reply);
     writer.u64(inventory->free_bytes);
     write_entries(writer, inventory->listed);
   } else {
-    const auto& update = std::get<CatalogUpdate>(message);
+    const auto& update = std::get<catalog::CatalogUpdate>(message);
     write_header(update.kind, kUpdateMessage);
     write_entries(writer, update);
   }
 }
 
-CatalogMessage read_catalog_message(ByteReader& reader) {
-  const CatalogKind kind = reader.boolean() ? CatalogKind::kLibraries : CatalogKind::kScripts;
+catalog::CatalogMessage read_catalog_message(record::ByteReader& reader) {
+  const catalog::CatalogKind kind =
+      reader.boolean() ? catalog::CatalogKind::kLibraries : catalog::CatalogKind::kScripts;
   switch (reader.u8()) {
     case kDigestMessage:
-      return CatalogDigest{kind, reader.u64()};
+      return catalog::CatalogDigest{kind, reader.u64()};
     case kInventoryMessage:
-      return CatalogInventory{reader.boolean(), reader.u64(), read_entries(reader, kind)};
+      return catalog::CatalogInventory{reader.boolean(), reader.u64(), read_entries(reader, kind)};
     case kUpdateMessage:
       return read_entries(reader, kind);
     default:
@@ -220,28 +224,29 @@ CatalogMessage read_catalog_message(ByteReader& reader) {
   }
 }
 
-std::string encode_catalog_file(const CatalogUpdate& contents) {
+std::string encode_catalog_file(const catalog::CatalogUpdate& contents) {
   std::string file;
-  ByteWriter writer(&file);
+  record::ByteWriter writer(&file);
   writer.u8(kFormat);
   write_entries(writer, contents);
-  writer.u64(hash64(file));
+  writer.u64(record::hash64(file));
   return file;
 }
 
-bool decode_catalog_file(std::string_view file, CatalogUpdate* contents) {
+bool decode_catalog_file(std::string_view file, catalog::CatalogUpdate* contents) {
   if (!file.starts_with(char{kFormat})) {
-    return contents->kind == CatalogKind::kScripts && decode_old_scripts_file(file, contents);
+    return contents->kind == catalog::CatalogKind::kScripts &&
+           decode_old_scripts_file(file, contents);
   }
   if (!strip_checksum(&file) || file.empty()) {
     return false;
   }
-  ByteReader reader(file.substr(1));
-  CatalogUpdate decoded = read_entries(reader, contents->kind);
+  record::ByteReader reader(file.substr(1));
+  catalog::CatalogUpdate decoded = read_entries(reader, contents->kind);
   if (reader.complete()) {
     *contents = std::move(decoded);
   }
   return reader.complete();
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripts

@@ -6,16 +6,16 @@
 #include "protocol/record/bytes.h"
 #include "replication/catalog/messages.h"
 
-namespace kindred {
+namespace kindred::scripts {
 
 /// These encode and decode a message between nodes. Malformed input marks the reader as failed.
-void write_catalog_message(ByteWriter& writer, const CatalogMessage& message);
-[[nodiscard]] CatalogMessage read_catalog_message(ByteReader& reader);
+void write_catalog_message(record::ByteWriter& writer, const catalog::CatalogMessage& message);
+[[nodiscard]] catalog::CatalogMessage read_catalog_message(record::ByteReader& reader);
 
 /// Encodes the file that stores one section of the catalog: its entries, then a checksum.
-[[nodiscard]] std::string encode_catalog_file(const CatalogUpdate& contents);
+[[nodiscard]] std::string encode_catalog_file(const catalog::CatalogUpdate& contents);
 /// Decodes the file of the section `contents->kind`. Returns false if the file is damaged.
 /// `contents` then holds only the entries, if any, that are known to be intact.
-[[nodiscard]] bool decode_catalog_file(std::string_view file, CatalogUpdate* contents);
+[[nodiscard]] bool decode_catalog_file(std::string_view file, catalog::CatalogUpdate* contents);
 
-}  // namespace kindred
+}  // namespace kindred::scripts

@@ -5,7 +5,7 @@
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/inline_request.h"
 
-namespace kindred {
+namespace kindred::scripts {
 
 namespace {
 
@@ -14,7 +14,7 @@ bool read_words(const std::vector<std::string_view>& words, std::string* name, s
   constexpr std::string_view kName = "name=";
   bool has_name = false;
   for (size_t i = 1; i < words.size(); ++i) {
-    if (!equals_ignoring_case(words[i].substr(0, kName.size()), kName)) {
+    if (!resp::equals_ignoring_case(words[i].substr(0, kName.size()), kName)) {
       *error = "Invalid metadata value given: " + std::string(words[i]);
       return false;
     }
@@ -44,7 +44,7 @@ const char* library_name_error(std::string_view name) {
   return is_valid ? nullptr : kBadLibraryName;
 }
 
-std::shared_ptr<Library> make_library(std::string_view body, std::string* error) {
+std::shared_ptr<catalog::Library> make_library(std::string_view body, std::string* error) {
   constexpr std::string_view kMark = "#!";
   if (!body.starts_with(kMark)) {
     *error = "Missing library metadata";
@@ -53,11 +53,12 @@ std::shared_ptr<Library> make_library(std::string_view body, std::string* error)
   const size_t end = body.find('\n');
   std::string line(body.substr(0, std::min(end, body.size())));
   std::vector<std::string_view> words;
-  if (end == std::string_view::npos || !split_inline_request(line.data(), line.size(), words)) {
+  if (end == std::string_view::npos ||
+      !resp::split_inline_request(line.data(), line.size(), words)) {
     *error = "Invalid library metadata";
     return nullptr;
   }
-  auto library = std::make_shared<Library>();
+  auto library = std::make_shared<catalog::Library>();
   if (!read_words(words, &library->name, error)) {
     return nullptr;
   }
@@ -66,7 +67,7 @@ std::shared_ptr<Library> make_library(std::string_view body, std::string* error)
     return nullptr;
   }
   const std::string_view engine = words.front().substr(kMark.size());
-  if (!equals_ignoring_case(engine, "lua")) {
+  if (!resp::equals_ignoring_case(engine, "lua")) {
     *error = "Engine '" + std::string(engine) + "' not found";
     return nullptr;
   }
@@ -76,4 +77,4 @@ std::shared_ptr<Library> make_library(std::string_view body, std::string* error)
   return library;
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripts

@@ -6,7 +6,7 @@
 
 #include "protocol/scripts/script.h"
 
-namespace kindred {
+namespace kindred::scripts {
 
 inline constexpr const char* kBadLibraryName =
     "Library names can only contain letters, numbers, or underscores(_) and must be at least one "
@@ -16,6 +16,7 @@ inline constexpr const char* kBadLibraryName =
 
 /// Creates a library from its source. Its functions are unknown until the code has run. Returns
 /// null and sets `error` unless the first line is a valid "#!lua name=...".
-[[nodiscard]] std::shared_ptr<Library> make_library(std::string_view body, std::string* error);
+[[nodiscard]] std::shared_ptr<catalog::Library> make_library(std::string_view body,
+                                                             std::string* error);
 
-}  // namespace kindred
+}  // namespace kindred::scripts

@@ -7,21 +7,22 @@
 
 #include "protocol/resp/inline_request.h"
 
-namespace kindred {
+namespace kindred::scripts {
 
 namespace {
 
 struct KnownFlag {
   std::string_view name;
-  bool ScriptFlags::*flag;
+  bool catalog::ScriptFlags::*flag;
 };
-constexpr KnownFlag kFlags[] = {{"no-writes", &ScriptFlags::no_writes},
-                                {"allow-oom", &ScriptFlags::allow_oom},
-                                {"allow-stale", &ScriptFlags::allow_stale},
-                                {"no-cluster", &ScriptFlags::no_cluster},
-                                {"allow-cross-slot-keys", &ScriptFlags::allow_cross_slot_keys}};
+constexpr KnownFlag kFlags[] = {
+    {"no-writes", &catalog::ScriptFlags::no_writes},
+    {"allow-oom", &catalog::ScriptFlags::allow_oom},
+    {"allow-stale", &catalog::ScriptFlags::allow_stale},
+    {"no-cluster", &catalog::ScriptFlags::no_cluster},
+    {"allow-cross-slot-keys", &catalog::ScriptFlags::allow_cross_slot_keys}};
 
-bool read_flags(std::string_view names, ScriptFlags* flags, std::string* error) {
+bool read_flags(std::string_view names, catalog::ScriptFlags* flags, std::string* error) {
   while (true) {
     const size_t comma = names.find(',');
     const std::string_view name = names.substr(0, comma);
@@ -37,7 +38,7 @@ bool read_flags(std::string_view names, ScriptFlags* flags, std::string* error) 
 }
 
 /// Parses the shebang line, if there is one.
-bool read_header(Script* script, std::string* error) {
+bool read_header(catalog::Script* script, std::string* error) {
   const std::string_view body = script->body;
   if (!body.starts_with("#!")) {
     return true;
@@ -49,7 +50,7 @@ bool read_header(Script* script, std::string* error) {
   }
   std::string line(body.substr(0, script->header_bytes));
   std::vector<std::string_view> words;
-  if (!split_inline_request(line.data(), line.size(), words)) {
+  if (!resp::split_inline_request(line.data(), line.size(), words)) {
     *error = "Invalid engine in script shebang";
     return false;
   }
@@ -74,7 +75,7 @@ bool read_header(Script* script, std::string* error) {
 
 }  // namespace
 
-bool set_flag(std::string_view name, ScriptFlags* flags) {
+bool set_flag(std::string_view name, catalog::ScriptFlags* flags) {
   for (const KnownFlag& known : kFlags) {
     if (known.name == name) {
       flags->*known.flag = true;
@@ -84,7 +85,7 @@ bool set_flag(std::string_view name, ScriptFlags* flags) {
   return false;
 }
 
-std::vector<std::string_view> names_of(const ScriptFlags& flags) {
+std::vector<std::string_view> names_of(const catalog::ScriptFlags& flags) {
   std::vector<std::string_view> names;
   for (const KnownFlag& known : kFlags) {
     if (flags.*known.flag) {
@@ -107,11 +108,11 @@ std::string sha1_hex(std::string_view bytes) {
   return hex;
 }
 
-std::shared_ptr<const Script> make_script(std::string_view body, std::string* error) {
-  auto script = std::make_shared<Script>();
+std::shared_ptr<const catalog::Script> make_script(std::string_view body, std::string* error) {
+  auto script = std::make_shared<catalog::Script>();
   script->sha = sha1_hex(body);
   script->body = body;
   return read_header(script.get(), error) ? script : nullptr;
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripts

@@ -8,7 +8,7 @@
 #include "replication/atomic/log/majority.h"
 #include "replication/atomic/progress_ids.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -17,7 +17,7 @@ constexpr uint64_t kStatusPollUs = 100'000;
 /// Returns the interval at which the leader is asked for a request's status. At least one query
 /// must fall in the second half of the request timeout, because only then does a report of progress
 /// extend the deadline.
-uint64_t status_poll_us(const ShardCore& core) {
+uint64_t status_poll_us(const core::ShardCore& core) {
   return std::min(kStatusPollUs, uint64_t{core.config.request_timeout_ms} * 1000 / 5);
 }
 constexpr uint64_t kBusyGraceUs = 4'500'000;
@@ -36,7 +36,8 @@ void Forwarder::Request::abandon_attempt() {
 }
 
 MessageId Forwarder::transfer_of(const Request& request) const {
-  return counted_id(core_.config.shard_index, IdKind::kForward, request.message.id.sequence);
+  return core::counted_id(core_.config.shard_index, core::IdKind::kForward,
+                          request.message.id.sequence);
 }
 
 Stamp Forwarder::submit(Submission submission, Now now) {
@@ -102,7 +103,7 @@ void Forwarder::extend_for_transfer(Request& request, Now now) const {
   // While nodes handle very large records, PeerMonitor takes longer to detect a dead leader. Extend
   // the deadline so that the request can still be retried afterwards.
   const uint64_t limit_ms =
-      stamp_unix_ms(request.message.id.sequence) + LargeWork::kKeyWorkUsMax / 1000;
+      stamp_unix_ms(request.message.id.sequence) + core::LargeWork::kKeyWorkUsMax / 1000;
   if (const uint64_t busy_until_us = core_.large_work.extended_deadline_us(kVeryLargeProgressId);
       busy_until_us != 0 && now.cluster_ms < limit_ms) {
     request.deadline_us = std::max(request.deadline_us, busy_until_us + kBusyGraceUs);
@@ -241,4 +242,4 @@ void Forwarder::tick(Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

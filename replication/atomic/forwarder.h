@@ -9,7 +9,7 @@
 #include "replication/atomic/leader_network.h"
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// A forwarded SET carries a fence, which is an upper bound on the timestamp that its coordinator
 /// may assign. The assigned timestamp is at most this far below the fence (docs/design/leader.md).
@@ -45,7 +45,7 @@ class Forwarder {
     Callback then;
   };
 
-  Forwarder(ShardCore& core, LeaderNetwork& network, LeaderLocator& locator)
+  Forwarder(core::ShardCore& core, LeaderNetwork& network, LeaderLocator& locator)
       : core_(core), network_(network), locator_(locator) {}
 
   /// Queues a request for its partition's leader and returns its sequence number. A later request
@@ -84,7 +84,7 @@ class Forwarder {
               Now now);
   MessageId transfer_of(const Request& request) const;
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   LeaderNetwork& network_;
   LeaderLocator& locator_;
   uint64_t source_ = 0;
@@ -93,4 +93,4 @@ class Forwarder {
   std::map<uint16_t, Queue> queues_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -4,7 +4,7 @@
 
 #include "replication/atomic/log/majority.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -160,4 +160,4 @@ void LeaderLocator::tick(Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -10,7 +10,7 @@
 #include "replication/atomic/peer_monitor.h"
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Caches the leader of each partition, and asks the partition's replicas if the leader is unknown.
 /// Such a query starts an election if there is no leader. Nodes also use this for partitions that
@@ -27,7 +27,7 @@ class LeaderLocator {
     friend bool operator==(const Route&, const Route&) = default;
   };
 
-  LeaderLocator(ShardCore& core, LeaderNetwork& network, PeerMonitor& monitor)
+  LeaderLocator(core::ShardCore& core, LeaderNetwork& network, PeerMonitor& monitor)
       : core_(core), network_(network), monitor_(monitor) {}
 
   /// Returns the route to the partition's leader. If none is known, it starts a search and returns
@@ -77,7 +77,7 @@ class LeaderLocator {
   void ask(uint16_t partition, Search& search, Now now);
   void back_off(uint16_t partition, Search& search, Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   LeaderNetwork& network_;
   PeerMonitor& monitor_;
   std::unordered_map<uint16_t, Known> known_;
@@ -85,4 +85,4 @@ class LeaderLocator {
   std::vector<uint16_t> changed_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

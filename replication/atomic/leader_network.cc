@@ -1,6 +1,6 @@
 #include "replication/atomic/leader_network.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 void LeaderNetwork::send(NodeId to, uint16_t partition, LeaderMessageBody body,
                          MessageId transfer) {
@@ -13,4 +13,4 @@ void LeaderNetwork::send(NodeId to, uint16_t partition, LeaderMessageBody body,
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -6,7 +6,7 @@
 
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Sends leader messages. Messages to this node are queued, so that a leader treats local and
 /// remote requests alike and no handler runs inside another.
@@ -18,7 +18,7 @@ class LeaderNetwork {
     LeaderMessageBody body;
   };
 
-  explicit LeaderNetwork(ShardCore& core) : core_(core) {}
+  explicit LeaderNetwork(core::ShardCore& core) : core_(core) {}
 
   /// Sends a message. `transfer` is the id under which the progress of a large message is tracked.
   void send(NodeId to, uint16_t partition, LeaderMessageBody body, MessageId transfer = 0);
@@ -26,8 +26,8 @@ class LeaderNetwork {
   std::vector<Local> take_local() { return std::exchange(local_, {}); }
 
  private:
-  ShardCore& core_;
+  core::ShardCore& core_;
   std::vector<Local> local_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -6,7 +6,7 @@
 
 #include "replication/atomic/log/log_replica.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -31,8 +31,8 @@ bool has_effects(std::span<const SharedEntry> entries) {
 
 }  // namespace
 
-Leadership::Leadership(ShardCore& core, KeyLoads& loads, Replica& replica, CatchUps& catch_ups,
-                       ExchangePartition exchange)
+Leadership::Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Replica& replica,
+                       replica::CatchUps& catch_ups, ExchangePartition exchange)
     : core_(core),
       network_(core),
       monitor_(core, network_),
@@ -59,8 +59,8 @@ LogReplica& Leadership::open(uint16_t partition) {
 }
 
 bool Leadership::holds(uint16_t partition) const {
-  const ReplicaState state = core_.replicas.at(partition).state;
-  return state != ReplicaState::kNone && state != ReplicaState::kHandingOff;
+  const core::ReplicaState state = core_.replicas.at(partition).state;
+  return state != core::ReplicaState::kNone && state != core::ReplicaState::kHandingOff;
 }
 
 /// Visits the log of `partition` and the logs of older partitions with the same hash slots. When a
@@ -209,7 +209,7 @@ void Leadership::receive_as_replica(NodeId from, const LeaderMessage& message, N
 
 void Leadership::on_stored(StoreToken token, bool ok) {
   const uint16_t partition = LogContext::partition_of(token);
-  if (!ok && TableId::kind_of(token) == IdKind::kLogApply) {
+  if (!ok && core::TableId::kind_of(token) == core::IdKind::kLogApply) {
     ++core_.metrics.storage_failures;
     core_.replicas.retire_actor(partition);
   }
@@ -375,7 +375,7 @@ bool Leadership::may_write(const std::function<bool(const KeyRef&)>& matches) co
   });
 }
 
-PartitionLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef* key) const {
+core::PartitionLogs::Pending Leadership::find_pending(uint16_t partition, const KeyRef* key) const {
   if (find_idle(partition) != nullptr) {
     return {};
   }
@@ -452,4 +452,4 @@ bool Leadership::has_reached(uint16_t partition, const LogPosition& position, No
   return false;
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

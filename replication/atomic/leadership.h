@@ -14,18 +14,18 @@
 #include "replication/atomic/log/log_context.h"
 #include "replication/core/partition_logs.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 class LogReplica;
 
 /// The entry point of this module. It manages leader election and log replication for one shard's
 /// partitions (docs/design/leader.md), and routes each event to the partition's LogReplica, which
 /// it creates on first use. Use it only on the shard's thread.
-class Leadership final : public PartitionLogs {
+class Leadership final : public core::PartitionLogs {
  public:
   /// Registers the new object as `core.logs`. All reference arguments must outlive it.
-  Leadership(ShardCore& core, KeyLoads& loads, Replica& replica, CatchUps& catch_ups,
-             ExchangePartition exchange);
+  Leadership(core::ShardCore& core, core::KeyLoads& loads, replica::Replica& replica,
+             replica::CatchUps& catch_ups, ExchangePartition exchange);
   ~Leadership() override;
 
   Forwarder& forwarder() { return forwarder_; }
@@ -86,7 +86,7 @@ class Leadership final : public PartitionLogs {
   void receive_as_replica(NodeId from, const LeaderMessage& message, Now now);
   void run_replica(uint16_t partition, Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   LeaderNetwork network_;
   PeerMonitor monitor_;
   LeaderLocator locator_;
@@ -105,4 +105,4 @@ class Leadership final : public PartitionLogs {
   uint64_t cleanup_at_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -4,7 +4,7 @@
 
 #include "replication/atomic/progress_ids.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -83,4 +83,4 @@ bool PeerMonitor::needs_tick() const {
   return std::ranges::any_of(peers_, [](const auto& one) { return one.second.silent_us != 0; });
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

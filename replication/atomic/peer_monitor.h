@@ -6,7 +6,7 @@
 #include "replication/atomic/leader_network.h"
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Detects unresponsive peers long before the cluster's failure detector marks them down. It sends
 /// heartbeats only to peers that this shard is waiting for. A wrong result can affect availability,
@@ -15,7 +15,7 @@ class PeerMonitor {
  public:
   static constexpr uint64_t kTimeoutUs = 100'000;
 
-  PeerMonitor(ShardCore& core, LeaderNetwork& network) : core_(core), network_(network) {}
+  PeerMonitor(core::ShardCore& core, LeaderNetwork& network) : core_(core), network_(network) {}
 
   /// Any message counts as a sign of life.
   void on_message(NodeId from, Now now) {
@@ -55,10 +55,10 @@ class PeerMonitor {
 
   static void extend_timeout(Peer& peer, Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   LeaderNetwork& network_;
   boost::container::flat_map<NodeId, Peer> peers_;
   uint64_t tick_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -4,7 +4,7 @@
 
 // Reserved ids for reporting progress on slow work to all nodes. They are passed to
 // LargeRecordPorts::progress_us() in place of a key hash, and never collide with a message id.
-namespace kindred {
+namespace kindred::atomic {
 
 /// Returns the id under which progress on a partition's large log entries is reported. Partitions
 /// with the same hash slots share an id, so pass the result of KeyPartitions::first_layer().
@@ -16,4 +16,4 @@ constexpr uint64_t log_progress_id(uint32_t partition) {
 /// down, so timeouts are extended meanwhile.
 inline constexpr uint64_t kVeryLargeProgressId = log_progress_id(UINT32_MAX);
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -7,7 +7,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::catalog {
 
 namespace {
 
@@ -242,4 +242,4 @@ CatalogUpdate Catalog::flush_libraries(CatalogStamp now) {
   return apply({CatalogKind::kLibraries, next_library_stamp(now)});
 }
 
-}  // namespace kindred
+}  // namespace kindred::catalog

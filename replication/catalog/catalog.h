@@ -10,7 +10,7 @@
 #include "replication/catalog/library_table.h"
 #include "replication/catalog/messages.h"
 
-namespace kindred {
+namespace kindred::catalog {
 
 /// These return the size that counts towards Catalog::kBytesMax.
 [[nodiscard]] size_t catalog_bytes(const Script& script);
@@ -91,4 +91,4 @@ class Catalog {
   std::shared_ptr<const LibraryTable> table_ = std::make_shared<LibraryTable>();
 };
 
-}  // namespace kindred
+}  // namespace kindred::catalog

@@ -5,7 +5,7 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::catalog {
 
 namespace {
 
@@ -123,4 +123,4 @@ CatalogSync::Messages CatalogSync::answer_inventory(const Catalog& catalog, Node
   return messages;
 }
 
-}  // namespace kindred
+}  // namespace kindred::catalog

@@ -6,7 +6,7 @@
 #include "replication/catalog/catalog.h"
 #include "replication/ring/ring.h"
 
-namespace kindred {
+namespace kindred::catalog {
 
 /// Returns a hash that is equal on two nodes if neither has anything to send to the other.
 [[nodiscard]] CatalogDigest catalog_digest(const Catalog& catalog, CatalogKind kind);
@@ -36,4 +36,4 @@ class CatalogSync {
   std::map<NodeId, uint64_t> in_transit_until_us_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::catalog

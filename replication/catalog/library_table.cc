@@ -1,6 +1,6 @@
 #include "replication/catalog/library_table.h"
 
-namespace kindred {
+namespace kindred::catalog {
 
 namespace {
 
@@ -43,4 +43,4 @@ void LibraryTable::remove(const std::string& name) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::catalog

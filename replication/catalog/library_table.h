@@ -7,7 +7,7 @@
 
 #include "replication/catalog/source.h"
 
-namespace kindred {
+namespace kindred::catalog {
 
 /// An index of the loaded libraries and their functions. A function name belongs to one library.
 struct LibraryTable {
@@ -26,4 +26,4 @@ struct LibraryTable {
   void remove(const std::string& name);
 };
 
-}  // namespace kindred
+}  // namespace kindred::catalog

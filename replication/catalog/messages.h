@@ -9,7 +9,7 @@
 
 #include "replication/catalog/source.h"
 
-namespace kindred {
+namespace kindred::catalog {
 
 /// The sections of the catalog. Each is flushed, compared and saved on its own.
 enum class CatalogKind : uint8_t { kScripts, kLibraries };
@@ -68,4 +68,4 @@ struct CatalogInventory {
 
 using CatalogMessage = std::variant<CatalogDigest, CatalogInventory, CatalogUpdate>;
 
-}  // namespace kindred
+}  // namespace kindred::catalog

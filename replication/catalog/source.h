@@ -6,7 +6,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kindred {
+namespace kindred::catalog {
 
 /// The flags from a script's shebang line, "#!lua flags=...".
 struct ScriptFlags {
@@ -41,4 +41,4 @@ struct Library : Script {
   std::vector<LibraryFunction> functions;
 };
 
-}  // namespace kindred
+}  // namespace kindred::catalog

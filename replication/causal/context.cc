@@ -1,7 +1,5 @@
 #include "replication/causal/context.h"
 
-#include <algorithm>
-
 namespace kindred {
 
 namespace {

@@ -1,6 +1,5 @@
 #include "replication/causal/state.h"
 
-#include <algorithm>
 #include <cstring>
 #include <utility>
 

@@ -2,9 +2,10 @@
 
 #include <utility>
 
-namespace kindred {
+namespace kindred::colocation {
 
-KeyLayout::KeyLayout(const KeyCodec& codec, const ClusterConfig& cluster, KeyPartitions partitions)
+KeyLayout::KeyLayout(const KeyCodec& codec, const membership::ClusterConfig& cluster,
+                     KeyPartitions partitions)
     : codec_(codec),
       partitions_(std::move(partitions)),
       groups_(cluster.keyspaces),
@@ -12,9 +13,9 @@ KeyLayout::KeyLayout(const KeyCodec& codec, const ClusterConfig& cluster, KeyPar
   for (uint8_t number = 0; number < kDatabases; ++number) {
     ids_[number] = cluster.database_numbered(number);
   }
-  const KeyMigration& key_migration = cluster.key_migration;
+  const membership::KeyMigration& key_migration = cluster.key_migration;
   moving_ = key_migration.is_under_way() ? groups_.differences(other_groups_) : 0;
-  migrated_ = key_migration.phase == KeyMigration::Phase::kMigrating ? moving_ : 0;
+  migrated_ = key_migration.phase == membership::KeyMigration::Phase::kMigrating ? moving_ : 0;
   is_plain_ =
       ids_[0] == 0 && !key_migration.is_under_way() && !has_database(groups_.differences({}), 0);
 }
@@ -43,4 +44,4 @@ bool KeyLayout::moves(DatabaseId id, std::string_view name) const {
   return has_database(moving_, id) && groups_.slot_of(id, name) != other_groups_.slot_of(id, name);
 }
 
-}  // namespace kindred
+}  // namespace kindred::colocation

@@ -9,16 +9,18 @@
 #include "replication/membership/cluster.h"
 #include "replication/ports/key_codec.h"
 
-namespace kindred {
+namespace kindred::colocation {
 
 /// Maps client key names to slots and partitions under one cluster configuration. A `database`
 /// argument is the number used with SELECT, and must be below kDatabases.
 class KeyLayout {
  public:
-  explicit KeyLayout(const KeyCodec& codec) : KeyLayout(codec, ClusterConfig{}, KeyPartitions()) {}
-  KeyLayout(const KeyCodec& codec, const ClusterConfig& cluster)
+  explicit KeyLayout(const KeyCodec& codec)
+      : KeyLayout(codec, membership::ClusterConfig{}, KeyPartitions()) {}
+  KeyLayout(const KeyCodec& codec, const membership::ClusterConfig& cluster)
       : KeyLayout(codec, cluster, cluster.partitions()) {}
-  KeyLayout(const KeyCodec& codec, const ClusterConfig& cluster, KeyPartitions partitions);
+  KeyLayout(const KeyCodec& codec, const membership::ClusterConfig& cluster,
+            KeyPartitions partitions);
 
   const KeyCodec& codec() const { return codec_; }
   /// Computes the slot, hash and partition of a stored name. The result points into `key`.
@@ -73,4 +75,4 @@ class KeyLayout {
   bool is_plain_ = true;
 };
 
-}  // namespace kindred
+}  // namespace kindred::colocation

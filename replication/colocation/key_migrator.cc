@@ -5,7 +5,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/core/quorum.h"
 
-namespace kindred {
+namespace kindred::colocation {
 
 namespace {
 
@@ -17,7 +17,7 @@ constexpr size_t kConcurrentMigrationsMax =
 
 }  // namespace
 
-void KeyMigrator::set_cluster(std::shared_ptr<const ClusterConfig> cluster) {
+void KeyMigrator::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster) {
   const auto before = std::exchange(cluster_, std::move(cluster));
   if (before != nullptr && before->key_migration == cluster_->key_migration) {
     return;
@@ -42,7 +42,7 @@ ClientToken KeyMigrator::next_token() {
 QuorumSpec KeyMigrator::quorum_for(const KeyRef& key, OpKind kind) {
   const Keyspace* keyspace = find_keyspace(
       kind == OpKind::kRead ? cluster_->key_migration.other : cluster_->keyspaces, key.key);
-  QuorumDefaults defaults;
+  core::QuorumDefaults defaults;
   defaults.read = 1;
   defaults.write =
       keyspace != nullptr && keyspace->write != 0 ? keyspace->write : ports_.write_quorum();
@@ -53,9 +53,9 @@ QuorumSpec KeyMigrator::quorum_for(const KeyRef& key, OpKind kind) {
   const auto majority = static_cast<uint8_t>(replicas / 2 + 1);
   defaults.write = kind == OpKind::kRead ? std::min(defaults.write, majority)
                                          : std::max(defaults.write, majority);
-  const ResolvedQuorum quorum =
-      resolve_quorum({}, defaults, replicas,
-                     static_cast<uint8_t>(cluster_->serving_replicas(key.partition).size()));
+  const core::ResolvedQuorum quorum =
+      core::resolve_quorum({}, defaults, replicas,
+                           static_cast<uint8_t>(cluster_->serving_replicas(key.partition).size()));
   QuorumSpec spec;
   if (kind == OpKind::kRead) {
     spec.r = spec.pr = KINDRED_BUG(carried_from_one_copy) ? 1 : quorum.overlapping_read;
@@ -155,7 +155,8 @@ void KeyMigrator::end(const std::string& key, bool ok) {
 }
 
 void KeyMigrator::migrate_all(ScanDone done) {
-  if (cluster_ == nullptr || cluster_->key_migration.phase != KeyMigration::Phase::kMigrating) {
+  if (cluster_ == nullptr ||
+      cluster_->key_migration.phase != membership::KeyMigration::Phase::kMigrating) {
     return done(false, 0);
   }
   store_scan_.done = std::move(done);
@@ -197,4 +198,4 @@ void KeyMigrator::continue_scan() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::colocation

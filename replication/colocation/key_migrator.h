@@ -14,7 +14,7 @@
 #include "replication/colocation/key_layout.h"
 #include "replication/colocation/route_ports.h"
 
-namespace kindred {
+namespace kindred::colocation {
 
 /// Migrates keys to new slots by reading each from a quorum of its old replicas and merging it into
 /// a quorum of its new ones. This is idempotent, so several nodes may migrate a key concurrently.
@@ -27,7 +27,7 @@ class KeyMigrator {
 
   /// Installs a cluster configuration. If the migration or its phase has changed, work in progress
   /// is abandoned.
-  void set_cluster(std::shared_ptr<const ClusterConfig> cluster);
+  void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster);
   /// Returns true if the key is known to be at its new location.
   bool is_key_migrated(const std::string& key) const { return migrated_.contains(key); }
   void migrate(const std::string& key);
@@ -68,7 +68,7 @@ class KeyMigrator {
 
   RoutePorts& ports_;
   const KeyLayout& layout_;
-  std::shared_ptr<const ClusterConfig> cluster_;
+  std::shared_ptr<const membership::ClusterConfig> cluster_;
   uint32_t counter_ = 0;
   std::unordered_map<ClientToken, PendingMigration> migrations_;
   std::unordered_set<std::string> in_progress_;
@@ -78,4 +78,4 @@ class KeyMigrator {
   StoreScan store_scan_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::colocation

@@ -4,11 +4,11 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::colocation {
 
-void KeyRouter::set_cluster(const std::shared_ptr<const ClusterConfig>& cluster) {
+void KeyRouter::set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster) {
   layout_ = KeyLayout(layout_.codec(), *cluster);
-  const KeyMigration& key_migration = cluster->key_migration;
+  const membership::KeyMigration& key_migration = cluster->key_migration;
   if (key_migration.phase != phase_ || key_migration.since_epoch != since_epoch_) {
     sent_since_closing_.clear();
   }
@@ -31,15 +31,15 @@ std::optional<std::string> KeyRouter::awaited_by(const Operation& operation) con
 
 void KeyRouter::submit(ClientToken token, const Operation& operation, uint64_t deadline_ms) {
   std::optional<std::string> awaited = awaited_by(operation);
-  if (!awaited ||
-      (KINDRED_BUG(key_not_carried_first) && phase_ == KeyMigration::Phase::kMigrating)) {
+  if (!awaited || (KINDRED_BUG(key_not_carried_first) &&
+                   phase_ == membership::KeyMigration::Phase::kMigrating)) {
     return send(token, operation);
   }
   Delayed& delayed = delayed_.emplace_back(
       Delayed{token, deadline_ms, std::string(operation.key.key), operation, std::move(*awaited)});
   delayed.operation.key.key = delayed.name;
   delayed.operation.value.own();
-  if (phase_ == KeyMigration::Phase::kMigrating) {
+  if (phase_ == membership::KeyMigration::Phase::kMigrating) {
     migrator_.migrate(delayed.awaited);
   }
 }
@@ -50,7 +50,7 @@ void KeyRouter::send(ClientToken token, const Operation& operation) {
   Operation routed = operation;
   routed.key = layout_.make_key(key);
   ++in_flight_;
-  if (phase_ == KeyMigration::Phase::kClosing) {
+  if (phase_ == membership::KeyMigration::Phase::kClosing) {
     sent_since_closing_.insert(token);
   }
   ports_.send(token, routed);
@@ -83,4 +83,4 @@ void KeyRouter::migration_ended(const std::string& key, bool ok) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::colocation

@@ -11,7 +11,7 @@
 #include "replication/colocation/key_migrator.h"
 #include "replication/colocation/route_ports.h"
 
-namespace kindred {
+namespace kindred::colocation {
 
 /// Routes the operations of a worker's clients to the store. It translates key names to their
 /// stored form (full keys), which includes the database and slot. During a key migration, it delays
@@ -22,7 +22,7 @@ class KeyRouter {
   KeyRouter(RoutePorts& ports, const KeyCodec& codec)
       : ports_(ports), layout_(codec), migrator_(ports, layout_) {}
 
-  void set_cluster(const std::shared_ptr<const ClusterConfig>& cluster);
+  void set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster);
   const KeyLayout& layout() const { return layout_; }
   KeyMigrator& migrator() { return migrator_; }
 
@@ -42,17 +42,18 @@ class KeyRouter {
   /// Records that the store has answered a client's operation.
   void note_answer(ClientToken token) {
     --in_flight_;
-    if (phase_ == KeyMigration::Phase::kClosing) [[unlikely]] {
+    if (phase_ == membership::KeyMigration::Phase::kClosing) [[unlikely]] {
       sent_since_closing_.erase(token);
     }
   }
   /// Returns false while a key migration is waiting for operations that this router sent before the
   /// migration began.
   bool is_drained() const {
-    return phase_ != KeyMigration::Phase::kClosing || in_flight_ == sent_since_closing_.size();
+    return phase_ != membership::KeyMigration::Phase::kClosing ||
+           in_flight_ == sent_since_closing_.size();
   }
 
-  bool is_migrating() const { return phase_ != KeyMigration::Phase::kNone; }
+  bool is_migrating() const { return phase_ != membership::KeyMigration::Phase::kNone; }
   /// Advances a key migration. While one is in progress, call this once per event loop iteration
   /// and at least about 20 times per second. It submits requests to the shard, so it must not be
   /// called from a shard callback.
@@ -75,11 +76,11 @@ class KeyRouter {
   RoutePorts& ports_;
   KeyLayout layout_;
   KeyMigrator migrator_;
-  KeyMigration::Phase phase_ = KeyMigration::Phase::kNone;
+  membership::KeyMigration::Phase phase_ = membership::KeyMigration::Phase::kNone;
   uint64_t since_epoch_ = 0;
   size_t in_flight_ = 0;
   std::unordered_set<ClientToken> sent_since_closing_;
   std::list<Delayed> delayed_;  // The delayed operations, oldest first.
 };
 
-}  // namespace kindred
+}  // namespace kindred::colocation

@@ -5,7 +5,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/membership/changes/key_edits.h"
 
-namespace kindred {
+namespace kindred::colocation {
 
 namespace {
 
@@ -35,7 +35,7 @@ bool is_quiet(const MembersState& members) {
 void MigrationDriver::begin(Keyspaces wanted, std::function<void(std::string_view error)> done,
                             uint64_t now_ms) {
   if (!is_idle()) {
-    return done(kKeyMigrationUnderWay);
+    return done(membership::kKeyMigrationUnderWay);
   }
   request_ = {ports_.cluster_config()->keyspaces, std::move(wanted), std::move(done),
               now_ms + kQuietWaitMs};
@@ -44,7 +44,7 @@ void MigrationDriver::begin(Keyspaces wanted, std::function<void(std::string_vie
 void MigrationDriver::tick(uint64_t now_ms) {
   now_ms_ = now_ms;
   const auto cluster = ports_.cluster_config();
-  const KeyMigration& key_migration = cluster->key_migration;
+  const membership::KeyMigration& key_migration = cluster->key_migration;
   if (request_ && key_migration.is_under_way()) {
     request_->deadline_ms = now_ms + kQuietWaitMs;
   }
@@ -66,8 +66,8 @@ void MigrationDriver::tick(uint64_t now_ms) {
     has_migrated_ = false;
     ports_.log_notice("Starting key migration after a keyspace change");
   }
-  key_migration.phase == KeyMigration::Phase::kClosing ? close(key_migration)
-                                                       : migrate(key_migration);
+  key_migration.phase == membership::KeyMigration::Phase::kClosing ? close(key_migration)
+                                                                   : migrate(key_migration);
 }
 
 /// Starts the migration if all members are up and have no pending writes. They must also have
@@ -82,9 +82,9 @@ void MigrationDriver::start_when_quiet() {
     is_waiting_ = true;
     ports_.edit_cluster_config(
         [self = self_, swept, before = request_->before,
-         wanted = request_->wanted](ClusterConfig* next) {
+         wanted = request_->wanted](membership::ClusterConfig* next) {
           return next->keyspaces == before && next->flush_stamp == swept
-                     ? begin_key_migration(wanted, self, next)
+                     ? membership::begin_key_migration(wanted, self, next)
                      : "TRYAGAIN a flush or another keyspace change ran concurrently; retry the "
                        "command";
         },
@@ -96,21 +96,21 @@ void MigrationDriver::start_when_quiet() {
   });
 }
 
-void MigrationDriver::close(const KeyMigration& key_migration) {
+void MigrationDriver::close(const membership::KeyMigration& key_migration) {
   if (quiet_passes_ >= kQuietPasses || KINDRED_BUG(closing_not_awaited)) {
-    return enter_phase(begin_migrating_keys, key_migration.since_epoch);
+    return enter_phase(membership::begin_migrating_keys, key_migration.since_epoch);
   }
   if (now_ms_ >= closes_until_ms_) {
-    return enter_phase(abort_key_migration, key_migration.since_epoch);
+    return enter_phase(membership::abort_key_migration, key_migration.since_epoch);
   }
   ask_members([this](const MembersState& members) {
     quiet_passes_ = is_quiet(members) ? quiet_passes_ + 1 : 0;
   });
 }
 
-void MigrationDriver::migrate(const KeyMigration& key_migration) {
+void MigrationDriver::migrate(const membership::KeyMigration& key_migration) {
   if (has_migrated_) {
-    return enter_phase(end_key_migration, key_migration.since_epoch);
+    return enter_phase(membership::end_key_migration, key_migration.since_epoch);
   }
   is_waiting_ = true;
   ports_.migrate_all([this](bool ok, uint64_t keys) {
@@ -156,11 +156,11 @@ void MigrationDriver::ask_members(std::function<void(const MembersState&)> done)
 
 /// Proposes the next phase. After a failure, tick() retries unless another node has advanced the
 /// phase.
-void MigrationDriver::enter_phase(std::string (*edit)(uint64_t, ClusterConfig*),
+void MigrationDriver::enter_phase(std::string (*edit)(uint64_t, membership::ClusterConfig*),
                                   uint64_t since_epoch) {
   is_waiting_ = true;
   ports_.edit_cluster_config(
-      [edit, since_epoch](ClusterConfig* next) { return edit(since_epoch, next); },
+      [edit, since_epoch](membership::ClusterConfig* next) { return edit(since_epoch, next); },
       [this](std::string_view error, uint64_t /*epoch*/) {
         is_waiting_ = false;
         retry_at_ms_ = error.empty() ? 0 : now_ms_ + kMigrationRetryMs;
@@ -171,4 +171,4 @@ void MigrationDriver::answer(std::string_view error) {
   std::exchange(request_, std::nullopt)->done(error);
 }
 
-}  // namespace kindred
+}  // namespace kindred::colocation

@@ -9,7 +9,7 @@
 
 #include "replication/membership/cluster.h"
 
-namespace kindred {
+namespace kindred::colocation {
 
 /// A summary of the members' answers to a migration status poll.
 struct MembersState {
@@ -25,10 +25,10 @@ struct MembersState {
 /// called once, possibly synchronously.
 class MigrationDriverPorts {
  public:
-  using Edit = std::function<std::string(ClusterConfig*)>;
+  using Edit = std::function<std::string(membership::ClusterConfig*)>;
 
   virtual ~MigrationDriverPorts() = default;
-  virtual std::shared_ptr<const ClusterConfig> cluster_config() = 0;
+  virtual std::shared_ptr<const membership::ClusterConfig> cluster_config() = 0;
   /// Returns the node that should drive the migration: `named` if it is up, otherwise the live
   /// member with the lowest ID.
   virtual NodeId driver_for(NodeId named) = 0;
@@ -41,8 +41,8 @@ class MigrationDriverPorts {
   virtual void log_notice(std::string_view text) = 0;
 };
 
-/// Drives a key migration through its phases (docs/design/colocation.md). Every node has an instance,
-/// so another node takes over if the initiator fails. This class is not thread-safe.
+/// Drives a key migration through its phases (docs/design/colocation.md). Every node has an
+/// instance, so another node takes over if the initiator fails. This class is not thread-safe.
 class MigrationDriver {
  public:
   static constexpr uint64_t kTickMs = 10;
@@ -68,11 +68,11 @@ class MigrationDriver {
   };
 
   void start_when_quiet();
-  void close(const KeyMigration& key_migration);
-  void migrate(const KeyMigration& key_migration);
+  void close(const membership::KeyMigration& key_migration);
+  void migrate(const membership::KeyMigration& key_migration);
   void answer_when_swept();
   void ask_members(std::function<void(const MembersState&)> done);
-  void enter_phase(std::string (*edit)(uint64_t, ClusterConfig*), uint64_t since_epoch);
+  void enter_phase(std::string (*edit)(uint64_t, membership::ClusterConfig*), uint64_t since_epoch);
   void answer(std::string_view error);
 
   const NodeId self_;
@@ -90,4 +90,4 @@ class MigrationDriver {
   bool has_migrated_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::colocation

@@ -3,7 +3,7 @@
 #include <functional>
 #include "replication/ports/ports.h"
 
-namespace kindred {
+namespace kindred::colocation {
 
 /// Tokens from this value up to 2^56 are reserved for the router's own requests.
 inline constexpr ClientToken kFirstRouterToken = (ClientToken{1} << 56) - (ClientToken{1} << 38);
@@ -24,4 +24,4 @@ class RoutePorts {
   virtual uint8_t write_quorum() = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::colocation

@@ -17,7 +17,7 @@
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 struct CoordinatedOp;
 
@@ -97,7 +97,7 @@ struct ReadState {
   };
 
   Phase phase = Phase::kLoading;
-  QuorumRule rule;
+  core::QuorumRule rule;
   State merged;  // The merge of all states received so far. It owns its values.
   /// The tombstone cleanup round that `merged` is up to date with: it contains none of the deleted
   /// data whose tombstones were removed in that round or earlier.
@@ -105,7 +105,7 @@ struct ReadState {
   Digest local_digest = 0;
   bool differs = false;   // True if another node's state differs from the local one.
   uint64_t asked_us = 0;  // The time at which the read was first sent to other nodes.
-  AckSet acks;
+  core::AckSet acks;
   boost::container::small_vector<Responder, 3> asked;
   std::vector<ReplicaReport> reports;  // The state of each replica, collected for DEXPLAIN.
   /// For a large collection, the reply computed from the local replica when the read began. It is
@@ -193,7 +193,7 @@ struct WriteState {
   };
 
   Phase phase = Phase::kLoading;
-  AckSet acks;
+  core::AckSet acks;
   /// The nodes that were sent the write and have not replied.
   boost::container::small_vector<NodeId, 3> waiting;
   /// The nodes that refused the write for a temporary reason, such as having a different version of
@@ -223,7 +223,7 @@ struct WriteState {
 
   // The following fields are used if this node coordinates as a fallback for an unreachable
   // replica.
-  HintMark hint_before;  // The size and age of the local hint before the write.
+  core::HintMark hint_before;  // The size and age of the local hint before the write.
   /// The stored hint record. It is kept here because the hint may be delivered and erased during
   /// the write.
   Value hint_record;
@@ -292,7 +292,7 @@ struct CoordinatedOp {
   /// The version of the partition's configuration for which `quorum` was computed and messages were
   /// sent.
   Epoch epoch = 0;
-  ResolvedQuorum quorum;
+  core::ResolvedQuorum quorum;
   Operation operation;  // An owned copy of the client's operation, valid only after keep().
   /// The replica for which this node acts as a fallback, or 0 if this node is not a fallback.
   NodeId fallback_for = 0;
@@ -409,4 +409,4 @@ struct CoordinatedOp {
   }
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

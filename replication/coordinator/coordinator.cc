@@ -6,7 +6,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
@@ -20,8 +20,8 @@ constexpr uint64_t kKeyWorksOfRequest = 5;
 
 }  // namespace
 
-Coordinator::Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, CatchUps& catch_ups,
-                         Leadership& leadership)
+Coordinator::Coordinator(core::ShardCore& core, replica::Replica& replica, core::KeyLoads& loads,
+                         replica::CatchUps& catch_ups, atomic::Leadership& leadership)
     : core_(core),
       requests_(core),
       quorums_(core, requests_),
@@ -55,14 +55,14 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   }
   const uint16_t partition = operation.key.partition;
   if (operation.kind == OpKind::kReadLocal && !origin.forwarded() &&
-      core_.replicas.at(partition).state == ReplicaState::kNone) {
+      core_.replicas.at(partition).state == core::ReplicaState::kNone) {
     return refuse(origin, OutcomeCode::kNotAReplica);
   }
-  const ResolvedQuorum& quorum = quorums_.of(operation.quorum, operation.key);
-  if (quorum.error != RuleError::kNone) {
+  const core::ResolvedQuorum& quorum = quorums_.of(operation.quorum, operation.key);
+  if (quorum.error != core::RuleError::kNone) {
     return refuse(origin,
-                  quorum.error == RuleError::kAboveReplicas ? OutcomeCode::kQuorumTooLarge
-                                                            : OutcomeCode::kNoReplicas,
+                  quorum.error == core::RuleError::kAboveReplicas ? OutcomeCode::kQuorumTooLarge
+                                                                  : OutcomeCode::kNoReplicas,
                   quorum.refused, core_.topology.replica_count_of(partition));
   }
   if (quorum.write.durable > 0 && !core_.config.engine_can_sync && !is_read(operation.kind)) {
@@ -79,7 +79,7 @@ void Coordinator::submit(const Origin& origin, const Operation& operation, Now n
   op.started_us = now.mono_us;
   const uint32_t timeout_ms = operation.quorum.timeout_ms != 0 ? operation.quorum.timeout_ms
                                                                : core_.config.request_timeout_ms;
-  op.deadline_us = now.mono_us + timeout_ms * kUsPerMs;
+  op.deadline_us = now.mono_us + timeout_ms * core::kUsPerMs;
   op.may_run_leaderless = LeaderlessWrites::may_run_leaderless(operation) &&
                           (core_.config.quorum.is_sloppy || !asks_for_majority(core_, op));
   const uint64_t id = op.id;
@@ -102,7 +102,7 @@ void Coordinator::run(CoordinatedOp& op, const Operation& operation, Now now) {
   begin(op, operation, now);
 }
 
-void Coordinator::wait_for_log(CoordinatedOp& op, const PartitionLogs::Pending& entries,
+void Coordinator::wait_for_log(CoordinatedOp& op, const core::PartitionLogs::Pending& entries,
                                Now arrival) {
   // If a prepared two-phase transaction holds the key, send the request to the leader, the only
   // replica that is sure to learn the outcome. A forwarded SET must wait here instead, because the
@@ -248,7 +248,7 @@ void Coordinator::adopt_epoch(CoordinatedOp& op, Now now) {
   if (op.kind == OpKind::kWaitForReplicas) {
     op.quorum.write.needed = wait_count;
   }
-  if (op.quorum.error != RuleError::kNone) {
+  if (op.quorum.error != core::RuleError::kNone) {
     return fail(op, OutcomeCode::kNoReplicas, op.quorum.refused,
                 core_.topology.replica_count_of(op.key.partition()), now);
   }
@@ -325,19 +325,19 @@ void Coordinator::on_due(uint64_t id, Now now) {
     return on_wait(*op, now);
   }
   const bool waits_for_coordinator = op->stage == Stage::kForwarded;
-  const uint64_t key_until_us =
-      op->started_us + (waits_for_coordinator ? kKeyWorksOfRequest : 1) * LargeWork::kKeyWorkUsMax;
+  const uint64_t key_until_us = op->started_us + (waits_for_coordinator ? kKeyWorksOfRequest : 1) *
+                                                     core::LargeWork::kKeyWorkUsMax;
   // Extend the deadline while large data is still being transferred or stored. Progress on the
   // partition's log counts too, because replicas delay a request until pending log entries for its
   // key are applied.
   const uint64_t log_id =
-      log_progress_id(core_.topology.partitions().first_layer(op->key.partition()));
+      atomic::log_progress_id(core_.topology.partitions().first_layer(op->key.partition()));
   if (const uint64_t extended_us = core_.large_work.deadline_after(
           std::max(core_.large_work.progress_us(op->id, op->key.hash(), key_until_us),
                    core_.large_work.progress_us(op->id, log_id, key_until_us)));
       extended_us != 0) {
     const uint64_t due_us =
-        extended_us + kLargeTimeoutFactor * core_.config.request_timeout_ms * kUsPerMs;
+        extended_us + kLargeTimeoutFactor * core_.config.request_timeout_ms * core::kUsPerMs;
     if (now.mono_us < due_us) {
       op->deadline_us = due_us;
       return requests_.wake_at(*op, due_us);
@@ -399,4 +399,4 @@ bool Coordinator::any_modified_key(const std::function<bool(const KeyRef&)>& hol
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -15,14 +15,14 @@
 #include "replication/core/shard_core.h"
 #include "replication/replica/replica.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Coordinates client requests across the replicas of their keys (Dynamo paper, section 4.5). It
 /// routes each request and hands it to the component for its kind (docs/design/requests.md).
 class Coordinator : private RequestRunner {
  public:
-  Coordinator(ShardCore& core, Replica& replica, KeyLoads& loads, CatchUps& catch_ups,
-              Leadership& leadership);
+  Coordinator(core::ShardCore& core, replica::Replica& replica, core::KeyLoads& loads,
+              replica::CatchUps& catch_ups, atomic::Leadership& leadership);
   Coordinator(const Coordinator&) = delete;
   Coordinator& operator=(const Coordinator&) = delete;
 
@@ -66,7 +66,7 @@ class Coordinator : private RequestRunner {
   void run(CoordinatedOp& op, const Operation& operation, Now now) override;
   void write_over_read(CoordinatedOp& op, Now now) override;
   void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
-  void wait_for_log(CoordinatedOp& op, const PartitionLogs::Pending& entries, Now arrival);
+  void wait_for_log(CoordinatedOp& op, const core::PartitionLogs::Pending& entries, Now arrival);
   void begin(CoordinatedOp& op, const Operation& operation, Now now);
   void route_returned(CoordinatedOp& op, Now now);
   void begin_set(CoordinatedOp& op, const Operation& operation, Now now);
@@ -76,7 +76,7 @@ class Coordinator : private RequestRunner {
   void on_due(uint64_t id, Now now);
   void on_wait(CoordinatedOp& op, Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Requests requests_;
   Quorums quorums_;
   LeaderRequests leader_;
@@ -88,4 +88,4 @@ class Coordinator : private RequestRunner {
   LeaderlessWrites leaderless_writes_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

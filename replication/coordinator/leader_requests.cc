@@ -6,7 +6,7 @@
 
 #include "replication/atomic/log/majority.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
@@ -18,13 +18,13 @@ constexpr uint64_t kLongRunSpan = 32;
 /// A large collection is read at the leader for this long after a write.
 constexpr uint64_t kRecentWriteMs = 100;
 
-uint8_t write_replicas(const QuorumRule& rule) {
+uint8_t write_replicas(const core::QuorumRule& rule) {
   return std::max({rule.needed, rule.primary, rule.durable});
 }
 
 }  // namespace
 
-bool fall_back(ShardCore& core, CoordinatedOp& op) {
+bool fall_back(core::ShardCore& core, CoordinatedOp& op) {
   if (!core.config.quorum.is_sloppy && asks_for_majority(core, op)) {
     return false;
   }
@@ -32,9 +32,9 @@ bool fall_back(ShardCore& core, CoordinatedOp& op) {
   return true;
 }
 
-Forwarder::Submission submission_of(const ShardCore& core, const CoordinatedOp& op,
-                                    const Operation& operation) {
-  Forwarder::Submission submission;
+atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const CoordinatedOp& op,
+                                            const Operation& operation) {
+  atomic::Forwarder::Submission submission;
   submission.message.operation = std::make_shared<const OwnedOperation>(operation);
   submission.partition = operation.key.partition;
   submission.deadline_us = op.deadline_us;
@@ -54,7 +54,7 @@ Forwarder::Submission submission_of(const ShardCore& core, const CoordinatedOp& 
 uint8_t LeaderRequests::replicas_needed(const CoordinatedOp& op) const {
   const uint16_t partition = op.key.partition();
   const size_t majority =
-      Majority(core_, partition).size_for(core_.topology.replica_count_of(partition));
+      atomic::Majority(core_, partition).size_for(core_.topology.replica_count_of(partition));
   return std::max(static_cast<uint8_t>(majority), write_replicas(op.quorum.write));
 }
 
@@ -68,8 +68,9 @@ bool LeaderRequests::may_overlap(const CoordinatedOp& op, NodeId node) const {
   // that run here: another node may still reach a majority.
   const bool is_lone = node == core_.self && core_.topology.replica_count_of(partition) == 1 &&
                        !core_.topology.is_moving(partition);
-  return op.kind == OpKind::kSet && (is_lone || !asks_for_majority(core_, op) ||
-                                     (node == core_.self && !is_majority_up(core_, partition)));
+  return op.kind == OpKind::kSet &&
+         (is_lone || !asks_for_majority(core_, op) ||
+          (node == core_.self && !atomic::is_majority_up(core_, partition)));
 }
 
 bool LeaderRequests::starts_long_run(const CoordinatedOp& op) const {
@@ -104,7 +105,7 @@ bool LeaderRequests::is_for_leader(const CoordinatedOp& op, const Operation& ope
   }
   // Read a recently written large collection at the leader, because a quorum read would keep
   // finding that its replicas differ.
-  const Collection* large = core_.large_keys.find(op.key.ref());
+  const types::Collection* large = core_.large_keys.find(op.key.ref());
   return large != nullptr && op.kind == OpKind::kRead && op.quorum.read.needed > 1 &&
          asks_for_majority(core_, op) &&
          stamp_unix_ms(large->head().highest_stamp()) + kRecentWriteMs >= now.cluster_ms;
@@ -125,7 +126,7 @@ bool LeaderRequests::is_available(const CoordinatedOp& op, Now now) {
   // the client than a timeout.
   const bool waits =
       op.kind == OpKind::kModify && !op.may_run_leaderless && core_.storage.accepts_writes();
-  return waits ? is_majority_up(core_, partition)
+  return waits ? atomic::is_majority_up(core_, partition)
                : !leadership_.locator().is_leaderless(partition, now);
 }
 
@@ -133,10 +134,10 @@ void LeaderRequests::submit(CoordinatedOp& op, const Operation& operation, Now n
   ++(op.kind == OpKind::kRead ? core_.metrics.coordinated_reads : core_.metrics.coordinated_writes);
   op.stage = CoordinatedOp::Stage::kAtLeader;
   op.keep(operation);
-  Forwarder::Submission submission = submission_of(core_, op, op.operation);
+  atomic::Forwarder::Submission submission = submission_of(core_, op, op.operation);
   submission.message.after =
       op.pipeline.before != nullptr ? op.pipeline.before->leader_sequence : 0;
-  submission.then = [this, id = op.id](Forwarder::Result result, const ExecuteReply* reply,
+  submission.then = [this, id = op.id](atomic::Forwarder::Result result, const ExecuteReply* reply,
                                        Now later) {
     const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
     if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
@@ -151,31 +152,33 @@ Stamp LeaderRequests::fence_for(const CoordinatedOp& op, Now now) {
   const bool is_fenced = (keyspace == nullptr || keyspace->has_registers) &&
                          op.operation.value.size() < kLargeValueBytes &&
                          asks_for_majority(core_, op) && is_available(op, now);
-  return is_fenced ? std::max(stamp_at_ms(now.cluster_ms), core_.clock.highest()) + kFenceWindow
-                   : 0;
+  return is_fenced
+             ? std::max(stamp_at_ms(now.cluster_ms), core_.clock.highest()) + atomic::kFenceWindow
+             : 0;
 }
 
 void LeaderRequests::take_over(CoordinatedOp& op, const Dot& dot, Stamp highest, Now now) {
   ++core_.metrics.restamped_writes;
   op.stage = CoordinatedOp::Stage::kAtLeader;
   op.operation.integer = static_cast<int64_t>(highest);
-  Forwarder::Submission submission = submission_of(core_, op, op.operation);
+  atomic::Forwarder::Submission submission = submission_of(core_, op, op.operation);
   submission.message.purpose = ExecuteRequest::Purpose::kRepeatSet;
   submission.message.dot = dot.is_zero() ? Dot{op.fence, 0} : dot;
-  submission.then = [this, id = op.id](Forwarder::Result result, const ExecuteReply* reply,
+  submission.then = [this, id = op.id](atomic::Forwarder::Result result, const ExecuteReply* reply,
                                        Now later) {
     const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
     if (CoordinatedOp* waiting = requests_.find(id); waiting != nullptr) {
-      const bool is_written = result == Forwarder::Result::kDone && outcome->applied;
-      on_result(*waiting, is_written ? result : Forwarder::Result::kUnknown, outcome, later);
+      const bool is_written = result == atomic::Forwarder::Result::kDone && outcome->applied;
+      on_result(*waiting, is_written ? result : atomic::Forwarder::Result::kUnknown, outcome,
+                later);
     }
   };
   leadership_.forwarder().submit(std::move(submission), now);
 }
 
-void LeaderRequests::on_result(CoordinatedOp& op, Forwarder::Result result, const Outcome* outcome,
-                               Now now) {
-  using Result = Forwarder::Result;
+void LeaderRequests::on_result(CoordinatedOp& op, atomic::Forwarder::Result result,
+                               const Outcome* outcome, Now now) {
+  using Result = atomic::Forwarder::Result;
   const bool is_key_in_doubt = result == Result::kDone && outcome->code == OutcomeCode::kKeyInDoubt;
   if (is_key_in_doubt && (op.kind != OpKind::kModify || op.may_run_leaderless) &&
       fall_back(core_, op)) {
@@ -206,4 +209,4 @@ void LeaderRequests::on_result(CoordinatedOp& op, Forwarder::Result result, cons
   requests_.end(op, std::move(error), now);
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

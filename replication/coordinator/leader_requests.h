@@ -7,7 +7,7 @@
 #include "replication/coordinator/quorums.h"
 #include "replication/coordinator/requests.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Decides which requests the partition's leader executes, and hands them to the Forwarder
 /// (docs/design/leader.md).
@@ -16,7 +16,7 @@ class LeaderRequests {
   /// A callback that routes a request again after the leader did not execute it.
   using RouteAgain = std::function<void(CoordinatedOp& op, Now now)>;
 
-  LeaderRequests(ShardCore& core, Requests& requests, Leadership& leadership,
+  LeaderRequests(core::ShardCore& core, Requests& requests, atomic::Leadership& leadership,
                  RouteAgain route_again)
       : core_(core),
         requests_(requests),
@@ -55,17 +55,18 @@ class LeaderRequests {
  private:
   bool is_for_leader(const CoordinatedOp& op, const Operation& operation, Now now);
   bool starts_long_run(const CoordinatedOp& op) const;
-  void on_result(CoordinatedOp& op, Forwarder::Result result, const Outcome* outcome, Now now);
+  void on_result(CoordinatedOp& op, atomic::Forwarder::Result result, const Outcome* outcome,
+                 Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Requests& requests_;
-  Leadership& leadership_;
+  atomic::Leadership& leadership_;
   const RouteAgain route_again_;
 };
 
 /// Returns true if the request asks for strong consistency: W is a majority and, for a read, R + W
 /// > N. Only such requests are ordered with the commands that the leader executes.
-inline bool asks_for_majority(const ShardCore& core, const CoordinatedOp& op) {
+inline bool asks_for_majority(const core::ShardCore& core, const CoordinatedOp& op) {
   const size_t replicas = core.topology.replica_count_of(op.key.partition());
   const bool serves_new_list =
       core.topology.is_moving(op.key.partition()) && !core.topology.reads_old(op.key.partition());
@@ -77,10 +78,10 @@ inline bool asks_for_majority(const ShardCore& core, const CoordinatedOp& op) {
 
 /// Marks the request as running without a leader, and counts it in the metrics. Returns false if
 /// `sloppy-quorum no` forbids that.
-[[nodiscard]] bool fall_back(ShardCore& core, CoordinatedOp& op);
+[[nodiscard]] bool fall_back(core::ShardCore& core, CoordinatedOp& op);
 
 /// Builds the message that sends `operation` to the leader, with the request's quorum and deadline.
-Forwarder::Submission submission_of(const ShardCore& core, const CoordinatedOp& op,
-                                    const Operation& operation);
+atomic::Forwarder::Submission submission_of(const core::ShardCore& core, const CoordinatedOp& op,
+                                            const Operation& operation);
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -4,14 +4,14 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, State* state) {
   return op.fallback_for == 0 ? core_.store.load(op.key.ref(), state) : try_load_hints(op, state);
 }
 
 LoadStatus LocalStateLoader::try_load_hints(CoordinatedOp& op, State* state) {
-  HintsOfKey hints;
+  core::HintsOfKey hints;
   const LoadStatus status = core_.hint_reader.try_read(op.key.ref(), &hints);
   if (status != LoadStatus::kLoaded) {
     return status;
@@ -26,7 +26,7 @@ void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
   if (op.fallback_for != 0) {
     return loads_.wait_for_hints(
         op.key.ref(),
-        [this, id, then = std::move(then)](LoadStatus status, HintsOfKey& hints, Now later) {
+        [this, id, then = std::move(then)](LoadStatus status, core::HintsOfKey& hints, Now later) {
           if (CoordinatedOp* loaded = requests_.find(id); loaded != nullptr) {
             then(*loaded, status == LoadStatus::kLoaded ? take_hints(*loaded, hints) : status,
                  hints.state, later);
@@ -35,8 +35,8 @@ void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
   }
   const KeyRef key = op.key.ref();
   loads_.wait({&key, 1},
-              [this, id, then = std::move(then)](LoadStatus status, KeyLoads::Keys,
-                                                 std::span<LocalKeyState> held, Now later) {
+              [this, id, then = std::move(then)](LoadStatus status, core::KeyLoads::Keys,
+                                                 std::span<core::LocalKeyState> held, Now later) {
                 if (CoordinatedOp* loaded = requests_.find(id); loaded != nullptr) {
                   if (loaded->stage != CoordinatedOp::Stage::kReading) {
                     held.front().take_full_state();
@@ -48,8 +48,8 @@ void LocalStateLoader::wait(const CoordinatedOp& op, Callback then) {
 
 /// Prepares loaded hints for use by the request. If there are none, the empty state cannot bring
 /// deleted data back, so it is marked as up to date with the latest known tombstone cleanup round.
-LoadStatus LocalStateLoader::take_hints(CoordinatedOp& op, HintsOfKey& hints) const {
-  const RoundMark& mark = core_.replicas.at(op.key.partition()).mark;
+LoadStatus LocalStateLoader::take_hints(CoordinatedOp& op, core::HintsOfKey& hints) const {
+  const core::RoundMark& mark = core_.replicas.at(op.key.partition()).mark;
   op.write.hint_before = hints.mark_of(op.fallback_for);
   core_.topology.drop_flushed(op.key.ref(), hints.state);
   if (hints.state.never_written()) {
@@ -60,8 +60,8 @@ LoadStatus LocalStateLoader::take_hints(CoordinatedOp& op, HintsOfKey& hints) co
   return hints.state.round >= mark.hint_round_min ? LoadStatus::kLoaded : LoadStatus::kFailed;
 }
 
-Collection* LocalStateLoader::lone_collection(const CoordinatedOp& op) const {
-  Collection* large = core_.large_keys.find(ref(op));
+types::Collection* LocalStateLoader::lone_collection(const CoordinatedOp& op) const {
+  types::Collection* large = core_.large_keys.find(ref(op));
   const bool is_alone = core_.topology.write_targets(op.key.partition()).empty() && !is_lost(op);
   return is_alone && large != nullptr && large->size() >= core_.config.hinted_changes_min ? large
                                                                                           : nullptr;
@@ -95,21 +95,22 @@ ActorId LocalStateLoader::actor_to_write(const CoordinatedOp& op) {
   return own;
 }
 
-Ack LocalStateLoader::hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target,
-                               Durability durability) const {
-  Ack ack = core_.topology.ack_of(target, op.key.partition(), durability);
+core::Ack LocalStateLoader::hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target,
+                                     Durability durability) const {
+  core::Ack ack = core_.topology.ack_of(target, op.key.partition(), durability);
   ack.node = holder;
   ack.is_primary = false;
   return ack;
 }
 
-Ack LocalStateLoader::ack(const CoordinatedOp& op, Durability durability, bool is_empty) const {
+core::Ack LocalStateLoader::ack(const CoordinatedOp& op, Durability durability,
+                                bool is_empty) const {
   if (op.fallback_for == 0) {
     return core_.topology.ack_of(core_.self, op.key.partition(), durability);
   }
-  Ack ack = hint_ack(op, core_.self, op.fallback_for, durability);
+  core::Ack ack = hint_ack(op, core_.self, op.fallback_for, durability);
   ack.is_empty = is_empty;
   return ack;
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -8,13 +8,13 @@
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Gives access to the local state of a request's key. That is the local replica's record or, on a
 /// fallback node, the merge of all hints for the key.
 class LocalStateLoader {
  public:
-  LocalStateLoader(ShardCore& core, Requests& requests, KeyLoads& loads)
+  LocalStateLoader(core::ShardCore& core, Requests& requests, core::KeyLoads& loads)
       : core_(core), requests_(requests), loads_(loads) {}
 
   /// Loads the key and calls `then(op, status, state, now)`. The status is never kPending. If the
@@ -54,7 +54,7 @@ class LocalStateLoader {
 
   /// Returns the key's collection if this node is its only reachable replica and it is too large to
   /// send to fallback nodes in full. Otherwise returns null.
-  Collection* lone_collection(const CoordinatedOp& op) const;
+  types::Collection* lone_collection(const CoordinatedOp& op) const;
 
   /// Returns true if the local replica stopped serving while the request waited, for example
   /// because a record was corrupt or the partition moved. The replica may then lack acknowledged
@@ -100,18 +100,19 @@ class LocalStateLoader {
 
   /// Returns this node's own acknowledgement. `is_empty` means that it is a fallback without a hint
   /// for the key.
-  Ack ack(const CoordinatedOp& op, Durability durability, bool is_empty) const;
+  core::Ack ack(const CoordinatedOp& op, Durability durability, bool is_empty) const;
   /// Returns the acknowledgement of the fallback node `holder`, which counts in place of the
   /// replica `target`.
-  Ack hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target, Durability durability) const;
+  core::Ack hint_ack(const CoordinatedOp& op, NodeId holder, NodeId target,
+                     Durability durability) const;
 
  private:
   LoadStatus try_load_hints(CoordinatedOp& op, State* state);
-  LoadStatus take_hints(CoordinatedOp& op, HintsOfKey& hints) const;
+  LoadStatus take_hints(CoordinatedOp& op, core::HintsOfKey& hints) const;
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Requests& requests_;
-  KeyLoads& loads_;
+  core::KeyLoads& loads_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -3,7 +3,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
@@ -107,4 +107,4 @@ uint64_t PipelineQueues::take_woken() {
   return id;
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -6,7 +6,7 @@
 
 #include "replication/coordinator/coordinated_op.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Makes pipelined requests take effect in order (docs/design/leader.md). A connection's unanswered
 /// requests on one partition form a queue. Consecutive reads run concurrently. So do requests that
@@ -97,4 +97,4 @@ class PipelineQueues {
   std::deque<uint64_t> woken_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -2,15 +2,16 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
 /// Raises R and W while the replication factor is being lowered to `wanted`. The surplus replicas
 /// still exist, so quorums sized for the new factor might not overlap, and a read could miss a
 /// write.
-void keep_overlapping(const QuorumSpec& asked, const QuorumDefaults& configured, uint32_t replicas,
-                      size_t length, uint32_t wanted, ResolvedQuorum* resolved) {
+void keep_overlapping(const QuorumSpec& asked, const core::QuorumDefaults& configured,
+                      uint32_t replicas, size_t length, uint32_t wanted,
+                      core::ResolvedQuorum* resolved) {
   if (replicas <= wanted) {
     return;
   }
@@ -25,20 +26,20 @@ void keep_overlapping(const QuorumSpec& asked, const QuorumDefaults& configured,
 
 }  // namespace
 
-ResolvedQuorum Quorums::resolve(const QuorumSpec& asked, const KeyRef& key,
-                                const Keyspace* keyspace, size_t length) const {
-  const QuorumDefaults configured = core_.topology.quorum_of(keyspace);
+core::ResolvedQuorum Quorums::resolve(const QuorumSpec& asked, const KeyRef& key,
+                                      const Keyspace* keyspace, size_t length) const {
+  const core::QuorumDefaults configured = core_.topology.quorum_of(keyspace);
   const auto replicas =
       static_cast<uint8_t>(core_.topology.cluster().replicas_for_quorum(key.partition));
-  ResolvedQuorum resolved =
-      resolve_quorum(asked, configured, replicas, static_cast<uint8_t>(length));
+  core::ResolvedQuorum resolved =
+      core::resolve_quorum(asked, configured, replicas, static_cast<uint8_t>(length));
   keep_overlapping(asked, configured, replicas, length,
                    core_.topology.cluster().replicas_of(key.partition), &resolved);
   return resolved;
 }
 
 /// The default quorum is cached until the cluster configuration or the settings change.
-const ResolvedQuorum& Quorums::of(const QuorumSpec& spec, const KeyRef& key) {
+const core::ResolvedQuorum& Quorums::of(const QuorumSpec& spec, const KeyRef& key) {
   const bool is_known =
       default_version_ == core_.topology.quorum_version() && is_default(spec, key);
   return is_known ? default_ : compute(spec, key);
@@ -51,7 +52,7 @@ bool Quorums::is_default(const QuorumSpec& spec, const KeyRef& key) const {
          core_.topology.keyspace_of(key.key) == nullptr;
 }
 
-const ResolvedQuorum& Quorums::compute(const QuorumSpec& spec, const KeyRef& key) {
+const core::ResolvedQuorum& Quorums::compute(const QuorumSpec& spec, const KeyRef& key) {
   const uint16_t partition = key.partition;
   const uint8_t list_length = core_.topology.replica_count_of(partition);
   const Keyspace* keyspace = core_.topology.keyspace_of(key.key);
@@ -59,15 +60,16 @@ const ResolvedQuorum& Quorums::compute(const QuorumSpec& spec, const KeyRef& key
     QuorumSpec writing = spec;
     writing.r = QuorumSpec::kAsConfigured;
     writing.pr = 0;
-    const ResolvedQuorum of_old =
+    const core::ResolvedQuorum of_old =
         resolve(writing, key, keyspace, core_.topology.cluster().ring.owners(partition).size());
-    const ResolvedQuorum of_new = resolve(
+    const core::ResolvedQuorum of_new = resolve(
         writing, key, keyspace, core_.topology.cluster().find_move(partition)->new_replicas.size());
     special_ = resolve(spec, key, keyspace, list_length);
     special_.write = of_old.write;
     special_.write_new = of_new.write;
-    if (special_.error == RuleError::kNone) {
-      const ResolvedQuorum& refusing = of_old.error != RuleError::kNone ? of_old : of_new;
+    if (special_.error == core::RuleError::kNone) {
+      const core::ResolvedQuorum& refusing =
+          of_old.error != core::RuleError::kNone ? of_old : of_new;
       special_.error = refusing.error;
       special_.refused = refusing.refused;
     }
@@ -94,8 +96,8 @@ void Quorums::fail_unavailable(CoordinatedOp& op, size_t needed, size_t nodes, N
 /// Checks that enough nodes are up for the quorum `rule`, and ends the request if not. The
 /// partition has `owners` replicas, of which `primaries` are up. Unless the rule is strict, a
 /// fallback node may replace each replica that is down.
-bool Quorums::are_up(CoordinatedOp& op, const QuorumRule& rule, size_t primaries, size_t owners,
-                     Now now) {
+bool Quorums::are_up(CoordinatedOp& op, const core::QuorumRule& rule, size_t primaries,
+                     size_t owners, Now now) {
   const uint8_t needed = std::max(rule.needed, rule.durable);
   size_t nodes = primaries;
   if (nodes < needed && !rule.is_strict) {
@@ -124,11 +126,11 @@ bool Quorums::writers_are_up(CoordinatedOp& op, Now now) {
     return are_up(op, op.quorum.write, core_.topology.replicas_up(partition),
                   core_.topology.replica_count_of(partition), now);
   }
-  const Move& move = *core_.topology.cluster().find_move(partition);
+  const membership::Move& move = *core_.topology.cluster().find_move(partition);
   return are_up(op, op.quorum.write, core_.topology.old_replicas_up(partition),
                 core_.topology.cluster().ring.owners(partition).size(), now) &&
          are_up(op, op.quorum.write_new, core_.topology.new_replicas_up(partition),
                 move.new_replicas.size(), now);
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -8,16 +8,16 @@
 #include "replication/core/quorum.h"
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Computes the quorum for a request (Dynamo paper, section 4.5) and checks that enough nodes are
 /// up to meet it.
 class Quorums {
  public:
-  Quorums(ShardCore& core, Requests& requests) : core_(core), requests_(requests) {}
+  Quorums(core::ShardCore& core, Requests& requests) : core_(core), requests_(requests) {}
 
   /// Returns the quorum for a request on `key`. The reference is valid until the next call.
-  const ResolvedQuorum& of(const QuorumSpec& spec, const KeyRef& key);
+  const core::ResolvedQuorum& of(const QuorumSpec& spec, const KeyRef& key);
 
   /// These functions check that enough nodes are up for the read or write quorum. If not, they end
   /// the request and return false.
@@ -26,18 +26,18 @@ class Quorums {
 
  private:
   bool is_default(const QuorumSpec& spec, const KeyRef& key) const;
-  const ResolvedQuorum& compute(const QuorumSpec& spec, const KeyRef& key);
-  ResolvedQuorum resolve(const QuorumSpec& asked, const KeyRef& key, const Keyspace* keyspace,
-                         size_t length) const;
-  [[nodiscard]] bool are_up(CoordinatedOp& op, const QuorumRule& rule, size_t primaries,
+  const core::ResolvedQuorum& compute(const QuorumSpec& spec, const KeyRef& key);
+  core::ResolvedQuorum resolve(const QuorumSpec& asked, const KeyRef& key, const Keyspace* keyspace,
+                               size_t length) const;
+  [[nodiscard]] bool are_up(CoordinatedOp& op, const core::QuorumRule& rule, size_t primaries,
                             size_t owners, Now now);
   void fail_unavailable(CoordinatedOp& op, size_t needed, size_t nodes, Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Requests& requests_;
-  ResolvedQuorum default_;  // The cached quorum for requests that use the default settings.
-  ResolvedQuorum special_;  // The most recently computed quorum for any other request.
+  core::ResolvedQuorum default_;  // The cached quorum for requests that use the default settings.
+  core::ResolvedQuorum special_;  // The most recently computed quorum for any other request.
   uint64_t default_version_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -6,7 +6,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
@@ -21,7 +21,8 @@ bool has_tried(const CoordinatedOp& op, NodeId node) {
 /// themselves or its effect cannot be merged.
 bool needs_replica(const CoordinatedOp& op) {
   return op.kind == OpKind::kReadLocal || op.kind == OpKind::kExplain ||
-         op.kind == OpKind::kWaitForReplicas || (op.kind == OpKind::kModify && !op.may_run_leaderless);
+         op.kind == OpKind::kWaitForReplicas ||
+         (op.kind == OpKind::kModify && !op.may_run_leaderless);
 }
 
 }  // namespace
@@ -40,9 +41,10 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
     return false;
   }
   const uint16_t partition = op.key.partition();
-  const ReplicaState mine = core_.replicas.at(partition).state;
-  const bool able = core_.replicas.serves(partition) ||
-                    (mine == ReplicaState::kBootstrapping && KINDRED_BUG(filling_copy_coordinates));
+  const core::ReplicaState mine = core_.replicas.at(partition).state;
+  const bool able =
+      core_.replicas.serves(partition) ||
+      (mine == core::ReplicaState::kBootstrapping && KINDRED_BUG(filling_copy_coordinates));
   if (!able && op.kind != OpKind::kReadLocal) {
     return false;
   }
@@ -240,7 +242,7 @@ void RequestRouter::delay(CoordinatedOp& op, Now now) {
   op.stage = CoordinatedOp::Stage::kDelayed;
   op.tried.clear();
   op.was_refused_by_epoch = false;
-  requests_.wake_at(op, now.mono_us + kEpochRetryUs);
+  requests_.wake_at(op, now.mono_us + core::kEpochRetryUs);
 }
 
 void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeId to,
@@ -273,13 +275,13 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
 
 void RequestRouter::start_peer_timer(CoordinatedOp& op, Now now) {
   op.forwarded_us = now.mono_us;
-  if (now.mono_us + UnresponsivePeers::kTimeoutUs < op.deadline_us) {
-    requests_.wake_at(op, now.mono_us + UnresponsivePeers::kTimeoutUs);
+  if (now.mono_us + core::UnresponsivePeers::kTimeoutUs < op.deadline_us) {
+    requests_.wake_at(op, now.mono_us + core::UnresponsivePeers::kTimeoutUs);
   }
 }
 
 void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
-  if (now.mono_us < op.forwarded_us + UnresponsivePeers::kTimeoutUs) {
+  if (now.mono_us < op.forwarded_us + core::UnresponsivePeers::kTimeoutUs) {
     return;  // This timer belongs to an earlier attempt, which was refused.
   }
   if (const uint64_t progress_us = core_.large.progress_us(op.key.hash());
@@ -381,4 +383,4 @@ void RequestRouter::take_back_set(CoordinatedOp& op, const Outcome& outcome, Now
   route_again(op, now);
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -7,7 +7,7 @@
 #include "replication/coordinator/requests.h"
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// The interface for running a request on this node once it has been routed here.
 class RequestRunner {
@@ -23,7 +23,8 @@ class RequestRunner {
 /// (Dynamo paper, section 4.5) or, if no replica is reachable, on a fallback node.
 class RequestRouter {
  public:
-  RequestRouter(ShardCore& core, Requests& requests, LeaderRequests& leader, RequestRunner& runner)
+  RequestRouter(core::ShardCore& core, Requests& requests, LeaderRequests& leader,
+                RequestRunner& runner)
       : core_(core), requests_(requests), leader_(leader), runner_(runner) {}
 
   /// Runs, forwards, holds or fails the request. `op` may have been freed when this returns.
@@ -65,10 +66,10 @@ class RequestRouter {
   bool cannot_store(const CoordinatedOp& op) const;
   void forward(CoordinatedOp& op, const Operation& operation, NodeId to, bool as_fallback, Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Requests& requests_;
   LeaderRequests& leader_;
   RequestRunner& runner_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -4,10 +4,11 @@
 #include <utility>
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
-Requests::Requests(ShardCore& core)
-    : core_(core), table_(core.config.shard_index, IdKind::kCoordinated, core.config.id_seed) {}
+Requests::Requests(core::ShardCore& core)
+    : core_(core),
+      table_(core.config.shard_index, core::IdKind::kCoordinated, core.config.id_seed) {}
 
 std::vector<uint64_t> Requests::ids_by_arrival() {
   std::vector<uint64_t> all = ids();
@@ -102,10 +103,13 @@ void Requests::report_unmet_rule(const CoordinatedOp& op, Outcome* outcome) cons
   const bool is_write =
       outcome->code == OutcomeCode::kNoQuorumWrite || (none_asked && op.kind != OpKind::kRead);
   const bool was_asked = !none_asked && op.stage == CoordinatedOp::Stage::kReading;
-  const QuorumRule& rule = is_write ? op.quorum.write : was_asked ? op.read.rule : op.quorum.read;
+  const core::QuorumRule& rule = is_write    ? op.quorum.write
+                                 : was_asked ? op.read.rule
+                                             : op.quorum.read;
   const uint8_t primaries = std::min(outcome->seen, core_.topology.replicas_up(op.key.partition()));
-  const Shortfall unmet = none_asked ? shortfall(outcome->seen, primaries, rule)
-                                     : shortfall(is_write ? op.write.acks : op.read.acks, rule);
+  const core::Shortfall unmet =
+      none_asked ? core::shortfall(outcome->seen, primaries, rule)
+                 : core::shortfall(is_write ? op.write.acks : op.read.acks, rule);
   if (unmet.part != QuorumPart::kResponses) {
     outcome->unmet = unmet.part;
     outcome->needed = unmet.needed;
@@ -116,4 +120,4 @@ void Requests::report_unmet_rule(const CoordinatedOp& op, Outcome* outcome) cons
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -11,12 +11,12 @@
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Owns the shard's requests in progress, tracks their ids and deadlines, and sends their replies.
 class Requests {
  public:
-  explicit Requests(ShardCore& core);
+  explicit Requests(core::ShardCore& core);
 
   CoordinatedOp& make() {
     CoordinatedOp& op = table_.make();
@@ -72,11 +72,11 @@ class Requests {
  private:
   void report_unmet_rule(const CoordinatedOp& op, Outcome* outcome) const;
 
-  ShardCore& core_;
-  OpTable<CoordinatedOp> table_;
-  Deadlines deadlines_;
+  core::ShardCore& core_;
+  core::OpTable<CoordinatedOp> table_;
+  core::Deadlines deadlines_;
   PipelineQueues pipelines_;
   uint64_t arrivals_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

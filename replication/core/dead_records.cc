@@ -2,9 +2,9 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::core {
 
-DeadRecords::DeadRecords(const ClusterConfig& cluster)
+DeadRecords::DeadRecords(const membership::ClusterConfig& cluster)
     // If `databases` is empty, one flush timestamp applies to all keys. No key migration can have
     // left records behind, because a migration keeps that list non-empty until the next FLUSHALL.
     : are_all_alike_(cluster.databases.empty() || KINDRED_BUG(flush_takes_all_databases)),
@@ -34,4 +34,4 @@ DatabaseSet DeadRecords::changed_since(const DeadRecords& before) const {
   return changed;
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

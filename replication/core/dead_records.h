@@ -6,14 +6,14 @@
 #include "replication/membership/cluster.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Determines which stored data the cluster configuration has made obsolete: versions from before
 /// their database's last flush, and records that a key migration left at their old location.
 class DeadRecords {
  public:
   DeadRecords() = default;
-  explicit DeadRecords(const ClusterConfig& cluster);
+  explicit DeadRecords(const membership::ClusterConfig& cluster);
 
   /// Returns the timestamp up to which the key's versions are obsolete.
   Stamp up_to(const KeyRef& key) const { return are_all_alike_ ? stamps_[0] : of_key(key); }
@@ -29,4 +29,4 @@ class DeadRecords {
   KeyGroups other_groups_;  // Equal to `groups_` unless a key migration is in progress.
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

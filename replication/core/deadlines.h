@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <vector>
 
-namespace kindred {
+namespace kindred::core {
 
 inline constexpr uint64_t kUsPerMs = 1000;
 
@@ -80,4 +80,4 @@ class Deadlines {
   size_t size_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -5,7 +5,7 @@
 #include "replication/core/topology.h"
 #include "replication/ports/large_ports.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Tracks slow work on large records, so that requests can wait for it or go to another replica
 /// instead of timing out (docs/design/large-values.md).
@@ -63,4 +63,4 @@ class LargeWork {
   std::vector<uint64_t> long_loads_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -7,7 +7,7 @@
 #include <vector>
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Identifies the component of a shard that issued an id, so that replies can be dispatched to it.
 enum class IdKind : uint8_t {
@@ -177,4 +177,4 @@ class OpTable {
   size_t size_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -7,7 +7,7 @@
 #include "replication/causal/clock.h"
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Returns the writer id (actor) that a replica uses for log entries while it is leader. It must
 /// differ from the id used for SETs. A version vector implies that all earlier writes of an actor
@@ -72,4 +72,4 @@ class PartitionLogs {
                                          Now now) = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -1,6 +1,6 @@
 #include "replication/core/quorum.h"
 
-namespace kindred {
+namespace kindred::core {
 
 void AckSet::remove(NodeId node) {
   acks_.erase(std::remove_if(acks_.begin(), acks_.end(),
@@ -167,4 +167,4 @@ uint8_t bootstrap_sources_needed(const QuorumDefaults& defaults, uint8_t replica
   return overlap_size(replicas, std::clamp<uint8_t>(defaults.write, 1, majority), sources);
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -9,7 +9,7 @@
 #include "replication/ports/messages.h"
 #include "replication/ring/ring.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// One node's acknowledgement of a write or response to a read. Quorums are evaluated on a set of
 /// these rather than a count, because fallback nodes and the old and new replicas of a moving
@@ -138,4 +138,4 @@ struct ResolvedQuorum {
 [[nodiscard]] uint8_t bootstrap_sources_needed(const QuorumDefaults& defaults, uint8_t replicas,
                                                uint8_t list_length, bool is_member);
 
-}  // namespace kindred
+}  // namespace kindred::core

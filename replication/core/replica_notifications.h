@@ -7,7 +7,7 @@
 #include "replication/causal/clock.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Collects key changes that no current client request caused, namely expirations and late writes.
 /// The server turns them into keyspace events and cache invalidations. Keys include their database
@@ -16,8 +16,8 @@ struct ReplicaNotifications {
   /// A write counts as late if it arrives this long after its timestamp.
   static constexpr uint64_t kLateMs = 500;
 
-  /// A key that has expired on this replica. The expiry is confirmed once `replicas_needed` replicas
-  /// report it.
+  /// A key that has expired on this replica. The expiry is confirmed once `replicas_needed`
+  /// replicas report it.
   struct Expired {
     std::string key;
     uint64_t at_ms = 0;
@@ -39,4 +39,4 @@ struct ReplicaNotifications {
   }
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

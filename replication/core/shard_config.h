@@ -6,7 +6,7 @@
 #include "replication/ports/messages.h"
 #include "replication/types/collections/difference.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// The settings of one shard.
 struct ShardConfig {
@@ -44,7 +44,7 @@ struct ShardConfig {
   size_t large_bytes_max = size_t{256} << 20;  // The memory limit for cached large collections.
   /// The separate memory limit for cached huge collections (kHugeElements).
   size_t huge_bytes_max = size_t{1} << 30;
-  DifferenceLimits difference_limits;
+  types::DifferenceLimits difference_limits;
   /// If only one replica of a collection with at least this many elements is reachable, its hints
   /// are deltas instead of full states.
   size_t hinted_changes_min = 4096;
@@ -52,4 +52,4 @@ struct ShardConfig {
   size_t expiry_bytes_max = size_t{64} << 20;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -4,7 +4,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
@@ -14,7 +14,7 @@ LargeRecordPorts& default_large_ports() {
   return ports;
 }
 
-BudgetLimits budget_limits(const ShardConfig& config) {
+entropy::BudgetLimits budget_limits(const ShardConfig& config) {
   return {config.background_bytes_per_s / std::max<uint8_t>(1, config.shard_count),
           config.background_p99_target_us};
 }
@@ -37,7 +37,7 @@ ShardCore::ShardCore(const ShardConfig& shard_config, NodeId self_id, ShardPorts
       store({config, topology, storage, ports, large, metrics, replicas, round_marks, key_changes,
              large_keys, awaited, expiries, hints, logs}) {}
 
-void ShardCore::set_cluster(std::shared_ptr<const ClusterConfig> cluster) {
+void ShardCore::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster) {
   topology.set_cluster(std::move(cluster));
   hints.set_slot_partitions(topology.partitions().slot_partitions());
   replicas.refresh_tree_level();
@@ -57,4 +57,4 @@ Stamp ShardCore::stamp(Now now, uint16_t partition, const State& state, Stamp ab
   return next;
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -13,7 +13,7 @@
 #include "replication/core/waiting/woken_retries.h"
 #include "replication/entropy/budget.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// The delay before a retry when two nodes have different versions (epochs) of the cluster
 /// configuration. It gives the outdated node time to fetch the new one.
@@ -27,7 +27,7 @@ struct ShardCore {
   ShardCore(const ShardCore&) = delete;
   ShardCore& operator=(const ShardCore&) = delete;
 
-  void set_cluster(std::shared_ptr<const ClusterConfig> cluster);
+  void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster);
   void set_config(const ShardConfig& fresh);
   /// Returns the current upper bound on the error of a node's cluster clock.
   uint32_t clock_error_ms() const {
@@ -55,7 +55,7 @@ struct ShardCore {
 
   Topology topology;
   UnresponsivePeers unresponsive;
-  BackgroundBudget budget;
+  entropy::BackgroundBudget budget;
   LargeWork large_work;
 
   AwaitedKeys awaited;
@@ -76,4 +76,4 @@ struct ShardCore {
   KeyStore store;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

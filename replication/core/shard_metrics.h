@@ -3,7 +3,7 @@
 #include <cstdint>
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// The counters of one shard. INFO reports their sums over all shards.
 struct ShardMetrics {
@@ -54,8 +54,10 @@ struct ShardMetrics {
   uint64_t pruned_keys = 0;  // Keys from whose version vectors obsolete entries were removed.
   /// Replicas whose Merkle trees and key counts were restored after a clean shutdown.
   uint64_t restored_replicas = 0;
-  uint64_t verified_replicas = 0;  // Restored replicas that have since been verified against storage.
-  uint64_t corrected_replicas = 0;  // Restored replicas whose verification found and corrected an error.
+  uint64_t verified_replicas =
+      0;  // Restored replicas that have since been verified against storage.
+  uint64_t corrected_replicas =
+      0;  // Restored replicas whose verification found and corrected an error.
   /// Replicas that were emptied because they missed a tombstone cleanup round.
   uint64_t emptied_replicas = 0;
   /// Tombstone cleanup rounds ignored because their timestamps were too far in the future.
@@ -71,4 +73,4 @@ struct ShardMetrics {
   uint64_t fallback_coordinated = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

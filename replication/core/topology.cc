@@ -5,7 +5,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/ring/walk.h"
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
@@ -15,7 +15,7 @@ constexpr unsigned kGenerationShift = 48;
 
 }  // namespace
 
-void Topology::set_cluster(std::shared_ptr<const ClusterConfig> cluster) {
+void Topology::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster) {
   const auto before = std::exchange(cluster_, std::move(cluster));
   partitions_ = cluster_->partitions();
   dead_ = DeadRecords(*cluster_);
@@ -25,9 +25,9 @@ void Topology::set_cluster(std::shared_ptr<const ClusterConfig> cluster) {
     default_replica_count_ = std::max(default_replica_count_, length);
   }
   ++quorum_version_;
-  const Member* own = cluster_->find_member(self_);
+  const membership::Member* own = cluster_->find_member(self_);
   is_leaving_ = own != nullptr && own->is_leaving;
-  for (const Member& member : cluster_->members) {
+  for (const membership::Member& member : cluster_->members) {
     // A node that has just joined counts as up until the failure detector reports otherwise.
     const bool is_new = before != nullptr && before->find_member(member.id) == nullptr &&
                         !KINDRED_BUG(newcomer_is_down);
@@ -94,12 +94,12 @@ void Topology::refresh_reachability() {
       }
     }
   }
-  for (const Move& move : cluster_->moves) {
+  for (const membership::Move& move : cluster_->moves) {
     refresh_moving(reach_[move.partition], move);
   }
 }
 
-void Topology::refresh_moving(Reachability& reach, const Move& move) const {
+void Topology::refresh_moving(Reachability& reach, const membership::Move& move) const {
   reach.is_moving = true;
   reach.old_up = count_up(cluster_->ring.owners(move.partition));
   reach.new_up = count_up(move.new_replicas);
@@ -123,7 +123,7 @@ std::vector<NodeId> Topology::holders(uint16_t partition) const {
       all.push_back(node);
     }
   };
-  if (const Move* move = cluster_->find_move(partition); move != nullptr) {
+  if (const membership::Move* move = cluster_->find_move(partition); move != nullptr) {
     const auto old_owners = cluster_->ring.owners(partition);
     std::ranges::for_each(old_owners, add);
     std::ranges::for_each(move->new_replicas, add);
@@ -155,7 +155,7 @@ Ack Topology::ack_of(NodeId node, uint16_t partition, Durability durability) con
 
 std::span<const NodeId> Topology::fallbacks(uint16_t partition) {
   if (claim_members_.empty()) {
-    for (const Member& member : cluster_->members) {
+    for (const membership::Member& member : cluster_->members) {
       claim_members_.push_back({member.id, member.is_leaving ? 0 : member.weight, member.zone});
     }
   }
@@ -181,4 +181,4 @@ uint64_t Topology::cluster_config_version() const {
   return (uint64_t{cluster_->generation - 1} << kGenerationShift) | cluster_->epoch;
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

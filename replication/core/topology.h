@@ -10,7 +10,7 @@
 #include "replication/core/shard_config.h"
 #include "replication/membership/cluster.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// A shard's view of the cluster: the configuration, which nodes are up, and from those the
 /// replicas, fallback nodes and quorum settings of each partition. It performs no I/O.
@@ -18,12 +18,12 @@ class Topology {
  public:
   Topology(NodeId self, const ShardConfig& config) : self_(self), config_(config) {}
 
-  void set_cluster(std::shared_ptr<const ClusterConfig> cluster);
+  void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster);
   /// Call this after the ShardConfig has changed.
   void on_config_changed();
 
   NodeId self() const { return self_; }
-  const ClusterConfig& cluster() const { return *cluster_; }
+  const membership::ClusterConfig& cluster() const { return *cluster_; }
   bool has_cluster() const { return cluster_ != nullptr; }
   const KeyPartitions& partitions() const { return partitions_; }
   /// Returns `key` with its partition recomputed from this shard's cluster configuration.
@@ -62,7 +62,8 @@ class Topology {
   bool is_moving(uint16_t partition) const { return reach_[partition].is_moving; }
   /// Returns true if the partition is moving and its old replicas still serve reads.
   bool reads_old(uint16_t partition) const {
-    return is_moving(partition) && cluster_->find_move(partition)->phase == MovePhase::kReadOld;
+    return is_moving(partition) &&
+           cluster_->find_move(partition)->phase == membership::MovePhase::kReadOld;
   }
   /// Returns true if this shard, rather than another on the same node, handles the partition.
   bool is_mine(uint16_t partition) const {
@@ -128,12 +129,12 @@ class Topology {
 
   void refresh_reachability();
   void refresh_quorum();
-  void refresh_moving(Reachability& reach, const Move& move) const;
+  void refresh_moving(Reachability& reach, const membership::Move& move) const;
   uint8_t count_up(std::span<const NodeId> nodes) const;
 
   const NodeId self_;
   const ShardConfig& config_;
-  std::shared_ptr<const ClusterConfig> cluster_;
+  std::shared_ptr<const membership::ClusterConfig> cluster_;
   bool is_leaving_ = false;
   KeyPartitions partitions_;
   DeadRecords dead_;
@@ -147,4 +148,4 @@ class Topology {
   std::unordered_map<uint16_t, std::vector<NodeId>> fallbacks_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

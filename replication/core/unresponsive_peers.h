@@ -6,7 +6,7 @@
 #include "replication/causal/clock.h"
 #include "replication/ports/ports.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Tracks unresponsive peers: those that left a request unanswered for kTimeoutUs and have not
 /// replied since. Requests try them last, so a hung or unreachable node is avoided long before it
@@ -33,4 +33,4 @@ class UnresponsivePeers {
   std::map<NodeId, uint64_t> until_us_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

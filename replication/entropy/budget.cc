@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::entropy {
 
 namespace {
 
@@ -151,4 +151,4 @@ void BackgroundBudget::spend_for_peer(BackgroundWork work, uint64_t bytes) {
   tokens = std::max(tokens, kept);
 }
 
-}  // namespace kindred
+}  // namespace kindred::entropy

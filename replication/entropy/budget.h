@@ -6,7 +6,7 @@
 
 #include "replication/entropy/latencies.h"
 
-namespace kindred {
+namespace kindred::entropy {
 
 /// The kinds of background work, which is work that no client waits for.
 enum class BackgroundWork : uint8_t {
@@ -102,4 +102,4 @@ class BackgroundBudget {
   double baseline_p99_us_ = 0;  // The p99 latency without background work, or 0 if unknown.
 };
 
-}  // namespace kindred
+}  // namespace kindred::entropy

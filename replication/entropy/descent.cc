@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::entropy {
 
 namespace {
 
@@ -112,4 +112,4 @@ std::optional<KeySpan> MerkleDescent::take_span(const MerkleTree& mine) {
   return mine.span_of(run.level, run.first, run.last);
 }
 
-}  // namespace kindred
+}  // namespace kindred::entropy

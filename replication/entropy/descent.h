@@ -7,7 +7,7 @@
 
 #include "replication/entropy/tree.h"
 
-namespace kindred {
+namespace kindred::entropy {
 
 /// A request for the hashes of some nodes on one level of a peer's Merkle tree.
 struct TreeNodesQuery {
@@ -79,4 +79,4 @@ class MerkleDescent {
   std::deque<Run> runs_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::entropy

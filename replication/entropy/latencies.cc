@@ -1,6 +1,6 @@
 #include "replication/entropy/latencies.h"
 
-namespace kindred {
+namespace kindred::entropy {
 
 uint64_t Latencies::percentile_us(uint64_t per_mille) const {
   const uint64_t above_at_most = count_ * (1000 - per_mille) / 1000;
@@ -14,4 +14,4 @@ uint64_t Latencies::percentile_us(uint64_t per_mille) const {
   return 0;
 }
 
-}  // namespace kindred
+}  // namespace kindred::entropy

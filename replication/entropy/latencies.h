@@ -5,7 +5,7 @@
 #include <cstddef>
 #include <cstdint>
 
-namespace kindred {
+namespace kindred::entropy {
 
 /// A histogram of durations with logarithmic buckets, accurate to 12.5 %. Durations above about an
 /// hour fall into the last bucket.
@@ -46,4 +46,4 @@ class Latencies {
   uint64_t count_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::entropy

@@ -5,7 +5,7 @@
 
 #include "replication/entropy/tree.h"
 
-namespace kindred {
+namespace kindred::entropy {
 
 namespace {
 
@@ -44,4 +44,4 @@ bool is_sound(const SavedReplica& saved) {
   return has_tree && written == saved.keys && is_sound(saved.count);
 }
 
-}  // namespace kindred
+}  // namespace kindred::entropy

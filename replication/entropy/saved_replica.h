@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-namespace kindred {
+namespace kindred::entropy {
 
 /// A serializable snapshot of the key counts in a LiveCount.
 struct SavedKeyCounts {
@@ -37,4 +37,4 @@ struct SavedReplica {
 /// Returns whether the saved tree and counts are consistent with each other.
 [[nodiscard]] bool is_sound(const SavedReplica& saved);
 
-}  // namespace kindred
+}  // namespace kindred::entropy

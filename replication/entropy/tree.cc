@@ -9,7 +9,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::entropy {
 
 namespace {
 
@@ -100,4 +100,4 @@ uint8_t MerkleTree::level_max_for(size_t trees, size_t bytes) {
   return std::clamp(level, kLevelMin, kLevelMax);
 }
 
-}  // namespace kindred
+}  // namespace kindred::entropy

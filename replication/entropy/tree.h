@@ -8,7 +8,7 @@
 #include "replication/causal/state.h"
 #include "replication/ring/slot.h"
 
-namespace kindred {
+namespace kindred::entropy {
 
 /// A position in a partition's storage order, which sorts by slot and then by key hash.
 struct KeyPosition {
@@ -113,4 +113,4 @@ class MerkleTree {
   std::vector<uint64_t> leaves_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::entropy

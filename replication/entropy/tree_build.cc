@@ -2,7 +2,7 @@
 
 #include <limits>
 
-namespace kindred {
+namespace kindred::entropy {
 
 void TreeBuild::note(KeyPosition key, Digest before, Digest after) {
   if (complete_ || (has_read_ && key <= read_to_)) {
@@ -35,4 +35,4 @@ void TreeBuild::end_last_page() {
   complete_ = true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::entropy

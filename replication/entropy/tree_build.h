@@ -4,7 +4,7 @@
 
 #include "replication/entropy/tree.h"
 
-namespace kindred {
+namespace kindred::entropy {
 
 /// Rebuilds a replica's Merkle tree from a scan that reads records in batches (pages) while writes
 /// continue. Writes to keys that were already scanned update the new tree directly, and the scan
@@ -40,4 +40,4 @@ class TreeBuild {
   std::map<KeyPosition, Digest> written_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::entropy

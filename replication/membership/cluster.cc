@@ -7,7 +7,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/ring/claim.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 bool is_valid_address(const Address& address) {
@@ -208,12 +208,12 @@ bool is_valid(const ClusterConfig& config) {
   }
   return ring_lists_only_members(config.ring, ids) && are_valid(config.moves, config.ring, ids) &&
          config.staged.size() <= kStagedMax && config.ancestors.size() <= kAncestorsMax &&
-         is_valid(config.keyspaces) && are_valid(config.layers, config.ring) &&
+         kindred::is_valid(config.keyspaces) && are_valid(config.layers, config.ring) &&
          are_valid(config.users) && are_valid(config.databases, config.flush_stamp) &&
-         is_valid(config.key_migration.other) &&
+         kindred::is_valid(config.key_migration.other) &&
          std::ranges::all_of(config.staged,
                              [](const auto& each) { return is_valid_change(each); }) &&
          (config.epochs.empty() || config.epochs.size() == config.ring.partition_count());
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -14,7 +14,7 @@
 #include "replication/keyspace/keyspace.h"
 #include "replication/ring/ring.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// The random id of a cluster. Every peer frame carries it.
 using ClusterId = uint64_t;
@@ -230,4 +230,4 @@ bool is_valid(const Member& member);
 /// they are not sent to non-members.
 bool is_valid(const ClusterConfig& config);
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -6,7 +6,7 @@
 #include "replication/membership/messages.h"
 #include "replication/membership/node_record.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// A read-only view of this node's identity and installed cluster configuration. It is cheap to
 /// copy, and always reflects the current values of the two variables that it refers to.
@@ -36,4 +36,4 @@ class LocalMember {
   const std::shared_ptr<const ClusterConfig>& installed_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

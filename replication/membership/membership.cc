@@ -4,7 +4,7 @@
 #include <type_traits>
 #include <utility>
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 // Partition moves that become ready within this time advance in one configuration change.
@@ -433,4 +433,4 @@ void Membership::stamp_collected(StampToken token, Stamp highest, LocalTime now)
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

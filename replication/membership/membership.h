@@ -25,7 +25,7 @@
 #include "replication/membership/record_store.h"
 #include "replication/membership/settings.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Manages one node's cluster membership. It forms or joins a cluster through the seeds, stores the
 /// cluster configuration, and proposes and votes on changes to it. It also detects failed members,
@@ -168,4 +168,4 @@ class Membership {
   FlushCoordinator flusher_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

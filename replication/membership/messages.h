@@ -14,7 +14,7 @@
 #include "replication/membership/gossip/swim.h"
 #include "replication/membership/node_record.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 inline constexpr std::size_t kSeedsMax = 64;
 
@@ -129,7 +129,7 @@ struct Prepared {
   Sender sender;
   ConfigNumber instance;
   Ballot ballot;
-  Ballot accepted;                                // The ballot of the accepted proposal, if any.
+  Ballot accepted;  // The ballot of the accepted proposal, if any.
   std::shared_ptr<const ClusterConfig> cluster_config;  // The accepted proposal, or null.
 };
 
@@ -193,4 +193,4 @@ struct MembershipMetrics {
   uint64_t rejected_messages = 0;  // Malformed or unauthorized messages.
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

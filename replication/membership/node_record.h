@@ -7,7 +7,7 @@
 #include "replication/membership/cluster.h"
 #include "replication/membership/consensus/paxos.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// A node's promise to join only the cluster that the named node forms or already belongs to. The
 /// address is used later to check whether that node's data directory still exists.
@@ -37,4 +37,4 @@ struct NodeRecord {
   bool must_erase_data = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

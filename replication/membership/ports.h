@@ -9,7 +9,7 @@
 #include "replication/membership/messages.h"
 #include "replication/membership/node_record.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 enum class LogLevel : uint8_t { kDebug, kNotice, kWarning };
 
@@ -65,4 +65,4 @@ class MembershipPorts {
   virtual uint64_t random() = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -1,10 +1,8 @@
 #include "replication/membership/record_store.h"
 
-#include <utility>
-
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 void RecordStore::open(NodeRecord loaded) {
   record_ = std::move(loaded);
@@ -55,4 +53,4 @@ void RecordStore::fail(std::string_view text) {
   ports_.fatal(text);
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

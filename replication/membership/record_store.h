@@ -13,7 +13,7 @@
 #include "replication/membership/node_record.h"
 #include "replication/membership/ports.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Owns this node's persistent membership state (the node record) and its installed cluster
 /// configuration. It defers actions until the state that they depend on has been synced to disk.
@@ -65,4 +65,4 @@ class RecordStore {
   std::map<PersistToken, Synced> pending_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

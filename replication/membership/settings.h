@@ -7,7 +7,7 @@
 #include "replication/membership/clock/cluster_clock.h"
 #include "replication/membership/cluster.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// This node's startup settings for cluster membership.
 struct MembershipConfig {
@@ -30,4 +30,4 @@ struct MembershipConfig {
   }
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace kindred {
+namespace kindred::notifications {
 
 namespace {
 
@@ -252,4 +252,4 @@ void ChangeFeed::tick(Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::notifications

@@ -10,7 +10,7 @@
 #include "replication/notifications/expiry_votes.h"
 #include "replication/notifications/notification_ports.h"
 
-namespace kindred {
+namespace kindred::notifications {
 
 /// Sends this node's key changes to the nodes that want them, and delivers their changes to local
 /// clients. If changes may have been lost, client-side caches are invalidated completely. This
@@ -92,4 +92,4 @@ class ChangeFeed {
   uint64_t drops_again_ms_ = 0;  // When to repeat a full cache invalidation, or 0 if none is due.
 };
 
-}  // namespace kindred
+}  // namespace kindred::notifications

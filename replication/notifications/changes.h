@@ -4,7 +4,7 @@
 #include <string>
 #include <vector>
 
-namespace kindred {
+namespace kindred::notifications {
 
 /// The bit that requests invalidations for client-side caches. It is combined with `event_class`
 /// bits in the mask that says which changes a node wants to receive.
@@ -50,4 +50,4 @@ struct Changes {
   friend bool operator==(const Changes&, const Changes&) = default;
 };
 
-}  // namespace kindred
+}  // namespace kindred::notifications

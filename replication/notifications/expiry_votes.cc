@@ -4,7 +4,7 @@
 
 #include "replication/keyspace/full_key.h"
 
-namespace kindred {
+namespace kindred::notifications {
 
 bool ExpiryVotes::add(NodeId voter, const ExpiryVote& vote, uint64_t now_ms) {
   if (vote.at_ms + kLateMsMax < now_ms) {
@@ -33,4 +33,4 @@ void ExpiryVotes::forget_old(uint64_t now_ms) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::notifications

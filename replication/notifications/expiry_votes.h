@@ -9,7 +9,7 @@
 #include "replication/notifications/changes.h"
 #include "replication/ring/ring.h"
 
-namespace kindred {
+namespace kindred::notifications {
 
 /// Counts the replicas that report a key as expired. Each report is a vote. The `expired` event is
 /// published once, when enough replicas agree, because a single replica may have missed a write
@@ -37,4 +37,4 @@ class ExpiryVotes {
   std::deque<std::pair<uint64_t, uint64_t>> order_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::notifications

@@ -4,12 +4,12 @@
 #include <string>
 #include <variant>
 
-#include "replication/notifications/changes.h"
 #include "replication/keyspace/event_class.h"
+#include "replication/notifications/changes.h"
 #include "replication/notifications/poll_query.h"
 #include "replication/ring/ring.h"
 
-namespace kindred {
+namespace kindred::notifications {
 
 /// Another member, as this node sees it.
 struct NotificationPeer {
@@ -59,4 +59,4 @@ struct PollReply {
 };
 using NotificationMessage = std::variant<ChangeReport, PollRequest, PollReply>;
 
-}  // namespace kindred
+}  // namespace kindred::notifications

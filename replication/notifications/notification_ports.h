@@ -6,7 +6,7 @@
 
 #include "replication/notifications/notification_message.h"
 
-namespace kindred {
+namespace kindred::notifications {
 
 /// The interface through which a Notifier reaches other nodes and the local workers.
 /// Implementations must not call back into the Notifier before they return.
@@ -30,4 +30,4 @@ class NotificationPorts {
   virtual void ask_workers(PollQuery query, std::function<void(Tally)> done) = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::notifications

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-namespace kindred {
+namespace kindred::notifications {
 
 namespace {
 
@@ -71,4 +71,4 @@ void Notifier::tick(bool has_tracking_clients, Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::notifications

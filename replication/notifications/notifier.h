@@ -5,7 +5,7 @@
 #include "replication/notifications/change_feed.h"
 #include "replication/notifications/polls.h"
 
-namespace kindred {
+namespace kindred::notifications {
 
 /// One node's side of cluster-wide queries (Polls) and key change notifications (ChangeFeed). It
 /// decides which nodes a query waits for, and how long the node subscribes to cache invalidations.
@@ -47,4 +47,4 @@ class Notifier {
   ChangeFeed feed_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::notifications

@@ -8,7 +8,7 @@
 
 #include "replication/causal/value.h"
 
-namespace kindred {
+namespace kindred::notifications {
 
 /// A query that Polls sends to every worker of every reachable node. Its arguments are in `words`
 /// and `number`.
@@ -100,4 +100,4 @@ inline Tally unpack_tally(const std::vector<std::string>& texts) {
   return tally;
 }
 
-}  // namespace kindred
+}  // namespace kindred::notifications

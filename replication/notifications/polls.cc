@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace kindred {
+namespace kindred::notifications {
 
 void Polls::set_peers(const std::vector<NotificationPeer>& peers) {
   for (const NotificationPeer& before : std::exchange(peers_, peers)) {
@@ -85,4 +85,4 @@ void Polls::tick(uint64_t now_ms) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::notifications

@@ -9,7 +9,7 @@
 
 #include "replication/notifications/notification_ports.h"
 
-namespace kindred {
+namespace kindred::notifications {
 
 /// Sends a query to all live members and adds up their answers. A member that times out still
 /// receives queries, but is not waited for until it answers again. This class is not thread-safe.
@@ -52,4 +52,4 @@ class Polls {
   std::map<uint64_t, Poll> polls_;  // Keyed by ID, so the oldest poll comes first.
 };
 
-}  // namespace kindred
+}  // namespace kindred::notifications

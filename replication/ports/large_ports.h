@@ -63,7 +63,7 @@ class LargeRecordPorts {
   /// may modify the collection afterwards, and then stores it again. Requires
   /// has_background_threads().
   [[nodiscard]] virtual StoreStatus store_collection(
-      const KeyRef& /*key*/, const std::shared_ptr<const Collection>& /*all*/,
+      const KeyRef& /*key*/, const std::shared_ptr<const types::Collection>& /*all*/,
       Durability /*durability*/, StoreToken /*token*/) {
     return StoreStatus::kFailed;
   }

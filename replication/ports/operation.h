@@ -10,9 +10,11 @@
 #include "replication/keyspace/key_partitions.h"
 #include "replication/ring/ring.h"
 
-namespace kindred {
-
+namespace kindred::types {
 class Collection;
+}  // namespace kindred::types
+
+namespace kindred {
 
 /// The reserved value of KeyRef::hint_for that identifies the stored record of a partition's
 /// tombstone cleanup progress (RoundMark).
@@ -203,7 +205,9 @@ struct Operation {
         modification == Modification::kElements || modification == Modification::kProcedure;
     return may_take && integer < 0 ? 0 - static_cast<uint64_t>(integer) : 0;
   }
-  void set_blocked_since(uint64_t blocked_since) { integer = static_cast<int64_t>(0 - blocked_since); }
+  void set_blocked_since(uint64_t blocked_since) {
+    integer = static_cast<int64_t>(0 - blocked_since);
+  }
 };
 
 /// The numbers are stored in the partitions' logs and must not change. The number 6 is unused.
@@ -238,7 +242,7 @@ enum class OutcomeCode : uint8_t {
   kBusyFunction,     // A function has been running for too long. Nothing was applied.
   /// The key is still being migrated. Nothing was applied. This code is never sent between nodes.
   kKeyMigrating,
-  kRecordTooLarge,   // The record would exceed kRecordBytesMax. Nothing was applied.
+  kRecordTooLarge,    // The record would exceed kRecordBytesMax. Nothing was applied.
   kNoSpaceForRecord,  // The record would fill the coordinator's disk. Nothing was applied.
   /// The key is locked by a prepared transaction that has lost its coordinator. Nothing was
   /// applied.

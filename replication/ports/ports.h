@@ -33,7 +33,8 @@ struct RepairReport {
 enum class LoadStatus : uint8_t {
   kLoaded,   // The state was loaded. For a missing key, State::never_written() is true.
   kPending,  // The load would block. The shard must call load() and wait for Shard::loaded().
-  kCorrupt,  // The stored record is corrupt. KeyStore::quarantine_if_corrupt() converts this to kFailed.
+  kCorrupt,  // The stored record is corrupt. KeyStore::quarantine_if_corrupt() converts this to
+             // kFailed.
   kFailed,   // The storage engine reported an error.
 };
 

@@ -6,7 +6,6 @@
 
 #include "replication/ports/key_holder.h"
 #include "replication/ports/log_entry.h"
-#include "replication/ports/operation.h"
 
 // The messages between the partition leaders in a cross-partition transaction
 // (docs/design/two-phase-commit.md). Keys include their database prefix, and their partitions are

@@ -1,9 +1,8 @@
 #include "replication/repair/anti_entropy.h"
 
-#include <algorithm>
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 namespace {
 
@@ -124,7 +123,7 @@ void AntiEntropy::resume(Now now) {
 }
 
 void AntiEntropy::record_result(const ExchangeResult& result) {
-  ShardMetrics& metrics = core_.metrics;
+  core::ShardMetrics& metrics = core_.metrics;
   ++(result.ok ? metrics.exchanges : metrics.failed_exchanges);
   metrics.exchanged_keys += result.keys_compared;
   metrics.exchange_repairs += result.keys_repaired;
@@ -162,4 +161,4 @@ void AntiEntropy::end_pair(const ExchangeResult& result) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

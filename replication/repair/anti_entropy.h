@@ -10,13 +10,14 @@
 #include "replication/core/shard_core.h"
 #include "replication/repair/exchange.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// Schedules anti-entropy exchanges. Each cycle compares every pair of a partition's replicas once,
 /// with limited concurrency. Explicit repair requests run first.
 class AntiEntropy {
  public:
-  AntiEntropy(ShardCore& core, CatchUps& catch_ups) : core_(core), exchanges_(core, catch_ups) {}
+  AntiEntropy(core::ShardCore& core, replica::CatchUps& catch_ups)
+      : core_(core), exchanges_(core, catch_ups) {}
 
   /// Starts a cycle, unless the previous one is still running.
   void start_cycle(Now now);
@@ -64,7 +65,7 @@ class AntiEntropy {
     return std::ranges::find_if(running_, [&pair](const Running& one) { return one.pair == pair; });
   }
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Exchanges exchanges_;
   std::deque<Pair> waiting_;
   std::vector<Running> running_;
@@ -76,4 +77,4 @@ class AntiEntropy {
   uint64_t cycles_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

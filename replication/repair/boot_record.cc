@@ -1,6 +1,6 @@
 #include "replication/repair/boot_record.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 namespace {
 
@@ -92,4 +92,4 @@ bool decode_boot_record(std::string_view text, BootRecord* record) {
   return false;
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

@@ -5,7 +5,7 @@
 
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// Records how a node ran and stopped, so that the next startup can tell whether writes were lost.
 struct BootRecord {
@@ -38,4 +38,4 @@ std::string encode_boot_record(const BootRecord& record);
 /// Parses a boot record. Returns false if the text is malformed.
 [[nodiscard]] bool decode_boot_record(std::string_view text, BootRecord* record);
 
-}  // namespace kindred
+}  // namespace kindred::repair

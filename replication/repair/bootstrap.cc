@@ -2,13 +2,12 @@
 
 #include <algorithm>
 #include <utility>
-#include <vector>
 
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 #include "replication/core/op_table.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 namespace {
 
@@ -22,7 +21,7 @@ constexpr uint64_t kSourceRetryUs = 2'000'000;
 }  // namespace
 
 uint64_t ReplicaBootstrap::next_id() {
-  return counted_id(core_.config.shard_index, IdKind::kBootstrap, ++counter_);
+  return core::counted_id(core_.config.shard_index, core::IdKind::kBootstrap, ++counter_);
 }
 
 ReplicaBootstrap::PartitionBootstrap* ReplicaBootstrap::find(uint16_t partition) {
@@ -41,9 +40,9 @@ const ReplicaBootstrap::Progress* ReplicaBootstrap::progress(uint16_t partition)
 }
 
 bool ReplicaBootstrap::needs_bootstrap(uint16_t partition) const {
-  const LocalReplica& replica = core_.replicas.at(partition);
-  return replica.state == ReplicaState::kBootstrapping ||
-         replica.state == ReplicaState::kArriving || replica.catches_up;
+  const core::LocalReplica& replica = core_.replicas.at(partition);
+  return replica.state == core::ReplicaState::kBootstrapping ||
+         replica.state == core::ReplicaState::kArriving || replica.catches_up;
 }
 
 void ReplicaBootstrap::on_new_cluster() {
@@ -70,23 +69,23 @@ std::vector<ReplicaBootstrap::SourceSet> ReplicaBootstrap::source_sets(uint16_t 
   const auto sources = [this, partition](std::span<const NodeId> owners) {
     const bool is_member = std::ranges::find(owners, core_.self) != owners.end();
     return SourceSet{owners,
-                     bootstrap_sources_needed(
+                     core::bootstrap_sources_needed(
                          core_.topology.quorum_of_any(),
                          static_cast<uint8_t>(core_.topology.cluster().max_replicas_of(partition)),
                          static_cast<uint8_t>(owners.size()), is_member)};
   };
   const auto old_owners = core_.topology.cluster().ring.owners(partition);
-  const Move* move = core_.topology.cluster().find_move(partition);
+  const membership::Move* move = core_.topology.cluster().find_move(partition);
   if (move == nullptr) {
     return {sources(old_owners)};
   }
   std::vector<SourceSet> result;
-  if (move->phase == MovePhase::kReadOld ||
+  if (move->phase == membership::MovePhase::kReadOld ||
       core_.topology.cluster().ring.owns(partition, core_.self)) {
     result.push_back(sources(old_owners));
   }
   const auto& new_replicas = move->new_replicas;
-  if (core_.replicas.at(partition).state == ReplicaState::kBootstrapping &&
+  if (core_.replicas.at(partition).state == core::ReplicaState::kBootstrapping &&
       std::ranges::find(new_replicas, core_.self) != new_replicas.end()) {
     result.push_back(sources(new_replicas));
   }
@@ -153,7 +152,7 @@ void ReplicaBootstrap::tick(Now now) {
   }
   for (uint16_t partition : partitions) {
     PartitionBootstrap& bootstrap = bootstraps_[partition];
-    const LocalReplica& replica = core_.replicas.at(partition);
+    const core::LocalReplica& replica = core_.replicas.at(partition);
     if (replica.missed_round != 0 || !replica.knows_round) {
       // Wait until the replica's outdated data is erased and it has learned the number of the
       // latest tombstone cleanup, which it needs to recognize outdated sources.
@@ -216,7 +215,7 @@ void ReplicaBootstrap::resume(uint16_t partition, PartitionBootstrap& bootstrap,
   // With sloppy quorums, an acknowledged write may be on fewer than W replicas, so copy from every
   // reachable replica.
   const bool wants_all = core_.config.quorum.is_sloppy &&
-                         core_.replicas.at(partition).state == ReplicaState::kBootstrapping &&
+                         core_.replicas.at(partition).state == core::ReplicaState::kBootstrapping &&
                          next_source(partition, bootstrap, 0) != 0;
   if (is_complete(partition, bootstrap) && !wants_all) {
     if (!core_.logs->has_reached(partition, bootstrap.log, now)) {
@@ -224,8 +223,8 @@ void ReplicaBootstrap::resume(uint16_t partition, PartitionBootstrap& bootstrap,
       // lacks committed entries.
       return;
     }
-    LocalReplica& replica = core_.replicas.at(partition);
-    replica.state = ReplicaState::kBootstrapped;
+    core::LocalReplica& replica = core_.replicas.at(partition);
+    replica.state = core::ReplicaState::kBootstrapped;
     replica.catches_up = false;
     const bool has_merged = !bootstrap.merged.empty() || !bootstrap.merged_bootstrapping.empty();
     if (has_merged) {
@@ -253,7 +252,7 @@ void ReplicaBootstrap::resume(uint16_t partition, PartitionBootstrap& bootstrap,
     bootstrap.cursor.seek_to_first(partition, core_.topology.partitions());
     bootstrap.is_source_bootstrapped = true;
   }
-  if (!core_.budget.may_begin(BackgroundWork::kTransfers, now.mono_us)) {
+  if (!core_.budget.may_begin(entropy::BackgroundWork::kTransfers, now.mono_us)) {
     return;  // The next tick tries again.
   }
   FetchRange range = bootstrap.cursor.range(partition, next_id());
@@ -276,7 +275,7 @@ void ReplicaBootstrap::on_range_reply(NodeId from, const FetchRangeReply& reply,
     core_.ports.request_cluster_config(from);
   }
   core_.round_marks.observe_commit(reply.partition, reply.rounds.committed);
-  const LocalReplica& replica = core_.replicas.at(reply.partition);
+  const core::LocalReplica& replica = core_.replicas.at(reply.partition);
   // A source that missed a tombstone cleanup may hold deleted values whose tombstones are gone, so
   // reject it unless it is empty. An empty source may be a new replica that is itself waiting for
   // this bootstrap, so rejecting it could deadlock.
@@ -304,7 +303,8 @@ void ReplicaBootstrap::on_range_reply(NodeId from, const FetchRangeReply& reply,
     ++bootstrap->progress.keys;
     const uint64_t bytes = entry.key.key.size() + entry.record.size();
     bootstrap->progress.bytes += bytes;
-    core_.budget.spend(BackgroundWork::kTransfers, BackgroundBudget::kBytesPerKey + bytes);
+    core_.budget.spend(entropy::BackgroundWork::kTransfers,
+                       entropy::BackgroundBudget::kBytesPerKey + bytes);
     merge_entry(reply.partition, *bootstrap, entry, now);
   }
   operation_done(reply.partition, *bootstrap, now);
@@ -342,24 +342,25 @@ void ReplicaBootstrap::merge_entry(uint16_t partition, PartitionBootstrap& boots
 void ReplicaBootstrap::catch_up(PartitionBootstrap& bootstrap, const KeyRef& key, Now now) {
   ++bootstrap.stores_waiting;
   const Origin origin{key.partition, bootstrap.number};
-  catch_ups_.pull(
-      key, bootstrap.progress.source, now, [this, origin](const CaughtUp& result, Now later) {
-        core_.budget.spend(BackgroundWork::kTransfers, result.bytes);
-        PartitionBootstrap* waited = find(origin);
-        if (waited == nullptr) {
-          return;
-        }
-        waited->progress.bytes += result.bytes;
-        waited->failed = waited->failed || !result.ok;
-        waited->is_source_bootstrapped = waited->is_source_bootstrapped && result.counts;
-        operation_done(origin.partition, *waited, later);
-      });
+  catch_ups_.pull(key, bootstrap.progress.source, now,
+                  [this, origin](const replica::CaughtUp& result, Now later) {
+                    core_.budget.spend(entropy::BackgroundWork::kTransfers, result.bytes);
+                    PartitionBootstrap* waited = find(origin);
+                    if (waited == nullptr) {
+                      return;
+                    }
+                    waited->progress.bytes += result.bytes;
+                    waited->failed = waited->failed || !result.ok;
+                    waited->is_source_bootstrapped =
+                        waited->is_source_bootstrapped && result.counts;
+                    operation_done(origin.partition, *waited, later);
+                  });
 }
 
 void ReplicaBootstrap::merge_into(PartitionBootstrap& bootstrap, const KeyRef& key,
                                   const State& local, std::string_view record, Now now) {
   State incoming;
-  const LocalReplica& replica = core_.replicas.at(key.partition);
+  const core::LocalReplica& replica = core_.replicas.at(key.partition);
   if (replica.missed_round != 0 || bootstrap.page_clean < replica.mark.round) {
     // Tombstones were removed after the source read this record, so merging the record could bring
     // deleted data back.
@@ -381,8 +382,8 @@ void ReplicaBootstrap::merge_into(PartitionBootstrap& bootstrap, const KeyRef& k
   }
   const State merged = merge(local, incoming);
   const uint64_t id = next_id();
-  const StoreStatus status =
-      core_.store.commit_state(key, key_stats(local), merged, core_.config.durability, id, now);
+  const StoreStatus status = core_.store.commit_state(key, core::key_stats(local), merged,
+                                                      core_.config.durability, id, now);
   if (status == StoreStatus::kFailed) {
     bootstrap.failed = true;
   } else if (status == StoreStatus::kPending) {
@@ -464,4 +465,4 @@ void ReplicaBootstrap::on_peer_down(NodeId peer) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

@@ -11,7 +11,7 @@
 #include "replication/ports/key_cursor.h"
 #include "replication/replica/catch_ups.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// Copies a partition's data to a replica that is new or has lost data, a few partitions at a time.
 /// It merges all keys, in batches (pages), from N-W+1 complete replicas, which together hold every
@@ -20,7 +20,7 @@ namespace kindred {
 /// for the sources used during a move.
 class ReplicaBootstrap {
  public:
-  ReplicaBootstrap(ShardCore& core, CatchUps& catch_ups)
+  ReplicaBootstrap(core::ShardCore& core, replica::CatchUps& catch_ups)
       : core_(core), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
 
   /// The progress of a bootstrap. progress() returns null if the partition has none running.
@@ -108,8 +108,8 @@ class ReplicaBootstrap {
   PartitionBootstrap* find(uint16_t partition);
   PartitionBootstrap* find(Origin origin);
 
-  ShardCore& core_;
-  CatchUps& catch_ups_;
+  core::ShardCore& core_;
+  replica::CatchUps& catch_ups_;
   std::map<uint16_t, PartitionBootstrap> bootstraps_;
   std::map<uint64_t, Origin> stores_;  // Pending writes, keyed by token.
   std::map<uint64_t, WaitingLoad> loads_;
@@ -119,4 +119,4 @@ class ReplicaBootstrap {
   bool pending_scan_ = true;
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

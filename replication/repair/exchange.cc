@@ -2,12 +2,11 @@
 
 #include <algorithm>
 #include <tuple>
-#include <utility>
 
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 namespace {
 
@@ -30,15 +29,15 @@ constexpr uint64_t kExchangeTimeoutUs =
 
 }  // namespace
 
-Exchanges::Exchanges(ShardCore& core, CatchUps& catch_ups)
+Exchanges::Exchanges(core::ShardCore& core, replica::CatchUps& catch_ups)
     : core_(core),
       catch_ups_(catch_ups),
-      table_(core.config.shard_index, IdKind::kExchange, core.config.id_seed),
-      keys_(core.config.shard_index, IdKind::kExchangedKey, core.config.id_seed) {}
+      table_(core.config.shard_index, core::IdKind::kExchange, core.config.id_seed),
+      keys_(core.config.shard_index, core::IdKind::kExchangedKey, core.config.id_seed) {}
 
 bool Exchanges::start(uint16_t partition, NodeId peer, Now now) {
-  const LocalReplica& replica = core_.replicas.at(partition);
-  if (replica.state != ReplicaState::kBootstrapped || !replica.tree.is_exact() ||
+  const core::LocalReplica& replica = core_.replicas.at(partition);
+  if (replica.state != core::ReplicaState::kBootstrapped || !replica.tree.is_exact() ||
       !core_.topology.is_up(peer)) {
     return false;
   }
@@ -54,8 +53,8 @@ bool Exchanges::start(uint16_t partition, NodeId peer, Now now) {
 }
 
 bool Exchanges::may_continue(const Exchange& exchange) const {
-  const LocalReplica& replica = core_.replicas.at(exchange.result.partition);
-  return replica.state == ReplicaState::kBootstrapped && replica.tree.is_exact() &&
+  const core::LocalReplica& replica = core_.replicas.at(exchange.result.partition);
+  return replica.state == core::ReplicaState::kBootstrapped && replica.tree.is_exact() &&
          core_.topology.epoch(exchange.result.partition) == exchange.epoch &&
          core_.topology.cluster().flush_stamp == exchange.flush_stamp &&
          core_.topology.is_up(exchange.result.peer);
@@ -77,7 +76,7 @@ bool Exchanges::usable(NodeId from, FetchStatus status) {
 
 void Exchanges::count_bytes(Exchange& exchange, uint64_t bytes) {
   exchange.result.bytes += bytes;
-  core_.budget.spend(BackgroundWork::kExchanges, bytes);
+  core_.budget.spend(entropy::BackgroundWork::kExchanges, bytes);
 }
 
 /// Returns whether the exchange may continue. It is queued if it needs to go beyond the root hash
@@ -158,7 +157,7 @@ bool Exchanges::ask_more(Exchange& exchange) {
     ask_digests(exchange);
     return true;
   }
-  const TreeNodesQuery* query = exchange.descent->next(tree_of(exchange));
+  const entropy::TreeNodesQuery* query = exchange.descent->next(tree_of(exchange));
   if (query == nullptr) {
     if (!next_span(exchange)) {
       return false;
@@ -306,7 +305,7 @@ bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry, Now now) {
     return false;
   }
   core_.topology.drop_flushed(entry.key, state);
-  const Digest mine = key_stats(entry, state).digest;
+  const Digest mine = core::key_stats(entry, state).digest;
   for (; exchange.compared < exchange.page.size(); ++exchange.compared) {
     const PeerKey& theirs = exchange.page[exchange.compared];
     if (!is_before(theirs.key.ref(), entry.key)) {
@@ -418,7 +417,7 @@ void Exchanges::on_fetch_reply(NodeId from, const FetchReply& reply, Now now) {
 
 void Exchanges::catch_up(ExchangedKey& key, NodeId peer, Now now) {
   key.is_catching_up = true;
-  const auto then = [this, id = key.id](const CaughtUp& result, Now later) {
+  const auto then = [this, id = key.id](const replica::CaughtUp& result, Now later) {
     ExchangedKey* waited = keys_.find(id);
     Exchange* exchange = waited != nullptr ? table_.find(waited->exchange) : nullptr;
     if (exchange == nullptr) {
@@ -431,7 +430,7 @@ void Exchanges::catch_up(ExchangedKey& key, NodeId peer, Now now) {
     }
     on_key_progress(*waited, *exchange, later);
   };
-  catch_ups_.exchange(key.key.ref(), peer, CatchUps::Await::kBothReplicas, now, then);
+  catch_ups_.exchange(key.key.ref(), peer, replica::CatchUps::Await::kBothReplicas, now, then);
 }
 
 void Exchanges::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
@@ -475,8 +474,8 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& loc
   const bool is_slow = core_.store.is_slow_to_encode(ref, merged);
   const std::string_view bytes = core_.ports.encode(ref, is_slow ? local : merged);
   if (local_needs_update) {
-    const KeyStats before = key_stats(local);
-    KeyStats after = key_stats(merged);
+    const core::KeyStats before = core::key_stats(local);
+    core::KeyStats after = core::key_stats(merged);
     if (KINDRED_BUG(tree_not_updated_by_exchange)) {
       after.digest = before.digest;
     }
@@ -619,4 +618,4 @@ void Exchanges::finish(Exchange& exchange, bool ok) {
   table_.free(exchange);
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

@@ -15,7 +15,7 @@
 #include "replication/ports/key_holder.h"
 #include "replication/replica/catch_ups.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// The result of an anti-entropy exchange.
 struct ExchangeResult {
@@ -33,7 +33,7 @@ struct ExchangeResult {
 /// deeper. See docs/design/anti-entropy.md.
 class Exchanges {
  public:
-  Exchanges(ShardCore& core, CatchUps& catch_ups);
+  Exchanges(core::ShardCore& core, replica::CatchUps& catch_ups);
 
   /// Starts an exchange. Returns false if the local replica is not ready or the peer is down.
   bool start(uint16_t partition, NodeId peer, Now now);
@@ -71,8 +71,8 @@ class Exchanges {
     bool is_queued = false;   // Whether the concurrency limit has queued this exchange.
     /// Whether the root hashes differed and the exchange is comparing lower levels.
     bool is_deep = false;
-    std::optional<MerkleDescent> descent;
-    std::optional<KeySpan> span;  // The key range being compared, in batches.
+    std::optional<entropy::MerkleDescent> descent;
+    std::optional<entropy::KeySpan> span;  // The key range being compared, in batches.
     KeyCursor page_start;
     KeyCursor own;  // The position of the local scan within the key range of `page`.
     bool has_page = false;
@@ -123,19 +123,19 @@ class Exchanges {
   Exchange* find(NodeId from, uint64_t id);
   void count_bytes(Exchange& exchange, uint64_t bytes);
   bool budget_allows(Now now) {
-    return core_.budget.may_begin(BackgroundWork::kExchanges, now.mono_us);
+    return core_.budget.may_begin(entropy::BackgroundWork::kExchanges, now.mono_us);
   }
-  const MerkleTree& tree_of(const Exchange& exchange) const {
+  const entropy::MerkleTree& tree_of(const Exchange& exchange) const {
     return core_.replicas.at(exchange.result.partition).tree.tree();
   }
 
-  ShardCore& core_;
-  CatchUps& catch_ups_;
-  OpTable<Exchange> table_;
-  OpTable<ExchangedKey> keys_;
+  core::ShardCore& core_;
+  replica::CatchUps& catch_ups_;
+  core::OpTable<Exchange> table_;
+  core::OpTable<ExchangedKey> keys_;
   std::deque<uint64_t> queued_;  // The ids of queued exchanges. Some may have ended already.
   size_t deep_ = 0;  // The number of exchanges that are comparing below the Merkle tree's root.
   std::vector<ExchangeResult> ended_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

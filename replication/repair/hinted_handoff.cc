@@ -6,7 +6,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/core/deadlines.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 namespace {
 
@@ -21,11 +21,11 @@ constexpr uint64_t kExpiryScanUs = 1'000'000;  // The interval between scans for
 
 }  // namespace
 
-HintedHandoff::HintedHandoff(ShardCore& core, Replica& replica)
+HintedHandoff::HintedHandoff(core::ShardCore& core, replica::Replica& replica)
     : core_(core),
       replica_(replica),
-      items_(core.config.shard_index, IdKind::kHandoff, core.config.id_seed),
-      last_read_(first_id(core.config.shard_index, IdKind::kHandoffRead)) {}
+      items_(core.config.shard_index, core::IdKind::kHandoff, core.config.id_seed),
+      last_read_(core::first_id(core.config.shard_index, core::IdKind::kHandoffRead)) {}
 
 bool HintedHandoff::active() const {
   const bool has_new_data =
@@ -51,7 +51,7 @@ void HintedHandoff::on_peer_down(NodeId peer, Now now) {
 }
 
 uint64_t HintedHandoff::request_timeout_us() const {
-  return uint64_t{core_.config.request_timeout_ms} * kUsPerMs;
+  return uint64_t{core_.config.request_timeout_ms} * core::kUsPerMs;
 }
 
 void HintedHandoff::tick(Now now) {
@@ -164,7 +164,7 @@ void HintedHandoff::resume(NodeId target_id, Target& target, Now now) {
     return;
   }
   has_work_ = true;
-  if (budget_bytes_ > 0 && core_.budget.may_begin(BackgroundWork::kHints, now.mono_us)) {
+  if (budget_bytes_ > 0 && core_.budget.may_begin(entropy::BackgroundWork::kHints, now.mono_us)) {
     read_page(target_id, target, now);
   }
 }
@@ -236,7 +236,7 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
     core_.store.quarantine(entry.key);
     return;
   }
-  const HintMark mark = hint_mark(entry.key, state);
+  const core::HintMark mark = core::hint_mark(entry.key, state);
   if (!mark.exists) {
     return;  // The hint was deleted, but the engine has not applied the delete yet.
   }
@@ -253,11 +253,11 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   state.round = 0;
   core_.topology.drop_flushed(entry.key, state);
   if (state.never_written()) {
-    core_.hint_store.erase(entry.key, mark, HintRemoval::kSuperseded);
+    core_.hint_store.erase(entry.key, mark, core::HintRemoval::kSuperseded);
     return;
   }
   const std::vector<NodeId> nodes = receivers(entry.key.hint_for, entry.key.partition, destination);
-  const QuorumDefaults quorums =
+  const core::QuorumDefaults quorums =
       core_.topology.quorum_of(core_.topology.keyspace_of(entry.key.key));
   const uint8_t quorum =
       std::min(quorums.write, core_.topology.replica_count_of(entry.key.partition));
@@ -276,8 +276,8 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   const Value kept = core_.store.encode_owned(entry.key, state);
   const std::string_view record = kept.bytes();
   budget_bytes_ -= std::max(kMinBytesPerHint, static_cast<double>(record.size()));
-  core_.budget.spend(BackgroundWork::kHints,
-                     (BackgroundBudget::kBytesPerKey + record.size()) * nodes.size());
+  core_.budget.spend(entropy::BackgroundWork::kHints,
+                     (entropy::BackgroundBudget::kBytesPerKey + record.size()) * nodes.size());
   Replicate message;
   message.id = item.id;
   message.epoch = core_.topology.epoch(entry.key.partition);
@@ -298,7 +298,7 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
     on_ack(core_.self, store_here(message, now), now);
   }
   if (Item* left = items_.find(id); left != nullptr && KINDRED_BUG(hint_dropped_unstored)) {
-    core_.hint_store.erase(entry.key, mark, HintRemoval::kDelivered);
+    core_.hint_store.erase(entry.key, mark, core::HintRemoval::kDelivered);
   }
 }
 
@@ -391,10 +391,11 @@ void HintedHandoff::verified(Item& item, const State& state, Now now) {
   // tombstone cleanup. That cleanup required this node to have no hints, so the hint had already
   // been delivered and has only reappeared from a restored backup.
   if (!state.never_written() && digest(state) == item.digest) {
-    const HintRemoval why = item.rejected_round != 0                     ? HintRemoval::kSuperseded
-                            : item.destination == Destination::kExpiring ? HintRemoval::kExpired
-                                                                         : HintRemoval::kDelivered;
-    core_.hint_store.erase(hint, hint_mark(hint, state), why);
+    const core::HintRemoval why = item.rejected_round != 0 ? core::HintRemoval::kSuperseded
+                                  : item.destination == Destination::kExpiring
+                                      ? core::HintRemoval::kExpired
+                                      : core::HintRemoval::kDelivered;
+    core_.hint_store.erase(hint, core::hint_mark(hint, state), why);
   }
   finish_item(item, /*has_failed=*/false, now);
 }
@@ -406,7 +407,7 @@ void HintedHandoff::relabel(Item& item, const State& state, Now now) {
   const KeyRef hint = item.hint.ref();
   State clean = state;
   clean.round = item.rejected_round;
-  const HintMark mark = hint_mark(hint, state);
+  const core::HintMark mark = core::hint_mark(hint, state);
   if (core_.hint_store.commit(hint, mark, clean, /*record=*/{}, core_.config.durability, 0) ==
       StoreStatus::kFailed) {
     ++core_.metrics.storage_failures;  // The hint stays unchanged.
@@ -462,4 +463,4 @@ void HintedHandoff::drop_page(NodeId target_id, Target& target, Now now) {
   finish_page(target, now);
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

@@ -13,7 +13,7 @@
 #include "replication/ports/key_holder.h"
 #include "replication/replica/replica.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// Hinted handoff (Dynamo paper, section 4.6): delivers writes stored for unreachable replicas.
 ///
@@ -27,7 +27,7 @@ namespace kindred {
 class HintedHandoff {
  public:
   /// `core` and `replica` must outlive this object.
-  HintedHandoff(ShardCore& core, Replica& replica);
+  HintedHandoff(core::ShardCore& core, replica::Replica& replica);
 
   void tick(Now now);
   void on_ack(NodeId from, const ReplicateAck& ack, Now now);
@@ -98,9 +98,9 @@ class HintedHandoff {
   void drop_page(NodeId target_id, Target& target, Now now);
   uint64_t request_timeout_us() const;
 
-  ShardCore& core_;
-  Replica& replica_;
-  OpTable<Item> items_;
+  core::ShardCore& core_;
+  replica::Replica& replica_;
+  core::OpTable<Item> items_;
   std::map<NodeId, Target> targets_;
   std::map<uint64_t, NodeId> reads_;
   uint64_t last_read_;
@@ -113,4 +113,4 @@ class HintedHandoff {
   uint64_t budget_at_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

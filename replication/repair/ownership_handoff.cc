@@ -7,7 +7,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 namespace {
 
@@ -20,12 +20,12 @@ constexpr uint64_t kRetryUs = 50'000;
 
 }  // namespace
 
-OwnershipHandoff::OwnershipHandoff(ShardCore& core, CatchUps& catch_ups,
-                                   const Coordinator& coordinator)
+OwnershipHandoff::OwnershipHandoff(core::ShardCore& core, replica::CatchUps& catch_ups,
+                                   const coordinator::Coordinator& coordinator)
     : core_(core),
       catch_ups_(catch_ups),
       coordinator_(coordinator),
-      items_(core.config.shard_index, IdKind::kOwnershipHandoff, core.config.id_seed),
+      items_(core.config.shard_index, core::IdKind::kOwnershipHandoff, core.config.id_seed),
       counter_(core.config.id_seed) {}
 
 const OwnershipHandoff::Progress* OwnershipHandoff::progress(uint16_t partition) const {
@@ -35,13 +35,14 @@ const OwnershipHandoff::Progress* OwnershipHandoff::progress(uint16_t partition)
 
 /// Returns an id for a range read. Its IdKind distinguishes it from item ids.
 uint64_t OwnershipHandoff::next_id() {
-  return counted_id(core_.config.shard_index, IdKind::kOwnershipHandoffRead, ++counter_);
+  return core::counted_id(core_.config.shard_index, core::IdKind::kOwnershipHandoffRead,
+                          ++counter_);
 }
 
 void OwnershipHandoff::on_new_cluster() {
   pending_scan_ = true;
   for (auto it = handoffs_.begin(); it != handoffs_.end();) {
-    if (core_.replicas.at(it->first).state == ReplicaState::kHandingOff) {
+    if (core_.replicas.at(it->first).state == core::ReplicaState::kHandingOff) {
       ++it;
       continue;
     }
@@ -54,7 +55,7 @@ void OwnershipHandoff::start_pending_handoffs() {
   pending_scan_ = false;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    if (core_.replicas.at(partition).state != ReplicaState::kHandingOff ||
+    if (core_.replicas.at(partition).state != core::ReplicaState::kHandingOff ||
         handoffs_.contains(partition)) {
       continue;
     }
@@ -109,7 +110,7 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
   }
   const bool may_continue =
       handoff.erases ? !coordinator_.is_writing(partition) : holders_are_up(partition);
-  if (may_continue && core_.budget.may_begin(BackgroundWork::kTransfers, now.mono_us)) {
+  if (may_continue && core_.budget.may_begin(entropy::BackgroundWork::kTransfers, now.mono_us)) {
     read_page(partition, handoff, now);
   }
 }
@@ -165,7 +166,8 @@ void OwnershipHandoff::on_range_read(uint64_t id, bool ok, std::span<const Range
     handoff.page_end.seek_after(entries.back().key);
   }
   for (const RangeEntry& entry : entries) {
-    core_.budget.spend(BackgroundWork::kTransfers, BackgroundBudget::kBytesPerKey);
+    core_.budget.spend(entropy::BackgroundWork::kTransfers,
+                       entropy::BackgroundBudget::kBytesPerKey);
     if (!handoff.erases) {
       hand_over(handoff, entry);
     } else if (!erase(entry, now)) {
@@ -227,12 +229,13 @@ void OwnershipHandoff::on_fetch_reply(NodeId from, const FetchReply& reply, Now 
     return confirm_key(*item, from);
   }
   if (item->record.bytes() == kRecordOmitted) {
-    return catch_ups_.invite(
-        item->key.ref(), from, now, [this, id = item->id, from](const CaughtUp& result, Now) {
-          if (Item* waited = items_.find(id); waited != nullptr) {
-            result.ok ? confirm_key(*waited, from) : fail_page(waited->partition);
-          }
-        });
+    return catch_ups_.invite(item->key.ref(), from, now,
+                             [this, id = item->id, from](const replica::CaughtUp& result, Now) {
+                               if (Item* waited = items_.find(id); waited != nullptr) {
+                                 result.ok ? confirm_key(*waited, from)
+                                           : fail_page(waited->partition);
+                               }
+                             });
   }
   Replicate message;
   message.id = item->id;
@@ -240,7 +243,7 @@ void OwnershipHandoff::on_fetch_reply(NodeId from, const FetchReply& reply, Now 
   message.rounds = item->rounds;
   message.key = item->key.ref();
   message.record = item->record.bytes();
-  core_.budget.spend(BackgroundWork::kTransfers, item->record.size());
+  core_.budget.spend(entropy::BackgroundWork::kTransfers, item->record.size());
   message.durability = core_.config.durability;
   message.is_repair = true;
   core_.ports.send(from, message);
@@ -321,14 +324,15 @@ bool OwnershipHandoff::erase(const RangeEntry& entry, Now now) {
     return true;
   }
   core_.topology.drop_flushed(entry.key, state);
-  return core_.store.commit(entry.key, key_stats(entry, state), KeyStats{}, std::string_view(),
-                            Durability::kMemory, 0, now) != StoreStatus::kFailed;
+  return core_.store.commit(entry.key, core::key_stats(entry, state), core::KeyStats{},
+                            std::string_view(), Durability::kMemory, 0,
+                            now) != StoreStatus::kFailed;
 }
 
 void OwnershipHandoff::end(uint16_t partition) {
   handoffs_.erase(partition);
-  LocalReplica& replica = core_.replicas.at(partition);
-  replica.state = ReplicaState::kNone;
+  core::LocalReplica& replica = core_.replicas.at(partition);
+  replica.state = core::ReplicaState::kNone;
   replica.count.reset();
   replica.tree.reset();
   core_.round_marks.forget(partition);
@@ -351,4 +355,4 @@ void OwnershipHandoff::on_peer_down(NodeId peer) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

@@ -13,7 +13,7 @@
 #include "replication/ports/key_holder.h"
 #include "replication/replica/catch_ups.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// Ownership handoff: transfers and then erases the local replicas of partitions that are no longer
 /// assigned to this node. It scans a few partitions at a time in batches (pages), compares each
@@ -23,7 +23,8 @@ namespace kindred {
 class OwnershipHandoff {
  public:
   /// `coordinator` must outlive this object.
-  OwnershipHandoff(ShardCore& core, CatchUps& catch_ups, const Coordinator& coordinator);
+  OwnershipHandoff(core::ShardCore& core, replica::CatchUps& catch_ups,
+                   const coordinator::Coordinator& coordinator);
 
   /// The progress of a handoff. progress() returns null if the partition has none running.
   struct Progress {
@@ -90,14 +91,14 @@ class OwnershipHandoff {
   void end(uint16_t partition);
   uint64_t next_id();
 
-  ShardCore& core_;
-  CatchUps& catch_ups_;
-  const Coordinator& coordinator_;
-  OpTable<Item> items_;
+  core::ShardCore& core_;
+  replica::CatchUps& catch_ups_;
+  const coordinator::Coordinator& coordinator_;
+  core::OpTable<Item> items_;
   std::map<uint16_t, Handoff> handoffs_;
   std::map<uint64_t, uint16_t> reads_;  // The partition of each pending range read, by request id.
   uint64_t counter_;
   bool pending_scan_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

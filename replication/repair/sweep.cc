@@ -2,7 +2,7 @@
 
 #include "replication/core/op_table.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 namespace {
 
@@ -15,12 +15,12 @@ void Sweep::start(DatabaseSet databases) {
   partitions_.clear();
   request_ = 0;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
-    LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
+    core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
     // Also restart any recount that an earlier sweep left unfinished.
     const DatabaseSet to_recount =
         databases | (replica.sweep ? replica.sweep->recounted_databases : 0);
     replica.sweep.reset();
-    if (replica.state != ReplicaState::kNone) {
+    if (replica.state != core::ReplicaState::kNone) {
       replica.count.reset(to_recount);
       replica.sweep.emplace().recounted_databases = to_recount;
       partitions_.push_back(static_cast<uint16_t>(p));
@@ -29,14 +29,14 @@ void Sweep::start(DatabaseSet databases) {
 }
 
 void Sweep::recount_keys(uint16_t partition) {
-  LocalReplica& replica = core_.replicas.at(partition);
+  core::LocalReplica& replica = core_.replicas.at(partition);
   const bool was_sweeping = replica.sweep.has_value();
   replica.count.reset();
   replica.sweep.reset();
   if (was_sweeping && partitions_.back() == partition) {
     request_ = 0;
   }
-  if (replica.state == ReplicaState::kNone) {
+  if (replica.state == core::ReplicaState::kNone) {
     if (was_sweeping) {
       std::erase(partitions_, partition);
     }
@@ -49,7 +49,7 @@ void Sweep::recount_keys(uint16_t partition) {
 }
 
 void Sweep::add(uint16_t partition) {
-  if (LocalReplica& replica = core_.replicas.at(partition); !replica.sweep) {
+  if (core::LocalReplica& replica = core_.replicas.at(partition); !replica.sweep) {
     replica.sweep.emplace();
     partitions_.insert(partitions_.begin(), partition);
   }
@@ -67,13 +67,13 @@ void Sweep::end_partition() {
 }
 
 void Sweep::read(Now now) {
-  if (!core_.budget.may_begin(BackgroundWork::kSweeps, now.mono_us)) {
+  if (!core_.budget.may_begin(entropy::BackgroundWork::kSweeps, now.mono_us)) {
     return;  // The next tick tries again.
   }
   const uint16_t partition = partitions_.back();
-  const SweepProgress& track = *core_.replicas.at(partition).sweep;
+  const core::SweepProgress& track = *core_.replicas.at(partition).sweep;
   FetchRange range;
-  range.id = counted_id(core_.config.shard_index, IdKind::kSweep, ++counter_);
+  range.id = core::counted_id(core_.config.shard_index, core::IdKind::kSweep, ++counter_);
   range.partition = partition;
   range.from_slot =
       track.has_begun ? track.slot : core_.topology.partitions().slots_of(partition).first;
@@ -88,7 +88,7 @@ void Sweep::read(Now now) {
 }
 
 /// Counts a record, or erases it if it was flushed. Returns false if the erase fails.
-bool Sweep::take(const RangeEntry& entry, SweepProgress& track, Now now) {
+bool Sweep::take(const RangeEntry& entry, core::SweepProgress& track, Now now) {
   if (track.written.contains(entry.key.hash)) {
     return true;  // A concurrent write has counted the key, and this entry may be stale.
   }
@@ -102,11 +102,11 @@ bool Sweep::take(const RangeEntry& entry, SweepProgress& track, Now now) {
     if (has_database(track.recounted_databases, database)) {
       core_.replicas.at(entry.key.partition)
           .count.of(database)
-          .change(KeyStats(), key_stats(state), now.cluster_ms);
+          .change(core::KeyStats(), core::key_stats(state), now.cluster_ms);
     }
     return true;
   }
-  return core_.store.commit(entry.key, KeyStats(), KeyStats(), std::string_view(),
+  return core_.store.commit(entry.key, core::KeyStats(), core::KeyStats(), std::string_view(),
                             Durability::kMemory, 0, now) != StoreStatus::kFailed;
 }
 
@@ -119,15 +119,15 @@ void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entr
   if (!ok) {
     return;  // The next tick retries the read.
   }
-  LocalReplica& replica = core_.replicas.at(partitions_.back());
-  SweepProgress& track = *replica.sweep;
-  if (replica.state == ReplicaState::kNone && track.recounted_databases != 0) {
+  core::LocalReplica& replica = core_.replicas.at(partitions_.back());
+  core::SweepProgress& track = *replica.sweep;
+  if (replica.state == core::ReplicaState::kNone && track.recounted_databases != 0) {
     end_partition();  // The replica has been removed in the meantime.
     return;
   }
   for (const RangeEntry& entry : entries) {
-    core_.budget.spend(BackgroundWork::kSweeps,
-                       BackgroundBudget::kBytesPerKey + entry.record.size());
+    core_.budget.spend(entropy::BackgroundWork::kSweeps,
+                       entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
     if (!take(entry, track, now)) {
       return;  // The next tick retries from this record.
     }
@@ -144,4 +144,4 @@ void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entr
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

@@ -6,13 +6,13 @@
 
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// Deletes records in the background after a FLUSHDB or FLUSHALL, and recounts the remaining keys.
 /// Until they are deleted, KeyStore::load() hides them from reads.
 class Sweep {
  public:
-  explicit Sweep(ShardCore& core) : core_(core) {}
+  explicit Sweep(core::ShardCore& core) : core_(core) {}
 
   /// Sweeps all local replicas after a flush, and recounts the keys of these databases.
   void start(DatabaseSet databases);
@@ -27,13 +27,13 @@ class Sweep {
 
  private:
   void read(Now now);
-  [[nodiscard]] bool take(const RangeEntry& entry, SweepProgress& track, Now now);
+  [[nodiscard]] bool take(const RangeEntry& entry, core::SweepProgress& track, Now now);
   void end_partition();
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   std::vector<uint16_t> partitions_;  // The partitions to sweep. The last one is in progress.
   uint64_t counter_ = 0;
   uint64_t request_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

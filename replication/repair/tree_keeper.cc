@@ -3,7 +3,7 @@
 #include "replication/core/op_table.h"
 #include "replication/core/store/local_key_state.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 namespace {
 
@@ -17,7 +17,7 @@ constexpr uint64_t kCheckRest = 19;
 
 void TreeKeeper::on_new_cluster() {
   for (uint32_t p = 0; p < core_.topology.partitions().count(); ++p) {
-    ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(p)).tree;
+    core::ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(p)).tree;
     if (core_.topology.is_mine(static_cast<uint16_t>(p)) && !tree.is_shaped()) {
       tree.shape(core_.topology.partitions().slots_of(p));
     }
@@ -52,7 +52,7 @@ void TreeKeeper::begin(uint32_t partition) {
 
 void TreeKeeper::find_unchecked() {
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
-    ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(p)).tree;
+    core::ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(p)).tree;
     if (tree.is_unchecked()) {
       tree.begin_check();
       is_check_ = true;
@@ -65,8 +65,8 @@ void TreeKeeper::find_unchecked() {
 bool TreeKeeper::find_tree_to_rebuild() {
   for (uint32_t step = 0; step < core_.replicas.size(); ++step) {
     const uint32_t p = (next_ + step) % core_.replicas.size();
-    LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
-    if (replica.state == ReplicaState::kNone ||
+    core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
+    if (replica.state == core::ReplicaState::kNone ||
         !replica.tree.fit(core_.replicas.tree_level_max())) {
       continue;
     }
@@ -84,15 +84,15 @@ bool TreeKeeper::find_tree_to_rebuild() {
 }
 
 void TreeKeeper::read(Now now) {
-  ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(partition_)).tree;
+  core::ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(partition_)).tree;
   if (tree.building() == nullptr) {
     partition_ = kNone;  // The tree was invalidated again, or the replica was removed.
     return;
   }
-  if (!core_.budget.may_begin(BackgroundWork::kRebuilds, now.mono_us)) {
+  if (!core_.budget.may_begin(entropy::BackgroundWork::kRebuilds, now.mono_us)) {
     return;  // The next tick tries again.
   }
-  const uint64_t id = counted_id(core_.config.shard_index, IdKind::kTree, ++counter_);
+  const uint64_t id = core::counted_id(core_.config.shard_index, core::IdKind::kTree, ++counter_);
   FetchRange range = cursor_.range(static_cast<uint16_t>(partition_), id);
   range.entries_max = kBuildPageEntriesMax;
   range.bytes_max = kBuildPageBytesMax;
@@ -110,7 +110,7 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
     return;
   }
   request_ = 0;
-  ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(partition_)).tree;
+  core::ReplicaTree& tree = core_.replicas.at(static_cast<uint16_t>(partition_)).tree;
   if (tree.building() == nullptr) {
     partition_ = kNone;
     return;
@@ -119,8 +119,8 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
     return;  // The next tick retries the read.
   }
   for (const RangeEntry& entry : entries) {
-    core_.budget.spend(BackgroundWork::kRebuilds,
-                       BackgroundBudget::kBytesPerKey + entry.record.size());
+    core_.budget.spend(entropy::BackgroundWork::kRebuilds,
+                       entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
     State state;
     if (!core_.ports.decode(entry.key, entry.record, &state)) {
       core_.store.quarantine(entry.key);  // This also aborts the rebuild.
@@ -128,7 +128,7 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
       return;
     }
     core_.topology.drop_flushed(entry.key, state);
-    tree.building()->add({entry.key.slot, entry.key.hash}, key_stats(entry, state).digest);
+    tree.building()->add({entry.key.slot, entry.key.hash}, core::key_stats(entry, state).digest);
   }
   if (done) {
     tree.building()->end_last_page();
@@ -152,7 +152,7 @@ void TreeKeeper::page_taken(Now now) {
 
 void TreeKeeper::walk_done() {
   const auto partition = static_cast<uint16_t>(partition_);
-  ReplicaTree& tree = core_.replicas.at(partition).tree;
+  core::ReplicaTree& tree = core_.replicas.at(partition).tree;
   partition_ = kNone;
   if (!is_check_) {
     return tree.finish_build();
@@ -165,4 +165,4 @@ void TreeKeeper::walk_done() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

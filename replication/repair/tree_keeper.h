@@ -8,14 +8,14 @@
 #include "replication/ports/key_cursor.h"
 #include "replication/repair/sweep.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// Maintains the Merkle trees of a shard's replicas. It shrinks trees that are too deep, and
 /// rebuilds those that are too shallow or possibly wrong, one at a time within the background
 /// budget. When otherwise idle, it slowly verifies the trees that were loaded from disk at startup.
 class TreeKeeper {
  public:
-  TreeKeeper(ShardCore& core, Sweep& sweep) : core_(core), sweep_(sweep) {}
+  TreeKeeper(core::ShardCore& core, Sweep& sweep) : core_(core), sweep_(sweep) {}
 
   /// Creates an empty tree for each of the shard's partitions that lacks one.
   void on_new_cluster();
@@ -39,7 +39,7 @@ class TreeKeeper {
   void page_taken(Now now);
   void walk_done();
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Sweep& sweep_;
   uint32_t partition_ = kNone;  // The partition being scanned.
   uint32_t next_ = 0;           // The partition at which the search for work resumes.
@@ -52,4 +52,4 @@ class TreeKeeper {
   uint64_t paused_until_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

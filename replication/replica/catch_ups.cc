@@ -7,7 +7,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/types/data_type.h"
 
-namespace kindred {
+namespace kindred::replica {
 
 namespace {
 
@@ -24,7 +24,8 @@ constexpr uint32_t kFewPages = 8;
 void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback then) {
   const auto [found, is_new] = runs_.try_emplace({std::string(key.key), peer, kind});
   Run& run = found->second;
-  std::vector<Callback>& list = is_new || KINDRED_BUG(catch_up_joined_late) ? run.waiting : run.next;
+  std::vector<Callback>& list =
+      is_new || KINDRED_BUG(catch_up_joined_late) ? run.waiting : run.next;
   if (then || list.empty()) {
     list.push_back(std::move(then));
   }
@@ -78,7 +79,7 @@ bool CatchUps::may_merge(const Run& run) const {
 
 void CatchUps::begin(Run& run, Now now) {
   by_id_.erase(run.id);
-  run.id = counted_id(core_.config.shard_index, IdKind::kCatchUp, ++counter_);
+  run.id = core::counted_id(core_.config.shard_index, core::IdKind::kCatchUp, ++counter_);
   by_id_[run.id] = &run;
   run.page = 0;
   run.heard_us = now.mono_us;
@@ -94,12 +95,12 @@ void CatchUps::begin(Run& run, Now now) {
 
 /// The callback may keep a reference to `run`, because a catch-up is never ended while it is
 /// loading.
-void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, LocalKeyState&, Now)) {
+void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, core::LocalKeyState&, Now)) {
   run.phase = Run::Phase::kLoading;
   const KeyRef key = key_of(run);
   loads_.load({&key, 1}, now,
-              [this, &run, then](LoadStatus status, KeyLoads::Keys, std::span<LocalKeyState> held,
-                                 Now later) {
+              [this, &run, then](LoadStatus status, core::KeyLoads::Keys,
+                                 std::span<core::LocalKeyState> held, Now later) {
                 if (status == LoadStatus::kLoaded) {
                   (this->*then)(run, held.front(), later);
                 } else {
@@ -110,14 +111,14 @@ void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, LocalKeyStat
 
 /// Starts the comparison. If the local key is not a large collection, an empty hash is used until
 /// the peer's first page reveals the real type.
-void CatchUps::begin_walk(Run& run, LocalKeyState& held, Now now) {
+void CatchUps::begin_walk(Run& run, core::LocalKeyState& held, Now now) {
   run.preconditions = preconditions_of(key_of(run));
   run.heard_us = now.mono_us;
-  set_walk(run, held.large != nullptr ? *held.large : Collection(kTypeHash));
+  set_walk(run, held.large != nullptr ? *held.large : types::Collection(kTypeHash));
   ask(run, now);
 }
 
-void CatchUps::set_walk(Run& run, const Collection& own) const {
+void CatchUps::set_walk(Run& run, const types::Collection& own) const {
   run.walk.emplace(own, core_.config.difference_limits);
 }
 
@@ -140,7 +141,7 @@ void CatchUps::ask(Run& run, Now now) {
 
 void CatchUps::release_snapshot(const Run& run) {
   if (run.walk && run.page > kFewPages) {
-    core_.large_keys.discard(std::make_shared<const Collection>(run.walk->merged()));
+    core_.large_keys.discard(std::make_shared<const types::Collection>(run.walk->merged()));
   }
   if (run.walk && core_.topology.is_up(run.peer)) {
     core_.ports.send(run.peer, DifferenceFetch{run.id, 0, key_of(run), DifferenceStep::kEnd});
@@ -156,7 +157,7 @@ void CatchUps::pause(Run& run, Now now) {
   release_snapshot(run);
   run.walk.reset();
   run.phase = Run::Phase::kPaused;
-  run.due_us = now.mono_us + (kEpochRetryUs << run.tries) / 2;
+  run.due_us = now.mono_us + (core::kEpochRetryUs << run.tries) / 2;
 }
 
 void CatchUps::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
@@ -190,7 +191,7 @@ void CatchUps::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
 
 void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   const KeyRef key = key_of(run);
-  DifferencePage page{std::string(reply.verdicts), {}};
+  types::DifferencePage page{std::string(reply.verdicts), {}};
   if (!core_.ports.decode(key, reply.record, &page.listed)) {
     ++core_.metrics.damaged_records_received;
     return end(run, /*ok=*/false, now);
@@ -212,9 +213,9 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
     run.record = Value::kept(reply.record);
     return load(run, now, &CatchUps::store);
   }
-  if (reply.type != run.walk->own().type() && data_type(reply.type).is_collection()) {
+  if (reply.type != run.walk->own().type() && types::data_type(reply.type).is_collection()) {
     const bool has_asked_for_all = run.walk->own().head().never_written();
-    set_walk(run, Collection(reply.type));
+    set_walk(run, types::Collection(reply.type));
     if (!has_asked_for_all) {
       return ask(run, now);
     }
@@ -231,7 +232,7 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
 
 /// Stores the differences from all pages in one write. If only some were stored, the version vector
 /// would claim to have seen the missing elements, which would then look deleted.
-void CatchUps::store(Run& run, LocalKeyState& held, Now now) {
+void CatchUps::store(Run& run, core::LocalKeyState& held, Now now) {
   if (!may_merge(run)) {
     return pause(run, now);
   }
@@ -248,7 +249,7 @@ void CatchUps::store(Run& run, LocalKeyState& held, Now now) {
 
 /// Stores the merged collection if it has changed. An unchanged one is stored too if an earlier
 /// write of the key is still pending, because that write could fail.
-StoreStatus CatchUps::store_merged(Run& run, LocalKeyState& held, Now now) {
+StoreStatus CatchUps::store_merged(Run& run, core::LocalKeyState& held, Now now) {
   const KeyRef key = key_of(run);
   const Durability durability = core_.config.durability;
   const Digest before = held.digest();
@@ -257,19 +258,19 @@ StoreStatus CatchUps::store_merged(Run& run, LocalKeyState& held, Now now) {
     run.result.is_ahead = after != run.digest;
     return run.result.has_new_data || core_.ports.is_storing(key);
   };
-  Collection merged = run.walk->merged();
+  types::Collection merged = run.walk->merged();
   if (held.large != nullptr && held.large->type() == merged.type()) {
     if (before != run.walk->own().digest() && !KINDRED_BUG(catch_up_hides_writes)) {
-      merge_into(&merged, *held.large);
+      types::merge_into(&merged, *held.large);
     }
     return is_needed(merged.digest())
                ? core_.store.commit_collection(key, *held.large, merged, durability, run.id, now)
                : StoreStatus::kDone;
   }
-  const KeyStats stats = held.stats();
+  const core::KeyStats stats = held.stats();
   held.take_full_state();
   if (merged.can_merge(held.state)) {
-    merge_into(&merged, held.state);
+    types::merge_into(&merged, held.state);
     return is_needed(merged.digest())
                ? core_.store.commit_huge(key, stats, merged, durability, run.id, now)
                : StoreStatus::kDone;
@@ -281,7 +282,7 @@ StoreStatus CatchUps::store_merged(Run& run, LocalKeyState& held, Now now) {
 }
 
 /// Merges the full record from a peer on which the key is not a large collection.
-StoreStatus CatchUps::store_record(Run& run, LocalKeyState& held, Now now) {
+StoreStatus CatchUps::store_record(Run& run, core::LocalKeyState& held, Now now) {
   const KeyRef key = key_of(run);
   Replica::Incoming incoming;
   if (!core_.ports.decode(key, run.record.bytes(), &incoming.state)) {
@@ -348,8 +349,8 @@ void CatchUps::check_timers(Run& run, Now now) {
   if (run.phase == Run::Phase::kPaused) {
     return begin(run, now);
   }
-  const uint64_t progress_us =
-      core_.large_work.progress_us(run.id, run.key.hash(), run.heard_us + LargeWork::kKeyWorkUsMax);
+  const uint64_t progress_us = core_.large_work.progress_us(
+      run.id, run.key.hash(), run.heard_us + core::LargeWork::kKeyWorkUsMax);
   if (now.mono_us >= std::max(run.heard_us, progress_us) + kPeerSilenceUs) {
     end(run, /*ok=*/false, now);
   } else if (now.mono_us >= core_.large_work.extended_deadline_us(run.id)) {
@@ -370,4 +371,4 @@ void CatchUps::tick(Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::replica

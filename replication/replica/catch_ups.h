@@ -12,7 +12,7 @@
 #include "replication/replica/replica.h"
 #include "replication/types/collections/difference.h"
 
-namespace kindred {
+namespace kindred::replica {
 
 /// The result of synchronising a large collection with a peer.
 struct CaughtUp {
@@ -35,7 +35,7 @@ class CatchUps {
   /// The completion callback, which may be empty. It is called once, and always asynchronously.
   using Callback = std::function<void(const CaughtUp& result, Now now)>;
 
-  CatchUps(ShardCore& core, Replica& replica, KeyLoads& loads)
+  CatchUps(core::ShardCore& core, Replica& replica, core::KeyLoads& loads)
       : core_(core), replica_(replica), loads_(loads), counter_(core.config.id_seed) {}
 
   /// Merges the peer's state of the key into the local replica.
@@ -86,7 +86,7 @@ class CatchUps {
     uint64_t due_us = 0;
     uint64_t heard_us = 0;
     Preconditions preconditions;
-    std::optional<DifferenceWalk> walk;
+    std::optional<types::DifferenceWalk> walk;
     Digest digest = 0;  // The digest of the peer's snapshot.
     Value record;       // The peer's full record, if the key is not a large collection on the peer.
     CaughtUp result;
@@ -97,15 +97,15 @@ class CatchUps {
 
   void add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback then);
   void begin(Run& run, Now now);
-  void load(Run& run, Now now, void (CatchUps::*then)(Run&, LocalKeyState&, Now));
-  void begin_walk(Run& run, LocalKeyState& held, Now now);
-  void set_walk(Run& run, const Collection& own) const;
+  void load(Run& run, Now now, void (CatchUps::*then)(Run&, core::LocalKeyState&, Now));
+  void begin_walk(Run& run, core::LocalKeyState& held, Now now);
+  void set_walk(Run& run, const types::Collection& own) const;
   void ask(Run& run, Now now);
   void pause(Run& run, Now now);
   void take_page(Run& run, const DifferenceReply& reply, Now now);
-  void store(Run& run, LocalKeyState& held, Now now);
-  StoreStatus store_merged(Run& run, LocalKeyState& held, Now now);
-  StoreStatus store_record(Run& run, LocalKeyState& held, Now now);
+  void store(Run& run, core::LocalKeyState& held, Now now);
+  StoreStatus store_merged(Run& run, core::LocalKeyState& held, Now now);
+  StoreStatus store_record(Run& run, core::LocalKeyState& held, Now now);
   void end(Run& run, bool ok, Now now);
   void release_snapshot(const Run& run);
   void check_timers(Run& run, Now now);
@@ -114,12 +114,12 @@ class CatchUps {
   Preconditions preconditions_of(const KeyRef& key) const;
   bool may_merge(const Run& run) const;
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Replica& replica_;
-  KeyLoads& loads_;
+  core::KeyLoads& loads_;
   uint64_t counter_;
   std::map<Name, Run> runs_;
   std::map<uint64_t, Run*> by_id_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::replica

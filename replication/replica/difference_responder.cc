@@ -4,7 +4,7 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::replica {
 
 namespace {
 
@@ -24,10 +24,10 @@ FetchStatus DifferenceResponder::check(NodeId from, const DifferenceFetch& messa
   if (!core_.topology.has_cluster()) {
     return FetchStatus::kNotOwner;
   }
-  const LocalReplica& replica = core_.replicas.at(message.key.partition);
+  const core::LocalReplica& replica = core_.replicas.at(message.key.partition);
   const auto agreed = replica_.agreement(from, message.key.partition, message.epoch);
   const bool hands_out = agreed == Replica::Agreement::kNotHeld && replica.missed_round == 0 &&
-                         replica.state == ReplicaState::kHandingOff &&
+                         replica.state == core::ReplicaState::kHandingOff &&
                          message.part == DifferenceStep::kPage;
   if (agreed != Replica::Agreement::kSame && !hands_out) {
     return Replica::fetch_status(agreed);
@@ -76,8 +76,8 @@ void DifferenceResponder::on_fetch(NodeId from, const DifferenceFetch& message, 
 void DifferenceResponder::load(NodeId from, const DifferenceFetch& message, Now now) {
   loads_.load({&message.key, 1}, now,
               [this, from, message, known = std::string(message.known),
-               query = std::string(message.query)](LoadStatus loaded, KeyLoads::Keys keys,
-                                                         std::span<LocalKeyState> held, Now later) {
+               query = std::string(message.query)](LoadStatus loaded, core::KeyLoads::Keys keys,
+                                                   std::span<core::LocalKeyState> held, Now later) {
                 DifferenceFetch asked = message;
                 asked.key = keys.front();
                 asked.known = known;
@@ -91,9 +91,9 @@ void DifferenceResponder::load(NodeId from, const DifferenceFetch& message, Now 
 }
 
 void DifferenceResponder::answer_first(NodeId from, const DifferenceFetch& message,
-                                       const LocalKeyState& held, Now now) {
+                                       const core::LocalKeyState& held, Now now) {
   const uint16_t partition = message.key.partition;
-  const bool counts = core_.replicas.at(partition).state == ReplicaState::kBootstrapped;
+  const bool counts = core_.replicas.at(partition).state == core::ReplicaState::kBootstrapped;
   DifferenceReply reply{.id = message.id,
                         .rounds = core_.round_marks.rounds(partition),
                         .status = counts ? FetchStatus::kOk : FetchStatus::kBootstrapping,
@@ -117,8 +117,8 @@ void DifferenceResponder::answer(NodeId from, const DifferenceFetch& message, Se
   served.asked_us = now.mono_us;
   State known;
   const auto page = core_.ports.decode(message.key, message.known, &known)
-                        ? answer_difference(*served.snapshot, known.context, message.query,
-                                            core_.config.difference_limits)
+                        ? types::answer_difference(*served.snapshot, known.context, message.query,
+                                                   core_.config.difference_limits)
                         : std::nullopt;
   if (!page) {
     ++core_.metrics.damaged_records_received;
@@ -137,4 +137,4 @@ void DifferenceResponder::tick(Now now) {
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::replica

@@ -6,13 +6,14 @@
 
 #include "replication/replica/catch_ups.h"
 
-namespace kindred {
+namespace kindred::replica {
 
 /// Answers other nodes' requests to synchronise a large collection (see CatchUps). It returns pages
 /// of differences from a snapshot of the collection, and pulls a key from a peer on request.
 class DifferenceResponder {
  public:
-  DifferenceResponder(ShardCore& core, Replica& replica, KeyLoads& loads, CatchUps& catch_ups)
+  DifferenceResponder(core::ShardCore& core, Replica& replica, core::KeyLoads& loads,
+                      CatchUps& catch_ups)
       : core_(core), replica_(replica), loads_(loads), catch_ups_(catch_ups) {}
 
   void on_fetch(NodeId from, const DifferenceFetch& message, Now now);
@@ -24,7 +25,7 @@ class DifferenceResponder {
   using Requester = std::pair<NodeId, MessageId>;
   struct Served {
     /// The snapshot, or nullopt while the request waits for a load or a catch-up.
-    std::optional<Collection> snapshot;
+    std::optional<types::Collection> snapshot;
     DifferenceReply reply;  // The reply fields that are the same for every page.
     uint64_t asked_us = 0;
   };
@@ -32,16 +33,16 @@ class DifferenceResponder {
   /// Returns kOk if the local replica can serve the request, and otherwise the reason why not.
   FetchStatus check(NodeId from, const DifferenceFetch& message) const;
   void load(NodeId from, const DifferenceFetch& message, Now now);
-  void answer_first(NodeId from, const DifferenceFetch& message, const LocalKeyState& held,
+  void answer_first(NodeId from, const DifferenceFetch& message, const core::LocalKeyState& held,
                     Now now);
   void answer(NodeId from, const DifferenceFetch& message, Served& served, Now now);
   void send_status(NodeId to, const DifferenceFetch& message, FetchStatus status);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Replica& replica_;
-  KeyLoads& loads_;
+  core::KeyLoads& loads_;
   CatchUps& catch_ups_;
   std::map<Requester, Served> served_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::replica

@@ -7,7 +7,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::replica {
 
 AckStatus Replica::ack_status(Agreement agreed) {
   return agreed == Agreement::kStale    ? AckStatus::kStale
@@ -21,14 +21,14 @@ FetchStatus Replica::fetch_status(Agreement agreed) {
                                         : FetchStatus::kNotOwner;
 }
 
-Replica::Replica(ShardCore& core)
-    : core_(core), table_(core.config.shard_index, IdKind::kReplica, core.config.id_seed) {}
+Replica::Replica(core::ShardCore& core)
+    : core_(core), table_(core.config.shard_index, core::IdKind::kReplica, core.config.id_seed) {}
 
 /// A replica that is being added to a partition (kArriving) lacks older data but has not lost any
 /// write that it acknowledged, so it counts towards write quorums.
 AckStatus Replica::stored_status(uint16_t partition) const {
-  const ReplicaState state = core_.replicas.at(partition).state;
-  return state == ReplicaState::kBootstrapped || state == ReplicaState::kArriving
+  const core::ReplicaState state = core_.replicas.at(partition).state;
+  return state == core::ReplicaState::kBootstrapped || state == core::ReplicaState::kArriving
              ? AckStatus::kStored
              : AckStatus::kBootstrapping;
 }
@@ -43,8 +43,9 @@ Replica::Agreement Replica::agreement(NodeId from, uint16_t partition, Epoch the
     }
     return theirs < mine ? Agreement::kStale : Agreement::kBehind;
   }
-  const LocalReplica& replica = core_.replicas.at(partition);
-  return replica.is_assigned() && replica.missed_round == 0 ? Agreement::kSame : Agreement::kNotHeld;
+  const core::LocalReplica& replica = core_.replicas.at(partition);
+  return replica.is_assigned() && replica.missed_round == 0 ? Agreement::kSame
+                                                            : Agreement::kNotHeld;
 }
 
 void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
@@ -80,7 +81,7 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
     core_.round_marks.observe_commit(message.key.partition, message.rounds.committed);
     // A replica accepts no writes while its outdated data is being erased. It also needs to know
     // the latest tombstone cleanup round, in order to recognise outdated writes.
-    const LocalReplica& replica = core_.replicas.at(message.key.partition);
+    const core::LocalReplica& replica = core_.replicas.at(message.key.partition);
     if (replica.missed_round != 0) {
       return refuse(from, message, AckStatus::kNotOwner);
     }
@@ -99,11 +100,11 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
   if (table_.size() >= kTasksMax) {
     return refuse(from, message, AckStatus::kOverloaded);
   }
-  if (Collection* large = core_.large_keys.find(message.key); large != nullptr) {
-    LocalKeyState cached{large->head(), large};
+  if (types::Collection* large = core_.large_keys.find(message.key); large != nullptr) {
+    core::LocalKeyState cached{large->head(), large};
     return apply(from, message, cached, now);
   }
-  LocalKeyState held;
+  core::LocalKeyState held;
   const LoadStatus status = is_hint ? core_.store.load_hint(message.key, &held.state)
                                     : core_.store.load(message.key, &held.state);
   if (status == LoadStatus::kLoaded) {
@@ -196,22 +197,22 @@ bool Replica::decode_or_refuse(NodeId from, const Replicate& message, Incoming* 
   return false;
 }
 
-StoreStatus Replica::merge_in(const KeyRef& key, LocalKeyState& held, const Incoming& incoming,
-                              std::string_view record, Durability durability, StoreToken token,
-                              Now now) {
+StoreStatus Replica::merge_in(const KeyRef& key, core::LocalKeyState& held,
+                              const Incoming& incoming, std::string_view record,
+                              Durability durability, StoreToken token, Now now) {
   durability = durability_of(durability);
   if (held.large != nullptr && held.large->is_replaced_by(incoming.state)) {
     return core_.store.commit_state(key, held.stats(), merge(held.state, incoming.state),
                                     durability, token, now);
   }
   if (held.large != nullptr && held.large->can_merge(incoming.state)) {
-    Collection merged = *held.large;
-    merge_into(&merged, incoming.state);
+    types::Collection merged = *held.large;
+    types::merge_into(&merged, incoming.state);
     return core_.store.commit_collection(key, *held.large, std::move(merged), durability, token,
                                          now);
   }
   held.take_full_state();
-  const KeyStats before = key_stats(held.state);
+  const core::KeyStats before = core::key_stats(held.state);
   if (includes(held.state, incoming.state)) {
     // Nothing is new, but store the state again to guarantee the requested durability.
     return core_.store.commit_state(key, before, held.state, durability, token, now);
@@ -221,14 +222,14 @@ StoreStatus Replica::merge_in(const KeyRef& key, LocalKeyState& held, const Inco
     // again.
     return incoming.is_changed
                ? core_.store.commit_state(key, before, incoming.state, durability, token, now)
-               : core_.store.commit(key, before, key_stats(incoming.state), record, durability,
-                                    token, now);
+               : core_.store.commit(key, before, core::key_stats(incoming.state), record,
+                                    durability, token, now);
   }
   return core_.store.commit_state(key, before, merge(held.state, incoming.state), durability, token,
                                   now);
 }
 
-void Replica::apply(NodeId from, const Replicate& message, LocalKeyState& held, Now now) {
+void Replica::apply(NodeId from, const Replicate& message, core::LocalKeyState& held, Now now) {
   KINDRED_ASSERT(
       message.epoch == core_.topology.epoch(message.key.partition) || KINDRED_BUG(step_not_checked),
       "A replica accepts a write only if it has the sender's list of replicas.");
@@ -295,7 +296,7 @@ void Replica::apply_hint(NodeId from, const Replicate& message, const State& hel
     return end_store(task, wrong, ack);
   }
   const StoreStatus status =
-      core_.hint_store.commit(message.key, hint_mark(message.key, held), merged,
+      core_.hint_store.commit(message.key, core::hint_mark(message.key, held), merged,
                               /*record=*/{}, durability_of(message.durability), task.id);
   end_store(task, status, ack);
 }
@@ -382,7 +383,7 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
     } else if (is_hint) {
       apply_hint(task->from, task->replicate, held, now);
     } else {
-      LocalKeyState loaded{std::move(held)};
+      core::LocalKeyState loaded{std::move(held)};
       apply(task->from, task->replicate, loaded, now);
     }
   } else {
@@ -414,7 +415,7 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   reply.rounds = task->rounds;
   reply.log = task->log;
   const bool is_bootstrapped =
-      core_.replicas.at(task->range.partition).state == ReplicaState::kBootstrapped;
+      core_.replicas.at(task->range.partition).state == core::ReplicaState::kBootstrapped;
   reply.status = !ok               ? FetchStatus::kFailed
                  : is_bootstrapped ? FetchStatus::kOk
                                    : FetchStatus::kBootstrapping;
@@ -442,7 +443,7 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
       if (!core_.ports.decode(entry.key, entry.record, &state)) {
         continue;  // Shard::range_read() quarantines corrupt records.
       }
-      strip_for_scan(entry, &state);
+      core::strip_for_scan(entry, &state);
       records.emplace_back(core_.ports.encode(entry.key, state));
       stripped.push_back(RangeEntry{entry.key, records.back()});
     }
@@ -453,10 +454,10 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
     }
     reply.entries = stripped;
   }
-  if (TableId::kind_of(reply.id) == IdKind::kBootstrap) {
+  if (core::TableId::kind_of(reply.id) == core::IdKind::kBootstrap) {
     for (const RangeEntry& entry : reply.entries) {
-      core_.budget.spend_for_peer(BackgroundWork::kTransfers,
-                                  BackgroundBudget::kBytesPerKey + entry.record.size());
+      core_.budget.spend_for_peer(entropy::BackgroundWork::kTransfers,
+                                  entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
     }
   }
   const NodeId from = task->from;
@@ -475,7 +476,7 @@ void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
   }
   // Only client reads wait for unapplied log entries. The other requesters need not: repairs copy
   // only the stored state, and a leader already has the entries.
-  if (TableId::kind_of(message.id) == IdKind::kCoordinated) {
+  if (core::TableId::kind_of(message.id) == core::IdKind::kCoordinated) {
     if (const auto entries =
             core_.logs->pending(message.key).ignoring_prepared_if(message.is_leaderless);
         entries) {
@@ -486,7 +487,7 @@ void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
 }
 
 void Replica::read_when_decided(NodeId from, const Fetch& message,
-                                const PartitionLogs::Pending& entries) {
+                                const core::PartitionLogs::Pending& entries) {
   KeyHolder key;
   key.assign(message.key);
   core_.logs->wait(entries, [this, from, fetch = message, key](bool is_decided, Now) mutable {
@@ -501,7 +502,7 @@ void Replica::read_replica(NodeId from, const Fetch& message) {
       agreed != Agreement::kSame) {
     return fail_fetch(from, message.id, fetch_status(agreed));
   }
-  if (const Collection* large = core_.large_keys.find(message.key);
+  if (const types::Collection* large = core_.large_keys.find(message.key);
       large != nullptr && (!message.full_state || message.unless_large) &&
       !core_.store.is_stranded(message.key)) {
     return answer_from_large(from, message, *large);
@@ -525,14 +526,14 @@ FetchReply Replica::begin_reply(const Fetch& message) const {
   reply.rounds = core_.round_marks.rounds(message.key.partition);
   reply.is_undecided = message.is_undecided;
   const bool is_bootstrapping =
-      core_.replicas.at(message.key.partition).state != ReplicaState::kBootstrapped;
+      core_.replicas.at(message.key.partition).state != core::ReplicaState::kBootstrapped;
   if (is_bootstrapping && !KINDRED_BUG(filling_copy_reads)) {
     reply.status = FetchStatus::kBootstrapping;
   }
   return reply;
 }
 
-void Replica::answer_from_large(NodeId from, const Fetch& message, const Collection& large) {
+void Replica::answer_from_large(NodeId from, const Fetch& message, const types::Collection& large) {
   FetchReply reply = begin_reply(message);
   reply.digest = large.digest();
   reply.has_record = message.full_state;
@@ -549,7 +550,7 @@ void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state
   if (state.siblings.size() >= core_.config.large_elements_min &&
       (!message.full_state || message.unless_large)) {
     // Cache the collection, or every read would load all of it.
-    if (const Collection* large = core_.store.cache_if_large(message.key, state);
+    if (const types::Collection* large = core_.store.cache_if_large(message.key, state);
         large != nullptr) {
       return answer_from_large(from, message, *large);
     }
@@ -569,7 +570,7 @@ void Replica::answer_with_state(NodeId from, const Fetch& message, const State& 
 }
 
 void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
-  HintsOfKey hints;
+  core::HintsOfKey hints;
   const LoadStatus status = core_.hint_reader.try_read(message.key, &hints);
   if (status == LoadStatus::kLoaded) {
     core_.topology.drop_flushed(message.key, hints.state);
@@ -652,7 +653,7 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
   }
   // The first page sent to a bootstrapping replica includes the current position in the partition's
   // log. That replica receives later changes through the log.
-  const bool is_bootstrap = TableId::kind_of(message.id) == IdKind::kBootstrap;
+  const bool is_bootstrap = core::TableId::kind_of(message.id) == core::IdKind::kBootstrap;
   const bool starts_bootstrap = is_bootstrap && message.from_hash == 0 && message.after_key.empty();
   LogPosition log;
   const bool is_too_early =
@@ -678,7 +679,7 @@ void Replica::read_range(Task& task) {
   // A bootstrap need not wait for prepared transactions, because the new replica receives them
   // through the log.
   const auto entries = core_.logs->pending(partition).ignoring_prepared_if(
-      TableId::kind_of(task.range.id) == IdKind::kBootstrap);
+      core::TableId::kind_of(task.range.id) == core::IdKind::kBootstrap);
   // Wait for unapplied log entries, unless this replica has yet to learn the latest tombstone
   // cleanup round. It cannot apply entries until then and may need the requester to report that
   // round, so waiting could deadlock.
@@ -687,11 +688,11 @@ void Replica::read_range(Task& task) {
   }
   core_.logs->wait(entries, [this, &task](bool is_decided, Now) {
     const bool is_stored = is_decided && core_.storage.accepts_writes();
-    if (!is_stored && TableId::kind_of(task.range.id) == IdKind::kBootstrap) {
+    if (!is_stored && core::TableId::kind_of(task.range.id) == core::IdKind::kBootstrap) {
       return on_range_read(task.id, /*ok=*/false, {}, /*done=*/false);
     }
     core_.ports.read_range(task.range, task.id);
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::replica

@@ -6,13 +6,13 @@
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_holder.h"
 
-namespace kindred {
+namespace kindred::replica {
 
 /// Serves reads and writes of the local replicas and hints, on behalf of remote coordinators and
 /// local read repair.
 class Replica {
  public:
-  explicit Replica(ShardCore& core);
+  explicit Replica(core::ShardCore& core);
 
   void on_replicate(NodeId from, const Replicate& message, Now now);
   void on_fetch(NodeId from, const Fetch& message, Now now);
@@ -47,7 +47,7 @@ class Replica {
                                Now now);
   /// Merges a received state with the local state `held` and stores the result, or only the changes
   /// for a large collection. `record` is the encoding in which `incoming` arrived.
-  [[nodiscard]] StoreStatus merge_in(const KeyRef& key, LocalKeyState& held,
+  [[nodiscard]] StoreStatus merge_in(const KeyRef& key, core::LocalKeyState& held,
                                      const Incoming& incoming, std::string_view record,
                                      Durability durability, StoreToken token, Now now);
 
@@ -80,7 +80,7 @@ class Replica {
   void refuse(NodeId from, const Replicate& message, AckStatus status) {
     acknowledge(from, {.id = message.id, .status = status});
   }
-  void apply(NodeId from, const Replicate& message, LocalKeyState& held, Now now);
+  void apply(NodeId from, const Replicate& message, core::LocalKeyState& held, Now now);
   void apply_when_loaded(NodeId from, const Replicate& message);
   void apply_hint(NodeId from, const Replicate& message, const State& held, Now now);
   bool refuse_unclean(NodeId from, const Replicate& message);
@@ -90,13 +90,14 @@ class Replica {
   void end_store(Task& task, StoreStatus status, const ReplicateAck& ack);
   void end_actor(const KeyRef& key);
   void read_replica(NodeId from, const Fetch& message);
-  void read_when_decided(NodeId from, const Fetch& message, const PartitionLogs::Pending& entries);
+  void read_when_decided(NodeId from, const Fetch& message,
+                         const core::PartitionLogs::Pending& entries);
   void read_range(Task& task);
   void fetch_from_hints(NodeId from, const Fetch& message);
   void answer_from_hints(NodeId from, const Fetch& message, const State& state);
   void acknowledge(NodeId to, const ReplicateAck& ack);
   FetchReply begin_reply(const Fetch& message) const;
-  void answer_from_large(NodeId from, const Fetch& message, const Collection& large);
+  void answer_from_large(NodeId from, const Fetch& message, const types::Collection& large);
   void answer_with_state(NodeId from, const Fetch& message, const State& state);
   void answer_fetch(NodeId from, const Fetch& message, const State& state);
   /// Creates a task for an asynchronous read. If there are too many tasks, it replies kOverloaded
@@ -104,8 +105,8 @@ class Replica {
   Task* begin_fetch(NodeId from, const Fetch& message);
   void fail_fetch(NodeId from, MessageId id, FetchStatus status);
 
-  ShardCore& core_;
-  OpTable<Task> table_;
+  core::ShardCore& core_;
+  core::OpTable<Task> table_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::replica

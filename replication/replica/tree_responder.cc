@@ -3,9 +3,8 @@
 #include <algorithm>
 
 #include "replication/core/store/local_key_state.h"
-#include "replication/entropy/descent.h"
 
-namespace kindred {
+namespace kindred::replica {
 
 namespace {
 
@@ -15,8 +14,9 @@ constexpr uint32_t kAnswerPageBytesMax = 256U << 10;
 
 }  // namespace
 
-TreeResponder::TreeResponder(ShardCore& core)
-    : core_(core), table_(core.config.shard_index, IdKind::kTreeAnswer, core.config.id_seed) {}
+TreeResponder::TreeResponder(core::ShardCore& core)
+    : core_(core),
+      table_(core.config.shard_index, core::IdKind::kTreeAnswer, core.config.id_seed) {}
 
 FetchStatus TreeResponder::status_for(NodeId from, uint16_t partition, Epoch epoch,
                                       Stamp flush_stamp) const {
@@ -34,8 +34,8 @@ FetchStatus TreeResponder::status_for(NodeId from, uint16_t partition, Epoch epo
     }
     return epoch < mine ? FetchStatus::kStale : FetchStatus::kBehind;
   }
-  const LocalReplica& replica = core_.replicas.at(partition);
-  const bool is_comparable = replica.state == ReplicaState::kBootstrapped &&
+  const core::LocalReplica& replica = core_.replicas.at(partition);
+  const bool is_comparable = replica.state == core::ReplicaState::kBootstrapped &&
                              replica.tree.is_exact() &&
                              flush_stamp == core_.topology.cluster().flush_stamp;
   return is_comparable ? FetchStatus::kOk : FetchStatus::kBootstrapping;
@@ -47,7 +47,7 @@ void TreeResponder::on_tree_fetch(NodeId from, const TreeFetch& message) {
   reply.status = status_for(from, message.partition, message.epoch, message.flush_stamp);
   hashes_.clear();
   if (reply.status == FetchStatus::kOk) {
-    const MerkleTree& tree = core_.replicas.at(message.partition).tree.tree();
+    const entropy::MerkleTree& tree = core_.replicas.at(message.partition).tree.tree();
     reply.leaf_level = tree.level();
     reply.keys = tree.keys();
     if (message.level > tree.level()) {
@@ -118,15 +118,15 @@ void TreeResponder::on_range_read(uint64_t id, bool ok, std::span<const RangeEnt
       break;
     }
     core_.topology.drop_flushed(entry.key, state);
-    digests_.push_back({entry.key, key_stats(entry, state).digest});
+    digests_.push_back({entry.key, core::key_stats(entry, state).digest});
   }
   if (reply.status == FetchStatus::kOk) {
     reply.entries = digests_;
-    core_.budget.spend_for_peer(BackgroundWork::kExchanges,
-                                digests_.size() * BackgroundBudget::kBytesPerKey);
+    core_.budget.spend_for_peer(entropy::BackgroundWork::kExchanges,
+                                digests_.size() * entropy::BackgroundBudget::kBytesPerKey);
   }
   core_.ports.send(reading->from, reply);
   table_.free(*reading);
 }
 
-}  // namespace kindred
+}  // namespace kindred::replica

@@ -6,13 +6,13 @@
 #include "replication/core/op_table.h"
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::replica {
 
 /// Answers anti-entropy requests for Merkle tree nodes and key digests. A replica answers only if
 /// it is fully bootstrapped and has the same epoch and last flush as the requester.
 class TreeResponder {
  public:
-  explicit TreeResponder(ShardCore& core);
+  explicit TreeResponder(core::ShardCore& core);
 
   void on_tree_fetch(NodeId from, const TreeFetch& message);
   void on_key_digests_fetch(NodeId from, const KeyDigestsFetch& message);
@@ -32,10 +32,10 @@ class TreeResponder {
 
   FetchStatus status_for(NodeId from, uint16_t partition, Epoch epoch, Stamp flush_stamp) const;
 
-  ShardCore& core_;
-  OpTable<Reading> table_;
+  core::ShardCore& core_;
+  core::OpTable<Reading> table_;
   std::vector<uint64_t> hashes_;
   std::vector<StateDigest> digests_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::replica

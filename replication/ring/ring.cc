@@ -1,7 +1,6 @@
 #include "replication/ring/ring.h"
 
 #include <algorithm>
-#include <cstdint>
 #include <utility>
 
 #include "replication/base/assert.h"

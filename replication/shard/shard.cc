@@ -7,7 +7,7 @@
 #include "replication/atomic/commit/participant.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::shard {
 namespace {
 
 template <typename... Handler>
@@ -19,7 +19,8 @@ MessageHandlers(Handler...) -> MessageHandlers<Handler...>;
 
 }  // namespace
 
-Shard::Shard(const ShardConfig& config, NodeId self, ShardPorts& ports, LargeRecordPorts* large)
+Shard::Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
+             LargeRecordPorts* large)
     : core_(config, self, ports, large),
       loads_(core_),
       replica_(core_),
@@ -42,8 +43,8 @@ Shard::Shard(const ShardConfig& config, NodeId self, ShardPorts& ports, LargeRec
       waits_(core_, loads_),
       expiry_(core_) {}
 
-void Shard::set_cluster(std::shared_ptr<const ClusterConfig> cluster,
-                        ReplicaState initial_replica_state, Now now) {
+void Shard::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster,
+                        core::ReplicaState initial_replica_state, Now now) {
   const bool is_first = !core_.topology.has_cluster();
   const bool flushed = !is_first && cluster->flush_stamp > core_.topology.cluster().flush_stamp;
   const uint32_t known_before = core_.replicas.size();
@@ -52,7 +53,7 @@ void Shard::set_cluster(std::shared_ptr<const ClusterConfig> cluster,
   for (uint32_t p = 0; p < known_before; ++p) {
     epochs_before[p] = core_.topology.epoch(static_cast<uint16_t>(p));
   }
-  const DeadRecords dead_before = core_.topology.dead();
+  const core::DeadRecords dead_before = core_.topology.dead();
   core_.set_cluster(std::move(cluster));
   const bool has_split = !is_first && core_.replicas.size() > known_before;
   if (has_split) {
@@ -111,10 +112,10 @@ void Shard::split_replicas(uint32_t known_before) {
     }
     core_.replicas.split(static_cast<uint16_t>(to), from);
     for (const uint16_t partition : {from, static_cast<uint16_t>(to)}) {
-      LocalReplica& replica = core_.replicas.at(partition);
+      core::LocalReplica& replica = core_.replicas.at(partition);
       sweep_.recount_keys(partition);
       replica.tree.shape(partitions.slots_of(partition));
-      if (replica.state != ReplicaState::kNone) {
+      if (replica.state != core::ReplicaState::kNone) {
         replica.tree.invalidate();  // Without a local replica, the empty tree is already correct.
       }
     }
@@ -167,8 +168,8 @@ void Shard::set_storage(StorageFault storage_fault) {
 }
 
 void Shard::submit(ClientToken token, const Operation& operation, Now now,
-                   ConnectionId connection) {
-  const Origin origin{.client = token, .connection = connection};
+                   coordinator::ConnectionId connection) {
+  const coordinator::Origin origin{.client = token, .connection = connection};
   // The caller may have computed the key's partition from a different cluster configuration.
   const bool may_differ =
       core_.topology.has_cluster() &&
@@ -186,24 +187,24 @@ void Shard::submit_scan(ClientToken token, const ScanRequest& request, Now now) 
 }
 
 void Shard::stored(StoreToken token, bool ok, Now now) {
-  switch (TableId::kind_of(token)) {
-    case IdKind::kLog:
-    case IdKind::kLogApply:
+  switch (core::TableId::kind_of(token)) {
+    case core::IdKind::kLog:
+    case core::IdKind::kLogApply:
       return leadership_.on_stored(token, ok);
-    case IdKind::kCatchUp:
+    case core::IdKind::kCatchUp:
       return catch_ups_.on_stored(token, ok, now);
-    case IdKind::kReap:
-    case IdKind::kRoundVote:
+    case core::IdKind::kReap:
+    case core::IdKind::kRoundVote:
       return reaper_.on_stored(token, ok, now);
-    case IdKind::kCoordinated:
+    case core::IdKind::kCoordinated:
       return coordinator_.on_stored(token, ok, now);
-    case IdKind::kReplica:
+    case core::IdKind::kReplica:
       return replica_.on_stored(token, ok);
-    case IdKind::kBootstrap:
+    case core::IdKind::kBootstrap:
       return bootstrap_.on_stored(token, ok, now);
-    case IdKind::kExchangedKey:
-      return anti_entropy_.step(now,
-                                [&](Exchanges& exchanges) { exchanges.on_stored(token, ok, now); });
+    case core::IdKind::kExchangedKey:
+      return anti_entropy_.step(
+          now, [&](repair::Exchanges& exchanges) { exchanges.on_stored(token, ok, now); });
     default:
       return;  // The other components never wait for a store.
   }
@@ -221,7 +222,7 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
   if (key.hint_for != 0) {
     core_.hints.end_actor(key);
     if (shown != nullptr) {
-      core_.hints.reverted(key, hint_mark(key, lost), hint_mark(key, *shown));
+      core_.hints.reverted(key, core::hint_mark(key, lost), core::hint_mark(key, *shown));
       core_.hint_reader.changed(key, *shown);
     }
     return;
@@ -237,29 +238,32 @@ void Shard::lost(const KeyRef& stored_key, bool was_promised, const State& lost,
     State after = *shown;
     core_.topology.drop_flushed(key, before);
     core_.topology.drop_flushed(key, after);
-    core_.replicas.note_change(key, key_stats(before), key_stats(after), now.cluster_ms);
-    core_.expiries.note_change(key, key_stats(before), key_stats(after), now.cluster_ms);
+    core_.replicas.note_change(key, core::key_stats(before), core::key_stats(after),
+                               now.cluster_ms);
+    core_.expiries.note_change(key, core::key_stats(before), core::key_stats(after),
+                               now.cluster_ms);
   }
 }
 
 void Shard::loaded(StoreToken token, LoadStatus status, const State& state, Now now) {
-  switch (TableId::kind_of(token)) {
-    case IdKind::kLoad:
+  switch (core::TableId::kind_of(token)) {
+    case core::IdKind::kLoad:
       return loads_.on_loaded(token, status, state, now);
-    case IdKind::kReplica:
+    case core::IdKind::kReplica:
       return replica_.on_loaded(token, status, state, now);
-    case IdKind::kBootstrap:
+    case core::IdKind::kBootstrap:
       return bootstrap_.on_loaded(token, status, state, now);
-    case IdKind::kHandoff:
+    case core::IdKind::kHandoff:
       return hinted_handoff_.on_loaded(token, status, state, now);
-    case IdKind::kHintRead:
+    case core::IdKind::kHintRead:
       return hints_read(token, status, state, now);
-    case IdKind::kReap:
-    case IdKind::kRoundVote:
+    case core::IdKind::kReap:
+    case core::IdKind::kRoundVote:
       return reaper_.on_loaded(token, status, state, now);
-    case IdKind::kExchangedKey:
-      return anti_entropy_.step(
-          now, [&](Exchanges& exchanges) { exchanges.on_loaded(token, status, state, now); });
+    case core::IdKind::kExchangedKey:
+      return anti_entropy_.step(now, [&](repair::Exchanges& exchanges) {
+        exchanges.on_loaded(token, status, state, now);
+      });
     default:
       return;  // The other components never load keys directly.
   }
@@ -284,7 +288,7 @@ void Shard::hints_read(StoreToken token, LoadStatus status, const State& state, 
   if (!done.has_value()) {
     return;
   }
-  if (TableId::kind_of(done->requester) == IdKind::kLoad) {
+  if (core::TableId::kind_of(done->requester) == core::IdKind::kLoad) {
     loads_.on_hints_read(std::move(*done), now);
   } else {
     replica_.on_hints_read(done->requester, done->status, done->hints.state);
@@ -308,9 +312,9 @@ void Shard::found_corrupt(const KeyRef& key) {
   for (uint32_t layer = 0; layer < core_.topology.partitions().layers(); ++layer) {
     const uint16_t partition = core_.topology.partitions().in_layer(key.partition, layer);
     core_.replicas.lose_writes(partition);
-    LocalReplica& replica = core_.replicas.at(partition);
+    core::LocalReplica& replica = core_.replicas.at(partition);
     replica.knows_round = replica.knows_round && !is_mark;
-    any_bootstrapping = any_bootstrapping || replica.state == ReplicaState::kBootstrapping;
+    any_bootstrapping = any_bootstrapping || replica.state == core::ReplicaState::kBootstrapping;
   }
   if (is_mark) {
     reaper_.round_lookup().note_unknown();
@@ -332,27 +336,27 @@ void Shard::range_read(StoreToken token, bool ok, std::span<const RangeEntry> en
     ok = false;
     entries = {};
   }
-  switch (TableId::kind_of(token)) {
-    case IdKind::kReplica:
+  switch (core::TableId::kind_of(token)) {
+    case core::IdKind::kReplica:
       return replica_.on_range_read(token, ok, entries, done);
-    case IdKind::kScan:
+    case core::IdKind::kScan:
       return scanner_.on_range_read(token, ok, entries, done, now);
-    case IdKind::kSweep:
+    case core::IdKind::kSweep:
       return sweep_.on_range_read(token, ok, entries, done, now);
-    case IdKind::kExpiry:
+    case core::IdKind::kExpiry:
       return expiry_.on_range_read(token, ok, entries, done, now);
-    case IdKind::kOwnershipHandoffRead:
+    case core::IdKind::kOwnershipHandoffRead:
       return ownership_handoff_.on_range_read(token, ok, entries, done, now);
-    case IdKind::kHandoffRead:
+    case core::IdKind::kHandoffRead:
       return hinted_handoff_.on_range_read(token, ok, entries, done, now);
-    case IdKind::kTree:
+    case core::IdKind::kTree:
       return tree_keeper_.on_range_read(token, ok, entries, done, now);
-    case IdKind::kTreeAnswer:
+    case core::IdKind::kTreeAnswer:
       return tree_responder_.on_range_read(token, ok, entries, done);
-    case IdKind::kReap:
+    case core::IdKind::kReap:
       return reaper_.on_range_read(token, ok, entries, done, now);
-    case IdKind::kExchange:
-      return anti_entropy_.step(now, [&](Exchanges& exchanges) {
+    case core::IdKind::kExchange:
+      return anti_entropy_.step(now, [&](repair::Exchanges& exchanges) {
         exchanges.on_range_read(token, ok, entries, done, now);
       });
     default:
@@ -397,14 +401,15 @@ bool Shard::has_late_writes() const {
   if (core_.hints.pending_count() != 0) {
     return true;
   }
-  const auto moves = core_.topology.has_cluster() ? keys_closed_for_migration(cluster()) : nullptr;
+  const auto moves =
+      core_.topology.has_cluster() ? atomic::keys_closed_for_migration(cluster()) : nullptr;
   return moves && (leadership_.may_write(moves) || coordinator_.any_modified_key(moves));
 }
 
 bool Shard::is_ready_to_leave() const {
   const bool has_hints = core_.hints.pending_count() != 0 && !KINDRED_BUG(hints_left_behind);
   return core_.topology.is_leaving() && !has_hints &&
-         core_.replicas.count(ReplicaState::kHandingOff) == 0;
+         core_.replicas.count(core::ReplicaState::kHandingOff) == 0;
 }
 
 bool Shard::needs_tick() const {
@@ -416,11 +421,11 @@ bool Shard::needs_tick() const {
 }
 
 /// Returns the replica of a partition for which records were found at startup.
-LocalReplica& Shard::note_found(uint16_t partition) {
-  LocalReplica& replica = core_.replicas.at(partition);
-  if (replica.state == ReplicaState::kNone) {
+core::LocalReplica& Shard::note_found(uint16_t partition) {
+  core::LocalReplica& replica = core_.replicas.at(partition);
+  if (replica.state == core::ReplicaState::kNone) {
     // The process stopped before the handoff finished, so resume it.
-    replica.state = ReplicaState::kHandingOff;
+    replica.state = core::ReplicaState::kHandingOff;
     replica.actor = core_.ports.random();
     ownership_handoff_.schedule_scan();
   }
@@ -436,7 +441,7 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
     return leadership_.restore(key, state);
   }
   if (key.hint_for != 0) {
-    core_.hints.stored(key, HintMark{}, hint_mark(key, state));
+    core_.hints.stored(key, core::HintMark{}, core::hint_mark(key, state));
     return true;
   }
   State current = state;
@@ -445,12 +450,12 @@ bool Shard::count_existing(const KeyRef& key, const State& state, Now now) {
     sweep_.add(key.partition);
     return false;
   }
-  LocalReplica& replica = note_found(key.partition);
+  core::LocalReplica& replica = note_found(key.partition);
   if (replica.tree.tree().keys() == 0) {
     replica.tree.deepen(core_.replicas.tree_level_max());
   }
-  const KeyStats mark = key_stats(current);
-  replica.count.of(database_of(key.key)).change(KeyStats{}, mark, now.cluster_ms);
+  const core::KeyStats mark = core::key_stats(current);
+  replica.count.of(database_of(key.key)).change(core::KeyStats{}, mark, now.cluster_ms);
   replica.tree.change({key.slot, key.hash}, 0, mark.digest);
   return true;
 }
@@ -459,14 +464,14 @@ std::vector<Transfer> Shard::transfers() const {
   std::vector<Transfer> result;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    const LocalReplica& replica = core_.replicas.at(partition);
-    if (replica.state == ReplicaState::kNone ||
-        (replica.state == ReplicaState::kBootstrapped && !replica.catches_up)) {
+    const core::LocalReplica& replica = core_.replicas.at(partition);
+    if (replica.state == core::ReplicaState::kNone ||
+        (replica.state == core::ReplicaState::kBootstrapped && !replica.catches_up)) {
       continue;
     }
     Transfer transfer;
     transfer.partition = partition;
-    transfer.state = replica.catches_up ? ReplicaState::kArriving : replica.state;
+    transfer.state = replica.catches_up ? core::ReplicaState::kArriving : replica.state;
     if (const auto* bootstrap = bootstrap_.progress(partition); bootstrap != nullptr) {
       transfer.source = bootstrap->source;
       transfer.keys = bootstrap->keys;
@@ -505,24 +510,25 @@ void Shard::receive(NodeId from, const Message& message, Now now) {
 }
 
 void Shard::receive_one(NodeId from, const ReplicateAck& message, Now now) {
-  if (TableId::kind_of(message.id) == IdKind::kOwnershipHandoff) {
+  if (core::TableId::kind_of(message.id) == core::IdKind::kOwnershipHandoff) {
     ownership_handoff_.on_ack(from, message);
-  } else if (TableId::kind_of(message.id) == IdKind::kHandoff) {
+  } else if (core::TableId::kind_of(message.id) == core::IdKind::kHandoff) {
     hinted_handoff_.on_ack(from, message, now);
-  } else if (TableId::kind_of(message.id) == IdKind::kExchangedKey) {
-    anti_entropy_.step(now, [&](Exchanges& exchanges) { exchanges.on_ack(from, message, now); });
+  } else if (core::TableId::kind_of(message.id) == core::IdKind::kExchangedKey) {
+    anti_entropy_.step(now,
+                       [&](repair::Exchanges& exchanges) { exchanges.on_ack(from, message, now); });
   } else {
     coordinator_.on_ack(from, message, now);
   }
 }
 
 void Shard::receive_one(NodeId from, const FetchReply& message, Now now) {
-  if (TableId::kind_of(message.id) == IdKind::kOwnershipHandoff) {
+  if (core::TableId::kind_of(message.id) == core::IdKind::kOwnershipHandoff) {
     ownership_handoff_.on_fetch_reply(from, message, now);
-  } else if (TableId::kind_of(message.id) == IdKind::kExchangedKey) {
-    anti_entropy_.step(now,
-                       [&](Exchanges& exchanges) { exchanges.on_fetch_reply(from, message, now); });
-  } else if (TableId::kind_of(message.id) == IdKind::kKeyCheck) {
+  } else if (core::TableId::kind_of(message.id) == core::IdKind::kExchangedKey) {
+    anti_entropy_.step(
+        now, [&](repair::Exchanges& exchanges) { exchanges.on_fetch_reply(from, message, now); });
+  } else if (core::TableId::kind_of(message.id) == core::IdKind::kKeyCheck) {
     leadership_.key_checks().on_reply(from, message, now);
   } else {
     coordinator_.on_fetch_reply(from, message, now);
@@ -550,7 +556,7 @@ void Shard::receive_one(NodeId from, const Forward& message, Now now) {
         from, message,
         core_.config.quorum.is_sloppy ? ForwardStatus::kRefused : ForwardStatus::kBehind);
   }
-  const Origin origin{
+  const coordinator::Origin origin{
       .forwarding_node = from, .forwarded_id = message.id, .as_fallback = message.as_fallback};
   // The sender has the same configuration version, so the key's partition need not be recomputed.
   coordinator_.submit(origin, *message.operation, now);
@@ -561,7 +567,7 @@ void Shard::refuse_forward(NodeId from, const Forward& message, ForwardStatus st
 }
 
 void Shard::receive_one(NodeId from, const FetchRangeReply& message, Now now) {
-  if (TableId::kind_of(message.id) == IdKind::kBootstrap) {
+  if (core::TableId::kind_of(message.id) == core::IdKind::kBootstrap) {
     bootstrap_.on_range_reply(from, message, now);
   } else {
     scanner_.on_range_reply(from, message, now);
@@ -569,13 +575,14 @@ void Shard::receive_one(NodeId from, const FetchRangeReply& message, Now now) {
 }
 
 void Shard::receive_one(NodeId from, const TreeReply& message, Now now) {
-  anti_entropy_.step(now,
-                     [&](Exchanges& exchanges) { exchanges.on_tree_reply(from, message, now); });
+  anti_entropy_.step(
+      now, [&](repair::Exchanges& exchanges) { exchanges.on_tree_reply(from, message, now); });
 }
 
 void Shard::receive_one(NodeId from, const KeyDigestsReply& message, Now now) {
-  anti_entropy_.step(
-      now, [&](Exchanges& exchanges) { exchanges.on_key_digests_reply(from, message, now); });
+  anti_entropy_.step(now, [&](repair::Exchanges& exchanges) {
+    exchanges.on_key_digests_reply(from, message, now);
+  });
 }
 
 // Connects storage with the cache of large collections (docs/design/large-collections.md).
@@ -587,7 +594,7 @@ void Shard::set_long_load(uint64_t key_hash, bool is_under_way, Now now) {
   }
 }
 
-bool Shard::keep_large(const KeyRef& key, const LargeKeys::Shared& collection) {
+bool Shard::keep_large(const KeyRef& key, const core::LargeKeys::Shared& collection) {
   const Stamp dead_up_to = core_.topology.dead().up_to(key);
   if (core_.large_keys.find(key) == nullptr && collection->by_dot().at(0)->dot.stamp > dead_up_to) {
     core_.large_keys.add(key, *collection);
@@ -618,14 +625,14 @@ void Shard::flush_large_keys(Now now) {
 }
 
 bool Shard::loaded_in_memory(StoreToken token, const KeyRef& key, Now now) {
-  const Collection* large = core_.large_keys.find(key);
+  const types::Collection* large = core_.large_keys.find(key);
   if (large == nullptr) {
     return false;
   }
-  if (TableId::kind_of(token) == IdKind::kReplica) {
+  if (core::TableId::kind_of(token) == core::IdKind::kReplica) {
     replica_.on_large_loaded(token, now);
   } else {
-    const bool finds_it = TableId::kind_of(token) == IdKind::kLoad;
+    const bool finds_it = core::TableId::kind_of(token) == core::IdKind::kLoad;
     loaded(token, LoadStatus::kLoaded, finds_it ? State() : large->full_state(), now);
   }
   return true;
@@ -644,7 +651,8 @@ void Shard::fill_in_summary(StoreToken token, std::span<const RangeEntry> entrie
   }
   RangeEntry& first = *std::ranges::find_if(page, &RangeEntry::is_omitted);
   const KeyRef key = first.key;
-  if (const LargeKeys::Summary* known = core_.large_keys.find_summary(key); known != nullptr) {
+  if (const core::LargeKeys::Summary* known = core_.large_keys.find_summary(key);
+      known != nullptr) {
     first.record = kept.emplace_back(core_.store.encode_owned(key, known->state)).bytes();
     first.full_digest = std::max<Digest>(known->digest, 1);
     return range_read(token, /*ok=*/true, page, done, now);
@@ -652,8 +660,9 @@ void Shard::fill_in_summary(StoreToken token, std::span<const RangeEntry> entrie
   loads_.load(
       {&key, 1}, now,
       [this, token, done, page = std::move(page), kept = std::move(kept),
-       layers = core_.topology.partitions().layers()](
-          LoadStatus status, KeyLoads::Keys, std::span<LocalKeyState> held, Now later) mutable {
+       layers = core_.topology.partitions().layers()](LoadStatus status, core::KeyLoads::Keys,
+                                                      std::span<core::LocalKeyState> held,
+                                                      Now later) mutable {
         if (status != LoadStatus::kLoaded || layers != core_.topology.partitions().layers()) {
           return range_read(token, /*ok=*/false, {}, /*done=*/false, later);
         }
@@ -662,7 +671,7 @@ void Shard::fill_in_summary(StoreToken token, std::span<const RangeEntry> entrie
         kept.push_back(
             core_.store.encode_owned(entry.key, large != nullptr ? large->summary() : state));
         entry.record = kept.back().bytes();
-        entry.full_digest = large != nullptr ? key_stats(*large).digest : 0;
+        entry.full_digest = large != nullptr ? core::key_stats(*large).digest : 0;
         range_read(token, /*ok=*/true, page, done, later);
       });
 }
@@ -677,36 +686,36 @@ void Shard::seal() {
   }
 }
 
-std::optional<SavedReplica> Shard::saved_replica(uint16_t partition) {
-  const LocalReplica& replica = core_.replicas.at(partition);
+std::optional<entropy::SavedReplica> Shard::saved_replica(uint16_t partition) {
+  const core::LocalReplica& replica = core_.replicas.at(partition);
   // The counts may be wrong after a storage error, so make the next startup recount the records.
   const bool has_lost =
       core_.metrics.quarantined_records != 0 || core_.metrics.storage_failures != 0;
-  if (has_lost || replica.state == ReplicaState::kNone || replica.sweep ||
+  if (has_lost || replica.state == core::ReplicaState::kNone || replica.sweep ||
       !replica.tree.is_exact()) {
     return std::nullopt;
   }
-  SavedReplica saved;
+  entropy::SavedReplica saved;
   saved.keys = replica.tree.tree().keys();
   if (saved.keys != 0) {
     saved.leaves = replica.tree.tree().leaves();
   }
   replica.count.save(&saved);
-  return is_sound(saved) ? std::optional(std::move(saved)) : std::nullopt;
+  return entropy::is_sound(saved) ? std::optional(std::move(saved)) : std::nullopt;
 }
 
-bool Shard::restore_replica(uint16_t partition, SavedReplica&& saved) {
-  if (!is_sound(saved)) {
+bool Shard::restore_replica(uint16_t partition, entropy::SavedReplica&& saved) {
+  if (!entropy::is_sound(saved)) {
     return false;
   }
-  LocalReplica& replica = core_.replicas.at(partition);
+  core::LocalReplica& replica = core_.replicas.at(partition);
   if (saved.keys != 0) {
     note_found(partition);
   } else {
-    saved.leaves.resize(size_t{1} << MerkleTree::kLevelMin);
+    saved.leaves.resize(size_t{1} << entropy::MerkleTree::kLevelMin);
   }
   const SlotRange slots = core_.topology.partitions().slots_of(partition);
-  replica.tree.restore(MerkleTree::restored(slots, std::move(saved.leaves), saved.keys));
+  replica.tree.restore(entropy::MerkleTree::restored(slots, std::move(saved.leaves), saved.keys));
   core_.replicas.may_need_tree_rebuild = true;
   tree_keeper_.note_unchecked();
   replica.count.restore(saved);
@@ -714,4 +723,4 @@ bool Shard::restore_replica(uint16_t partition, SavedReplica&& saved) {
   return true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::shard

@@ -30,14 +30,14 @@
 #include "replication/replica/replica.h"
 #include "replication/replica/tree_responder.h"
 
-namespace kindred {
+namespace kindred::shard {
 
 /// The progress of a local replica that is bootstrapping or being handed off. The counters restart
 /// with each attempt.
 struct Transfer {
   uint16_t partition = 0;
-  ReplicaState state =
-      ReplicaState::kNone;  // One of `kBootstrapping`, `kArriving` and `kHandingOff`.
+  core::ReplicaState state =
+      core::ReplicaState::kNone;  // One of `kBootstrapping`, `kArriving` and `kHandingOff`.
   /// The node that a bootstrap is currently reading from, or 0. A handoff has no source.
   NodeId source = 0;
   uint64_t keys = 0;
@@ -52,7 +52,7 @@ class Shard {
  public:
   /// The ports must outlive the shard. If `large` is null, large records are copied like any
   /// others.
-  Shard(const ShardConfig& config, NodeId self, ShardPorts& ports,
+  Shard(const core::ShardConfig& config, NodeId self, ShardPorts& ports,
         LargeRecordPorts* large = nullptr);
   Shard(const Shard&) = delete;
   Shard& operator=(const Shard&) = delete;
@@ -64,8 +64,8 @@ class Shard {
   /// `initial_replica_state` (`kBootstrapped` or `kBootstrapping`). Replicas gained by a move start
   /// as `kArriving`, and those no longer assigned to this node are handed off. Each new replica
   /// gets a new writer id.
-  void set_cluster(std::shared_ptr<const ClusterConfig> cluster, ReplicaState initial_replica_state,
-                   Now now);
+  void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster,
+                   core::ReplicaState initial_replica_state, Now now);
   /// Reports whether the failure detector considers a peer alive. Work that waits for a dead peer
   /// is retried or fails.
   void set_alive(NodeId peer, bool alive, Now now);
@@ -111,7 +111,7 @@ class Shard {
   /// if the engine still has every acknowledged write; otherwise the node must restart.
   void set_storage(StorageFault storage_fault);
   /// Applies new settings after CONFIG SET. Requests in progress keep their old settings.
-  void set_config(const ShardConfig& config) {
+  void set_config(const core::ShardConfig& config) {
     core_.set_config(config);
     reaper_.config_changed();
   }
@@ -120,7 +120,7 @@ class Shard {
   /// called exactly once, possibly before this returns. Requests from one connection to one
   /// partition take effect in order.
   void submit(ClientToken token, const Operation& operation, Now now,
-              ConnectionId connection = kNoConnection);
+              coordinator::ConnectionId connection = coordinator::kNoConnection);
   /// Requests one SCAN page from a partition of this shard. The result goes to
   /// ShardPorts::reply_scan().
   void submit_scan(ClientToken token, const ScanRequest& request, Now now);
@@ -148,7 +148,7 @@ class Shard {
   static constexpr uint64_t kExpiryPollMs = 50;
   /// Returns the collected notifications. While any are enabled, the caller must drain them in each
   /// event loop iteration.
-  ReplicaNotifications& notifications() {
+  core::ReplicaNotifications& notifications() {
     expiry_.report_replaced();
     return core_.notifications;
   }
@@ -191,43 +191,43 @@ class Shard {
   /// is obsolete and may be erased. A record of a partition that this node no longer owns starts a
   /// handoff.
   bool count_existing(const KeyRef& key, const State& state, Now now);
-  /// Stops all further writes at the end of a clean shutdown, so that the results of saved_replica()
-  /// remain accurate.
+  /// Stops all further writes at the end of a clean shutdown, so that the results of
+  /// saved_replica() remain accurate.
   void seal();
   /// Returns a replica's Merkle tree and key counts for the next startup, or nullopt if they may be
   /// inaccurate. Call it after seal(). The result is valid only for the same flush timestamp and
   /// number of partitions.
-  [[nodiscard]] std::optional<SavedReplica> saved_replica(uint16_t partition);
-  /// Restores the result of saved_replica(), which avoids calling count_existing() for each record. It
-  /// is verified against storage later. Returns false if it is inconsistent, in which case the
+  [[nodiscard]] std::optional<entropy::SavedReplica> saved_replica(uint16_t partition);
+  /// Restores the result of saved_replica(), which avoids calling count_existing() for each record.
+  /// It is verified against storage later. Returns false if it is inconsistent, in which case the
   /// records must be counted.
-  [[nodiscard]] bool restore_replica(uint16_t partition, SavedReplica&& saved);
+  [[nodiscard]] bool restore_replica(uint16_t partition, entropy::SavedReplica&& saved);
   /// Reports a corrupt record that a storage scan found. The affected replica is bootstrapped
   /// again.
   void found_corrupt(const KeyRef& key);
 
   /// Returns the most recently installed cluster configuration.
-  const ClusterConfig& cluster() const { return core_.topology.cluster(); }
+  const membership::ClusterConfig& cluster() const { return core_.topology.cluster(); }
   /// Returns the replicas that are bootstrapping or being handed off, in partition order.
   std::vector<Transfer> transfers() const;
   /// Returns true if this node is leaving the cluster and the shard has no replicas or hints left
   /// to hand off. ShardPorts::replicas_changed() is called when the result changes.
   bool is_ready_to_leave() const;
-  const ShardMetrics& metrics() const { return core_.metrics; }
-  const BudgetMetrics& background() const { return core_.budget.metrics_snapshot(); }
-  LocalReplicas& replicas() { return core_.replicas; }
-  const HintTracker& hints() const { return core_.hints; }
+  const core::ShardMetrics& metrics() const { return core_.metrics; }
+  const entropy::BudgetMetrics& background() const { return core_.budget.metrics_snapshot(); }
+  core::LocalReplicas& replicas() { return core_.replicas; }
+  const core::HintTracker& hints() const { return core_.hints; }
   /// Returns the client or node that submitted the request with this message id or storage token,
   /// or null if the request has ended. ShardPorts methods may call this. The pointer is valid until
   /// the shard handles its next event.
-  const Origin* origin_of(uint64_t id) { return coordinator_.origin_of(id); }
+  const coordinator::Origin* origin_of(uint64_t id) { return coordinator_.origin_of(id); }
   size_t operations_in_flight() const { return coordinator_.in_flight() + replica_.in_flight(); }
   /// Reports that the storage engine has started or finished loading a huge collection.
   void set_long_load(uint64_t key_hash, bool is_under_way, Now now);
   /// Caches a collection that a background thread has loaded, unless FLUSHALL or FLUSHDB has
   /// deleted some of its elements. Returns false if the flush deleted all of them, in which case
   /// the caller may pass the key's state to loaded() without its elements.
-  [[nodiscard]] bool keep_large(const KeyRef& key, const LargeKeys::Shared& collection);
+  [[nodiscard]] bool keep_large(const KeyRef& key, const core::LargeKeys::Shared& collection);
   /// Completes a load from the cache of large collections, which may be newer than storage. Returns
   /// false if the key is not cached, in which case the caller must use loaded().
   [[nodiscard]] bool loaded_in_memory(StoreToken token, const KeyRef& key, Now now);
@@ -249,28 +249,28 @@ class Shard {
   void hints_read(StoreToken token, LoadStatus status, const State& state, Now now);
 
   void split_replicas(uint32_t known_before);
-  LocalReplica& note_found(uint16_t partition);
+  core::LocalReplica& note_found(uint16_t partition);
   void refuse_forward(NodeId from, const Forward& message, ForwardStatus status);
 
-  ShardCore core_;
-  KeyLoads loads_;
-  Replica replica_;
-  CatchUps catch_ups_;
-  DifferenceResponder difference_responder_;
-  Leadership leadership_;
-  Coordinator coordinator_;
-  ReplicaBootstrap bootstrap_;
-  OwnershipHandoff ownership_handoff_;
-  HintedHandoff hinted_handoff_;
-  Scanner scanner_;
-  Sweep sweep_;
-  TreeKeeper tree_keeper_;
-  TreeResponder tree_responder_;
-  AntiEntropy anti_entropy_;
-  Reaper reaper_;
-  KeyWaits waits_;
-  ExpiryWatch expiry_;
+  core::ShardCore core_;
+  core::KeyLoads loads_;
+  replica::Replica replica_;
+  replica::CatchUps catch_ups_;
+  replica::DifferenceResponder difference_responder_;
+  atomic::Leadership leadership_;
+  coordinator::Coordinator coordinator_;
+  repair::ReplicaBootstrap bootstrap_;
+  repair::OwnershipHandoff ownership_handoff_;
+  repair::HintedHandoff hinted_handoff_;
+  coordinator::Scanner scanner_;
+  repair::Sweep sweep_;
+  repair::TreeKeeper tree_keeper_;
+  replica::TreeResponder tree_responder_;
+  repair::AntiEntropy anti_entropy_;
+  repair::Reaper reaper_;
+  core::KeyWaits waits_;
+  core::ExpiryWatch expiry_;
   bool was_ready_to_leave_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::shard

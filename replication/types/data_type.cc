@@ -7,7 +7,7 @@
 #include "replication/types/outcomes.h"
 #include "replication/types/type_table.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -69,4 +69,4 @@ bool DataType::has_version(const Collection& all, const Sibling& element) const 
   return found;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -14,7 +14,7 @@
 #include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 class Collection;
 class CollectionSubset;
@@ -144,4 +144,4 @@ class DataType {
 /// "unknown", which accepts no requests.
 [[nodiscard]] const DataType& data_type(uint8_t tag);
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -3,7 +3,7 @@
 #include "replication/types/data_type.h"
 #include "replication/types/packing.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -100,4 +100,4 @@ std::optional<std::string_view> ItemReader::next() {
   return size == kMissing ? std::nullopt : std::optional(item);
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

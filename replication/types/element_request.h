@@ -10,7 +10,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// A command on a collection, in the form that is sent to a replica for execution. Types share
 /// request kinds: for example, HSET and SADD are both kPut.
@@ -155,4 +155,4 @@ class ItemReader {
   std::string_view rest_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

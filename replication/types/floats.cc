@@ -7,7 +7,7 @@
 #include <cstdio>
 #include <cstdlib>
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -44,4 +44,4 @@ std::string format_long_double(long double number) {
   return std::string(view == "-0" ? "0" : view);
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

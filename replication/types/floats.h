@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::types {
 
 /// Parses a number by the rules of Redis's INCRBYFLOAT. Returns false if the text is invalid.
 [[nodiscard]] bool parse_long_double(std::string_view text, long double* number);
@@ -16,4 +16,4 @@ inline bool is_finite(long double number) {
   return !std::isnan(number) && !std::isinf(number);
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -6,7 +6,7 @@
 #include <string_view>
 #include <system_error>
 
-namespace kindred {
+namespace kindred::types {
 
 /// Parses a decimal integer as strictly as Redis: no plus sign, spaces or leading zeros.
 inline bool parse_integer(std::string_view text, int64_t* number) {
@@ -40,4 +40,4 @@ inline IndexRange index_range(int64_t first, int64_t last, size_t size) {
   return {static_cast<size_t>(first), static_cast<size_t>(last - first + 1)};
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -10,7 +10,7 @@
 #include "replication/types/string/bitfield.h"
 #include "replication/types/string/string_change.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -313,4 +313,4 @@ bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation
   return true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -8,7 +8,7 @@
 #include "replication/keyspace/keyspace.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// Returns the key's newest unexpired version (last write wins), or null if there is none. The
 /// pointer refers into `state`. For a collection the result is just one element, so use
@@ -60,4 +60,4 @@ struct MutationLimits {
 [[nodiscard]] bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation,
                                   uint64_t now_ms, State* state);
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -4,7 +4,7 @@
 
 // An encoded outcome is a byte of flags, a byte that lists the sections present, and those sections
 // in the order of their bits. A section whose fields have their default values is omitted.
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -160,4 +160,4 @@ bool decode_outcome(std::string_view bytes, Outcome* outcome) {
   return decoder.ok() && decoder.at_end();
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

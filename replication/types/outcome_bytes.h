@@ -5,7 +5,7 @@
 
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// Encodes every field of an outcome except `epoch` and `replicas`. The result is never empty. It
 /// is stored on disk in log entries, so format changes must be backward compatible
@@ -15,4 +15,4 @@ namespace kindred {
 /// so the outcome may outlive `bytes`.
 [[nodiscard]] bool decode_outcome(std::string_view bytes, Outcome* outcome);
 
-}  // namespace kindred
+}  // namespace kindred::types

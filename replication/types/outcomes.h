@@ -6,7 +6,7 @@
 
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 // Helpers with which the data types build their results.
 
@@ -40,4 +40,4 @@ namespace kindred {
   return outcome;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

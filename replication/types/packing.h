@@ -11,7 +11,7 @@
 
 static_assert(std::endian::native == std::endian::little, "Numbers are copied without conversion.");
 
-namespace kindred {
+namespace kindred::types {
 
 template <typename T>
 void put(std::string* out, T value) {
@@ -95,4 +95,4 @@ class PackedDecoder {
   bool ok_ = true;
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -4,7 +4,7 @@
 
 #include "replication/types/data_type.h"
 
-namespace kindred {
+namespace kindred::types {
 
 // Each function returns the only instance of a type, and is defined in that type's folder.
 const DataType& string_type();
@@ -20,4 +20,4 @@ inline constexpr std::array kDataTypes = {
     string_type, hash_type, set_type, sorted_set_type, list_type, hyperloglog_type, stream_type,
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace kindred {
+namespace kindred::access {
 
 void AccessLog::add(Entry entry, uint64_t now_ms) {
   entry.object.resize(std::min(entry.object.size(), kTextBytesMax));
@@ -40,4 +40,4 @@ void AccessLog::clear() {
   entries_.clear();
 }
 
-}  // namespace kindred
+}  // namespace kindred::access

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kindred {
+namespace kindred::access {
 
 /// The log of denied requests that ACL LOG shows. Identical denials within a minute share one
 /// entry. This class is thread-safe, and allowed requests never take its lock.
@@ -40,4 +40,4 @@ class AccessLog {
   size_t entries_max_ = 128;
 };
 
-}  // namespace kindred
+}  // namespace kindred::access

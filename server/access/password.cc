@@ -7,7 +7,7 @@
 
 #include "protocol/hmac/hmac.h"
 
-namespace kindred {
+namespace kindred::access {
 
 namespace {
 
@@ -66,13 +66,13 @@ std::optional<PasswordDigest> digest_from_hex(std::string_view hex) {
 }
 
 bool same_digest(const PasswordDigest& a, const PasswordDigest& b) {
-  return constant_time_equals(as_bytes(a), as_bytes(b));
+  return hmac::constant_time_equals(hmac::as_bytes(a), hmac::as_bytes(b));
 }
 
 std::string random_password(unsigned bits) {
   const size_t digits = (bits + 3) / 4;
   std::string bytes((digits + 1) / 2, '\0');
-  fill_random(bytes.data(), bytes.size());
+  hmac::fill_random(bytes.data(), bytes.size());
   std::string hex;
   for (size_t i = 0; i < digits; ++i) {
     const auto byte = static_cast<uint8_t>(bytes[i / 2]);
@@ -81,4 +81,4 @@ std::string random_password(unsigned bits) {
   return hex;
 }
 
-}  // namespace kindred
+}  // namespace kindred::access

@@ -6,7 +6,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::access {
 
 /// The SHA-256 digest of a password. Users store only digests, never passwords.
 using PasswordDigest = std::array<uint8_t, 32>;
@@ -23,4 +23,4 @@ bool same_digest(const PasswordDigest& a, const PasswordDigest& b);
 /// rounded up to a multiple of four.
 std::string random_password(unsigned bits);
 
-}  // namespace kindred
+}  // namespace kindred::access

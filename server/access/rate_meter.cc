@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::access {
 
 namespace {
 
@@ -50,4 +50,4 @@ void RateMeter::add_reply(const RateLimits& limits, uint64_t bytes, uint64_t now
   charge(bytes_paid_ns_, limits.bytes, bytes, now_us * 1000);
 }
 
-}  // namespace kindred
+}  // namespace kindred::access

@@ -4,7 +4,7 @@
 #include <cstdint>
 #include <memory>
 
-namespace kindred {
+namespace kindred::access {
 
 /// A user's limits per second on one node. A limit of 0 means unlimited.
 struct RateLimits {
@@ -41,4 +41,4 @@ struct SharedMeter {
   bool operator==(const SharedMeter&) const { return true; }
 };
 
-}  // namespace kindred
+}  // namespace kindred::access

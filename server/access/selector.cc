@@ -8,13 +8,13 @@
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/glob.h"
 
-namespace kindred {
+namespace kindred::access {
 
 namespace {
 
 bool has_blanks(std::string_view text) {
   return std::any_of(text.begin(), text.end(),
-                     [](char c) { return is_ascii_space(c) || c == '\0'; });
+                     [](char c) { return resp::is_ascii_space(c) || c == '\0'; });
 }
 
 void append(std::string& text, std::string_view word) {
@@ -65,21 +65,23 @@ std::string_view text_of(RuleDefect defect) {
 // --- rules ---
 
 RuleDefect Selector::apply(std::string_view rule) {
-  if (equals_ignoring_case(rule, "allkeys") || rule == "~*") {
+  if (resp::equals_ignoring_case(rule, "allkeys") || rule == "~*") {
     all_keys_ = true;
     keys_.clear();
-  } else if (equals_ignoring_case(rule, "resetkeys")) {
+  } else if (resp::equals_ignoring_case(rule, "resetkeys")) {
     all_keys_ = false;
     keys_.clear();
-  } else if (equals_ignoring_case(rule, "allchannels") || rule == "&*") {
+  } else if (resp::equals_ignoring_case(rule, "allchannels") || rule == "&*") {
     all_channels_ = true;
     channels_.clear();
-  } else if (equals_ignoring_case(rule, "resetchannels")) {
+  } else if (resp::equals_ignoring_case(rule, "resetchannels")) {
     all_channels_ = false;
     channels_.clear();
-  } else if (equals_ignoring_case(rule, "allcommands") || equals_ignoring_case(rule, "+@all")) {
+  } else if (resp::equals_ignoring_case(rule, "allcommands") ||
+             resp::equals_ignoring_case(rule, "+@all")) {
     set_all_commands(true);
-  } else if (equals_ignoring_case(rule, "nocommands") || equals_ignoring_case(rule, "-@all")) {
+  } else if (resp::equals_ignoring_case(rule, "nocommands") ||
+             resp::equals_ignoring_case(rule, "-@all")) {
     set_all_commands(false);
   } else if (rule.starts_with('~') || rule.starts_with('%')) {
     return add_key_pattern(rule);
@@ -104,7 +106,7 @@ RuleDefect Selector::add_key_pattern(std::string_view rule) {
     access = 0;
     rule.remove_prefix(1);
     for (; !rule.empty() && rule[0] != '~'; rule.remove_prefix(1)) {
-      const char letter = ascii_upper(rule[0]);
+      const char letter = resp::ascii_upper(rule[0]);
       const uint8_t bit = letter == 'R' ? kRead : letter == 'W' ? kWrite : 0;
       if (bit == 0 || (access & bit) != 0) {
         return RuleDefect::kSyntax;
@@ -144,30 +146,30 @@ RuleDefect Selector::add_channel_pattern(std::string_view rule) {
 }
 
 RuleDefect Selector::change_category(std::string_view name, bool allow) {
-  const auto category = find_category(name);
+  const auto category = commands::find_category(name);
   if (!category) {
     return RuleDefect::kUnknownCommand;
   }
-  for (const CommandSpec* command : all_commands()) {
-    if (acl_categories(*command).has(*category)) {
+  for (const commands::CommandSpec* command : commands::all_commands()) {
+    if (commands::acl_categories(*command).has(*category)) {
       change(*command, allow);
     }
-    for (const CommandSpec& subcommand : command->subcommands) {
-      if (acl_categories(subcommand).has(*category)) {
+    for (const commands::CommandSpec& subcommand : command->subcommands) {
+      if (commands::acl_categories(subcommand).has(*category)) {
         change(subcommand, allow);
       }
     }
   }
-  note_rule("@" + lower_case(name), allow);
+  note_rule("@" + resp::lower_case(name), allow);
   return RuleDefect::kNone;
 }
 
 RuleDefect Selector::change_command(std::string_view name, bool allow) {
-  const CommandSpec* spec = find_command_by_full_name(name);
-  if (spec == nullptr && is_missing_command(name.substr(0, name.find('|')))) {
+  const commands::CommandSpec* spec = commands::find_command_by_full_name(name);
+  if (spec == nullptr && commands::is_missing_command(name.substr(0, name.find('|')))) {
     // The rule names a Redis command that Kindred lacks. Keep it so that Redis ACL files load.
     all_commands_ = all_commands_ && allow;
-    note_rule(lower_case(name), allow);
+    note_rule(resp::lower_case(name), allow);
     return RuleDefect::kNone;
   }
   if (spec == nullptr) {
@@ -175,7 +177,7 @@ RuleDefect Selector::change_command(std::string_view name, bool allow) {
                                                              : RuleDefect::kUnknownCommand;
   }
   change(*spec, allow);
-  for (const CommandSpec& subcommand : spec->subcommands) {
+  for (const commands::CommandSpec& subcommand : spec->subcommands) {
     change(subcommand, allow);
   }
   note_rule(spec->name, allow);
@@ -185,12 +187,12 @@ RuleDefect Selector::change_command(std::string_view name, bool allow) {
 /// Handles rules such as +select|0, which allow a command only with a given first argument.
 RuleDefect Selector::allow_first_arg(std::string_view rule) {
   const size_t bar = rule.rfind('|');
-  const CommandSpec* spec = find_command_by_full_name(rule.substr(0, bar));
+  const commands::CommandSpec* spec = commands::find_command_by_full_name(rule.substr(0, bar));
   const std::string_view argument = rule.substr(bar + 1);
   if (spec == nullptr) {
     return RuleDefect::kUnknownCommand;
   }
-  if (short_name(*spec).size() != spec->name.size()) {
+  if (commands::short_name(*spec).size() != spec->name.size()) {
     return RuleDefect::kFirstArgOfSubcommand;
   }
   if (spec->is_container()) {
@@ -207,7 +209,7 @@ RuleDefect Selector::allow_first_arg(std::string_view rule) {
   return RuleDefect::kNone;
 }
 
-void Selector::change(const CommandSpec& spec, bool allow) {
+void Selector::change(const commands::CommandSpec& spec, bool allow) {
   commands_.set(static_cast<size_t>(spec.id), allow);
   first_args_.erase(spec.id);
   if (!allow) {
@@ -235,20 +237,21 @@ void Selector::note_rule(std::string_view rule, bool allow) {
 
 // --- checks ---
 
-Refusal Selector::check(const CommandSpec& spec, std::span<const std::string_view> args) const {
+Refusal Selector::check(const commands::CommandSpec& spec,
+                        std::span<const std::string_view> args) const {
   if (!all_commands_ && !allows_command(spec, args)) {
     return {Denial::kCommand, 0};
   }
   Refusal refusal;
   if (!all_keys_) {
-    for_each_key_access(spec, args, [&](size_t index, KeyFlags flags) {
+    commands::for_each_key_access(spec, args, [&](size_t index, commands::KeyFlags flags) {
       if (refusal.denial == Denial::kNone && !allows_key(args[index], flags)) {
         refusal = {Denial::kKey, index};
       }
     });
   }
   if (refusal.denial == Denial::kNone && !all_channels_) {
-    for_each_channel(spec, args, [&](size_t index, bool is_pattern) {
+    commands::for_each_channel(spec, args, [&](size_t index, bool is_pattern) {
       if (refusal.denial == Denial::kNone && !allows_channel(args[index], is_pattern)) {
         refusal = {Denial::kChannel, index};
       }
@@ -257,29 +260,30 @@ Refusal Selector::check(const CommandSpec& spec, std::span<const std::string_vie
   return refusal;
 }
 
-bool Selector::allows_command(const CommandSpec& spec,
+bool Selector::allows_command(const commands::CommandSpec& spec,
                               std::span<const std::string_view> args) const {
   // Commands such as AUTH are always allowed, or a client could never switch to another user.
-  if (commands_.test(static_cast<size_t>(spec.id)) || spec.has(CommandFlag::kNoAuth)) {
+  if (commands_.test(static_cast<size_t>(spec.id)) || spec.has(commands::CommandFlag::kNoAuth)) {
     return true;
   }
   const auto known = first_args_.find(spec.id);
   return known != first_args_.end() && args.size() > 1 &&
          std::any_of(known->second.begin(), known->second.end(), [&](const std::string& argument) {
-           return equals_ignoring_case(argument, args[1]);
+           return resp::equals_ignoring_case(argument, args[1]);
          });
 }
 
-bool Selector::allows_key(std::string_view key, KeyFlags flags) const {
+bool Selector::allows_key(std::string_view key, commands::KeyFlags flags) const {
   uint8_t needed = 0;
-  if (flags.has(KeyFlag::kAccess)) {
+  if (flags.has(commands::KeyFlag::kAccess)) {
     needed |= kRead;
   }
-  if (flags.has(KeyFlag::kInsert) || flags.has(KeyFlag::kDelete) || flags.has(KeyFlag::kUpdate)) {
+  if (flags.has(commands::KeyFlag::kInsert) || flags.has(commands::KeyFlag::kDelete) ||
+      flags.has(commands::KeyFlag::kUpdate)) {
     needed |= kWrite;
   }
   return std::any_of(keys_.begin(), keys_.end(), [&](const KeyPattern& pattern) {
-    return (pattern.access & needed) == needed && glob_match(pattern.glob, key);
+    return (pattern.access & needed) == needed && resp::glob_match(pattern.glob, key);
   });
 }
 
@@ -287,7 +291,7 @@ bool Selector::allows_key(std::string_view key, KeyFlags flags) const {
 // channels than the rules allow.
 bool Selector::allows_channel(std::string_view channel, bool is_pattern) const {
   return std::any_of(channels_.begin(), channels_.end(), [&](const std::string& glob) {
-    return is_pattern ? glob == channel : glob_match(glob, channel);
+    return is_pattern ? glob == channel : resp::glob_match(glob, channel);
   });
 }
 
@@ -336,4 +340,4 @@ std::string Selector::commands_text() const {
   return text;
 }
 
-}  // namespace kindred
+}  // namespace kindred::access

@@ -10,7 +10,7 @@
 
 #include "protocol/command/command_spec.h"
 
-namespace kindred {
+namespace kindred::access {
 
 /// The reason why an ACL rule is invalid, or `kNone` if it is valid.
 enum class RuleDefect : uint8_t {
@@ -49,7 +49,7 @@ class Selector {
 
   /// Checks whether the request is allowed. `args` starts with the command name and must have
   /// passed spec.accepts_arg_count().
-  [[nodiscard]] Refusal check(const CommandSpec& spec,
+  [[nodiscard]] Refusal check(const commands::CommandSpec& spec,
                               std::span<const std::string_view> args) const;
   /// Returns whether subscribing to the channel or channel pattern is allowed.
   bool may_subscribe(std::string_view channel, bool is_pattern) const {
@@ -82,11 +82,12 @@ class Selector {
   RuleDefect change_category(std::string_view name, bool allow);
   RuleDefect change_command(std::string_view name, bool allow);
   RuleDefect allow_first_arg(std::string_view rule);
-  void change(const CommandSpec& spec, bool allow);
+  void change(const commands::CommandSpec& spec, bool allow);
   void set_all_commands(bool allow);
   void note_rule(std::string_view rule, bool allow);
-  bool allows_command(const CommandSpec& spec, std::span<const std::string_view> args) const;
-  bool allows_key(std::string_view key, KeyFlags flags) const;
+  bool allows_command(const commands::CommandSpec& spec,
+                      std::span<const std::string_view> args) const;
+  bool allows_key(std::string_view key, commands::KeyFlags flags) const;
   bool allows_channel(std::string_view channel, bool is_pattern) const;
 
   bool all_keys_ = false;
@@ -94,12 +95,12 @@ class Selector {
   /// True if all commands are allowed, including any that future versions add.
   bool all_commands_ = false;
   bool base_allows_ = false;  // True if +@all was applied more recently than -@all.
-  std::bitset<kCommandIdsMax> commands_;
+  std::bitset<commands::kCommandIdsMax> commands_;
   /// The first arguments allowed by rules such as +select|0.
-  std::map<CommandId, std::vector<std::string>> first_args_;
+  std::map<commands::CommandId, std::vector<std::string>> first_args_;
   std::vector<std::string> command_rules_;  // The rules applied since the last +@all or -@all.
   std::vector<KeyPattern> keys_;
   std::vector<std::string> channels_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::access

@@ -1,12 +1,11 @@
 #include "server/access/user.h"
 
-#include <algorithm>
 #include <utility>
 
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/number.h"
 
-namespace kindred {
+namespace kindred::access {
 
 namespace {
 
@@ -46,27 +45,27 @@ RuleDefect User::apply(std::string_view rule) {
   }
   for (const auto& [name, limit] :
        {std::pair(kRequestLimit, &limits_.requests), std::pair(kByteLimit, &limits_.bytes)}) {
-    if (equals_ignoring_case(rule.substr(0, name.size()), name)) {
+    if (resp::equals_ignoring_case(rule.substr(0, name.size()), name)) {
       return set_limit(rule.substr(name.size()), limit);
     }
   }
-  if (equals_ignoring_case(rule, "on")) {
+  if (resp::equals_ignoring_case(rule, "on")) {
     is_enabled_ = true;
-  } else if (equals_ignoring_case(rule, "off")) {
+  } else if (resp::equals_ignoring_case(rule, "off")) {
     is_enabled_ = false;
-  } else if (equals_ignoring_case(rule, "nopass")) {
+  } else if (resp::equals_ignoring_case(rule, "nopass")) {
     needs_no_password_ = true;
     passwords_.clear();
-  } else if (equals_ignoring_case(rule, "resetpass")) {
+  } else if (resp::equals_ignoring_case(rule, "resetpass")) {
     needs_no_password_ = false;
     passwords_.clear();
-  } else if (equals_ignoring_case(rule, "sanitize-payload")) {
+  } else if (resp::equals_ignoring_case(rule, "sanitize-payload")) {
     payloads_ = Payloads::kSanitize;
-  } else if (equals_ignoring_case(rule, "skip-sanitize-payload")) {
+  } else if (resp::equals_ignoring_case(rule, "skip-sanitize-payload")) {
     payloads_ = Payloads::kSkipSanitize;
-  } else if (equals_ignoring_case(rule, "clearselectors")) {
+  } else if (resp::equals_ignoring_case(rule, "clearselectors")) {
     selectors_.resize(1);
-  } else if (equals_ignoring_case(rule, "reset")) {
+  } else if (resp::equals_ignoring_case(rule, "reset")) {
     reset();
   } else {
     return selectors_.front().apply(rule);
@@ -75,7 +74,7 @@ RuleDefect User::apply(std::string_view rule) {
 }
 
 RuleDefect User::set_limit(std::string_view number, uint64_t* limit) {
-  const auto given = parse_int64(number);
+  const auto given = resp::parse_int64(number);
   if (!given || *given < 0 || *given > kLimitMax) {
     return RuleDefect::kBadLimit;
   }
@@ -133,7 +132,8 @@ bool User::accepts_password(std::string_view password) const {
   return is_enabled_ && (needs_no_password_ || is_known);
 }
 
-Refusal User::check(const CommandSpec& spec, std::span<const std::string_view> args) const {
+Refusal User::check(const commands::CommandSpec& spec,
+                    std::span<const std::string_view> args) const {
   Refusal nearest;
   for (const Selector& selector : selectors_) {
     const Refusal refusal = selector.check(spec, args);
@@ -205,4 +205,4 @@ bool join_selectors(std::span<const std::string_view> words, std::vector<std::st
   return !is_open;
 }
 
-}  // namespace kindred
+}  // namespace kindred::access

@@ -10,7 +10,7 @@
 #include "server/access/rate_meter.h"
 #include "server/access/selector.h"
 
-namespace kindred {
+namespace kindred::access {
 
 /// An ACL user. It supports the rules of Redis 7.0 plus `ratelimit:N` and `bytelimit:N`, which
 /// limit requests and bytes per second on each node. This is a value type. A new user is disabled
@@ -37,7 +37,7 @@ class User {
   [[nodiscard]] bool accepts_password(std::string_view password) const;
   /// Checks whether the request is allowed. If all selectors deny it, returns the denial from the
   /// selector that came closest to allowing it.
-  [[nodiscard]] Refusal check(const CommandSpec& spec,
+  [[nodiscard]] Refusal check(const commands::CommandSpec& spec,
                               std::span<const std::string_view> args) const;
   /// Returns whether the user may access every key. SORT with patterns requires this, because its
   /// keys are not known in advance.
@@ -88,4 +88,4 @@ std::vector<std::string_view> words_of(std::string_view text, std::string_view b
 [[nodiscard]] bool join_selectors(std::span<const std::string_view> words,
                                   std::vector<std::string>* rules, std::string* unmatched);
 
-}  // namespace kindred
+}  // namespace kindred::access

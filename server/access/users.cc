@@ -6,7 +6,7 @@
 
 #include "protocol/resp/ascii.h"
 
-namespace kindred {
+namespace kindred::access {
 
 namespace {
 
@@ -22,7 +22,7 @@ std::string rule_without_secret(const std::string& rule) {
 
 bool is_user_name(std::string_view name) {
   return !name.empty() && std::none_of(name.begin(), name.end(),
-                                       [](char c) { return is_ascii_space(c) || c == '\0'; });
+                                       [](char c) { return resp::is_ascii_space(c) || c == '\0'; });
 }
 
 struct FailedRule {
@@ -166,8 +166,8 @@ void keep_meters(const Users& before, Users* users) {
   }
 }
 
-Users with_committed(Users users, const std::vector<CommittedUser>& committed) {
-  for (const CommittedUser& user : committed) {
+Users with_committed(Users users, const std::vector<membership::CommittedUser>& committed) {
+  for (const membership::CommittedUser& user : committed) {
     if (user.rules.empty()) {
       users.remove(user.name);
       continue;
@@ -180,22 +180,24 @@ Users with_committed(Users users, const std::vector<CommittedUser>& committed) {
 }
 
 bool commit_users(const Users& users, std::span<const std::string> names,
-                  std::vector<CommittedUser>* committed) {
-  std::vector<CommittedUser> changed = *committed;
+                  std::vector<membership::CommittedUser>* committed) {
+  std::vector<membership::CommittedUser> changed = *committed;
   for (const std::string& name : names) {
     const auto user = users.find(name);
-    CommittedUser entry{name, user != nullptr ? user->rules_text() : std::string()};
-    if (entry.name.size() > kNameBytesMax || entry.rules.size() > kUserRulesBytesMax) {
+    membership::CommittedUser entry{name, user != nullptr ? user->rules_text() : std::string()};
+    if (entry.name.size() > membership::kNameBytesMax ||
+        entry.rules.size() > membership::kUserRulesBytesMax) {
       return false;
     }
-    const auto position = std::ranges::lower_bound(changed, name, {}, &CommittedUser::name);
+    const auto position =
+        std::ranges::lower_bound(changed, name, {}, &membership::CommittedUser::name);
     if (position != changed.end() && position->name == name) {
       *position = std::move(entry);
     } else {
       changed.insert(position, std::move(entry));
     }
   }
-  if (changed.size() > kUsersMax) {
+  if (changed.size() > membership::kUsersMax) {
     return false;
   }
   *committed = std::move(changed);
@@ -266,4 +268,4 @@ std::string file_text(const Users& users) {
   return text;
 }
 
-}  // namespace kindred
+}  // namespace kindred::access

@@ -11,7 +11,7 @@
 #include "replication/membership/cluster.h"
 #include "server/access/user.h"
 
-namespace kindred {
+namespace kindred::access {
 
 inline constexpr std::string_view kDefaultUser = "default";
 
@@ -69,12 +69,13 @@ void keep_meters(const Users& before, Users* users);
 
 /// Returns `users` with the cluster-wide user definitions in `committed` applied on top. A user
 /// whose rules this version cannot parse gets no permissions.
-[[nodiscard]] Users with_committed(Users users, const std::vector<CommittedUser>& committed);
+[[nodiscard]] Users with_committed(Users users,
+                                   const std::vector<membership::CommittedUser>& committed);
 /// Copies the users listed in `names` from `users` into `committed`, the user list of the cluster
 /// configuration. A name that is not in `users` is recorded as deleted. Returns false and changes
 /// nothing if there are too many users or a name or rule list is too long.
 [[nodiscard]] bool commit_users(const Users& users, std::span<const std::string> names,
-                                std::vector<CommittedUser>* committed);
+                                std::vector<membership::CommittedUser>* committed);
 
 /// Defines a user from the arguments of a `user` directive, replacing any earlier definition.
 /// Returns an error message with passwords redacted, or an empty string on success.
@@ -85,4 +86,4 @@ void keep_meters(const Users& before, Users* users);
 [[nodiscard]] std::string load_users(std::string_view text, const std::string& path, Users* users);
 std::string file_text(const Users& users);
 
-}  // namespace kindred
+}  // namespace kindred::access

@@ -5,20 +5,20 @@
 #include <span>
 #include <utility>
 
-namespace kindred {
+namespace kindred::admin {
 
 namespace {
 constexpr size_t kBufferBytes = 4096;
 }
 
 /// One HTTP connection. It handles one request at a time.
-class AdminServer::Client final : public TcpHandler {
+class AdminServer::Client final : public io::TcpHandler {
  public:
   Client(AdminServer& owner, uint64_t id)
       : owner_(owner), id_(id), deadline_(owner.loop_, [this] { timer_fired(); }) {}
 
   bool begin(int socket) {
-    connection_ = TcpConnection::adopt(owner_.loop_, socket, *this);
+    connection_ = io::TcpConnection::adopt(owner_.loop_, socket, *this);
     expect_request();
     return connection_ != nullptr;
   }
@@ -69,7 +69,7 @@ class AdminServer::Client final : public TcpHandler {
 
   void expect_request() {
     state_ = State::kReading;
-    since_us_ = Loop::mono_us();
+    since_us_ = io::Loop::mono_us();
     has_begun_ = parser_.unread_bytes() > 0;
     deadline_.start(has_begun_ ? kHeadMs : kIdleMs);
   }
@@ -168,8 +168,8 @@ class AdminServer::Client final : public TcpHandler {
   const uint64_t id_;
   State state_ = State::kReading;
   uint64_t since_us_ = 0;
-  Timer deadline_;
-  std::unique_ptr<TcpConnection> connection_;
+  io::Timer deadline_;
+  std::unique_ptr<io::TcpConnection> connection_;
   HttpRequestParser parser_;
   bool has_begun_ = false;  // True once part of the next request has arrived.
   bool has_input_ended_ = false;
@@ -181,13 +181,13 @@ class AdminServer::Client final : public TcpHandler {
   std::array<char, kBufferBytes> buffer_{};
 };
 
-AdminServer::AdminServer(Loop& loop, Setup setup) : loop_(loop), setup_(std::move(setup)) {}
+AdminServer::AdminServer(io::Loop& loop, Setup setup) : loop_(loop), setup_(std::move(setup)) {}
 AdminServer::~AdminServer() = default;
 
-std::unique_ptr<AdminServer> AdminServer::open(Loop& loop, Setup setup, std::string* error) {
+std::unique_ptr<AdminServer> AdminServer::open(io::Loop& loop, Setup setup, std::string* error) {
   std::unique_ptr<AdminServer> server(new AdminServer(loop, std::move(setup)));
   for (const std::string& host : server->setup_.hosts) {
-    server->listeners_.push_back(TcpListener::open(
+    server->listeners_.push_back(io::TcpListener::open(
         loop, {host, server->setup_.port},
         [owner = server.get()](int socket) { owner->accept(socket); }, error));
     if (!error->empty()) {
@@ -199,15 +199,15 @@ std::unique_ptr<AdminServer> AdminServer::open(Loop& loop, Setup setup, std::str
 
 void AdminServer::accept(int socket) {
   if (setup_.is_untrusted(socket)) {
-    refuse_socket(
+    io::refuse_socket(
         socket,
         response_bytes(plain_response(403, "Protected mode: only local connections are accepted"),
                        false, false));
     return;
   }
   if (clients_.size() >= kConnectionsMax && !evict_idle_client()) {
-    refuse_socket(socket,
-                  response_bytes(plain_response(503, "Too many connections"), false, false));
+    io::refuse_socket(socket,
+                      response_bytes(plain_response(503, "Too many connections"), false, false));
     return;
   }
   const uint64_t id = ++last_client_;
@@ -251,4 +251,4 @@ void AdminServer::end(uint64_t client) {
   clients_.erase(client);
 }
 
-}  // namespace kindred
+}  // namespace kindred::admin

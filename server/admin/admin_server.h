@@ -11,7 +11,7 @@
 #include "server/io/loop.h"
 #include "server/io/tcp.h"
 
-namespace kindred {
+namespace kindred::admin {
 
 /// The HTTP/1.1 server for the admin pages. It limits connections and header sizes, rejects request
 /// bodies and disconnects slow clients. It runs on worker 0's thread.
@@ -38,7 +38,7 @@ class AdminServer {
   };
 
   /// Starts listening. Returns null and sets `error` on failure. `loop` must outlive the server.
-  static std::unique_ptr<AdminServer> open(Loop& loop, Setup setup, std::string* error);
+  static std::unique_ptr<AdminServer> open(io::Loop& loop, Setup setup, std::string* error);
   ~AdminServer();
   AdminServer(const AdminServer&) = delete;
   AdminServer& operator=(const AdminServer&) = delete;
@@ -48,16 +48,16 @@ class AdminServer {
  private:
   class Client;
 
-  AdminServer(Loop& loop, Setup setup);
+  AdminServer(io::Loop& loop, Setup setup);
   void accept(int socket);
   /// Disconnects the client that has been idle longest. Returns false if no client is idle.
   bool evict_idle_client();
   void render(uint64_t client, AdminPage page);
   void end(uint64_t client);
 
-  Loop& loop_;
+  io::Loop& loop_;
   const Setup setup_;
-  std::vector<std::unique_ptr<TcpListener>> listeners_;
+  std::vector<std::unique_ptr<io::TcpListener>> listeners_;
   std::map<uint64_t, std::unique_ptr<Client>> clients_;
   uint64_t last_client_ = 0;
   /// Pending responses hold weak references to this pointer to detect that the server was
@@ -65,4 +65,4 @@ class AdminServer {
   std::shared_ptr<AdminServer*> self_ = std::make_shared<AdminServer*>(this);
 };
 
-}  // namespace kindred
+}  // namespace kindred::admin

@@ -7,7 +7,7 @@
 #include <boost/beast/http/error.hpp>
 #include <boost/beast/http/parser.hpp>
 
-namespace kindred {
+namespace kindred::admin {
 
 namespace http = boost::beast::http;
 
@@ -95,4 +95,4 @@ std::optional<BasicCredentials> basic_credentials(std::string_view authorization
   return BasicCredentials{decoded.substr(0, colon), decoded.substr(colon + 1)};
 }
 
-}  // namespace kindred
+}  // namespace kindred::admin

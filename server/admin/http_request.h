@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::admin {
 
 /// The parts of an HTTP request header that the admin pages use.
 struct HttpRequest {
@@ -55,4 +55,4 @@ class HttpRequestParser {
   std::string unread_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::admin

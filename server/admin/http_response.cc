@@ -4,7 +4,7 @@
 
 #include <boost/beast/http/status.hpp>
 
-namespace kindred {
+namespace kindred::admin {
 
 HttpResponse plain_response(uint16_t status, std::string_view text) {
   HttpResponse response;
@@ -29,4 +29,4 @@ std::string response_bytes(const HttpResponse& response, bool head_only, bool ke
   return out;
 }
 
-}  // namespace kindred
+}  // namespace kindred::admin

@@ -4,7 +4,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::admin {
 
 struct HttpResponse {
   uint16_t status = 200;
@@ -21,4 +21,4 @@ HttpResponse plain_response(uint16_t status, std::string_view text);
 /// Serializes a response. `head_only` omits the body, as required for HEAD requests.
 std::string response_bytes(const HttpResponse& response, bool head_only, bool keeps_alive);
 
-}  // namespace kindred
+}  // namespace kindred::admin

@@ -2,14 +2,13 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
-#include <string>
 #include <utility>
 
 #include "protocol/command/command_table.h"
 #include "protocol/resp/reply_parser.h"
 #include "server/metrics/prometheus.h"
 
-namespace kindred {
+namespace kindred::admin {
 
 namespace {
 
@@ -23,16 +22,17 @@ constexpr AdminPageSpec kPages[] = {
 };
 
 /// Returns the authenticated user, or null if the credentials are missing or wrong.
-std::shared_ptr<const User> user_of(const HttpRequest& request, const Users& users) {
+std::shared_ptr<const access::User> user_of(const HttpRequest& request,
+                                            const access::Users& users) {
   const std::optional<BasicCredentials> given = basic_credentials(request.authorization);
-  const std::shared_ptr<const User> user = given ? users.find(given->user) : nullptr;
+  const std::shared_ptr<const access::User> user = given ? users.find(given->user) : nullptr;
   return user != nullptr && user->accepts_password(given->password) ? user : nullptr;
 }
 
-bool may_run(const User& user, std::string_view command) {
-  const std::vector<std::string_view> words = words_of(command, "|");
-  const CommandSpec* spec = find_command_by_full_name(command);
-  return spec != nullptr && user.check(*spec, words).denial == Denial::kNone;
+bool may_run(const access::User& user, std::string_view command) {
+  const std::vector<std::string_view> words = access::words_of(command, "|");
+  const commands::CommandSpec* spec = commands::find_command_by_full_name(command);
+  return spec != nullptr && user.check(*spec, words).denial == access::Denial::kNone;
 }
 
 HttpResponse ask_for_login(const HttpRequest& request) {
@@ -42,39 +42,39 @@ HttpResponse ask_for_login(const HttpRequest& request) {
   return response;
 }
 
-nlohmann::ordered_json json_of(const Reply& reply) {
+nlohmann::ordered_json json_of(const resp::Reply& reply) {
   using Json = nlohmann::ordered_json;
   switch (reply.type) {
-    case ReplyType::kInteger:
+    case resp::ReplyType::kInteger:
       return reply.integer;
-    case ReplyType::kDouble:
+    case resp::ReplyType::kDouble:
       return reply.number;
-    case ReplyType::kBoolean:
+    case resp::ReplyType::kBoolean:
       return reply.integer != 0;
-    case ReplyType::kNull:
-    case ReplyType::kNullArray:
+    case resp::ReplyType::kNull:
+    case resp::ReplyType::kNullArray:
       return nullptr;
-    case ReplyType::kMap: {
+    case resp::ReplyType::kMap: {
       Json object = Json::object();
       for (size_t i = 0; i + 1 < reply.elements.size(); i += 2) {
         object[reply.elements[i].text] = json_of(reply.elements[i + 1]);
       }
       return object;
     }
-    case ReplyType::kArray:
-    case ReplyType::kSet:
-    case ReplyType::kPush: {
+    case resp::ReplyType::kArray:
+    case resp::ReplyType::kSet:
+    case resp::ReplyType::kPush: {
       Json array = Json::array();
-      for (const Reply& element : reply.elements) {
+      for (const resp::Reply& element : reply.elements) {
         array.push_back(json_of(element));
       }
       return array;
     }
-    case ReplyType::kSimpleString:
-    case ReplyType::kError:
-    case ReplyType::kBulk:
-    case ReplyType::kVerbatim:
-    case ReplyType::kBigNumber:
+    case resp::ReplyType::kSimpleString:
+    case resp::ReplyType::kError:
+    case resp::ReplyType::kBulk:
+    case resp::ReplyType::kVerbatim:
+    case resp::ReplyType::kBigNumber:
       break;
   }
   return reply.text;
@@ -102,7 +102,7 @@ AdminRoute route_request(const HttpRequest& request, const AdminAccess& access) 
     return plain_response(404, "Page not found; see / for the list of pages");
   }
   if (access.needs_login && !page->command.empty()) {
-    const std::shared_ptr<const User> user = user_of(request, *access.users);
+    const std::shared_ptr<const access::User> user = user_of(request, *access.users);
     if (user == nullptr) {
       return ask_for_login(request);
     }
@@ -140,18 +140,18 @@ HttpResponse readiness_page(std::string_view why_not) {
   return why_not.empty() ? plain_response(200, "ready") : plain_response(503, why_not);
 }
 
-HttpResponse metrics_page(const NodeMetrics& metrics) {
+HttpResponse metrics_page(const metrics::NodeMetrics& metrics) {
   HttpResponse response;
   response.content_type = "text/plain; version=0.0.4; charset=utf-8";
-  response.body = metrics_text(metrics);
+  response.body = metrics::metrics_text(metrics);
   return response;
 }
 
 HttpResponse ring_page(std::string_view reply) {
-  ReplyParser parser;
+  resp::ReplyParser parser;
   parser.feed(reply);
-  Reply status;
-  if (parser.next(status) != ReplyStatus::kReply || status.elements.size() != 1) {
+  resp::Reply status;
+  if (parser.next(status) != resp::ReplyStatus::kReply || status.elements.size() != 1) {
     return plain_response(503, "This node is not in a cluster yet");
   }
   HttpResponse response;
@@ -163,4 +163,4 @@ HttpResponse ring_page(std::string_view reply) {
   return response;
 }
 
-}  // namespace kindred
+}  // namespace kindred::admin

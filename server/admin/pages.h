@@ -11,7 +11,7 @@
 #include "server/admin/http_response.h"
 #include "server/metrics/metrics.h"
 
-namespace kindred {
+namespace kindred::admin {
 
 enum class AdminPage : uint8_t { kIndex, kMetrics, kHealth, kReadiness, kRing };
 
@@ -26,7 +26,7 @@ std::span<const AdminPageSpec> admin_pages();
 
 /// The access control settings for the admin pages.
 struct AdminAccess {
-  const Users* users = nullptr;
+  const access::Users* users = nullptr;
   bool needs_login = false;  // Whether pages that are not public require authentication.
 };
 
@@ -42,8 +42,8 @@ using AdminRoute = std::variant<AdminPage, HttpResponse>;
 [[nodiscard]] HttpResponse health_page();
 /// `why_not` is the reason why the node is not ready for clients, or empty if it is ready.
 [[nodiscard]] HttpResponse readiness_page(std::string_view why_not);
-[[nodiscard]] HttpResponse metrics_page(const NodeMetrics& metrics);
+[[nodiscard]] HttpResponse metrics_page(const metrics::NodeMetrics& metrics);
 /// `reply` is the RESP3 reply to RING STATUS, or empty if the node has not joined a cluster yet.
 [[nodiscard]] HttpResponse ring_page(std::string_view reply);
 
-}  // namespace kindred
+}  // namespace kindred::admin

@@ -2,7 +2,7 @@
 
 #include "protocol/command/command_table.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 // Each function returns the command table of one source file, with the metadata and handlers.
 std::span<const CommandSpec> acl_commands();
@@ -102,4 +102,4 @@ std::span<const std::span<const CommandSpec>> command_families() {
   return families;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

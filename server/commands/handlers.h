@@ -2,7 +2,7 @@
 
 #include "server/session/call.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// Implements the HELP subcommand of every command that has one.
 void run_help(Call& call);
@@ -60,4 +60,4 @@ void run_ring_replace(Call& call);
 // SCRIPT subcommands.
 void run_script_kill(Call& call);
 
-}  // namespace kindred
+}  // namespace kindred::commands

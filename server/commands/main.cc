@@ -23,7 +23,7 @@ int main(int argc, char** argv) {
     std::fprintf(stderr, "usage: kindred-command-docs DOCS\n");
     return 1;
   }
-  for (const kindred::DocsPage& page : kindred::commands_pages()) {
+  for (const kindred::commands::DocsPage& page : kindred::commands::commands_pages()) {
     if (!write(std::filesystem::path(argv[1]) / page.path, page.text)) {
       std::fprintf(stderr, "Could not write %s.\n", page.path.c_str());
       return 1;

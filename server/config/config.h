@@ -7,7 +7,7 @@
 
 #include "replication/keyspace/keyspace.h"
 
-namespace kindred {
+namespace kindred::config {
 
 enum class DurabilityDirective : uint8_t { kNone, kAsync, kGroup };
 enum class LogVerbosity : uint8_t { kDebug, kVerbose, kNotice, kWarning };
@@ -129,4 +129,4 @@ struct Config {
   bool uses_tls() const { return tls_port != 0 || tls_peers; }
 };
 
-}  // namespace kindred
+}  // namespace kindred::config

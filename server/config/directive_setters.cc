@@ -2,11 +2,10 @@
 #include <optional>
 
 #include "protocol/command/keyspace_events.h"
-#include "protocol/resp/ascii.h"
 #include "replication/ports/large_ports.h"
 #include "server/config/directive_setters.h"
 
-namespace kindred::directive_setters {
+namespace kindred::config::directive_setters {
 
 namespace {
 
@@ -46,7 +45,7 @@ std::string set_output_limits(Config& config, Words words) {
   OutputLimits limits = config.output_limits;
   bool valid = words.size() % kWordsPerClass == 0;
   for (size_t i = 0; valid && i < words.size(); i += kWordsPerClass) {
-    OutputLimitDirective* const limit = limit_of(limits, lower_case(words[i]));
+    OutputLimitDirective* const limit = limit_of(limits, resp::lower_case(words[i]));
     const auto hard = parse_memory_size(words[i + 1]);
     const auto soft = parse_memory_size(words[i + 2]);
     const auto soft_s = parse_number(words[i + 3]);
@@ -93,7 +92,7 @@ std::string print_client_memory(const Config& config) {
 }
 
 std::string set_notify_events(Config& config, Words words) {
-  const auto classes = words.size() == 1 ? parse_event_classes(words[0]) : std::nullopt;
+  const auto classes = words.size() == 1 ? commands::parse_event_classes(words[0]) : std::nullopt;
   if (!classes) {
     return must_be("letters of K, E, A, g, $, l, s, h, z, x, e, t, d, m, n", words);
   }
@@ -102,13 +101,13 @@ std::string set_notify_events(Config& config, Words words) {
 }
 
 std::string print_notify_events(const Config& config) {
-  return event_classes_text(config.notify_events);
+  return commands::event_classes_text(config.notify_events);
 }
 
 std::string without_secret(const std::string& name, const std::string& value) {
   constexpr std::string_view kRedacted = "(redacted)";
   for (const std::string_view secret : {"pass", "secret", "token"}) {
-    if (lower_case(name).find(secret) != std::string::npos) {
+    if (resp::lower_case(name).find(secret) != std::string::npos) {
       return std::string(kRedacted);
     }
   }
@@ -122,4 +121,4 @@ std::string without_secret(const std::string& name, const std::string& value) {
   return colon < at ? value.substr(0, colon + 1).append(kRedacted).append(value.substr(at)) : value;
 }
 
-}  // namespace kindred::directive_setters
+}  // namespace kindred::config::directive_setters

@@ -9,7 +9,7 @@
 
 /// Setters and printers for the rows of the directive table, by the type of the Config member. A
 /// setter returns an empty string on success, or an error worded to follow "directive 'name' ".
-namespace kindred::directive_setters {
+namespace kindred::config::directive_setters {
 
 using Words = std::span<const std::string>;
 
@@ -87,7 +87,7 @@ template <auto Member, const auto& Choices>
 std::string set_choice(Config& config, Words words) {
   std::string known;
   for (const auto& choice : Choices) {
-    if (words.size() == 1 && lower_case(words[0]) == choice.word) {
+    if (words.size() == 1 && resp::lower_case(words[0]) == choice.word) {
       config.*Member = choice.value;
       return "";
     }
@@ -116,4 +116,4 @@ std::string print_notify_events(const Config& config);
 /// Returns the value of a storage engine setting with any password redacted.
 std::string without_secret(const std::string& name, const std::string& value);
 
-}  // namespace kindred::directive_setters
+}  // namespace kindred::config::directive_setters

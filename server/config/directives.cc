@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <bit>
 #include <boost/algorithm/string/join.hpp>
-#include <utility>
 
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/glob.h"
@@ -13,7 +12,7 @@
 #include "server/config/fixed_directives.h"
 #include "server/config/value_text.h"
 
-namespace kindred {
+namespace kindred::config {
 
 namespace {
 
@@ -127,8 +126,8 @@ std::string set_cluster_secret(Config& config, Words words) {
 }
 
 std::string add_user(Config& config, Words words) {
-  Users scratch;
-  std::string error = add_configured_user(scratch, words);
+  access::Users scratch;
+  std::string error = access::add_configured_user(scratch, words);
   if (!error.empty()) {
     return error;
   }
@@ -418,7 +417,7 @@ constexpr Directive kDirectives[] = {
 
 bool matches(std::string_view name, const std::vector<std::string>& globs) {
   return std::any_of(globs.begin(), globs.end(), [name](const std::string& glob) {
-    return glob_match(glob, name, GlobCase::kInsensitive);
+    return resp::glob_match(glob, name, resp::GlobCase::kInsensitive);
   });
 }
 
@@ -443,7 +442,7 @@ std::span<const Directive> directives() {
 }
 
 const Directive* find_directive(std::string_view name) {
-  const std::string wanted = lower_case(name);
+  const std::string wanted = resp::lower_case(name);
   for (const Directive& directive : kDirectives) {
     if (directive.name == wanted) {
       return &directive;
@@ -469,8 +468,8 @@ QuorumConfigError quorum_above_replicas(const Config& config) {
                               " replicas configured"};
     }
   }
-  const auto own =
-      std::ranges::count_if(config.keyspaces, [](const Keyspace& one) { return one.replicas != 0; });
+  const auto own = std::ranges::count_if(config.keyspaces,
+                                         [](const Keyspace& one) { return one.replicas != 0; });
   const uint32_t most_layers = layers_max(config.ring_partitions);
   if (own >= static_cast<std::ptrdiff_t>(most_layers)) {
     return {"keyspace", "gives more than " + std::to_string(most_layers - 1) +
@@ -500,7 +499,7 @@ std::string set_at_runtime(Config& config,
   for (size_t i = 0; i < settings.size(); ++i) {
     const auto& [name, value] = settings[i];
     if (const FixedDirective* fixed = find_fixed_directive(name)) {
-      if (lower_case(value) != fixed->value) {
+      if (resp::lower_case(value) != fixed->value) {
         return refused_setting(
             name, "it is always '" + std::string(fixed->value) + "': " + std::string(fixed->why));
       }
@@ -512,7 +511,7 @@ std::string set_at_runtime(Config& config,
     }
     const bool twice = std::any_of(
         settings.begin(), settings.begin() + static_cast<std::ptrdiff_t>(i),
-        [&](const auto& earlier) { return lower_case(earlier.first) == directive->name; });
+        [&](const auto& earlier) { return resp::lower_case(earlier.first) == directive->name; });
     if (twice) {
       return refused_setting(name, "duplicate parameter");
     }
@@ -598,4 +597,4 @@ std::string directives_page() {
   return out;
 }
 
-}  // namespace kindred
+}  // namespace kindred::config

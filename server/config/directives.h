@@ -8,7 +8,7 @@
 
 #include "server/config/config.h"
 
-namespace kindred {
+namespace kindred::config {
 
 /// Describes one configuration directive. A single table of these drives the parser, --help, CONFIG
 /// and the reference page.
@@ -59,4 +59,4 @@ std::vector<std::pair<std::string, std::string>> matching_directives(
 std::string directives_help();
 std::string directives_page();
 
-}  // namespace kindred
+}  // namespace kindred::config

@@ -5,7 +5,7 @@
 #include "protocol/resp/ascii.h"
 #include "server/config/value_text.h"
 
-namespace kindred {
+namespace kindred::config {
 
 namespace {
 
@@ -69,9 +69,9 @@ std::span<const FixedDirective> fixed_directives() {
 }
 
 const FixedDirective* find_fixed_directive(std::string_view name) {
-  const std::string wanted = lower_case(name);
+  const std::string wanted = resp::lower_case(name);
   const auto* const found = std::ranges::find(kFixedDirectives, wanted, &FixedDirective::name);
   return found != std::end(kFixedDirectives) ? found : nullptr;
 }
 
-}  // namespace kindred
+}  // namespace kindred::config

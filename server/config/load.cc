@@ -10,10 +10,9 @@
 
 #include "protocol/resp/inline_request.h"
 #include "server/config/directives.h"
-#include "server/config/value_text.h"
 #include "server/io/tcp.h"
 
-namespace kindred {
+namespace kindred::config {
 
 namespace {
 
@@ -63,7 +62,7 @@ std::string apply_flags(const Flags& flags, Config* config) {
 }
 
 std::string make_numeric(std::string* host, std::string_view directive) {
-  const std::string numeric = resolve_host(*host);
+  const std::string numeric = io::resolve_host(*host);
   if (numeric.empty()) {
     return "directive '" + std::string(directive) + "': cannot resolve the host '" + *host + "'";
   }
@@ -78,7 +77,7 @@ std::string check_across_directives(Config* config) {
     if (!error.empty()) {
       return error;
     }
-    if (!is_loopback(host) && config->cluster_secret.empty() && !config->tls_peers) {
+    if (!io::is_loopback(host) && config->cluster_secret.empty() && !config->tls_peers) {
       return "directive 'bind' beyond loopback ('" + host +
              "') needs a cluster-secret or tls-peers: otherwise anyone who can reach the peer "
              "port could join the cluster";
@@ -142,7 +141,7 @@ std::string apply_config_text(const std::string& file, std::string_view text, Co
     }
     const std::string where = file + ", line " + std::to_string(line_number) + ": ";
     std::vector<std::string_view> views;
-    if (!split_inline_request(line.data(), line.size(), views)) {
+    if (!resp::split_inline_request(line.data(), line.size(), views)) {
       return where + "unbalanced quotes";
     }
     if (views.empty()) {
@@ -186,4 +185,4 @@ LoadedConfig load_config(const std::vector<std::string>& arguments) {
   return loaded;
 }
 
-}  // namespace kindred
+}  // namespace kindred::config

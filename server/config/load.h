@@ -6,7 +6,7 @@
 
 #include "server/config/config.h"
 
-namespace kindred {
+namespace kindred::config {
 
 enum class StartAction { kRun, kShowHelp, kShowVersion, kShowDirectivesPage };
 
@@ -25,4 +25,4 @@ LoadedConfig load_config(const std::vector<std::string>& arguments);
 [[nodiscard]] std::string apply_config_text(const std::string& file, std::string_view text,
                                             Config* config);
 
-}  // namespace kindred
+}  // namespace kindred::config

@@ -7,7 +7,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::config {
 
 namespace {
 
@@ -63,4 +63,4 @@ uint64_t client_bytes_max(const Config& config) {
   return limit.percent != 0 ? usable_memory_bytes() / 100 * limit.percent : limit.bytes;
 }
 
-}  // namespace kindred
+}  // namespace kindred::config

@@ -6,9 +6,8 @@
 
 #include "server/config/directives.h"
 #include "server/config/load.h"
-#include "server/config/value_text.h"
 
-namespace kindred {
+namespace kindred::config {
 
 namespace {
 
@@ -110,4 +109,4 @@ std::string rewrite_config(const std::string& file, std::string_view text, const
   return "";
 }
 
-}  // namespace kindred
+}  // namespace kindred::config

@@ -5,7 +5,7 @@
 
 #include "server/config/config.h"
 
-namespace kindred {
+namespace kindred::config {
 
 /// Implements CONFIG REWRITE. Updates the runtime-settable directives in `text` to match `config`
 /// and stores the result in `*rewritten`. Comments, line order and all other lines are preserved,
@@ -14,4 +14,4 @@ namespace kindred {
 [[nodiscard]] std::string rewrite_config(const std::string& file, std::string_view text,
                                          const Config& config, std::string* rewritten);
 
-}  // namespace kindred
+}  // namespace kindred::config

@@ -5,7 +5,7 @@
 #include <charconv>
 #include <limits>
 
-namespace kindred {
+namespace kindred::config {
 
 std::optional<uint64_t> parse_number(std::string_view text) {
   uint64_t value = 0;
@@ -20,7 +20,7 @@ std::optional<uint64_t> parse_number(std::string_view text) {
 std::optional<uint64_t> parse_memory_size(std::string_view text) {
   const size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
   const std::optional<uint64_t> value = parse_number(text.substr(0, digits));
-  const std::string unit = lower_case(text.substr(digits));
+  const std::string unit = resp::lower_case(text.substr(digits));
   struct Unit {
     std::string_view name;
     uint64_t bytes;
@@ -58,4 +58,4 @@ std::string to_text(const SeedAddress& seed) {
   return (is_v6 ? "[" + seed.host + "]" : seed.host) + ":" + std::to_string(seed.port);
 }
 
-}  // namespace kindred
+}  // namespace kindred::config

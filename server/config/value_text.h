@@ -7,7 +7,7 @@
 
 #include "server/config/config.h"
 
-namespace kindred {
+namespace kindred::config {
 
 /// Parses an unsigned decimal number with no surrounding characters.
 std::optional<uint64_t> parse_number(std::string_view text);
@@ -18,4 +18,4 @@ std::optional<uint64_t> parse_memory_size(std::string_view text);
 std::optional<SeedAddress> parse_seed(std::string_view text);
 std::string to_text(const SeedAddress& seed);
 
-}  // namespace kindred
+}  // namespace kindred::config

@@ -8,7 +8,7 @@
 #pragma weak mallctl
 #pragma weak malloc_stats_print
 
-namespace kindred {
+namespace kindred::io {
 
 namespace {
 
@@ -69,4 +69,4 @@ void purge_allocator() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::io

@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <string>
 
-namespace kindred {
+namespace kindred::io {
 
 struct AllocatorStats {
   uint64_t allocated_bytes = 0;  // The size of all live allocations.
@@ -23,4 +23,4 @@ std::string allocator_report();
 /// Returns all unused pages to the operating system at once.
 void purge_allocator();
 
-}  // namespace kindred
+}  // namespace kindred::io

@@ -7,7 +7,7 @@
 #include <utility>
 #include <vector>
 
-namespace kindred {
+namespace kindred::io {
 
 /// Runs jobs in order on a dedicated thread. The destructor waits for all queued jobs.
 class BackgroundThread {
@@ -59,4 +59,4 @@ class BackgroundThread {
   std::thread thread_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::io

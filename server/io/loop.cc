@@ -9,7 +9,7 @@
 #include <thread>
 #include <utility>
 
-namespace kindred {
+namespace kindred::io {
 
 namespace {
 
@@ -216,4 +216,4 @@ void ignore_broken_pipes() {
   std::signal(SIGPIPE, SIG_IGN);
 }
 
-}  // namespace kindred
+}  // namespace kindred::io

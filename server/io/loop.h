@@ -6,7 +6,7 @@
 
 struct uv_loop_s;
 
-namespace kindred {
+namespace kindred::io {
 
 /// An event loop, driven by the thread that calls run(). Every object in server/io belongs to one
 /// loop. It must be created, used and destroyed on that loop's thread (except for Wakeup::wake),
@@ -103,4 +103,4 @@ class SignalWatcher {
 /// Ignores SIGPIPE for the whole process, so that writing to a closed socket returns an error.
 void ignore_broken_pipes();
 
-}  // namespace kindred
+}  // namespace kindred::io

@@ -6,7 +6,7 @@
 #include <utility>
 #include <vector>
 
-namespace kindred {
+namespace kindred::io {
 
 /// A message queue with many senders and one receiving thread. `wake` is called on the sender's
 /// thread, and only when the queue was empty, so one wakeup covers all messages until the next
@@ -57,4 +57,4 @@ class Mailbox {
   std::vector<T> messages_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::io

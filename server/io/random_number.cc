@@ -4,7 +4,7 @@
 
 #include <cstdlib>
 
-namespace kindred {
+namespace kindred::io {
 
 uint64_t random_number() {
   uint64_t number = 0;
@@ -16,4 +16,4 @@ uint64_t random_number() {
   return number;
 }
 
-}  // namespace kindred
+}  // namespace kindred::io

@@ -6,7 +6,7 @@
 
 #include <cstring>
 
-namespace kindred {
+namespace kindred::io {
 
 bool to_sockaddr(const SocketAddress& address, sockaddr_storage* out) {
   std::memset(out, 0, sizeof *out);
@@ -75,4 +75,4 @@ SocketAddress peer_of(int socket) {
   return from_sockaddr(name);
 }
 
-}  // namespace kindred
+}  // namespace kindred::io

@@ -15,7 +15,7 @@
 
 #include "server/io/socket_address.h"
 
-namespace kindred {
+namespace kindred::io {
 
 namespace {
 
@@ -296,4 +296,4 @@ SocketAddress TcpConnection::remote_address() const {
   return from_sockaddr(name);
 }
 
-}  // namespace kindred
+}  // namespace kindred::io

@@ -10,7 +10,7 @@
 
 #include "server/io/loop.h"
 
-namespace kindred {
+namespace kindred::io {
 
 /// A numeric IPv4 or IPv6 address and a port.
 struct SocketAddress {
@@ -131,4 +131,4 @@ SocketAddress peer_of(int socket);
 /// Rejects a connection by sending `message` without blocking and closing the socket.
 void refuse_socket(int socket, std::string_view message);
 
-}  // namespace kindred
+}  // namespace kindred::io

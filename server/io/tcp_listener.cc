@@ -10,7 +10,7 @@
 #include "server/io/socket_address.h"
 #include "server/io/tcp.h"
 
-namespace kindred {
+namespace kindred::io {
 
 namespace {
 constexpr int kBacklog = 511;
@@ -100,4 +100,4 @@ void refuse_socket(int socket, std::string_view message) {
   ::close(socket);
 }
 
-}  // namespace kindred
+}  // namespace kindred::io

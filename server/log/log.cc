@@ -4,7 +4,7 @@
 #include <spdlog/sinks/stdout_sinks.h>
 #include <spdlog/spdlog.h>
 
-namespace kindred {
+namespace kindred::logging {
 
 namespace {
 
@@ -13,15 +13,15 @@ struct LevelStyle {
   char mark;  // The character that shows the level in a log line, as in Redis.
 };
 
-LevelStyle style_of(LogVerbosity level) {
+LevelStyle style_of(config::LogVerbosity level) {
   switch (level) {
-    case LogVerbosity::kDebug:
+    case config::LogVerbosity::kDebug:
       return {spdlog::level::debug, '.'};
-    case LogVerbosity::kVerbose:
+    case config::LogVerbosity::kVerbose:
       return {spdlog::level::info, '-'};
-    case LogVerbosity::kNotice:
+    case config::LogVerbosity::kNotice:
       return {spdlog::level::warn, '*'};
-    case LogVerbosity::kWarning:
+    case config::LogVerbosity::kWarning:
       break;
   }
   return {spdlog::level::err, '#'};
@@ -36,7 +36,8 @@ struct Log::Sink {
 Log::Log(std::unique_ptr<Sink> sink) : sink_(std::move(sink)) {}
 Log::~Log() = default;
 
-std::unique_ptr<Log> Log::open(LogVerbosity level, const std::string& file, std::string* error) {
+std::unique_ptr<Log> Log::open(config::LogVerbosity level, const std::string& file,
+                               std::string* error) {
   spdlog::sink_ptr target;
   try {
     if (file.empty()) {
@@ -56,13 +57,13 @@ std::unique_ptr<Log> Log::open(LogVerbosity level, const std::string& file, std:
   return log;
 }
 
-void Log::set_level(LogVerbosity level) {
+void Log::set_level(config::LogVerbosity level) {
   sink_->logger.set_level(style_of(level).level);
 }
 
-void Log::write(LogVerbosity level, std::string_view text) {
+void Log::write(config::LogVerbosity level, std::string_view text) {
   const LevelStyle style = style_of(level);
   sink_->logger.log(style.level, "{} {}", style.mark, text);
 }
 
-}  // namespace kindred
+}  // namespace kindred::logging

@@ -6,7 +6,7 @@
 
 #include "server/config/config.h"
 
-namespace kindred {
+namespace kindred::logging {
 
 /// The server's log. Lines have the same format as in Redis and are flushed immediately. All
 /// methods except set_level() may be called from any thread.
@@ -14,16 +14,17 @@ class Log {
  public:
   /// Opens a log that writes to `file`, or to standard output if `file` is empty. Returns null and
   /// sets `error` if the file cannot be opened for writing.
-  static std::unique_ptr<Log> open(LogVerbosity level, const std::string& file, std::string* error);
+  static std::unique_ptr<Log> open(config::LogVerbosity level, const std::string& file,
+                                   std::string* error);
   ~Log();
   Log(const Log&) = delete;
   Log& operator=(const Log&) = delete;
 
-  void set_level(LogVerbosity level);
-  void write(LogVerbosity level, std::string_view text);
-  void debug(std::string_view text) { write(LogVerbosity::kDebug, text); }
-  void notice(std::string_view text) { write(LogVerbosity::kNotice, text); }
-  void warning(std::string_view text) { write(LogVerbosity::kWarning, text); }
+  void set_level(config::LogVerbosity level);
+  void write(config::LogVerbosity level, std::string_view text);
+  void debug(std::string_view text) { write(config::LogVerbosity::kDebug, text); }
+  void notice(std::string_view text) { write(config::LogVerbosity::kNotice, text); }
+  void warning(std::string_view text) { write(config::LogVerbosity::kWarning, text); }
 
  private:
   struct Sink;
@@ -31,4 +32,4 @@ class Log {
   std::unique_ptr<Sink> sink_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::logging

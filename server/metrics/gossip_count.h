@@ -2,7 +2,7 @@
 
 #include <cstdint>
 
-namespace kindred {
+namespace kindred::metrics {
 
 /// Counts the gossip messages and bytes, including frame headers, that a node sends and receives,
 /// and tracks the recent send rate. This class is not thread-safe.
@@ -50,4 +50,4 @@ class GossipCount {
   uint64_t sampled_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::metrics

@@ -10,15 +10,13 @@
 #include <span>
 #include <system_error>
 
-#include "protocol/command/command_table.h"
 #include "protocol/resp/ascii.h"
-#include "server/config/value_text.h"
 #include "server/io/allocator.h"
 #include "server/metrics/metrics.h"
 #include "server/metrics/process_metrics.h"
 #include "server/session/diagnostics/cluster_text.h"
 
-namespace kindred {
+namespace kindred::metrics {
 
 namespace {
 
@@ -79,7 +77,7 @@ void server_section(const NodeMetrics& metrics, std::string* out) {
            std::to_string(__GNUC_PATCHLEVEL__));
   line(out, "process_id", static_cast<uint64_t>(::getpid()));
   line(out, "process_supervised", ::getenv("NOTIFY_SOCKET") != nullptr ? "systemd" : "no");
-  line(out, "run_id", hex(metrics.node_id) + hex(metrics.node_id) + "00000000");
+  line(out, "run_id", session::hex(metrics.node_id) + session::hex(metrics.node_id) + "00000000");
   line(out, "tcp_port", metrics.port);
   line(out, "server_time_usec", metrics.unix_ms * 1000);
   line(out, "uptime_in_seconds", metrics.uptime_s);
@@ -139,7 +137,7 @@ void memory_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "mem_clients_slaves", uint64_t{0});
   line(out, "mem_clients_normal", metrics.client_bytes);
   overhead_lines(out, "mem_fragmentation", process.resident_bytes, process.used_bytes);
-  line(out, "mem_allocator", allocator_name());
+  line(out, "mem_allocator", io::allocator_name());
 }
 
 std::string_view storage_word(StorageFault storage_fault) {
@@ -186,7 +184,7 @@ void persistence_section(const NodeMetrics& metrics, std::string* out) {
 }
 
 void stats_section(const NodeMetrics& metrics, std::string* out) {
-  const SessionStats& sessions = metrics.sum.sessions;
+  const session::SessionStats& sessions = metrics.sum.sessions;
   line(out, "total_connections_received", sessions.connections_received);
   line(out, "total_commands_processed", sessions.commands_processed);
   line(out, "instantaneous_ops_per_sec", sessions.commands_per_s);
@@ -204,10 +202,10 @@ void stats_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "whole_store_not_isolated", sessions.whole_store_not_isolated);
   line(out, "keyspace_hits", sessions.keyspace_hits);
   line(out, "keyspace_misses", sessions.keyspace_misses);
-  line(out, "pubsub_channels", metrics.sum.subscription_count(SubscriptionKind::kChannel));
-  line(out, "pubsub_patterns", metrics.sum.subscription_count(SubscriptionKind::kPattern));
+  line(out, "pubsub_channels", metrics.sum.subscription_count(session::SubscriptionKind::kChannel));
+  line(out, "pubsub_patterns", metrics.sum.subscription_count(session::SubscriptionKind::kPattern));
   line(out, "pubsubshard_channels",
-       metrics.sum.subscription_count(SubscriptionKind::kShardChannel));
+       metrics.sum.subscription_count(session::SubscriptionKind::kShardChannel));
   line(out, "tracking_total_keys", metrics.sum.tracking.keys);
   line(out, "tracking_total_items", metrics.sum.tracking.items);
   line(out, "tracking_total_prefixes", metrics.sum.tracking.prefixes);
@@ -223,7 +221,7 @@ void stats_section(const NodeMetrics& metrics, std::string* out) {
 }
 
 void replication_section(const NodeMetrics& metrics, std::string* out) {
-  const ShardMetrics& shard = metrics.sum.shard;
+  const core::ShardMetrics& shard = metrics.sum.shard;
   line(out, "role", "master");
   line(out, "connected_slaves", uint64_t{0});
   line(out, "master_failover_state", "no-failover");
@@ -274,8 +272,9 @@ void cpu_section(const NodeMetrics&, std::string* out) {
   line(out, "used_cpu_user_main_thread", seconds(process.thread_user_cpu_us));
 }
 
-void command_line(const CommandSpec& spec, const SessionStats& stats, std::string* out) {
-  const SessionStats::Command& command = stats.commands[static_cast<size_t>(spec.id)];
+void command_line(const commands::CommandSpec& spec, const session::SessionStats& stats,
+                  std::string* out) {
+  const session::SessionStats::Command& command = stats.commands[static_cast<size_t>(spec.id)];
   if (command.calls == 0 && command.rejected == 0) {
     return;
   }
@@ -294,11 +293,13 @@ void command_line(const CommandSpec& spec, const SessionStats& stats, std::strin
 }
 
 void commandstats_section(const NodeMetrics& metrics, std::string* out) {
-  for_each_command([&](const CommandSpec& spec) { command_line(spec, metrics.sum.sessions, out); });
+  for_each_command(
+      [&](const commands::CommandSpec& spec) { command_line(spec, metrics.sum.sessions, out); });
 }
 
-void latency_line(const CommandSpec& spec, const SessionStats& stats, std::string* out) {
-  const LatencyHistogram& latency = stats.commands[static_cast<size_t>(spec.id)].latency;
+void latency_line(const commands::CommandSpec& spec, const session::SessionStats& stats,
+                  std::string* out) {
+  const session::LatencyHistogram& latency = stats.commands[static_cast<size_t>(spec.id)].latency;
   if (latency.count() == 0) {
     return;
   }
@@ -311,11 +312,12 @@ void latency_line(const CommandSpec& spec, const SessionStats& stats, std::strin
 }
 
 void latencystats_section(const NodeMetrics& metrics, std::string* out) {
-  for_each_command([&](const CommandSpec& spec) { latency_line(spec, metrics.sum.sessions, out); });
+  for_each_command(
+      [&](const commands::CommandSpec& spec) { latency_line(spec, metrics.sum.sessions, out); });
 }
 
 void errorstats_section(const NodeMetrics& metrics, std::string* out) {
-  for (const SessionStats::Error& error : metrics.sum.sessions.errors) {
+  for (const session::SessionStats::Error& error : metrics.sum.sessions.errors) {
     line(out, "errorstat_" + error.prefix, "count=" + std::to_string(error.count));
   }
 }
@@ -338,11 +340,11 @@ void keyspace_section(const NodeMetrics& metrics, std::string* out) {
 void kindred_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "kindred_version", metrics.version);
   line(out, "node_name", metrics.node_name);
-  line(out, "node_id", hex(metrics.node_id));
-  line(out, "actor", hex(metrics.sum.actor));
-  line(out, "cluster_id", hex(metrics.cluster_id));
+  line(out, "node_id", session::hex(metrics.node_id));
+  line(out, "actor", session::hex(metrics.sum.actor));
+  line(out, "cluster_id", session::hex(metrics.cluster_id));
   line(out, "ring_epoch", metrics.ring_epoch);
-  line(out, "ring_hash", hex(metrics.ring_hash));
+  line(out, "ring_hash", session::hex(metrics.ring_hash));
   line(out, "members_up", metrics.members_up);
   line(out, "members_down", metrics.members_down);
   line(out, "clock_offset_ms", std::to_string(metrics.clock_offset_ms));
@@ -358,7 +360,7 @@ void kindred_section(const NodeMetrics& metrics, std::string* out) {
   line(out, "gossip_rejected", metrics.swim.rejected);
 }
 
-std::string histogram_text(const LiveCount::SiblingHistogram& histogram) {
+std::string histogram_text(const core::LiveCount::SiblingHistogram& histogram) {
   std::string text;
   for (size_t i = 0; i < std::size(kSizeBucketNames); ++i) {
     text += (i == 0 ? "" : ",") + std::string(kSizeBucketNames[i]) + "=" +
@@ -368,14 +370,14 @@ std::string histogram_text(const LiveCount::SiblingHistogram& histogram) {
 }
 
 void versions_section(const NodeMetrics& metrics, std::string* out) {
-  const LiveCount::SiblingHistogram& keys = metrics.sum.by_siblings;
+  const core::LiveCount::SiblingHistogram& keys = metrics.sum.by_siblings;
   line(out, "keys_with_siblings", std::accumulate(keys.begin() + 2, keys.end(), uint64_t{0}));
   line(out, "siblings_histogram", histogram_text(keys));
   line(out, "clock_sizes_histogram", histogram_text(metrics.sum.by_clock));
   line(out, "conflicts_hidden", metrics.sum.shard.conflicts_hidden);
   line(out, "stale_reads", metrics.sum.shard.stale_reads);
   line(out, "tombstones", keys[0]);
-  const ShardMetrics& shard_counts = metrics.sum.shard;
+  const core::ShardMetrics& shard_counts = metrics.sum.shard;
   line(out, "reap_rounds", shard_counts.reap_rounds);
   line(out, "reaped_keys", shard_counts.reaped_keys);
   line(out, "pruned_keys", shard_counts.pruned_keys);
@@ -386,7 +388,7 @@ void versions_section(const NodeMetrics& metrics, std::string* out) {
 }
 
 void anti_entropy_section(const NodeMetrics& metrics, std::string* out) {
-  const ShardMetrics& shard = metrics.sum.shard;
+  const core::ShardMetrics& shard = metrics.sum.shard;
   line(out, "exchanges", shard.exchanges);
   line(out, "exchanges_failed", shard.failed_exchanges);
   line(out, "keys_compared", shard.exchanged_keys);
@@ -400,14 +402,14 @@ void anti_entropy_section(const NodeMetrics& metrics, std::string* out) {
 }
 
 void background_section(const NodeMetrics& metrics, std::string* out) {
-  const BudgetMetrics& budget = metrics.sum.background;
+  const entropy::BudgetMetrics& budget = metrics.sum.background;
   line(out, "background_rate", budget.bytes_per_s);
   line(out, "background_rate_max", budget.bytes_per_s_max);
   line(out, "background_p99_us", budget.p99_us);
   line(out, "background_p99_target_us", budget.target_us);
   line(out, "background_slowdowns", budget.slowdowns);
   line(out, "background_speedups", budget.speedups);
-  for (size_t work = 0; work < kBackgroundWorks; ++work) {
+  for (size_t work = 0; work < entropy::kBackgroundWorks; ++work) {
     line(out, "background_bytes_" + std::string(kBackgroundWorkNames[work]),
          budget.spent_bytes[work]);
   }
@@ -456,8 +458,8 @@ bool is_wanted(const Section& section, const std::vector<std::string>& names) {
     return section.by_default;
   }
   return std::any_of(names.begin(), names.end(), [&](const std::string& name) {
-    const std::string word = lower_case(name);
-    return word == "all" || word == "everything" || word == lower_case(section.title) ||
+    const std::string word = resp::lower_case(name);
+    return word == "all" || word == "everything" || word == resp::lower_case(section.title) ||
            (word == "default" && section.by_default);
   });
 }
@@ -478,4 +480,4 @@ std::string info_text(const NodeMetrics& metrics, const std::vector<std::string>
   return out;
 }
 
-}  // namespace kindred
+}  // namespace kindred::metrics

@@ -1,6 +1,6 @@
 #include "server/metrics/prometheus.h"
 
-namespace kindred {
+namespace kindred::metrics {
 
 namespace {
 
@@ -97,11 +97,11 @@ constexpr MetricSpec kMetrics[] = {
     {"kindred_keyspace_misses_total", kCounter, "keyspace_misses", "Lookups of missing keys by read commands.",
      [](Metrics f) { return number(f.node.sum.sessions.keyspace_misses); }},
     {"kindred_pubsub_channels", kGauge, "pubsub_channels", "Pub/Sub channels with subscribers on this node.",
-     [](Metrics f) { return number(f.node.sum.subscription_count(SubscriptionKind::kChannel)); }},
+     [](Metrics f) { return number(f.node.sum.subscription_count(session::SubscriptionKind::kChannel)); }},
     {"kindred_pubsub_patterns", kGauge, "pubsub_patterns", "Pub/Sub patterns with subscribers on this node.",
-     [](Metrics f) { return number(f.node.sum.subscription_count(SubscriptionKind::kPattern)); }},
+     [](Metrics f) { return number(f.node.sum.subscription_count(session::SubscriptionKind::kPattern)); }},
     {"kindred_pubsub_shard_channels", kGauge, "pubsubshard_channels", "Shard channels with subscribers on this node.",
-     [](Metrics f) { return number(f.node.sum.subscription_count(SubscriptionKind::kShardChannel)); }},
+     [](Metrics f) { return number(f.node.sum.subscription_count(session::SubscriptionKind::kShardChannel)); }},
     {"kindred_operations_in_flight", kGauge, "operations_in_flight", "Key operations in progress.",
      [](Metrics f) { return number(f.node.sum.operations_in_flight); }},
     {"kindred_peer_received_bytes_total", kCounter, "peer_input_bytes", "Bytes received from other nodes.",
@@ -321,4 +321,4 @@ std::span<const MetricSpec> metric_table() {
   return kMetrics;
 }
 
-}  // namespace kindred
+}  // namespace kindred::metrics

@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-namespace kindred {
+namespace kindred::metrics {
 
 void WorkerMetrics::add(const WorkerMetrics& other) {
   sessions.add(other.sessions);
@@ -91,4 +91,4 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::metrics

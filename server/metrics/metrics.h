@@ -16,10 +16,10 @@
 #include "server/session/pubsub/channels.h"
 #include "server/session/pubsub/tracking.h"
 
-namespace kindred {
+namespace kindred::metrics {
 
 /// The names used in INFO and metric labels, indexed by BackgroundWork.
-inline constexpr std::string_view kBackgroundWorkNames[kBackgroundWorks] = {
+inline constexpr std::string_view kBackgroundWorkNames[entropy::kBackgroundWorks] = {
     "transfers", "hints", "anti_entropy", "read_repair", "tree_rebuilds", "sweeps", "reaping"};
 
 /// The names of the buckets of a LiveCount::SiblingHistogram, starting with bucket 1.
@@ -28,9 +28,9 @@ inline constexpr std::string_view kSizeBucketNames[] = {"1", "2", "3-4", "5-8", 
 /// Visits every command and subcommand.
 template <typename Visit>
 void for_each_command(Visit visit) {
-  for (const CommandSpec* spec : all_commands()) {
+  for (const commands::CommandSpec* spec : commands::all_commands()) {
     visit(*spec);
-    for (const CommandSpec& subcommand : spec->subcommands) {
+    for (const commands::CommandSpec& subcommand : spec->subcommands) {
       visit(subcommand);
     }
   }
@@ -51,10 +51,10 @@ struct KeyMetrics {
 
 /// One worker's metrics, collected on its thread. The node reports the sum over all workers.
 struct WorkerMetrics {
-  SessionStats sessions;
-  ShardMetrics shard;
-  BudgetMetrics background;
-  HintCounts hint_counts;
+  session::SessionStats sessions;
+  core::ShardMetrics shard;
+  entropy::BudgetMetrics background;
+  core::HintCounts hint_counts;
   uint64_t hints_pending = 0;
   uint64_t clients = 0;
   uint64_t waiting_clients = 0;  // Clients blocked on keys, for example in BLPOP.
@@ -64,9 +64,9 @@ struct WorkerMetrics {
   uint64_t lua_bytes = 0;
   uint64_t input_bytes_max = 0;  // The largest current input buffer of any client.
   uint64_t output_bytes_max = 0;
-  Tracking::Metrics tracking;
-  LiveCount::SiblingHistogram by_siblings{};
-  LiveCount::SiblingHistogram by_clock{};
+  session::Tracking::Metrics tracking;
+  core::LiveCount::SiblingHistogram by_siblings{};
+  core::LiveCount::SiblingHistogram by_clock{};
   /// The actor ID (the writer identity used in version vectors) of this worker's first partition
   /// replica.
   ActorId actor = 0;
@@ -77,9 +77,10 @@ struct WorkerMetrics {
   plugins::EngineStats engine;
   /// Sorted hashes of the subscribed channels and patterns, indexed by SubscriptionKind. They let
   /// the node count a channel once even if several workers have subscribers to it.
-  std::array<std::vector<uint64_t>, static_cast<size_t>(SubscriptionKind::kCount)> subscriptions;
+  std::array<std::vector<uint64_t>, static_cast<size_t>(session::SubscriptionKind::kCount)>
+      subscriptions;
 
-  size_t subscription_count(SubscriptionKind kind) const {
+  size_t subscription_count(session::SubscriptionKind kind) const {
     return subscriptions[static_cast<size_t>(kind)].size();
   }
   KeyMetrics all_databases() const {
@@ -108,7 +109,7 @@ struct NodeMetrics {
   WorkerMetrics sum;
   PeerLinkMetrics links;
   GossipCount gossip;
-  SwimMetrics swim;
+  membership::SwimMetrics swim;
   std::string version;
   std::string node_name;
   std::string reap_held_up_by;  // The name of a member that is blocking tombstone cleanup, if any.
@@ -149,4 +150,4 @@ struct NodeMetrics {
 /// Source: the INFO page of Redis's command reference.
 std::string info_text(const NodeMetrics& metrics, const std::vector<std::string>& sections);
 
-}  // namespace kindred
+}  // namespace kindred::metrics

@@ -2,7 +2,7 @@
 
 #include <cstdint>
 
-namespace kindred {
+namespace kindred::metrics {
 
 /// Counters for a node's connections to other nodes.
 struct PeerLinkMetrics {
@@ -17,4 +17,4 @@ struct PeerLinkMetrics {
   uint64_t unproven_links = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::metrics

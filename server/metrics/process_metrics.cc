@@ -8,7 +8,7 @@
 
 #include "server/io/allocator.h"
 
-namespace kindred {
+namespace kindred::metrics {
 
 namespace {
 
@@ -31,7 +31,7 @@ uint64_t microseconds(const timeval& time) {
 }  // namespace
 
 ProcessMetrics process_metrics() {
-  const AllocatorStats heap = allocator_stats();
+  const io::AllocatorStats heap = io::allocator_stats();
   rusage usage{};
   ::getrusage(RUSAGE_SELF, &usage);
   ProcessMetrics metrics;
@@ -50,4 +50,4 @@ ProcessMetrics process_metrics() {
   return metrics;
 }
 
-}  // namespace kindred
+}  // namespace kindred::metrics

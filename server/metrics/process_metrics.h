@@ -2,7 +2,7 @@
 
 #include <cstdint>
 
-namespace kindred {
+namespace kindred::metrics {
 
 /// The memory and CPU usage of this process, and the machine's memory size.
 struct ProcessMetrics {
@@ -20,4 +20,4 @@ struct ProcessMetrics {
 
 ProcessMetrics process_metrics();
 
-}  // namespace kindred
+}  // namespace kindred::metrics

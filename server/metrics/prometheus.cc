@@ -4,9 +4,7 @@
 #include <cstdio>
 #include <iterator>
 
-#include "protocol/command/command_table.h"
-
-namespace kindred {
+namespace kindred::metrics {
 
 namespace {
 
@@ -71,7 +69,7 @@ void write_node(const NodeMetrics& metrics, std::string* out) {
 
 /// Writes a gauge with the number of keys in each bucket, using the buckets of INFO's histograms.
 void write_key_classes(std::string_view name, std::string_view by, std::string_view help,
-                       const LiveCount::SiblingHistogram& keys, std::string* out) {
+                       const core::LiveCount::SiblingHistogram& keys, std::string* out) {
   head(name, "gauge", help, out);
   for (size_t i = 0; i < std::size(kSizeBucketNames); ++i) {
     sample(name, label(by, kSizeBucketNames[i]), static_cast<double>(keys[i + 1]), out);
@@ -81,7 +79,7 @@ void write_key_classes(std::string_view name, std::string_view by, std::string_v
 void write_background(const NodeMetrics& metrics, std::string* out) {
   constexpr std::string_view kName = "kindred_background_bytes_total";
   head(kName, "counter", "Bytes processed by background work, by kind.", out);
-  for (size_t work = 0; work < kBackgroundWorks; ++work) {
+  for (size_t work = 0; work < entropy::kBackgroundWorks; ++work) {
     sample(kName, label("work", kBackgroundWorkNames[work]),
            static_cast<double>(metrics.sum.background.spent_bytes[work]), out);
   }
@@ -90,15 +88,15 @@ void write_background(const NodeMetrics& metrics, std::string* out) {
 void write_errors(const NodeMetrics& metrics, std::string* out) {
   constexpr std::string_view kName = "kindred_errors_total";
   head(kName, "counter", "Error replies, by error prefix.", out);
-  for (const SessionStats::Error& error : metrics.sum.sessions.errors) {
+  for (const session::SessionStats::Error& error : metrics.sum.sessions.errors) {
     sample(kName, label("error", error.prefix), static_cast<double>(error.count), out);
   }
 }
 
 void write_command_counts(const NodeMetrics& metrics, std::string_view name, std::string_view help,
-                          uint64_t SessionStats::Command::*count, std::string* out) {
+                          uint64_t session::SessionStats::Command::*count, std::string* out) {
   head(name, "counter", help, out);
-  for_each_command([&](const CommandSpec& spec) {
+  for_each_command([&](const commands::CommandSpec& spec) {
     const auto& command = metrics.sum.sessions.commands[static_cast<size_t>(spec.id)];
     if (command.calls > 0 || command.rejected > 0) {
       sample(name, label("command", spec.name), static_cast<double>(command.*count), out);
@@ -108,11 +106,12 @@ void write_command_counts(const NodeMetrics& metrics, std::string_view name, std
 
 /// Writes a command's latency histogram. Only every second power-of-two bucket is exported, because
 /// each bucket costs one time series per command.
-void write_latency(const CommandSpec& spec, const LatencyHistogram& latency, std::string* out) {
+void write_latency(const commands::CommandSpec& spec, const session::LatencyHistogram& latency,
+                   std::string* out) {
   const std::string command = label("command", spec.name);
   bool is_exported = true;
   latency.for_each_bound([&](uint64_t bound_us, uint64_t up_to) {
-    if (is_exported && bound_us < LatencyHistogram::kLastBoundUs) {
+    if (is_exported && bound_us < session::LatencyHistogram::kLastBoundUs) {
       sample("kindred_command_duration_seconds_bucket",
              command + "," + label("le", number_text(static_cast<double>(bound_us) / 1e6)),
              static_cast<double>(up_to), out);
@@ -129,15 +128,16 @@ void write_latency(const CommandSpec& spec, const LatencyHistogram& latency, std
 
 void write_commands(const NodeMetrics& metrics, std::string* out) {
   write_command_counts(metrics, "kindred_command_calls_total", "Commands run, by command.",
-                       &SessionStats::Command::calls, out);
+                       &session::SessionStats::Command::calls, out);
   write_command_counts(metrics, "kindred_command_rejected_total",
-                       "Commands refused before they ran.", &SessionStats::Command::rejected, out);
+                       "Commands refused before they ran.",
+                       &session::SessionStats::Command::rejected, out);
   write_command_counts(metrics, "kindred_command_failed_total",
-                       "Commands that ran and returned an error.", &SessionStats::Command::failed,
-                       out);
+                       "Commands that ran and returned an error.",
+                       &session::SessionStats::Command::failed, out);
   head("kindred_command_duration_seconds", "histogram",
        "Command latency, including the time spent waiting for quorums.", out);
-  for_each_command([&](const CommandSpec& spec) {
+  for_each_command([&](const commands::CommandSpec& spec) {
     const auto& latency = metrics.sum.sessions.commands[static_cast<size_t>(spec.id)].latency;
     if (latency.count() > 0) {
       write_latency(spec, latency, out);
@@ -163,4 +163,4 @@ std::string metrics_text(const NodeMetrics& metrics) {
   return out;
 }
 
-}  // namespace kindred
+}  // namespace kindred::metrics

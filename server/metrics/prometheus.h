@@ -8,7 +8,7 @@
 #include "server/metrics/metrics.h"
 #include "server/metrics/process_metrics.h"
 
-namespace kindred {
+namespace kindred::metrics {
 
 /// The values from which the /metrics page is built.
 struct MetricInputs {
@@ -30,4 +30,4 @@ std::span<const MetricSpec> metric_table();
 /// Formats all metrics, with and without labels, in the Prometheus text format 0.0.4.
 std::string metrics_text(const NodeMetrics& metrics);
 
-}  // namespace kindred
+}  // namespace kindred::metrics

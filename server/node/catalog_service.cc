@@ -6,29 +6,29 @@
 #include "server/io/loop.h"
 #include "server/node/disk/backup_files.h"
 
-namespace kindred {
+namespace kindred::node {
 
 namespace {
 
-const char* catalog_file(CatalogKind kind) {
-  return kind == CatalogKind::kScripts ? kScriptsFile : kLibrariesFile;
+const char* catalog_file(catalog::CatalogKind kind) {
+  return kind == catalog::CatalogKind::kScripts ? kScriptsFile : kLibrariesFile;
 }
 
-std::string catalog_noun(CatalogKind kind) {
-  return kind == CatalogKind::kScripts ? "scripts" : "function libraries";
+std::string catalog_noun(catalog::CatalogKind kind) {
+  return kind == catalog::CatalogKind::kScripts ? "scripts" : "function libraries";
 }
 
 }  // namespace
 
 void CatalogService::load() {
-  for (const CatalogKind kind : kCatalogKinds) {
+  for (const catalog::CatalogKind kind : catalog::kCatalogKinds) {
     std::string error;
     const std::optional<std::string> file = directory_.read(catalog_file(kind), &error);
     if (!error.empty()) {
       log_.warning("Could not load the " + catalog_noun(kind) + ": " + error);
     }
-    CatalogUpdate contents{kind};
-    if (file && !decode_catalog_file(*file, &contents)) {
+    catalog::CatalogUpdate contents{kind};
+    if (file && !scripts::decode_catalog_file(*file, &contents)) {
       log_.warning("'" + directory_.path_of(catalog_file(kind)) +
                    "' is damaged: its contents will be fetched from other nodes; if there are "
                    "none, load the " +
@@ -39,18 +39,18 @@ void CatalogService::load() {
   }
 }
 
-uint64_t CatalogService::version(CatalogKind kind) const {
+uint64_t CatalogService::version(catalog::CatalogKind kind) const {
   return store_->with_lock(
-      [kind](const Catalog& catalog) { return catalog.section(kind).version; });
+      [kind](const catalog::Catalog& catalog) { return catalog.section(kind).version; });
 }
 
-std::string CatalogService::file_contents(CatalogKind kind) const {
-  return encode_catalog_file(
-      store_->with_lock([kind](const Catalog& catalog) { return catalog.section(kind).contents; }));
+std::string CatalogService::file_contents(catalog::CatalogKind kind) const {
+  return scripts::encode_catalog_file(store_->with_lock(
+      [kind](const catalog::Catalog& catalog) { return catalog.section(kind).contents; }));
 }
 
 /// Saves a section in the background, then calls `done` on this thread.
-void CatalogService::save(CatalogKind kind, Done done) {
+void CatalogService::save(catalog::CatalogKind kind, Done done) {
   if (!tasks_.has_background_thread()) {
     return done("the node is shutting down");
   }
@@ -70,28 +70,28 @@ void CatalogService::save(CatalogKind kind, Done done) {
   });
 }
 
-void CatalogService::send(const Address& to, CatalogSync::Messages messages) {
-  for (CatalogMessage& message : messages) {
-    channel_.send_to(to, control_frame(channel_.origin(), std::move(message)));
+void CatalogService::send(const membership::Address& to, catalog::CatalogSync::Messages messages) {
+  for (catalog::CatalogMessage& message : messages) {
+    channel_.send_to(to, peer::control_frame(channel_.origin(), std::move(message)));
   }
 }
 
-void CatalogService::replicate(const CatalogUpdate& update, Done done) {
-  for (const MemberStatus& status : channel_.member_statuses()) {
-    const Address* address = channel_.peer_address_of(status.id);
+void CatalogService::replicate(const catalog::CatalogUpdate& update, Done done) {
+  for (const session::MemberStatus& status : channel_.member_statuses()) {
+    const membership::Address* address = channel_.peer_address_of(status.id);
     if (status.up && status.id != channel_.self_id() && address != nullptr) {
-      send(*address, sync_.push(status.id, update, Loop::mono_us()));
+      send(*address, sync_.push(status.id, update, io::Loop::mono_us()));
     }
   }
   save(update.kind, std::move(done));
 }
 
-void CatalogService::compare_with(const Address& peer) {
-  send(peer, store_->with_lock(CatalogSync::compare));
+void CatalogService::compare_with(const membership::Address& peer) {
+  send(peer, store_->with_lock(catalog::CatalogSync::compare));
 }
 
 void CatalogService::compare_with(NodeId peer) {
-  const Address* address = channel_.peer_address_of(peer);
+  const membership::Address* address = channel_.peer_address_of(peer);
   if (peer != channel_.self_id() && address != nullptr) {
     compare_with(*address);
   }
@@ -102,23 +102,23 @@ void CatalogService::resync(NodeId peer) {
   compare_with(peer);
 }
 
-bool CatalogService::receive(const LinkHello& from, const ControlMessage& message) {
-  const auto* received = std::get_if<CatalogMessage>(&message);
+bool CatalogService::receive(const peer::LinkHello& from, const peer::ControlMessage& message) {
+  const auto* received = std::get_if<catalog::CatalogMessage>(&message);
   if (received == nullptr) {
     return false;
   }
-  if (const auto* update = std::get_if<CatalogUpdate>(received)) {
+  if (const auto* update = std::get_if<catalog::CatalogUpdate>(received)) {
     merge(*update);
   } else {
-    send(from.peer_address, store_->with_lock([&](const Catalog& catalog) {
-      return sync_.answer(catalog, from.node, *received, Loop::mono_us());
+    send(from.peer_address, store_->with_lock([&](const catalog::Catalog& catalog) {
+      return sync_.answer(catalog, from.node, *received, io::Loop::mono_us());
     }));
   }
   return true;
 }
 
-void CatalogService::merge(const CatalogUpdate& update) {
-  const Catalog::Merged merged = store_->merge(update);
+void CatalogService::merge(const catalog::CatalogUpdate& update) {
+  const catalog::Catalog::Merged merged = store_->merge(update);
   for (const std::string& name : merged.superseded) {
     log_.warning("The library '" + name +
                  "' was deleted because a library loaded concurrently on another node defines a "
@@ -127,9 +127,9 @@ void CatalogService::merge(const CatalogUpdate& update) {
   if (merged.has_changed) {
     save(update.kind, ignore_result);
   }
-  if (merged.has_flushed && update.kind == CatalogKind::kScripts) {
+  if (merged.has_flushed && update.kind == catalog::CatalogKind::kScripts) {
     on_script_flush_();
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

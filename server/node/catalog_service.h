@@ -14,7 +14,7 @@
 #include "server/node/task_runner.h"
 #include "server/scripting/shared_catalog.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Connects the catalog of scripts and function libraries to the node's disk and peer links. Use it
 /// on the main thread.
@@ -25,45 +25,45 @@ class CatalogService {
 
   /// `on_script_flush` is called after a SCRIPT FLUSH from another node has been applied.
   CatalogService(const NodeDirectory& directory, ControlChannel& channel, TaskRunner& tasks,
-                 Log& log, std::function<void()> on_script_flush)
+                 logging::Log& log, std::function<void()> on_script_flush)
       : directory_(directory),
         channel_(channel),
         tasks_(tasks),
         log_(log),
         on_script_flush_(std::move(on_script_flush)) {}
 
-  const std::shared_ptr<SharedCatalog>& store() const { return store_; }
+  const std::shared_ptr<scripting::SharedCatalog>& store() const { return store_; }
   /// Loads the catalog from disk. Missing entries are fetched from other nodes later.
   void load();
   /// Returns the contents for a section's file. May be called from any thread.
-  std::string file_contents(CatalogKind kind) const;
+  std::string file_contents(catalog::CatalogKind kind) const;
 
   /// Sends a local change to the live peers and saves it. `done` receives the result of the save.
-  void replicate(const CatalogUpdate& update, Done done = ignore_result);
+  void replicate(const catalog::CatalogUpdate& update, Done done = ignore_result);
   /// Starts a comparison, after which both nodes have each other's changes.
-  void compare_with(const Address& peer);
+  void compare_with(const membership::Address& peer);
   void compare_with(NodeId peer);
   /// Starts a comparison with a member that has come back up.
   void resync(NodeId peer);
   /// Handles a catalog message. Returns false for any other message.
-  bool receive(const LinkHello& from, const ControlMessage& message);
+  bool receive(const peer::LinkHello& from, const peer::ControlMessage& message);
 
  private:
   static void ignore_result(const std::string& /*error*/) {}
-  uint64_t version(CatalogKind kind) const;
-  void merge(const CatalogUpdate& update);
-  void save(CatalogKind kind, Done done);
-  void send(const Address& to, CatalogSync::Messages messages);
+  uint64_t version(catalog::CatalogKind kind) const;
+  void merge(const catalog::CatalogUpdate& update);
+  void save(catalog::CatalogKind kind, Done done);
+  void send(const membership::Address& to, catalog::CatalogSync::Messages messages);
 
   const NodeDirectory& directory_;
   ControlChannel& channel_;
   TaskRunner& tasks_;
-  Log& log_;
+  logging::Log& log_;
   std::function<void()> on_script_flush_;
-  std::shared_ptr<SharedCatalog> store_ = std::make_shared<SharedCatalog>();
-  CatalogSync sync_;
+  std::shared_ptr<scripting::SharedCatalog> store_ = std::make_shared<scripting::SharedCatalog>();
+  catalog::CatalogSync sync_;
   /// The version of each section on disk. After startup, only the background thread uses this.
-  std::map<CatalogKind, uint64_t> saved_versions_;
+  std::map<catalog::CatalogKind, uint64_t> saved_versions_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -4,7 +4,7 @@
 #include <string_view>
 #include <utility>
 
-namespace kindred {
+namespace kindred::node {
 namespace {
 
 constexpr std::string_view kTooManyClients = "-ERR max number of clients reached\r\n";
@@ -19,26 +19,26 @@ constexpr std::string_view kProtected =
     "Set up an authentication password for the default user. NOTE: You only need to do one of the "
     "above things in order for the server to start accepting connections from the outside.\r\n";
 
-TlsFiles::PeerVerification peer_verification(TlsClients clients) {
+tls::TlsFiles::PeerVerification peer_verification(config::TlsClients clients) {
   switch (clients) {
-    case TlsClients::kNo:
-      return TlsFiles::PeerVerification::kNeedsNoCertificate;
-    case TlsClients::kOptional:
-      return TlsFiles::PeerVerification::kMayHaveCertificate;
-    case TlsClients::kYes:
+    case config::TlsClients::kNo:
+      return tls::TlsFiles::PeerVerification::kNeedsNoCertificate;
+    case config::TlsClients::kOptional:
+      return tls::TlsFiles::PeerVerification::kMayHaveCertificate;
+    case config::TlsClients::kYes:
       break;
   }
-  return TlsFiles::PeerVerification::kNeedsCertificate;
+  return tls::TlsFiles::PeerVerification::kNeedsCertificate;
 }
 
 }  // namespace
 
 std::string Listeners::listen() {
-  Loop& loop = context_.workers.main_loop();
+  io::Loop& loop = context_.workers.main_loop();
   std::string error = load_tls(*context_.config);
   const auto open = [&](const std::string& host, uint16_t port, std::function<void(int)> serve) {
     if (error.empty() && port != 0) {
-      listeners_.push_back(TcpListener::open(loop, {host, port}, std::move(serve), &error));
+      listeners_.push_back(io::TcpListener::open(loop, {host, port}, std::move(serve), &error));
     }
   };
   for (const std::string& host : context_.config->bind) {
@@ -50,30 +50,31 @@ std::string Listeners::listen() {
   return error;
 }
 
-std::string Listeners::load_tls(const Config& config) {
+std::string Listeners::load_tls(const config::Config& config) {
   if (!config.uses_tls()) {
     return "";
   }
-  TlsFiles files;
+  tls::TlsFiles files;
   files.certificate = config.tls_cert_file;
   files.key = config.tls_key_file;
   files.key_password = config.tls_key_file_pass;
   files.authorities = config.tls_ca_cert_file;
   files.authorities_folder = config.tls_ca_cert_dir;
-  const bool asks_for_certificates = config.tls_peers || config.tls_auth_clients != TlsClients::kNo;
+  const bool asks_for_certificates =
+      config.tls_peers || config.tls_auth_clients != config::TlsClients::kNo;
   if (asks_for_certificates && files.authorities.empty() && files.authorities_folder.empty()) {
     return "tls-ca-cert-file or tls-ca-cert-dir must be given with tls-peers, and with tls-port "
            "unless tls-auth-clients is 'no'";
   }
   std::string error;
-  std::shared_ptr<const TlsContext> for_peers;
+  std::shared_ptr<const tls::TlsContext> for_peers;
   if (config.tls_peers) {
-    for_peers = TlsContext::load(files, &error);
+    for_peers = tls::TlsContext::load(files, &error);
   }
-  std::shared_ptr<const TlsContext> for_clients;
+  std::shared_ptr<const tls::TlsContext> for_clients;
   if (error.empty() && config.tls_port != 0) {
     files.peer_verification = peer_verification(config.tls_auth_clients);
-    for_clients = TlsContext::load(files, &error);
+    for_clients = tls::TlsContext::load(files, &error);
   }
   if (error.empty()) {
     client_tls_ = std::move(for_clients);
@@ -94,23 +95,23 @@ void Listeners::reload_tls() {
 
 bool Listeners::is_untrusted(int socket) const {
   return context_.config->protected_mode && users_.current()->default_user().needs_no_password() &&
-         !is_loopback(peer_of(socket).host);
+         !io::is_loopback(io::peer_of(socket).host);
 }
 
 void Listeners::accept(int socket, bool with_tls) {
   if (context_.shared.client_count.load(std::memory_order_relaxed) >= context_.config->maxclients) {
     ++rejected_connections_;
-    refuse_socket(socket, kTooManyClients);
+    io::refuse_socket(socket, kTooManyClients);
     return;
   }
   if (is_untrusted(socket)) {
     ++rejected_connections_;
-    refuse_socket(socket, kProtected);
+    io::refuse_socket(socket, kProtected);
     return;
   }
   context_.shared.client_count.fetch_add(1, std::memory_order_relaxed);
-  Worker& worker = context_.workers[next_worker_++ % context_.workers.size()];
-  NewClient client{socket, with_tls ? client_tls_ : nullptr};
+  worker::Worker& worker = context_.workers[next_worker_++ % context_.workers.size()];
+  worker::NewClient client{socket, with_tls ? client_tls_ : nullptr};
   if (worker.index() == 0) {
     worker.serve(client);
   } else {
@@ -118,4 +119,4 @@ void Listeners::accept(int socket, bool with_tls) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -8,7 +8,7 @@
 #include "server/node/node_context.h"
 #include "server/node/user_directory.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Accepts connections on the client, TLS and peer ports, and assigns clients to workers in turn.
 class Listeners {
@@ -21,7 +21,7 @@ class Listeners {
   void close() { listeners_.clear(); }
   /// Loads the TLS files for new connections. Existing connections are unaffected. On failure,
   /// returns an error and changes nothing.
-  std::string load_tls(const Config& config);
+  std::string load_tls(const config::Config& config);
   /// Loads the current TLS files again and logs the result.
   void reload_tls();
   /// Returns true if protected mode rejects the client: it is remote and no password is required.
@@ -34,10 +34,10 @@ class Listeners {
   const NodeContext& context_;
   PeerChannel& channel_;
   const UserDirectory& users_;
-  std::vector<std::unique_ptr<TcpListener>> listeners_;
-  std::shared_ptr<const TlsContext> client_tls_;  // Null unless tls-port is set.
+  std::vector<std::unique_ptr<io::TcpListener>> listeners_;
+  std::shared_ptr<const tls::TlsContext> client_tls_;  // Null unless tls-port is set.
   uint64_t rejected_connections_ = 0;
   size_t next_worker_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

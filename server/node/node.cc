@@ -13,7 +13,7 @@
 #include "server/node/service_manager.h"
 #include "server/storage/saved_replicas.h"
 
-namespace kindred {
+namespace kindred::node {
 namespace {
 
 constexpr uint64_t kReadyCheckMs = 20;
@@ -26,7 +26,7 @@ constexpr uint64_t kCompareUs = 1'000'000;
 /// leaves the rest to the storage threads. Two kinds of engine get one worker per core. A
 /// non-blocking engine has no storage threads. An engine with one instance per worker divides its
 /// data by worker, so its default worker count must not change.
-uint8_t workers_wanted(const Config& config, const plugins::EngineFactory* engine) {
+uint8_t workers_wanted(const config::Config& config, const plugins::EngineFactory* engine) {
   const uint32_t cores = std::max(1U, std::thread::hardware_concurrency());
   const bool uses_all_cores =
       engine != nullptr && (engine->capabilities.nonblocking || engine->capabilities.thread_bound);
@@ -40,7 +40,7 @@ Node::Node(Setup setup)
     : version_(std::move(setup.version)),
       resolvers_(*setup.resolvers),
       log_(*setup.log),
-      config_(std::make_shared<const Config>(std::move(setup.config))),
+      config_(std::make_shared<const config::Config>(std::move(setup.config))),
       worker_count_(workers_wanted(*config_, setup.engines->find(config_->storage_engine))),
       storage_(config_, *setup.engines, worker_count_, setup.inherited, log_),
       record_writer_(workers_.main_loop(), *this, log_,
@@ -100,12 +100,12 @@ NotificationService::Outlets Node::notification_outlets() {
   NotificationService::Outlets outlets;
   outlets.send = [this](NodeId to, std::string_view payload) {
     std::string frame;
-    encode_frame(FrameKind::kPublication, channel_.origin(), payload, &frame);
+    peer::encode_frame(peer::FrameKind::kPublication, channel_.origin(), payload, &frame);
     channel_.send_frame(to, frame);
   };
   outlets.send_large = [this](NodeId to, std::string_view begin, const Value& rest) {
-    channel_.send_large(to,
-                        large_frame_of(FrameKind::kPublication, channel_.origin(), begin, rest));
+    channel_.send_large(
+        to, peer::large_frame_of(peer::FrameKind::kPublication, channel_.origin(), begin, rest));
   };
   outlets.adopt_classes = [this](uint32_t classes) {
     runtime_config_.adopt_event_classes(classes);
@@ -117,7 +117,8 @@ NotificationService::Outlets Node::notification_outlets() {
 void Node::make_components() {
   TaskRunner& tasks = *this;
   catalog_.emplace(storage_.directory(), channel_, tasks, log_, [this] {
-    workers_.post_to_all([](Worker& worker) { worker.hub().scripts().engine().forget_compiled(); });
+    workers_.post_to_all(
+        [](worker::Worker& worker) { worker.hub().scripts().engine().forget_compiled(); });
   });
   Checkpoints::Sources sources;
   sources.after_pending_writes = [this](const std::function<void()>& done) {
@@ -125,11 +126,13 @@ void Node::make_components() {
   };
   sources.node_record = [this] {
     std::string record;
-    encode_node_record(membership_.state().record(), &record);
+    peer::encode_node_record(membership_.state().record(), &record);
     return record;
   };
-  sources.libraries_file = [this] { return catalog_->file_contents(CatalogKind::kLibraries); };
-  sources.scripts_file = [this] { return catalog_->file_contents(CatalogKind::kScripts); };
+  sources.libraries_file = [this] {
+    return catalog_->file_contents(catalog::CatalogKind::kLibraries);
+  };
+  sources.scripts_file = [this] { return catalog_->file_contents(catalog::CatalogKind::kScripts); };
   checkpoints_.emplace(storage_, std::move(sources), shared_.last_save_s, tasks, log_);
   backups_.emplace(storage_.directory(), *checkpoints_, channel_);
   queries_.emplace(context_, channel_, views_, *backups_);
@@ -144,17 +147,17 @@ void Node::make_components() {
 
 void Node::make_workers() {
   shared_.sessions.advisor.set_log([this](std::string_view advice) { log_.notice(advice); });
-  const NodePorts ports{channel_, membership_, monitor_, log_};
+  const worker::NodePorts ports{channel_, membership_, monitor_, log_};
   const WorkerService::NodeParts parts{
       membership_, views_,          *queries_, keyspaces_, notifications_,    *checkpoints_,
       users_,      runtime_config_, *status_,  *catalog_,  [this] { stop(); }};
   const auto log_script = [this](int level, std::string_view text) {
-    log_.write(static_cast<LogVerbosity>(level), text);
+    log_.write(static_cast<config::LogVerbosity>(level), text);
   };
   for (uint8_t i = 0; i < workers_.size(); ++i) {
-    Worker& worker = workers_.add(
+    worker::Worker& worker = workers_.add(
         {config_, storage_.engine_of(i), storage_.held_writes(), resolvers_, shared_, ports});
-    SessionHub& hub = worker.hub();
+    session::SessionHub& hub = worker.hub();
     hub.attach(services_.emplace_back(worker, workers_, parts));
     hub.share_access_log(access_log_);
     hub.share_scripts(catalog_->store(), log_script);
@@ -193,8 +196,8 @@ void Node::write_pidfile() {
   }
 }
 
-void Node::run_startup_scan(Worker& worker) {
-  const Inventory inventory =
+void Node::run_startup_scan(worker::Worker& worker) {
+  const storage::Inventory inventory =
       worker.take_inventory(storage_.shutdown_marker(), [this](uint64_t records) {
         log_.notice("Checked " + std::to_string(records) + " stored records so far");
       });
@@ -203,7 +206,7 @@ void Node::run_startup_scan(Worker& worker) {
 
 // Handles the result of one worker's startup scan of its stored records. After the last worker's
 // result, the node starts processing data frames from peers. Runs on the main thread.
-void Node::finish_startup_scan(const Inventory& inventory) {
+void Node::finish_startup_scan(const storage::Inventory& inventory) {
   KINDRED_ASSERT(scans_missing_ > 0, "Each worker must report its startup scan only once.");
   status_->add_damaged_records(inventory.damaged);
   if (inventory.status.code == plugins::StatusCode::kCorruption) {
@@ -220,7 +223,7 @@ void Node::finish_startup_scan(const Inventory& inventory) {
   restored_replicas_ += inventory.known_replicas;
   if (--scans_missing_ == 0) {
     storage_.delete_saved_trees(restored_replicas_);
-    startup_scan_done_us_ = Loop::mono_us();
+    startup_scan_done_us_ = io::Loop::mono_us();
     // This leads to membership_stepped(), which may start serving clients.
     membership_.replicas_changed();
     data_frames_.open();
@@ -240,11 +243,12 @@ void Node::begin_serving() {
 void Node::announce_when_ready() {
   views_.refresh();
   const bool all_up = membership_.state().members_up() == channel_.cluster_config()->members.size();
-  if (all_up || Loop::mono_us() > startup_scan_done_us_ + kReadyWaitUsMax) {
+  if (all_up || io::Loop::mono_us() > startup_scan_done_us_ + kReadyWaitUsMax) {
     ready_timer_.stop();
     log_.notice("Node " + membership_.state().record().name + " sees " +
                 std::to_string(membership_.state().members_up()) + " of " +
-                std::to_string(channel_.cluster_config()->members.size()) + " members, itself included");
+                std::to_string(channel_.cluster_config()->members.size()) +
+                " members, itself included");
     log_.notice("Ready to accept connections on port " + std::to_string(config_->client_port()));
     notify_manager("READY=1");
   }
@@ -289,17 +293,17 @@ void Node::stop() {
   listeners_.close();
   // Shut down in two phases. A command in progress on one worker may need keys that belong to
   // another, so no worker may refuse requests until all workers have finished their commands.
-  stop_workers(&WorkerShutdown::finish_in_flight, [this] {
-    stop_workers(&WorkerShutdown::drain, [this] { workers_.main_loop().stop(); });
+  stop_workers(&worker::WorkerShutdown::finish_in_flight, [this] {
+    stop_workers(&worker::WorkerShutdown::drain, [this] { workers_.main_loop().stop(); });
   });
 }
 
 /// Runs one shutdown phase on every worker, then calls `next` on worker 0.
-void Node::stop_workers(void (WorkerShutdown::*phase)(uint64_t, std::function<void()>),
+void Node::stop_workers(void (worker::WorkerShutdown::*phase)(uint64_t, std::function<void()>),
                         const std::function<void()>& next) {
   const uint64_t timeout_ms = config_->request_timeout_ms + kStopSlackMs;
   workers_.await_all(
-      [phase, timeout_ms](Worker& worker, const auto& done) {
+      [phase, timeout_ms](worker::Worker& worker, const auto& done) {
         (worker.shutdown().*phase)(timeout_ms, done);
       },
       next);
@@ -317,13 +321,15 @@ void Node::restart_node(const NextRun& next, const std::string& why) {
 // Saves the Merkle trees and key counts. All workers must have stopped writing.
 void Node::save_trees() {
   const bool is_clean_exit = !state_.has_failed && !next_run_ && scans_missing_ == 0;
-  if (!is_clean_exit || storage_.are_writes_held() || !can_save_replicas(storage_.capabilities())) {
+  if (!is_clean_exit || storage_.are_writes_held() ||
+      !storage::can_save_replicas(storage_.capabilities())) {
     return;
   }
-  const ShutdownMarker mark{random_number(), channel_.cluster_config()->ring.partition_count(),
-                            channel_.cluster_config()->flush_stamp};
+  const record::ShutdownMarker mark{io::random_number(),
+                                    channel_.cluster_config()->ring.partition_count(),
+                                    channel_.cluster_config()->flush_stamp};
   const plugins::Status status =
-      save_replicas(storage_.engine_of(0), mark, [this](uint16_t partition) {
+      storage::save_replicas(storage_.engine_of(0), mark, [this](uint16_t partition) {
         const uint8_t owner = workers_.main().state().worker_of(partition);
         return workers_[owner].shard_host().saved_replica(partition);
       });
@@ -333,15 +339,15 @@ void Node::save_trees() {
   }
 }
 
-void Node::cluster_changed(const ClusterConfig* before, bool replicas_bootstrapping) {
+void Node::cluster_changed(const membership::ClusterConfig* before, bool replicas_bootstrapping) {
   const bool is_first = before == nullptr;
   keyspaces_.cluster_changed(before);
   if (is_first || before->users != channel_.cluster_config()->users) {
     users_.refresh();
   }
-  const ReplicaState initial =
-      replicas_bootstrapping ? ReplicaState::kBootstrapping : ReplicaState::kBootstrapped;
-  workers_.run_on_all([this, is_first, initial, view = views_.reset()](Worker& worker) {
+  const core::ReplicaState initial = replicas_bootstrapping ? core::ReplicaState::kBootstrapping
+                                                            : core::ReplicaState::kBootstrapped;
+  workers_.run_on_all([this, is_first, initial, view = views_.reset()](worker::Worker& worker) {
     worker.set_cluster(view, initial);
     if (is_first) {
       run_startup_scan(worker);
@@ -350,14 +356,14 @@ void Node::cluster_changed(const ClusterConfig* before, bool replicas_bootstrapp
 }
 
 void Node::alive_changed(NodeId member, bool is_up) {
-  if (const Address* address = channel_.peer_address_of(member)) {
+  if (const membership::Address* address = channel_.peer_address_of(member)) {
     if (is_up) {
       catalog_->resync(member);
     } else {
       channel_.links().drop_large(*address);
     }
   }
-  workers_.run_on_all([member, is_up](Worker& worker) { worker.set_alive(member, is_up); });
+  workers_.run_on_all([member, is_up](worker::Worker& worker) { worker.set_alive(member, is_up); });
 }
 
 void Node::membership_stepped() {
@@ -388,8 +394,8 @@ void Node::fatal(std::string_view text) {
 }
 
 void Node::refresh_notifications_peers() {
-  std::vector<NotificationPeer> peers;
-  for (const MemberView& member : membership_.state().others()) {
+  std::vector<notifications::NotificationPeer> peers;
+  for (const membership::MemberView& member : membership_.state().others()) {
     peers.push_back({member.id, member.is_up});
   }
   notifications_.set_peers(std::move(peers));
@@ -398,27 +404,28 @@ void Node::refresh_notifications_peers() {
 /// Compares libraries and scripts with a random peer, to recover updates that were missed while a
 /// link or node was down.
 void Node::compare_catalogs() {
-  const uint64_t now_us = Loop::mono_us();
-  if (now_us < catalogs_compared_us_ + kCompareUs || channel_.cluster_config()->members.size() == 1) {
+  const uint64_t now_us = io::Loop::mono_us();
+  if (now_us < catalogs_compared_us_ + kCompareUs ||
+      channel_.cluster_config()->members.size() == 1) {
     return;
   }
   catalogs_compared_us_ = now_us;
   std::vector<NodeId> live_peers;
-  for (const MemberStatus& status : shared_.member_statuses()) {
+  for (const session::MemberStatus& status : shared_.member_statuses()) {
     if (status.id != channel_.self_id() && status.up) {
       live_peers.push_back(status.id);
     }
   }
   if (!live_peers.empty()) {
-    const NodeId peer = live_peers[random_number() % live_peers.size()];
+    const NodeId peer = live_peers[io::random_number() % live_peers.size()];
     catalog_->compare_with(peer);
   }
 }
 
-void Node::publish_users(std::shared_ptr<const Users> users, bool disconnect_changed) {
-  workers_.post_to_all([users, disconnect_changed](Worker& worker) {
+void Node::publish_users(std::shared_ptr<const access::Users> users, bool disconnect_changed) {
+  workers_.post_to_all([users, disconnect_changed](worker::Worker& worker) {
     worker.hub().set_users(users, disconnect_changed);
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -30,19 +30,19 @@
 #include "server/node/user_directory.h"
 #include "server/node/worker_service.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// A cluster node. It creates and connects the node's parts, and takes them through startup and
 /// shutdown. Each process has one, which runs on the main thread together with worker 0.
 class Node final : private MembershipListener, private TaskRunner, private UserDirectoryPorts {
  public:
   struct Setup {
-    Config config;
+    config::Config config;
     std::string version;
     /// The two registries and the log must outlive the node.
     const plugins::Registry* engines = nullptr;
     const plugins::ResolverRegistry* resolvers = nullptr;
-    Log* log = nullptr;
+    logging::Log* log = nullptr;
     NextRun inherited;
   };
 
@@ -66,8 +66,8 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   void start();
   void write_pidfile();
   /// Runs on the thread of `worker`, once it has its first cluster configuration.
-  void run_startup_scan(Worker& worker);
-  void finish_startup_scan(const Inventory& inventory);
+  void run_startup_scan(worker::Worker& worker);
+  void finish_startup_scan(const storage::Inventory& inventory);
   void begin_serving();
   void announce_when_ready();
   std::string why_not_ready();
@@ -75,13 +75,14 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
 
   // Shutdown.
   void stop();
-  void stop_workers(void (WorkerShutdown::*phase)(uint64_t, std::function<void()>),
+  void stop_workers(void (worker::WorkerShutdown::*phase)(uint64_t, std::function<void()>),
                     const std::function<void()>& next);
   void restart_node(const NextRun& next, const std::string& why);
   void save_trees();
 
   // Membership events.
-  void cluster_changed(const ClusterConfig* before, bool replicas_bootstrapping) override;
+  void cluster_changed(const membership::ClusterConfig* before,
+                       bool replicas_bootstrapping) override;
   void alive_changed(NodeId member, bool is_up) override;
   void membership_stepped() override;
   void left(std::string_view why, bool restarts_empty) override;
@@ -97,28 +98,30 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   void run_on_main(std::function<void()> task) override {
     workers_.main().post_job(std::move(task));
   }
-  std::shared_ptr<const ClusterConfig> cluster_config() override { return channel_.cluster_config(); }
-  void edit_cluster_config(ChangeRequests::ConfigEdit edit,
+  std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
+    return channel_.cluster_config();
+  }
+  void edit_cluster_config(membership::ChangeRequests::ConfigEdit edit,
                            MembershipHost::ChangeDone done) override {
     membership_.edit_cluster_config(std::move(edit), std::move(done));
   }
-  void publish_users(std::shared_ptr<const Users> users, bool disconnect_changed) override;
+  void publish_users(std::shared_ptr<const access::Users> users, bool disconnect_changed) override;
   void after_all_workers(const std::function<void()>& done) override {
     workers_.after_queued_jobs(done);
   }
 
   const std::string version_;
-  const uint64_t started_us_ = Loop::mono_us();
+  const uint64_t started_us_ = io::Loop::mono_us();
   const plugins::ResolverRegistry& resolvers_;
-  Log& log_;
-  std::shared_ptr<const Config> config_;
+  logging::Log& log_;
+  std::shared_ptr<const config::Config> config_;
   const uint8_t worker_count_;
   RunState state_;
-  NodeShared shared_;
+  worker::NodeShared shared_;
   StorageLifecycle storage_;
-  std::shared_ptr<AccessLog> access_log_ = std::make_shared<AccessLog>();
+  std::shared_ptr<access::AccessLog> access_log_ = std::make_shared<access::AccessLog>();
   std::deque<WorkerService> services_;  // One per worker.
-  WorkerPool workers_{worker_count_};
+  worker::WorkerPool workers_{worker_count_};
 
   // The parts below use the main event loop, so they must be destroyed before `workers_`.
   const NodeContext context_{config_, state_, log_, shared_, workers_, *this};
@@ -142,15 +145,15 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   std::optional<PeerDispatcher> dispatcher_;
   std::optional<NodeStatus> status_;
 
-  std::deque<SignalWatcher> signals_;
-  Timer ready_timer_{workers_.main_loop(), [this] { announce_when_ready(); }};
+  std::deque<io::SignalWatcher> signals_;
+  io::Timer ready_timer_{workers_.main_loop(), [this] { announce_when_ready(); }};
   uint8_t scans_missing_ = worker_count_;  // The workers that have yet to scan their records.
   uint64_t startup_scan_done_us_ = 0;
   /// The number of replicas restored at startup without scanning their records.
   uint64_t restored_replicas_ = 0;
   uint64_t catalogs_compared_us_ = 0;
   std::optional<NextRun> next_run_;
-  std::optional<BackgroundThread> background_;
+  std::optional<io::BackgroundThread> background_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

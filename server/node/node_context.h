@@ -5,7 +5,7 @@
 #include "server/node/task_runner.h"
 #include "server/worker/worker_pool.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// The progress of a node through startup and shutdown.
 struct RunState {
@@ -16,12 +16,12 @@ struct RunState {
 
 /// The facilities that most parts of a node use. The parts run on the main thread.
 struct NodeContext {
-  const std::shared_ptr<const Config>& config;  // Follows CONFIG SET.
+  const std::shared_ptr<const config::Config>& config;  // Follows CONFIG SET.
   const RunState& state;
-  Log& log;
-  NodeShared& shared;
-  WorkerPool& workers;
+  logging::Log& log;
+  worker::NodeShared& shared;
+  worker::WorkerPool& workers;
   TaskRunner& tasks;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -7,77 +7,80 @@
 #include "server/worker/reports.h"
 #include "server/worker/settings.h"
 
-namespace kindred {
+namespace kindred::node {
 
 std::string NodeStatus::open_admin() {
-  const Config& config = *context_.config;
+  const config::Config& config = *context_.config;
   if (config.admin_port == 0) {
     return "";
   }
-  AdminServer::Setup setup;
+  admin::AdminServer::Setup setup;
   setup.hosts = config.bind;
   setup.port = config.admin_port;
-  const bool beyond_loopback = !std::ranges::all_of(config.bind, is_loopback);
+  const bool beyond_loopback = !std::ranges::all_of(config.bind, io::is_loopback);
   setup.access = [this, beyond_loopback] {
-    return AdminAccess{sources_.users.current().get(),
-                       beyond_loopback && sources_.users.current()->login_needed()};
+    return admin::AdminAccess{sources_.users.current().get(),
+                              beyond_loopback && sources_.users.current()->login_needed()};
   };
   setup.is_untrusted = [this](int socket) { return sources_.listeners.is_untrusted(socket); };
-  setup.render = [this](AdminPage page, const AdminServer::Respond& respond) {
+  setup.render = [this](admin::AdminPage page, const admin::AdminServer::Respond& respond) {
     answer_admin(page, respond);
   };
   std::string error;
-  admin_ = AdminServer::open(context_.workers.main_loop(), std::move(setup), &error);
+  admin_ = admin::AdminServer::open(context_.workers.main_loop(), std::move(setup), &error);
   return error;
 }
 
-void NodeStatus::report_info(Requester requester, std::vector<std::string> sections) {
-  sum_worker_metrics(context_.workers, [this, requester, sections](const WorkerMetrics& sum) {
-    context_.workers.reply(requester, &ServiceClient::text_done,
-                           info_text(snapshot(sum), sections));
-  });
+void NodeStatus::report_info(worker::Requester requester, std::vector<std::string> sections) {
+  worker::sum_worker_metrics(context_.workers,
+                             [this, requester, sections](const metrics::WorkerMetrics& sum) {
+                               context_.workers.reply(requester, &session::ServiceClient::text_done,
+                                                      metrics::info_text(snapshot(sum), sections));
+                             });
 }
 
-void NodeStatus::answer_admin(AdminPage page, const AdminServer::Respond& respond) {
+void NodeStatus::answer_admin(admin::AdminPage page, const admin::AdminServer::Respond& respond) {
   switch (page) {
-    case AdminPage::kIndex:
-      return respond(index_page());
-    case AdminPage::kHealth:
-      return respond(health_page());
-    case AdminPage::kReadiness:
-      return respond(readiness_page(sources_.why_not_ready()));
-    case AdminPage::kMetrics:
-      return sum_worker_metrics(context_.workers, [this, respond](const WorkerMetrics& sum) {
-        respond(metrics_page(snapshot(sum)));
-      });
-    case AdminPage::kRing:
-      return sum_ring_metrics(context_.workers, [this, respond](RingMetrics&& sum) {
-        respond(ring_page(ring_status(sum)));
-      });
+    case admin::AdminPage::kIndex:
+      return respond(admin::index_page());
+    case admin::AdminPage::kHealth:
+      return respond(admin::health_page());
+    case admin::AdminPage::kReadiness:
+      return respond(admin::readiness_page(sources_.why_not_ready()));
+    case admin::AdminPage::kMetrics:
+      return worker::sum_worker_metrics(context_.workers,
+                                        [this, respond](const metrics::WorkerMetrics& sum) {
+                                          respond(admin::metrics_page(snapshot(sum)));
+                                        });
+    case admin::AdminPage::kRing:
+      return worker::sum_ring_metrics(context_.workers,
+                                      [this, respond](session::RingMetrics&& sum) {
+                                        respond(admin::ring_page(ring_status(sum)));
+                                      });
   }
 }
 
 /// Returns the RESP3 reply to RING STATUS, or an empty string if the node has not joined a cluster.
-std::string NodeStatus::ring_status(const RingMetrics& sum) const {
+std::string NodeStatus::ring_status(const session::RingMetrics& sum) const {
   if (channel_.cluster_config() == nullptr) {
     return "";
   }
-  ReplyWriter reply(RespVersion::kResp3);
-  const RingView view{channel_.cluster_config().get(), channel_.self_id(),
-                      context_.shared.member_statuses(), Loop::mono_us() / 1000};
-  write_ring_status(reply, view,
-                    {.read_quorum = context_.config->read_quorum,
-                     .write_quorum = context_.config->write_quorum,
-                     .sloppy_quorum = context_.config->sloppy_quorum,
-                     .hints = hint_count(sum)});
+  resp::ReplyWriter reply(resp::RespVersion::kResp3);
+  const session::RingView view{channel_.cluster_config().get(), channel_.self_id(),
+                               context_.shared.member_statuses(), io::Loop::mono_us() / 1000};
+  session::write_ring_status(reply, view,
+                             {.read_quorum = context_.config->read_quorum,
+                              .write_quorum = context_.config->write_quorum,
+                              .sloppy_quorum = context_.config->sloppy_quorum,
+                              .hints = session::hint_count(sum)});
   return std::string(reply.view());
 }
 
-NodeMetrics NodeStatus::snapshot(const WorkerMetrics& sum) const {
-  const Config& config = *context_.config;
+metrics::NodeMetrics NodeStatus::snapshot(const metrics::WorkerMetrics& sum) const {
+  const config::Config& config = *context_.config;
   const auto cluster = channel_.cluster_config();
-  const Membership& membership = sources_.membership.state();
-  NodeMetrics metrics;
+  const membership::Membership& membership = sources_.membership.state();
+  metrics::NodeMetrics metrics;
   metrics.sum = sum;
   metrics.links = channel_.links().metrics();
   metrics.gossip = sources_.membership.gossip();
@@ -85,8 +88,8 @@ NodeMetrics NodeStatus::snapshot(const WorkerMetrics& sum) const {
   metrics.version = sources_.version;
   metrics.node_name = membership.record().name;
   metrics.engine = config.storage_engine;
-  metrics.durability =
-      durability_word(effective_durability(config.durability, sources_.storage.capabilities()));
+  metrics.durability = repair::durability_word(
+      worker::effective_durability(config.durability, sources_.storage.capabilities()));
   metrics.node_id = membership.self();
   if (cluster != nullptr) {
     metrics.cluster_id = cluster->cluster_id;
@@ -94,19 +97,19 @@ NodeMetrics NodeStatus::snapshot(const WorkerMetrics& sum) const {
     metrics.ring_hash = ring_hash(cluster->ring);
     metrics.members_up = membership.members_up();
     metrics.members_down = cluster->members.size() - metrics.members_up;
-    const Member* holder = cluster->find_member(sum.shard.reap_held_up_by);
+    const membership::Member* holder = cluster->find_member(sum.shard.reap_held_up_by);
     metrics.reap_held_up_by = holder != nullptr ? holder->name : std::string();
   }
   metrics.clock_error_ms = membership.clock_error_ms();
   metrics.clock_offset_ms = membership.clock_offset_ms();
   metrics.membership_rejected =
       membership.metrics().foreign_messages + membership.metrics().rejected_messages;
-  metrics.uptime_s = (Loop::mono_us() - sources_.started_us) / 1'000'000;
+  metrics.uptime_s = (io::Loop::mono_us() - sources_.started_us) / 1'000'000;
   metrics.startup_bytes = startup_bytes_;
   metrics.config_file = config.config_file;
-  metrics.unix_ms = Loop::unix_ms();
+  metrics.unix_ms = io::Loop::unix_ms();
   metrics.maxclients = config.maxclients;
-  const std::shared_ptr<const LibraryTable> libraries = sources_.catalog.store()->table();
+  const std::shared_ptr<const catalog::LibraryTable> libraries = sources_.catalog.store()->table();
   metrics.scripts = sources_.catalog.store()->script_count();
   metrics.functions = libraries->functions.size();
   metrics.libraries = libraries->libraries.size();
@@ -118,7 +121,7 @@ NodeMetrics NodeStatus::snapshot(const WorkerMetrics& sum) const {
   metrics.storage_error = sources_.storage.fault_text();
   metrics.saves = sources_.checkpoints.metrics();
   if (metrics.saves.begun_us != 0) {
-    metrics.save_elapsed_s = (Loop::mono_us() - metrics.saves.begun_us) / 1'000'000;
+    metrics.save_elapsed_s = (io::Loop::mono_us() - metrics.saves.begun_us) / 1'000'000;
   }
   metrics.port = config.client_port();
   metrics.workers = context_.workers.size();
@@ -126,4 +129,4 @@ NodeMetrics NodeStatus::snapshot(const WorkerMetrics& sum) const {
   return metrics;
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -16,7 +16,7 @@
 #include "server/node/node_context.h"
 #include "server/node/user_directory.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Reports the node's state through INFO and the HTTP admin pages.
 class NodeStatus {
@@ -38,21 +38,21 @@ class NodeStatus {
 
   /// Opens admin-port if it is set. Returns an error message, or an empty string on success.
   std::string open_admin();
-  void report_info(Requester requester, std::vector<std::string> sections);
-  void record_startup_memory() { startup_bytes_ = process_metrics().used_bytes; }
+  void report_info(worker::Requester requester, std::vector<std::string> sections);
+  void record_startup_memory() { startup_bytes_ = metrics::process_metrics().used_bytes; }
   void add_damaged_records(uint64_t count) { inventory_damaged_ += count; }
 
  private:
-  void answer_admin(AdminPage page, const AdminServer::Respond& respond);
-  std::string ring_status(const RingMetrics& sum) const;
-  NodeMetrics snapshot(const WorkerMetrics& sum) const;
+  void answer_admin(admin::AdminPage page, const admin::AdminServer::Respond& respond);
+  std::string ring_status(const session::RingMetrics& sum) const;
+  metrics::NodeMetrics snapshot(const metrics::WorkerMetrics& sum) const;
 
   const NodeContext& context_;
   PeerChannel& channel_;
   const Sources sources_;
-  std::unique_ptr<AdminServer> admin_;  // Null unless admin-port is set.
+  std::unique_ptr<admin::AdminServer> admin_;  // Null unless admin-port is set.
   uint64_t startup_bytes_ = 0;
   uint64_t inventory_damaged_ = 0;  // The number of damaged records found at startup.
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

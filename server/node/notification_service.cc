@@ -5,50 +5,53 @@
 #include "protocol/peer/control/notification_bytes.h"
 #include "server/io/random_number.h"
 
-namespace kindred {
+namespace kindred::node {
 
-NotificationService::NotificationService(WorkerPool& workers, NodeShared& shared, Outlets outlets)
+NotificationService::NotificationService(worker::WorkerPool& workers, worker::NodeShared& shared,
+                                         Outlets outlets)
     : workers_(workers),
       shared_(shared),
       outlets_(std::move(outlets)),
-      notifier_(*this, random_number()),
+      notifier_(*this, io::random_number()),
       tick_(workers.main_loop(), [this] { tick(); }) {}
 
-void NotificationService::set_config(const Config& config, bool sets_events_for_all) {
+void NotificationService::set_config(const config::Config& config, bool sets_events_for_all) {
   notifier_.configure(
       {config.is_pubsub_of_cluster, config.notify_events, config.request_timeout_ms / 2},
       sets_events_for_all, now());
   keep_ticking();
 }
 
-void NotificationService::set_peers(std::vector<NotificationPeer> peers) {
+void NotificationService::set_peers(std::vector<notifications::NotificationPeer> peers) {
   notifier_.set_peers(std::move(peers), now());
 }
 
-void NotificationService::poll(PollQuery query, Polls::Done done) {
+void NotificationService::poll(notifications::PollQuery query, notifications::Polls::Done done) {
   notifier_.poll(std::move(query), now(), std::move(done));
   keep_ticking();
 }
 
-void NotificationService::poll(Requester requester, PollQuery query) {
+void NotificationService::poll(worker::Requester requester, notifications::PollQuery query) {
   if (query.is_announcement()) {
-    return poll(std::move(query), [](const Tally&, bool) {});
+    return poll(std::move(query), [](const notifications::Tally&, bool) {});
   }
   notifier_.poll_for_client(
-      std::move(query), now(), [this, requester](const Tally& tally, bool /*all_answered*/) {
-        workers_.reply(requester, &ServiceClient::keys_done, pack_tally(tally));
+      std::move(query), now(),
+      [this, requester](const notifications::Tally& tally, bool /*all_answered*/) {
+        workers_.reply(requester, &session::ServiceClient::keys_done,
+                       notifications::pack_tally(tally));
       });
   keep_ticking();
 }
 
-void NotificationService::publish_changes(Changes changes) {
+void NotificationService::publish_changes(notifications::Changes changes) {
   notifier_.feed().publish(changes, now());
   post_changes(std::move(changes), /*with_keys=*/false);
   keep_ticking();
 }
 
 bool NotificationService::receive(NodeId from, std::string_view payload) {
-  std::optional<NotificationMessage> message = decode_notifications(payload);
+  std::optional<notifications::NotificationMessage> message = peer::decode_notifications(payload);
   if (!message) {
     return false;
   }
@@ -57,9 +60,10 @@ bool NotificationService::receive(NodeId from, std::string_view payload) {
   return true;
 }
 
-void NotificationService::send(std::span<const NodeId> nodes, const NotificationMessage& message) {
-  const std::string bytes = encode_notifications(message);
-  const auto* request = std::get_if<PollRequest>(&message);
+void NotificationService::send(std::span<const NodeId> nodes,
+                               const notifications::NotificationMessage& message) {
+  const std::string bytes = peer::encode_notifications(message);
+  const auto* request = std::get_if<notifications::PollRequest>(&message);
   for (const NodeId node : nodes) {
     if (request != nullptr && request->query.large_message.size() != 0) {
       outlets_.send_large(node, bytes, request->query.large_message);
@@ -69,38 +73,40 @@ void NotificationService::send(std::span<const NodeId> nodes, const Notification
   }
 }
 
-void NotificationService::ask_workers(PollQuery query, std::function<void(Tally)> done) {
+void NotificationService::ask_workers(notifications::PollQuery query,
+                                      std::function<void(notifications::Tally)> done) {
   // The workers share one copy of the query, because it may hold a large Pub/Sub message.
-  const auto shared = std::make_shared<const PollQuery>(std::move(query));
-  workers_.gather<Tally>(
-      [shared](Worker& worker, const auto& answer) { answer(worker.answer(*shared)); },
-      [done = std::move(done)](const std::vector<Tally>& parts) {
-        Tally sum;
-        for (const Tally& part : parts) {
-          add_to(&sum, part);
+  const auto shared = std::make_shared<const notifications::PollQuery>(std::move(query));
+  workers_.gather<notifications::Tally>(
+      [shared](worker::Worker& worker, const auto& answer) { answer(worker.answer(*shared)); },
+      [done = std::move(done)](const std::vector<notifications::Tally>& parts) {
+        notifications::Tally sum;
+        for (const notifications::Tally& part : parts) {
+          notifications::add_to(&sum, part);
         }
         done(std::move(sum));
       });
 }
 
-void NotificationService::post_changes(Changes changes, bool with_keys) {
+void NotificationService::post_changes(notifications::Changes changes, bool with_keys) {
   if (changes.events.empty() && (!with_keys || shared_.sessions.tracking_clients == 0)) {
     return;
   }
-  const auto shared = std::make_shared<const Changes>(std::move(changes));
-  workers_.post_to_all(
-      [shared, with_keys](Worker& worker) { worker.hub().deliver_changes(*shared, with_keys); });
+  const auto shared = std::make_shared<const notifications::Changes>(std::move(changes));
+  workers_.post_to_all([shared, with_keys](worker::Worker& worker) {
+    worker.hub().deliver_changes(*shared, with_keys);
+  });
 }
 
 void NotificationService::set_wanted_changes(uint32_t wanted) {
   shared_.sessions.wanted_changes = wanted;
-  workers_.post_to_all([](Worker& worker) { worker.key_changes().refresh(); });
+  workers_.post_to_all([](worker::Worker& worker) { worker.key_changes().refresh(); });
 }
 
 bool NotificationService::is_advertised_here(uint8_t database, std::string_view key) {
-  Worker& worker = workers_.main();
+  worker::Worker& worker = workers_.main();
   const uint16_t partition = worker.hub().gateway().layout().client_key(database, key).partition;
-  const ClusterView& view = *worker.state().view;
+  const worker::ClusterView& view = *worker.state().view;
   return partition < view.first_live_holders.size() &&
          view.first_live_holders[partition] == view.self;
 }
@@ -114,8 +120,8 @@ void NotificationService::tick() {
 
 void NotificationService::keep_ticking() {
   if (!tick_.active()) {
-    tick_.start(Notifier::kTickMs, Notifier::kTickMs);
+    tick_.start(notifications::Notifier::kTickMs, notifications::Notifier::kTickMs);
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

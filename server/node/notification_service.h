@@ -10,11 +10,11 @@
 #include "server/worker/node_shared.h"
 #include "server/worker/worker_pool.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Connects the node's Notifier to the clock, the workers and the peer links. It runs on worker 0's
 /// thread.
-class NotificationService final : private NotificationPorts {
+class NotificationService final : private notifications::NotificationPorts {
  public:
   struct Outlets {
     /// Sends `payload` in a kPublication frame.
@@ -26,38 +26,42 @@ class NotificationService final : private NotificationPorts {
   };
 
   /// `workers` and `shared` must outlive this object.
-  NotificationService(WorkerPool& workers, NodeShared& shared, Outlets outlets);
+  NotificationService(worker::WorkerPool& workers, worker::NodeShared& shared, Outlets outlets);
 
   /// Applies the settings. `sets_events_for_all` is true if a client set notify-keyspace-events,
   /// which then spreads to all nodes.
-  void set_config(const Config& config, bool sets_events_for_all);
-  void set_peers(std::vector<NotificationPeer> peers);
+  void set_config(const config::Config& config, bool sets_events_for_all);
+  void set_peers(std::vector<notifications::NotificationPeer> peers);
   /// Sends a query to all members.
-  void poll(PollQuery query, Polls::Done done);
+  void poll(notifications::PollQuery query, notifications::Polls::Done done);
   /// Sends a query on behalf of a client, and delivers the summed answers to the client's worker.
-  void poll(Requester requester, PollQuery query);
-  void publish_changes(Changes changes);
+  void poll(worker::Requester requester, notifications::PollQuery query);
+  void publish_changes(notifications::Changes changes);
   /// Handles a peer's kPublication payload. Returns false if it is malformed.
   [[nodiscard]] bool receive(NodeId from, std::string_view payload);
 
  private:
   Now now() { return workers_.main().state().refresh_now(); }
-  void post_changes(Changes changes, bool with_keys);
+  void post_changes(notifications::Changes changes, bool with_keys);
   void tick();
   void keep_ticking();
 
-  void send(std::span<const NodeId> nodes, const NotificationMessage& message) override;
-  void ask_workers(PollQuery query, std::function<void(Tally)> done) override;
-  void deliver(Changes changes) override { post_changes(std::move(changes), /*with_keys=*/true); }
+  void send(std::span<const NodeId> nodes,
+            const notifications::NotificationMessage& message) override;
+  void ask_workers(notifications::PollQuery query,
+                   std::function<void(notifications::Tally)> done) override;
+  void deliver(notifications::Changes changes) override {
+    post_changes(std::move(changes), /*with_keys=*/true);
+  }
   void set_wanted_changes(uint32_t wanted) override;
   void adopt_classes(uint32_t classes) override { outlets_.adopt_classes(classes); }
   bool is_advertised_here(uint8_t database, std::string_view key) override;
 
-  WorkerPool& workers_;
-  NodeShared& shared_;
+  worker::WorkerPool& workers_;
+  worker::NodeShared& shared_;
   const Outlets outlets_;
-  Notifier notifier_;
-  Timer tick_;
+  notifications::Notifier notifier_;
+  io::Timer tick_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

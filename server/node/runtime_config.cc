@@ -14,12 +14,12 @@
 #include "server/node/disk/backup_files.h"
 #include "server/worker/settings.h"
 
-namespace kindred {
+namespace kindred::node {
 namespace {
 
 /// Rewrites the configuration file. Returns an error reply, or an empty string on success. May be
 /// called from any thread.
-std::string rewrite_file(const Config& config) {
+std::string rewrite_file(const config::Config& config) {
   constexpr std::string_view kFailed = "ERR Rewriting config file: ";
   const std::string& path = config.config_file;
   std::ifstream stream(path, std::ios::binary);
@@ -29,14 +29,14 @@ std::string rewrite_file(const Config& config) {
     return std::string(kFailed) + std::strerror(errno);
   }
   std::string rewritten;
-  const std::string wrong = rewrite_config(path, text.str(), config, &rewritten);
+  const std::string wrong = config::rewrite_config(path, text.str(), config, &rewritten);
   const std::string error = wrong.empty() ? replace_file(path, rewritten) : wrong;
   return error.empty() ? "" : std::string(kFailed) + error;
 }
 
 bool has_setting(const RuntimeConfig::Settings& settings, std::string_view name) {
   return std::ranges::any_of(
-      settings, [name](const auto& setting) { return lower_case(setting.first) == name; });
+      settings, [name](const auto& setting) { return resp::lower_case(setting.first) == name; });
 }
 
 std::string set_failure(const std::string& directive, const std::string& reason) {
@@ -45,11 +45,11 @@ std::string set_failure(const std::string& directive, const std::string& reason)
 
 }  // namespace
 
-void RuntimeConfig::set(Requester requester, Settings settings) {
-  Config changed = *config_;
-  std::string error = set_at_runtime(changed, settings);
+void RuntimeConfig::set(worker::Requester requester, Settings settings) {
+  config::Config changed = *config_;
+  std::string error = config::set_at_runtime(changed, settings);
   const Durability durability =
-      effective_durability(changed.durability, parts_.storage.capabilities());
+      worker::effective_durability(changed.durability, parts_.storage.capabilities());
   const bool weakens_durability = durability < parts_.storage.least_durability();
   if (error.empty()) {
     error = find_conflict(settings, weakens_durability);
@@ -63,11 +63,11 @@ void RuntimeConfig::set(Requester requester, Settings settings) {
   if (!error.empty()) {
     return context_.workers.reply_status(requester, error);
   }
-  config_ = std::make_shared<const Config>(std::move(changed));
+  config_ = std::make_shared<const config::Config>(std::move(changed));
   apply(requester, settings);
 }
 
-void RuntimeConfig::rewrite(Requester requester) {
+void RuntimeConfig::rewrite(worker::Requester requester) {
   if (config_->config_file.empty()) {
     return context_.workers.reply_status(requester,
                                          "ERR The server is running without a config file");
@@ -89,9 +89,9 @@ void RuntimeConfig::adopt_event_classes(uint32_t classes) {
   if (classes == config_->notify_events) {
     return;
   }
-  context_.log.notice("notify-keyspace-events is '" + event_classes_text(classes) +
+  context_.log.notice("notify-keyspace-events is '" + commands::event_classes_text(classes) +
                       "' now, as it was set at another node");
-  auto changed = std::make_shared<Config>(*config_);
+  auto changed = std::make_shared<config::Config>(*config_);
   changed->notify_events = classes;
   config_ = std::move(changed);
   publish();
@@ -100,7 +100,8 @@ void RuntimeConfig::adopt_event_classes(uint32_t classes) {
 std::string RuntimeConfig::find_conflict(const Settings& settings, bool weakens_durability) const {
   const auto cluster = parts_.channel.cluster_config();
   if (has_setting(settings, "requirepass") && cluster != nullptr &&
-      std::ranges::count(cluster->users, kDefaultUser, &CommittedUser::name) != 0) {
+      std::ranges::count(cluster->users, access::kDefaultUser, &membership::CommittedUser::name) !=
+          0) {
     return set_failure(
         "requirepass",
         "requirepass no longer applies, because ACL SETUSER or ACL LOAD has defined the default "
@@ -115,7 +116,7 @@ std::string RuntimeConfig::find_conflict(const Settings& settings, bool weakens_
 // Handles a CONFIG SET that weakens `durability`: saves the new level in the boot file, and only
 // then applies the settings. After a crash, that file tells the node whether acknowledged writes
 // may have been lost, so it must be updated before any write uses the weaker level.
-void RuntimeConfig::record_durability(Requester requester, Settings settings,
+void RuntimeConfig::record_durability(worker::Requester requester, Settings settings,
                                       Durability durability) {
   context_.tasks.run_in_background([this, requester, wanted = std::move(settings), durability,
                                     record = parts_.storage.prepare_durability(durability)] {
@@ -132,15 +133,16 @@ void RuntimeConfig::record_durability(Requester requester, Settings settings,
   });
 }
 
-std::string RuntimeConfig::update_tls(const Settings& settings, const Config& changed) {
-  const auto tls = std::ranges::find_if(
-      settings, [](const auto& setting) { return lower_case(setting.first).starts_with("tls-"); });
+std::string RuntimeConfig::update_tls(const Settings& settings, const config::Config& changed) {
+  const auto tls = std::ranges::find_if(settings, [](const auto& setting) {
+    return resp::lower_case(setting.first).starts_with("tls-");
+  });
   const std::string error = tls != settings.end() ? parts_.listeners.load_tls(changed) : "";
   return error.empty() ? ""
                        : set_failure(tls->first, "Unable to update TLS configuration: " + error);
 }
 
-void RuntimeConfig::apply(Requester requester, const Settings& settings) {
+void RuntimeConfig::apply(worker::Requester requester, const Settings& settings) {
   context_.log.set_level(config_->loglevel);
   parts_.access_log.set_entries_max(config_->acllog_max_len);
   parts_.membership.apply_config();
@@ -155,13 +157,15 @@ void RuntimeConfig::apply(Requester requester, const Settings& settings) {
   }
   // This setting applies to the whole cluster. Reply only after an empty query has made a round
   // trip to every node, because the nodes have then received the new value too.
-  parts_.notifications.poll(PollQuery{}, [this, requester](const Tally&, bool) {
-    context_.workers.reply_status(requester, "");
-  });
+  parts_.notifications.poll(notifications::PollQuery{},
+                            [this, requester](const notifications::Tally&, bool) {
+                              context_.workers.reply_status(requester, "");
+                            });
 }
 
 void RuntimeConfig::publish() {
-  context_.workers.post_to_all([config = config_](Worker& worker) { worker.set_config(config); });
+  context_.workers.post_to_all(
+      [config = config_](worker::Worker& worker) { worker.set_config(config); });
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -14,7 +14,7 @@
 #include "server/node/notification_service.h"
 #include "server/node/user_directory.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Changes the node's directives while it runs, for CONFIG SET and CONFIG REWRITE.
 class RuntimeConfig {
@@ -29,32 +29,32 @@ class RuntimeConfig {
     Listeners& listeners;
     MembershipHost& membership;
     UserDirectory& users;
-    AccessLog& access_log;
+    access::AccessLog& access_log;
     NotificationService& notifications;
   };
 
-  RuntimeConfig(const NodeContext& context, std::shared_ptr<const Config>& config,
+  RuntimeConfig(const NodeContext& context, std::shared_ptr<const config::Config>& config,
                 const Parts& parts)
       : context_(context), config_(config), parts_(parts) {}
 
   /// Applies either all the settings or none, and replies to the client.
-  void set(Requester requester, Settings settings);
-  void rewrite(Requester requester);
+  void set(worker::Requester requester, Settings settings);
+  void rewrite(worker::Requester requester);
   /// Applies a notify-keyspace-events value that was set on another node.
   void adopt_event_classes(uint32_t classes);
 
  private:
   /// Returns an error reply if the node's current state rules out otherwise valid settings.
   std::string find_conflict(const Settings& settings, bool weakens_durability) const;
-  void record_durability(Requester requester, Settings settings, Durability durability);
+  void record_durability(worker::Requester requester, Settings settings, Durability durability);
   /// Reloads the certificates if a tls-* directive is set. Returns an error reply on failure.
-  std::string update_tls(const Settings& settings, const Config& changed);
-  void apply(Requester requester, const Settings& settings);
+  std::string update_tls(const Settings& settings, const config::Config& changed);
+  void apply(worker::Requester requester, const Settings& settings);
   void publish();
 
   const NodeContext& context_;
-  std::shared_ptr<const Config>& config_;
+  std::shared_ptr<const config::Config>& config_;
   const Parts parts_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -4,10 +4,11 @@
 
 #include "server/node/node.h"
 
-namespace kindred {
+namespace kindred::node {
 
-int serve(const Config& config, const std::string& version, const plugins::Registry& engines,
-          const plugins::ResolverRegistry& resolvers, Log& log, std::string* error) {
+int serve(const config::Config& config, const std::string& version,
+          const plugins::Registry& engines, const plugins::ResolverRegistry& resolvers,
+          logging::Log& log, std::string* error) {
   for (NextRun next;;) {
     const std::unique_ptr<Node> node =
         Node::open({config, version, &engines, &resolvers, &log, next}, error);
@@ -22,4 +23,4 @@ int serve(const Config& config, const std::string& version, const plugins::Regis
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -8,7 +8,7 @@
 #include <cstdlib>
 #include <cstring>
 
-namespace kindred {
+namespace kindred::node {
 
 bool notify_service_manager(std::string_view state) {
   const char* name = std::getenv("NOTIFY_SOCKET");  // NOLINT(concurrency-mt-unsafe)
@@ -36,4 +36,4 @@ bool notify_service_manager(std::string_view state) {
   return sent == static_cast<ssize_t>(state.size());
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -2,7 +2,7 @@
 
 #include <functional>
 
-namespace kindred {
+namespace kindred::node {
 
 /// Moves work between the node's main thread and the background thread that writes its files.
 class TaskRunner {
@@ -16,4 +16,4 @@ class TaskRunner {
   virtual void run_on_main(std::function<void()> task) = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -9,7 +9,7 @@
 
 #include "server/node/disk/node_directory.h"
 
-namespace kindred {
+namespace kindred::node {
 
 namespace {
 
@@ -20,14 +20,14 @@ constexpr std::string_view kTooManyUsers =
 }  // namespace
 
 std::string UserDirectory::load() {
-  auto users = std::make_shared<Users>();
+  auto users = std::make_shared<access::Users>();
   if (!config_->requirepass.empty()) {
-    User user = users->default_user();
+    access::User user = users->default_user();
     user.set_only_password(config_->requirepass);
     users->put(std::move(user));
   }
   for (const auto& words : config_->users) {
-    const std::string wrong = add_configured_user(*users, words);
+    const std::string wrong = access::add_configured_user(*users, words);
     if (!wrong.empty()) {
       return "directive 'user': " + wrong;
     }
@@ -42,22 +42,23 @@ std::string UserDirectory::load() {
   return "";
 }
 
-std::shared_ptr<const Users> UserDirectory::effective_users(const ClusterConfig* cluster_config) const {
+std::shared_ptr<const access::Users> UserDirectory::effective_users(
+    const membership::ClusterConfig* cluster_config) const {
   if (cluster_config == nullptr || cluster_config->users.empty()) {
     return local_users_;
   }
-  Users users = with_committed(*local_users_, cluster_config->users);
+  access::Users users = access::with_committed(*local_users_, cluster_config->users);
   if (users_ != nullptr) {
-    keep_meters(*users_, &users);
+    access::keep_meters(*users_, &users);
   }
-  return std::make_shared<const Users>(std::move(users));
+  return std::make_shared<const access::Users>(std::move(users));
 }
 
 void UserDirectory::refresh() {
   set_users(effective_users(ports_.cluster_config().get()), acl_loads_ > 0, [] {});
 }
 
-std::string UserDirectory::load_acl_file(Users* users) {
+std::string UserDirectory::load_acl_file(access::Users* users) {
   const std::string& path = config_->aclfile;
   std::ifstream stream(path, std::ios::binary);
   std::ostringstream text;
@@ -70,41 +71,41 @@ std::string UserDirectory::load_acl_file(Users* users) {
   if (!stream || !(text << stream.rdbuf())) {
     return "Error loading ACLs, opening file '" + path + "': " + std::strerror(errno);
   }
-  return load_users(text.str(), path, users);
+  return access::load_users(text.str(), path, users);
 }
 
 // Calls `done` once every worker uses the new users, so that an acknowledged change applies to all
 // connections.
-void UserDirectory::set_users(std::shared_ptr<const Users> users, bool disconnect_changed,
+void UserDirectory::set_users(std::shared_ptr<const access::Users> users, bool disconnect_changed,
                               const std::function<void()>& done) {
   users_ = std::move(users);
   ports_.publish_users(users_, disconnect_changed);
   ports_.after_all_workers(done);
 }
 
-void UserDirectory::execute(const UserChange& change, const Done& answer) {
-  const bool is_about_file =
-      change.kind == UserChange::Kind::kLoad || change.kind == UserChange::Kind::kSave;
+void UserDirectory::execute(const access::UserChange& change, const Done& answer) {
+  const bool is_about_file = change.kind == access::UserChange::Kind::kLoad ||
+                             change.kind == access::UserChange::Kind::kSave;
   if (is_about_file && config_->aclfile.empty()) {
-    return answer(std::string(kNoAclFile), 0);
+    return answer(std::string(access::kNoAclFile), 0);
   }
-  if (change.kind == UserChange::Kind::kSave) {
+  if (change.kind == access::UserChange::Kind::kSave) {
     return save_acl_file(answer);
   }
-  if (change.kind == UserChange::Kind::kLoad) {
+  if (change.kind == access::UserChange::Kind::kLoad) {
     return load_users_for_all(answer);
   }
   const auto count = std::make_shared<uint64_t>(0);
   ports_.edit_cluster_config(
-      [own = local_users_, change, count](ClusterConfig* next) -> std::string {
-        Users users = with_committed(*own, next->users);
-        std::string error = apply_change(change, users, count.get());
+      [own = local_users_, change, count](membership::ClusterConfig* next) -> std::string {
+        access::Users users = access::with_committed(*own, next->users);
+        std::string error = access::apply_change(change, users, count.get());
         if (!error.empty()) {
           return error;
         }
         const std::vector<std::string> names =
-            change.kind == UserChange::Kind::kSet ? std::vector{change.name} : change.words;
-        return commit_users(users, names, &next->users) ? "" : std::string(kTooManyUsers);
+            change.kind == access::UserChange::Kind::kSet ? std::vector{change.name} : change.words;
+        return access::commit_users(users, names, &next->users) ? "" : std::string(kTooManyUsers);
       },
       [this, answer, count](std::string_view error, uint64_t /*epoch*/) {
         ports_.after_all_workers(
@@ -114,7 +115,7 @@ void UserDirectory::execute(const UserChange& change, const Done& answer) {
 
 // Implements ACL LOAD, which replaces the users of the whole cluster with those in the file.
 void UserDirectory::load_users_for_all(const Done& answer) {
-  auto loaded = std::make_shared<Users>();
+  auto loaded = std::make_shared<access::Users>();
   const std::string error = load_acl_file(loaded.get());
   if (!error.empty()) {
     return answer("ERR " + error, 0);
@@ -122,14 +123,14 @@ void UserDirectory::load_users_for_all(const Done& answer) {
   local_users_ = loaded;
   ++acl_loads_;
   ports_.edit_cluster_config(
-      [loaded](ClusterConfig* next) -> std::string {
+      [loaded](membership::ClusterConfig* next) -> std::string {
         std::vector<std::string> names = loaded->names();
-        for (const CommittedUser& user : next->users) {
+        for (const membership::CommittedUser& user : next->users) {
           if (loaded->find(user.name) == nullptr) {
             names.push_back(user.name);
           }
         }
-        return commit_users(*loaded, names, &next->users) ? "" : std::string(kTooManyUsers);
+        return access::commit_users(*loaded, names, &next->users) ? "" : std::string(kTooManyUsers);
       },
       [this, answer](std::string_view failure, uint64_t /*epoch*/) {
         set_users(effective_users(ports_.cluster_config().get()), true,
@@ -139,29 +140,30 @@ void UserDirectory::load_users_for_all(const Done& answer) {
 }
 
 void UserDirectory::save_acl_file(const Done& answer) {
-  tasks_.run_in_background([this, answer, path = config_->aclfile, text = file_text(*users_)] {
-    const std::string error = replace_file(path, text);
-    tasks_.run_on_main([this, answer, error] {
-      if (error.empty()) {
-        answer("", 0);
-        return;
-      }
-      log_.warning("Could not save the ACL file: " + error);
-      answer(
-          "ERR There was an error trying to save the ACLs. Please check the server logs for "
-          "more information",
-          0);
-    });
-  });
+  tasks_.run_in_background(
+      [this, answer, path = config_->aclfile, text = access::file_text(*users_)] {
+        const std::string error = replace_file(path, text);
+        tasks_.run_on_main([this, answer, error] {
+          if (error.empty()) {
+            answer("", 0);
+            return;
+          }
+          log_.warning("Could not save the ACL file: " + error);
+          answer(
+              "ERR There was an error trying to save the ACLs. Please check the server logs for "
+              "more information",
+              0);
+        });
+      });
 }
 
 void UserDirectory::apply_requirepass() {
-  User changed_user = local_users_->default_user();
+  access::User changed_user = local_users_->default_user();
   changed_user.set_only_password(config_->requirepass);
-  auto users = std::make_shared<Users>(*local_users_);
+  auto users = std::make_shared<access::Users>(*local_users_);
   users->put(std::move(changed_user));
   local_users_ = std::move(users);
   refresh();
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

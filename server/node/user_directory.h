@@ -11,19 +11,20 @@
 #include "server/log/log.h"
 #include "server/node/task_runner.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// The operations that UserDirectory needs from the cluster and the workers.
 class UserDirectoryPorts {
  public:
   virtual ~UserDirectoryPorts() = default;
   /// Returns the cluster configuration, or null if the node has not joined a cluster.
-  virtual std::shared_ptr<const ClusterConfig> cluster_config() = 0;
+  virtual std::shared_ptr<const membership::ClusterConfig> cluster_config() = 0;
   virtual void edit_cluster_config(
-      std::function<std::string(ClusterConfig*)> edit,
+      std::function<std::string(membership::ClusterConfig*)> edit,
       std::function<void(std::string_view error, uint64_t epoch)> done) = 0;
   /// Sends the users to every worker.
-  virtual void publish_users(std::shared_ptr<const Users> users, bool disconnect_changed) = 0;
+  virtual void publish_users(std::shared_ptr<const access::Users> users,
+                             bool disconnect_changed) = 0;
   /// Calls `done` once all workers have processed everything sent to them so far.
   virtual void after_all_workers(const std::function<void()>& done) = 0;
 };
@@ -35,16 +36,16 @@ class UserDirectory {
   /// Receives an error reply, or an empty string and the number of users affected.
   using Done = std::function<void(const std::string& error, uint64_t count)>;
 
-  UserDirectory(const std::shared_ptr<const Config>& config, UserDirectoryPorts& ports,
-                TaskRunner& tasks, Log& log)
+  UserDirectory(const std::shared_ptr<const config::Config>& config, UserDirectoryPorts& ports,
+                TaskRunner& tasks, logging::Log& log)
       : config_(config), ports_(ports), tasks_(tasks), log_(log) {}
 
   /// Reads the local users. Returns an error message, or an empty string on success.
   std::string load();
   /// Sets the initial users from the cluster configuration saved on disk, which may be null.
-  void start(const ClusterConfig* saved) { users_ = effective_users(saved); }
+  void start(const membership::ClusterConfig* saved) { users_ = effective_users(saved); }
   /// Returns the users in effect, or null before start().
-  const std::shared_ptr<const Users>& current() const { return users_; }
+  const std::shared_ptr<const access::Users>& current() const { return users_; }
 
   /// Recomputes the users and sends them to the workers. Authenticated clients continue under the
   /// new rules, except that ACL LOAD disconnects the clients of changed users.
@@ -52,24 +53,26 @@ class UserDirectory {
   /// Gives the default user the password that `requirepass` now holds.
   void apply_requirepass();
   /// Implements ACL SETUSER, DELUSER, LOAD and SAVE.
-  void execute(const UserChange& change, const Done& answer);
+  void execute(const access::UserChange& change, const Done& answer);
 
  private:
-  std::shared_ptr<const Users> effective_users(const ClusterConfig* cluster_config) const;
-  std::string load_acl_file(Users* users);
+  std::shared_ptr<const access::Users> effective_users(
+      const membership::ClusterConfig* cluster_config) const;
+  std::string load_acl_file(access::Users* users);
   void load_users_for_all(const Done& answer);
   void save_acl_file(const Done& answer);
-  void set_users(std::shared_ptr<const Users> users, bool disconnect_changed,
+  void set_users(std::shared_ptr<const access::Users> users, bool disconnect_changed,
                  const std::function<void()>& done);
 
-  const std::shared_ptr<const Config>& config_;  // Follows CONFIG SET.
+  const std::shared_ptr<const config::Config>& config_;  // Follows CONFIG SET.
   UserDirectoryPorts& ports_;
   TaskRunner& tasks_;
-  Log& log_;
-  std::shared_ptr<const Users> local_users_;  // The users from the local directives and ACL file.
+  logging::Log& log_;
+  std::shared_ptr<const access::Users>
+      local_users_;  // The users from the local directives and ACL file.
   /// The users in effect: `local_users_` with the cluster-wide user definitions applied on top.
-  std::shared_ptr<const Users> users_;
+  std::shared_ptr<const access::Users> users_;
   uint32_t acl_loads_ = 0;  // The number of ACL LOAD commands in progress.
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

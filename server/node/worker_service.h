@@ -21,11 +21,11 @@
 #include "server/node/user_directory.h"
 #include "server/worker/reports.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// The NodeService for one worker's sessions. It passes key operations to the worker, and other
 /// requests to the responsible part of the node on the main thread.
-class WorkerService final : public NodeService {
+class WorkerService final : public session::NodeService {
  public:
   /// These may be used only on the main thread.
   struct NodeParts {
@@ -42,7 +42,7 @@ class WorkerService final : public NodeService {
     std::function<void()> stop;
   };
 
-  WorkerService(Worker& worker, WorkerPool& workers, const NodeParts& node)
+  WorkerService(worker::Worker& worker, worker::WorkerPool& workers, const NodeParts& node)
       : worker_(worker), workers_(workers), node_(node) {}
 
   void submit(ClientToken token, const Operation& operation) override;
@@ -56,49 +56,52 @@ class WorkerService final : public NodeService {
   void info(ClientToken token, std::vector<std::string> sections) override;
   void drain(ClientToken token) override;
   void clear_gossip(ClientToken token) override;
-  void change_ring(ClientToken token, RingRequest request) override;
+  void change_ring(ClientToken token, session::RingRequest request) override;
   void ring_metrics(ClientToken token) override;
   void repair(ClientToken token, std::optional<PartitionIndex> partition) override;
-  void change_keyspaces(ClientToken token, KeyspaceRequest request) override;
-  void backup(ClientToken token, BackupRequest request) override;
+  void change_keyspaces(ClientToken token, session::KeyspaceRequest request) override;
+  void backup(ClientToken token, session::BackupRequest request) override;
   void save(ClientToken token, bool in_background) override;
   uint64_t last_save_s() override;
-  void change_users(ClientToken token, UserChange change) override;
+  void change_users(ClientToken token, access::UserChange change) override;
   void config_set(ClientToken token,
                   std::vector<std::pair<std::string, std::string>> settings) override;
   void rewrite_config(ClientToken token) override;
   std::vector<std::pair<std::string, std::string>> config_get(
       const std::vector<std::string>& patterns) override;
   void visit_hubs(ClientToken token, HubVisit visit) override;
-  void run_at_hubs(std::function<void(SessionHub&)> run) override;
-  void poll(ClientToken token, PollQuery query) override;
-  void announce(PollQuery query) override { poll(0, std::move(query)); }
-  void publish_changes(Changes changes) override;
-  void replicate_scripts(const CatalogUpdate& update) override;
-  void replicate_libraries(ClientToken token, std::shared_ptr<const CatalogUpdate> update) override;
+  void run_at_hubs(std::function<void(session::SessionHub&)> run) override;
+  void poll(ClientToken token, notifications::PollQuery query) override;
+  void announce(notifications::PollQuery query) override { poll(0, std::move(query)); }
+  void publish_changes(notifications::Changes changes) override;
+  void replicate_scripts(const catalog::CatalogUpdate& update) override;
+  void replicate_libraries(ClientToken token,
+                           std::shared_ptr<const catalog::CatalogUpdate> update) override;
   void run_in_background(ClientToken token, std::function<void()> job) override;
   void shut_down() override { on_main(node_.stop); }
-  std::shared_ptr<const ClusterConfig> cluster() override { return view().cluster_config; }
+  std::shared_ptr<const membership::ClusterConfig> cluster() override {
+    return view().cluster_config;
+  }
   NodeId self() override { return view().self; }
   bool ready() override { return view().ready; }
   std::vector<NodeId> first_live_holders() override { return view().first_live_holders; }
-  std::vector<MemberStatus> member_statuses() override;
+  std::vector<session::MemberStatus> member_statuses() override;
   uint64_t cluster_now_ms() override { return worker_.state().now.cluster_ms; }
   uint64_t mono_us() override { return worker_.state().now.mono_us; }
   void end_pause_after(uint64_t ms) override { worker_.end_pause_after(ms); }
   void prefetch(std::span<const KeyRef> keys) override { worker_.prefetch(keys); }
 
  private:
-  const ClusterView& view() { return *worker_.state().view; }
+  const worker::ClusterView& view() { return *worker_.state().view; }
   void on_main(std::function<void()> job) { workers_.main().post_job(std::move(job)); }
-  Requester requester(ClientToken token) const { return {worker_.index(), token}; }
+  worker::Requester requester(ClientToken token) const { return {worker_.index(), token}; }
   // These return callbacks that complete the request `token` from any thread.
   std::function<void(std::string_view, uint64_t)> number_reply(ClientToken token);
-  MetricsAnswer metrics_reply(ClientToken token);
+  worker::MetricsAnswer metrics_reply(ClientToken token);
 
-  Worker& worker_;
-  WorkerPool& workers_;
+  worker::Worker& worker_;
+  worker::WorkerPool& workers_;
   const NodeParts node_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

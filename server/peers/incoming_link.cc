@@ -5,13 +5,13 @@
 
 #include "server/tls/tls_connection.h"
 
-namespace kindred {
+namespace kindred::peers {
 
 bool IncomingLink::adopt(int socket) {
   if (context_.tls != nullptr) {
-    connection_ = TlsConnection::adopt(context_.loop, socket, *this, *context_.tls);
+    connection_ = tls::TlsConnection::adopt(context_.loop, socket, *this, *context_.tls);
   } else {
-    connection_ = TcpConnection::adopt(context_.loop, socket, *this);
+    connection_ = io::TcpConnection::adopt(context_.loop, socket, *this);
   }
   if (connection_ == nullptr) {
     return false;
@@ -20,7 +20,7 @@ bool IncomingLink::adopt(int socket) {
   return context_.tls != nullptr || send_challenge();
 }
 
-void IncomingLink::set_cluster(ClusterId cluster_id) {
+void IncomingLink::set_cluster(membership::ClusterId cluster_id) {
   reader_.set_cluster(cluster_id);
   large_.set_cluster(cluster_id);
 }
@@ -75,11 +75,11 @@ void IncomingLink::closed(std::string_view reason) {
 }
 
 bool IncomingLink::handle_frames() {
-  Frame frame;
-  FrameStatus status = FrameStatus::kFrame;
-  while ((status = reader_.next(&frame)) == FrameStatus::kFrame) {
+  peer::Frame frame;
+  peer::FrameStatus status = peer::FrameStatus::kFrame;
+  while ((status = reader_.next(&frame)) == peer::FrameStatus::kFrame) {
     stalled_checks_ = 0;
-    if (frame.header.kind == FrameKind::kPart) {
+    if (frame.header.kind == peer::FrameKind::kPart) {
       if (!handle_part(frame.payload)) {
         return false;
       }
@@ -99,7 +99,7 @@ bool IncomingLink::handle_frames() {
       return false;
     }
   }
-  if (status == FrameStatus::kError) {
+  if (status == peer::FrameStatus::kError) {
     reject_for(reader_.error(), reader_.error_text());
     return false;
   }
@@ -111,21 +111,21 @@ bool IncomingLink::handle_part(std::string_view part) {
     reject("malformed content");
     return false;
   }
-  const FrameStatus status = large_.add(part);
-  if (status == FrameStatus::kError) {
-    reject_for(large_.error(), name_of(large_.error()));
+  const peer::FrameStatus status = large_.add(part);
+  if (status == peer::FrameStatus::kError) {
+    reject_for(large_.error(), peer::name_of(large_.error()));
     return false;
   }
   context_.events.note_frame_progress(large_.id());
-  if (status == FrameStatus::kNeedMore) {
+  if (status == peer::FrameStatus::kNeedMore) {
     offer_kept_parts();
     return true;
   }
   ++context_.metrics.frames_received;
   const boost::intrusive_ptr<ByteBlock> assembled = large_.take();
-  const Frame frame = frame_in(*assembled);
-  const bool is_good = frame.header.kind != FrameKind::kHello &&
-                       frame.header.kind != FrameKind::kPart &&
+  const peer::Frame frame = peer::frame_in(*assembled);
+  const bool is_good = frame.header.kind != peer::FrameKind::kHello &&
+                       frame.header.kind != peer::FrameKind::kPart &&
                        context_.events.large_frame_arrived(from_, frame, assembled);
   if (!is_good) {
     reject("malformed content");
@@ -141,17 +141,18 @@ void IncomingLink::offer_kept_parts() {
   if (offset) {
     context_.interrupted.erase(interrupted);
     std::string frame;
-    encode_resume_offset(FrameKind::kPartsKept, {context_.cluster_id, 0}, *offset, &frame);
+    peer::encode_resume_offset(peer::FrameKind::kPartsKept, {context_.cluster_id, 0}, *offset,
+                               &frame);
     ports_.send(from_.peer_address, frame);
   }
 }
 
-bool IncomingLink::handle_resume_offset(const Frame& frame) {
-  ResumeOffset offset;
-  if (!decode_resume_offset(frame.payload, &offset)) {
+bool IncomingLink::handle_resume_offset(const peer::Frame& frame) {
+  peer::ResumeOffset offset;
+  if (!peer::decode_resume_offset(frame.payload, &offset)) {
     return false;
   }
-  if (frame.header.kind == FrameKind::kPartsSkipped) {
+  if (frame.header.kind == peer::FrameKind::kPartsSkipped) {
     return large_.skip_to(offset);
   }
   if (OutgoingLink* back = ports_.find_link_to(from_.peer_address)) {
@@ -160,11 +161,11 @@ bool IncomingLink::handle_resume_offset(const Frame& frame) {
   return true;
 }
 
-void IncomingLink::reject_for(FrameError error, std::string_view why) {
-  if (error == FrameError::kBadTag) {
+void IncomingLink::reject_for(peer::FrameError error, std::string_view why) {
+  if (error == peer::FrameError::kBadTag) {
     ++context_.metrics.unproven_links;
   }
-  if (error == FrameError::kBadChecksum || error == FrameError::kBadHeader) {
+  if (error == peer::FrameError::kBadChecksum || error == peer::FrameError::kBadHeader) {
     ++context_.metrics.checksum_failures;
   }
   reject(why);
@@ -175,19 +176,20 @@ bool IncomingLink::send_challenge() {
     return true;
   }
   handshake_.emplace(context_.secret);
-  return send_handshake(FrameKind::kChallenge, handshake_->challenge());
+  return send_handshake(peer::FrameKind::kChallenge, handshake_->challenge());
 }
 
-bool IncomingLink::send_handshake(FrameKind kind, std::string_view payload) {
+bool IncomingLink::send_handshake(peer::FrameKind kind, std::string_view payload) {
   std::string frame;
-  encode_frame(kind, {}, payload, &frame);
+  peer::encode_frame(kind, {}, payload, &frame);
   return connection_->send(frame) == frame.size();
 }
 
-bool IncomingLink::authenticate(const Frame& frame) {
-  const auto welcome =
-      frame.header.kind == FrameKind::kAnswer ? handshake_->welcome(frame.payload) : std::nullopt;
-  if (!welcome || !send_handshake(FrameKind::kWelcome, *welcome)) {
+bool IncomingLink::authenticate(const peer::Frame& frame) {
+  const auto welcome = frame.header.kind == peer::FrameKind::kAnswer
+                           ? handshake_->welcome(frame.payload)
+                           : std::nullopt;
+  if (!welcome || !send_handshake(peer::FrameKind::kWelcome, *welcome)) {
     return false;
   }
   reader_.expect_tags(handshake_->frame_mac());
@@ -196,18 +198,19 @@ bool IncomingLink::authenticate(const Frame& frame) {
   return true;
 }
 
-bool IncomingLink::handle_frame(const Frame& frame) {
-  if (frame.header.kind == FrameKind::kPartsKept || frame.header.kind == FrameKind::kPartsSkipped) {
+bool IncomingLink::handle_frame(const peer::Frame& frame) {
+  if (frame.header.kind == peer::FrameKind::kPartsKept ||
+      frame.header.kind == peer::FrameKind::kPartsSkipped) {
     return is_identified_ && handle_resume_offset(frame);
   }
-  if (frame.header.kind != FrameKind::kHello) {
+  if (frame.header.kind != peer::FrameKind::kHello) {
     return is_identified_ && context_.events.frame_arrived(from_, frame);
   }
-  if (frame.payload.size() > kHelloBytesMax || !decode_hello(frame.payload, &from_)) {
+  if (frame.payload.size() > kHelloBytesMax || !peer::decode_hello(frame.payload, &from_)) {
     return false;
   }
   is_identified_ = true;
-  reader_.set_payload_max(kPartBytes);
+  reader_.set_payload_max(peer::kPartBytes);
   if (OutgoingLink* back = ports_.find_link_to(from_.peer_address)) {
     back->reconnect_now();
   }
@@ -221,10 +224,10 @@ void IncomingLink::reject(std::string_view why) {
 }
 
 void IncomingLink::close() {
-  if (PartialFrame parts = large_.interrupt(); parts.frame != nullptr) {
-    context_.interrupted[from_.peer_address] = {std::move(parts), Loop::mono_us()};
+  if (peer::PartialFrame parts = large_.interrupt(); parts.frame != nullptr) {
+    context_.interrupted[from_.peer_address] = {std::move(parts), io::Loop::mono_us()};
   }
   ports_.destroy(*this);
 }
 
-}  // namespace kindred
+}  // namespace kindred::peers

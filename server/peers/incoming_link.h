@@ -8,7 +8,7 @@
 #include "server/peers/link_context.h"
 #include "server/peers/outgoing_link.h"
 
-namespace kindred {
+namespace kindred::peers {
 
 class IncomingLink;
 
@@ -16,9 +16,9 @@ class IncomingLink;
 class IncomingLinkPorts {
  public:
   virtual ~IncomingLinkPorts() = default;
-  virtual void send(const Address& to, std::string_view frame) = 0;
+  virtual void send(const membership::Address& to, std::string_view frame) = 0;
   /// Returns the link in the opposite direction, or null if there is none.
-  virtual OutgoingLink* find_link_to(const Address& to) = 0;
+  virtual OutgoingLink* find_link_to(const membership::Address& to) = 0;
   /// Requests periodic calls of IncomingLink::has_stalled().
   virtual void watch_for_stalls() = 0;
   virtual void destroy(const IncomingLink& link) = 0;
@@ -26,7 +26,7 @@ class IncomingLinkPorts {
 
 /// A link opened by another node. It only receives frames, except during the cluster-secret
 /// handshake.
-class IncomingLink final : public TcpHandler {
+class IncomingLink final : public io::TcpHandler {
  public:
   IncomingLink(LinkContext& context, IncomingLinkPorts& ports)
       : context_(context),
@@ -38,7 +38,7 @@ class IncomingLink final : public TcpHandler {
   bool adopt(int socket);
   bool is_unidentified() const { return !is_identified_; }
   uint64_t accepted_us() const { return accepted_us_; }
-  void set_cluster(ClusterId cluster_id);
+  void set_cluster(membership::ClusterId cluster_id);
   std::span<char> read_buffer() override;
   void received(size_t bytes) override;
   /// Returns true if a partially received frame has stalled. It is called every
@@ -62,25 +62,26 @@ class IncomingLink final : public TcpHandler {
   bool handle_frames();
   bool handle_part(std::string_view part);
   void offer_kept_parts();
-  bool handle_resume_offset(const Frame& frame);
-  void reject_for(FrameError error, std::string_view why);
+  bool handle_resume_offset(const peer::Frame& frame);
+  void reject_for(peer::FrameError error, std::string_view why);
   bool send_challenge();
-  bool send_handshake(FrameKind kind, std::string_view payload);
+  bool send_handshake(peer::FrameKind kind, std::string_view payload);
   /// Verifies the peer's proof of the cluster secret and replies with this node's proof.
-  bool authenticate(const Frame& frame);
-  bool handle_frame(const Frame& frame);
+  bool authenticate(const peer::Frame& frame);
+  bool handle_frame(const peer::Frame& frame);
   void reject(std::string_view why);
   void close();
 
   LinkContext& context_;
   IncomingLinkPorts& ports_;
-  Timer resume_timer_;  // Resumes reading a large frame after other connections have been served.
-  std::unique_ptr<Connection> connection_;
-  FrameReader reader_;
-  PartReader large_;
-  LinkHello from_;
-  const uint64_t accepted_us_ = Loop::mono_us();
-  std::optional<LinkHandshake> handshake_;  // Present until the peer has authenticated.
+  io::Timer
+      resume_timer_;  // Resumes reading a large frame after other connections have been served.
+  std::unique_ptr<io::Connection> connection_;
+  peer::FrameReader reader_;
+  peer::PartReader large_;
+  peer::LinkHello from_;
+  const uint64_t accepted_us_ = io::Loop::mono_us();
+  std::optional<peer::LinkHandshake> handshake_;  // Present until the peer has authenticated.
   bool is_authenticated_ = false;
   bool is_identified_ = false;
   /// The number of has_stalled() checks since the link last made progress. Progress means
@@ -88,4 +89,4 @@ class IncomingLink final : public TcpHandler {
   uint64_t stalled_checks_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::peers

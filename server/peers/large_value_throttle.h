@@ -6,7 +6,7 @@
 #include <cstdint>
 #include <mutex>
 
-namespace kindred {
+namespace kindred::peers {
 
 /// A node-wide throttle for the network and disk traffic of very large values. They move at full
 /// speed while the node serves nothing else, and otherwise at `large-value-rate`, because they
@@ -109,4 +109,4 @@ class LargeValueThrottle {
   uint64_t suspended_until_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::peers

@@ -12,7 +12,7 @@
 #include "server/metrics/peer_link_metrics.h"
 #include "server/tls/tls_context.h"
 
-namespace kindred {
+namespace kindred::peers {
 
 /// Receives frames and events from the peer links. Callbacks must not destroy the links.
 class PeerLinkEvents {
@@ -20,8 +20,8 @@ class PeerLinkEvents {
   virtual ~PeerLinkEvents() = default;
   /// These two callbacks report that an outgoing link was established, or that it broke or failed
   /// to connect.
-  virtual void link_up(const Address& address) = 0;
-  virtual void link_down(const Address& address) = 0;
+  virtual void link_up(const membership::Address& address) = 0;
+  virtual void link_down(const membership::Address& address) = 0;
   /// Reports that the large frame of message `id` is making progress, so that its request does not
   /// time out. This is also called while the frame is queued behind another one that is being sent.
   virtual void note_frame_progress(MessageId /*id*/) {}
@@ -32,11 +32,12 @@ class PeerLinkEvents {
   virtual uint64_t large_pause_ms(size_t /*bytes*/) { return 0; }
   /// Delivers a verified frame other than kHello. The payload is valid only during the call. Return
   /// false if it is malformed, which closes the link.
-  [[nodiscard]] virtual bool frame_arrived(const LinkHello& from, const Frame& frame) = 0;
+  [[nodiscard]] virtual bool frame_arrived(const peer::LinkHello& from,
+                                           const peer::Frame& frame) = 0;
   /// Delivers a frame that was reassembled from parts. Keep a reference to `assembled` to use the
   /// payload after the call.
   [[nodiscard]] virtual bool large_frame_arrived(
-      const LinkHello& from, const Frame& frame,
+      const peer::LinkHello& from, const peer::Frame& frame,
       const boost::intrusive_ptr<ByteBlock>& /*assembled*/) {
     return frame_arrived(from, frame);
   }
@@ -64,39 +65,39 @@ struct LinkContext {
   /// The received parts of a peer's last interrupted large frame, kept so that the transfer can
   /// resume.
   struct InterruptedFrame {
-    PartialFrame parts;
+    peer::PartialFrame parts;
     uint64_t since_us = 0;
   };
 
   /// Logs a rejected link. Messages are rate-limited per host and reason, so that retries cannot
   /// flood the log.
-  void log_rejection(const SocketAddress& from, std::string_view why) {
+  void log_rejection(const io::SocketAddress& from, std::string_view why) {
     constexpr uint64_t kLogAgainUs = 600'000'000;
     constexpr size_t kLoggedMax = 1024;
-    const uint64_t now_us = Loop::mono_us();
+    const uint64_t now_us = io::Loop::mono_us();
     if (logged_us.size() >= kLoggedMax) {
       logged_us.clear();
     }
     uint64_t& last_us = logged_us[{from.host, std::string(why)}];
     if (last_us == 0 || now_us > last_us + kLogAgainUs) {
       last_us = now_us;
-      events.frame_rejected(to_text(from), why);
+      events.frame_rejected(io::to_text(from), why);
     }
   }
 
-  Loop& loop;
+  io::Loop& loop;
   const std::string local_host;
   const uint64_t stuck_us_max;
   PeerLinkEvents& events;
-  ClusterId cluster_id = 0;
+  membership::ClusterId cluster_id = 0;
   std::string secret{};
-  std::shared_ptr<const TlsContext> tls{};
+  std::shared_ptr<const tls::TlsContext> tls{};
   std::string hello_frame{};
-  std::map<Address, InterruptedFrame> interrupted{};
-  PeerLinkMetrics metrics{};
+  std::map<membership::Address, InterruptedFrame> interrupted{};
+  metrics::PeerLinkMetrics metrics{};
   /// The time at which each pair of host and rejection reason was last logged.
   std::map<std::pair<std::string, std::string>, uint64_t> logged_us{};
   uint64_t jitter = 0x9e3779b97f4a7c15;  // The state of the random generator for reconnect delays.
 };
 
-}  // namespace kindred
+}  // namespace kindred::peers

@@ -7,7 +7,7 @@
 #include "server/peers/large_value_throttle.h"
 #include "server/tls/tls_connection.h"
 
-namespace kindred {
+namespace kindred::peers {
 
 void OutgoingLink::send(std::string_view frame) {
   if (!admit(frame.size(), queue_.size() - queue_sent_, LinkContext::kQueuedBytesMax,
@@ -24,7 +24,7 @@ void OutgoingLink::send(std::string_view frame) {
   }
 }
 
-void OutgoingLink::send_large(LargeFrame frame) {
+void OutgoingLink::send_large(peer::LargeFrame frame) {
   if (admit(frame.size(), large_.waiting_bytes(), LinkContext::kLargeBytesMax,
             /*ignores_limit=*/false)) {
     large_.push(std::move(frame));
@@ -53,7 +53,7 @@ void OutgoingLink::connected() {
     return;
   }
   handshake_.emplace(context_.secret);
-  reader_.emplace(LinkHandshake::kPayloadBytesMax);
+  reader_.emplace(peer::LinkHandshake::kPayloadBytesMax);
   connect_timer_.start(kHandshakeMsMax);
 }
 
@@ -68,15 +68,15 @@ void OutgoingLink::received(size_t bytes) {
     return;
   }
   reader_->commit(bytes);
-  Frame frame;
-  FrameStatus status = FrameStatus::kFrame;
-  while ((status = reader_->next(&frame)) == FrameStatus::kFrame) {
+  peer::Frame frame;
+  peer::FrameStatus status = peer::FrameStatus::kFrame;
+  while ((status = reader_->next(&frame)) == peer::FrameStatus::kFrame) {
     if (!handle_handshake_frame(frame)) {
       fail_authentication("the peer has a different cluster-secret, or none");
       return;
     }
   }
-  if (status == FrameStatus::kError) {
+  if (status == peer::FrameStatus::kError) {
     fail_authentication(reader_->error_text());
   }
 }
@@ -92,7 +92,7 @@ void OutgoingLink::drained() {
         return;
       }
       queue_sent_ += taken;
-      progress_us_ = Loop::mono_us();
+      progress_us_ = io::Loop::mono_us();
     }
     clear_queue();
     if (large_.empty() || resume_timer_.active()) {
@@ -118,14 +118,15 @@ void OutgoingLink::closed(std::string_view reason) {
 
 bool OutgoingLink::is_essential(std::string_view frame) {
   constexpr size_t kEssentialBytesMax = 64 * 1024;
-  FrameHeader header;
+  peer::FrameHeader header;
   return frame.size() <= kEssentialBytesMax &&
-         read_frame_header(frame, kFramePayloadBytesMax, &header) == FrameError::kNone &&
-         header.kind != FrameKind::kData && header.kind != FrameKind::kPublication;
+         peer::read_frame_header(frame, peer::kFramePayloadBytesMax, &header) ==
+             peer::FrameError::kNone &&
+         header.kind != peer::FrameKind::kData && header.kind != peer::FrameKind::kPublication;
 }
 
 bool OutgoingLink::admit(size_t bytes, size_t waiting, size_t waiting_max, bool ignores_limit) {
-  used_us_ = Loop::mono_us();
+  used_us_ = io::Loop::mono_us();
   if (connection_ == nullptr) {
     ++context_.metrics.frames_dropped;
     return false;
@@ -146,23 +147,24 @@ bool OutgoingLink::admit(size_t bytes, size_t waiting, size_t waiting_max, bool 
 
 void OutgoingLink::dial() {
   std::string error;
-  const SocketAddress remote{address_.host, address_.port};
+  const io::SocketAddress remote{address_.host, address_.port};
   if (context_.tls != nullptr) {
-    connection_ = TlsConnection::dial(context_.loop, context_.local_host, remote, *this,
-                                      *context_.tls, &error);
+    connection_ = tls::TlsConnection::dial(context_.loop, context_.local_host, remote, *this,
+                                           *context_.tls, &error);
   } else {
-    connection_ = TcpConnection::dial(context_.loop, context_.local_host, remote, *this, &error);
+    connection_ =
+        io::TcpConnection::dial(context_.loop, context_.local_host, remote, *this, &error);
   }
   if (connection_ == nullptr) {
     redial_later();
   }
 }
 
-bool OutgoingLink::handle_handshake_frame(const Frame& frame) {
+bool OutgoingLink::handle_handshake_frame(const peer::Frame& frame) {
   if (up_) {
     return false;
   }
-  if (frame.header.kind == FrameKind::kWelcome) {
+  if (frame.header.kind == peer::FrameKind::kWelcome) {
     if (!handshake_->accepts(frame.payload)) {
       return false;
     }
@@ -170,13 +172,14 @@ bool OutgoingLink::handle_handshake_frame(const Frame& frame) {
     begin();
     return true;
   }
-  const auto answer =
-      frame.header.kind == FrameKind::kChallenge ? handshake_->answer(frame.payload) : std::nullopt;
+  const auto answer = frame.header.kind == peer::FrameKind::kChallenge
+                          ? handshake_->answer(frame.payload)
+                          : std::nullopt;
   if (!answer) {
     return false;
   }
   std::string reply;
-  encode_frame(FrameKind::kAnswer, {}, *answer, &reply);
+  peer::encode_frame(peer::FrameKind::kAnswer, {}, *answer, &reply);
   return connection_->send(reply) == reply.size();
 }
 
@@ -187,9 +190,9 @@ void OutgoingLink::begin() {
   std::string gathered = context_.hello_frame + queue_;
   queue_.clear();
   for (std::string_view rest = gathered; !rest.empty();) {
-    FrameHeader header;
-    static_cast<void>(read_frame_header(rest, kFramePayloadBytesMax, &header));
-    const size_t size = kFrameHeaderBytes + header.payload_bytes;
+    peer::FrameHeader header;
+    static_cast<void>(peer::read_frame_header(rest, peer::kFramePayloadBytesMax, &header));
+    const size_t size = peer::kFrameHeaderBytes + header.payload_bytes;
     append(rest.substr(0, size));
     rest.remove_prefix(std::min(size, rest.size()));
   }
@@ -201,20 +204,20 @@ void OutgoingLink::begin() {
 
 void OutgoingLink::append_part() {
   bool may_pause = true;
-  for (const LargeFrame& frame : large_.frames()) {
+  for (const peer::LargeFrame& frame : large_.frames()) {
     context_.events.note_frame_progress(frame.id);
     context_.events.note_key_progress(frame.key_hash);
     if (frame.size() >= LargeValueThrottle::kValueBytesMin) {
-      context_.events.note_key_progress(kVeryLargeProgressId);
+      context_.events.note_key_progress(atomic::kVeryLargeProgressId);
     }
     may_pause = may_pause && frame.size() >= LargeValueThrottle::kValueBytesMin &&
-                TableId::kind_of(frame.id) != IdKind::kLog;
+                core::TableId::kind_of(frame.id) != core::IdKind::kLog;
   }
-  size_t bytes = kPartBytes / LargeValueThrottle::kChecksumCostDivisor;
+  size_t bytes = peer::kPartBytes / LargeValueThrottle::kChecksumCostDivisor;
   if (large_.is_ready()) {
     std::string part;
-    large_.next_part(&part,
-                     may_pause && is_throttled_ ? LargeValueThrottle::kChunkBytes : kPartBytes);
+    large_.next_part(
+        &part, may_pause && is_throttled_ ? LargeValueThrottle::kChunkBytes : peer::kPartBytes);
     append(part);
     bytes = part.size();
   }
@@ -228,7 +231,7 @@ void OutgoingLink::append_part() {
 void OutgoingLink::append(std::string_view frame) {
   queue_.append(frame);
   if (mac_) {
-    const FrameMac::Tag tag = mac_->next_tag(frame);
+    const peer::FrameMac::Tag tag = mac_->next_tag(frame);
     queue_.append(tag.data(), tag.size());
   }
 }
@@ -248,7 +251,7 @@ void OutgoingLink::fail_authentication(std::string_view why) {
 }
 
 void OutgoingLink::fail() {
-  const uint64_t now_us = Loop::mono_us();
+  const uint64_t now_us = io::Loop::mono_us();
   const bool is_reconnecting = up_ && now_us > reconnected_us_ + kReconnectAgainUs;
   connection_.reset();
   connect_timer_.stop();
@@ -284,4 +287,4 @@ void OutgoingLink::clear_queue() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::peers

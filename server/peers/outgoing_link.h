@@ -10,12 +10,12 @@
 #include "server/peers/link_context.h"
 #include "server/peers/part_queue.h"
 
-namespace kindred {
+namespace kindred::peers {
 
 /// A link opened by this node. It only sends frames, except during the cluster-secret handshake.
-class OutgoingLink final : public TcpHandler {
+class OutgoingLink final : public io::TcpHandler {
  public:
-  OutgoingLink(LinkContext& context, Address address)
+  OutgoingLink(LinkContext& context, membership::Address address)
       : context_(context),
         address_(std::move(address)),
         redial_(context_.loop, [this] { dial(); }),
@@ -24,9 +24,9 @@ class OutgoingLink final : public TcpHandler {
     dial();
   }
   void send(std::string_view frame);
-  void send_large(LargeFrame frame);
+  void send_large(peer::LargeFrame frame);
   void drop_large();
-  void skip_to(const ResumeOffset& offset) { large_.skip_to(offset); }
+  void skip_to(const peer::ResumeOffset& offset) { large_.skip_to(offset); }
   /// Reconnects without waiting for the backoff, because the peer is known to be up.
   void reconnect_now();
   bool is_unused(uint64_t now_us) const { return now_us > used_us_ + kUnusedUsMax; }
@@ -56,7 +56,7 @@ class OutgoingLink final : public TcpHandler {
   bool admit(size_t bytes, size_t waiting, size_t waiting_max, bool ignores_limit);
   void dial();
   /// Processes one handshake frame. Returns false if the peer fails authentication.
-  bool handle_handshake_frame(const Frame& frame);
+  bool handle_handshake_frame(const peer::Frame& frame);
   /// Marks the link as up, then sends the hello frame followed by the queued frames.
   void begin();
   /// Queues the next part of a large frame, and pauses afterwards if the frame is throttled. A
@@ -76,16 +76,16 @@ class OutgoingLink final : public TcpHandler {
   void clear_queue();
 
   LinkContext& context_;
-  const Address address_;
-  Timer redial_;
-  Timer resume_timer_;  // Resumes sending a large frame after a pause.
-  std::unique_ptr<Connection> connection_;
+  const membership::Address address_;
+  io::Timer redial_;
+  io::Timer resume_timer_;  // Resumes sending a large frame after a pause.
+  std::unique_ptr<io::Connection> connection_;
   bool up_ = false;
   /// True while reconnecting without having reported the link as down.
   bool is_reconnecting_ = false;
   uint64_t reconnected_us_ = 0;  // The time of the last immediate reconnect.
   uint64_t pause_ms_ = kFirstPauseMs;
-  uint64_t used_us_ = Loop::mono_us();
+  uint64_t used_us_ = io::Loop::mono_us();
   std::string queue_;
   size_t queue_sent_ = 0;
   PartQueue large_;  // Large frames, which are sent only while `queue_` is empty.
@@ -94,12 +94,12 @@ class OutgoingLink final : public TcpHandler {
   uint64_t progress_us_ = 0;  // The last time at which bytes were sent or the queues were empty.
   char unexpected_[16];
   // The members below hold the state of the cluster-secret handshake.
-  Timer connect_timer_;  // Limits the duration of the handshake or of an immediate reconnect.
-  std::optional<LinkHandshake> handshake_;
-  std::optional<FrameReader> reader_;
+  io::Timer connect_timer_;  // Limits the duration of the handshake or of an immediate reconnect.
+  std::optional<peer::LinkHandshake> handshake_;
+  std::optional<peer::FrameReader> reader_;
   /// Computes the authentication tags of outgoing frames. It is present once the peer has
   /// authenticated.
-  std::optional<FrameMac> mac_;
+  std::optional<peer::FrameMac> mac_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::peers

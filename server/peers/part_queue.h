@@ -8,14 +8,14 @@
 #include "protocol/peer/framing/large_frame.h"
 #include "protocol/record/hash_stream.h"
 
-namespace kindred {
+namespace kindred::peers {
 
 /// The queue of large frames for one peer. Each is split into parts that are frames themselves, so
 /// the sender can interleave small frames between them. Large frames are sent one after another.
 /// This class is not thread-safe.
 class PartQueue {
  public:
-  void push(LargeFrame frame);
+  void push(peer::LargeFrame frame);
   bool empty() const { return frames_.empty(); }
   /// Returns the number of queued bytes that next_part() has not yet produced.
   size_t waiting_bytes() const { return waiting_bytes_; }
@@ -26,25 +26,25 @@ class PartQueue {
   /// Encodes the next part of the first frame into `*part`, with up to `bytes_max` bytes of
   /// payload. Requires is_ready(). The first two parts ignore `bytes_max`: they must be the same in
   /// every transmission, so that the receiver can recognise a frame that is being sent again.
-  void next_part(std::string* part, size_t bytes_max = kPartBytes);
+  void next_part(std::string* part, size_t bytes_max = peer::kPartBytes);
 
   /// Skips ahead to the offset `offset` in the first frame, because the peer kept the preceding
   /// bytes from an interrupted transfer. The next part tells the peer about the skip. Does nothing
   /// if `offset` refers to another frame, or if those bytes have already been sent again.
-  void skip_to(const ResumeOffset& offset);
+  void skip_to(const peer::ResumeOffset& offset);
 
   /// Restarts the first frame after a connection loss. A frame that is interrupted twice is
   /// dropped.
   void restart_front();
   void clear();
 
-  const std::deque<LargeFrame>& frames() const { return frames_; }
+  const std::deque<peer::LargeFrame>& frames() const { return frames_; }
 
  private:
   void pop_front();
 
-  std::deque<LargeFrame> frames_;
-  std::unique_ptr<HashStream> front_hash_;
+  std::deque<peer::LargeFrame> frames_;
+  std::unique_ptr<record::HashStream> front_hash_;
   size_t front_summed_to_ = 0;
   size_t front_sent_bytes_ = 0;
   /// The number of bytes of the first frame that the peer already has.
@@ -53,4 +53,4 @@ class PartQueue {
   size_t waiting_bytes_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::peers

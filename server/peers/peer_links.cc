@@ -1,14 +1,14 @@
 #include "server/peers/peer_links.h"
 
-namespace kindred {
+namespace kindred::peers {
 
-PeerLinks::PeerLinks(Loop& loop, std::string local_host, PeerLinkEvents& events,
+PeerLinks::PeerLinks(io::Loop& loop, std::string local_host, PeerLinkEvents& events,
                      uint64_t stuck_us_max)
     : context_{loop, std::move(local_host), stuck_us_max, events},
       stall_check_(loop, [this] { drop_stalled(); }) {}
 
-void PeerLinks::set_hello(const LinkHello& hello) {
-  encode_frame(FrameKind::kHello, {}, encode_hello(hello), &context_.hello_frame);
+void PeerLinks::set_hello(const peer::LinkHello& hello) {
+  peer::encode_frame(peer::FrameKind::kHello, {}, peer::encode_hello(hello), &context_.hello_frame);
   for (const auto& [address, link] : outgoing_) {
     if (link->up()) {
       link->send(context_.hello_frame);
@@ -16,19 +16,19 @@ void PeerLinks::set_hello(const LinkHello& hello) {
   }
 }
 
-void PeerLinks::set_cluster(ClusterId cluster_id) {
+void PeerLinks::set_cluster(membership::ClusterId cluster_id) {
   context_.cluster_id = cluster_id;
   for (const auto& link : incoming_) {
     link->set_cluster(cluster_id);
   }
 }
 
-OutgoingLink* PeerLinks::find_link_to(const Address& to) {
+OutgoingLink* PeerLinks::find_link_to(const membership::Address& to) {
   const auto found = outgoing_.find(to);
   return found != outgoing_.end() ? found->second.get() : nullptr;
 }
 
-OutgoingLink& PeerLinks::link_to(const Address& to) {
+OutgoingLink& PeerLinks::link_to(const membership::Address& to) {
   auto found = outgoing_.find(to);
   if (found == outgoing_.end()) {
     found = outgoing_.emplace(to, std::make_unique<OutgoingLink>(context_, to)).first;
@@ -36,25 +36,25 @@ OutgoingLink& PeerLinks::link_to(const Address& to) {
   return *found->second;
 }
 
-void PeerLinks::send(const Address& to, std::string_view frame) {
-  if (frame.size() <= kPartBytes) {
+void PeerLinks::send(const membership::Address& to, std::string_view frame) {
+  if (frame.size() <= peer::kPartBytes) {
     return link_to(to).send(frame);
   }
-  send_large(to, large_frame_of(Value::kept(frame)));
+  send_large(to, peer::large_frame_of(Value::kept(frame)));
 }
 
-void PeerLinks::send_large(const Address& to, LargeFrame frame) {
+void PeerLinks::send_large(const membership::Address& to, peer::LargeFrame frame) {
   link_to(to).send_large(std::move(frame));
 }
 
-void PeerLinks::drop_large(const Address& to) {
+void PeerLinks::drop_large(const membership::Address& to) {
   if (OutgoingLink* link = find_link_to(to)) {
     link->drop_large();
   }
 }
 
 void PeerLinks::serve(int socket) {
-  drop_unidentified(Loop::mono_us());
+  drop_unidentified(io::Loop::mono_us());
   auto link = std::make_unique<IncomingLink>(context_, static_cast<IncomingLinkPorts&>(*this));
   if (link->adopt(socket)) {
     incoming_.push_back(std::move(link));
@@ -62,7 +62,7 @@ void PeerLinks::serve(int socket) {
 }
 
 void PeerLinks::forget_unused() {
-  const uint64_t now_us = Loop::mono_us();
+  const uint64_t now_us = io::Loop::mono_us();
   std::erase_if(outgoing_, [now_us](const auto& link) { return link.second->is_unused(now_us); });
   std::erase_if(context_.interrupted,
                 [now_us](const auto& one) { return now_us > one.second.since_us + kKeptUsMax; });
@@ -110,4 +110,4 @@ void PeerLinks::destroy(const IncomingLink& link) {
   incoming_.remove_if([&link](const auto& each) { return each.get() == &link; });
 }
 
-}  // namespace kindred
+}  // namespace kindred::peers

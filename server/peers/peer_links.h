@@ -11,7 +11,7 @@
 #include "server/peers/link_context.h"
 #include "server/peers/outgoing_link.h"
 
-namespace kindred {
+namespace kindred::peers {
 
 /// The node's connections to other nodes. Links are one-way: a node sends over the link that it
 /// opens to each peer, and receives over the links that peers open. Broken links reconnect with
@@ -19,7 +19,7 @@ namespace kindred {
 class PeerLinks final : private IncomingLinkPorts {
  public:
   /// Outgoing connections originate from `local_host`. `events` must outlive this object.
-  PeerLinks(Loop& loop, std::string local_host, PeerLinkEvents& events,
+  PeerLinks(io::Loop& loop, std::string local_host, PeerLinkEvents& events,
             uint64_t stuck_us_max = LinkContext::kStuckUsMax);
   PeerLinks(const PeerLinks&) = delete;
   PeerLinks& operator=(const PeerLinks&) = delete;
@@ -28,46 +28,46 @@ class PeerLinks final : private IncomingLinkPorts {
   /// frame. Call this before any link is opened. An empty secret disables authentication.
   void set_secret(std::string secret) { context_.secret = std::move(secret); }
   /// Enables mutual TLS for new links, or disables it if `tls` is null.
-  void set_tls(std::shared_ptr<const TlsContext> tls) { context_.tls = std::move(tls); }
+  void set_tls(std::shared_ptr<const tls::TlsContext> tls) { context_.tls = std::move(tls); }
   /// Sets the hello message that starts every link, and sends it on the established links.
-  void set_hello(const LinkHello& hello);
+  void set_hello(const peer::LinkHello& hello);
   /// Rejects data frames from any other cluster from now on.
-  void set_cluster(ClusterId cluster_id);
+  void set_cluster(membership::ClusterId cluster_id);
   /// Sends a complete frame, including its header and checksum, connecting first if there is no
   /// link yet. Delivery is not guaranteed. In particular, frames are dropped while a link is
   /// waiting to reconnect.
-  void send(const Address& to, std::string_view frame) override;
+  void send(const membership::Address& to, std::string_view frame) override;
   /// Sends a frame larger than kPartBytes without copying it.
-  void send_large(const Address& to, LargeFrame frame);
+  void send_large(const membership::Address& to, peer::LargeFrame frame);
   /// Drops the large frames queued for a node that is considered down. The node receives the
   /// dropped writes later through hinted handoff.
-  void drop_large(const Address& to);
+  void drop_large(const membership::Address& to);
   /// Takes ownership of a socket accepted on the peer port.
   void serve(int socket);
   /// Closes idle outgoing links and incoming links that never identified themselves. Call this
   /// periodically.
   void forget_unused();
 
-  const PeerLinkMetrics& metrics() const { return context_.metrics; }
+  const metrics::PeerLinkMetrics& metrics() const { return context_.metrics; }
 
  private:
   static constexpr uint64_t kGreetingUsMax = 5'000'000;
   /// The maximum number of incoming links that have not identified themselves yet.
   static constexpr size_t kUnidentifiedMax = 256;
 
-  OutgoingLink& link_to(const Address& to);
+  OutgoingLink& link_to(const membership::Address& to);
   void drop_unidentified(uint64_t now_us);
   void drop_stalled();
 
-  OutgoingLink* find_link_to(const Address& to) override;
+  OutgoingLink* find_link_to(const membership::Address& to) override;
   void watch_for_stalls() override;
   void destroy(const IncomingLink& link) override;
 
   LinkContext context_;
-  std::map<Address, std::unique_ptr<OutgoingLink>> outgoing_;
+  std::map<membership::Address, std::unique_ptr<OutgoingLink>> outgoing_;
   std::list<std::unique_ptr<IncomingLink>> incoming_;
   static constexpr uint64_t kKeptUsMax = 60'000'000;
-  Timer stall_check_;  // Active while any link has a partially received frame.
+  io::Timer stall_check_;  // Active while any link has a partially received frame.
 };
 
-}  // namespace kindred
+}  // namespace kindred::peers

@@ -6,7 +6,7 @@
 
 #include "replication/ports/large_ports.h"
 
-namespace kindred {
+namespace kindred::peers {
 
 /// Records when each large transfer last made progress, so that requests waiting for it do not time
 /// out. Messages are identified by their ID, and records by the hash of their key. This class is
@@ -63,4 +63,4 @@ class TransferProgress {
   uint64_t swept_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::peers

@@ -6,22 +6,23 @@
 #include "protocol/resp/ascii.h"
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
-std::shared_ptr<const LibraryTable> SharedCatalog::table() {
+std::shared_ptr<const catalog::LibraryTable> SharedCatalog::table() {
   const std::scoped_lock lock(mutex_);
   return catalog_.table();
 }
 
-std::shared_ptr<const Script> SharedCatalog::look_up(std::string_view sha, bool is_use) {
+std::shared_ptr<const catalog::Script> SharedCatalog::look_up(std::string_view sha, bool is_use) {
   constexpr size_t kShaDigits = 40;
   if (sha.size() != kShaDigits) {
     return nullptr;
   }
   std::array<char, kShaDigits> digits{};
-  std::ranges::transform(sha, digits.begin(), ascii_lower);
+  std::ranges::transform(sha, digits.begin(), resp::ascii_lower);
   const std::string_view lowercase(digits.data(), digits.size());
-  if (const CatalogEntry* entry = catalog_.find(CatalogKind::kScripts, lowercase)) {
+  if (const catalog::CatalogEntry* entry =
+          catalog_.find(catalog::CatalogKind::kScripts, lowercase)) {
     return entry->source;
   }
   const auto found = cached_by_sha_.find(lowercase);
@@ -34,7 +35,7 @@ std::shared_ptr<const Script> SharedCatalog::look_up(std::string_view sha, bool 
   return *found->second;
 }
 
-std::shared_ptr<const Script> SharedCatalog::find_script(std::string_view sha) {
+std::shared_ptr<const catalog::Script> SharedCatalog::find_script(std::string_view sha) {
   const std::scoped_lock lock(mutex_);
   return look_up(sha, /*is_use=*/true);
 }
@@ -46,43 +47,43 @@ bool SharedCatalog::has_script(std::string_view sha) {
 
 bool SharedCatalog::is_loaded(std::string_view sha) {
   const std::scoped_lock lock(mutex_);
-  return catalog_.find(CatalogKind::kScripts, sha) != nullptr;
+  return catalog_.find(catalog::CatalogKind::kScripts, sha) != nullptr;
 }
 
-bool SharedCatalog::cache_script(const std::shared_ptr<const Script>& script) {
+bool SharedCatalog::cache_script(const std::shared_ptr<const catalog::Script>& script) {
   const std::scoped_lock lock(mutex_);
   if (look_up(script->sha, /*is_use=*/false) != nullptr) {
     return true;
   }
-  if (catalog_bytes(*script) > catalog_.free_bytes(CatalogKind::kScripts)) {
+  if (catalog::catalog_bytes(*script) > catalog_.free_bytes(catalog::CatalogKind::kScripts)) {
     return false;
   }
   cached_.push_front(script);
   cached_by_sha_.emplace(script->sha, cached_.begin());
-  cached_bytes_ += catalog_bytes(*script);
+  cached_bytes_ += catalog::catalog_bytes(*script);
   evict_to_fit();
   return true;
 }
 
-std::optional<CatalogUpdate> SharedCatalog::load_script(const std::shared_ptr<const Script>& script,
-                                                        uint64_t now_ms) {
+std::optional<catalog::CatalogUpdate> SharedCatalog::load_script(
+    const std::shared_ptr<const catalog::Script>& script, uint64_t now_ms) {
   const std::scoped_lock lock(mutex_);
-  std::optional<CatalogUpdate> update = catalog_.load_script(script, now_ms);
+  std::optional<catalog::CatalogUpdate> update = catalog_.load_script(script, now_ms);
   evict(script->sha);
   evict_to_fit();
   return update;
 }
 
-CatalogUpdate SharedCatalog::flush_scripts(uint64_t now_ms) {
+catalog::CatalogUpdate SharedCatalog::flush_scripts(uint64_t now_ms) {
   const std::scoped_lock lock(mutex_);
   clear_cache();
   return catalog_.flush_scripts(now_ms);
 }
 
-Catalog::Merged SharedCatalog::merge(const CatalogUpdate& update) {
+catalog::Catalog::Merged SharedCatalog::merge(const catalog::CatalogUpdate& update) {
   const std::scoped_lock lock(mutex_);
-  Catalog::Merged merged = catalog_.merge(update);
-  if (update.kind != CatalogKind::kScripts) {
+  catalog::Catalog::Merged merged = catalog_.merge(update);
+  if (update.kind != catalog::CatalogKind::kScripts) {
     return merged;
   }
   if (merged.has_flushed) {
@@ -104,14 +105,14 @@ size_t SharedCatalog::script_count() {
 
 void SharedCatalog::evict(std::string_view sha) {
   if (const auto removed = cached_by_sha_.extract(sha)) {
-    cached_bytes_ -= catalog_bytes(**removed.mapped());
+    cached_bytes_ -= catalog::catalog_bytes(**removed.mapped());
     cached_.erase(removed.mapped());
   }
 }
 
 void SharedCatalog::evict_to_fit() {
-  while (loaded().bytes + cached_bytes_ > Catalog::kBytesMax ||
-         loaded().contents.entries.size() + cached_.size() > Catalog::kEntriesMax) {
+  while (loaded().bytes + cached_bytes_ > catalog::Catalog::kBytesMax ||
+         loaded().contents.entries.size() + cached_.size() > catalog::Catalog::kEntriesMax) {
     KINDRED_ASSERT(!cached_.empty(), "The loaded scripts alone never exceed the limits.");
     evict(cached_.back()->sha);
   }
@@ -123,4 +124,4 @@ void SharedCatalog::clear_cache() {
   cached_bytes_ = 0;
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -10,7 +10,7 @@
 #include "protocol/scripts/library.h"
 #include "replication/catalog/catalog.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 /// Shares a node's Catalog between threads, and adds the node's cache of scripts from EVAL. Cached
 /// scripts are not replicated. They use the space that the loaded scripts leave, and are evicted in
@@ -23,41 +23,43 @@ class SharedCatalog {
     const std::scoped_lock lock(mutex_);
     return action(catalog_);
   }
-  std::shared_ptr<const LibraryTable> table();
+  std::shared_ptr<const catalog::LibraryTable> table();
 
   /// Looks up a loaded or cached script by its SHA-1, ignoring case. Returns null if it is unknown.
-  [[nodiscard]] std::shared_ptr<const Script> find_script(std::string_view sha);
+  [[nodiscard]] std::shared_ptr<const catalog::Script> find_script(std::string_view sha);
   /// Like find_script(), but does not count as a use of the script.
   [[nodiscard]] bool has_script(std::string_view sha);
   /// Returns whether SCRIPT LOAD, on any node, has added the script with this lowercase SHA-1.
   [[nodiscard]] bool is_loaded(std::string_view sha);
   /// Caches a script for EVAL. Returns false if the loaded scripts leave no space for it.
-  [[nodiscard]] bool cache_script(const std::shared_ptr<const Script>& script);
+  [[nodiscard]] bool cache_script(const std::shared_ptr<const catalog::Script>& script);
 
   /// These call the Catalog methods of the same names.
-  std::optional<CatalogUpdate> load_script(const std::shared_ptr<const Script>& script,
-                                           uint64_t now_ms);
-  CatalogUpdate flush_scripts(uint64_t now_ms);
-  Catalog::Merged merge(const CatalogUpdate& update);
+  std::optional<catalog::CatalogUpdate> load_script(
+      const std::shared_ptr<const catalog::Script>& script, uint64_t now_ms);
+  catalog::CatalogUpdate flush_scripts(uint64_t now_ms);
+  catalog::Catalog::Merged merge(const catalog::CatalogUpdate& update);
 
   /// Returns the number of loaded and cached scripts together.
   size_t script_count();
 
  private:
-  using Scripts = std::list<std::shared_ptr<const Script>>;
+  using Scripts = std::list<std::shared_ptr<const catalog::Script>>;
 
-  const Catalog::Section& loaded() const { return catalog_.section(CatalogKind::kScripts); }
-  std::shared_ptr<const Script> look_up(std::string_view sha, bool is_use);
+  const catalog::Catalog::Section& loaded() const {
+    return catalog_.section(catalog::CatalogKind::kScripts);
+  }
+  std::shared_ptr<const catalog::Script> look_up(std::string_view sha, bool is_use);
   void evict(std::string_view sha);
   void evict_to_fit();
   void clear_cache();
 
   std::mutex mutex_;
-  Catalog catalog_;
+  catalog::Catalog catalog_;
   Scripts cached_;  // The most recently used script comes first.
   /// The index of `cached_`. Its keys point into the scripts' own SHA-1 strings.
   std::unordered_map<std::string_view, Scripts::iterator> cached_by_sha_;
   size_t cached_bytes_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::scripting

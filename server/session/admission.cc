@@ -6,82 +6,83 @@
 #include "server/session/diagnostics/client_list.h"
 #include "server/session/hub.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
 /// Returns whether a subscribed RESP2 connection may run the command. Other replies could not be
 /// distinguished from pub/sub messages.
-bool is_allowed_while_subscribed(CommandId id) {
+bool is_allowed_while_subscribed(commands::CommandId id) {
   switch (id) {
-    case CommandId::kSubscribe:
-    case CommandId::kPsubscribe:
-    case CommandId::kSsubscribe:
-    case CommandId::kUnsubscribe:
-    case CommandId::kPunsubscribe:
-    case CommandId::kSunsubscribe:
-    case CommandId::kPing:
-    case CommandId::kQuit:
-    case CommandId::kReset:
+    case commands::CommandId::kSubscribe:
+    case commands::CommandId::kPsubscribe:
+    case commands::CommandId::kSsubscribe:
+    case commands::CommandId::kUnsubscribe:
+    case commands::CommandId::kPunsubscribe:
+    case commands::CommandId::kSunsubscribe:
+    case commands::CommandId::kPing:
+    case commands::CommandId::kQuit:
+    case commands::CommandId::kReset:
       return true;
     default:
       return false;
   }
 }
 
-std::string denied_text(Denial denial, const CommandSpec& spec) {
+std::string denied_text(access::Denial denial, const commands::CommandSpec& spec) {
   switch (denial) {
-    case Denial::kNone:
+    case access::Denial::kNone:
       return "";
-    case Denial::kCommand:
+    case access::Denial::kCommand:
       return "NOPERM this user has no permissions to run the '" + std::string(spec.name) +
              "' command";
-    case Denial::kKey:
+    case access::Denial::kKey:
       return "NOPERM this user has no permissions to access one of the keys used as arguments";
-    case Denial::kChannel:
+    case access::Denial::kChannel:
       return "NOPERM this user has no permissions to access one of the channels used as arguments";
   }
   return "";
 }
 
-std::string_view denied_at_exec(Denial denial) {
+std::string_view denied_at_exec(access::Denial denial) {
   switch (denial) {
-    case Denial::kNone:
+    case access::Denial::kNone:
       return "";
-    case Denial::kCommand:
+    case access::Denial::kCommand:
       return "no permission to execute the command or subcommand";
-    case Denial::kKey:
+    case access::Denial::kKey:
       return "no permission to touch the specified keys";
-    case Denial::kChannel:
+    case access::Denial::kChannel:
       return "no permission to access one of the channels used as arguments to the command";
   }
   return "";
 }
 
-bool is_acl_change(const CommandSpec* spec) {
-  return spec != nullptr && (spec->id == CommandId::kAclDeluser ||
-                             spec->id == CommandId::kAclLoad || spec->id == CommandId::kAclSetuser);
+bool is_acl_change(const commands::CommandSpec* spec) {
+  return spec != nullptr && (spec->id == commands::CommandId::kAclDeluser ||
+                             spec->id == commands::CommandId::kAclLoad ||
+                             spec->id == commands::CommandId::kAclSetuser);
 }
 
 /// Charges the request to the user's rate limits. Returns an error reply if one is exceeded, and
 /// otherwise an empty string. Commands that end a session or transaction are always accepted.
-std::string charge_rate_limits(Session& session, const CommandSpec& spec,
+std::string charge_rate_limits(Session& session, const commands::CommandSpec& spec,
                                std::span<const std::string_view> args) {
-  if (spec.has(CommandFlag::kNoAuth) || spec.id == CommandId::kExec ||
-      spec.id == CommandId::kDiscard) {
+  if (spec.has(commands::CommandFlag::kNoAuth) || spec.id == commands::CommandId::kExec ||
+      spec.id == commands::CommandId::kDiscard) {
     return {};
   }
   size_t bytes = 0;
   for (const std::string_view arg : args) {
     bytes += arg.size();
   }
-  const RateLimits& limits = session.user().limits();
-  const RateMeter::Over over =
+  const access::RateLimits& limits = session.user().limits();
+  const access::RateMeter::Over over =
       session.user().meter().take(limits, bytes, session.hub().service().mono_us());
-  if (over == RateMeter::Over::kNothing) {
+  if (over == access::RateMeter::Over::kNothing) {
     return {};
   }
-  const bool of_requests = over == RateMeter::Over::kRequests;
+  const bool of_requests = over == access::RateMeter::Over::kRequests;
   return "TRYAGAIN user '" + session.user().name() + "' is over its limit of " +
          std::to_string(of_requests ? limits.requests : limits.bytes) +
          (of_requests ? " requests" : " bytes") + " a second at this node; nothing was done";
@@ -99,7 +100,7 @@ void add_to_acl_log(Session& session, std::string_view reason, std::string_view 
                     std::string_view user, bool is_from_script) {
   const bool is_in_multi = session.transaction().queueing() || session.transaction().running();
   const uint64_t now_ms = session.hub().gateway().now_ms();
-  AccessLog::Entry entry;
+  access::AccessLog::Entry entry;
   entry.reason = reason;
   entry.context = is_from_script ? "lua" : is_in_multi ? "multi" : "toplevel";
   entry.object = object;
@@ -110,26 +111,26 @@ void add_to_acl_log(Session& session, std::string_view reason, std::string_view 
 
 }  // namespace
 
-std::string admit_request(Session& session, const CommandSpec* spec,
+std::string admit_request(Session& session, const commands::CommandSpec* spec,
                           std::span<const std::string_view> args) {
   if (spec == nullptr) {
-    return unknown_command_error(args);
+    return commands::unknown_command_error(args);
   }
   if (spec->is_container() && args.size() > 1) {
-    return unknown_subcommand_error(*spec, args[1]);
+    return commands::unknown_subcommand_error(*spec, args[1]);
   }
   if (!spec->accepts_arg_count(args.size())) {
-    return arity_error(*spec);
+    return commands::arity_error(*spec);
   }
-  if (session.login_needed() && !spec->has(CommandFlag::kNoAuth)) {
-    return std::string(error_text::kNoAuth);
+  if (session.login_needed() && !spec->has(commands::CommandFlag::kNoAuth)) {
+    return std::string(commands::error_text::kNoAuth);
   }
-  if (session.transaction().queueing() && spec->has(CommandFlag::kNoMulti)) {
-    return std::string(error_text::kNotInMulti);
+  if (session.transaction().queueing() && spec->has(commands::CommandFlag::kNoMulti)) {
+    return std::string(commands::error_text::kNotInMulti);
   }
   if (!session.auth().may_do_everything()) {
-    if (const Refusal refusal = session.user().check(*spec, args);
-        refusal.denial != Denial::kNone) {
+    if (const access::Refusal refusal = session.user().check(*spec, args);
+        refusal.denial != access::Denial::kNone) {
       log_denial(session, refusal, *spec, args);
       return denied_text(refusal.denial, *spec);
     }
@@ -139,7 +140,8 @@ std::string admit_request(Session& session, const CommandSpec* spec,
       return error;
     }
   }
-  if (session.subscriber().has_subscriptions() && session.resp_version() == RespVersion::kResp2 &&
+  if (session.subscriber().has_subscriptions() &&
+      session.resp_version() == resp::RespVersion::kResp2 &&
       !is_allowed_while_subscribed(spec->id)) {
     return "ERR Can't execute '" + std::string(spec->name) +
            "': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT / RESET are allowed "
@@ -148,24 +150,25 @@ std::string admit_request(Session& session, const CommandSpec* spec,
   if (!session.hub().gateway().ready() && spec->needs_cluster) {
     return "LOADING Kindred is forming or joining a cluster";
   }
-  if (session.hub().is_stopping() && (spec->needs_cluster || spec->id == CommandId::kExec)) {
-    return std::string(error_text::kStopping);
+  if (session.hub().is_stopping() &&
+      (spec->needs_cluster || spec->id == commands::CommandId::kExec)) {
+    return std::string(commands::error_text::kStopping);
   }
   return {};
 }
 
-std::string revoked_permission_error(Denial denial) {
+std::string revoked_permission_error(access::Denial denial) {
   return "NOPERM ACLs rules changed between the moment the transaction was accumulated and "
          "the EXEC call. This command is no longer allowed for the following reason: " +
          std::string(denied_at_exec(denial));
 }
 
-void log_denial(Session& session, const Refusal& refusal, const CommandSpec& spec,
+void log_denial(Session& session, const access::Refusal& refusal, const commands::CommandSpec& spec,
                 std::span<const std::string_view> args, bool is_from_script) {
-  const bool is_command = refusal.denial == Denial::kCommand;
-  const std::string_view reason = is_command                       ? "command"
-                                  : refusal.denial == Denial::kKey ? "key"
-                                                                   : "channel";
+  const bool is_command = refusal.denial == access::Denial::kCommand;
+  const std::string_view reason = is_command                               ? "command"
+                                  : refusal.denial == access::Denial::kKey ? "key"
+                                                                           : "channel";
   add_to_acl_log(session, reason, is_command ? spec.name : args[refusal.argument],
                  session.user().name(), is_from_script);
 }
@@ -191,9 +194,9 @@ void note_wrong_password(Session& session) {
   }
 }
 
-void update_user(Session& session, const Users& users, bool end_changed) {
-  std::shared_ptr<const User> now = users.find(session.user().name());
-  const bool is_default = session.user().name() == kDefaultUser;
+void update_user(Session& session, const access::Users& users, bool end_changed) {
+  std::shared_ptr<const access::User> now = users.find(session.user().name());
+  const bool is_default = session.user().name() == access::kDefaultUser;
   if (now == nullptr || (end_changed && !is_default && *now != session.user())) {
     end_for_user(session, "its ACL user was deleted or reloaded with different rules");
     return;
@@ -210,4 +213,4 @@ void update_user(Session& session, const Users& users, bool end_changed) {
   session.set_user(std::move(now), session.auth().is_authenticated());
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

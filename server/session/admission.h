@@ -7,19 +7,19 @@
 #include "server/access/users.h"
 #include "server/session/session.h"
 
-namespace kindred {
+namespace kindred::session {
 
 // Decides whether a client may run a command, and handles logins and changes of ACL users.
 
 /// Returns the error reply if the request may not run, and otherwise an empty string. Logs ACL
 /// denials and charges rate limits. `spec` is null for an unknown command.
-[[nodiscard]] std::string admit_request(Session& session, const CommandSpec* spec,
+[[nodiscard]] std::string admit_request(Session& session, const commands::CommandSpec* spec,
                                         std::span<const std::string_view> args);
 /// Returns the error reply for a command whose permission was revoked between MULTI and EXEC.
-[[nodiscard]] std::string revoked_permission_error(Denial denial);
+[[nodiscard]] std::string revoked_permission_error(access::Denial denial);
 
 /// Adds a denied command to ACL LOG.
-void log_denial(Session& session, const Refusal& refusal, const CommandSpec& spec,
+void log_denial(Session& session, const access::Refusal& refusal, const commands::CommandSpec& spec,
                 std::span<const std::string_view> args, bool is_from_script = false);
 /// Adds a failed AUTH or HELLO to ACL LOG.
 void log_failed_login(Session& session, std::string_view command, std::string_view user);
@@ -28,6 +28,6 @@ void log_failed_login(Session& session, std::string_view command, std::string_vi
 void note_wrong_password(Session& session);
 /// Applies a change of the ACL users. The client is disconnected if its user was deleted or, with
 /// `end_changed`, if the user's rules changed.
-void update_user(Session& session, const Users& users, bool end_changed);
+void update_user(Session& session, const access::Users& users, bool end_changed);
 
-}  // namespace kindred
+}  // namespace kindred::session

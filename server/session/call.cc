@@ -1,10 +1,9 @@
 #include "server/session/call.h"
 
-#include "replication/types/mutation.h"
 #include "server/session/scripting/script_session.h"
 #include "server/session/service/outcome_text.h"
 
-namespace kindred {
+namespace kindred::session {
 
 Call::~Call() {
   if (open_) {
@@ -20,7 +19,7 @@ KeyRef Call::key(size_t index) {
   return session_.key(args_[index]);
 }
 
-ReplyWriter& Call::reply() {
+resp::ReplyWriter& Call::reply() {
   if (!open_) {
     open_ = true;
     return session_.replies_.open(sequence_);
@@ -48,7 +47,7 @@ bool Call::failed(const Outcome& outcome) {
     return false;
   }
   const ReplySlot& own = slot();
-  const bool writes = own.spec->has(CommandFlag::kWrite);
+  const bool writes = own.spec->has(commands::CommandFlag::kWrite);
   const uint32_t timeout_ms =
       own.timeout_ms != 0 ? own.timeout_ms : hub().settings().request_timeout_ms;
   error(outcome_error(outcome, writes, timeout_ms));
@@ -109,4 +108,4 @@ void Call::ask(const Operation& operation, uint32_t part, bool is_last_write) {
   send(operation, part);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -13,7 +13,7 @@
 #include "server/session/session.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The context in which a command's code runs. It gives access to the arguments, the session and
 /// the reply. A Call lives on the stack for the duration of one callback.
@@ -35,7 +35,7 @@ class Call {
   SessionHub& hub() { return session_.hub_; }
   NodeService& service() { return session_.hub_.service(); }
   ReplySlot& slot() { return session_.slots().at(sequence_); }
-  const CommandSpec& spec() { return *slot().spec; }
+  const commands::CommandSpec& spec() { return *slot().spec; }
   /// Returns the cluster time in Unix milliseconds. The time stands still while a script,
   /// transaction or multi-key command runs atomically, so that no key expires halfway through.
   uint64_t now_ms() {
@@ -53,7 +53,7 @@ class Call {
   KeyRef key(size_t index);
 
   /// Returns the writer for the reply. The reply is finished when this Call is destroyed.
-  ReplyWriter& reply();
+  resp::ReplyWriter& reply();
   /// Writes an error reply. `text` starts with the error prefix, without the leading '-'.
   void error(std::string_view text);
   /// Completes the command without sending a reply, as for CLIENT REPLY OFF and SHUTDOWN.
@@ -70,7 +70,7 @@ class Call {
   template <typename Change>
   Operation modification(Change change) {
     Operation packed = operation(OpKind::kModify);
-    pack_change(std::move(change), &packed);
+    types::pack_change(std::move(change), &packed);
     return packed;
   }
 
@@ -126,4 +126,4 @@ class Call {
   bool stalled_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -9,14 +9,14 @@
 #include "server/session/transactions/footprint.h"
 #include "server/session/transactions/procedure_call.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
 /// Returns whether a standalone command can be sent to a partition leader for atomic execution.
 /// Blocking commands and the versioned commands (DGET, DPUT and so on) cannot.
-bool suits_procedure(const CommandSpec& spec, std::span<const std::string_view> args) {
-  return (spec.has(CommandFlag::kWrite) || spec.has(CommandFlag::kReadonly)) &&
+bool suits_procedure(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
+  return (spec.has(commands::CommandFlag::kWrite) || spec.has(commands::CommandFlag::kReadonly)) &&
          !may_block(spec, args) && !is_on_versions(spec);
 }
 
@@ -34,15 +34,15 @@ bool may_pipeline(Session& session, const Footprint& footprint) {
 /// Returns whether a script or EXEC can start while earlier commands are in flight. It never can
 /// while MONITOR or CLIENT TRACKING is active, because they must see the commands inside it in
 /// order.
-bool may_pipeline_script_or_exec(Session& session, const CommandSpec& spec,
+bool may_pipeline_script_or_exec(Session& session, const commands::CommandSpec& spec,
                                  std::span<const std::string_view> args) {
   Footprint footprint;
-  if (spec.id != CommandId::kExec) {
+  if (spec.id != commands::CommandId::kExec) {
     footprint.add(session.hub().gateway().layout(), session.database(), spec, args);
   } else if (session.watches().empty() && session.transaction().is_self_contained() &&
              session.transaction().queued_bytes() < kLargeValueBytes) {
     session.transaction().for_each(
-        [&](const CommandSpec& queued, std::span<const std::string_view> words) {
+        [&](const commands::CommandSpec& queued, std::span<const std::string_view> words) {
           footprint.add(session.hub().gateway().layout(), session.database(), queued, words);
         });
   }
@@ -51,16 +51,16 @@ bool may_pipeline_script_or_exec(Session& session, const CommandSpec& spec,
 
 }  // namespace
 
-CommandHandler route_command(Session& session, const CommandSpec& spec,
-                             std::span<const std::string_view> args) {
+commands::CommandHandler route_command(Session& session, const commands::CommandSpec& spec,
+                                       std::span<const std::string_view> args) {
   const bool is_idle = session.replies().slots().empty();
   if (is_idle) {
     session.order().set_stale_routes(false);
   }
-  if (spec.id == CommandId::kExec) {
+  if (spec.id == commands::CommandId::kExec) {
     session.transaction().check_access(session.user());
   }
-  if (spec.id == CommandId::kExec || is_script_call(spec)) {
+  if (spec.id == commands::CommandId::kExec || is_script_call(spec)) {
     return is_idle || may_pipeline_script_or_exec(session, spec, args) ? spec.run : nullptr;
   }
   Footprint footprint;
@@ -73,7 +73,7 @@ CommandHandler route_command(Session& session, const CommandSpec& spec,
                           });
   const bool has_stages =
       footprint.keys > 1 || computes_keys(spec) ||
-      (spec.waits_for_all && spec.has(CommandFlag::kWrite) && !spec.keys.are_streams);
+      (spec.waits_for_all && spec.has(commands::CommandFlag::kWrite) && !spec.keys.are_streams);
   const bool stays_parallel =
       is_per_key(spec) &&
       (footprint.spans_partitions() || !fits_procedure(footprint, Transaction::bytes_of(args)));
@@ -81,9 +81,9 @@ CommandHandler route_command(Session& session, const CommandSpec& spec,
       !stays_parallel) {
     return is_idle || may_pipeline(session, footprint) ? run_as_procedure : nullptr;
   }
-  const bool may_overlap = session.order().empty() || spec.id == CommandId::kMulti ||
+  const bool may_overlap = session.order().empty() || spec.id == commands::CommandId::kMulti ||
                            (!is_chained && may_pipeline(session, footprint));
   return is_idle || (may_overlap && !spec.waits_for_all) ? spec.run : nullptr;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

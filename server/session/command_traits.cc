@@ -5,7 +5,7 @@
 #include "protocol/command/introspection.h"
 #include "protocol/resp/ascii.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -13,7 +13,7 @@ bool has_any_option(std::span<const std::string_view> args,
                     std::initializer_list<std::string_view> options) {
   return std::ranges::any_of(args, [&](std::string_view arg) {
     return std::ranges::any_of(
-        options, [&](std::string_view option) { return equals_ignoring_case(arg, option); });
+        options, [&](std::string_view option) { return resp::equals_ignoring_case(arg, option); });
   });
 }
 
@@ -22,7 +22,7 @@ bool has_any_option(std::span<const std::string_view> args,
 /// check the first argument that is not CH.
 bool adds_unconditionally(std::span<const std::string_view> args) {
   size_t first = 2;
-  while (first + 1 < args.size() && equals_ignoring_case(args[first], "ch")) {
+  while (first + 1 < args.size() && resp::equals_ignoring_case(args[first], "ch")) {
     ++first;
   }
   return !has_any_option(args.subspan(first, 1), {"nx", "xx", "gt", "lt", "incr"});
@@ -30,86 +30,87 @@ bool adds_unconditionally(std::span<const std::string_view> args) {
 
 }  // namespace
 
-bool reads_whole_store(const CommandSpec& spec) {
-  return spec.id == CommandId::kScan || spec.id == CommandId::kKeys ||
-         spec.id == CommandId::kDbsize || spec.id == CommandId::kRandomkey;
+bool reads_whole_store(const commands::CommandSpec& spec) {
+  return spec.id == commands::CommandId::kScan || spec.id == commands::CommandId::kKeys ||
+         spec.id == commands::CommandId::kDbsize || spec.id == commands::CommandId::kRandomkey;
 }
 
-bool changes_whole_store(const CommandSpec& spec) {
-  return spec.id == CommandId::kFlushall || spec.id == CommandId::kFlushdb ||
-         spec.id == CommandId::kSwapdb;
+bool changes_whole_store(const commands::CommandSpec& spec) {
+  return spec.id == commands::CommandId::kFlushall || spec.id == commands::CommandId::kFlushdb ||
+         spec.id == commands::CommandId::kSwapdb;
 }
 
-bool computes_keys(const CommandSpec& spec) {
-  return spec.id == CommandId::kSort || spec.id == CommandId::kSortRo ||
-         spec.id == CommandId::kMove || spec.id == CommandId::kCopy;
+bool computes_keys(const commands::CommandSpec& spec) {
+  return spec.id == commands::CommandId::kSort || spec.id == commands::CommandId::kSortRo ||
+         spec.id == commands::CommandId::kMove || spec.id == commands::CommandId::kCopy;
 }
 
-bool is_per_key(const CommandSpec& spec) {
+bool is_per_key(const commands::CommandSpec& spec) {
   return (spec.keys.first == spec.keys.last && !spec.waits_for_all) ||
-         spec.id == CommandId::kMget || spec.id == CommandId::kMset || spec.id == CommandId::kDel ||
-         spec.id == CommandId::kUnlink || spec.id == CommandId::kExists ||
-         spec.id == CommandId::kTouch;
+         spec.id == commands::CommandId::kMget || spec.id == commands::CommandId::kMset ||
+         spec.id == commands::CommandId::kDel || spec.id == commands::CommandId::kUnlink ||
+         spec.id == commands::CommandId::kExists || spec.id == commands::CommandId::kTouch;
 }
 
-bool is_pure_read(const CommandSpec& spec, std::span<const std::string_view> args) {
+bool is_pure_read(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
   if (spec.keys.store_from == 0) {
-    return spec.has(CommandFlag::kReadonly) && !is_script_call(spec);
+    return spec.has(commands::CommandFlag::kReadonly) && !is_script_call(spec);
   }
   size_t keys = 0;
-  for_each_key(spec, args, [&](size_t) { ++keys; });
+  commands::for_each_key(spec, args, [&](size_t) { ++keys; });
   return keys == 1;
 }
 
-bool may_block(const CommandSpec& spec, std::span<const std::string_view> args) {
-  return spec.has(CommandFlag::kBlocking) &&
+bool may_block(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
+  return spec.has(commands::CommandFlag::kBlocking) &&
          (!spec.keys.are_streams || has_any_option(args, {"block"}));
 }
 
-bool is_mergeable_write(const CommandSpec& spec, std::span<const std::string_view> args) {
+bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
   switch (spec.id) {
-    case CommandId::kSet:
+    case commands::CommandId::kSet:
       return !has_any_option(args.subspan(3), {"nx", "xx", "get", "keepttl"});
-    case CommandId::kZadd:
-    case CommandId::kGeoadd:
+    case commands::CommandId::kZadd:
+    case commands::CommandId::kGeoadd:
       return adds_unconditionally(args);
-    case CommandId::kSetex:
-    case CommandId::kPsetex:
-    case CommandId::kMset:
-    case CommandId::kDel:
-    case CommandId::kUnlink:
-    case CommandId::kExpire:
-    case CommandId::kPexpire:
-    case CommandId::kExpireat:
-    case CommandId::kPexpireat:
-    case CommandId::kPersist:
-    case CommandId::kGetex:
-    case CommandId::kHset:
-    case CommandId::kHmset:
-    case CommandId::kHdel:
-    case CommandId::kSadd:
-    case CommandId::kSrem:
-    case CommandId::kLpush:
-    case CommandId::kRpush:
-    case CommandId::kPfadd:
+    case commands::CommandId::kSetex:
+    case commands::CommandId::kPsetex:
+    case commands::CommandId::kMset:
+    case commands::CommandId::kDel:
+    case commands::CommandId::kUnlink:
+    case commands::CommandId::kExpire:
+    case commands::CommandId::kPexpire:
+    case commands::CommandId::kExpireat:
+    case commands::CommandId::kPexpireat:
+    case commands::CommandId::kPersist:
+    case commands::CommandId::kGetex:
+    case commands::CommandId::kHset:
+    case commands::CommandId::kHmset:
+    case commands::CommandId::kHdel:
+    case commands::CommandId::kSadd:
+    case commands::CommandId::kSrem:
+    case commands::CommandId::kLpush:
+    case commands::CommandId::kRpush:
+    case commands::CommandId::kPfadd:
       return true;
     default:
-      return is_on_versions(spec) && spec.has(CommandFlag::kWrite);
+      return is_on_versions(spec) && spec.has(commands::CommandFlag::kWrite);
   }
 }
 
-bool is_on_keys(const CommandSpec& spec) {
-  return spec.keys.first != 0 && !spec.keys.flags.has(KeyFlag::kNotKey);
+bool is_on_keys(const commands::CommandSpec& spec) {
+  return spec.keys.first != 0 && !spec.keys.flags.has(commands::KeyFlag::kNotKey);
 }
 
-bool runs_script(const CommandSpec& spec) {
-  return spec.id == CommandId::kEval || spec.id == CommandId::kEvalsha ||
-         spec.id == CommandId::kFcall;
+bool runs_script(const commands::CommandSpec& spec) {
+  return spec.id == commands::CommandId::kEval || spec.id == commands::CommandId::kEvalsha ||
+         spec.id == commands::CommandId::kFcall;
 }
 
-bool has_effect(const CommandSpec& spec) {
-  return spec.has(CommandFlag::kWrite) || spec.has(CommandFlag::kAdmin) || runs_script(spec) ||
-         spec.id == CommandId::kPublish || spec.id == CommandId::kSpublish;
+bool has_effect(const commands::CommandSpec& spec) {
+  return spec.has(commands::CommandFlag::kWrite) || spec.has(commands::CommandFlag::kAdmin) ||
+         runs_script(spec) || spec.id == commands::CommandId::kPublish ||
+         spec.id == commands::CommandId::kSpublish;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -7,49 +7,49 @@
 
 // Predicates that decide whether and how a command runs atomically at a partition leader
 // (docs/design/transactions.md).
-namespace kindred {
+namespace kindred::session {
 
 /// Returns true for SCAN, KEYS, DBSIZE and RANDOMKEY.
-bool reads_whole_store(const CommandSpec& spec);
+bool reads_whole_store(const commands::CommandSpec& spec);
 /// Returns true for FLUSHALL, FLUSHDB and SWAPDB.
-bool changes_whole_store(const CommandSpec& spec);
+bool changes_whole_store(const commands::CommandSpec& spec);
 /// Returns whether the command may access keys other than those its arguments name in the selected
 /// database. Examples are SORT with a BY pattern and MOVE.
-bool computes_keys(const CommandSpec& spec);
+bool computes_keys(const commands::CommandSpec& spec);
 /// Whether the command consists of one independent operation for each key. That holds for most
 /// single-key commands, and for MGET, MSET, DEL, UNLINK, EXISTS and TOUCH.
-bool is_per_key(const CommandSpec& spec);
+bool is_per_key(const commands::CommandSpec& spec);
 /// Returns whether the command is read-only with these arguments, such as SORT without STORE. It is
 /// always false for scripts.
-bool is_pure_read(const CommandSpec& spec, std::span<const std::string_view> args);
+bool is_pure_read(const commands::CommandSpec& spec, std::span<const std::string_view> args);
 /// Returns whether the command may block with these arguments, such as BLPOP or XREAD with BLOCK.
-bool may_block(const CommandSpec& spec, std::span<const std::string_view> args);
+bool may_block(const commands::CommandSpec& spec, std::span<const std::string_view> args);
 /// Returns whether the command is a write that replicas can merge later, such as SET or SADD. Such
 /// a write may run while a majority of the replicas is unreachable. Keep this consistent with
 /// LeaderlessWrites::may_run_leaderless().
-bool is_mergeable_write(const CommandSpec& spec, std::span<const std::string_view> args);
+bool is_mergeable_write(const commands::CommandSpec& spec, std::span<const std::string_view> args);
 
 /// Returns whether the command takes keys. Shard channels are hashed like keys, but do not count.
-bool is_on_keys(const CommandSpec& spec);
+bool is_on_keys(const commands::CommandSpec& spec);
 
 /// Returns whether the command runs a script that may write.
-bool runs_script(const CommandSpec& spec);
+bool runs_script(const commands::CommandSpec& spec);
 
 /// Returns whether the command can have effects that other connections see.
-bool has_effect(const CommandSpec& spec);
+bool has_effect(const commands::CommandSpec& spec);
 
 /// Returns whether the command is EVAL, FCALL or one of their variants, including the read-only
 /// ones.
-inline bool is_script_call(const CommandSpec& spec) {
-  return spec.keys.count_at != 0 && spec.categories.has(AclCategory::kScripting);
+inline bool is_script_call(const commands::CommandSpec& spec) {
+  return spec.keys.count_at != 0 && spec.categories.has(commands::AclCategory::kScripting);
 }
 /// Returns whether the command is one of Kindred's versioned commands, such as DGET and DPUT, which
 /// can specify their own quorums.
-inline bool is_on_versions(const CommandSpec& spec) {
+inline bool is_on_versions(const commands::CommandSpec& spec) {
   return spec.group == "kindred";
 }
-inline bool publishes(const CommandSpec& spec) {
-  return spec.id == CommandId::kPublish || spec.id == CommandId::kSpublish;
+inline bool publishes(const commands::CommandSpec& spec) {
+  return spec.id == commands::CommandId::kPublish || spec.id == commands::CommandId::kSpublish;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -1,6 +1,5 @@
 #include "server/session/hub.h"
 
-#include <functional>
 #include <utility>
 
 #include "replication/base/assert.h"
@@ -8,7 +7,7 @@
 #include "server/session/admission.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::session {
 
 SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint64_t prng_seed)
     : settings_(settings),
@@ -19,7 +18,7 @@ SessionHub::SessionHub(SessionSettings& settings, SharedCounters& counters, uint
       gateway_(settings, counters.wanted_changes,
                std::bind_front(&SessionHub::deliver_outcome, this)),
       pubsub_(counters.monitors, std::bind_front(&SessionHub::push_to, this)) {
-  share_scripts(std::make_shared<SharedCatalog>(), [](int, std::string_view) {});
+  share_scripts(std::make_shared<scripting::SharedCatalog>(), [](int, std::string_view) {});
 }
 
 /// Destruction order matters: client sessions use `scripts_`, which uses the internal sessions.
@@ -28,11 +27,12 @@ SessionHub::~SessionHub() {
   scripts_.reset();
 }
 
-void SessionHub::share_scripts(std::shared_ptr<SharedCatalog> store, ScriptEngine::Log log) {
+void SessionHub::share_scripts(std::shared_ptr<scripting::SharedCatalog> store,
+                               scripting::ScriptEngine::Log log) {
   scripts_ = std::make_unique<WorkerScripts>(*this, std::move(store), std::move(log));
 }
 
-void SessionHub::set_users(std::shared_ptr<const Users> users, bool end_changed) {
+void SessionHub::set_users(std::shared_ptr<const access::Users> users, bool end_changed) {
   users_ = std::move(users);
   sessions_.for_each([&](Session& session) { update_user(session, *users_, end_changed); });
 }
@@ -96,7 +96,7 @@ void SessionHub::resume() {
   if (!gateway_.gathered_changes().empty()) {
     // Notify this worker's own tracking clients directly, so that a client receives an invalidation
     // together with the reply to its own write, as in Redis.
-    Changes changes = std::exchange(gateway_.gathered_changes(), {});
+    notifications::Changes changes = std::exchange(gateway_.gathered_changes(), {});
     tracking_.invalidate(changes);
     service_->publish_changes(std::move(changes));
   }
@@ -142,14 +142,14 @@ void SessionHub::deliver_outcome(ClientToken token, Outcome& outcome) {
 }
 
 void SessionHub::scan_done(ClientToken token, ScanPage&& page) {
-  if (token >= kFirstRouterToken) {
+  if (token >= colocation::kFirstRouterToken) {
     return gateway_.router().migrator().scanned(token, std::move(page));
   }
   dispatch_to_task(token, &Task::scan_done, page);
 }
 
 void SessionHub::number_done(ClientToken token, uint64_t number) {
-  if (token >= kFirstRouterToken) [[unlikely]] {
+  if (token >= colocation::kFirstRouterToken) [[unlikely]] {
     return gateway_.router().migrator().answered(token, Outcome());
   }
   dispatch_to_task(token, &Task::number_done, number);
@@ -179,36 +179,36 @@ void SessionHub::push_to(SessionId id, const PubSub::Write& write) {
   session->push(std::cref(write));
 }
 
-Tally SessionHub::answer(const PollQuery& query) {
+notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
   const std::vector<std::string>& words = query.words;
-  Tally tally;
+  notifications::Tally tally;
   switch (query.kind) {
-    case PollQuery::Kind::kNothing:
+    case notifications::PollQuery::Kind::kNothing:
       if (!words.empty() && !scripts().catalog().is_loaded(words[0])) {
         tally[""] = 1;
       }
       break;
-    case PollQuery::Kind::kKillScripts:
-    case PollQuery::Kind::kBusyFunctions:
-    case PollQuery::Kind::kScriptRuns:
-    case PollQuery::Kind::kScriptVerdict:
+    case notifications::PollQuery::Kind::kKillScripts:
+    case notifications::PollQuery::Kind::kBusyFunctions:
+    case notifications::PollQuery::Kind::kScriptRuns:
+    case notifications::PollQuery::Kind::kScriptVerdict:
       return scripts().answer(query);
-    case PollQuery::Kind::kPublish:
-    case PollQuery::Kind::kReceivers:
-    case PollQuery::Kind::kChannels:
-    case PollQuery::Kind::kListeners:
-    case PollQuery::Kind::kPatterns:
+    case notifications::PollQuery::Kind::kPublish:
+    case notifications::PollQuery::Kind::kReceivers:
+    case notifications::PollQuery::Kind::kChannels:
+    case notifications::PollQuery::Kind::kListeners:
+    case notifications::PollQuery::Kind::kPatterns:
       return pubsub_.answer(query);
-    case PollQuery::Kind::kState:
-      tally[worker_state::kBehind] =
+    case notifications::PollQuery::Kind::kState:
+      tally[notifications::worker_state::kBehind] =
           gateway_.cluster() == nullptr || gateway_.cluster()->epoch < query.number ? 1 : 0;
-      tally[worker_state::kWrites] = gateway_.router().is_drained() ? 0 : 1;
+      tally[notifications::worker_state::kWrites] = gateway_.router().is_drained() ? 0 : 1;
       break;
   }
   return tally;
 }
 
-void SessionHub::deliver_changes(const Changes& changes, bool with_keys) {
+void SessionHub::deliver_changes(const notifications::Changes& changes, bool with_keys) {
   if (with_keys) {
     tracking_.invalidate(changes);
   }
@@ -250,4 +250,4 @@ bool SessionHub::unblock_client(uint64_t client_id, WaitEnd end) {
   return wanted != nullptr;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -26,7 +26,7 @@
 #include "server/session/settings.h"
 #include "server/session/shared_counters.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Owns all sessions of one worker and routes the NodeService's responses to them. Only the
 /// worker's thread may use it.
@@ -48,12 +48,13 @@ class SessionHub final : public ServiceClient {
   }
 
   /// Sets the ACL log, which all hubs of a node share.
-  void share_access_log(std::shared_ptr<AccessLog> log) { access_log_ = std::move(log); }
+  void share_access_log(std::shared_ptr<access::AccessLog> log) { access_log_ = std::move(log); }
   /// Sets the node-wide catalog of scripts and functions, and the destination of redis.log().
-  void share_scripts(std::shared_ptr<SharedCatalog> store, ScriptEngine::Log log);
+  void share_scripts(std::shared_ptr<scripting::SharedCatalog> store,
+                     scripting::ScriptEngine::Log log);
   /// Replaces the ACL users and calls update_user() on every session. It is safe to call
   /// this from within a command handler.
-  void set_users(std::shared_ptr<const Users> users, bool end_changed = false);
+  void set_users(std::shared_ptr<const access::Users> users, bool end_changed = false);
 
   /// Opens a session for a new connection, which is valid until close(). Returns null if
   /// kSessionsMax sessions exist already.
@@ -89,10 +90,10 @@ class SessionHub final : public ServiceClient {
 
   /// Returns this worker's part of the answer to a query that is sent to all workers of all nodes,
   /// such as PUBSUB NUMSUB. For a kState query it fills in only the entries that the hub knows.
-  Tally answer(const PollQuery& query);
+  notifications::Tally answer(const notifications::PollQuery& query);
   /// Publishes keyspace events for changes made on any node. If `with_keys` is set, it also
   /// invalidates the keys in client-side caches.
-  void deliver_changes(const Changes& changes, bool with_keys);
+  void deliver_changes(const notifications::Changes& changes, bool with_keys);
 
   void operation_done(ClientToken token, Outcome&& outcome) override {
     gateway_.operation_done(token, std::move(outcome));
@@ -124,8 +125,8 @@ class SessionHub final : public ServiceClient {
   SessionSettings& settings() { return settings_; }
   NodeService& service() { return *service_; }
   Tracking& tracking() { return tracking_; }
-  const Users& users() const { return *users_; }
-  AccessLog& access_log() { return *access_log_; }
+  const access::Users& users() const { return *users_; }
+  access::AccessLog& access_log() { return *access_log_; }
   uint64_t random() { return random_(); }
   BlockedClients& blocked_clients() { return blocked_; }
   WorkerScripts& scripts() { return *scripts_; }
@@ -151,8 +152,8 @@ class SessionHub final : public ServiceClient {
   NodeService* service_ = nullptr;
   std::mt19937_64 random_;
 
-  std::shared_ptr<const Users> users_ = std::make_shared<const Users>();
-  std::shared_ptr<AccessLog> access_log_ = std::make_shared<AccessLog>();
+  std::shared_ptr<const access::Users> users_ = std::make_shared<const access::Users>();
+  std::shared_ptr<access::AccessLog> access_log_ = std::make_shared<access::AccessLog>();
 
   /// The worker's Lua engine and script state. It must outlive the client sessions, which use it.
   std::unique_ptr<WorkerScripts> scripts_;
@@ -173,4 +174,4 @@ class SessionHub final : public ServiceClient {
   uint64_t rates_due_ms_ = 0;  // The cluster time at which the rates are sampled next.
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -15,7 +15,7 @@
 #include "server/session/task.h"
 #include "server/session/transactions/procedure_effects.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -25,9 +25,10 @@ constexpr uint64_t kFinalOutputTimeoutMs = 60'000;
 constexpr size_t kLargeBytes = 64 * 1024;
 
 /// Returns whether the command runs immediately inside MULTI instead of being queued.
-bool bypasses_queue(CommandId id) {
-  return id == CommandId::kExec || id == CommandId::kDiscard || id == CommandId::kMulti ||
-         id == CommandId::kQuit || id == CommandId::kReset || id == CommandId::kWatch;
+bool bypasses_queue(commands::CommandId id) {
+  return id == commands::CommandId::kExec || id == commands::CommandId::kDiscard ||
+         id == commands::CommandId::kMulti || id == commands::CommandId::kQuit ||
+         id == commands::CommandId::kReset || id == commands::CommandId::kWatch;
 }
 
 /// Tracks the nesting depth of handler calls. Reply slots are freed only after the outermost call,
@@ -53,7 +54,7 @@ Session::Session(SessionHub& hub, SessionId id, ClientInfo info)
       subscriber_(hub.pubsub(), id),
       limiter_(hub.settings(), reader_, replies_, subscriber_) {
   replies_.writer().set_large_sender(this);
-  set_user(hub.users().find(kDefaultUser), !hub.users().login_needed());
+  set_user(hub.users().find(access::kDefaultUser), !hub.users().login_needed());
 }
 
 Session::~Session() = default;
@@ -64,12 +65,12 @@ void Session::reset() {
   subscriber_.unsubscribe_all();
   hub_.tracking().stop(*this);
   select(0);
-  replies_.writer().set_version(RespVersion::kResp2);
+  replies_.writer().set_version(resp::RespVersion::kResp2);
   info_.name.clear();
   replies_.set_enabled(true);
   replies_.set_skips_next(false);
   last_write_.clear();
-  set_user(hub_.users().find(kDefaultUser), !hub_.users().login_needed());
+  set_user(hub_.users().find(access::kDefaultUser), !hub_.users().login_needed());
 }
 
 void Session::select(uint8_t database) {
@@ -81,7 +82,7 @@ KeyRef Session::key(std::string_view name) const {
   return hub_.gateway().layout().client_key(database_, name);
 }
 
-void Session::set_user(std::shared_ptr<const User> user, bool authenticated) {
+void Session::set_user(std::shared_ptr<const access::User> user, bool authenticated) {
   auth_.set_user(std::move(user), authenticated);
   info_.user = auth_.user()->name();
   reader_.set_authenticated(!login_needed());
@@ -124,8 +125,9 @@ void Session::end_input() {
 
 /// Parses the next batch of requests. Returns false if no complete request is available.
 bool Session::parse_batch() {
-  if (const ParseStatus status = reader_.parse(hub_.gateway().layout(), database_, login_needed());
-      reader_.batch().empty() && status != ParseStatus::kNeedMore) {
+  if (const resp::ParseStatus status =
+          reader_.parse(hub_.gateway().layout(), database_, login_needed());
+      reader_.batch().empty() && status != resp::ParseStatus::kNeedMore) {
     refuse_protocol(status);
   }
   if (reader_.batch().size() > 1) {
@@ -139,10 +141,10 @@ bool Session::parse_batch() {
   return !reader_.batch().empty();
 }
 
-void Session::refuse_protocol(ParseStatus status) {
+void Session::refuse_protocol(resp::ParseStatus status) {
   ++hub_.stats().protocol_errors;
   std::string reason(reader_.parser().error_text());
-  if (status == ParseStatus::kError) {
+  if (status == resp::ParseStatus::kError) {
     reject(nullptr, reason);
   }
   // The client receives Redis's exact error text. Only the log names the limit that was exceeded.
@@ -223,7 +225,7 @@ bool Session::execute_next() {
   }
   const ParsedRequest& parsed = reader_.current();
   const std::span<const std::string_view> args = reader_.args_of(parsed);
-  const CommandSpec* spec = parsed.spec;
+  const commands::CommandSpec* spec = parsed.spec;
   if (hub_.client_pause().hold(*this, spec)) {
     return false;
   }
@@ -238,8 +240,8 @@ bool Session::execute_next() {
   return true;
 }
 
-void Session::reject(const CommandSpec* spec, std::string_view text) {
-  const bool is_exec = spec != nullptr && spec->id == CommandId::kExec;
+void Session::reject(const commands::CommandSpec* spec, std::string_view text) {
+  const bool is_exec = spec != nullptr && spec->id == commands::CommandId::kExec;
   std::string abort_text;
   if (transaction_.queueing()) {
     transaction_.set_broken();
@@ -266,11 +268,11 @@ void Session::reject(const CommandSpec* spec, std::string_view text) {
 }
 
 /// Queues a command for EXEC. The queue is limited by client-query-buffer-limit.
-void Session::queue(const CommandSpec& spec, std::span<const std::string_view> args) {
+void Session::queue(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
   const size_t limit = hub_.settings().request_limits.query_buffer_limit;
   if (!transaction_.broken() && transaction_.queued_bytes() + Transaction::bytes_of(args) > limit) {
     transaction_.discard_and_fail();
-    reject(&spec, error_text::kTransactionTooLarge);
+    reject(&spec, commands::error_text::kTransactionTooLarge);
     return;
   }
   transaction_.queue(spec, args);
@@ -281,8 +283,8 @@ void Session::queue(const CommandSpec& spec, std::span<const std::string_view> a
 }
 
 /// Starts a command. Returns false, without side effects, if it must wait for commands in flight.
-bool Session::execute(const CommandSpec& spec, std::span<const std::string_view> args,
-                      const KeyRef* key, CommandHandler handler) {
+bool Session::execute(const commands::CommandSpec& spec, std::span<const std::string_view> args,
+                      const KeyRef* key, commands::CommandHandler handler) {
   if (!limiter_.has_reply_capacity(spec, args) ||
       (hub_.settings().strict_pipeline_order && !slots().empty())) {
     return false;
@@ -294,12 +296,14 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
       return false;
     }
   }
-  if ((spec.needs_cluster || spec.id == CommandId::kExec) && hub_.scheduler().is_full_for(*this)) {
+  if ((spec.needs_cluster || spec.id == commands::CommandId::kExec) &&
+      hub_.scheduler().is_full_for(*this)) {
     hub_.scheduler().wait_for_capacity(*this);
     return false;
   }
   const bool skipped = replies_.skips_next();
-  const bool was_monitored = hub_.pubsub().is_monitored() && !spec.has(CommandFlag::kAdmin);
+  const bool was_monitored =
+      hub_.pubsub().is_monitored() && !spec.has(commands::CommandFlag::kAdmin);
   const uint32_t sequence = push_slot(&spec);
   slots().at(sequence).started_us = hub_.service().mono_us();
   if (tracker_ != nullptr) [[unlikely]] {
@@ -323,8 +327,8 @@ bool Session::execute(const CommandSpec& spec, std::span<const std::string_view>
     return false;
   }
   // MONITOR shows EXEC after the queued commands, as in Redis.
-  const bool shown_later =
-      spec.id == CommandId::kExec && (transaction_.running() || !slots().at(sequence).ready);
+  const bool shown_later = spec.id == commands::CommandId::kExec &&
+                           (transaction_.running() || !slots().at(sequence).ready);
   if (was_monitored && !is_shown_first && !shown_later) {
     show_to_monitors(*this, spec, args);
   }
@@ -362,13 +366,13 @@ bool Session::run_transaction() {
     start_segment();
     return true;
   }
-  const CommandSpec& spec = transaction_.next_spec();
-  if (lifecycle_.is_closed() && !has_effect(spec) && spec.id != CommandId::kSelect) {
+  const commands::CommandSpec& spec = transaction_.next_spec();
+  if (lifecycle_.is_closed() && !has_effect(spec) && spec.id != commands::CommandId::kSelect) {
     transaction_.advance();
     return true;
   }
   if (!slots().empty()) {
-    const CommandSpec* const last = replies_.last().spec;
+    const commands::CommandSpec* const last = replies_.last().spec;
     if (!is_on_keys(spec) || !is_on_keys(*last)) {
       return false;
     }
@@ -381,7 +385,8 @@ bool Session::run_transaction() {
     return false;
   }
   const std::span<const std::string_view> args = transaction_.next_args();
-  if (const Refusal refusal = transaction_.next_refusal(); refusal.denial != Denial::kNone) {
+  if (const access::Refusal refusal = transaction_.next_refusal();
+      refusal.denial != access::Denial::kNone) {
     log_denial(*this, refusal, spec, args);
     reject(&spec, revoked_permission_error(refusal.denial));
     transaction_.advance();
@@ -401,7 +406,7 @@ bool Session::run_transaction() {
 /// needs a reply slot to receive the leader's response, but it only stores the results in the MULTI
 /// queue, so its own reply is suppressed.
 void Session::start_segment() {
-  const uint32_t sequence = push_slot(find_command("exec"));
+  const uint32_t sequence = push_slot(commands::find_command("exec"));
   slots().at(sequence).suppressed = true;
   slots().at(sequence).started_us = hub_.service().mono_us();
   {
@@ -415,7 +420,7 @@ void Session::start_segment() {
 void Session::end_transaction() {
   if (hub_.pubsub().is_monitored()) {
     constexpr std::string_view kShown[] = {"exec"};
-    show_to_monitors(*this, *find_command("exec"), kShown);
+    show_to_monitors(*this, *commands::find_command("exec"), kShown);
   }
   transaction_.clear();
   flush_pushed();
@@ -685,4 +690,4 @@ bool Session::run_maintenance() {
          (limiter_.is_over_soft_limit() || lifecycle_.is_ending() || memory_bytes() > kLargeBytes);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -21,7 +21,7 @@
 #include "server/session/transactions/transaction.h"
 #include "server/session/transactions/watches.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class Call;
 class ScriptSession;
@@ -56,7 +56,7 @@ struct InternalMode {
 /// writable(), calls commit() and process(), and sends output(). Commands start in order and may
 /// overlap, but replies are always sent in command order. The SessionHub owns the session, and only
 /// the worker's thread may use it.
-class Session final : private LargeBulkSender {
+class Session final : private resp::LargeBulkSender {
  public:
   Session(SessionHub& hub, SessionId id, ClientInfo info);
   ~Session() override;
@@ -137,14 +137,14 @@ class Session final : private LargeBulkSender {
 
   // --- Interface for command handlers ---
 
-  RespVersion resp_version() const { return replies_.writer().version(); }
+  resp::RespVersion resp_version() const { return replies_.writer().version(); }
   /// Returns the number of the selected database.
   uint8_t database() const { return database_; }
   void select(uint8_t database);
   /// Returns the KeyLayout::client_key() of `name` in the selected database.
   KeyRef key(std::string_view name) const;
-  const User& user() const { return *auth_.user(); }
-  void set_user(std::shared_ptr<const User> user, bool authenticated);
+  const access::User& user() const { return *auth_.user(); }
+  void set_user(std::shared_ptr<const access::User> user, bool authenticated);
   /// Returns whether the client must authenticate before it runs other commands.
   bool login_needed() const;
   /// Returns whether this session has no connection and only runs commands for a script or
@@ -199,19 +199,19 @@ class Session final : private LargeBulkSender {
   TokenParts token_of(uint32_t sequence, uint32_t part) const {
     return {id_, sequence & (kSlotsMax - 1), part};
   }
-  uint32_t push_slot(const CommandSpec* spec) {
+  uint32_t push_slot(const commands::CommandSpec* spec) {
     return replies_.reserve(spec, transaction_.running() && transaction_.silent());
   }
 
   bool parse_batch();
-  void refuse_protocol(ParseStatus status);
+  void refuse_protocol(resp::ParseStatus status);
   bool run();
   bool yield_if_over_budget();
   bool execute_next();
-  void reject(const CommandSpec* spec, std::string_view text);
-  void queue(const CommandSpec& spec, std::span<const std::string_view> args);
-  bool execute(const CommandSpec& spec, std::span<const std::string_view> args, const KeyRef* key,
-               CommandHandler handler);
+  void reject(const commands::CommandSpec* spec, std::string_view text);
+  void queue(const commands::CommandSpec& spec, std::span<const std::string_view> args);
+  bool execute(const commands::CommandSpec& spec, std::span<const std::string_view> args,
+               const KeyRef* key, commands::CommandHandler handler);
   bool run_transaction();
   void start_segment();
   void end_transaction();
@@ -254,4 +254,4 @@ class Session final : private LargeBulkSender {
   bool has_abandoned_wait_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

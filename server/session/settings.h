@@ -5,7 +5,7 @@
 
 #include "protocol/resp/parser.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// One class of client-output-buffer-limit. A client is disconnected if its unsent output exceeds
 /// `hard_bytes`, or exceeds `soft_bytes` for `soft_s` seconds. A size of 0 means no limit.
@@ -18,7 +18,7 @@ struct OutputLimit {
 /// The settings for one worker's sessions. The worker owns them, and CONFIG SET changes them on the
 /// worker's thread.
 struct SessionSettings {
-  RequestLimits request_limits;
+  resp::RequestLimits request_limits;
   /// The delay that each consecutive wrong password adds, up to ten times this value. 0 disables
   /// the delay.
   uint32_t login_delay_ms = 0;
@@ -62,4 +62,4 @@ struct SessionSettings {
   }
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

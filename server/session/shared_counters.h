@@ -6,7 +6,7 @@
 #include "server/session/clients/client_memory.h"
 #include "server/session/transactions/together_advisor.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The counters that all session hubs of a node share. Thread-safe.
 struct SharedCounters {
@@ -24,4 +24,4 @@ struct SharedCounters {
   TogetherAdvisor advisor;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

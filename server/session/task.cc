@@ -2,7 +2,7 @@
 
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 void fail_unexpected_response() {
@@ -32,4 +32,4 @@ void Task::ring_metrics_done(Call&, RingMetrics&) {
   fail_unexpected_response();
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -7,7 +7,7 @@
 #include "replication/ports/operation.h"
 #include "replication/ports/scan.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class Call;
 struct RingMetrics;
@@ -56,4 +56,4 @@ class Pump {
   bool running_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -2,9 +2,9 @@
 
 #include <string_view>
 
-namespace kindred {
+namespace kindred::session {
 
 /// The Redis version that Kindred is compatible with. Clients use it to detect features.
 inline constexpr std::string_view kRedisVersion = "7.0.15";
 
-}  // namespace kindred
+}  // namespace kindred::session

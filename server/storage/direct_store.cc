@@ -7,15 +7,15 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::storage {
 
 /// Decodes a record. The checksum of a large record is not verified if the engine still shares the
 /// buffer that this node gave it, because those bytes are known to be valid.
 LoadStatus DirectStore::read(const KeyRef& key, std::string_view record, State* state) {
   if (record.size() < kLargeValueBytes) [[likely]] {
-    return decode_record(key, record, state)    ? LoadStatus::kLoaded
-           : collections_.contains(stored_key_) ? LoadStatus::kPending
-                                                : LoadStatus::kCorrupt;
+    return record::decode_record(key, record, state) ? LoadStatus::kLoaded
+           : collections_.contains(stored_key_)      ? LoadStatus::kPending
+                                                     : LoadStatus::kCorrupt;
   }
   if (Value held = Value::traced(record); held.is_owned()) {
     large_records_.add({key.hash, std::move(held)});
@@ -30,7 +30,7 @@ bool DirectStore::is_being_encoded(std::string_view stored_key) const {
 }
 
 bool DirectStore::is_storing(const KeyRef& key) {
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   return is_being_encoded(stored_key_);
 }
 
@@ -42,7 +42,7 @@ void DirectStore::supersede_pending_encodes() {
 }
 
 LoadStatus DirectStore::try_load(const KeyRef& key, State* state) {
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   if (is_being_encoded(stored_key_)) [[unlikely]] {
     return LoadStatus::kPending;
   }
@@ -63,7 +63,7 @@ void DirectStore::load(const KeyRef& key, StoreToken token) {
 }
 
 StoreStatus DirectStore::store(const KeyRef& key, std::string_view record, Durability, StoreToken) {
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   if (record.empty()) [[unlikely]] {
     batch_.clear();
     batch_.remove(stored_key_);
@@ -82,13 +82,13 @@ StoreStatus DirectStore::store(const KeyRef& key, std::string_view record, Durab
   return StoreStatus::kDone;
 }
 
-StoreStatus DirectStore::store_collection(const KeyRef& key,
-                                          const std::shared_ptr<const Collection>& collection,
-                                          Durability durability, StoreToken token) {
+StoreStatus DirectStore::store_collection(
+    const KeyRef& key, const std::shared_ptr<const types::Collection>& collection,
+    Durability durability, StoreToken token) {
   if (!keeps_collections_) {
     return StateStore::store_unencoded(key, collection->full_state(), durability, token);
   }
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   if (const auto kept = collections_.find(stored_key_); kept != collections_.end()) {
     kept->second = collection;
     supersede_pending_encodes();
@@ -126,7 +126,7 @@ StoreStatus DirectStore::store_unencoded(const KeyRef& key, const State& state,
   if (!run_in_background_) {
     return StateStore::store_unencoded(key, state, durability, token);
   }
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   supersede_pending_encodes();
   const auto pending =
       std::make_shared<PendingEncode>(PendingEncode{state, token, ++last_encode_, {}});
@@ -136,7 +136,7 @@ StoreStatus DirectStore::store_unencoded(const KeyRef& key, const State& state,
       [pending, hash = key.hash] {
         KeyRef of;
         of.hash = hash;
-        pending->record = encode_large_record(of, pending->state);
+        pending->record = record::encode_large_record(of, pending->state);
       },
       [this, pending] {
         pending->is_encoded = true;
@@ -146,8 +146,8 @@ StoreStatus DirectStore::store_unencoded(const KeyRef& key, const State& state,
 }
 
 StoreStatus DirectStore::amend(const KeyRef& key, std::string_view change, Durability, StoreToken) {
-  encode_stored_key(key, &stored_key_);
-  if (!engine_.put(change_key(stored_key_), change, plugins::Durability::kNone).ok()) {
+  record::encode_stored_key(key, &stored_key_);
+  if (!engine_.put(record::change_key(stored_key_), change, plugins::Durability::kNone).ok()) {
     ++failed_writes_;
     return StoreStatus::kFailed;
   }
@@ -159,7 +159,7 @@ void DirectStore::read_range(const FetchRange& range, StoreToken token) {
 }
 
 void DirectStore::quarantine(const KeyRef& key) {
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   collections_.erase(stored_key_);
   std::string damaged;
   batch_.clear();
@@ -201,7 +201,7 @@ bool DirectStore::deliver_encoded(StoreClient& client) {
     if (ok && !pending->is_replaced) {
       collections_.erase(stored_key);
     }
-    if (KeyRef key; !ok && decode_stored_key(stored_key, partitions_, &key)) {
+    if (KeyRef key; !ok && record::decode_stored_key(stored_key, partitions_, &key)) {
       ++failed_writes_;
       State current;
       const bool is_current_known = try_load(key, &current) == LoadStatus::kLoaded;
@@ -222,7 +222,7 @@ bool DirectStore::deliver_collection(const Load& load, StoreClient& client) {
   if (kept == collections_.end()) {
     return false;
   }
-  const auto collection = std::make_shared<const Collection>(*kept->second);
+  const auto collection = std::make_shared<const types::Collection>(*kept->second);
   const bool is_live = client.loaded_collection(load.key, collection);
   if (!client.loaded_in_memory(load.token, load.key)) {
     client.loaded(load.token, LoadStatus::kLoaded,
@@ -235,7 +235,7 @@ bool DirectStore::deliver_loads(StoreClient& client) {
   bool has_delivered = false;
   for (Load& load : std::exchange(loads_, {})) {
     load.key.key = load.key_bytes;
-    encode_stored_key(load.key, &stored_key_);
+    record::encode_stored_key(load.key, &stored_key_);
     if (is_being_encoded(stored_key_)) {
       loads_.push_back(std::move(load));
       continue;
@@ -278,7 +278,7 @@ bool DirectStore::deliver_ranges(StoreClient& client) {
   bool pauses = false;
   const auto record_of = [this](std::string_view stored_key, std::string* record) {
     if (const auto kept = collections_.find(std::string(stored_key)); kept != collections_.end()) {
-      encode_record(key_with_hash(stored_key), kept->second->full_state(), record);
+      record::encode_record(record::key_with_hash(stored_key), kept->second->full_state(), record);
     }
   };
   for (auto& [token, range, after] : std::exchange(ranges_, {})) {
@@ -312,4 +312,4 @@ bool DirectStore::deliver_ranges(StoreClient& client) {
   return has_delivered;
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

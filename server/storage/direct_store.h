@@ -16,7 +16,7 @@
 #include "server/storage/split/split_records.h"
 #include "server/storage/state_store.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// A StateStore for non-blocking engines. It calls the engine directly on the worker thread.
 class DirectStore final : public StateStore {
@@ -42,9 +42,9 @@ class DirectStore final : public StateStore {
   [[nodiscard]] StoreStatus store_unencoded(const KeyRef& key, const State& state,
                                             Durability durability, StoreToken token) override;
   [[nodiscard]] bool is_storing(const KeyRef& key) override;
-  [[nodiscard]] StoreStatus store_collection(const KeyRef& key,
-                                             const std::shared_ptr<const Collection>& collection,
-                                             Durability durability, StoreToken token) override;
+  [[nodiscard]] StoreStatus store_collection(
+      const KeyRef& key, const std::shared_ptr<const types::Collection>& collection,
+      Durability durability, StoreToken token) override;
   [[nodiscard]] StoreStatus amend(const KeyRef& key, std::string_view change, Durability durability,
                                   StoreToken token) override;
   void read_range(const FetchRange& range, StoreToken token) override;
@@ -108,7 +108,7 @@ class DirectStore final : public StateStore {
   std::list<std::shared_ptr<PendingVerification>> checking_;
   bool keeps_collections_ = false;
   /// The large collections held in memory, by engine key.
-  std::unordered_map<std::string, std::shared_ptr<const Collection>> collections_;
+  std::unordered_map<std::string, std::shared_ptr<const types::Collection>> collections_;
   plugins::PinnedValue pinned_;
   plugins::WriteBatch batch_;
   std::string stored_key_;
@@ -119,4 +119,4 @@ class DirectStore final : public StateStore {
   KeyPrefetcher prefetcher_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -7,7 +7,7 @@
 
 #include "plugins/api/status.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// Rejects writes on a node that started with an unwritable disk, until its startup metadata has
 /// been saved. Recovery needs that metadata to be on disk before any data, so each write first
@@ -35,4 +35,4 @@ class HeldWrites {
   std::atomic<bool> is_held_{true};
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

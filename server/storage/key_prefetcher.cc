@@ -4,16 +4,16 @@
 
 #include "protocol/record/key.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 void KeyPrefetcher::prefetch(plugins::Engine& engine, std::span<const KeyRef> keys) {
   bytes_.resize(std::max(bytes_.size(), keys.size()));
   stored_keys_.clear();
   for (size_t i = 0; i < keys.size(); ++i) {
-    encode_stored_key(keys[i], &bytes_[i]);
+    record::encode_stored_key(keys[i], &bytes_[i]);
     stored_keys_.emplace_back(bytes_[i]);
   }
   engine.prefetch_all(stored_keys_);
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

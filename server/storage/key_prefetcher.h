@@ -8,7 +8,7 @@
 #include "plugins/api/engine.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// Encodes keys into reusable buffers and asks the engine to prefetch them.
 class KeyPrefetcher {
@@ -20,4 +20,4 @@ class KeyPrefetcher {
   std::vector<std::string_view> stored_keys_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

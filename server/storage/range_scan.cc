@@ -1,13 +1,12 @@
 #include "server/storage/range_scan.h"
 
 #include <algorithm>
-#include <utility>
 
 #include "protocol/record/key.h"
 #include "protocol/record/record.h"
 #include "server/storage/split/split_records.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 namespace {
 
@@ -25,22 +24,22 @@ constexpr uint64_t kRecordsBetweenProgress = 100'000;
 // is returned unchanged, so that the reader detects the corruption.
 std::string without_values(const KeyRef& key, std::string_view record) {
   State state;
-  if (!decode_record(key, record, &state)) {
+  if (!record::decode_record(key, record, &state)) {
     return std::string(record);
   }
   for (Sibling& sibling : state.siblings) {
     sibling.value = Value();
   }
   std::string bare;
-  encode_record(key, state, &bare);
+  record::encode_record(key, state, &bare);
   return bare;
 }
 
 }  // namespace
 
-void RangeContent::entries(const KeyPartitions& partitions, LargeRecords* verified,
+void RangeContent::entries(const KeyPartitions& partitions, record::LargeRecords* verified,
                            std::vector<RangeEntry>* out) const {
-  for (const CheckedRecord& checked : large) {
+  for (const record::CheckedRecord& checked : large) {
     verified->add(checked);
   }
   out->clear();
@@ -49,7 +48,7 @@ void RangeContent::entries(const KeyPartitions& partitions, LargeRecords* verifi
     RangeEntry entry;
     const bool follows = piece.record == nullptr;
     entry.record = {follows ? rest.data() + piece.key_size : piece.record, piece.record_size};
-    if (decode_stored_key(rest.substr(0, piece.key_size), partitions, &entry.key)) {
+    if (record::decode_stored_key(rest.substr(0, piece.key_size), partitions, &entry.key)) {
       // Keyspace rules may have changed since the read and moved the key to another partition.
       if (is_of_all_layers || entry.key.partition == partition) {
         out->push_back(entry);
@@ -66,24 +65,25 @@ void RangeRead::add(std::string_view stored_key, std::string_view record,
   content_.bytes.append(stored_key);
   content_.pieces.push_back({stored_key.size(), record.size()});
   KeyRef key;
-  if (record.size() < kLargeValueBytes || !decode_stored_key(stored_key, partitions, &key)) {
+  if (record.size() < kLargeValueBytes ||
+      !record::decode_stored_key(stored_key, partitions, &key)) {
     content_.bytes.append(record);
     return;
   }
-  content_.unchecked.push_back({key.hash, copy_of_record(record)});
+  content_.unchecked.push_back({key.hash, record::copy_of_record(record)});
   content_.pieces.back().record = content_.unchecked.back().record.bytes().data();
 }
 
 void RangeContent::check_large() {
-  for (const CheckedRecord& one : unchecked) {
+  for (const record::CheckedRecord& one : unchecked) {
     KeyRef key;
     key.hash = one.key_hash;
     const std::string_view record = one.record.bytes();
-    if (!verify_large_record(key, record)) {
+    if (!record::verify_large_record(key, record)) {
       continue;  // The corruption is reported when the record is decoded.
     }
     large.push_back(one);
-    if (Value delivered = record_without_round(key, record); delivered.size() != 0) {
+    if (Value delivered = record::record_without_round(key, record); delivered.size() != 0) {
       large.push_back({key.hash, std::move(delivered), record.data() + record.size()});
     }
   }
@@ -96,7 +96,7 @@ bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions
   content_.partition = range.partition;
   content_.is_of_all_layers = range.hint_for != 0;
   const bool has_others = partitions.layers() > 1 && !content_.is_of_all_layers;
-  const StoredKeyRange bounds = fetch_range(range, partitions);
+  const record::StoredKeyRange bounds = record::fetch_range(range, partitions);
   const std::string& begin = next_.empty() ? bounds.begin : next_;
   if (begin >= bounds.end) {
     content_.done = true;
@@ -108,8 +108,8 @@ bool RangeRead::advance(plugins::Engine& engine, const KeyPartitions& partitions
   const auto visit = [&](std::string_view stored_key, std::string_view record) {
     std::string bare;
     KeyRef key;
-    const bool is_readable =
-        (has_others || !range.values_wanted) && decode_stored_key(stored_key, partitions, &key);
+    const bool is_readable = (has_others || !range.values_wanted) &&
+                             record::decode_stored_key(stored_key, partitions, &key);
     if (has_others && is_readable && key.partition != range.partition) {
       pauses = ++others > kOthersAtOnceMax;
       if (pauses) {
@@ -151,12 +151,12 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
   std::vector<bool> known(partitions.layers());
   const auto visit = [&](std::string_view stored_key, std::string_view record) {
     KeyRef key;
-    if (!decode_stored_key(stored_key, partitions, &key)) {
+    if (!record::decode_stored_key(stored_key, partitions, &key)) {
       ++inventory.damaged;
     } else if (!visitor.wanted(key.partition) ||
                known[partitions.layer_of_partition(key.partition)]) {
       return true;
-    } else if (!decode_record(key, record, &state)) {
+    } else if (!record::decode_record(key, record, &state)) {
       ++inventory.damaged;
       visitor.damaged(key);
     } else {
@@ -176,13 +176,14 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
       inventory.known_replicas += known[layer] ? 1 : 0;
     }
     if (std::find(known.begin(), known.end(), false) != known.end()) {
-      const StoredKeyRange bounds = partition_range(slots, partitions);
+      const record::StoredKeyRange bounds = record::partition_range(slots, partitions);
       inventory.status = engine.scan(bounds.begin, bounds.end, visit);
     }
   }
   known.assign(known.size(), false);
-  for (const StoredKeyRange& range :
-       {all_round_marks_range(), all_log_records_range(), all_hints_range()}) {
+  for (const record::StoredKeyRange& range :
+       {record::all_round_marks_range(), record::all_log_records_range(),
+        record::all_hints_range()}) {
     if (inventory.status.ok()) {
       inventory.status = engine.scan(range.begin, range.end, visit);
     }
@@ -192,11 +193,11 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
 
 std::string quarantine_key(std::string_view stored_key) {
   std::string key(stored_key);
-  const bool is_hint = key[0] == static_cast<char>(StoredKind::kHint);
-  const bool is_mark = key[0] == static_cast<char>(StoredKind::kRoundMark) ||
-                       key[0] == static_cast<char>(StoredKind::kLogRecord);
+  const bool is_hint = key[0] == static_cast<char>(record::StoredKind::kHint);
+  const bool is_mark = key[0] == static_cast<char>(record::StoredKind::kRoundMark) ||
+                       key[0] == static_cast<char>(record::StoredKind::kLogRecord);
   key[0] = is_hint ? kQuarantinedHint : is_mark ? kQuarantinedMark : kQuarantinedRecord;
   return key;
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

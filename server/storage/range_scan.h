@@ -10,7 +10,7 @@
 #include "protocol/record/large_records.h"
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// One page of records read from a partition. It owns their bytes.
 struct RangeContent {
@@ -28,10 +28,11 @@ struct RangeContent {
     const char* record = nullptr;
   };
   std::vector<Piece> pieces;
-  std::vector<CheckedRecord> unchecked;  // Owns the large records, which are not stored in `bytes`.
+  std::vector<record::CheckedRecord>
+      unchecked;  // Owns the large records, which are not stored in `bytes`.
   /// The large records whose checksums are valid. For a hint (a write kept for another replica),
   /// this also holds a copy without the hint's metadata, ready to be sent.
-  std::vector<CheckedRecord> large;
+  std::vector<record::CheckedRecord> large;
 
   /// Verifies the large records and populates `large`. This is slow, so call it off the worker
   /// thread.
@@ -39,7 +40,7 @@ struct RangeContent {
 
   /// Sets `out` to views of the records that belong to the partition, and adds the large ones to
   /// the cache `verified`. Records with a corrupt engine key are skipped.
-  void entries(const KeyPartitions& partitions, LargeRecords* verified,
+  void entries(const KeyPartitions& partitions, record::LargeRecords* verified,
                std::vector<RangeEntry>* out) const;
 };
 
@@ -105,4 +106,4 @@ Inventory take_inventory(plugins::Engine& engine, const KeyPartitions& partition
 /// Returns the engine key under which a corrupt record is quarantined.
 std::string quarantine_key(std::string_view stored_key);
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -9,7 +9,7 @@
 #include "protocol/record/key.h"
 #include "replication/ring/slot.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 namespace {
 
@@ -44,7 +44,7 @@ class EngineCopier {
   EngineCopier(plugins::Engine& from, plugins::Engine& to, Salvage* salvage)
       : from_(from), to_(to), salvage_(*salvage) {}
 
-  void copy(const StoredKeyRange& range) {
+  void copy(const record::StoredKeyRange& range) {
     const plugins::Status status = from_.scan(
         range.begin, range.end, [this](std::string_view stored_key, std::string_view record) {
           batch_.put(stored_key, record);
@@ -82,10 +82,11 @@ class EngineCopier {
 void copy_everything(plugins::Engine& from, plugins::Engine& to, Salvage* salvage) {
   EngineCopier copier(from, to, salvage);
   for (uint32_t slot = 0; slot < kSlotCount && salvage->error.empty(); ++slot) {
-    copier.copy(partition_range(slot, kSlotCount));
+    copier.copy(record::partition_range(slot, kSlotCount));
   }
-  for (const StoredKeyRange& range : {all_hints_range(), all_round_marks_range(),
-                                      all_log_records_range(), all_elements_range()}) {
+  for (const record::StoredKeyRange& range :
+       {record::all_hints_range(), record::all_round_marks_range(), record::all_log_records_range(),
+        record::all_elements_range()}) {
     if (salvage->error.empty()) {
       copier.copy(range);
     }
@@ -147,4 +148,4 @@ std::string finish_salvage(const std::string& dir) {
   return failure ? "can't remove '" + salvaged + "': " + failure.message() : "";
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

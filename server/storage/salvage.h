@@ -5,7 +5,7 @@
 
 #include "plugins/api/registry.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// The result of salvaging a corrupt engine directory. `error` is empty on success.
 struct Salvage {
@@ -26,4 +26,4 @@ Salvage salvage_engine(const plugins::Registry& registry, const std::string& eng
 /// Returns an error message, or an empty string on success.
 std::string finish_salvage(const std::string& dir);
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -4,7 +4,7 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 namespace {
 
@@ -22,20 +22,20 @@ bool can_save_replicas(const plugins::Capabilities& engine) {
 }
 
 plugins::Status save_replicas(
-    plugins::Engine& engine, const ShutdownMarker& mark,
-    const std::function<std::optional<SavedReplica>(uint16_t partition)>& saved) {
+    plugins::Engine& engine, const record::ShutdownMarker& mark,
+    const std::function<std::optional<entropy::SavedReplica>(uint16_t partition)>& saved) {
   plugins::Status status = drop_saved_replicas(engine);
   std::string bytes;
   for (uint32_t p = 0; p < mark.partition_count && status.ok(); ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    if (const std::optional<SavedReplica> replica = saved(partition); replica) {
-      encode_saved_replica(mark.id, partition, *replica, &bytes);
-      status = put_saved(engine, saved_replica_key(partition), bytes);
+    if (const std::optional<entropy::SavedReplica> replica = saved(partition); replica) {
+      record::encode_saved_replica(mark.id, partition, *replica, &bytes);
+      status = put_saved(engine, record::saved_replica_key(partition), bytes);
     }
   }
   if (status.ok()) {
-    encode_shutdown_marker(mark, &bytes);
-    status = put_saved(engine, shutdown_marker_key(), bytes);
+    record::encode_shutdown_marker(mark, &bytes);
+    status = put_saved(engine, record::shutdown_marker_key(), bytes);
   }
   return status;
 }
@@ -43,7 +43,7 @@ plugins::Status save_replicas(
 TakenShutdownMarker take_shutdown_marker(plugins::Engine& engine) {
   TakenShutdownMarker taken;
   std::string bytes;
-  const plugins::Status found = engine.get(shutdown_marker_key(), &bytes);
+  const plugins::Status found = engine.get(record::shutdown_marker_key(), &bytes);
   if (found.not_found()) {
     return taken;
   }
@@ -51,31 +51,31 @@ TakenShutdownMarker take_shutdown_marker(plugins::Engine& engine) {
   // successfully, and trust Merkle trees that have become stale.
   if (!KINDRED_BUG(save_mark_kept)) {
     plugins::WriteBatch batch;
-    batch.remove(shutdown_marker_key());
+    batch.remove(record::shutdown_marker_key());
     taken.status = engine.apply(batch, plugins::Durability::kGroup);
   }
-  ShutdownMarker mark;
-  if (taken.status.ok() && found.ok() && decode_shutdown_marker(bytes, &mark)) {
+  record::ShutdownMarker mark;
+  if (taken.status.ok() && found.ok() && record::decode_shutdown_marker(bytes, &mark)) {
     taken.mark = mark;
   }
   return taken;
 }
 
-bool fits(const ShutdownMarker& mark, const ClusterConfig& config) {
+bool fits(const record::ShutdownMarker& mark, const membership::ClusterConfig& config) {
   return mark.partition_count == config.ring.partition_count() &&
          mark.flush_stamp == config.flush_stamp;
 }
 
-bool load_saved_replica(plugins::Engine& engine, const ShutdownMarker& mark, uint16_t partition,
-                        SavedReplica* replica) {
+bool load_saved_replica(plugins::Engine& engine, const record::ShutdownMarker& mark,
+                        uint16_t partition, entropy::SavedReplica* replica) {
   std::string bytes;
-  return engine.get(saved_replica_key(partition), &bytes).ok() &&
-         decode_saved_replica(bytes, mark.id, partition, replica);
+  return engine.get(record::saved_replica_key(partition), &bytes).ok() &&
+         record::decode_saved_replica(bytes, mark.id, partition, replica);
 }
 
 plugins::Status drop_saved_replicas(plugins::Engine& engine) {
-  const StoredKeyRange collection = all_saved_range();
+  const record::StoredKeyRange collection = record::all_saved_range();
   return engine.erase(collection.begin, collection.end);
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

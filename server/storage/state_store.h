@@ -11,7 +11,7 @@
 #include "replication/ports/messages.h"
 #include "replication/ports/ports.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// Receives completion callbacks from a StateStore. They correspond to the Shard methods with the
 /// same names.
@@ -34,7 +34,7 @@ class StoreClient {
   /// Passes a loaded collection to the client before the waiting loads complete. Returns false if
   /// the collection is no longer live, in which case those loads need only its metadata.
   virtual bool loaded_collection(const KeyRef& /*key*/,
-                                 const std::shared_ptr<const Collection>& /*all*/) {
+                                 const std::shared_ptr<const types::Collection>& /*all*/) {
     return true;
   }
   virtual void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
@@ -79,8 +79,8 @@ class StateStore {
   /// Like store(), but takes a large collection as an in-memory object. See
   /// LargeRecordPorts::store_collection().
   [[nodiscard]] virtual StoreStatus store_collection(
-      const KeyRef& key, const std::shared_ptr<const Collection>& collection, Durability durability,
-      StoreToken token) = 0;
+      const KeyRef& key, const std::shared_ptr<const types::Collection>& collection,
+      Durability durability, StoreToken token) = 0;
   virtual bool keeps_collections() const { return false; }
   /// Adds data that the store holds outside the engine to `stats`.
   virtual void add_own_metrics(plugins::EngineStats* /*stats*/) const {}
@@ -119,14 +119,14 @@ class StateStore {
   /// Sets the key-to-partition mapping. Must be called before the first range read.
   void set_partitions(const KeyPartitions& partitions) { partitions_ = partitions; }
   /// Returns the cache of large records read in this event loop iteration. flush() clears it.
-  LargeRecords& large_records() { return large_records_; }
+  record::LargeRecords& large_records() { return large_records_; }
   /// Returns the number of writes that the engine rejected. The count is final after stop().
   uint64_t failed_writes() const { return failed_writes_; }
 
  protected:
   KeyPartitions partitions_;
-  LargeRecords large_records_;
+  record::LargeRecords large_records_;
   uint64_t failed_writes_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

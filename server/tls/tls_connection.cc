@@ -8,13 +8,13 @@
 #include <array>
 #include <utility>
 
-namespace kindred {
+namespace kindred::tls {
 
 namespace {
 
 constexpr uint64_t kHandshakeMsMax = 10'000;
 /// The most plaintext accepted per send(), so that the ciphertext fits into TcpConnection's buffer.
-constexpr size_t kTakenBytesMax = TcpConnection::kHeldBytesMax / 2;
+constexpr size_t kTakenBytesMax = io::TcpConnection::kHeldBytesMax / 2;
 
 /// Returns the receive buffer for ciphertext. It is emptied after each read, so all connections of
 /// a thread share it.
@@ -33,7 +33,8 @@ void TlsConnection::FreeState::operator()(ssl_st* state) const {
   SSL_free(state);
 }
 
-TlsConnection::TlsConnection(Loop& loop, TcpHandler& handler, const TlsContext& context, bool dials)
+TlsConnection::TlsConnection(io::Loop& loop, io::TcpHandler& handler, const TlsContext& context,
+                             bool dials)
     : handler_(&handler), state_(context.new_state(dials)), timer_(loop, [this] {
         if (established_) {
           deliver();
@@ -47,23 +48,26 @@ TlsConnection::TlsConnection(Loop& loop, TcpHandler& handler, const TlsContext& 
   }
 }
 
-std::unique_ptr<Connection> TlsConnection::adopt(Loop& loop, int socket, TcpHandler& handler,
-                                                 const TlsContext& context, uint32_t keepalive_s) {
+std::unique_ptr<io::Connection> TlsConnection::adopt(io::Loop& loop, int socket,
+                                                     io::TcpHandler& handler,
+                                                     const TlsContext& context,
+                                                     uint32_t keepalive_s) {
   std::unique_ptr<TlsConnection> connection(new TlsConnection(loop, handler, context, false));
-  connection->tcp_ = TcpConnection::adopt(loop, socket, *connection, keepalive_s);
+  connection->tcp_ = io::TcpConnection::adopt(loop, socket, *connection, keepalive_s);
   return connection->tcp_ != nullptr && connection->state_ != nullptr ? std::move(connection)
                                                                       : nullptr;
 }
 
-std::unique_ptr<Connection> TlsConnection::dial(Loop& loop, const std::string& local_host,
-                                                const SocketAddress& remote, TcpHandler& handler,
-                                                const TlsContext& context, std::string* error) {
+std::unique_ptr<io::Connection> TlsConnection::dial(io::Loop& loop, const std::string& local_host,
+                                                    const io::SocketAddress& remote,
+                                                    io::TcpHandler& handler,
+                                                    const TlsContext& context, std::string* error) {
   std::unique_ptr<TlsConnection> connection(new TlsConnection(loop, handler, context, true));
   if (connection->state_ == nullptr) {
     *error = "no memory for TLS";
     return nullptr;
   }
-  connection->tcp_ = TcpConnection::dial(loop, local_host, remote, *connection, error);
+  connection->tcp_ = io::TcpConnection::dial(loop, local_host, remote, *connection, error);
   return connection->tcp_ != nullptr ? std::move(connection) : nullptr;
 }
 
@@ -257,10 +261,10 @@ void TlsConnection::fail() {
 
 void TlsConnection::end(std::string_view reason) {
   timer_.stop();
-  if (TcpHandler* receiver = std::exchange(handler_, nullptr)) {
+  if (io::TcpHandler* receiver = std::exchange(handler_, nullptr)) {
     tcp_->stop_reading();
     receiver->closed(reason);
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::tls

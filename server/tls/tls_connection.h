@@ -8,20 +8,21 @@
 #include "server/io/tcp.h"
 #include "server/tls/tls_context.h"
 
-namespace kindred {
+namespace kindred::tls {
 
 /// A Connection that runs TLS over TCP. No application data is sent or received until the handshake
 /// completes. The connection is closed if the handshake times out.
-class TlsConnection final : public Connection, private TcpHandler {
+class TlsConnection final : public io::Connection, private io::TcpHandler {
  public:
   /// Works like TcpConnection::adopt(), and calls connected() when the handshake completes.
-  static std::unique_ptr<Connection> adopt(Loop& loop, int socket, TcpHandler& handler,
-                                           const TlsContext& context,
-                                           uint32_t keepalive_s = TcpConnection::kKeepaliveS);
+  static std::unique_ptr<io::Connection> adopt(
+      io::Loop& loop, int socket, io::TcpHandler& handler, const TlsContext& context,
+      uint32_t keepalive_s = io::TcpConnection::kKeepaliveS);
   /// Works like TcpConnection::dial(), and calls connected() when the handshake completes.
-  static std::unique_ptr<Connection> dial(Loop& loop, const std::string& local_host,
-                                          const SocketAddress& remote, TcpHandler& handler,
-                                          const TlsContext& context, std::string* error);
+  static std::unique_ptr<io::Connection> dial(io::Loop& loop, const std::string& local_host,
+                                              const io::SocketAddress& remote,
+                                              io::TcpHandler& handler, const TlsContext& context,
+                                              std::string* error);
   ~TlsConnection() override;
 
   void start_reading() override;
@@ -29,15 +30,15 @@ class TlsConnection final : public Connection, private TcpHandler {
   [[nodiscard]] size_t send(std::string_view bytes) override;
   bool draining() const override;
   size_t undelivered_bytes() const override;
-  SocketAddress local_address() const override { return tcp_->local_address(); }
-  SocketAddress remote_address() const override { return tcp_->remote_address(); }
+  io::SocketAddress local_address() const override { return tcp_->local_address(); }
+  io::SocketAddress remote_address() const override { return tcp_->remote_address(); }
 
  private:
   struct FreeState {
     void operator()(ssl_st* state) const;
   };
 
-  TlsConnection(Loop& loop, TcpHandler& handler, const TlsContext& context, bool dials);
+  TlsConnection(io::Loop& loop, io::TcpHandler& handler, const TlsContext& context, bool dials);
 
   void connected() override;
   std::span<char> read_buffer() override;
@@ -53,12 +54,12 @@ class TlsConnection final : public Connection, private TcpHandler {
   void end(std::string_view reason);
   void fail();
 
-  TcpHandler* handler_;  // Null after closed() has been called.
+  io::TcpHandler* handler_;  // Null after closed() has been called.
   std::unique_ptr<ssl_st, FreeState> state_;
-  std::unique_ptr<TcpConnection> tcp_;
+  std::unique_ptr<io::TcpConnection> tcp_;
   /// Enforces the handshake timeout. After the handshake, it delivers buffered input when reading
   /// resumes.
-  Timer timer_;
+  io::Timer timer_;
   bool established_ = false;
   bool reading_ = true;
   bool tcp_input_ended_ = false;  // TCP input has ended, but buffered data may remain.
@@ -67,4 +68,4 @@ class TlsConnection final : public Connection, private TcpHandler {
   bool* destroyed_ = nullptr;
 };
 
-}  // namespace kindred
+}  // namespace kindred::tls

@@ -5,7 +5,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::tls {
 
 namespace {
 
@@ -96,4 +96,4 @@ ssl_st* TlsContext::new_state(bool dials) const {
   return state;
 }
 
-}  // namespace kindred
+}  // namespace kindred::tls

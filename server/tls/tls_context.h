@@ -7,7 +7,7 @@
 struct ssl_ctx_st;
 struct ssl_st;
 
-namespace kindred {
+namespace kindred::tls {
 
 /// The TLS files and options given by the tls-* directives.
 struct TlsFiles {
@@ -46,4 +46,4 @@ class TlsContext {
   ssl_ctx_st* context_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::tls

@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "server/transfer/command_sender.h"
-#include "server/transfer/key_stream.h"
 
 namespace kindred::transfer {
 

@@ -9,7 +9,6 @@
 #include "protocol/resp/glob.h"
 #include "server/transfer/bookmark.h"
 #include "server/transfer/command_sender.h"
-#include "server/transfer/key_stream.h"
 #include "server/transfer/progress.h"
 
 namespace kindred::transfer {
@@ -124,7 +123,7 @@ class Import {
   }
   bool is_wanted(const rdb::FileKey& key) const {
     return key.database == options_.keys.database.value_or(key.database) &&
-           glob_match(options_.keys.pattern, key.name);
+           resp::glob_match(options_.keys.pattern, key.name);
   }
 
   /// Sends one key unless it is expired or too large. Returns false if the connection fails.

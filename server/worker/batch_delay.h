@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cstdint>
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Lets a worker with many busy clients wait briefly for more requests before it sends frames and
 /// submits disk writes, which cost about the same for 3 requests as for 30
@@ -72,4 +72,4 @@ class BatchDelay {
   uint64_t first_read_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -7,7 +7,7 @@
 #include "server/session/clients/eviction.h"
 #include "server/tls/tls_connection.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 namespace {
 constexpr size_t kReadBytes = 16 * 1024;
@@ -19,15 +19,15 @@ constexpr size_t kClientsAtOnce = 16;
 constexpr uint64_t kSessionCheckMs = 1000;
 }  // namespace
 
-struct ClientConnections::Client final : TcpHandler {
+struct ClientConnections::Client final : io::TcpHandler {
   Client(ClientConnections& owner_in) : owner(owner_in) {}
 
   std::span<char> read_buffer() override {
     const std::span<char> buffer = session->writable(kReadBytes);
-    return session->reader().parser().arriving_bytes() < LargeValueThrottle::kValueBytesMin
+    return session->reader().parser().arriving_bytes() < peers::LargeValueThrottle::kValueBytesMin
                ? buffer
                : buffer.first(
-                     std::min(buffer.size(), owner.throttle_.chunk_bytes(Loop::mono_us())));
+                     std::min(buffer.size(), owner.throttle_.chunk_bytes(io::Loop::mono_us())));
   }
 
   void received(size_t bytes) override {
@@ -51,7 +51,7 @@ struct ClientConnections::Client final : TcpHandler {
     const uint64_t now_us = owner.hub_.service().mono_us();
     owner.batch_delay_.note_read(in_batches, now_us);
     session->process();
-    if (session->reader().parser().arriving_bytes() >= LargeValueThrottle::kValueBytesMin) {
+    if (session->reader().parser().arriving_bytes() >= peers::LargeValueThrottle::kValueBytesMin) {
       owner.pause(*this, bytes);
     } else {
       owner.throttle_.note_small_request(now_us);
@@ -59,7 +59,7 @@ struct ClientConnections::Client final : TcpHandler {
     // Stop reading while the session wants no input: it may hold pointers into its input buffer,
     // which another read could move. Also stop while a large value is throttled, and after a long
     // read so that other clients are served. update() resumes reading.
-    if (!session->wants_read() || is_paused || bytes >= LargeBulk::kReadBytesMax) {
+    if (!session->wants_read() || is_paused || bytes >= resp::LargeBulk::kReadBytesMax) {
       connection->stop_reading();
     }
   }
@@ -78,8 +78,8 @@ struct ClientConnections::Client final : TcpHandler {
   }
 
   ClientConnections& owner;
-  Session* session = nullptr;
-  std::unique_ptr<Connection> connection;
+  session::Session* session = nullptr;
+  std::unique_ptr<io::Connection> connection;
   size_t chunk_bytes = 0;  // The bytes of a very large value transferred since the last pause.
   // The reply bytes sent to an unauthenticated client since its input buffer was last empty.
   // update() uses this as an estimate of the output that the client has not read.
@@ -89,7 +89,8 @@ struct ClientConnections::Client final : TcpHandler {
   BatchDelay::Client in_batches;
 };
 
-ClientConnections::ClientConnections(Loop& loop, SessionHub& hub, LargeValueThrottle& throttle,
+ClientConnections::ClientConnections(io::Loop& loop, session::SessionHub& hub,
+                                     peers::LargeValueThrottle& throttle,
                                      std::function<void()> before_commands,
                                      std::function<void(std::string_view)> closed)
     : loop_(loop),
@@ -124,19 +125,19 @@ ClientConnections::ClientConnections(Loop& loop, SessionHub& hub, LargeValueThro
 
 ClientConnections::~ClientConnections() = default;
 
-void ClientConnections::serve(int socket, const TlsContext* tls, uint32_t keepalive_s) {
+void ClientConnections::serve(int socket, const tls::TlsContext* tls, uint32_t keepalive_s) {
   auto client = std::make_unique<Client>(*this);
   if (tls != nullptr) {
-    client->connection = TlsConnection::adopt(loop_, socket, *client, *tls, keepalive_s);
+    client->connection = tls::TlsConnection::adopt(loop_, socket, *client, *tls, keepalive_s);
   } else {
-    client->connection = TcpConnection::adopt(loop_, socket, *client, keepalive_s);
+    client->connection = io::TcpConnection::adopt(loop_, socket, *client, keepalive_s);
   }
   if (client->connection == nullptr) {
     closed_("the connection failed during setup");
     return;
   }
-  client->session = hub_.open(to_text(client->connection->remote_address()),
-                              to_text(client->connection->local_address()), socket);
+  client->session = hub_.open(io::to_text(client->connection->remote_address()),
+                              io::to_text(client->connection->local_address()), socket);
   if (client->session == nullptr) {
     closed_("too many connections for one worker");
     return;
@@ -150,13 +151,13 @@ void ClientConnections::serve(int socket, const TlsContext* tls, uint32_t keepal
 }
 
 void ClientConnections::process_gathered() {
-  for (std::span<const SessionId> rest = gathered_; !rest.empty();) {
+  for (std::span<const session::SessionId> rest = gathered_; !rest.empty();) {
     const auto some = rest.first(std::min(rest.size(), kClientsAtOnce));
     rest = rest.subspan(some.size());
     if (some.size() > 1) {
       prefetch_keys(some);
     }
-    for (const SessionId id : some) {
+    for (const session::SessionId id : some) {
       if (Client* client = find_gathered(id)) {
         client->process_gathered();
       }
@@ -166,14 +167,14 @@ void ClientConnections::process_gathered() {
 }
 
 /// Returns the client, or null if it has disconnected or its input has already been processed.
-ClientConnections::Client* ClientConnections::find_gathered(SessionId id) {
+ClientConnections::Client* ClientConnections::find_gathered(session::SessionId id) {
   Client* const client = clients_[id.index].get();
   return client != nullptr && client->gathered_bytes != 0 ? client : nullptr;
 }
 
-void ClientConnections::prefetch_keys(std::span<const SessionId> ids) {
+void ClientConnections::prefetch_keys(std::span<const session::SessionId> ids) {
   gathered_keys_.clear();
-  for (const SessionId id : ids) {
+  for (const session::SessionId id : ids) {
     if (Client* client = find_gathered(id)) {
       client->session->parse_ahead(&gathered_keys_);
     }
@@ -183,10 +184,10 @@ void ClientConnections::prefetch_keys(std::span<const SessionId> ids) {
 
 bool ClientConnections::pump() {
   hub_.scheduler().take_changed(&changed_);
-  for (const SessionId id : changed_) {
+  for (const session::SessionId id : changed_) {
     update(id);
   }
-  evict_clients(hub_);
+  session::evict_clients(hub_);
   schedule_timers();
   return !changed_.empty();
 }
@@ -213,15 +214,15 @@ void ClientConnections::schedule_timers() {
 }
 
 void ClientConnections::send_output(Client& client) {
-  Session& session = *client.session;
+  session::Session& session = *client.session;
   for (std::string_view output; !(output = session.output()).empty();) {
     const bool is_throttled =
-        session.replies().leaving_value_bytes() >= LargeValueThrottle::kValueBytesMin;
+        session.replies().leaving_value_bytes() >= peers::LargeValueThrottle::kValueBytesMin;
     if (is_throttled && client.is_paused) {
       return;
     }
     const size_t taken = client.connection->send(
-        is_throttled ? output.substr(0, throttle_.chunk_bytes(Loop::mono_us())) : output);
+        is_throttled ? output.substr(0, throttle_.chunk_bytes(io::Loop::mono_us())) : output);
     if (taken == 0) {
       return;
     }
@@ -237,18 +238,18 @@ void ClientConnections::send_output(Client& client) {
 /// iteration.
 void ClientConnections::pause(Client& client, size_t moved_bytes) {
   client.chunk_bytes += moved_bytes;
-  if (client.chunk_bytes < LargeValueThrottle::kChunkBytes) {
+  if (client.chunk_bytes < peers::LargeValueThrottle::kChunkBytes) {
     return;
   }
   const size_t bytes = std::exchange(client.chunk_bytes, 0);
-  pause_ms_ = stopping_ ? 0 : throttle_.pause_ms(bytes, Loop::mono_us());
+  pause_ms_ = stopping_ ? 0 : throttle_.pause_ms(bytes, io::Loop::mono_us());
   client.is_paused = true;
   paused_.push_back(client.session->id());
 }
 
 void ClientConnections::end_pauses() {
   before_commands_();
-  for (const SessionId id : std::exchange(paused_, {})) {
+  for (const session::SessionId id : std::exchange(paused_, {})) {
     if (hub_.sessions().find(id) != nullptr) {
       clients_[id.index]->is_paused = false;
       update(id);
@@ -256,8 +257,8 @@ void ClientConnections::end_pauses() {
   }
 }
 
-void ClientConnections::update(SessionId id) {
-  Session* session = hub_.sessions().find(id);
+void ClientConnections::update(session::SessionId id) {
+  session::Session* session = hub_.sessions().find(id);
   if (session == nullptr) {
     return;
   }
@@ -293,7 +294,7 @@ void ClientConnections::update(SessionId id) {
 
 void ClientConnections::end(Client& client, std::string_view reason) {
   const std::string kept_reason(reason);
-  const SessionId id = client.session->id();
+  const session::SessionId id = client.session->id();
   // `client` is destroyed when this function returns. If the caller is one of the client's own
   // callbacks, it must not access the client afterwards.
   const std::unique_ptr<Client> keep = std::move(clients_[id.index]);
@@ -340,4 +341,4 @@ bool ClientConnections::is_quiet() {
   return true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -14,7 +14,7 @@
 #include "server/tls/tls_context.h"
 #include "server/worker/batch_delay.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Owns one worker's client sockets and moves bytes between them and their sessions. Use this class
 /// only on the worker's thread.
@@ -22,7 +22,7 @@ class ClientConnections {
  public:
   /// `before_commands` is called before sessions execute commands. `closed` is called after a
   /// client disconnects, with a reason to log, or with an empty string for a routine disconnect.
-  ClientConnections(Loop& loop, SessionHub& hub, LargeValueThrottle& throttle,
+  ClientConnections(io::Loop& loop, session::SessionHub& hub, peers::LargeValueThrottle& throttle,
                     std::function<void()> before_commands,
                     std::function<void(std::string_view)> closed);
   ~ClientConnections();
@@ -31,7 +31,7 @@ class ClientConnections {
 
   /// Takes ownership of a connected socket, using TLS unless `tls` is null. TCP keepalive probes
   /// start after `keepalive_s` idle seconds, or never if that is 0.
-  void serve(int socket, const TlsContext* tls, uint32_t keepalive_s);
+  void serve(int socket, const tls::TlsContext* tls, uint32_t keepalive_s);
   /// Executes the short requests that were read from different clients during this event loop
   /// iteration. Their keys are prefetched together, like those of a pipeline. Call this at the end
   /// of an iteration, before any other end-of-iteration work.
@@ -53,36 +53,38 @@ class ClientConnections {
  private:
   struct Client;
 
-  Client* find_gathered(SessionId id);
-  void prefetch_keys(std::span<const SessionId> ids);
-  void update(SessionId id);
+  Client* find_gathered(session::SessionId id);
+  void prefetch_keys(std::span<const session::SessionId> ids);
+  void update(session::SessionId id);
   void send_output(Client& client);
   void pause(Client& client, size_t moved_bytes);
   void end_pauses();
   void schedule_timers();
   void end(Client& client, std::string_view reason);
 
-  Loop& loop_;
-  SessionHub& hub_;
-  LargeValueThrottle& throttle_;
+  io::Loop& loop_;
+  session::SessionHub& hub_;
+  peers::LargeValueThrottle& throttle_;
   const std::function<void()> before_commands_;
   const std::function<void(std::string_view)> closed_;
   std::vector<std::unique_ptr<Client>> clients_;  // Indexed by SessionId::index.
-  std::vector<SessionId> changed_;
-  std::vector<SessionId> gathered_;  // The sessions with input for process_gathered().
+  std::vector<session::SessionId> changed_;
+  std::vector<session::SessionId> gathered_;  // The sessions with input for process_gathered().
   std::vector<KeyRef> gathered_keys_;
-  Timer
+  io::Timer
       login_delay_timer_;  // Resumes sessions that were delayed, for example after a failed login.
-  Timer wait_check_;  // Fires the timeouts of clients that are blocked in commands such as BLPOP.
+  io::Timer
+      wait_check_;  // Fires the timeouts of clients that are blocked in commands such as BLPOP.
   std::optional<uint64_t> wait_check_ms_;  // The time at which `wait_check_` fires.
-  Timer session_check_;                    // Runs the periodic checks on sessions that need them.
-  Timer yield_timer_;              // Resumes sessions that yielded to let other clients run.
-  std::vector<SessionId> paused_;  // The sessions pausing between chunks of a very large value.
-  uint64_t pause_ms_ = 0;          // The length of the most recently requested pause.
-  Timer pause_end_;
+  io::Timer session_check_;                // Runs the periodic checks on sessions that need them.
+  io::Timer yield_timer_;  // Resumes sessions that yielded to let other clients run.
+  std::vector<session::SessionId>
+      paused_;             // The sessions pausing between chunks of a very large value.
+  uint64_t pause_ms_ = 0;  // The length of the most recently requested pause.
+  io::Timer pause_end_;
   BatchDelay batch_delay_;
   size_t open_count_ = 0;
   bool stopping_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -5,39 +5,38 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/command/keyspace_events.h"
 #include "server/worker/shard/shard_driver.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 void KeyChangeRelay::refresh() {
   if (!state_.is_startup_scan_done) {
     return;
   }
   const uint32_t wanted = state_.shared.sessions.wanted_changes.load(std::memory_order_relaxed);
-  is_subscribed_ = (wanted & (event_class::kExpired | kWantChangedKeys)) != 0;
-  state_.driver->shard().want_notifications(is_subscribed_, (wanted & kWantChangedKeys) != 0,
-                                            state_.refresh_now());
+  is_subscribed_ = (wanted & (event_class::kExpired | notifications::kWantChangedKeys)) != 0;
+  state_.driver->shard().want_notifications(
+      is_subscribed_, (wanted & notifications::kWantChangedKeys) != 0, state_.refresh_now());
   // Keep the timer running during a key migration too. The migration advances only at the end of an
   // event loop iteration, so an idle loop has to be woken regularly.
   if (!is_subscribed_ && !hub_.gateway().router().is_migrating()) {
     timer_.stop();
   } else if (!timer_.active()) {
-    timer_.start(Shard::kExpiryPollMs, Shard::kExpiryPollMs);
+    timer_.start(shard::Shard::kExpiryPollMs, shard::Shard::kExpiryPollMs);
   }
 }
 
-void KeyChangeRelay::post_changed_keys(const Changes& changes) {
+void KeyChangeRelay::post_changed_keys(const notifications::Changes& changes) {
   if (state_.worker_count == 1 || state_.shared.sessions.tracking_clients == 0) {
     return;
   }
-  const auto keys =
-      std::make_shared<const Changes>(Changes{{}, {}, changes.keys, changes.all_keys});
+  const auto keys = std::make_shared<const notifications::Changes>(
+      notifications::Changes{{}, {}, changes.keys, changes.all_keys});
   mail_.broadcast_invalidations(keys);
 }
 
 void KeyChangeRelay::take_changed_keys() {
-  std::vector<std::shared_ptr<const Changes>> arrived;
+  std::vector<std::shared_ptr<const notifications::Changes>> arrived;
   mail_.take_invalidations(&arrived);
   for (const auto& changes : arrived) {
     hub_.tracking().invalidate(*changes);
@@ -56,10 +55,11 @@ void KeyChangeRelay::collect_from_shard() {
   if (!is_subscribed_) {
     return;
   }
-  ReplicaNotifications& notifications = state_.driver->shard().notifications();
-  Changes& changes = hub_.gateway().gathered_changes();
+  core::ReplicaNotifications& notifications = state_.driver->shard().notifications();
+  notifications::Changes& changes = hub_.gateway().gathered_changes();
   changes.all_keys = std::exchange(notifications.misses_expired, false) || changes.all_keys;
-  for (const ReplicaNotifications::Expired& expired : std::exchange(notifications.expired, {})) {
+  for (const core::ReplicaNotifications::Expired& expired :
+       std::exchange(notifications.expired, {})) {
     changes.votes.push_back({state_.view->cluster_config->database(database_of(expired.key)).number,
                              std::string(key_name(expired.key)), expired.at_ms,
                              expired.replicas_needed});
@@ -76,4 +76,4 @@ void KeyChangeRelay::tick() {
   refresh();
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -4,14 +4,14 @@
 #include "server/worker/worker_mail.h"
 #include "server/worker/worker_state.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Informs a worker's clients of key changes that they did not cause: expired keys, replicated
 /// writes, and writes by the clients of other workers. These feed keyspace events and CLIENT
 /// TRACKING.
 class KeyChangeRelay {
  public:
-  KeyChangeRelay(WorkerState& state, WorkerMail& mail, SessionHub& hub)
+  KeyChangeRelay(WorkerState& state, WorkerMail& mail, session::SessionHub& hub)
       : state_(state), mail_(mail), hub_(hub) {}
 
   /// Tells the shard whether to report expired and changed keys. Call this when
@@ -19,7 +19,7 @@ class KeyChangeRelay {
   void refresh();
   /// Sends cache invalidations to the other workers. Call this before replying to the writes that
   /// caused them.
-  void post_changed_keys(const Changes& changes);
+  void post_changed_keys(const notifications::Changes& changes);
   /// Applies the cache invalidations that other workers have sent.
   void take_changed_keys();
   /// Delivers pending cache invalidations before commands run. As in Redis, once this node has
@@ -34,9 +34,9 @@ class KeyChangeRelay {
 
   WorkerState& state_;
   WorkerMail& mail_;
-  SessionHub& hub_;
+  session::SessionHub& hub_;
   bool is_subscribed_ = false;  // True if the shard was asked to report expired and changed keys.
-  Timer timer_{state_.loop, [this] { tick(); }};
+  io::Timer timer_{state_.loop, [this] { tick(); }};
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

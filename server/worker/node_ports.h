@@ -9,14 +9,14 @@
 #include "replication/ports/ports.h"
 #include "server/log/log.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Sends a worker's frames to other nodes. Call it on the main thread unless noted otherwise.
 class PeerSender {
  public:
   virtual ~PeerSender() = default;
   virtual void send_frame(NodeId to, std::string_view frame) = 0;
-  virtual void send_large(NodeId to, LargeFrame frame) = 0;
+  virtual void send_large(NodeId to, peer::LargeFrame frame) = 0;
   /// Notifies the node `waiter` that its large request `id` is still in progress.
   virtual void send_progress_notice(NodeId waiter, MessageId id) = 0;
   /// Reports progress in reading, computing, writing or sending a key's large record. May be called
@@ -31,7 +31,7 @@ class ReplicaEvents {
   /// Reports that a worker has started or finished copying its replicas' data from other nodes.
   virtual void replicas_changed() = 0;
   /// Reports a change in the progress of a worker's partition transfers.
-  virtual void report_replica_progress(uint8_t worker, MemberProgress progress) = 0;
+  virtual void report_replica_progress(uint8_t worker, membership::MemberProgress progress) = 0;
   /// Requests the cluster configuration from a member that has a newer version than this node.
   virtual void fetch_config_from(NodeId member) = 0;
 };
@@ -52,7 +52,7 @@ struct NodePorts {
   PeerSender& peers;
   ReplicaEvents& replicas;
   StorageEvents& storage;
-  Log& log;
+  logging::Log& log;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

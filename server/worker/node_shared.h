@@ -10,11 +10,11 @@
 #include "server/session/service/node_service.h"
 #include "server/session/shared_counters.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// A worker's immutable snapshot of the cluster.
 struct ClusterView {
-  std::shared_ptr<const ClusterConfig> cluster_config;
+  std::shared_ptr<const membership::ClusterConfig> cluster_config;
   NodeId self = 0;
   /// The first live replica of each partition, or 0 if all its replicas are down.
   std::vector<NodeId> first_live_holders;
@@ -29,24 +29,24 @@ struct NodeShared {
   std::atomic<int64_t> clock_offset_ms{0};
   std::atomic<int64_t> clock_base_ms{0};
   std::atomic<uint32_t> clock_error_ms{0};  // The measured clock error between members.
-  SharedCounters sessions;
+  session::SharedCounters sessions;
   std::atomic<uint32_t> client_count{0};
   std::atomic<uint64_t> last_save_s{0};  // The Unix time in seconds that LASTSAVE returns.
-  TransferProgress transfers;
-  LargeValueThrottle large_value_throttle;
+  peers::TransferProgress transfers;
+  peers::LargeValueThrottle large_value_throttle;
 
-  std::vector<MemberStatus> member_statuses() const {
+  std::vector<session::MemberStatus> member_statuses() const {
     const std::lock_guard lock(mutex_);
     return statuses_;
   }
-  void set_member_statuses(std::vector<MemberStatus> statuses) {
+  void set_member_statuses(std::vector<session::MemberStatus> statuses) {
     const std::lock_guard lock(mutex_);
     statuses_.swap(statuses);
   }
 
  private:
   mutable std::mutex mutex_;
-  std::vector<MemberStatus> statuses_;
+  std::vector<session::MemberStatus> statuses_;
 };
 
 /// Identifies the worker and client request to which a node-level reply must be sent.
@@ -55,4 +55,4 @@ struct Requester {
   ClientToken token = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -6,10 +6,11 @@
 #include <utility>
 #include <vector>
 
-namespace kindred {
+namespace kindred::worker {
 namespace {
 
-void add_keys(LiveCount& count, uint8_t number, uint64_t now_ms, WorkerMetrics* metrics) {
+void add_keys(core::LiveCount& count, uint8_t number, uint64_t now_ms,
+              metrics::WorkerMetrics* metrics) {
   metrics->databases[number].add(
       {count.live(now_ms), count.expiring(now_ms), count.time_left_ms(now_ms)});
   for (size_t i = 0; i < metrics->by_siblings.size(); ++i) {
@@ -18,13 +19,13 @@ void add_keys(LiveCount& count, uint8_t number, uint64_t now_ms, WorkerMetrics* 
   }
 }
 
-std::string_view state_name(ReplicaState state) {
+std::string_view state_name(core::ReplicaState state) {
   switch (state) {
-    case ReplicaState::kBootstrapping:
+    case core::ReplicaState::kBootstrapping:
       return "filling";
-    case ReplicaState::kArriving:
+    case core::ReplicaState::kArriving:
       return "arriving";
-    case ReplicaState::kHandingOff:
+    case core::ReplicaState::kHandingOff:
       return "departing";
     default:
       return "whole";
@@ -43,19 +44,19 @@ auto add_up_for(Done done) {
   };
 }
 
-WorkerMetrics metrics_of(Worker& worker) {
-  WorkerMetrics metrics;
+metrics::WorkerMetrics metrics_of(Worker& worker) {
+  metrics::WorkerMetrics metrics;
   worker.hub().metrics().sample_rates(worker.hub().service().mono_ms());
   metrics.sessions = worker.hub().stats();
   for (size_t kind = 0; kind < metrics.subscriptions.size(); ++kind) {
     metrics.subscriptions[kind] =
-        worker.hub().pubsub().channels().name_hashes(static_cast<SubscriptionKind>(kind));
+        worker.hub().pubsub().channels().name_hashes(static_cast<session::SubscriptionKind>(kind));
   }
   metrics.clients = worker.clients().count();
   metrics.waiting_clients = worker.hub().blocked_clients().size();
   metrics.tracking = worker.hub().tracking().metrics_snapshot();
   metrics.lua_bytes = worker.hub().scripts().engine().memory_bytes();
-  worker.hub().sessions().for_each([&metrics](const Session& session) {
+  worker.hub().sessions().for_each([&metrics](const session::Session& session) {
     metrics.input_bytes_max = std::max(metrics.input_bytes_max, session.reader().buffered_bytes());
     metrics.output_bytes_max =
         std::max(metrics.output_bytes_max, session.replies().pending_bytes());
@@ -68,24 +69,24 @@ WorkerMetrics metrics_of(Worker& worker) {
   if (!worker.driver()) {
     return metrics;
   }
-  Shard& shard = worker.driver()->shard();
+  shard::Shard& shard = worker.driver()->shard();
   metrics.shard = shard.metrics();
   metrics.background = shard.background();
   metrics.hint_counts = shard.hints().counts();
   metrics.hints_pending = shard.hints().pending_count();
   metrics.operations_in_flight = shard.operations_in_flight();
-  LocalReplicas& replicas = shard.replicas();
-  metrics.filling_copies = replicas.count(ReplicaState::kBootstrapping);
-  metrics.whole_copies = replicas.count(ReplicaState::kBootstrapped);
+  core::LocalReplicas& replicas = shard.replicas();
+  metrics.filling_copies = replicas.count(core::ReplicaState::kBootstrapping);
+  metrics.whole_copies = replicas.count(core::ReplicaState::kBootstrapped);
   for (uint32_t partition = 0; partition < replicas.size(); ++partition) {
-    LocalReplica& replica = replicas.at(static_cast<uint16_t>(partition));
+    core::LocalReplica& replica = replicas.at(static_cast<uint16_t>(partition));
     // Count expired keys even for partitions that this node no longer stores, because
     // `expired_keys` must never decrease.
-    replica.count.for_each([&](DatabaseId, LiveCount& count) {
+    replica.count.for_each([&](DatabaseId, core::LiveCount& count) {
       metrics.expired_keys += count.expired(worker.state().now.cluster_ms);
     });
-    if (replica.state != ReplicaState::kNone) {
-      replica.count.for_each([&](DatabaseId id, LiveCount& count) {
+    if (replica.state != core::ReplicaState::kNone) {
+      replica.count.for_each([&](DatabaseId id, core::LiveCount& count) {
         add_keys(count, worker.state().view->cluster_config->database(id).number,
                  worker.state().now.cluster_ms, &metrics);
       });
@@ -96,8 +97,8 @@ WorkerMetrics metrics_of(Worker& worker) {
   return metrics;
 }
 
-RingMetrics ring_metrics_of(Worker& worker) {
-  RingMetrics metrics;
+session::RingMetrics ring_metrics_of(Worker& worker) {
+  session::RingMetrics metrics;
   if (worker.engine().capabilities().thread_bound || worker.index() == 0) {
     // Some engines report a data size of 0 until they first flush to disk. Use their memory usage
     // in that case.
@@ -108,14 +109,14 @@ RingMetrics ring_metrics_of(Worker& worker) {
   if (!worker.driver()) {
     return metrics;
   }
-  Shard& shard = worker.driver()->shard();
-  metrics.copies = shard.replicas().count(ReplicaState::kBootstrapped);
-  for (const Transfer& transfer : shard.transfers()) {
+  shard::Shard& shard = worker.driver()->shard();
+  metrics.copies = shard.replicas().count(core::ReplicaState::kBootstrapped);
+  for (const shard::Transfer& transfer : shard.transfers()) {
     metrics.copies += 1;
     metrics.transfers.push_back({transfer.partition, state_name(transfer.state), transfer.source,
                                  transfer.keys, transfer.bytes});
   }
-  for (const HintsOfTarget& one : shard.hints().pending()) {
+  for (const core::HintsOfTarget& one : shard.hints().pending()) {
     const uint64_t age_ms =
         worker.state().now.cluster_ms - std::min(worker.state().now.cluster_ms, one.oldest_ms);
     metrics.hints.push_back({one.target, one.count, one.bytes, age_ms});
@@ -127,11 +128,12 @@ RingMetrics ring_metrics_of(Worker& worker) {
 void repair_on(Worker& worker, std::optional<PartitionIndex> wanted, const MetricsAnswer& answer) {
   std::vector<uint16_t> partitions;
   if (worker.driver()) {
-    const LocalReplicas& replicas = worker.driver()->shard().replicas();
+    const core::LocalReplicas& replicas = worker.driver()->shard().replicas();
     for (uint32_t p = 0; p < replicas.size(); ++p) {
       const auto partition = static_cast<uint16_t>(p);
-      const ReplicaState state = replicas.at(partition).state;
-      const bool is_held = state != ReplicaState::kNone && state != ReplicaState::kHandingOff;
+      const core::ReplicaState state = replicas.at(partition).state;
+      const bool is_held =
+          state != core::ReplicaState::kNone && state != core::ReplicaState::kHandingOff;
       if (is_held && (!wanted || *wanted == partition)) {
         partitions.push_back(partition);
       }
@@ -143,7 +145,7 @@ void repair_on(Worker& worker, std::optional<PartitionIndex> wanted, const Metri
   worker.state().refresh_now();
   struct Sum {
     size_t missing;
-    RingMetrics metrics;
+    session::RingMetrics metrics;
   };
   const auto sum = std::make_shared<Sum>(Sum{partitions.size(), {}});
   for (const uint16_t partition : partitions) {
@@ -160,22 +162,22 @@ void repair_on(Worker& worker, std::optional<PartitionIndex> wanted, const Metri
 }  // namespace
 
 void sum_worker_metrics(WorkerPool& workers,
-                        const std::function<void(const WorkerMetrics&)>& done) {
-  workers.gather<WorkerMetrics>(
+                        const std::function<void(const metrics::WorkerMetrics&)>& done) {
+  workers.gather<metrics::WorkerMetrics>(
       [](Worker& worker, const auto& answer) { answer(metrics_of(worker)); }, add_up_for(done));
 }
 
 void sum_ring_metrics(WorkerPool& workers, const MetricsAnswer& done) {
-  workers.gather<RingMetrics>(
+  workers.gather<session::RingMetrics>(
       [](Worker& worker, const auto& answer) { answer(ring_metrics_of(worker)); },
       add_up_for(done));
 }
 
 void repair_partitions(WorkerPool& workers, std::optional<PartitionIndex> partition,
                        const MetricsAnswer& done) {
-  workers.gather<RingMetrics>(
+  workers.gather<session::RingMetrics>(
       [partition](Worker& worker, const auto& answer) { repair_on(worker, partition, answer); },
       add_up_for(done));
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

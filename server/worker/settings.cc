@@ -4,7 +4,7 @@
 
 #include "server/config/machine_memory.h"
 
-namespace kindred {
+namespace kindred::worker {
 namespace {
 
 constexpr uint32_t kLoginDelayMs = 100;
@@ -16,21 +16,21 @@ constexpr uint64_t kHugeShare = 4;
 
 }  // namespace
 
-Durability effective_durability(DurabilityDirective configured,
+Durability effective_durability(config::DurabilityDirective configured,
                                 const plugins::Capabilities& engine) {
-  if (!engine.persistent || configured == DurabilityDirective::kNone) {
+  if (!engine.persistent || configured == config::DurabilityDirective::kNone) {
     return Durability::kMemory;
   }
-  return configured == DurabilityDirective::kGroup && engine.can_sync ? Durability::kSynced
-                                                                      : Durability::kLogged;
+  return configured == config::DurabilityDirective::kGroup && engine.can_sync ? Durability::kSynced
+                                                                              : Durability::kLogged;
 }
 
-bool syncs_all(const Config& config, const plugins::Capabilities& engine) {
+bool syncs_all(const config::Config& config, const plugins::Capabilities& engine) {
   return effective_durability(config.durability, engine) == Durability::kSynced;
 }
 
-SessionSettings session_settings(const Config& config, uint8_t worker_count) {
-  SessionSettings settings;
+session::SessionSettings session_settings(const config::Config& config, uint8_t worker_count) {
+  session::SessionSettings settings;
   settings.request_limits.proto_max_bulk_len =
       static_cast<int64_t>(config.proto_max_bulk_len_bytes);
   settings.request_limits.query_buffer_limit = config.client_query_buffer_limit_bytes;
@@ -38,7 +38,7 @@ SessionSettings session_settings(const Config& config, uint8_t worker_count) {
   const auto& [normal, replica, pubsub] = config.output_limits;
   settings.output_limit = {normal.hard_bytes, normal.soft_bytes, normal.soft_s};
   settings.pubsub_output_limit = {pubsub.hard_bytes, pubsub.soft_bytes, pubsub.soft_s};
-  settings.client_bytes_max = client_bytes_max(config);
+  settings.client_bytes_max = config::client_bytes_max(config);
   settings.notify_events = config.notify_events;
   settings.tracked_keys_max = config.tracking_table_max_keys;
   settings.workers = worker_count;
@@ -54,9 +54,9 @@ SessionSettings session_settings(const Config& config, uint8_t worker_count) {
   return settings;
 }
 
-ShardConfig shard_config(const Config& config, const plugins::Capabilities& engine, uint8_t index,
-                         uint8_t worker_count) {
-  ShardConfig shard;
+core::ShardConfig shard_config(const config::Config& config, const plugins::Capabilities& engine,
+                               uint8_t index, uint8_t worker_count) {
+  core::ShardConfig shard;
   shard.shard_index = index;
   shard.shard_count = worker_count;
   shard.quorum.read = static_cast<uint8_t>(config.read_quorum);
@@ -74,10 +74,10 @@ ShardConfig shard_config(const Config& config, const plugins::Capabilities& engi
   shard.request_timeout_ms = config.request_timeout_ms;
   shard.siblings_max = config.max_siblings;
   shard.value_bytes_max = config.proto_max_bulk_len_bytes;
-  shard.large_bytes_max = std::min<uint64_t>(shard.large_bytes_max,
-                                             usable_memory_bytes() / (kLargeShare * worker_count));
-  shard.huge_bytes_max = usable_memory_bytes() / (kHugeShare * worker_count);
+  shard.large_bytes_max = std::min<uint64_t>(
+      shard.large_bytes_max, config::usable_memory_bytes() / (kLargeShare * worker_count));
+  shard.huge_bytes_max = config::usable_memory_bytes() / (kHugeShare * worker_count);
   return shard;
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

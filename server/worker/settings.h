@@ -5,19 +5,19 @@
 #include "server/config/config.h"
 #include "server/session/settings.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 // These functions derive the settings of a worker's components from the node's directives.
 
 /// Returns the configured durability, reduced to the strongest level that the engine supports.
-Durability effective_durability(DurabilityDirective configured,
+Durability effective_durability(config::DurabilityDirective configured,
                                 const plugins::Capabilities& engine);
 
 /// Returns true if every write is synced to disk before it is acknowledged.
-bool syncs_all(const Config& config, const plugins::Capabilities& engine);
+bool syncs_all(const config::Config& config, const plugins::Capabilities& engine);
 
-SessionSettings session_settings(const Config& config, uint8_t worker_count);
-ShardConfig shard_config(const Config& config, const plugins::Capabilities& engine, uint8_t index,
-                         uint8_t worker_count);
+session::SessionSettings session_settings(const config::Config& config, uint8_t worker_count);
+core::ShardConfig shard_config(const config::Config& config, const plugins::Capabilities& engine,
+                               uint8_t index, uint8_t worker_count);
 
-}  // namespace kindred
+}  // namespace kindred::worker

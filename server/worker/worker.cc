@@ -8,7 +8,7 @@
 #include "server/storage/threaded/threaded_store.h"
 #include "server/worker/settings.h"
 
-namespace kindred {
+namespace kindred::worker {
 namespace {
 
 constexpr unsigned kReadersPerWorker = 2;
@@ -17,13 +17,13 @@ constexpr uint64_t kIdleCheckMs = 1000;
 /// Creates the worker's store. The store may recover from a storage error by itself only if every
 /// write is synced to disk before it is acknowledged. Otherwise the error may have lost
 /// acknowledged writes, so the node must restart and copy its data from other replicas.
-std::unique_ptr<StateStore> make_store(plugins::Engine& engine, const Config& config,
-                                       HeldWrites* held, std::function<void()> wake,
-                                       DirectStore::RunInBackground run_in_background) {
+std::unique_ptr<storage::StateStore> make_store(
+    plugins::Engine& engine, const config::Config& config, storage::HeldWrites* held,
+    std::function<void()> wake, storage::DirectStore::RunInBackground run_in_background) {
   const plugins::Capabilities capabilities = engine.capabilities();
   if (capabilities.nonblocking) {
-    auto store =
-        std::make_unique<DirectStore>(engine, std::move(wake), std::move(run_in_background));
+    auto store = std::make_unique<storage::DirectStore>(engine, std::move(wake),
+                                                        std::move(run_in_background));
     // With the memory engine, large collections can stay outside the engine, which avoids
     // serializing them. They would then escape the engine's size limit (its only setting), so do
     // this only if no limit is set.
@@ -32,13 +32,13 @@ std::unique_ptr<StateStore> make_store(plugins::Engine& engine, const Config& co
     }
     return store;
   }
-  return std::make_unique<ThreadedStore>(engine, kReadersPerWorker, std::move(wake),
-                                         syncs_all(config, capabilities), held);
+  return std::make_unique<storage::ThreadedStore>(engine, kReadersPerWorker, std::move(wake),
+                                                  syncs_all(config, capabilities), held);
 }
 
 }  // namespace
 
-Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, Loop& loop,
+Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, io::Loop& loop,
                std::vector<WorkerMail*>& all_mail)
     : state_{index, worker_count, loop, setup.shared, setup.node, setup.config},
       mail_(loop, worker_count, all_mail, [this] { take_mail(); }),
@@ -47,7 +47,7 @@ Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, Loop& lo
           engine_, *setup.config, setup.held_writes, [this] { mail_.wake(); },
           std::bind_front(&ShardHost::run_in_background, &shard_host_))),
       settings_(session_settings(*setup.config, worker_count)),
-      hub_(settings_, setup.shared.sessions, random_number()),
+      hub_(settings_, setup.shared.sessions, io::random_number()),
       clients_(
           loop, hub_, setup.shared.large_value_throttle, [this] { key_changes_.before_commands(); },
           std::bind_front(&Worker::client_closed, this)),
@@ -58,7 +58,7 @@ Worker::Worker(const Setup& setup, uint8_t index, uint8_t worker_count, Loop& lo
 }
 
 void Worker::set_cluster(std::shared_ptr<const ClusterView> view,
-                         ReplicaState initial_replica_state) {
+                         core::ReplicaState initial_replica_state) {
   state_.view = std::move(view);
   state_.refresh_now();
   shard_host_.apply_cluster(initial_replica_state);
@@ -75,7 +75,7 @@ void Worker::set_view(std::shared_ptr<const ClusterView> view) {
   state_.driver->shard().set_knows_time(state_.view->ready);
 }
 
-void Worker::set_config(std::shared_ptr<const Config> config) {
+void Worker::set_config(std::shared_ptr<const config::Config> config) {
   state_.config = std::move(config);
   settings_ = session_settings(*state_.config, state_.worker_count);
   update_throttle();
@@ -90,10 +90,10 @@ void Worker::set_alive(NodeId peer, bool alive) {
   }
 }
 
-Inventory Worker::take_inventory(const std::optional<ShutdownMarker>& marker,
-                                 const std::function<void(uint64_t)>& progress) {
+storage::Inventory Worker::take_inventory(const std::optional<record::ShutdownMarker>& marker,
+                                          const std::function<void(uint64_t)>& progress) {
   KINDRED_ASSERT(!state_.is_startup_scan_done, "Stored records must be counted only once.");
-  Inventory inventory = shard_host_.take_inventory(marker, progress);
+  storage::Inventory inventory = shard_host_.take_inventory(marker, progress);
   reporter_.update_bootstrap_count();
   state_.is_startup_scan_done = true;
   requests_.deliver_early_steps();
@@ -115,11 +115,11 @@ void Worker::prefetch(std::span<const KeyRef> keys) {
   }
 }
 
-Tally Worker::answer(const PollQuery& query) {
-  Tally tally = hub_.answer(query);
-  if (query.kind == PollQuery::Kind::kState && state_.driver) {
-    tally[worker_state::kWrites] += state_.driver->shard().has_late_writes() ? 1 : 0;
-    tally[worker_state::kSweeps] += state_.driver->shard().is_sweeping() ? 1 : 0;
+notifications::Tally Worker::answer(const notifications::PollQuery& query) {
+  notifications::Tally tally = hub_.answer(query);
+  if (query.kind == notifications::PollQuery::Kind::kState && state_.driver) {
+    tally[notifications::worker_state::kWrites] += state_.driver->shard().has_late_writes() ? 1 : 0;
+    tally[notifications::worker_state::kSweeps] += state_.driver->shard().is_sweeping() ? 1 : 0;
   }
   return tally;
 }
@@ -193,4 +193,4 @@ void Worker::client_closed(std::string_view reason) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -21,7 +21,7 @@
 #include "server/worker/worker_shutdown.h"
 #include "server/worker/worker_state.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// An event loop that serves a share of the node's partitions and clients. Other threads may only
 /// post messages to it, unless noted otherwise. Worker 0 runs on the main thread.
@@ -29,16 +29,17 @@ class Worker {
  public:
   /// Everything that is referenced here must exist for as long as the worker runs.
   struct Setup {
-    std::shared_ptr<const Config> config;
+    std::shared_ptr<const config::Config> config;
     plugins::Engine& engine;
-    HeldWrites* held_writes;  // Blocks writes if the disk was unwritable at startup. May be null.
+    storage::HeldWrites*
+        held_writes;  // Blocks writes if the disk was unwritable at startup. May be null.
     const plugins::ResolverRegistry& resolvers;
     NodeShared& shared;
     NodePorts node;
   };
 
   /// The caller must attach a NodeService to hub() before running `loop`.
-  Worker(const Setup& setup, uint8_t index, uint8_t worker_count, Loop& loop,
+  Worker(const Setup& setup, uint8_t index, uint8_t worker_count, io::Loop& loop,
          std::vector<WorkerMail*>& all_mail);
 
   uint8_t index() const { return state_.index; }
@@ -47,15 +48,16 @@ class Worker {
 
   /// Installs a cluster configuration. The first call creates the shard. Changes in readiness and
   /// liveness arrive later through set_view().
-  void set_cluster(std::shared_ptr<const ClusterView> view, ReplicaState initial_replica_state);
+  void set_cluster(std::shared_ptr<const ClusterView> view,
+                   core::ReplicaState initial_replica_state);
   void set_view(std::shared_ptr<const ClusterView> view);
-  void set_config(std::shared_ptr<const Config> config);
+  void set_config(std::shared_ptr<const config::Config> config);
   void set_alive(NodeId peer, bool alive);
   /// Counts and validates the stored records. Call this after the first set_cluster() and before
   /// serving requests. `marker` identifies the last clean shutdown, if any. Replicas whose
   /// Merkle trees were saved at that shutdown are not scanned.
-  Inventory take_inventory(const std::optional<ShutdownMarker>& marker,
-                           const std::function<void(uint64_t)>& progress);
+  storage::Inventory take_inventory(const std::optional<record::ShutdownMarker>& marker,
+                                    const std::function<void(uint64_t)>& progress);
   void serve(const NewClient& client);
   /// Schedules the end of CLIENT PAUSE.
   void end_pause_after(uint64_t ms) { pause_end_.start(ms); }
@@ -64,15 +66,15 @@ class Worker {
   void prefetch(std::span<const KeyRef> keys);
   /// Returns this worker's answer to a query that is sent to all workers, such as a count of
   /// subscribers.
-  Tally answer(const PollQuery& query);
+  notifications::Tally answer(const notifications::PollQuery& query);
 
   WorkerState& state() { return state_; }
   /// Returns the shard driver, or null if the node has not joined a cluster yet.
   ShardDriver* driver() { return state_.driver; }
   WorkerMail& mail() { return mail_; }
   plugins::Engine& engine() { return engine_; }
-  StateStore& store() { return *store_; }
-  SessionHub& hub() { return hub_; }
+  storage::StateStore& store() { return *store_; }
+  session::SessionHub& hub() { return hub_; }
   const ClientConnections& clients() const { return clients_; }
   ShardRequests& requests() { return requests_; }
   const ReplicaReporter& reporter() const { return reporter_; }
@@ -103,18 +105,18 @@ class Worker {
   WorkerMail mail_;
   std::vector<WorkerMessage> arrived_;
   plugins::Engine& engine_;
-  std::unique_ptr<StateStore> store_;
-  SessionSettings settings_;
-  SessionHub hub_;
+  std::unique_ptr<storage::StateStore> store_;
+  session::SessionSettings settings_;
+  session::SessionHub hub_;
   ClientConnections clients_;
   ShardRequests requests_{state_, mail_, hub_};
   ReplicaReporter reporter_{state_, mail_};
   ShardHost shard_host_;
   KeyChangeRelay key_changes_{state_, mail_, hub_};
   WorkerShutdown shutdown_{state_, hub_, clients_};
-  Timer idle_check_{state_.loop, [this] { close_idle_clients(); }};
-  Timer pause_end_{state_.loop, [this] { hub_.end_pause(); }};
-  IterationHook iteration_hook_{state_.loop, [this] { end_iteration(); }};
+  io::Timer idle_check_{state_.loop, [this] { close_idle_clients(); }};
+  io::Timer pause_end_{state_.loop, [this] { hub_.end_pause(); }};
+  io::IterationHook iteration_hook_{state_.loop, [this] { end_iteration(); }};
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

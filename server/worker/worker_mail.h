@@ -11,14 +11,14 @@
 #include "server/io/mailbox.h"
 #include "server/worker/worker_message.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Passes messages between one worker and the others.
 class WorkerMail {
  public:
   /// Appends this object to `all`, which must list every worker in order before any of them runs.
   /// `on_wake` is called on the thread of `loop` when messages may have arrived.
-  WorkerMail(Loop& loop, uint8_t worker_count, std::vector<WorkerMail*>& all,
+  WorkerMail(io::Loop& loop, uint8_t worker_count, std::vector<WorkerMail*>& all,
              std::function<void()> on_wake)
       : all_(all), wakeup_(loop, std::move(on_wake)), outboxes_(worker_count) {
     all.push_back(this);
@@ -46,7 +46,7 @@ class WorkerMail {
   /// Sends CLIENT TRACKING invalidations to all other workers immediately. They have their own
   /// queue, so that a worker can apply them before each command without handling its other
   /// messages.
-  void broadcast_invalidations(const std::shared_ptr<const Changes>& keys) {
+  void broadcast_invalidations(const std::shared_ptr<const notifications::Changes>& keys) {
     for (WorkerMail* other : all_) {
       if (other != this) {
         other->invalidations_.post(keys);
@@ -54,16 +54,16 @@ class WorkerMail {
     }
   }
 
-  void take_invalidations(std::vector<std::shared_ptr<const Changes>>* keys) {
+  void take_invalidations(std::vector<std::shared_ptr<const notifications::Changes>>* keys) {
     invalidations_.take(keys);
   }
 
  private:
   const std::vector<WorkerMail*>& all_;
-  Wakeup wakeup_;
-  Mailbox<WorkerMessage> inbox_{[this] { wake(); }};
-  Mailbox<std::shared_ptr<const Changes>> invalidations_{[this] { wake(); }};
+  io::Wakeup wakeup_;
+  io::Mailbox<WorkerMessage> inbox_{[this] { wake(); }};
+  io::Mailbox<std::shared_ptr<const notifications::Changes>> invalidations_{[this] { wake(); }};
   std::vector<std::vector<WorkerMessage>> outboxes_;  // Indexed by destination worker.
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -13,7 +13,7 @@
 #include "replication/ports/scan.h"
 #include "server/tls/tls_context.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 // The top byte of a client token identifies the requesting worker. Sessions leave that byte unused.
 inline constexpr unsigned kOriginShift = 56;
@@ -89,12 +89,12 @@ struct OutboundFrame {
 };
 struct OutboundLargeFrame {
   NodeId to = 0;
-  LargeFrame frame;
+  peer::LargeFrame frame;
 };
 /// A connected socket for the worker to serve.
 struct NewClient {
   int socket = -1;
-  std::shared_ptr<const TlsContext> tls;  // Null for a connection without TLS.
+  std::shared_ptr<const tls::TlsContext> tls;  // Null for a connection without TLS.
 };
 /// An arbitrary task to run on the worker's thread, used for infrequent operations.
 struct Job {
@@ -106,4 +106,4 @@ using WorkerMessage =
                  WokenClient, InboundFrame, InboundLargeFrame, OutboundFrame, OutboundLargeFrame,
                  StepMail, NewClient, Job>;
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <string>
 
-namespace kindred {
+namespace kindred::worker {
 
 Worker& WorkerPool::add(const Worker::Setup& setup) {
   const auto index = static_cast<uint8_t>(workers_.size());
@@ -71,14 +71,14 @@ void WorkerPool::after_pending_writes(const std::function<void()>& done) {
 }
 
 void WorkerPool::reply_status(Requester requester, std::string_view error) {
-  reply(requester, &ServiceClient::status_done, std::string(error));
+  reply(requester, &session::ServiceClient::status_done, std::string(error));
 }
 
 void WorkerPool::reply_number(Requester requester, std::string_view error, uint64_t number) {
   if (!error.empty()) {
     return reply_status(requester, error);
   }
-  reply(requester, &ServiceClient::number_done, number);
+  reply(requester, &session::ServiceClient::number_done, number);
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -11,7 +11,7 @@
 #include "server/worker/worker.h"
 #include "server/worker/worker_mail.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Owns the workers with their event loops and threads, and runs jobs on them. A worker runs the
 /// jobs from any one thread in the order in which they were posted.
@@ -29,7 +29,7 @@ class WorkerPool {
   uint8_t size() const { return static_cast<uint8_t>(loops_.size()); }
   Worker& operator[](size_t index) { return *workers_[index]; }
   Worker& main() { return *workers_.front(); }
-  Loop& main_loop() { return loops_.front(); }
+  io::Loop& main_loop() { return loops_.front(); }
   bool all_replicas_bootstrapped() const;
 
   void post_to_all(const std::function<void(Worker&)>& job);
@@ -66,11 +66,11 @@ class WorkerPool {
 
   /// Completes a client's request, by calling `complete` on the thread of the client's worker.
   template <typename Parameter>
-  void reply(Requester requester, void (ServiceClient::*complete)(ClientToken, Parameter),
+  void reply(Requester requester, void (session::ServiceClient::*complete)(ClientToken, Parameter),
              std::decay_t<Parameter> result) {
     Worker& worker = *workers_[requester.worker];
     worker.post_job([&worker, requester, complete, result = std::move(result)]() mutable {
-      ServiceClient& client = worker.hub();
+      session::ServiceClient& client = worker.hub();
       (client.*complete)(requester.token, std::move(result));
     });
   }
@@ -81,10 +81,10 @@ class WorkerPool {
   void reply_number(Requester requester, std::string_view error, uint64_t number);
 
  private:
-  std::vector<Loop> loops_;
+  std::vector<io::Loop> loops_;
   std::vector<WorkerMail*> mail_;
   std::vector<std::unique_ptr<Worker>> workers_;
   std::vector<std::thread> threads_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

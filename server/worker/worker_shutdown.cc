@@ -4,7 +4,7 @@
 
 #include "server/worker/shard/shard_driver.h"
 
-namespace kindred {
+namespace kindred::worker {
 namespace {
 
 constexpr uint64_t kCheckMs = 5;
@@ -16,11 +16,11 @@ void WorkerShutdown::finish_in_flight(uint64_t max_wait_ms, std::function<void()
   hub_.start_stop();
   struct Progress {
     uint64_t answers = 0;
-    uint64_t at_us = Loop::mono_us();
+    uint64_t at_us = io::Loop::mono_us();
   };
   finish_check_.emplace(
       state_.loop, [this, max_wait_ms, finished = std::move(done), last = Progress{}]() mutable {
-        const uint64_t now_us = Loop::mono_us();
+        const uint64_t now_us = io::Loop::mono_us();
         if (last.answers != hub_.scheduler().answers()) {
           last = {hub_.scheduler().answers(), now_us};
         }
@@ -36,9 +36,9 @@ void WorkerShutdown::drain(uint64_t timeout_ms, std::function<void()> done) {
   if (state_.driver) {
     state_.driver->shard().drain();
   }
-  const uint64_t deadline_us = Loop::mono_us() + timeout_ms * 1000;
+  const uint64_t deadline_us = io::Loop::mono_us() + timeout_ms * 1000;
   drain_check_.emplace(state_.loop, [this, deadline_us, finished = std::move(done)] {
-    if (is_idle() || Loop::mono_us() >= deadline_us) {
+    if (is_idle() || io::Loop::mono_us() >= deadline_us) {
       drain_check_->stop();
       finished();
     }
@@ -51,4 +51,4 @@ bool WorkerShutdown::is_idle() {
          (!state_.driver || state_.driver->shard().operations_in_flight() == 0);
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -6,12 +6,12 @@
 #include "server/worker/client_connections.h"
 #include "server/worker/worker_state.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Lets a worker's requests finish during a graceful shutdown.
 class WorkerShutdown {
  public:
-  WorkerShutdown(const WorkerState& state, SessionHub& hub, ClientConnections& clients)
+  WorkerShutdown(const WorkerState& state, session::SessionHub& hub, ClientConnections& clients)
       : state_(state), hub_(hub), clients_(clients) {}
 
   /// Runs the first shutdown phase, which stops reading from clients and starting new commands on
@@ -27,10 +27,10 @@ class WorkerShutdown {
   bool is_idle();
 
   const WorkerState& state_;
-  SessionHub& hub_;
+  session::SessionHub& hub_;
   ClientConnections& clients_;
-  std::optional<Timer> finish_check_;
-  std::optional<Timer> drain_check_;
+  std::optional<io::Timer> finish_check_;
+  std::optional<io::Timer> drain_check_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

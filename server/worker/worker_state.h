@@ -6,7 +6,7 @@
 #include "server/worker/node_ports.h"
 #include "server/worker/node_shared.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 class ShardDriver;
 
@@ -32,14 +32,14 @@ struct WorkerState {
 
   const uint8_t index;
   const uint8_t worker_count;
-  Loop& loop;
+  io::Loop& loop;
   NodeShared& shared;
   const NodePorts node;
-  std::shared_ptr<const Config> config;
+  std::shared_ptr<const config::Config> config;
   std::shared_ptr<const ClusterView> view = std::make_shared<ClusterView>();
   Now now{};
   ShardDriver* driver = nullptr;      // Null until the node has joined a cluster.
   bool is_startup_scan_done = false;  // True once the worker has read its stored records.
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -10,6 +10,8 @@
 
 namespace kindred {
 
+using namespace catalog;
+
 namespace {
 
 /// Runs random script and function commands on nodes with skewed clocks, which crash and restart.
@@ -68,7 +70,7 @@ class CatalogCluster {
 
   static void save(CatalogNode& node) {
     for (const CatalogKind kind : kCatalogKinds) {
-      node.files[kind] = encode_catalog_file(node.catalog.section(kind).contents);
+      node.files[kind] = scripts::encode_catalog_file(node.catalog.section(kind).contents);
     }
   }
 
@@ -77,7 +79,7 @@ class CatalogCluster {
     node.sync = CatalogSync();
     for (const auto& [kind, file] : node.files) {
       CatalogUpdate contents{kind};
-      EXPECT_TRUE(decode_catalog_file(file, &contents));
+      EXPECT_TRUE(scripts::decode_catalog_file(file, &contents));
       node.catalog.merge(contents);
     }
   }
@@ -85,8 +87,8 @@ class CatalogCluster {
   /// Returns a new version of a library. All libraries named rival* define the same function.
   std::shared_ptr<const Library> new_library(const std::string& name) {
     std::string error;
-    const auto library =
-        make_library("#!lua name=" + name + "\n--" + std::to_string(network_.now_ms()), &error);
+    const auto library = scripts::make_library(
+        "#!lua name=" + name + "\n--" + std::to_string(network_.now_ms()), &error);
     library->functions.push_back({name.starts_with("rival") ? "contested" : name, {}, {}});
     return library;
   }
@@ -100,7 +102,7 @@ class CatalogCluster {
     const uint64_t choice = network_.below(200);
     std::string error;
     if (choice < 20) {
-      acknowledge(id, node.catalog.load_script(make_script("--" + name, &error), now.ms));
+      acknowledge(id, node.catalog.load_script(scripts::make_script("--" + name, &error), now.ms));
     } else if (choice < 45) {
       acknowledge(
           id,
@@ -144,15 +146,15 @@ class CatalogCluster {
   void send(NodeId from, NodeId to, const CatalogSync::Messages& messages) {
     for (const CatalogMessage& message : messages) {
       std::string bytes;
-      ByteWriter writer(&bytes);
-      write_catalog_message(writer, message);
+      record::ByteWriter writer(&bytes);
+      scripts::write_catalog_message(writer, message);
       network_.send(from, to, [this, from, to, bytes] { receive(from, to, bytes); });
     }
   }
 
   void receive(NodeId sender, NodeId id, const std::string& bytes) {
-    ByteReader reader(bytes);
-    const CatalogMessage message = read_catalog_message(reader);
+    record::ByteReader reader(bytes);
+    const CatalogMessage message = scripts::read_catalog_message(reader);
     ASSERT_TRUE(reader.complete());
     CatalogNode& node = nodes_[id];
     if (const auto* update = std::get_if<CatalogUpdate>(&message)) {

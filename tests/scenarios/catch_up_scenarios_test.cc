@@ -13,7 +13,7 @@ namespace kindred::catch_up_test {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
 constexpr int64_t kMembers = 5000;
 constexpr size_t kMemberBytes = 100;
@@ -38,12 +38,12 @@ class CatchUp : public testing::Test {
     for (int64_t i = 0; i < count && what != What::kCount; ++i) {
       names.push_back(member(first + i));
     }
-    const ElementRequest request{
+    const types::ElementRequest request{
         .what = what, .type = type, .arguments = {names.begin(), names.end()}};
     Operation operation = modify(request.writes() ? Modification::kElements : Modification::kNone);
     operation.kind = request.writes() ? OpKind::kModify : OpKind::kRead;
     operation.flags = request.writes() ? 0 : op_flag::kWantAnswer;
-    operation.value = Value::copied(encode_request(request));
+    operation.value = Value::copied(types::encode_request(request));
     return operation;
   }
   Operation modify(Modification modification) {
@@ -133,7 +133,7 @@ class CatchUp : public testing::Test {
     state.context.raise(77, state.highest_stamp() + 1);
     bring(node, state);
   }
-  Shard& shard(NodeId node) { return world_.peer(node).shard(); }
+  shard::Shard& shard(NodeId node) { return world_.peer(node).shard(); }
 
   exchange_test::World world_{1, 4, 3};
   const KeyRef key_ = world_.key(0);
@@ -196,7 +196,7 @@ TEST_F(CatchUp, MissingKeyIsTransferredInPages) {
   world_.settle();
   size_t longest = 0;
   world_.observe = [&longest](NodeId, const Message& message) {
-    longest = std::max(longest, message_bytes_max(message));
+    longest = std::max(longest, peer::message_bytes_max(message));
   };
   EXPECT_TRUE(world_.repair(1).ok);
   EXPECT_TRUE(stored(1) == stored(3));
@@ -204,7 +204,7 @@ TEST_F(CatchUp, MissingKeyIsTransferredInPages) {
 }
 
 TEST_F(CatchUp, IsolatedReplicaHintsOnlyTheChanges) {
-  ShardConfig sloppy;
+  core::ShardConfig sloppy;
   sloppy.quorum.is_sloppy = true;
   for (NodeId node = 1; node <= 4; ++node) {
     shard(node).set_config(sloppy);
@@ -324,8 +324,8 @@ TEST_F(CatchUp, WatchTransfersOnlyAFingerprint) {
   Operation watch;
   watch.key = key_;
   watch.flags = op_flag::kWantState | op_flag::kWithoutValues | op_flag::kWantFingerprint;
-  EXPECT_EQ(version_fingerprint(outcome(4, submit(4, watch)), 0),
-            version_fingerprint(stored(2), 0));
+  EXPECT_EQ(types::version_fingerprint(outcome(4, submit(4, watch)), 0),
+            types::version_fingerprint(stored(2), 0));
   EXPECT_LT(world_.bytes, kFewBytes);
 }
 

@@ -28,7 +28,7 @@ class Databases : public testing::Test {
     Operation operation;
     operation.kind = kind;
     operation.modification = what;
-    operation.key = make_key(key, exchange_test::kPartitions);
+    operation.key = record::make_key(key, exchange_test::kPartitions);
     operation.expire_at_ms = lives_ms != 0 ? world_.now.cluster_ms + lives_ms : 0;
     world_.peer(1).shard().submit(++world_.tokens, operation, world_.now);
   }
@@ -47,7 +47,8 @@ class Databases : public testing::Test {
   }
   void flush(DatabaseSet databases) {
     ++world_.cluster_config.epoch;
-    flush_databases(databases, stamp_at_ms(++world_.now.cluster_ms), &world_.cluster_config);
+    membership::flush_databases(databases, stamp_at_ms(++world_.now.cluster_ms),
+                                &world_.cluster_config);
     world_.install(world_.cluster_config.flush_stamp);
   }
   uint64_t count(DatabaseId database) {
@@ -83,22 +84,23 @@ TEST_F(Databases, KeyCountsAreSavedAtShutdown) {
   write(name);
   write(key_in(7, name), 60'000);
   world_.pass_ms(1000);
-  const SavedReplica saved = world_.peer(1).shard().saved_replica(exchange_test::kPartition).value();
+  const entropy::SavedReplica saved =
+      world_.peer(1).shard().saved_replica(exchange_test::kPartition).value();
   EXPECT_EQ(saved.other_counts.at(7).expiring, 1U);
   std::string bytes;
-  encode_saved_replica(1, 1, saved, &bytes);
-  SavedReplica read;
-  ASSERT_TRUE(decode_saved_replica(bytes, 1, 1, &read));
+  record::encode_saved_replica(1, 1, saved, &bytes);
+  entropy::SavedReplica read;
+  ASSERT_TRUE(record::decode_saved_replica(bytes, 1, 1, &read));
   EXPECT_EQ(read, saved);
 }
 
 TEST_F(Databases, ConfigurationUsesTheOlderFormatIfPossible) {
-  ClusterConfig& cluster_config = world_.cluster_config;
+  membership::ClusterConfig& cluster_config = world_.cluster_config;
   const auto version = [&cluster_config] {
     std::string bytes;
-    encode_cluster(cluster_config, &bytes);
-    ClusterConfig read;
-    EXPECT_EQ(decode_cluster(bytes, &read), ClusterBytes::kValid);
+    record::encode_cluster(cluster_config, &bytes);
+    membership::ClusterConfig read;
+    EXPECT_EQ(record::decode_cluster(bytes, &read), record::ClusterBytes::kValid);
     EXPECT_TRUE(read == cluster_config);
     return bytes[8];
   };
@@ -106,13 +108,14 @@ TEST_F(Databases, ConfigurationUsesTheOlderFormatIfPossible) {
   EXPECT_EQ(version(), 5);
   flush(kAllDatabases);
   EXPECT_EQ(version(), 4);
-  const ClusterConfig seen = cluster_config;
+  const membership::ClusterConfig seen = cluster_config;
   for (int tries = 0; tries < 2; ++tries) {
-    EXPECT_EQ(swap_databases(0, 3, seen, &cluster_config), "");
+    EXPECT_EQ(membership::swap_databases(0, 3, seen, &cluster_config), "");
     EXPECT_EQ(cluster_config.database_numbered(0), 3);
   }
-  EXPECT_NE(swap_databases(0, 4, seen, &cluster_config), "");
-  ASSERT_EQ(begin_key_migration({{.pattern = "k*", .together = 2}}, 1, &cluster_config), "");
+  EXPECT_NE(membership::swap_databases(0, 4, seen, &cluster_config), "");
+  ASSERT_EQ(membership::begin_key_migration({{.pattern = "k*", .together = 2}}, 1, &cluster_config),
+            "");
   EXPECT_EQ(version(), 5);
 }
 
@@ -128,7 +131,9 @@ TEST(FullKey, EncodesEverySlotAndIsolatesDatabases) {
 
 class MigratedVersions : public Databases {
  protected:
-  static KeyRef ref(const std::string& key) { return make_key(key, exchange_test::kPartitions); }
+  static KeyRef ref(const std::string& key) {
+    return record::make_key(key, exchange_test::kPartitions);
+  }
   const Outcome& run_at(NodeId node, const std::string& key, Operation operation) {
     operation.key = ref(key);
     world_.peer(node).shard().submit(++world_.tokens, operation, world_.now);
@@ -149,10 +154,12 @@ class MigratedVersions : public Databases {
     return run_at(2, key, read).state;
   }
   void begin() {
-    ClusterConfig& cluster_config = world_.cluster_config;
+    membership::ClusterConfig& cluster_config = world_.cluster_config;
     ++cluster_config.epoch;
-    ASSERT_EQ(begin_key_migration({{.pattern = "k*", .together = 0}}, 1, &cluster_config), "");
-    ASSERT_EQ(begin_migrating_keys(cluster_config.epoch++, &cluster_config), "");
+    ASSERT_EQ(
+        membership::begin_key_migration({{.pattern = "k*", .together = 0}}, 1, &cluster_config),
+        "");
+    ASSERT_EQ(membership::begin_migrating_keys(cluster_config.epoch++, &cluster_config), "");
     world_.install(cluster_config.flush_stamp);
   }
 };
@@ -164,10 +171,11 @@ TEST_F(MigratedVersions, WriteDoesNotCoverAnUnseenMigratedVersion) {
   }
   run_at(3, name, put("old"));
   begin();
-  const std::string moved = KeyLayout(kKeyCodec, world_.cluster_config).full_key(0, name);
+  const std::string moved =
+      colocation::KeyLayout(record::kKeyCodec, world_.cluster_config).full_key(0, name);
   ASSERT_NE(moved, name);
   std::string record;
-  encode_record(ref(moved), state_of(name), &record);
+  record::encode_record(ref(moved), state_of(name), &record);
   world_.is_cut = [](NodeId from, NodeId to) { return from == 1 && to == 3; };
   run_at(1, moved, put(record, Modification::kMigrate));
   run_at(3, moved, put("new"));
@@ -207,11 +215,11 @@ class Expiry : public Databases {
   /// Returns the expired keys that a subscriber is notified of within `ms`.
   Names told_within(uint64_t ms) {
     Names told;
-    for (uint64_t passed = 0; passed < ms; passed += Shard::kExpiryPollMs) {
-      world_.now.cluster_ms += Shard::kExpiryPollMs;
-      world_.pass_ms(Shard::kExpiryPollMs);
+    for (uint64_t passed = 0; passed < ms; passed += shard::Shard::kExpiryPollMs) {
+      world_.now.cluster_ms += shard::Shard::kExpiryPollMs;
+      world_.pass_ms(shard::Shard::kExpiryPollMs);
       for (NodeId id = 1; id <= 3; ++id) {
-        Shard& shard = world_.peer(id).shard();
+        shard::Shard& shard = world_.peer(id).shard();
         shard.poll_expired(world_.now);
         for (const auto& one : std::exchange(shard.notifications().expired, {})) {
           if (votes_.add(id, {0, one.key, one.at_ms, one.replicas_needed}, world_.now.cluster_ms)) {
@@ -223,7 +231,7 @@ class Expiry : public Databases {
     return told;
   }
 
-  ExpiryVotes votes_;
+  notifications::ExpiryVotes votes_;
 };
 
 TEST_F(Expiry, NotifiesOnceForExistingAndNewKeys) {
@@ -241,7 +249,7 @@ TEST_F(Expiry, NotifiesOnceForExistingAndNewKeys) {
 TEST_F(Expiry, LaggingScanReportsMissedKeys) {
   write("k", 200);
   watch();
-  Shard& shard = world_.peer(1).shard();
+  shard::Shard& shard = world_.peer(1).shard();
   shard.poll_expired(world_.now);
   EXPECT_FALSE(shard.notifications().misses_expired);
   world_.now.cluster_ms += 1500;  // The engine has still not answered.
@@ -258,7 +266,8 @@ TEST_F(Expiry, NotifiesIfAFailedStoreRestoresTheTtl) {
   write("k");
   const State lost = run("k", OpKind::kRead).state;
   for (auto& peer : world_.peers) {
-    peer->shard().lost(make_key("k", exchange_test::kPartitions), false, lost, &shown, world_.now);
+    peer->shard().lost(record::make_key("k", exchange_test::kPartitions), false, lost, &shown,
+                       world_.now);
   }
   EXPECT_EQ(told_within(6000), Names{"k"});
 }
@@ -298,7 +307,7 @@ TEST_F(Expiry, NotifiesForAKeyRewrittenJustAfterExpiry) {
 }
 
 TEST(FullExpiryIndex, KeepsTheEarliestKeysAndReportsItsHorizon) {
-  ExpiryIndex index(1200);
+  core::ExpiryIndex index(1200);
   index.set_enabled(true);
   for (uint64_t end = 100; end > 0; --end) {
     index.note_change({.key = "k", .hash = end}, {}, {.live = true, .expiry_time_ms = end}, 0);
@@ -307,7 +316,7 @@ TEST(FullExpiryIndex, KeepsTheEarliestKeysAndReportsItsHorizon) {
   const auto dead = index.take_dead(1000, 1000);
   ASSERT_EQ(dead.size(), 10U);
   EXPECT_EQ(dead.back().expiry_time_ms, 10U);
-  EXPECT_EQ(index.horizon(), ExpiryIndex::Moment(11, 11));
+  EXPECT_EQ(index.horizon(), core::ExpiryIndex::Moment(11, 11));
 }
 
 }  // namespace

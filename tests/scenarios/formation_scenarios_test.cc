@@ -1,5 +1,5 @@
-// Tests cluster formation (docs/design/cluster-formation.md) with complete membership state machines in
-// virtual time.
+// Tests cluster formation (docs/design/cluster-formation.md) with complete membership state
+// machines in virtual time.
 
 #include <gmock/gmock.h>
 #include <gtest/gtest.h>
@@ -13,6 +13,9 @@
 #include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 using testing::HasSubstr;
@@ -35,7 +38,9 @@ class FormationScenarios : public testing::Test {
   bool are_one_cluster(const Nodes& nodes, uint64_t ms_max = 5'000) {
     return world_.run_until([&] { return world_.is_one_cluster(nodes); }, ms_max);
   }
-  ClusterId cluster_of(std::size_t node) { return world_.machine(node).cluster_config()->cluster_id; }
+  ClusterId cluster_of(std::size_t node) {
+    return world_.machine(node).cluster_config()->cluster_id;
+  }
   std::string fatal_of(std::size_t node) { return world_.driver(node).fatal.value_or(""); }
   void set_seeds(std::size_t node, const Nodes& seeds) {
     world_.config(node).seeds.clear();
@@ -94,7 +99,8 @@ TEST_F(FormationScenarios, AFounderThatLosesItsDiskAtAnyPointLeavesOneCluster) {
       founder = world.machine(node).self() < world.machine(founder).self() ? node : founder;
     }
     world.run_until([&] { return world.has_logged(founder, "Forming cluster"); }, 5'000);
-    world.run_ms(after_ms);  // The last value is late enough for all nodes to have the configuration.
+    world.run_ms(
+        after_ms);  // The last value is late enough for all nodes to have the configuration.
     world.wipe(founder);
     world.run_ms(1'000);
     world.start(founder);
@@ -184,14 +190,14 @@ TEST_F(FormationScenarios, MessagesFromAnotherClusterAreRejected) {
   EXPECT_FALSE(world_.driver(0).fatal);
 
   std::string frame;
-  encode_frame(FrameKind::kData, {cluster_of(2), 1}, "a write", &frame);
-  FrameReader link;
+  peer::encode_frame(peer::FrameKind::kData, {cluster_of(2), 1}, "a write", &frame);
+  peer::FrameReader link;
   link.set_cluster(cluster_of(0));
   std::ranges::copy(frame, link.writable(frame.size()).begin());
   link.commit(frame.size());
-  Frame taken;
-  EXPECT_EQ(link.next(&taken), FrameStatus::kError);
-  EXPECT_EQ(link.error(), FrameError::kForeignCluster);
+  peer::Frame taken;
+  EXPECT_EQ(link.next(&taken), peer::FrameStatus::kError);
+  EXPECT_EQ(link.error(), peer::FrameError::kForeignCluster);
 }
 
 // Regression test: two wiped nodes that had resumed outdated identities formed a separate cluster

@@ -9,11 +9,14 @@
 #include <string>
 #include <vector>
 
-#include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/framing/frame.h"
 #include "protocol/peer/framing/frame_reader.h"
+#include "protocol/peer/membership/message_codec.h"
 
 namespace kindred {
+
+using namespace membership;
+
 namespace {
 
 constexpr NodeId kAlice = 1;
@@ -44,14 +47,14 @@ class Bob {
 
   /// Receives a frame as a node would. Returns true if it yielded a gossip message.
   bool take_frame(const std::string& bytes) {
-    FrameReader reader;
+    peer::FrameReader reader;
     std::ranges::copy(bytes, reader.writable(bytes.size()).begin());
     reader.commit(bytes.size());
-    Frame frame;
-    return reader.next(&frame) == FrameStatus::kFrame && take_payload(frame.payload);
+    peer::Frame frame;
+    return reader.next(&frame) == peer::FrameStatus::kFrame && take_payload(frame.payload);
   }
   bool take_payload(std::string_view payload) {
-    const auto message = decode_membership(payload);
+    const auto message = peer::decode_membership(payload);
     if (!message || !std::holds_alternative<Gossip>(*message)) {
       return false;
     }
@@ -82,7 +85,7 @@ std::string gossip_payload() {
   gossip.message.incarnation = 1;
   gossip.message.rumours = {{kCarol, 1, SwimState::kAlive, 1}};
   std::string payload;
-  encode_membership(gossip, &payload);
+  peer::encode_membership(gossip, &payload);
   return payload;
 }
 
@@ -94,7 +97,7 @@ std::string with_bit_flipped(std::string bytes, std::size_t bit) {
 TEST(GossipScenarios, AFlippedBitAnywhereInAFrameChangesNothing) {
   const std::string payload = gossip_payload();
   std::string frame;
-  encode_frame(FrameKind::kMembership, {77, 1}, payload, &frame);
+  peer::encode_frame(peer::FrameKind::kMembership, {77, 1}, payload, &frame);
   Bob bob;
   const std::vector<Rumour> before = bob.words();
   for (std::size_t bit = 0; bit < frame.size() * 8; ++bit) {

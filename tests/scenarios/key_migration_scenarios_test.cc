@@ -44,7 +44,7 @@ class RoutedCluster {
   }
 
   void step() {
-    world.now.cluster_ms += Shard::kTickMs;
+    world.now.cluster_ms += shard::Shard::kTickMs;
     world.tick();
     for (uint64_t left = world.random() % 60; left > 0 && !world.events.empty(); --left) {
       std::swap(world.events.front(), world.events[world.random() % world.events.size()]);
@@ -77,11 +77,11 @@ class RoutedCluster {
   uint64_t errors = 0;
 
  private:
-  struct Routed final : RoutePorts, MigrationDriverPorts {
+  struct Routed final : colocation::RoutePorts, colocation::MigrationDriverPorts {
     Routed(RoutedCluster& of, NodeId self) : cluster(of), id(self), peer(of.world.peer(self)) {}
 
     void install() {
-      known = std::make_shared<ClusterConfig>(cluster.world.cluster_config);
+      known = std::make_shared<membership::ClusterConfig>(cluster.world.cluster_config);
       cluster.world.install_config(peer);
       router.set_cluster(known);
     }
@@ -91,7 +91,7 @@ class RoutedCluster {
         install();
       }
       for (auto& [token, outcome] : std::exchange(peer.outcomes, {})) {
-        if (token >= kFirstRouterToken) {
+        if (token >= colocation::kFirstRouterToken) {
           router.migrator().answered(token, std::move(outcome));
         } else {
           router.note_answer(token);
@@ -128,12 +128,13 @@ class RoutedCluster {
       FAIL() << "no value is large";
     }
     uint8_t write_quorum() override { return 2; }
-    std::shared_ptr<const ClusterConfig> cluster_config() override { return known; }
+    std::shared_ptr<const membership::ClusterConfig> cluster_config() override { return known; }
     NodeId driver_for(NodeId named) override {
       return named != cluster.away_ ? named : named % kRoutedNodes + 1;
     }
-    void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) override {
-      MembersState members{cluster.away_ == 0};
+    void ask_members(uint64_t epoch,
+                     std::function<void(const colocation::MembersState&)> done) override {
+      colocation::MembersState members{cluster.away_ == 0};
       for (Routed& node : cluster.nodes_) {
         members.any_behind |= node.known->epoch < epoch;
         members.any_writes |=
@@ -144,7 +145,7 @@ class RoutedCluster {
     }
     void edit_cluster_config(Edit edit,
                              std::function<void(std::string_view, uint64_t)> done) override {
-      ClusterConfig next = cluster.world.cluster_config;
+      membership::ClusterConfig next = cluster.world.cluster_config;
       ++next.epoch;
       const std::string error = id == cluster.away_ ? "NOMAJORITY" : edit(&next);
       if (error.empty()) {
@@ -161,9 +162,9 @@ class RoutedCluster {
     RoutedCluster& cluster;
     NodeId id;
     exchange_test::Peer& peer;
-    std::shared_ptr<const ClusterConfig> known;
-    KeyRouter router{*this, kKeyCodec};
-    MigrationDriver regrouper{id, *this};
+    std::shared_ptr<const membership::ClusterConfig> known;
+    colocation::KeyRouter router{*this, record::kKeyCodec};
+    colocation::MigrationDriver regrouper{id, *this};
   };
 
   uint64_t now_ms() const { return world.now.mono_us / 1000; }
@@ -249,7 +250,7 @@ int live_through_regroupings(uint64_t seed, bool has_faults) {
   }
   const auto records =
       std::ranges::count_if(cluster.world.peer(1).engine(), [](const auto& stored) {
-        return stored.first.front() == static_cast<char>(StoredKind::kRecord) &&
+        return stored.first.front() == static_cast<char>(record::StoredKind::kRecord) &&
                !stored.second.empty();
       });
   EXPECT_EQ(records, kRoutedKeys) << "no record remains at an old location";

@@ -12,6 +12,10 @@
 #include "tests/unit/node/exchange_world.h"
 
 namespace kindred {
+
+using namespace core;
+using namespace membership;
+
 namespace {
 
 using exchange_test::kPartition;
@@ -72,7 +76,7 @@ Progress progress_of(World& world) {
   Progress progress;
   for (NodeId id = 1; id <= world.peers.size(); ++id) {
     progress[id].epoch = world.cluster_config.epoch;
-    for (const Transfer& transfer : world.peer(id).shard().transfers()) {
+    for (const shard::Transfer& transfer : world.peer(id).shard().transfers()) {
       if (transfer.state != ReplicaState::kHandingOff) {
         progress[id].not_bootstrapped.push_back(transfer.partition);
       }
@@ -142,7 +146,7 @@ class LayerScenarios : public testing::TestWithParam<Change> {};
 TEST_P(LayerScenarios, NoWriteIsLostWhileTheReplicaCountChanges) {
   World world(31, GetParam().nodes, 3);
   world.pulls_configs = true;
-  const KeyRef other = make_key("other", kPartitions);
+  const KeyRef other = record::make_key("other", kPartitions);
   set(world, 1, other, "stays");
   for (uint64_t i = 0; i < 5; ++i) {
     set(world, 1 + i % 3, world.key(i), "before");
@@ -304,7 +308,7 @@ TEST(LayerScenarios, NewLayerInheritsTheRoundMark) {
     write.epoch = world.cluster_config.epochs[kLayer];
     write.rounds = {agreed, agreed};
     std::string record;
-    encode_record(key, tombstone, &record);
+    record::encode_record(key, tombstone, &record);
     write.record = record;
     world.peer(id).shard().receive(holding[0], write, world.now);
   }
@@ -398,7 +402,7 @@ TEST(LayerScenarios, LoweringNAfterARemovalLosesNoWrite) {
     write.key.partition = kLayer;
     write.epoch = world.cluster_config.epochs[kLayer];
     std::string record;
-    encode_record(key, held, &record);
+    record::encode_record(key, held, &record);
     write.record = record;
     world.peer(id).shard().receive(id, write, world.now);
   }
@@ -446,7 +450,7 @@ TEST(LayerScenarios, HintsOfAllPartitionsAreDeliveredAtOnce) {
   std::vector<std::string> names;
   for (int i = 0; i < 40; ++i) {
     names.push_back("other" + std::to_string(i));
-    set(world, 1, make_key(names.back(), kPartitions), "v");
+    set(world, 1, record::make_key(names.back(), kPartitions), "v");
   }
   world.pass_ms(2'000);
   const auto hints = [&world] {
@@ -475,7 +479,7 @@ TEST(LayerScenarios, NewReplicaInALayerIsNotErasedFirst) {
   want_copies(world, 4);
   const Move* move = world.cluster_config.find_move(kLayer);
   ASSERT_NE(move, nullptr);
-  Shard& arriving = world.peer(move->new_replicas.back()).shard();
+  shard::Shard& arriving = world.peer(move->new_replicas.back()).shard();
   ASSERT_EQ(arriving.replicas().at(kPartition).state, ReplicaState::kNone);
   install_everywhere(world);
   world.deliver_all();
@@ -497,7 +501,7 @@ TEST(LayerScenarios, HintPendingDuringASplitObeysTheNewLayersRounds) {
   hint.key = key;
   hint.key.hint_for = 3;
   std::string record;
-  encode_record(key, world.state(5, kLongAgoMs, "v"), &record);
+  record::encode_record(key, world.state(5, kLongAgoMs, "v"), &record);
   hint.record = record;
   world.pending_loads_of_100 = 100;
   world.peer(4).shard().receive(1, hint, world.now);

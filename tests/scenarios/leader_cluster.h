@@ -102,7 +102,8 @@ class LeaderCluster : public testing::Test {
   }
   Operation set_field(std::string_view name, std::string_view value, size_t key = 0) const {
     return modify(Modification::kElements,
-                  encode_request({.what = ElementRequest::What::kPut, .arguments = {name, value}}),
+                  types::encode_request(
+                      {.what = types::ElementRequest::What::kPut, .arguments = {name, value}}),
                   key);
   }
   Operation procedure(std::vector<Operation> operations, size_t home_key = 0) {
@@ -119,7 +120,7 @@ class LeaderCluster : public testing::Test {
   }
 
   ClientToken submit(NodeId node, const Operation& operation,
-                     ConnectionId connection = kNoConnection) {
+                     coordinator::ConnectionId connection = coordinator::kNoConnection) {
     submitted_at_[++world_.tokens] = node;
     shard(node).submit(world_.tokens, operation, world_.now, connection);
     return world_.tokens;
@@ -139,7 +140,7 @@ class LeaderCluster : public testing::Test {
     return outcome;
   }
   std::string shown(const State& state) const {
-    const Sibling* newest = winner(state, world_.now.cluster_ms);
+    const Sibling* newest = types::winner(state, world_.now.cluster_ms);
     return std::string(newest == nullptr ? "nil" : newest->value.bytes());
   }
   std::string read(NodeId node, size_t key = 0) { return shown(run(node, get(key)).state); }
@@ -214,16 +215,16 @@ class LeaderCluster : public testing::Test {
   }
   void restart_with_empty_disk(NodeId node) {
     world_.peer(node).engine().clear();
-    world_.initial_replica_state = ReplicaState::kBootstrapping;
+    world_.initial_replica_state = core::ReplicaState::kBootstrapping;
     world_.restart(node);
   }
-  void configure(const ShardConfig& config) {
+  void configure(const core::ShardConfig& config) {
     for (NodeId node = 1; node <= kNodes; ++node) {
       shard(node).set_config(config);
     }
   }
-  void configure_quorum(const QuorumDefaults& quorum) {
-    ShardConfig config;
+  void configure_quorum(const core::QuorumDefaults& quorum) {
+    core::ShardConfig config;
     config.quorum = quorum;
     configure(config);
   }
@@ -235,22 +236,22 @@ class LeaderCluster : public testing::Test {
     }
   }
 
-  uint64_t total(uint64_t ShardMetrics::*metric) {
+  uint64_t total(uint64_t core::ShardMetrics::*metric) {
     uint64_t sum = 0;
     for (NodeId node = 1; node <= kNodes; ++node) {
       sum += shard(node).metrics().*metric;
     }
     return sum;
   }
-  Shard& shard(NodeId node) { return world_.peer(node).shard(); }
+  shard::Shard& shard(NodeId node) { return world_.peer(node).shard(); }
 
   Procedure::Status procedure_ending_ = Procedure::Status::kCommit;
   exchange_test::World world_{1, kNodes, 3};
 
  private:
   void tick() {
-    world_.now.mono_us += Shard::kTickMs * 1000;
-    world_.now.cluster_ms += Shard::kTickMs;
+    world_.now.mono_us += shard::Shard::kTickMs * 1000;
+    world_.now.cluster_ms += shard::Shard::kTickMs;
     for (NodeId node = 1; node <= kNodes; ++node) {
       if (shard(node).needs_tick()) {
         shard(node).tick(world_.now);

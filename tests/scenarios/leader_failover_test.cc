@@ -21,9 +21,9 @@ class Failover : public LeaderCluster {
     run(1, operation);
   }
   void begin_move(std::vector<NodeId> replicas) {
-    Move& move = world_.cluster_config.moves.emplace_back();
+    membership::Move& move = world_.cluster_config.moves.emplace_back();
     move.partition = kPartition;
-    move.phase = MovePhase::kReadOld;
+    move.phase = membership::MovePhase::kReadOld;
     move.new_replicas = std::move(replicas);
     advance_epoch();
   }
@@ -104,7 +104,7 @@ TEST_F(Failover, BrokenLinksAreRelayedWithoutElections) {
     ASSERT_EQ(run(1 + static_cast<NodeId>(count) % 4, increment()).integer, count);
     pass_ms(count % 10 == 0 ? 2000 : 20);
   }
-  EXPECT_EQ(total(&ShardMetrics::leader_elections), 1U);
+  EXPECT_EQ(total(&core::ShardMetrics::leader_elections), 1U);
 }
 
 TEST_F(Failover, FirstReplicaLeadsAgainAfterItsReturn) {
@@ -116,7 +116,7 @@ TEST_F(Failover, FirstReplicaLeadsAgainAfterItsReturn) {
     pass_ms(100);
   }
   EXPECT_EQ(shard(1).metrics().led_partitions, 1U);
-  EXPECT_EQ(total(&ShardMetrics::led_partitions), 1U);
+  EXPECT_EQ(total(&core::ShardMetrics::led_partitions), 1U);
 }
 
 TEST_F(Failover, DeposedLeaderAnswersNothingFromItsOwnState) {
@@ -180,7 +180,7 @@ TEST_F(Failover, WipedLeaderRecoversAnEntryThatOnlyALogHolds) {
 }
 
 TEST_F(Failover, LogTailDoesNotReviveAReapedKey) {
-  ShardConfig config;
+  core::ShardConfig config;
   config.tombstone_grace_ms = 1;
   configure(config);
   run(1, increment());
@@ -288,7 +288,7 @@ TEST_F(Failover, BootstrapWaitsForTheLog) {
   delay([](const Message& message) { return std::holds_alternative<LeaderMessage>(message); });
   restart_with_empty_disk(2);
   pass_ms(3000);
-  EXPECT_EQ(shard(2).replicas().at(kPartition).state, ReplicaState::kBootstrapping);
+  EXPECT_EQ(shard(2).replicas().at(kPartition).state, core::ReplicaState::kBootstrapping);
   heal();
   EXPECT_TRUE(run_until([&] { return shard(2).transfers().empty(); }));
 }

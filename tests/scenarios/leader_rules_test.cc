@@ -7,7 +7,7 @@ namespace {
 class LeaderRules : public LeaderCluster {
  protected:
   LeaderRules() {
-    QuorumDefaults quorum;
+    core::QuorumDefaults quorum;
     quorum.read = 1;
     quorum.write = 3;
     configure_quorum(quorum);
@@ -36,7 +36,7 @@ TEST_F(LeaderRules, ReplicaWithAFullDiskServesWhatItAcknowledged) {
 
 TEST_F(LeaderRules, NewMemberIsUpBeforeTheFailureDetectorReportsIt) {
   shard(1).set_alive(5, false, world_.now);
-  const Member member = world_.cluster_config.members.back();
+  const membership::Member member = world_.cluster_config.members.back();
   world_.cluster_config.members.pop_back();
   advance_epoch();
   world_.cluster_config.members.push_back(member);
@@ -67,7 +67,7 @@ TEST_F(KeyCheckRules, FailingChecksDoNotExtendDeadlines) {
     pass_ms(20);
   }
   EXPECT_TRUE(
-      run_until([&] { return is_answered(last); }, 3ULL * ShardConfig().request_timeout_ms));
+      run_until([&] { return is_answered(last); }, 3ULL * core::ShardConfig().request_timeout_ms));
 }
 
 TEST_F(KeyCheckRules, IdleLeaderNoticesTheEndOfABootstrap) {

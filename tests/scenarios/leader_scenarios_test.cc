@@ -20,7 +20,7 @@ TEST_F(Leader, CommandTakesOneRoundTripPlusForwarding) {
 }
 
 TEST_F(Leader, RequestsThatArriveDuringACommitShareTheNextEntry) {
-  const uint64_t before = total(&ShardMetrics::leader_entries);
+  const uint64_t before = total(&core::ShardMetrics::leader_entries);
   submit(1, increment());
   hop();
   std::vector<ClientToken> tokens;
@@ -32,7 +32,7 @@ TEST_F(Leader, RequestsThatArriveDuringACommitShareTheNextEntry) {
   for (const ClientToken token : tokens) {
     EXPECT_EQ(await(token).integer, ++expected);
   }
-  EXPECT_EQ(total(&ShardMetrics::leader_entries), before + 2);
+  EXPECT_EQ(total(&core::ShardMetrics::leader_entries), before + 2);
 }
 
 TEST_F(Leader, IdlePartitionSendsNothing) {
@@ -46,7 +46,7 @@ TEST_F(Leader, IdlePartitionSendsNothing) {
     EXPECT_EQ(shown(stored(node)), node <= 3 ? "1" : "nil");
   }
   EXPECT_EQ(run(4, increment()).integer, 2);
-  EXPECT_EQ(total(&ShardMetrics::leader_elections), 1U);
+  EXPECT_EQ(total(&core::ShardMetrics::leader_elections), 1U);
 }
 
 TEST_F(Leader, CommandThatWritesNothingIsNotLogged) {
@@ -110,7 +110,7 @@ TEST_F(Leader, WriteQuorumOfThreeWaitsForEveryReplica) {
 }
 
 TEST_F(Leader, DurableWriteSyncsTheLog) {
-  ShardConfig config;
+  core::ShardConfig config;
   config.durability = Durability::kLogged;
   configure(config);
   Operation operation = increment();
@@ -138,7 +138,7 @@ TEST_F(Leader, MinorityAcceptsOnlyWritesThatMerge) {
   take_down(3);
   EXPECT_EQ(await(submit(4, increment(kOther))).code, OutcomeCode::kNoReplicas);
   EXPECT_FALSE(run(4, set_field("a", "1")).strict);
-  EXPECT_GT(total(&ShardMetrics::leaderless_requests), 0U);
+  EXPECT_GT(total(&core::ShardMetrics::leaderless_requests), 0U);
   EXPECT_FALSE(run(1, set("5", kOther)).strict);
   heal();
   pass_ms(3000);
@@ -162,10 +162,10 @@ TEST_F(Leader, ReplicaWithAReadOnlyDiskStopsLeading) {
 }
 
 TEST_F(Leader, ProcedureCommitsAllItsKeysInOneEntry) {
-  const uint64_t before = total(&ShardMetrics::leader_entries);
+  const uint64_t before = total(&core::ShardMetrics::leader_entries);
   world_.pending_loads_of_100 = 100;
   EXPECT_EQ(run(4, procedure({increment(), set("v", kOther), increment()})).integer, 2);
-  EXPECT_EQ(total(&ShardMetrics::leader_entries), before + 1);
+  EXPECT_EQ(total(&core::ShardMetrics::leader_entries), before + 1);
   take_down(1);
   EXPECT_EQ(read(2), "2");
   EXPECT_EQ(read(3, kOther), "v");
@@ -195,7 +195,7 @@ TEST_F(Leader, LongProcedureCausesNeitherTimeoutsNorElections) {
   resume_procedure();
   EXPECT_EQ(await(script).integer, 1);
   EXPECT_EQ(await(queued).integer, 2);
-  EXPECT_EQ(total(&ShardMetrics::leader_elections), 1U);
+  EXPECT_EQ(total(&core::ShardMetrics::leader_elections), 1U);
 }
 
 }  // namespace

@@ -73,7 +73,7 @@ class Store : public World {
   std::vector<std::string> read(NodeId at) { return values(run(at, get()).state); }
   std::string stored_key() {
     std::string stored;
-    encode_stored_key(key(1), &stored);
+    record::encode_stored_key(key(1), &stored);
     return stored;
   }
   void repair_all() {
@@ -91,7 +91,7 @@ class Store : public World {
     };
   }
   /// Puts all partitions into this phase of a move. Nodes learn of it through install_config().
-  void plan_move(const std::vector<NodeId>& to, MovePhase phase) {
+  void plan_move(const std::vector<NodeId>& to, membership::MovePhase phase) {
     ++cluster_config.epoch;
     cluster_config.epochs.assign(kPartitions, cluster_config.epoch);
     cluster_config.moves.clear();
@@ -207,9 +207,9 @@ TEST(LostWriteScenarios, WriteDuringAMoveCreatesOneVersion) {
       ASSERT_THAT(store.read(5), ElementsAre(value));
     }
   };
-  store.plan_move({4, 2, 3}, MovePhase::kReadOld);
+  store.plan_move({4, 2, 3}, membership::MovePhase::kReadOld);
   update_while_configs_spread();
-  store.plan_move({4, 2, 3}, MovePhase::kReadNew);
+  store.plan_move({4, 2, 3}, membership::MovePhase::kReadNew);
   update_while_configs_spread();
   store.plan_end_of_move({4, 2, 3});
   update_while_configs_spread();
@@ -242,10 +242,10 @@ TEST(LostWriteScenarios, ForwardedWriteIsNotRepeatedOverANewerOne) {
 // ones. A moving partition therefore needs W old and W new replicas.
 TEST(LostWriteScenarios, OldReplicasAloneCannotAcknowledgeDuringAMove) {
   Store store(6, /*nodes=*/5, /*copies=*/3);
-  store.plan_move({1, 4, 5}, MovePhase::kReadOld);
+  store.plan_move({1, 4, 5}, membership::MovePhase::kReadOld);
   store.install_everywhere();
   ASSERT_EQ(store.run(3, store.operation(OpKind::kSet, "before")).code, OutcomeCode::kOk);
-  store.plan_move({1, 4, 5}, MovePhase::kReadNew);
+  store.plan_move({1, 4, 5}, membership::MovePhase::kReadNew);
   store.install_everywhere();
   store.cut({1, 2, 3}, {4, 5});
   const ClientToken cut_off = store.submit(1, store.operation(OpKind::kSet, "cut off"));

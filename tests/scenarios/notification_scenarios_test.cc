@@ -10,6 +10,8 @@
 
 namespace kindred {
 
+using namespace notifications;
+
 namespace {
 
 /// Node 1 has a CLIENT TRACKING client and sends queries. Nodes 2 and 3 write keys, change
@@ -55,8 +57,8 @@ class NotifierCluster {
     }
     void send(std::span<const NodeId> nodes, const NotificationMessage& message) override {
       for (const NodeId to : nodes) {
-        cluster.network_.send(id, to, [this, to, bytes = encode_notifications(message)] {
-          cluster.nodes_[to - 1].notifier->receive(id, decode_notifications(bytes).value(),
+        cluster.network_.send(id, to, [this, to, bytes = peer::encode_notifications(message)] {
+          cluster.nodes_[to - 1].notifier->receive(id, peer::decode_notifications(bytes).value(),
                                                    cluster.now());
         });
       }

@@ -74,7 +74,7 @@ class PipelinedCluster {
   }
 
   void send_some() {
-    const ConnectionId connection = world_.random() % clients_.size();
+    const coordinator::ConnectionId connection = world_.random() % clients_.size();
     Client& client = clients_[connection];
     while (!hangs(client.node) && one_in(2)) {
       Operation operation;
@@ -97,7 +97,8 @@ class PipelinedCluster {
     if (one_in(150)) {
       std::swap(owners_.front(), owners_[world_.random() % owners_.size()]);
       world_.set_owners(owners_);
-      world_.cluster_config.epochs.assign(exchange_test::kPartitions, ++world_.cluster_config.epoch);
+      world_.cluster_config.epochs.assign(exchange_test::kPartitions,
+                                          ++world_.cluster_config.epoch);
     }
     if (harm_.nodes_hang && !hangs(hanging_) && one_in(200)) {
       hanging_ = world_.random() % kNodes + 1;
@@ -122,7 +123,7 @@ class PipelinedCluster {
       if (hangs(node)) {
         continue;
       }
-      Shard& shard = world_.peer(node).shard();
+      shard::Shard& shard = world_.peer(node).shard();
       if (shard.cluster().epoch < world_.cluster_config.epoch && one_in(8)) {
         world_.install_config(world_.peer(node));
       }

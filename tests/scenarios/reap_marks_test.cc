@@ -32,15 +32,16 @@ State tombstone(World& world) {
 KeyRef mark_key() {
   return KeyRef::round_mark(kPartition, kPartitions);
 }
-const LocalReplica& copy(World& world, NodeId id) {
+const core::LocalReplica& copy(World& world, NodeId id) {
   return world.peer(id).shard().replicas().at(kPartition);
 }
 
 /// Restarts a node with an empty engine and its replicas in the state `copies`.
-Peer& begin_anew(World& world, NodeId id, ReplicaState copies) {
+Peer& begin_anew(World& world, NodeId id, core::ReplicaState copies) {
   world.peers[id - 1] = std::make_unique<Peer>(world, id);
   Peer& peer = world.peer(id);
-  peer.shard().set_cluster(std::make_shared<ClusterConfig>(world.cluster_config), copies, world.now);
+  peer.shard().set_cluster(std::make_shared<membership::ClusterConfig>(world.cluster_config),
+                           copies, world.now);
   return peer;
 }
 void see_all(World& world, Peer& peer) {
@@ -65,14 +66,14 @@ TEST(ReapMarks, BootstrappingReplicaDiscardsItsEarlierVote) {
   ASSERT_EQ(copy(world, 3).mark.round, 0U);
   const State kept = held(world.peer(3), mark_key());
 
-  Peer& back = begin_anew(world, 3, ReplicaState::kBootstrapping);
+  Peer& back = begin_anew(world, 3, core::ReplicaState::kBootstrapping);
   back.hold(mark_key(), kept, world.now);
   back.hold(key, old_value(world), world.now);
   EXPECT_EQ(copy(world, 3).mark.clean, 0U);
   see_all(world, back);
   world.pass_ms(5000);
   exchange(world);
-  ASSERT_EQ(copy(world, 3).state, ReplicaState::kBootstrapped);
+  ASSERT_EQ(copy(world, 3).state, core::ReplicaState::kBootstrapped);
   EXPECT_EQ(copy(world, 3).mark.round, voted);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;
@@ -83,7 +84,7 @@ TEST(ReapMarks, BootstrappingReplicaDiscardsItsEarlierVote) {
 // not, and the node restarts with syncing enabled.
 TEST(ReapMarks, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
   World world(35, 3);
-  ShardConfig unsynced;
+  core::ShardConfig unsynced;
   unsynced.durability = Durability::kMemory;
   world.peer(3).shard().set_config(unsynced);
   const KeyRef key = world.key(1);
@@ -92,7 +93,7 @@ TEST(ReapMarks, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
   ASSERT_NE(copy(world, 3).mark.round, 0U);
   const State kept = held(world.peer(3), mark_key());
 
-  Peer& back = begin_anew(world, 3, ReplicaState::kBootstrapping);
+  Peer& back = begin_anew(world, 3, core::ReplicaState::kBootstrapping);
   back.hold(mark_key(), kept, world.now);
   back.hold(key, old_value(world), world.now);
   EXPECT_EQ(copy(world, 3).mark.round, 0U);
@@ -100,7 +101,7 @@ TEST(ReapMarks, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
   see_all(world, back);
   world.pass_ms(5000);
   exchange(world);
-  ASSERT_EQ(copy(world, 3).state, ReplicaState::kBootstrapped);
+  ASSERT_EQ(copy(world, 3).state, core::ReplicaState::kBootstrapped);
   EXPECT_EQ(copy(world, 3).mark.round, copy(world, 1).mark.round);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;

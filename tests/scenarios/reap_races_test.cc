@@ -35,12 +35,12 @@ State tombstone(World& world, uint64_t ms = kLongAgoMs) {
   EXPECT_TRUE(state.siblings.empty());
   return state;
 }
-const RoundMark& mark(World& world, NodeId id) {
+const core::RoundMark& mark(World& world, NodeId id) {
   return world.peer(id).shard().replicas().at(kPartition).mark;
 }
 void configure(World& world, uint64_t grace_ms, bool sloppy, uint8_t write = 2) {
   for (auto& one : world.peers) {
-    ShardConfig config;
+    core::ShardConfig config;
     config.tombstone_grace_ms = grace_ms;
     config.quorum.is_sloppy = sloppy;
     config.quorum.write = write;
@@ -104,12 +104,12 @@ TEST(ReapRaces, AnAckedSetIsNotHiddenByATombstoneThatWasReaped) {
 }
 
 void install_members(World& world, Peer& one, uint64_t epoch, NodeId members) {
-  auto cluster_config = std::make_shared<ClusterConfig>();
+  auto cluster_config = std::make_shared<membership::ClusterConfig>();
   cluster_config->epoch = epoch;
   cluster_config->flush_stamp = 1;
   std::vector<NodeId> flat;
   for (NodeId id = 1; id <= members; ++id) {
-    Member member;
+    membership::Member member;
     member.id = id;
     member.name = std::to_string(id);
     cluster_config->members.push_back(member);
@@ -119,7 +119,7 @@ void install_members(World& world, Peer& one, uint64_t epoch, NodeId members) {
   }
   cluster_config->replicas = 3;
   cluster_config->ring = Ring::make(kPartitions, 3, 3, flat).value();
-  one.shard().set_cluster(cluster_config, ReplicaState::kBootstrapped, world.now);
+  one.shard().set_cluster(cluster_config, core::ReplicaState::kBootstrapped, world.now);
 }
 
 // A fallback node that knows only an old round creates hints that the replicas reject. It must not
@@ -248,7 +248,7 @@ TEST(ReapRaces, FarFutureRoundErasesNoReplica) {
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, old_value(world));
   std::string record;
-  encode_record(key, old_value(world), &record);
+  record::encode_record(key, old_value(world), &record);
   Replicate flipped;
   flipped.id = 77;
   flipped.rounds = {Round{1} << 63, Round{1} << 63};
@@ -279,7 +279,7 @@ void write_at_copies_put_back(World& world, const KeyRef& fresh, uint64_t hint_b
     world.peer(id).hold(key, old_value(world), world.now);
   }
   for (auto& one : world.peers) {
-    ShardConfig config;
+    core::ShardConfig config;
     config.hint_bytes_max = hint_bytes_max;
     one->shard().set_config(config);
   }
@@ -315,7 +315,7 @@ TEST(ReapRaces, WriteAcknowledgedByRestoredReplicasIsKept) {
 TEST(ReapRaces, NewHintOfARestoredReplicaIsDelivered) {
   World world(25, 3);
   const KeyRef fresh = world.key(2);
-  write_at_copies_put_back(world, fresh, ShardConfig{}.hint_bytes_max);
+  write_at_copies_put_back(world, fresh, core::ShardConfig{}.hint_bytes_max);
   world.pass_ms(1000);
   EXPECT_FALSE(held(world.peer(1), fresh).siblings.empty());
   EXPECT_EQ(world.peer(2).shard().hints().pending_count(), 0U);
@@ -338,7 +338,7 @@ TEST(ReapRaces, QuarantiningATombstoneInvalidatesTheVote) {
   world.peer(3).engine().erase(stored_name(key));  // Simulates the quarantine.
   world.peer(3).shard().found_corrupt(key);
   std::string record;
-  encode_record(key, old_value(world), &record);
+  record::encode_record(key, old_value(world), &record);
   Replicate late;  // Its sender had not voted yet.
   late.id = 77;
   late.epoch = world.peer(3).shard().cluster().epoch_of(kPartition);
@@ -347,7 +347,8 @@ TEST(ReapRaces, QuarantiningATombstoneInvalidatesTheVote) {
   world.peer(3).shard().receive(2, late, world.now);
   world.settle();
   exchange(world);
-  ASSERT_EQ(world.peer(3).shard().replicas().at(kPartition).state, ReplicaState::kBootstrapped);
+  ASSERT_EQ(world.peer(3).shard().replicas().at(kPartition).state,
+            core::ReplicaState::kBootstrapped);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_TRUE(held(world.peer(id), key).siblings.empty()) << "the key reappeared at node " << id;
   }
@@ -365,7 +366,7 @@ TEST(ReapRaces, CommitFromANonReplicaIsIgnored) {
   commit.epoch = world.peer(1).shard().cluster().epoch_of(kPartition);
   commit.partition = kPartition;
   commit.round = stamp_at_ms(world.now.cluster_ms);
-  const ReapItem items[] = {{key, tree_digest(deleted), true}};
+  const ReapItem items[] = {{key, core::tree_digest(deleted), true}};
   commit.items = items;
   for (NodeId id = 1; id <= 3; ++id) {
     world.peer(id).shard().receive(4, commit, world.now);
@@ -373,7 +374,8 @@ TEST(ReapRaces, CommitFromANonReplicaIsIgnored) {
   world.settle();
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_EQ(mark(world, id).round, 0U);
-    EXPECT_EQ(world.peer(id).shard().replicas().at(kPartition).state, ReplicaState::kBootstrapped);
+    EXPECT_EQ(world.peer(id).shard().replicas().at(kPartition).state,
+              core::ReplicaState::kBootstrapped);
     EXPECT_FALSE(held(world.peer(id), key).never_written()) << "gone at node " << id;
   }
 }
@@ -440,7 +442,7 @@ TEST(ReapRaces, BootstrapPageReadAcrossACommitFails) {
   };
   // With `durability none`, node 3's engine fails to store the tombstone after the node has voted.
   const State shown = old_value(world);
-  encode_record(key, shown, &world.peer(3).engine()[stored_name(key)]);
+  record::encode_record(key, shown, &world.peer(3).engine()[stored_name(key)]);
   world.peer(3).shard().lost(key, true, tombstone(world), &shown, world.now);
   world.settle();
   ASSERT_TRUE(is_done);

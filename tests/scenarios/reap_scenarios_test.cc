@@ -27,7 +27,7 @@ using reaping_test::kLongAgoMs;
 using reaping_test::reap;
 using reaping_test::stored_name;
 
-constexpr uint64_t kAfterGraceMs = ShardConfig{}.tombstone_grace_ms + 1;
+constexpr uint64_t kAfterGraceMs = core::ShardConfig{}.tombstone_grace_ms + 1;
 constexpr NodeId kDriver = 1;  // the first of every preference list
 constexpr ActorId kDeadActor = 5;
 constexpr ActorId kDeleter = 6;
@@ -73,7 +73,7 @@ bool has(Peer& peer, const KeyRef& key) {
 /// Delivers `state` as if a replica at `rounds` had sent it.
 void deliver(World& world, NodeId to, const KeyRef& key, const State& state, Rounds rounds) {
   std::string record;
-  encode_record(key, state, &record);
+  record::encode_record(key, state, &record);
   Replicate late;
   late.id = 77;
   late.rounds = rounds;
@@ -103,7 +103,7 @@ void submit(World& world, NodeId at, OpKind kind, const KeyRef& key) {
   world.settle();
 }
 
-const ShardMetrics& metrics(World& world, NodeId id) {
+const core::ShardMetrics& metrics(World& world, NodeId id) {
   return world.peer(id).shard().metrics();
 }
 
@@ -151,7 +151,7 @@ TEST(ReapScenarios, TombstoneThatSurvivesACrashIsReapedLater) {
   reap(world);  // The other replicas forget which keys they reaped.
   exchange(world);
   // A replica without tombstones is not scanned again for this long.
-  pass(world, ShardConfig{}.tombstone_grace_ms);
+  pass(world, core::ShardConfig{}.tombstone_grace_ms);
   reap(world);
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_FALSE(has(world.peer(id), key)) << "at node " << id;
@@ -180,7 +180,8 @@ TEST(ReapScenarios, ReplicaFromBeforeARoundIsErasedBeforeItMerges) {
     EXPECT_TRUE(has(world.peer(id), other)) << "at node " << id;
   }
   EXPECT_EQ(metrics(world, 3).emptied_replicas, 1U);
-  EXPECT_EQ(world.peer(3).shard().replicas().at(kPartition).state, ReplicaState::kBootstrapped);
+  EXPECT_EQ(world.peer(3).shard().replicas().at(kPartition).state,
+            core::ReplicaState::kBootstrapped);
 }
 
 // With `durability none`, the engine may fail to store an acknowledged tombstone. The deleted value
@@ -193,7 +194,7 @@ TEST(ReapScenarios, FailedTombstoneStoreInvalidatesTheVote) {
   Peer& unlucky = world.peer(3);
   ASSERT_NE(unlucky.shard().replicas().at(kPartition).mark.clean, 0U);
   const State shown = old_value(world);
-  encode_record(key, shown, &unlucky.engine()[stored_name(key)]);
+  record::encode_record(key, shown, &unlucky.engine()[stored_name(key)]);
   unlucky.shard().lost(key, /*was_promised=*/true, tombstone(world), &shown, world.now);
   EXPECT_EQ(unlucky.shard().replicas().at(kPartition).mark.clean, 0U);
   world.settle();
@@ -201,7 +202,7 @@ TEST(ReapScenarios, FailedTombstoneStoreInvalidatesTheVote) {
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_FALSE(has(world.peer(id), key)) << "at node " << id;
   }
-  EXPECT_EQ(unlucky.shard().replicas().at(kPartition).state, ReplicaState::kBootstrapped);
+  EXPECT_EQ(unlucky.shard().replicas().at(kPartition).state, core::ReplicaState::kBootstrapped);
   EXPECT_EQ(metrics(world, 3).emptied_replicas, 1U);
 }
 
@@ -407,7 +408,8 @@ TEST(ReapScenarios, ReapsExpiredKeysButNotLiveOnes) {
   for (NodeId id = 1; id <= 3; ++id) {
     EXPECT_FALSE(has(world.peer(id), world.key(1)));
     EXPECT_TRUE(has(world.peer(id), world.key(2)));
-    EXPECT_EQ(world.peer(id).shard().replicas().at(kPartition).count.dead(world.now.cluster_ms), 0U);
+    EXPECT_EQ(world.peer(id).shard().replicas().at(kPartition).count.dead(world.now.cluster_ms),
+              0U);
   }
 }
 

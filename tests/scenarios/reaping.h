@@ -22,13 +22,13 @@ inline void hold_everywhere(World& world, const KeyRef& key, const State& state)
 
 inline std::string stored_name(const KeyRef& key) {
   std::string stored;
-  encode_stored_key(key, &stored);
+  record::encode_stored_key(key, &stored);
   return stored;
 }
 
 inline State held(Peer& peer, const KeyRef& key) {
   State state;
-  EXPECT_TRUE(decode_record(key, peer.engine()[stored_name(key)], &state));
+  EXPECT_TRUE(record::decode_record(key, peer.engine()[stored_name(key)], &state));
   state.own();
   return state;
 }

@@ -78,7 +78,7 @@ TEST(RepairScenarios, FailedHintedHandoffIsRetried) {
   EXPECT_EQ(keeper.shard().hints().pending_count(), 0U);
   EXPECT_EQ(keeper.shard().hints().counts().delivered, 1U);
   std::string stored;
-  encode_stored_key(key, &stored);
+  record::encode_stored_key(key, &stored);
   EXPECT_EQ(target.engine()[stored], world.peer(2).engine()[stored]);
 }
 
@@ -93,7 +93,7 @@ TEST(RepairScenarios, WrongTreeIsRebuiltInsteadOfComparedForever) {
       }
     }
     const KeyRef key = world.key(7);
-    ReplicaTree& tree = world.peer(wrong).shard().replicas().at(kPartition).tree;
+    core::ReplicaTree& tree = world.peer(wrong).shard().replicas().at(kPartition).tree;
     tree.change({key.slot, key.hash}, 0x5eed, 0xbad);
     for (int cycle = 0; cycle < 6; ++cycle) {
       run_cycle(world);

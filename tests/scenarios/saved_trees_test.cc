@@ -31,7 +31,7 @@ Saves save(Peer& peer) {
   Saves saves;
   for (uint16_t p = 0; p < kPartitions; ++p) {
     if (const auto copy = peer.shard().saved_replica(p); copy) {
-      encode_saved_replica(kSaveId, p, *copy, &saves[p]);
+      record::encode_saved_replica(kSaveId, p, *copy, &saves[p]);
     }
   }
   return saves;
@@ -39,8 +39,9 @@ Saves save(Peer& peer) {
 
 bool restore(Peer& peer, uint16_t partition, const Saves& saves) {
   const auto saved = saves.find(partition);
-  SavedReplica copy;
-  return saved != saves.end() && decode_saved_replica(saved->second, kSaveId, partition, &copy) &&
+  entropy::SavedReplica copy;
+  return saved != saves.end() &&
+         record::decode_saved_replica(saved->second, kSaveId, partition, &copy) &&
          peer.shard().restore_replica(partition, std::move(copy));
 }
 
@@ -58,8 +59,8 @@ Peer& start(World& world, const Saves& saves) {
   for (const auto& [stored, record] : peer.engine()) {
     KeyRef key;
     State state;
-    EXPECT_TRUE(decode_stored_key(stored, kPartitions, &key));
-    EXPECT_TRUE(decode_record(key, record, &state));
+    EXPECT_TRUE(record::decode_stored_key(stored, kPartitions, &key));
+    EXPECT_TRUE(record::decode_record(key, record, &state));
     if (!is_restored[key.partition] && !state.never_written()) {
       EXPECT_TRUE(peer.shard().count_existing(key, state, world.now));
     }
@@ -74,8 +75,8 @@ std::unique_ptr<Peer> counted(World& world) {
   for (const auto& [stored, record] : world.peer(kStopped).engine()) {
     KeyRef key;
     State state;
-    EXPECT_TRUE(decode_stored_key(stored, kPartitions, &key));
-    EXPECT_TRUE(decode_record(key, record, &state));
+    EXPECT_TRUE(record::decode_stored_key(stored, kPartitions, &key));
+    EXPECT_TRUE(record::decode_record(key, record, &state));
     if (!state.never_written()) {
       peer->hold(key, state, world.now);
     }
@@ -85,8 +86,8 @@ std::unique_ptr<Peer> counted(World& world) {
 
 void expect_as_counted(World& world) {
   const auto reference = counted(world);
-  LocalReplica& expected = reference->shard().replicas().at(kPartition);
-  LocalReplica& found = world.peer(kStopped).shard().replicas().at(kPartition);
+  core::LocalReplica& expected = reference->shard().replicas().at(kPartition);
+  core::LocalReplica& found = world.peer(kStopped).shard().replicas().at(kPartition);
   EXPECT_GE(expected.tree.tree().keys(), kKeys);
   EXPECT_TRUE(found.tree.is_exact());
   EXPECT_EQ(found.tree.tree().keys(), expected.tree.tree().keys());
@@ -133,7 +134,7 @@ TEST(SavedTrees, RestoredTreeMatchesAFullScan) {
   Peer& back = start(world, saves);
   EXPECT_EQ(back.shard().metrics().restored_replicas, kPartitions);
   expect_as_counted(world);
-  ReplicaKeyCounts count = back.shard().replicas().at(kPartition).count;
+  core::ReplicaKeyCounts count = back.shard().replicas().at(kPartition).count;
   EXPECT_NE(count.of(0).by_siblings()[0], 0U) << "tombstones";
   EXPECT_NE(count.of(0).by_siblings()[2], 0U) << "keys of two siblings";
   EXPECT_EQ(world.repair(1).keys_compared, 0U);

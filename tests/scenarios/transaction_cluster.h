@@ -78,8 +78,8 @@ class TransactionCluster : public LeaderCluster {
   void expect_idle_after_healing() {
     heal();
     pass_ms(20'000);
-    EXPECT_EQ(total(&ShardMetrics::prepared_transactions), 0U);
-    EXPECT_EQ(total(&ShardMetrics::in_doubt_transactions), 0U);
+    EXPECT_EQ(total(&core::ShardMetrics::prepared_transactions), 0U);
+    EXPECT_EQ(total(&core::ShardMetrics::in_doubt_transactions), 0U);
     for (NodeId node = 1; node <= kNodes; ++node) {
       EXPECT_FALSE(shard(node).needs_tick()) << node;
     }

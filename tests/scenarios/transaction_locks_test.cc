@@ -18,7 +18,7 @@ TEST_F(TransactionLocks, ReplyFollowsTheEffectsAtAllLeaders) {
   EXPECT_EQ(run(3, increment_all()).integer, 1);
   EXPECT_EQ(now_ms(), began_ms) << "no step waits for a timer";
   EXPECT_EQ(shown(stored(1)) + shown(stored(4, kRemote)) + shown(stored(5, kThird)), "111");
-  EXPECT_EQ(total(&ShardMetrics::cross_partition_commits), 1U);
+  EXPECT_EQ(total(&core::ShardMetrics::cross_partition_commits), 1U);
   expect_idle_after_healing();
 }
 
@@ -45,7 +45,7 @@ TEST_F(TransactionLocks, OppositeLockOrdersDoNotDeadlock) {
   const ClientToken second = submit(4, procedure({increment(kRemote), increment()}, kRemote));
   ASSERT_TRUE(run_until([&] { return is_answered(first) && is_answered(second); }, 50));
   EXPECT_EQ(read_all(), "2 2 nil");
-  EXPECT_EQ(total(&ShardMetrics::transaction_restarts), 1U);
+  EXPECT_EQ(total(&core::ShardMetrics::transaction_restarts), 1U);
 }
 
 TEST_F(TransactionLocks, WriteWaitsForAPreparedKey) {

@@ -14,22 +14,22 @@ class TransactionRecovery : public TransactionCluster {
     row.pattern = get(key).key.key;
     row.replicas = 4;
     ASSERT_TRUE(put_keyspace(world_.cluster_config.keyspaces, row));
-    ASSERT_EQ(add_layers(&world_.cluster_config), "");
+    ASSERT_EQ(membership::add_layers(&world_.cluster_config), "");
     for (auto& peer : world_.peers) {
       world_.install_config(*peer);
     }
   }
   /// Moves the partition through all phases, each after its bootstraps have ended.
   void move_partition(uint16_t partition, std::vector<NodeId> replicas) {
-    Move& move = world_.cluster_config.moves.emplace_back();
+    membership::Move& move = world_.cluster_config.moves.emplace_back();
     move.partition = partition;
-    move.phase = MovePhase::kReadOld;
+    move.phase = membership::MovePhase::kReadOld;
     move.new_replicas = replicas;
     advance_epoch();
     pass_ms(100);
     ASSERT_TRUE(run_until([&] {
       return std::ranges::all_of(replicas, [&](NodeId node) {
-        return shard(node).replicas().at(partition).state == ReplicaState::kBootstrapped;
+        return shard(node).replicas().at(partition).state == core::ReplicaState::kBootstrapped;
       });
     }));
     std::vector<NodeId> owners;
@@ -234,7 +234,7 @@ TEST_F(TransactionRecovery, AtomicCommandsFailOnAKeyInDoubt) {
   const Operation both = procedure({increment(kNeighbour), increment(kThird)}, kNeighbour);
   EXPECT_EQ(await(submit(3, both)).code, OutcomeCode::kKeyInDoubt);
   EXPECT_EQ(run(3, increment(kNeighbour)).integer, 1);
-  EXPECT_EQ(total(&ShardMetrics::in_doubt_transactions), 2U);
+  EXPECT_EQ(total(&core::ShardMetrics::in_doubt_transactions), 2U);
   expect_idle_after_healing();
   EXPECT_EQ(read_all(), "1 1 1");
 }
@@ -247,7 +247,7 @@ TEST_F(TransactionRecovery, ReadsAndMergeableWritesProceedOnAKeyInDoubt) {
          {get(kRemote), set("7", kRemote), set_field("b", "2", kThird)}) {
       const uint64_t began_ms = now_ms();
       EXPECT_FALSE(run(node, request).strict);
-      EXPECT_LT(now_ms() - began_ms, ShardConfig().request_timeout_ms);
+      EXPECT_LT(now_ms() - began_ms, core::ShardConfig().request_timeout_ms);
     }
   }
   expect_idle_after_healing();

@@ -5,41 +5,41 @@
 #include "protocol/record/bytes.h"
 #include "replication/keyspace/full_key.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 namespace {
 
 enum NotificationKind : uint8_t { kChangeReport = 2, kPollRequest, kPollReply };
 
-void write(ByteWriter& writer, const NodeSubscription& subscription) {
+void write(record::ByteWriter& writer, const notifications::NodeSubscription& subscription) {
   writer.u32(subscription.classes);
   writer.varint(subscription.set_stamp);
   writer.boolean(subscription.tracks);
 }
 
-void write(ByteWriter& writer, const ChangeReport& report) {
+void write(record::ByteWriter& writer, const notifications::ChangeReport& report) {
   writer.u8(kChangeReport);
   writer.u64(report.run);
   writer.varint(report.sequence);
   write(writer, report.own);
   write(writer, report.known);
-  const Changes& changes = report.changes;
+  const notifications::Changes& changes = report.changes;
   writer.varint(changes.votes.size());
-  for (const ExpiryVote& vote : changes.votes) {
+  for (const notifications::ExpiryVote& vote : changes.votes) {
     writer.u8(vote.database);
     writer.sized(vote.key);
     writer.u64(vote.at_ms);
     writer.u8(vote.needed);
   }
   writer.varint(changes.events.size());
-  for (const KeyEvent& event : changes.events) {
+  for (const notifications::KeyEvent& event : changes.events) {
     writer.u8(event.database);
     writer.sized(event.key);
     writer.sized(event.name);
     writer.u32(event.event_class);
   }
   writer.varint(changes.keys.size());
-  for (const ChangedKey& changed : changes.keys) {
+  for (const notifications::ChangedKey& changed : changes.keys) {
     writer.sized(changed.key);
   }
   writer.boolean(changes.all_keys);
@@ -49,7 +49,7 @@ void write(ByteWriter& writer, const ChangeReport& report) {
   }
 }
 
-void write(ByteWriter& writer, const PollRequest& ask) {
+void write(record::ByteWriter& writer, const notifications::PollRequest& ask) {
   writer.u8(kPollRequest);
   writer.u64(ask.id);
   writer.u8(static_cast<uint8_t>(ask.query.kind));
@@ -63,7 +63,7 @@ void write(ByteWriter& writer, const PollRequest& ask) {
   }
 }
 
-void write(ByteWriter& writer, const PollReply& answer) {
+void write(record::ByteWriter& writer, const notifications::PollReply& answer) {
   writer.u8(kPollReply);
   writer.u64(answer.id);
   writer.varint(answer.tally.size());
@@ -74,14 +74,14 @@ void write(ByteWriter& writer, const PollReply& answer) {
 }
 
 // Braced initializers are evaluated from left to right, so the fields are read in order.
-NodeSubscription read_subscription(ByteReader& reader) {
+notifications::NodeSubscription read_subscription(record::ByteReader& reader) {
   return {reader.u32(), reader.varint(), reader.boolean()};
 }
-std::string read_word(ByteReader& reader) {
+std::string read_word(record::ByteReader& reader) {
   return std::string(reader.sized());
 }
 
-uint8_t read_database(ByteReader& reader) {
+uint8_t read_database(record::ByteReader& reader) {
   const uint8_t database = reader.u8();
   if (database >= kDatabases) {
     reader.fail();
@@ -89,10 +89,10 @@ uint8_t read_database(ByteReader& reader) {
   return database;
 }
 
-ChangeReport read_change_report(ByteReader& reader) {
-  ChangeReport report{
+notifications::ChangeReport read_change_report(record::ByteReader& reader) {
+  notifications::ChangeReport report{
       reader.u64(), reader.varint(), read_subscription(reader), read_subscription(reader), {}};
-  Changes& changes = report.changes;
+  notifications::Changes& changes = report.changes;
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
     changes.votes.push_back({read_database(reader), read_word(reader), reader.u64(), reader.u8()});
   }
@@ -110,26 +110,28 @@ ChangeReport read_change_report(ByteReader& reader) {
   return report;
 }
 
-bool has_valid_arguments(const PollQuery& query) {
+bool has_valid_arguments(const notifications::PollQuery& query) {
   switch (query.kind) {
-    case PollQuery::Kind::kPublish:
+    case notifications::PollQuery::Kind::kPublish:
       return query.words.size() == 2;
-    case PollQuery::Kind::kReceivers:
-    case PollQuery::Kind::kChannels:
-    case PollQuery::Kind::kScriptRuns:
-    case PollQuery::Kind::kScriptVerdict:
+    case notifications::PollQuery::Kind::kReceivers:
+    case notifications::PollQuery::Kind::kChannels:
+    case notifications::PollQuery::Kind::kScriptRuns:
+    case notifications::PollQuery::Kind::kScriptVerdict:
       return query.words.size() == 1;
     default:
-      return query.kind <= PollQuery::Kind::kScriptVerdict;
+      return query.kind <= notifications::PollQuery::Kind::kScriptVerdict;
   }
 }
 
-PollRequest read_poll_request(ByteReader& reader) {
-  PollRequest ask{
-      reader.u64(),
-      {static_cast<PollQuery::Kind>(reader.u8()), reader.boolean(), {}, reader.varint()}};
+notifications::PollRequest read_poll_request(record::ByteReader& reader) {
+  notifications::PollRequest ask{reader.u64(),
+                                 {static_cast<notifications::PollQuery::Kind>(reader.u8()),
+                                  reader.boolean(),
+                                  {},
+                                  reader.varint()}};
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    ask.query.kind == PollQuery::Kind::kPublish&& left == 1
+    ask.query.kind == notifications::PollQuery::Kind::kPublish&& left == 1
         ? ask.query.add_message(reader.sized())
         : ask.query.words.push_back(read_word(reader));
   }
@@ -139,8 +141,8 @@ PollRequest read_poll_request(ByteReader& reader) {
   return ask;
 }
 
-PollReply read_poll_reply(ByteReader& reader) {
-  PollReply answer{reader.u64(), {}};
+notifications::PollReply read_poll_reply(record::ByteReader& reader) {
+  notifications::PollReply answer{reader.u64(), {}};
   for (size_t left = reader.count(2); left > 0 && reader.ok(); --left) {
     std::string name = read_word(reader);
     answer.tally[std::move(name)] = reader.varint();
@@ -150,16 +152,16 @@ PollReply read_poll_reply(ByteReader& reader) {
 
 }  // namespace
 
-std::string encode_notifications(const NotificationMessage& message) {
+std::string encode_notifications(const notifications::NotificationMessage& message) {
   std::string bytes;
-  ByteWriter writer(&bytes);
+  record::ByteWriter writer(&bytes);
   std::visit([&writer](const auto& content) { write(writer, content); }, message);
   return bytes;
 }
 
-std::optional<NotificationMessage> decode_notifications(std::string_view bytes) {
-  ByteReader reader(bytes);
-  NotificationMessage message;
+std::optional<notifications::NotificationMessage> decode_notifications(std::string_view bytes) {
+  record::ByteReader reader(bytes);
+  notifications::NotificationMessage message;
   switch (reader.u8()) {
     case kChangeReport:
       message = read_change_report(reader);
@@ -176,4 +178,4 @@ std::optional<NotificationMessage> decode_notifications(std::string_view bytes) 
   return reader.complete() ? std::optional(std::move(message)) : std::nullopt;
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

@@ -1,10 +1,10 @@
 #include "protocol/peer/control/peer_messages.h"
 
-#include "protocol/scripts/catalog_bytes.h"
 #include "protocol/record/bytes.h"
+#include "protocol/scripts/catalog_bytes.h"
 #include "replication/ring/slot.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 namespace {
 
@@ -25,7 +25,7 @@ enum class ControlKind : uint8_t {
   kCatalog = 17,
 };
 
-void write_actors(ByteWriter& writer, ControlKind kind, uint64_t id,
+void write_actors(record::ByteWriter& writer, ControlKind kind, uint64_t id,
                   const std::vector<ActorId>& actors) {
   writer.u8(static_cast<uint8_t>(kind));
   writer.u64(id);
@@ -35,7 +35,7 @@ void write_actors(ByteWriter& writer, ControlKind kind, uint64_t id,
   }
 }
 
-std::vector<ActorId> read_actors(ByteReader& reader) {
+std::vector<ActorId> read_actors(record::ByteReader& reader) {
   std::vector<ActorId> actors(reader.count(sizeof(ActorId), kActorsMax));
   for (ActorId& actor : actors) {
     actor = reader.u64();
@@ -47,7 +47,7 @@ std::vector<ActorId> read_actors(ByteReader& reader) {
 
 std::string encode_hello(const LinkHello& hello) {
   std::string bytes;
-  ByteWriter writer(&bytes);
+  record::ByteWriter writer(&bytes);
   writer.u64(hello.node);
   writer.sized(hello.peer_address.host);
   writer.u16(hello.peer_address.port);
@@ -55,7 +55,7 @@ std::string encode_hello(const LinkHello& hello) {
 }
 
 bool decode_hello(std::string_view bytes, LinkHello* hello) {
-  ByteReader reader(bytes);
+  record::ByteReader reader(bytes);
   hello->node = reader.u64();
   hello->peer_address.host = reader.sized();
   hello->peer_address.port = reader.u16();
@@ -64,7 +64,7 @@ bool decode_hello(std::string_view bytes, LinkHello* hello) {
 
 std::string encode_control(const ControlMessage& message) {
   std::string bytes;
-  ByteWriter writer(&bytes);
+  record::ByteWriter writer(&bytes);
   if (const auto* count = std::get_if<CountKeys>(&message)) {
     writer.u8(static_cast<uint8_t>(ControlKind::kCountKeys));
     writer.u64(count->id);
@@ -97,7 +97,7 @@ std::string encode_control(const ControlMessage& message) {
     writer.u8(static_cast<uint8_t>(ControlKind::kDrainNotice));
   } else {
     writer.u8(static_cast<uint8_t>(ControlKind::kCatalog));
-    write_catalog_message(writer, std::get<CatalogMessage>(message));
+    scripts::write_catalog_message(writer, std::get<catalog::CatalogMessage>(message));
   }
   return bytes;
 }
@@ -109,7 +109,7 @@ std::string control_frame(const FrameOrigin& origin, const ControlMessage& messa
 }
 
 bool decode_control(std::string_view bytes, ControlMessage* message) {
-  ByteReader reader(bytes);
+  record::ByteReader reader(bytes);
   // Braced initializers are evaluated from left to right, so the fields are read in order.
   switch (static_cast<ControlKind>(reader.u8())) {
     case ControlKind::kCountKeys: {
@@ -147,10 +147,10 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
       *message = ProgressNotice{reader.u64()};
       return reader.complete();
     case ControlKind::kCatalog:
-      *message = read_catalog_message(reader);
+      *message = scripts::read_catalog_message(reader);
       return reader.complete();
   }
   return false;
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

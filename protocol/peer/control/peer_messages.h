@@ -12,12 +12,12 @@
 #include "replication/membership/cluster.h"
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 /// The first message on a link. It identifies the sender and gives the address for replies.
 struct LinkHello {
   NodeId node = 0;
-  Address peer_address;
+  membership::Address peer_address;
   friend bool operator==(const LinkHello&, const LinkHello&) = default;
 };
 
@@ -76,7 +76,7 @@ struct BackupReply {
 /// A message between nodes that is neither data replication nor membership traffic.
 using ControlMessage =
     std::variant<CountKeys, CountKeysReply, ActorsRequest, ActorsReply, DrainNotice, MakeBackup,
-                 BackupReply, ProgressNotice, CatalogMessage>;
+                 BackupReply, ProgressNotice, catalog::CatalogMessage>;
 
 /// These functions encode and decode the payloads of kHello and kControl frames. The decoders
 /// return false for malformed input.
@@ -87,4 +87,4 @@ std::string encode_control(const ControlMessage& message);
 /// Returns a complete kControl frame that contains the message.
 std::string control_frame(const FrameOrigin& origin, const ControlMessage& message);
 
-}  // namespace kindred
+}  // namespace kindred::peer

@@ -3,7 +3,7 @@
 #include "protocol/record/bytes.h"
 #include "protocol/record/hash.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 namespace {
 
@@ -20,19 +20,19 @@ constexpr uint64_t kIsCheck = uint64_t{1} << 63;
 
 /// Computes the header checksum over the version, kind, flags, payload length and cluster id.
 uint64_t header_check(const char* frame) {
-  return hash64({frame + kFrameSummedFrom, kHeaderCheckAt - kFrameSummedFrom}) | kIsCheck;
+  return record::hash64({frame + kFrameSummedFrom, kHeaderCheckAt - kFrameSummedFrom}) | kIsCheck;
 }
 
 void store_header(const FrameHeader& header, char* frame) {
-  char* at = store_le(frame + kFrameSummedFrom, header.version);
-  at = store_le(at, static_cast<uint8_t>(header.kind));
-  at = store_le(at, header.flags);
-  at = store_le(at, header.payload_bytes);
-  at = store_le(at, header.origin.cluster_id);
-  at = store_le(at, header_check(frame));
-  at = store_le(at, header.origin.generation);
-  store_le(at, header.message_count);
-  store_le(frame, kMagic);
+  char* at = record::store_le(frame + kFrameSummedFrom, header.version);
+  at = record::store_le(at, static_cast<uint8_t>(header.kind));
+  at = record::store_le(at, header.flags);
+  at = record::store_le(at, header.payload_bytes);
+  at = record::store_le(at, header.origin.cluster_id);
+  at = record::store_le(at, header_check(frame));
+  at = record::store_le(at, header.origin.generation);
+  record::store_le(at, header.message_count);
+  record::store_le(frame, kMagic);
 }
 
 }  // namespace
@@ -40,7 +40,7 @@ void store_header(const FrameHeader& header, char* frame) {
 void seal_frame(const FrameHeader& header, char* frame) {
   store_header(header, frame);
   const size_t summed = kFrameHeaderBytes - kFrameSummedFrom + size_t{header.payload_bytes};
-  store_le(frame + kChecksumAt, hash64({frame + kFrameSummedFrom, summed}));
+  record::store_le(frame + kChecksumAt, record::hash64({frame + kFrameSummedFrom, summed}));
 }
 
 void store_frame_header(const FrameHeader& header, char* frame) {
@@ -49,7 +49,7 @@ void store_frame_header(const FrameHeader& header, char* frame) {
 }
 
 void store_frame_checksum(uint64_t checksum, char* frame) {
-  store_le(frame + kChecksumAt, checksum);
+  record::store_le(frame + kChecksumAt, checksum);
 }
 
 void encode_frame(FrameKind kind, const FrameOrigin& origin, std::string_view payload,
@@ -92,45 +92,45 @@ std::string_view name_of(FrameError error) {
 FrameError read_frame_header(std::string_view bytes, uint32_t payload_bytes_max,
                              FrameHeader* header) {
   const char* const at = bytes.data();
-  if (load_le<uint64_t>(at) != kMagic) {
+  if (record::load_le<uint64_t>(at) != kMagic) {
     return FrameError::kBadMagic;
   }
-  if (load_le<uint64_t>(at + kHeaderCheckAt) != header_check(at)) {
+  if (record::load_le<uint64_t>(at + kHeaderCheckAt) != header_check(at)) {
     return FrameError::kBadHeader;
   }
-  header->version = load_le<uint8_t>(at + 16);
+  header->version = record::load_le<uint8_t>(at + 16);
   if (header->version != kProtocolVersion) {
     return FrameError::kBadVersion;
   }
-  const auto kind = load_le<uint8_t>(at + 17);
+  const auto kind = record::load_le<uint8_t>(at + 17);
   if (kind < static_cast<uint8_t>(FrameKind::kHello) ||
       kind > static_cast<uint8_t>(FrameKind::kPartsSkipped)) {
     return FrameError::kBadKind;
   }
   header->kind = static_cast<FrameKind>(kind);
-  header->flags = load_le<uint16_t>(at + 18);
+  header->flags = record::load_le<uint16_t>(at + 18);
   if (header->flags != 0) {
     return FrameError::kBadFlags;
   }
-  header->payload_bytes = load_le<uint32_t>(at + 20);
+  header->payload_bytes = record::load_le<uint32_t>(at + 20);
   if (header->payload_bytes > payload_bytes_max) {
     return FrameError::kTooLong;
   }
-  header->origin.cluster_id = load_le<uint64_t>(at + 24);
-  header->origin.generation = load_le<uint32_t>(at + 40);
-  header->message_count = load_le<uint32_t>(at + 44);
+  header->origin.cluster_id = record::load_le<uint64_t>(at + 24);
+  header->origin.generation = record::load_le<uint32_t>(at + 40);
+  header->message_count = record::load_le<uint32_t>(at + 44);
   return FrameError::kNone;
 }
 
 bool is_frame_checksum_valid(std::string_view frame) {
-  return frame_checksum(frame) == hash64(frame.substr(kFrameSummedFrom));
+  return frame_checksum(frame) == record::hash64(frame.substr(kFrameSummedFrom));
 }
 
 uint64_t frame_checksum(std::string_view header_bytes) {
-  return load_le<uint64_t>(header_bytes.data() + kChecksumAt);
+  return record::load_le<uint64_t>(header_bytes.data() + kChecksumAt);
 }
 
-bool is_foreign(const FrameHeader& header, ClusterId cluster_id) {
+bool is_foreign(const FrameHeader& header, membership::ClusterId cluster_id) {
   const bool allows_any_cluster =
       header.kind == FrameKind::kHello || header.kind == FrameKind::kMembership ||
       header.kind == FrameKind::kChallenge || header.kind == FrameKind::kAnswer ||
@@ -139,4 +139,4 @@ bool is_foreign(const FrameHeader& header, ClusterId cluster_id) {
                                  (cluster_id != 0 && header.origin.cluster_id != cluster_id));
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

@@ -7,7 +7,7 @@
 
 #include "replication/membership/cluster.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 /// The type of a frame sent between nodes. Most payloads are decoded by other modules.
 enum class FrameKind : uint8_t {
@@ -38,7 +38,7 @@ inline constexpr uint32_t kFramePayloadBytesMax = 1U << 30;
 
 /// The identity of the sender's cluster.
 struct FrameOrigin {
-  ClusterId cluster_id = 0;  // 0 if the sender has not joined a cluster yet.
+  membership::ClusterId cluster_id = 0;  // 0 if the sender has not joined a cluster yet.
   uint32_t generation = 0;
   friend bool operator==(const FrameOrigin&, const FrameOrigin&) = default;
 };
@@ -101,6 +101,6 @@ inline constexpr size_t kFrameSummedFrom = 16;
 /// Returns true if a node in `cluster_id` (0 for none yet) must reject the frame because of the
 /// sender's cluster. Hello, membership and handshake frames always pass, and their handlers check
 /// them.
-[[nodiscard]] bool is_foreign(const FrameHeader& header, ClusterId cluster_id);
+[[nodiscard]] bool is_foreign(const FrameHeader& header, membership::ClusterId cluster_id);
 
-}  // namespace kindred
+}  // namespace kindred::peer

@@ -6,7 +6,7 @@
 
 #include "protocol/peer/message_bytes.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 namespace {
 
@@ -81,4 +81,4 @@ void FrameBuilder::grow(size_t bytes) {
   capacity_ = capacity;
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

@@ -8,7 +8,7 @@
 #include "protocol/peer/framing/large_frame.h"
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 /// Batches the messages for one peer in an event loop iteration into a data frame. Messages are
 /// encoded directly into a reusable send buffer. If the frame cannot be sent immediately, move the
@@ -48,4 +48,4 @@ class FrameBuilder {
   bool is_finished_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::peer

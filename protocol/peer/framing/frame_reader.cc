@@ -2,9 +2,8 @@
 
 #include <algorithm>
 #include <cstring>
-#include <utility>
 
-namespace kindred {
+namespace kindred::peer {
 
 namespace {
 
@@ -105,4 +104,4 @@ void FrameReader::shrink_idle(size_t retain_bytes) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

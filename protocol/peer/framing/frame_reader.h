@@ -11,7 +11,7 @@
 #include "protocol/peer/framing/frame.h"
 #include "protocol/peer/framing/link_auth.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 enum class FrameStatus : uint8_t {
   kFrame,
@@ -36,7 +36,7 @@ class FrameReader {
   /// Accepts only frames from this cluster, with the exceptions listed at is_foreign(). The initial
   /// value of 0 accepts any cluster, because a joining node can receive data before it learns the
   /// cluster id.
-  void set_cluster(ClusterId cluster_id) { cluster_id_ = cluster_id; }
+  void set_cluster(membership::ClusterId cluster_id) { cluster_id_ = cluster_id; }
 
   /// Sets the payload size limit for subsequent frames.
   void set_payload_max(uint32_t bytes) { payload_bytes_max_ = bytes; }
@@ -70,7 +70,7 @@ class FrameReader {
   FrameStatus fail(FrameError error);
 
   uint32_t payload_bytes_max_;
-  ClusterId cluster_id_ = 0;
+  membership::ClusterId cluster_id_ = 0;
   std::unique_ptr<char[]> buffer_;
   size_t capacity_ = 0;
   size_t begin_ = 0;        // The buffer offset of the frame being received.
@@ -81,4 +81,4 @@ class FrameReader {
   FrameError error_ = FrameError::kNone;
 };
 
-}  // namespace kindred
+}  // namespace kindred::peer

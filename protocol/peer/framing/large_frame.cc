@@ -1,14 +1,12 @@
 #include "protocol/peer/framing/large_frame.h"
 
-#include <string>
 #include <utility>
-#include <vector>
 
 #include "protocol/peer/message_bytes.h"
 #include "protocol/record/bytes.h"
 #include "protocol/record/zero_copy_scope.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 size_t LargeFrame::size() const {
   size_t bytes = begin.size();
@@ -30,14 +28,14 @@ std::string_view LargeFrame::from(size_t at) const {
 void encode_resume_offset(FrameKind kind, const FrameOrigin& origin, const ResumeOffset& offset,
                           std::string* out) {
   std::string payload;
-  ByteWriter writer(&payload);
+  record::ByteWriter writer(&payload);
   writer.u64(offset.checksum);
   writer.u64(offset.bytes);
   encode_frame(kind, origin, payload, out);
 }
 
 bool decode_resume_offset(std::string_view payload, ResumeOffset* offset) {
-  ByteReader reader(payload);
+  record::ByteReader reader(payload);
   offset->checksum = reader.u64();
   offset->bytes = reader.u64();
   return reader.complete();
@@ -69,7 +67,7 @@ LargeFrame large_frame_of(const Message& message, const FrameOrigin& origin) {
   const auto block =
       ByteBlock::make(static_cast<uint32_t>(kFrameHeaderBytes + message_bytes_max(message)));
   char* const begin = block->data();
-  const ZeroCopyScope zero_copy;
+  const record::ZeroCopyScope zero_copy;
   const char* const end = store_message(begin + kFrameHeaderBytes, message);
   FrameHeader header;
   header.kind = FrameKind::kData;
@@ -78,7 +76,7 @@ LargeFrame large_frame_of(const Message& message, const FrameOrigin& origin) {
   header.message_count = 1;
   store_frame_header(header, begin);
 
-  const std::vector<ZeroCopyScope::Gap>& gaps = zero_copy.gaps();
+  const std::vector<record::ZeroCopyScope::Gap>& gaps = zero_copy.gaps();
   const auto written_before = [&](size_t gap, const char* from) {
     return Value::shared(block, {from, gap < gaps.size() ? gaps[gap].at : end});
   };
@@ -101,7 +99,7 @@ MessageId first_message_id(std::string_view begin) {
       begin.size() >= kIdAt + sizeof(MessageId) &&
       read_frame_header(begin, kFramePayloadBytesMax, &header) == FrameError::kNone &&
       header.kind == FrameKind::kData;
-  return is_data ? load_le<MessageId>(begin.data() + kIdAt) : 0;
+  return is_data ? record::load_le<MessageId>(begin.data() + kIdAt) : 0;
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

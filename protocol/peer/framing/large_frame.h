@@ -10,7 +10,7 @@
 #include "replication/causal/value.h"
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 /// Larger frames are sent in parts of this size, so that other frames can be interleaved. A frame
 /// with several messages never exceeds this size.
@@ -53,4 +53,4 @@ void encode_resume_offset(FrameKind kind, const FrameOrigin& origin, const Resum
 /// short or is not a data frame.
 [[nodiscard]] MessageId first_message_id(std::string_view begin);
 
-}  // namespace kindred
+}  // namespace kindred::peer

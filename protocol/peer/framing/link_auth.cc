@@ -5,7 +5,7 @@
 
 #include "protocol/record/bytes.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 namespace {
 
@@ -14,8 +14,8 @@ constexpr std::string_view kConnectorLabel = "dialler";
 constexpr std::string_view kAcceptorLabel = "dialled";
 constexpr std::string_view kFramesLabel = "frames";
 
-Hmac::Digest derived(const Hmac::Digest& key, std::string_view label) {
-  return Hmac(as_bytes(key)).digest({label});
+hmac::Hmac::Digest derived(const hmac::Hmac::Digest& key, std::string_view label) {
+  return hmac::Hmac(hmac::as_bytes(key)).digest({label});
 }
 
 std::string_view view(const std::array<char, 32>& nonce) {
@@ -26,8 +26,8 @@ std::string_view view(const std::array<char, 32>& nonce) {
 
 FrameMac::Tag FrameMac::next_tag(std::string_view frame) {
   char sequence[sizeof sequence_];
-  store_le(sequence, sequence_++);
-  const Hmac::Digest full_digest = hmac_.digest({{sequence, sizeof sequence}, frame});
+  record::store_le(sequence, sequence_++);
+  const hmac::Hmac::Digest full_digest = hmac_.digest({{sequence, sizeof sequence}, frame});
   Tag tag;
   std::memcpy(tag.data(), full_digest.data(), tag.size());
   return tag;
@@ -35,11 +35,11 @@ FrameMac::Tag FrameMac::next_tag(std::string_view frame) {
 
 bool FrameMac::accepts_next(std::string_view frame, std::string_view tag) {
   const Tag expected = next_tag(frame);
-  return constant_time_equals({expected.data(), expected.size()}, tag);
+  return hmac::constant_time_equals({expected.data(), expected.size()}, tag);
 }
 
 LinkHandshake::LinkHandshake(std::string_view secret) : secret_(secret) {
-  fill_random(own_.data(), own_.size());
+  hmac::fill_random(own_.data(), own_.size());
 }
 
 void LinkHandshake::derive(const Nonce& acceptor_nonce, const Nonce& connector_nonce) {
@@ -57,30 +57,31 @@ std::optional<std::string> LinkHandshake::answer(std::string_view challenge) {
   Nonce acceptor_nonce;
   std::copy_n(challenge.begin() + 1, kNonceBytes, acceptor_nonce.begin());
   derive(acceptor_nonce, own_);
-  return std::string(view(own_)).append(as_bytes(derived(*key_, kConnectorLabel)));
+  return std::string(view(own_)).append(hmac::as_bytes(derived(*key_, kConnectorLabel)));
 }
 
 std::optional<std::string> LinkHandshake::welcome(std::string_view answer) {
-  if (answer.size() != kNonceBytes + sizeof(Hmac::Digest)) {
+  if (answer.size() != kNonceBytes + sizeof(hmac::Hmac::Digest)) {
     return std::nullopt;
   }
   Nonce connector_nonce;
   std::copy_n(answer.begin(), kNonceBytes, connector_nonce.begin());
   derive(own_, connector_nonce);
-  if (!constant_time_equals(answer.substr(kNonceBytes),
-                            as_bytes(derived(*key_, kConnectorLabel)))) {
+  if (!hmac::constant_time_equals(answer.substr(kNonceBytes),
+                                  hmac::as_bytes(derived(*key_, kConnectorLabel)))) {
     key_.reset();
     return std::nullopt;
   }
-  return std::string(as_bytes(derived(*key_, kAcceptorLabel)));
+  return std::string(hmac::as_bytes(derived(*key_, kAcceptorLabel)));
 }
 
 bool LinkHandshake::accepts(std::string_view welcome) {
-  return key_ && constant_time_equals(welcome, as_bytes(derived(*key_, kAcceptorLabel)));
+  return key_ &&
+         hmac::constant_time_equals(welcome, hmac::as_bytes(derived(*key_, kAcceptorLabel)));
 }
 
 FrameMac LinkHandshake::frame_mac() const {
-  return FrameMac(as_bytes(derived(*key_, kFramesLabel)));
+  return FrameMac(hmac::as_bytes(derived(*key_, kFramesLabel)));
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

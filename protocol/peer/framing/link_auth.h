@@ -8,7 +8,7 @@
 
 #include "protocol/hmac/hmac.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 /// Authenticates one direction of a peer link. Each frame is followed by an HMAC of its sequence
 /// number and bytes, so frames cannot be forged, dropped, replayed or reordered. Each end keeps its
@@ -26,7 +26,7 @@ class FrameMac {
   [[nodiscard]] bool accepts_next(std::string_view frame, std::string_view tag);
 
  private:
-  Hmac hmac_;
+  hmac::Hmac hmac_;
   uint64_t sequence_ = 0;
 };
 
@@ -66,9 +66,9 @@ class LinkHandshake {
 
   void derive(const Nonce& acceptor_nonce, const Nonce& connector_nonce);
 
-  Hmac secret_;
+  hmac::Hmac secret_;
   Nonce own_{};
-  std::optional<Hmac::Digest> key_;  // The link key, set once both nonces are known.
+  std::optional<hmac::Hmac::Digest> key_;  // The link key, set once both nonces are known.
 };
 
-}  // namespace kindred
+}  // namespace kindred::peer

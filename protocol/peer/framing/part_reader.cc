@@ -5,7 +5,7 @@
 
 #include "protocol/peer/message_bytes.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 // The frame starts kHeadRoomBytes into the block. This spare space allows a record header to be
 // written in front of a received value, so that the value can be stored without a copy.
@@ -126,4 +126,4 @@ FrameStatus PartReader::fail(FrameError error) {
   return FrameStatus::kError;
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

@@ -11,7 +11,7 @@
 #include "replication/causal/value.h"
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 /// Returns the frame in a block obtained from PartReader::take().
 [[nodiscard]] Frame frame_in(ByteBlock& assembled);
@@ -31,7 +31,7 @@ struct PartialFrame {
 class PartReader {
  public:
   /// Sets the cluster whose frames are accepted; see FrameReader::set_cluster().
-  void set_cluster(ClusterId cluster_id) { cluster_id_ = cluster_id; }
+  void set_cluster(membership::ClusterId cluster_id) { cluster_id_ = cluster_id; }
 
   /// Adds the next part. On kFrame, call take() to get the complete frame. On kError, close the
   /// link; error() gives the reason.
@@ -60,7 +60,7 @@ class PartReader {
   FrameStatus begin(std::string_view part);
   FrameStatus fail(FrameError error);
 
-  ClusterId cluster_id_ = 0;
+  membership::ClusterId cluster_id_ = 0;
   boost::intrusive_ptr<ByteBlock> frame_;
   size_t received_bytes_ = 0;
   size_t parts_ = 0;
@@ -68,9 +68,9 @@ class PartReader {
   /// The bytes of the same record from an earlier, interrupted transfer that got further than this
   /// one.
   PartialFrame kept_;
-  HashStream hash_;
+  record::HashStream hash_;
   MessageId id_ = 0;
   FrameError error_ = FrameError::kNone;
 };
 
-}  // namespace kindred
+}  // namespace kindred::peer

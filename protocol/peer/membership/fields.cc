@@ -2,33 +2,33 @@
 
 #include "protocol/record/node_file.h"
 
-namespace kindred::membership_codec {
+namespace kindred::peer::membership_codec {
 
-void FieldWriter::required_config(const std::shared_ptr<const ClusterConfig>& config) {
+void FieldWriter::required_config(const std::shared_ptr<const membership::ClusterConfig>& config) {
   std::string encoded;
-  encode_cluster(*config, &encoded);
+  record::encode_cluster(*config, &encoded);
   bytes_.sized(encoded);
 }
 
-void FieldWriter::optional_config(const std::shared_ptr<const ClusterConfig>& config) {
+void FieldWriter::optional_config(const std::shared_ptr<const membership::ClusterConfig>& config) {
   bytes_.boolean(config != nullptr);
   if (config != nullptr) {
     required_config(config);
   }
 }
 
-void FieldReader::required_config(std::shared_ptr<const ClusterConfig>& config) {
+void FieldReader::required_config(std::shared_ptr<const membership::ClusterConfig>& config) {
   const std::string_view encoded = bytes_.sized();
-  auto read = std::make_shared<ClusterConfig>();
-  if (!bytes_.ok() || decode_cluster(encoded, read.get()) != ClusterBytes::kValid ||
-      !is_valid(*read)) {
+  auto read = std::make_shared<membership::ClusterConfig>();
+  if (!bytes_.ok() || record::decode_cluster(encoded, read.get()) != record::ClusterBytes::kValid ||
+      !membership::is_valid(*read)) {
     bytes_.fail();
     return;
   }
   config = std::move(read);
 }
 
-void FieldReader::optional_config(std::shared_ptr<const ClusterConfig>& config) {
+void FieldReader::optional_config(std::shared_ptr<const membership::ClusterConfig>& config) {
   if (bytes_.boolean()) {
     required_config(config);
   }
@@ -36,11 +36,11 @@ void FieldReader::optional_config(std::shared_ptr<const ClusterConfig>& config) 
 
 void FieldReader::field(std::string& text) {
   const std::string_view bytes = bytes_.sized();
-  if (bytes.size() > kNameBytesMax) {
+  if (bytes.size() > membership::kNameBytesMax) {
     bytes_.fail();
     return;
   }
   text.assign(bytes);
 }
 
-}  // namespace kindred::membership_codec
+}  // namespace kindred::peer::membership_codec

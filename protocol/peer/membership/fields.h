@@ -10,7 +10,7 @@
 #include "replication/membership/messages.h"
 #include "replication/membership/node_record.h"
 
-namespace kindred::membership_codec {
+namespace kindred::peer::membership_codec {
 
 /// Serializes membership messages. Each type has one function, `visit_fields(io, value)`, that
 /// lists its fields in wire order and is used by both FieldWriter and FieldReader. A field's C++
@@ -22,16 +22,16 @@ class FieldWriter {
   using Value = const T;
 
   /// `bytes` must outlive this object.
-  explicit FieldWriter(ByteWriter* bytes) : bytes_(*bytes) {}
+  explicit FieldWriter(record::ByteWriter* bytes) : bytes_(*bytes) {}
 
   template <typename... Fields>
   void operator()(const Fields&... fields) {
     (field(fields), ...);
   }
   /// Writes a non-null cluster configuration, including its own checksum.
-  void required_config(const std::shared_ptr<const ClusterConfig>& config);
+  void required_config(const std::shared_ptr<const membership::ClusterConfig>& config);
   /// Writes a cluster configuration that may be null.
-  void optional_config(const std::shared_ptr<const ClusterConfig>& config);
+  void optional_config(const std::shared_ptr<const membership::ClusterConfig>& config);
   template <typename T>
   void list(const std::vector<T>& values, size_t /*bytes_min*/, size_t /*count_max*/) {
     bytes_.varint(values.size());
@@ -45,7 +45,7 @@ class FieldWriter {
   }
   /// Does nothing. FieldReader uses this call to validate its input.
   void require(bool /*condition*/) {}
-  ByteWriter& bytes() { return bytes_; }
+  record::ByteWriter& bytes() { return bytes_; }
 
  private:
   void field(bool value) { bytes_.boolean(value); }
@@ -60,7 +60,7 @@ class FieldWriter {
     visit_fields(*this, value);
   }
 
-  ByteWriter& bytes_;
+  record::ByteWriter& bytes_;
 };
 
 /// Deserializes the output of FieldWriter. An invalid field marks the ByteReader as failed.
@@ -71,14 +71,14 @@ class FieldReader {
   using Value = T;
 
   /// `bytes` must outlive this object.
-  explicit FieldReader(ByteReader* bytes) : bytes_(*bytes) {}
+  explicit FieldReader(record::ByteReader* bytes) : bytes_(*bytes) {}
 
   template <typename... Fields>
   void operator()(Fields&... fields) {
     (field(fields), ...);
   }
-  void required_config(std::shared_ptr<const ClusterConfig>& config);
-  void optional_config(std::shared_ptr<const ClusterConfig>& config);
+  void required_config(std::shared_ptr<const membership::ClusterConfig>& config);
+  void optional_config(std::shared_ptr<const membership::ClusterConfig>& config);
   /// Reads a list of at most `count_max` values, each encoded in at least `bytes_min` bytes.
   template <typename T>
   void list(std::vector<T>& values, size_t bytes_min, size_t count_max) {
@@ -99,7 +99,7 @@ class FieldReader {
       bytes_.fail();
     }
   }
-  ByteReader& bytes() { return bytes_; }
+  record::ByteReader& bytes() { return bytes_; }
 
  private:
   void field(bool& value) { value = bytes_.boolean(); }
@@ -114,30 +114,30 @@ class FieldReader {
     visit_fields(*this, value);
   }
 
-  ByteReader& bytes_;
+  record::ByteReader& bytes_;
 };
 
 // The following field lists are used both in membership messages and in the node record, which is a
 // node's membership state on disk.
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Address>& address) {
+void visit_fields(Io& io, typename Io::template Value<membership::Address>& address) {
   io(address.host, address.port);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Promise>& promise) {
+void visit_fields(Io& io, typename Io::template Value<membership::Promise>& promise) {
   io(promise.node, promise.directory, promise.address, promise.cluster);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<ConfigNumber>& number) {
+void visit_fields(Io& io, typename Io::template Value<membership::ConfigNumber>& number) {
   io(number.generation, number.epoch);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Ballot>& ballot) {
+void visit_fields(Io& io, typename Io::template Value<membership::Ballot>& ballot) {
   io(ballot.number, ballot.node);
 }
 
-}  // namespace kindred::membership_codec
+}  // namespace kindred::peer::membership_codec

@@ -6,7 +6,7 @@
 
 #include "protocol/peer/membership/fields.h"
 
-namespace kindred {
+namespace kindred::peer {
 namespace membership_codec {
 namespace {
 
@@ -19,108 +19,109 @@ constexpr size_t kRumourBytes = 18;
 // These overloads are outside the unnamed namespace so that argument-dependent lookup finds them.
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Member>& member) {
+void visit_fields(Io& io, typename Io::template Value<membership::Member>& member) {
   io(member.id, member.directory, member.name, member.client_address, member.peer_address,
      member.zone, member.weight);
   io.require(is_valid(member));
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Sender>& sender) {
+void visit_fields(Io& io, typename Io::template Value<membership::Sender>& sender) {
   io(sender.node, sender.directory, sender.cluster);
   io.require(sender.node != 0 && sender.directory != 0);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<ConfigVersion>& version) {
+void visit_fields(Io& io, typename Io::template Value<membership::ConfigVersion>& version) {
   io(version.generation, version.epoch, version.flush_stamp, version.ring_hash);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Hello>& hello) {
+void visit_fields(Io& io, typename Io::template Value<membership::Hello>& hello) {
   io(hello.is_reply, hello.dialed, hello.member);
-  io.list(hello.seeds, kAddressBytesMin, kSeedsMax);
+  io.list(hello.seeds, kAddressBytesMin, membership::kSeedsMax);
   io(hello.promised_to);
-  io.choice(hello.joining, Joining::kAtOnce);
+  io.choice(hello.joining, membership::Joining::kAtOnce);
   io(hello.joining_cluster);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<ConfigOffer>& offer) {
+void visit_fields(Io& io, typename Io::template Value<membership::ConfigOffer>& offer) {
   io.required_config(offer.cluster_config);
 }
 
 template <typename Io>
-void visit_fields(Io& /*io*/, typename Io::template Value<ConfigRequest>& /*request*/) {}
+void visit_fields(Io& /*io*/, typename Io::template Value<membership::ConfigRequest>& /*request*/) {
+}
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Rumour>& rumour) {
+void visit_fields(Io& io, typename Io::template Value<membership::Rumour>& rumour) {
   io(rumour.node, rumour.incarnation);
-  io.choice(rumour.state, SwimState::kDead);
+  io.choice(rumour.state, membership::SwimState::kDead);
   io(rumour.flags);
-  io.require(rumour.state != SwimState::kUnknown);
+  io.require(rumour.state != membership::SwimState::kUnknown);
 }
 
 /// Keep this field list consistent with encoded_bytes().
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<SwimMessage>& message) {
-  io.choice(message.kind, SwimKind::kExchangeReply);
-  io.require(message.kind >= SwimKind::kPing);
+void visit_fields(Io& io, typename Io::template Value<membership::SwimMessage>& message) {
+  io.choice(message.kind, membership::SwimKind::kExchangeReply);
+  io.require(message.kind >= membership::SwimKind::kPing);
   io(message.sequence, message.subject, message.incarnation, message.flags, message.buckets);
-  io.list(message.rumours, kRumourBytes, Swim::rumours_max(message.kind));
-  io.list(message.digests, sizeof(uint64_t), Swim::kBuckets);
-  io.require(message.digests.size() == Swim::digests_of(message.kind));
+  io.list(message.rumours, kRumourBytes, membership::Swim::rumours_max(message.kind));
+  io.list(message.digests, sizeof(uint64_t), membership::Swim::kBuckets);
+  io.require(message.digests.size() == membership::Swim::digests_of(message.kind));
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Gossip>& gossip) {
+void visit_fields(Io& io, typename Io::template Value<membership::Gossip>& gossip) {
   io(gossip.unix_ms, gossip.version, gossip.message);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<StampQuery>& query) {
+void visit_fields(Io& io, typename Io::template Value<membership::StampQuery>& query) {
   io(query.flush_id);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<StampAnswer>& answer) {
+void visit_fields(Io& io, typename Io::template Value<membership::StampAnswer>& answer) {
   io(answer.flush_id, answer.highest, answer.cluster_ms);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Flush>& flush) {
+void visit_fields(Io& io, typename Io::template Value<membership::Flush>& flush) {
   io(flush.flush_id, flush.flush_stamp);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<FlushAck>& ack) {
+void visit_fields(Io& io, typename Io::template Value<membership::FlushAck>& ack) {
   io(ack.flush_id);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Prepare>& prepare) {
+void visit_fields(Io& io, typename Io::template Value<membership::Prepare>& prepare) {
   io(prepare.instance, prepare.ballot);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Prepared>& prepared) {
+void visit_fields(Io& io, typename Io::template Value<membership::Prepared>& prepared) {
   io(prepared.instance, prepared.ballot, prepared.accepted);
   io.optional_config(prepared.cluster_config);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Accept>& accept) {
+void visit_fields(Io& io, typename Io::template Value<membership::Accept>& accept) {
   io(accept.instance, accept.ballot);
   io.required_config(accept.cluster_config);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Accepted>& accepted) {
+void visit_fields(Io& io, typename Io::template Value<membership::Accepted>& accepted) {
   io(accepted.instance, accepted.ballot);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Refused>& refused) {
+void visit_fields(Io& io, typename Io::template Value<membership::Refused>& refused) {
   io(refused.instance, refused.ballot, refused.promised);
 }
 
@@ -146,18 +147,18 @@ static void visit_partitions(FieldReader& io, std::vector<PartitionIndex>& parti
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<ProgressReport>& report) {
+void visit_fields(Io& io, typename Io::template Value<membership::ProgressReport>& report) {
   io(report.progress.epoch, report.progress.is_handing_off, report.progress.read_quorum);
   visit_partitions(io, report.progress.not_bootstrapped);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<JoinRequest>& request) {
+void visit_fields(Io& io, typename Io::template Value<membership::JoinRequest>& request) {
   io(request.request_id, request.cluster, request.member, request.now);
 }
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<JoinReply>& reply) {
+void visit_fields(Io& io, typename Io::template Value<membership::JoinReply>& reply) {
   io(reply.request_id, reply.error, reply.epoch);
 }
 
@@ -165,11 +166,11 @@ namespace {
 
 /// A message's kind on the wire is its 1-based index in MembershipMessage, so new kinds must be
 /// appended.
-constexpr size_t kKinds = std::variant_size_v<MembershipMessage>;
+constexpr size_t kKinds = std::variant_size_v<membership::MembershipMessage>;
 
 template <size_t kIndex>
-MembershipMessage read_message(FieldReader& io) {
-  MembershipMessage message(std::in_place_index<kIndex>);
+membership::MembershipMessage read_message(FieldReader& io) {
+  membership::MembershipMessage message(std::in_place_index<kIndex>);
   io(std::get<kIndex>(message));
   return message;
 }
@@ -186,26 +187,26 @@ constexpr auto kReaders = readers_of(std::make_index_sequence<kKinds>());
 
 using namespace membership_codec;
 
-void encode_membership(const MembershipMessage& message, std::string* out) {
+void encode_membership(const membership::MembershipMessage& message, std::string* out) {
   out->clear();
-  ByteWriter bytes(out);
+  record::ByteWriter bytes(out);
   FieldWriter io(&bytes);
   bytes.u8(kMessageVersion);
   bytes.u8(static_cast<uint8_t>(message.index() + 1));
   std::visit([&io](const auto& each) { io(each.sender, each); }, message);
 }
 
-std::optional<MembershipMessage> decode_membership(std::string_view bytes) {
-  ByteReader reader(bytes);
+std::optional<membership::MembershipMessage> decode_membership(std::string_view bytes) {
+  record::ByteReader reader(bytes);
   FieldReader io(&reader);
   const uint8_t version = reader.u8();
   const uint8_t kind = reader.u8();
   if (version != kMessageVersion || kind == 0 || kind > kKinds) {
     return std::nullopt;
   }
-  Sender sender;
+  membership::Sender sender;
   io(sender);
-  MembershipMessage message = kReaders.at(kind - 1)(io);
+  membership::MembershipMessage message = kReaders.at(kind - 1)(io);
   if (!reader.complete()) {
     return std::nullopt;
   }
@@ -213,4 +214,4 @@ std::optional<MembershipMessage> decode_membership(std::string_view bytes) {
   return message;
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

@@ -6,14 +6,15 @@
 
 #include "replication/membership/messages.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 /// Encodes `message` into `out` as the payload of a kMembership frame: version, kind, sender and
 /// fields. The frame provides the checksum. Thread-safe.
-void encode_membership(const MembershipMessage& message, std::string* out);
+void encode_membership(const membership::MembershipMessage& message, std::string* out);
 
 /// Decodes a membership message, or returns nullopt if it is malformed or has another version.
 /// Memory use is proportional to the input size. Thread-safe.
-[[nodiscard]] std::optional<MembershipMessage> decode_membership(std::string_view bytes);
+[[nodiscard]] std::optional<membership::MembershipMessage> decode_membership(
+    std::string_view bytes);
 
-}  // namespace kindred
+}  // namespace kindred::peer

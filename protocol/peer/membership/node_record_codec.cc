@@ -3,7 +3,7 @@
 #include "protocol/peer/membership/fields.h"
 #include "protocol/record/hash.h"
 
-namespace kindred {
+namespace kindred::peer {
 namespace {
 
 using namespace membership_codec;
@@ -15,13 +15,13 @@ constexpr size_t kChecksumBytes = 8;
 constexpr int64_t kOffsetMsMax = int64_t{1} << 48;
 
 template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<Acceptor>& acceptor) {
+void visit_fields(Io& io, typename Io::template Value<membership::Acceptor>& acceptor) {
   io(acceptor.instance, acceptor.promised, acceptor.accepted);
   io.optional_config(acceptor.cluster_config);
 }
 
 template <typename Io>
-void visit_record_fields(Io& io, typename Io::template Value<NodeRecord>& record,
+void visit_record_fields(Io& io, typename Io::template Value<membership::NodeRecord>& record,
                          uint16_t version) {
   io(record.node_id, record.directory_id, record.name);
   auto& promise = record.promised_to;
@@ -41,16 +41,16 @@ void visit_record_fields(Io& io, typename Io::template Value<NodeRecord>& record
 
 }  // namespace
 
-void encode_node_record(const NodeRecord& record, std::string* out) {
+void encode_node_record(const membership::NodeRecord& record, std::string* out) {
   out->assign(kNodeRecordMagic);
-  ByteWriter writer(out);
+  record::ByteWriter writer(out);
   writer.u16(kVersion);
   FieldWriter io(&writer);
   visit_record_fields(io, record, kVersion);
-  writer.u64(hash64(*out));
+  writer.u64(record::hash64(*out));
 }
 
-NodeRecordBytes decode_node_record(std::string_view bytes, NodeRecord* record) {
+NodeRecordBytes decode_node_record(std::string_view bytes, membership::NodeRecord* record) {
   if (!bytes.starts_with(kNodeRecordMagic)) {
     return NodeRecordBytes::kForeign;
   }
@@ -58,10 +58,10 @@ NodeRecordBytes decode_node_record(std::string_view bytes, NodeRecord* record) {
     return NodeRecordBytes::kDamaged;
   }
   const std::string_view summed = bytes.substr(0, bytes.size() - kChecksumBytes);
-  if (load_le<uint64_t>(summed.data() + summed.size()) != hash64(summed)) {
+  if (record::load_le<uint64_t>(summed.data() + summed.size()) != record::hash64(summed)) {
     return NodeRecordBytes::kDamaged;
   }
-  ByteReader reader(summed.substr(kNodeRecordMagic.size()));
+  record::ByteReader reader(summed.substr(kNodeRecordMagic.size()));
   const uint16_t version = reader.u16();
   if (version > kVersion) {
     return NodeRecordBytes::kVersionNewer;
@@ -69,10 +69,10 @@ NodeRecordBytes decode_node_record(std::string_view bytes, NodeRecord* record) {
   if (version < kVersionWithoutAcceptor) {
     return NodeRecordBytes::kDamaged;
   }
-  *record = NodeRecord{};
+  *record = membership::NodeRecord{};
   FieldReader io(&reader);
   visit_record_fields(io, *record, version);
   return reader.complete() ? NodeRecordBytes::kValid : NodeRecordBytes::kDamaged;
 }
 
-}  // namespace kindred
+}  // namespace kindred::peer

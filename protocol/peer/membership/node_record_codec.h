@@ -6,11 +6,11 @@
 
 #include "replication/membership/node_record.h"
 
-namespace kindred {
+namespace kindred::peer {
 
 /// Encodes `record` into `out` in its on-disk format: magic, version, fields and checksum.
 /// Thread-safe.
-void encode_node_record(const NodeRecord& record, std::string* out);
+void encode_node_record(const membership::NodeRecord& record, std::string* out);
 
 enum class NodeRecordBytes : uint8_t {
   kValid,
@@ -20,6 +20,7 @@ enum class NodeRecordBytes : uint8_t {
 };
 
 /// Decodes a node record. `record` is unspecified unless the result is kValid. Thread-safe.
-[[nodiscard]] NodeRecordBytes decode_node_record(std::string_view bytes, NodeRecord* record);
+[[nodiscard]] NodeRecordBytes decode_node_record(std::string_view bytes,
+                                                 membership::NodeRecord* record);
 
-}  // namespace kindred
+}  // namespace kindred::peer

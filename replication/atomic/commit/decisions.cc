@@ -5,7 +5,7 @@
 
 #include "replication/atomic/commit/step_router.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -93,4 +93,4 @@ void Decisions::on_reply(const TransactionId& id, uint16_t participant, const Ex
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -7,7 +7,7 @@
 
 #include "replication/atomic/execution/term_state.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Tracks the cross-partition transactions that this leader, as their coordinator, has decided to
 /// commit, until all their participants have committed too (docs/design/two-phase-commit.md).
@@ -62,4 +62,4 @@ class Decisions {
   CallbackGuard guard_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

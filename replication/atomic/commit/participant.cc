@@ -8,7 +8,7 @@
 #include "replication/base/assert.h"
 #include "replication/keyspace/key_groups.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -31,8 +31,9 @@ StepResult StepResult::confirmed(StepReply::Status status) {
   return result;
 }
 
-std::function<bool(const KeyRef&)> keys_closed_for_migration(const ClusterConfig& cluster) {
-  if (cluster.key_migration.phase != KeyMigration::Phase::kClosing) {
+std::function<bool(const KeyRef&)> keys_closed_for_migration(
+    const membership::ClusterConfig& cluster) {
+  if (cluster.key_migration.phase != membership::KeyMigration::Phase::kClosing) {
     return {};
   }
   return [before = KeyGroups(cluster.keyspaces),
@@ -134,7 +135,7 @@ StepResult Participant::refuse(Outcome error) {
 }
 
 std::optional<StepResult> Participant::lock(const TransactionStep& step, bool is_new, Now now) {
-  const ShardCore& core = term_.core;
+  const core::ShardCore& core = term_.core;
   for (size_t i = 0; is_new && i < step.keys.size(); ++i) {
     const KeyRef key = core.topology.with_partition(step.keys[i].ref());
     if (key.partition != term_.partition() || key.hint_for != 0) {
@@ -330,4 +331,4 @@ void Participant::set_error_for_waiters(OutcomeCode error) {
   locks_.set_error_for_waiters(error);
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

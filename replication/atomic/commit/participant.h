@@ -8,7 +8,7 @@
 
 #include "replication/atomic/commit/staged_transaction.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// A leader's reply to a two-phase commit message (TransactionStep).
 struct StepResult {
@@ -90,6 +90,7 @@ class Participant {
 /// Returns a predicate for the keys that accept no new writes because a change of colocation rules
 /// (TOGETHER) is about to move them to other hash slots. The function is empty if no such migration
 /// is starting.
-std::function<bool(const KeyRef&)> keys_closed_for_migration(const ClusterConfig& cluster);
+std::function<bool(const KeyRef&)> keys_closed_for_migration(
+    const membership::ClusterConfig& cluster);
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -2,7 +2,7 @@
 
 #include <iterator>
 
-namespace kindred {
+namespace kindred::atomic {
 
 void Participants::restore() {
   for (const auto& [id, logged] : term_.log.transactions().prepared()) {
@@ -45,4 +45,4 @@ void Participants::run(LogIndex relog_through, Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

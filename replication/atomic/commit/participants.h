@@ -5,7 +5,7 @@
 
 #include "replication/atomic/commit/participant.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// The transactions of other coordinators that hold or await locks in this partition.
 class Participants {
@@ -29,4 +29,4 @@ class Participants {
   std::map<TransactionId, Participant> participants_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

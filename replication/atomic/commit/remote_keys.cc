@@ -7,11 +7,11 @@
 #include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
-Outcome no_majority_error(const ShardCore& core, uint16_t partition) {
+Outcome no_majority_error(const core::ShardCore& core, uint16_t partition) {
   Outcome error = failure(OutcomeCode::kNoReplicas);
   error.needed = static_cast<uint8_t>(
       Majority(core, partition).size_for(core.topology.replica_count_of(partition)));
@@ -215,4 +215,4 @@ bool RemoteKeys::take_locks(Participant& participant, const StepReply& reply) {
   return true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -11,7 +11,7 @@
 
 #include "replication/atomic/commit/staged_transaction.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Tracks the keys that one attempt of a transaction uses in other partitions, and exchanges
 /// two-phase commit messages with those partitions' leaders (the participants). Each participant
@@ -98,4 +98,4 @@ class RemoteKeys {
   CallbackGuard guard_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -5,7 +5,7 @@
 
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -85,7 +85,7 @@ bool StagedTransaction::adopt(const KeyRef& name, const LockedKey& copy, const D
   if (!term_.core.ports.decode(name, copy.record.bytes(), &state)) {
     return false;
   }
-  const StagedKey staged(std::move(state));
+  const types::StagedKey staged(std::move(state));
   keys_.emplace(name.key, OpenKey{name, nullptr, staged, staged, above, copy.expired_ms});
   return true;
 }
@@ -103,8 +103,8 @@ uint64_t StagedTransaction::now_ms_for(const OpenKey& key) const {
   return std::max(time_.now_ms, key.expired_ms);
 }
 
-StagingContext StagedTransaction::staging_for(const OpenKey& key) const {
-  StagingContext staging = term_.staging_for(
+types::StagingContext StagedTransaction::staging_for(const OpenKey& key) const {
+  types::StagingContext staging = term_.staging_for(
       key.name, {now_ms_for(key), std::min(now_ms_for(key), time_.earliest_now_ms)});
   staging.actor = key.above.actor;
   staging.stamp_above = std::max(staging.stamp_above, key.above.stamp);
@@ -206,4 +206,4 @@ void StagedTransaction::commit_writes() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -9,7 +9,7 @@
 #include "replication/atomic/execution/large_operation.h"
 #include "replication/atomic/execution/term_state.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// A transaction's private view of its keys at this leader. It holds the keys of this partition
 /// and, at the coordinator, copies of keys from other partitions. Writes go to snapshots, so
@@ -28,8 +28,8 @@ class StagedTransaction {
   [[nodiscard]] bool poll(Now now);
   /// Returns the error, if any, that prevents a requested key from being locked or loaded.
   std::optional<Outcome> error() const;
-  const MutationTime& time() const { return time_; }
-  void set_time(const MutationTime& time) { time_ = time; }
+  const types::MutationTime& time() const { return time_; }
+  void set_time(const types::MutationTime& time) { time_ = time; }
 
   bool is_open(const KeyRef& key) const { return keys_.contains(key.key); }
   /// Locks and loads a key of this partition. Returns false if the key is not ready yet, in which
@@ -65,8 +65,8 @@ class StagedTransaction {
     KeyRef name;
     /// The key in the leader's working set, or null if it was copied from another partition.
     WorkingKey* shared = nullptr;
-    StagedKey base;
-    StagedKey own;
+    types::StagedKey base;
+    types::StagedKey own;
     Dot above;  // Writes to the key must use this dot's actor (writer id) and a higher timestamp.
     /// The key's latest expiry time that had already passed when it was locked, or 0.
     uint64_t expired_ms = 0;
@@ -77,11 +77,11 @@ class StagedTransaction {
   OpenKey& opened(const KeyRef& key);
   uint64_t now_ms_for(const OpenKey& key) const;
   bool awaits_expiry(const Operation& operation, const OpenKey& key);
-  StagingContext staging_for(const OpenKey& key) const;
+  types::StagingContext staging_for(const OpenKey& key) const;
 
   TermState& term_;
   LockOwner& locks_;
-  MutationTime time_{0};
+  types::MutationTime time_{0};
   uint64_t waits_until_us_ = 0;
   Now now_;
   /// The locked and loaded keys, indexed by name. The views point to the same bytes as
@@ -94,4 +94,4 @@ class StagedTransaction {
   bool has_failed_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-namespace kindred {
+namespace kindred::atomic {
 
 void StepRouter::send(uint16_t from, uint16_t to, TransactionStep step, ExecuteRequest request,
                       Callback then) {
@@ -46,4 +46,4 @@ void StepRouter::forward(StepMail& mail, Now now) {
   forwarder_.submit(std::move(submission), now);
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

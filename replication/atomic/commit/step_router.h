@@ -7,7 +7,7 @@
 
 #include "replication/atomic/forwarder.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Sends two-phase commit messages (TransactionStep) to the leaders of other partitions. Each
 /// message goes through the Forwarder of the local shard that handles the target partition, which
@@ -19,11 +19,12 @@ class StepRouter {
   /// then kRefused if the partition has no leader.
   using Callback = std::function<void(const ExecuteReply& reply, Now now)>;
 
-  StepRouter(ShardCore& core, Forwarder& forwarder) : core_(core), forwarder_(forwarder) {}
+  StepRouter(core::ShardCore& core, Forwarder& forwarder) : core_(core), forwarder_(forwarder) {}
 
   /// Sends `step` from partition `from` to the leader of partition `to`. `request` supplies the
   /// operation, if any, and the write quorum. `then` may be empty.
-  void send(uint16_t from, uint16_t to, TransactionStep step, ExecuteRequest request, Callback then);
+  void send(uint16_t from, uint16_t to, TransactionStep step, ExecuteRequest request,
+            Callback then);
   void deliver(StepMail mail) { mail_.push_back(std::move(mail)); }
   bool has_mail() const { return !mail_.empty(); }
   void run(Now now);
@@ -31,11 +32,11 @@ class StepRouter {
  private:
   void forward(StepMail& mail, Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Forwarder& forwarder_;
   std::vector<StepMail> mail_;
   std::unordered_map<uint64_t, Callback> calls_;
   uint64_t last_call_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

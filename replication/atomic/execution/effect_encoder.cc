@@ -5,11 +5,11 @@
 
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 EffectEncoder::EffectEncoder(LogContext& context, uint16_t partition,
                              std::vector<KeyChange> changes) {
-  ShardCore& core = context.core;
+  core::ShardCore& core = context.core;
   effects_.reserve(changes.size());
   std::vector<LargeEffect> large;
   size_t bytes = 0;
@@ -63,4 +63,4 @@ void merge_effects(std::vector<KeyEffect> more, std::vector<KeyEffect>* effects)
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -6,12 +6,12 @@
 #include "replication/atomic/log/log_context.h"
 #include "replication/types/execution/staged_key.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// A change to one key, before it is encoded as a KeyEffect for the log.
 struct KeyChange {
   KeyRef key;
-  StagedEffect effect;
+  types::StagedEffect effect;
   Dot highest;
 };
 
@@ -47,4 +47,4 @@ class EffectEncoder {
 /// Adds `more` to `effects`, and sorts the result by key hash.
 void merge_effects(std::vector<KeyEffect> more, std::vector<KeyEffect>* effects);
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -7,7 +7,7 @@
 #include "replication/base/assert.h"
 #include "replication/types/outcome_bytes.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -77,7 +77,7 @@ const Value* Executor::earlier_outcome(const RequestId& id) const {
 }
 
 void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& message, Now now) {
-  ShardCore& core = term_.core;
+  core::ShardCore& core = term_.core;
   Request arrived;
   arrived.message = message;
   arrived.reply_to = from;
@@ -104,7 +104,7 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   }
   is_scan_due_ = is_scan_due_ || operation.kind != OpKind::kModify;
   if (operation.blocked_since() != 0) {
-    const uint64_t ticket = term_.context.make_token(IdKind::kLog, term_.partition());
+    const uint64_t ticket = term_.context.make_token(core::IdKind::kLog, term_.partition());
     held_.emplace(ticket, message.id);
     core.woken_retries.hold(operation.key.hash, operation.blocked_since(), ticket);
   } else {
@@ -213,7 +213,7 @@ bool Executor::answer_from_history(Request& request) {
   }
   if (const Value* earlier = earlier_outcome(id); earlier != nullptr) {
     Outcome outcome;
-    const bool is_kept = earlier->size() != 0 && decode_outcome(earlier->bytes(), &outcome);
+    const bool is_kept = earlier->size() != 0 && types::decode_outcome(earlier->bytes(), &outcome);
     return complete(request, is_kept ? std::optional(std::move(outcome)) : std::nullopt);
   }
   const bool may_be_forgotten = request.message.is_in_doubt &&
@@ -308,7 +308,8 @@ bool Executor::run_operation(Request& request, Now now) {
   if (operation.kind == OpKind::kRead) {
     // Advance the leader's clock to the time at which the read was sent, so that a key that the
     // sending node saw as expired is expired here too.
-    const MutationTime time = term_.advance_time(now, stamp_unix_ms(request.message.id.sequence));
+    const types::MutationTime time =
+        term_.advance_time(now, stamp_unix_ms(request.message.id.sequence));
     return complete(request, key.current.run(operation, term_.staging_for(operation.key, time)));
   }
   if (purpose != ExecuteRequest::Purpose::kExecute) {
@@ -354,15 +355,15 @@ std::optional<Outcome> Executor::order_plain_write(const Request& request, Worki
 
 Outcome Executor::write(const Operation& operation, WorkingKey& key, Stamp above, Now now) {
   KINDRED_ASSERT(!key.is_open, "Only a transaction writes the keys that it has opened.");
-  ShardCore& core = term_.core;
-  StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
+  core::ShardCore& core = term_.core;
+  types::StagingContext staging = term_.staging_for(operation.key, term_.advance_time(now));
   staging.stamp_above = std::max(staging.stamp_above, above);
   term_.working_set.note_write(key);
   // Take a snapshot so that an oversized write can be undone. Small writes to a collection skip
   // this cost, because they cannot exceed the size limits.
   const bool may_be_large = operation.value.size() >= kLargeValueBytes ||
                             operation.modification != Modification::kElements;
-  const StagedKey before = may_be_large ? key.current : StagedKey();
+  const types::StagedKey before = may_be_large ? key.current : types::StagedKey();
   Outcome outcome = key.current.run(operation, staging);
   if (outcome.dot.is_zero()) {
     return outcome;
@@ -477,8 +478,9 @@ Executor::Batch Executor::seal(Now now) {
     const bool is_kept =
         request.outcome != nullptr && reply_bytes_of(*request.outcome) <=
                                           (may_write ? kLoggedReplyBytesMax : kLoggedReadBytesMax);
-    entry->replies.push_back({id, request.message.finished_below,
-                              is_kept ? Value::taken(encode_outcome(*request.outcome)) : Value()});
+    entry->replies.push_back(
+        {id, request.message.finished_below,
+         is_kept ? Value::taken(types::encode_outcome(*request.outcome)) : Value()});
   }
   if (!is_logged) {
     unlogged_.add(entry->replies, {}, now);
@@ -516,4 +518,4 @@ void Executor::resign() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -12,7 +12,7 @@
 #include "replication/atomic/execution/procedure_run.h"
 #include "replication/atomic/execution/term_state.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Executes the requests of one partition at its leader, and collects their writes into batches
 /// that become log entries. Requests run one at a time. A request that waits for a lock or for
@@ -151,4 +151,4 @@ class Executor {
   RequestHistory being_logged_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -5,7 +5,7 @@
 
 #include "replication/atomic/log/majority.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -14,25 +14,26 @@ constexpr uint64_t kKeyCheckResendUs = 50'000;
 }  // namespace
 
 void KeyChecks::start(const KeyRef& key, IsEligible is_eligible, Callback then, Now now) {
-  const MessageId id = counted_id(core_.config.shard_index, IdKind::kKeyCheck, ++counter_);
+  const MessageId id =
+      core::counted_id(core_.config.shard_index, core::IdKind::kKeyCheck, ++counter_);
   Check& check = checks_[id];
   check.key.assign(key);
   check.is_eligible = std::move(is_eligible);
   check.then = std::move(then);
-  loads_.load(
-      {&key, 1}, now,
-      [this, id](LoadStatus status, KeyLoads::Keys, std::span<LocalKeyState> held, Now later) {
-        const auto found = checks_.find(id);
-        if (found == checks_.end()) {
-          return;
-        }
-        if (status != LoadStatus::kLoaded) {
-          return finish(id, /*ok=*/false, later);
-        }
-        found->second.digest = held.front().digest();
-        found->second.deadline_us = core_.large_work.deadline_after(later.mono_us + 1);
-        advance(id, later);
-      });
+  loads_.load({&key, 1}, now,
+              [this, id](LoadStatus status, core::KeyLoads::Keys,
+                         std::span<core::LocalKeyState> held, Now later) {
+                const auto found = checks_.find(id);
+                if (found == checks_.end()) {
+                  return;
+                }
+                if (status != LoadStatus::kLoaded) {
+                  return finish(id, /*ok=*/false, later);
+                }
+                found->second.digest = held.front().digest();
+                found->second.deadline_us = core_.large_work.deadline_after(later.mono_us + 1);
+                advance(id, later);
+              });
 }
 
 void KeyChecks::cancel(uint16_t partition) {
@@ -88,8 +89,8 @@ void KeyChecks::on_reply(NodeId from, const FetchReply& reply, Now now) {
     return advance(reply.id, now);
   }
   check.peers[from] = PeerState::kExchanging;
-  catch_ups_.exchange(check.key.ref(), from, CatchUps::Await::kBothReplicas, now,
-                      [this, id = reply.id, from](const CaughtUp& result, Now later) {
+  catch_ups_.exchange(check.key.ref(), from, replica::CatchUps::Await::kBothReplicas, now,
+                      [this, id = reply.id, from](const replica::CaughtUp& result, Now later) {
                         if (const auto waiting = checks_.find(id); waiting != checks_.end()) {
                           waiting->second.peers[from] = result.ok && result.counts
                                                             ? PeerState::kReconciled
@@ -109,4 +110,4 @@ void KeyChecks::tick(Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -9,7 +9,7 @@
 #include "replication/core/store/key_loads.h"
 #include "replication/replica/catch_ups.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Reconciles individual keys with a majority of their replicas, which is called a key check. After
 /// a successful check, this replica and that majority have merged each other's versions of the key.
@@ -20,7 +20,7 @@ class KeyChecks {
   /// accepted its term.
   using IsEligible = std::function<bool(NodeId peer)>;
 
-  KeyChecks(ShardCore& core, KeyLoads& loads, CatchUps& catch_ups)
+  KeyChecks(core::ShardCore& core, core::KeyLoads& loads, replica::CatchUps& catch_ups)
       : core_(core), loads_(loads), catch_ups_(catch_ups), counter_(core.config.id_seed) {}
 
   /// Starts reconciling `key`. `then` receives the result, possibly before this call returns.
@@ -48,11 +48,11 @@ class KeyChecks {
   void ask(MessageId id, Check& check, Now now);
   void finish(MessageId id, bool ok, Now now) { checks_.extract(id).mapped().then(ok, now); }
 
-  ShardCore& core_;
-  KeyLoads& loads_;
-  CatchUps& catch_ups_;
+  core::ShardCore& core_;
+  core::KeyLoads& loads_;
+  replica::CatchUps& catch_ups_;
   uint64_t counter_;
   std::map<MessageId, Check> checks_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

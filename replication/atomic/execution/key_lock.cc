@@ -4,7 +4,7 @@
 
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 LockOwner::~LockOwner() {
   if (is_waiting()) {
@@ -58,4 +58,4 @@ void LockOwner::release(KeyLock& lock) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

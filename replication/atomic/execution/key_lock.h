@@ -7,7 +7,7 @@
 #include "replication/atomic/log/log_context.h"
 #include "replication/ports/transaction_steps.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 class LockOwner;
 
@@ -66,4 +66,4 @@ class LockOwner {
   bool is_wounded_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -9,18 +9,18 @@
 #include "replication/types/string/bitfield.h"
 #include "replication/types/string/string_change.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
 /// The length to which SETRANGE, SETBIT or BITFIELD pads a string.
 uint64_t padded_length(const Operation& operation) {
-  return visit_change(operation, []<typename Change>(const Change& change) -> uint64_t {
-    if constexpr (std::is_same_v<Change, string_change::SetRange>) {
+  return types::visit_change(operation, []<typename Change>(const Change& change) -> uint64_t {
+    if constexpr (std::is_same_v<Change, types::string_change::SetRange>) {
       return static_cast<uint64_t>(std::max<int64_t>(change.offset, 0));
-    } else if constexpr (std::is_same_v<Change, string_change::EditBits>) {
-      std::vector<BitfieldOp> edits;
-      return decode_bitfield(change.program, &edits) ? bytes_written(edits) : 0;
+    } else if constexpr (std::is_same_v<Change, types::string_change::EditBits>) {
+      std::vector<types::BitfieldOp> edits;
+      return types::decode_bitfield(change.program, &edits) ? types::bytes_written(edits) : 0;
     } else {
       return 0;
     }
@@ -28,7 +28,7 @@ uint64_t padded_length(const Operation& operation) {
 }
 
 /// Estimates the work of an operation as a number of copied bytes.
-uint64_t work_bytes(const Operation& operation, const StagedKey& key) {
+uint64_t work_bytes(const Operation& operation, const types::StagedKey& key) {
   if (operation.kind == OpKind::kRead) {
     return !key.is_large() && has_elements(key.head()) ? key.value_bytes() : 0;
   }
@@ -40,7 +40,8 @@ uint64_t work_bytes(const Operation& operation, const StagedKey& key) {
 
 }  // namespace
 
-bool is_large_operation(const ShardCore& core, const Operation& operation, const StagedKey& key) {
+bool is_large_operation(const core::ShardCore& core, const Operation& operation,
+                        const types::StagedKey& key) {
   return work_bytes(operation, key) >= kBackgroundBytesMin && core.large.has_background_threads();
 }
 
@@ -50,18 +51,18 @@ struct LargeOperation::Job {
   KeyHolder name;
   Operation operation;
   std::optional<Keyspace> keyspace;
-  Resolve resolve;
-  StagingContext staging;
+  types::Resolve resolve;
+  types::StagingContext staging;
   // A second reference to the key's data, which forces the background thread to copy shared data
   // before modifying it.
-  StagedKey original;
-  StagedKey key;
+  types::StagedKey original;
+  types::StagedKey key;
   Outcome outcome;
   bool is_done = false;  // Only the shard's thread accesses this flag.
 };
 
 LargeOperation::LargeOperation(LogContext& context, uint16_t partition, const Operation& operation,
-                               const StagedKey& key, const StagingContext& staging)
+                               const types::StagedKey& key, const types::StagingContext& staging)
     : job_(std::make_shared<Job>()) {
   job_->name.assign(operation.key);
   job_->operation = operation;
@@ -93,7 +94,7 @@ bool LargeOperation::is_done() const {
   return job_->is_done;
 }
 
-Outcome LargeOperation::take(StagedKey* key) {
+Outcome LargeOperation::take(types::StagedKey* key) {
   KINDRED_ASSERT(is_done(), "A procedure waits for its large operation.");
   *key = std::move(job_->key);
   return std::move(job_->outcome);
@@ -107,4 +108,4 @@ Procedure::Status SingleOperation::resume(ProcedureKeys& keys, Outcome* outcome)
   return Status::kCommit;
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

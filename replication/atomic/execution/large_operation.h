@@ -9,22 +9,23 @@
 #include "replication/types/execution/staged_key.h"
 
 // A leader computes operations on large values on another thread (docs/design/large-values.md).
-namespace kindred {
+namespace kindred::atomic {
 
 /// Returns true if the operation would block the shard's thread for too long and a background
 /// thread can run it instead.
-bool is_large_operation(const ShardCore& core, const Operation& operation, const StagedKey& key);
+bool is_large_operation(const core::ShardCore& core, const Operation& operation,
+                        const types::StagedKey& key);
 
 /// Runs one operation on a snapshot of its key in a background thread, and then schedules the
 /// partition to run. Destroying the object discards the result.
 class LargeOperation {
  public:
   LargeOperation(LogContext& context, uint16_t partition, const Operation& operation,
-                 const StagedKey& key, const StagingContext& staging);
+                 const types::StagedKey& key, const types::StagingContext& staging);
 
   bool is_done() const;
   /// Returns the operation's result and replaces `*key` with the updated state. Requires is_done().
-  Outcome take(StagedKey* key);
+  Outcome take(types::StagedKey* key);
 
  private:
   struct Job;
@@ -45,4 +46,4 @@ class SingleOperation final : public Procedure {
   const Operation& operation_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

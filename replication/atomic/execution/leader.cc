@@ -7,7 +7,7 @@
 #include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -210,7 +210,7 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
     return false;
   }
   const ExecuteRequest& request = executor_->request(id);
-  const ShardCore& core = context_.core;
+  const core::ShardCore& core = context_.core;
   const bool is_uncountable =
       request.replicas != 0 &&
       request.replicas > Majority(core, log_.partition())
@@ -253,7 +253,7 @@ void Leader::tick(Now now) {
 }
 
 bool Leader::can_continue(Now now) const {
-  const ShardCore& core = context_.core;
+  const core::ShardCore& core = context_.core;
   const uint16_t partition = log_.partition();
   if (log_.promise().epoch != core.topology.epoch(partition) ||
       flush_stamp_ != core.topology.cluster().flush_stamp || !log_.is_writable() ||
@@ -262,8 +262,9 @@ bool Leader::can_continue(Now now) const {
   }
   // The replica gets a new actor (writer id) whenever its storage may have lost writes. The leader
   // can then no longer trust its local data, and must resign.
-  if (executor_ && (!log_.can_execute() || executor_->working_set().actor() !=
-                                               log_actor_of(core.replicas.at(partition).actor))) {
+  if (executor_ &&
+      (!log_.can_execute() ||
+       executor_->working_set().actor() != core::log_actor_of(core.replicas.at(partition).actor))) {
     return false;
   }
   const uint64_t waited_us = now.mono_us - progress_us_;
@@ -290,4 +291,4 @@ bool Leader::is_idle() const {
   return followers_.is_idle() && (!executor_ || executor_->is_idle());
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -9,7 +9,7 @@
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/log/partition_log.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// A partition's leader for one term. It replicates and commits the Executor's batches one at a
 /// time, and truncates the log. A replica that is still bootstrapping can lead too, but it executes
@@ -85,4 +85,4 @@ class Leader {
   uint64_t progress_us_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

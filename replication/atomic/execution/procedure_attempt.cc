@@ -4,9 +4,9 @@
 
 #include "replication/atomic/progress_ids.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
-void announce_if_large(ShardCore& core, const Procedure* procedure) {
+void announce_if_large(core::ShardCore& core, const Procedure* procedure) {
   constexpr size_t kLargeProcedureKeys = 16'384;
   if (procedure != nullptr && procedure->declared_keys().size() >= kLargeProcedureKeys &&
       procedure->busy_error() == OutcomeCode::kOk) {
@@ -45,7 +45,7 @@ bool ProcedureAttempt::precompute(const Operation& operation) {
 }
 
 void ProcedureAttempt::raise_write_quorum(const KeyRef& key) {
-  const ShardCore& core = term_.core;
+  const core::ShardCore& core = term_.core;
   const uint8_t copies =
       core.topology.replica_count_of(core.topology.with_partition(key).partition);
   const uint8_t replicas =
@@ -188,4 +188,4 @@ void ProcedureAttempt::decide(Decisions& decisions) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

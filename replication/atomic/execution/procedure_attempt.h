@@ -9,7 +9,7 @@
 #include "replication/atomic/commit/staged_transaction.h"
 #include "replication/ports/procedure.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// One attempt to execute a procedure (a script, transaction or multi-key command) at the leader
 /// that coordinates it. It locks the keys, runs the procedure, collects the votes of any other
@@ -76,6 +76,6 @@ class ProcedureAttempt final : private ProcedureKeys {
 
 /// Makes all nodes use longer peer timeouts if the procedure declares very many keys. Locking those
 /// keys delays heartbeats, which could otherwise depose the leader. `procedure` may be null.
-void announce_if_large(ShardCore& core, const Procedure* procedure);
+void announce_if_large(core::ShardCore& core, const Procedure* procedure);
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -2,7 +2,7 @@
 
 #include <utility>
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -63,4 +63,4 @@ bool ProcedureRun::gives_up(OutcomeCode error, Now now) {
          (error != OutcomeCode::kLocksLost || failures_ >= kLostAttemptsMin);
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

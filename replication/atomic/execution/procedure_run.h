@@ -6,7 +6,7 @@
 
 #include "replication/atomic/execution/procedure_attempt.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Runs a procedure (a script, transaction or multi-key command), and restarts it after lock
 /// conflicts and transient failures. It keeps its lock priority (LockAge) across restarts, so it
@@ -40,4 +40,4 @@ class ProcedureRun {
   bool was_wounded_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -5,7 +5,7 @@
 
 #include "replication/atomic/log/majority.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 TermState::TermState(LogContext& shared, PartitionLog& partition_log,
                      KeyChecks::IsEligible has_promised, uint64_t time_ms)
@@ -13,12 +13,12 @@ TermState::TermState(LogContext& shared, PartitionLog& partition_log,
       core(shared.core),
       log(partition_log),
       working_set(shared, partition_log, std::move(has_promised)),
-      resolve_(resolve_by(core.ports)),
+      resolve_(types::resolve_by(core.ports)),
       time_ms_(time_ms) {}
 
 /// The returned time never decreases, except that it is capped at the cluster clock plus the
 /// maximum skew between two nodes.
-MutationTime TermState::advance_time(Now now, uint64_t at_least_ms) {
+types::MutationTime TermState::advance_time(Now now, uint64_t at_least_ms) {
   time_ms_ = std::clamp<uint64_t>(std::max(time_ms_, at_least_ms), now.cluster_ms,
                                   now.cluster_ms + 2ULL * core.config.clock_error_ms);
   // Clients use SET NX with a TTL as a lock. Subtract the maximum clock skew, so that SET NX
@@ -27,8 +27,9 @@ MutationTime TermState::advance_time(Now now, uint64_t at_least_ms) {
   return {time_ms_, KINDRED_BUG(lock_free_by_own_clock) ? time_ms_ : now.cluster_ms - skew_ms};
 }
 
-StagingContext TermState::staging_for(const KeyRef& key, const MutationTime& time) const {
-  StagingContext staging;
+types::StagingContext TermState::staging_for(const KeyRef& key,
+                                             const types::MutationTime& time) const {
+  types::StagingContext staging;
   staging.time = time;
   staging.limits = {core.config.value_bytes_max, core.config.siblings_max};
   staging.keyspace = core.topology.keyspace_of(key.key);
@@ -62,4 +63,4 @@ Outcome TermState::load_failure() const {
   return outcome;
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

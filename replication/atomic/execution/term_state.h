@@ -7,7 +7,7 @@
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/log/partition_log.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// The size and the two-phase commit records of the batch that will become the next log entry.
 /// WorkingSet holds the batch's ordinary writes, and Executor holds its replies.
@@ -42,10 +42,10 @@ class TermState {
   /// Returns the log index that the current batch will get if it is logged.
   LogIndex open_index() const { return log.entries().last().index + 1; }
   /// Advances the clock that decides whether keys have expired, and returns its time.
-  MutationTime advance_time(Now now, uint64_t at_least_ms = 0);
+  types::MutationTime advance_time(Now now, uint64_t at_least_ms = 0);
   /// Returns the limits, keyspace settings, writer id and minimum timestamp for executing an
   /// operation on `key`.
-  StagingContext staging_for(const KeyRef& key, const MutationTime& time) const;
+  types::StagingContext staging_for(const KeyRef& key, const types::MutationTime& time) const;
   /// Returns a unique lock priority for a request that is about to take its first lock. Older
   /// requests go first.
   LockAge age_for(const ExecuteRequest& request, Now now);
@@ -56,17 +56,17 @@ class TermState {
   Outcome load_failure() const;
 
   LogContext& context;
-  ShardCore& core;
+  core::ShardCore& core;
   PartitionLog& log;
   WorkingSet working_set;
   OpenBatch batch;
   uint64_t procedure_wakes = 0;  // The number of Shard::wake_procedure() calls in this term.
 
  private:
-  const Resolve resolve_;
+  const types::Resolve resolve_;
   uint64_t time_ms_;
   uint64_t ages_ = 0;
   uint64_t last_number_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

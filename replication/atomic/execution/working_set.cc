@@ -6,7 +6,7 @@
 #include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -29,7 +29,7 @@ WorkingSet::WorkingSet(LogContext& context, PartitionLog& log, KeyChecks::IsElig
     : context_(context),
       log_(log),
       has_promised_(std::move(has_promised)),
-      actor_(log_actor_of(context.core.replicas.at(log.partition()).actor)),
+      actor_(core::log_actor_of(context.core.replicas.at(log.partition()).actor)),
       merges_missing_(Majority(context.core, log.partition())
                           .size_for(context.core.topology.replica_count_of(log.partition())) -
                       1) {
@@ -114,8 +114,8 @@ void WorkingSet::load(WorkingKey& key, Now now) {
                  "A key is loaded only after all its logged writes have been applied.");
   key.phase = WorkingKey::Phase::kLoading;
   const KeyRef name = key.name.ref();
-  const auto then = [this, &key](LoadStatus status, KeyLoads::Keys, std::span<LocalKeyState> held,
-                                 Now) {
+  const auto then = [this, &key](LoadStatus status, core::KeyLoads::Keys,
+                                 std::span<core::LocalKeyState> held, Now) {
     key.phase = WorkingKey::Phase::kFailed;
     if (status == LoadStatus::kLoaded && log_.can_execute()) {
       take_loaded(key, held.front());
@@ -134,7 +134,7 @@ bool WorkingSet::is_last_written_here(const State& head) const {
          });
 }
 
-void WorkingSet::take_loaded(WorkingKey& key, LocalKeyState& held) const {
+void WorkingSet::take_loaded(WorkingKey& key, core::LocalKeyState& held) const {
   const bool has_changed = std::exchange(key.is_stale, false);
   const bool is_foreign =
       !held.state.never_written() && (has_changed || !is_last_written_here(held.state));
@@ -145,7 +145,8 @@ void WorkingSet::take_loaded(WorkingKey& key, LocalKeyState& held) const {
   key.is_unsure = is_foreign && !is_at_majority && !KINDRED_BUG(unsure_reads_not_carried);
   key.unobserved_set = is_foreign && held.state.floor.actor != actor_ ? held.state.floor : Dot{};
   held.state.own();
-  key.current = held.large != nullptr ? StagedKey(*held.large) : StagedKey(std::move(held.state));
+  key.current = held.large != nullptr ? types::StagedKey(*held.large)
+                                      : types::StagedKey(std::move(held.state));
   key.phase = WorkingKey::Phase::kReady;
 }
 
@@ -183,7 +184,7 @@ bool WorkingSet::has_observed(const Dot& set) const {
 }
 
 OutcomeCode WorkingSet::size_error(size_t bytes) const {
-  ShardCore& core = context_.core;
+  core::ShardCore& core = context_.core;
   const OutcomeCode error = core.store.size_error(bytes);
   // Require space for two copies, because the value is stored both in the log and under its key
   // until the log is truncated.
@@ -203,7 +204,7 @@ bool WorkingSet::encode_effects() {
   for (const WorkingKey* key : batch_) {
     if (needs_effect(*key)) {
       changes.push_back({key->name.ref(),
-                         key->is_unsure ? StagedEffect{key->current.full_state(), {}, 0}
+                         key->is_unsure ? types::StagedEffect{key->current.full_state(), {}, 0}
                                         : key->current.effect_since(key->base, actor_),
                          key->current.highest_dot()});
     }
@@ -269,4 +270,4 @@ void WorkingSet::tick(Now now, size_t queued) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

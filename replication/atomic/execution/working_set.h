@@ -13,7 +13,7 @@
 #include "replication/atomic/log/partition_log.h"
 #include "replication/types/execution/staged_key.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// A key that a leader holds in memory while it executes requests on it.
 struct WorkingKey {
@@ -21,9 +21,10 @@ struct WorkingKey {
 
   KeyHolder name;
   Phase phase = Phase::kUnloaded;
-  StagedKey current;  // The key's state after all executed requests, including uncommitted ones.
+  types::StagedKey
+      current;  // The key's state after all executed requests, including uncommitted ones.
   /// The key's state before the current batch. It is valid only if `is_in_batch` is set.
-  StagedKey base;
+  types::StagedKey base;
   LogIndex logged_in = 0;  // The index of the last log entry that wrote the key.
   /// The version of a SET that bypassed the log and that no atomic command has read yet, or zero.
   Dot unobserved_set;
@@ -114,7 +115,7 @@ class WorkingSet {
   bool has_unapplied_effects(const WorkingKey& key) const;
   void check_and_load(WorkingKey& key, Now now);
   void load(WorkingKey& key, Now now);
-  void take_loaded(WorkingKey& key, LocalKeyState& held) const;
+  void take_loaded(WorkingKey& key, core::LocalKeyState& held) const;
   bool is_last_written_here(const State& head) const;
 
   LogContext& context_;
@@ -136,4 +137,4 @@ class WorkingSet {
   CallbackGuard guard_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

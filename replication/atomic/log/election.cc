@@ -4,7 +4,7 @@
 
 #include "replication/atomic/log/majority.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -37,7 +37,7 @@ Election::Election(LogContext& context, PartitionLog& log, const FindLeader& req
       failed_term_(request.failed_term),
       latest_(log.promise()),
       began_us_(now.mono_us),
-      transfer_(context.make_token(IdKind::kLog, log.partition())) {
+      transfer_(context.make_token(core::IdKind::kLog, log.partition())) {
   if (request.is_transfer) {
     begin_vote(now);
   } else {
@@ -200,4 +200,4 @@ void Election::adopt_votes(Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

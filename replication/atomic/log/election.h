@@ -6,7 +6,7 @@
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/log/partition_log.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// One attempt by this replica to become a partition's leader. It starts with a pre-vote, a trial
 /// ballot that changes nothing and also discovers any working leader. The real vote, in a new term,
@@ -66,4 +66,4 @@ class Election {
 VoteReply answer_pre_vote(const LogContext& context, const PartitionLog& log, NodeId candidate,
                           Now now);
 
-}  // namespace kindred
+}  // namespace kindred::atomic

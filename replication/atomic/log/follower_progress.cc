@@ -5,7 +5,7 @@
 
 #include "replication/atomic/log/majority.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -22,7 +22,7 @@ FollowerProgress::FollowerProgress(LogContext& context, PartitionLog& log)
     : context_(context),
       log_(log),
       inherited_(log.entries().last()),
-      transfer_(context.make_token(IdKind::kLog, log.partition())) {
+      transfer_(context.make_token(core::IdKind::kLog, log.partition())) {
   // If the entries from earlier terms are large, assume that the followers have them. They are then
   // sent only to a follower that reports them missing.
   const LogIndex sent = log.entries().bytes() >= kLargeValueBytes ? inherited_.index
@@ -219,4 +219,4 @@ bool FollowerProgress::is_idle() const {
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

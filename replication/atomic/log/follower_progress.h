@@ -6,7 +6,7 @@
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/log/partition_log.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Replicates a leader's log to its followers and tracks each follower's progress. It lives for one
 /// leader term. It sends nothing once all reachable followers have applied and dropped every entry.
@@ -81,4 +81,4 @@ class FollowerProgress {
   uint64_t confirmation_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -2,9 +2,7 @@
 
 #include <utility>
 
-#include "replication/atomic/log/replicated_log.h"
-
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -25,7 +23,7 @@ std::optional<LogIndex> LogApplier::index_at(size_t offset) const {
 
 void LogApplier::run(NodeId leader, Now now) {
   leader_ = leader;
-  const ShardCore& core = context_.core;
+  const core::ShardCore& core = context_.core;
   while (applied_ < items_.size() && !is_loading_ && now.mono_us >= retry_at_us_ &&
          core.storage.accepts_writes() && core.replicas.at(partition_).knows_round) {
     load_next(now);
@@ -36,13 +34,13 @@ void LogApplier::run(NodeId leader, Now now) {
 }
 
 void LogApplier::load_next(Now now) {
-  KeyRefs keys;
+  core::KeyRefs keys;
   for (const KeyEffect& effect : items_[applied_].entry->effects) {
     keys.push_back(context_.core.topology.with_partition(effect.key.ref()));
   }
   is_loading_ = true;
-  const auto then = [this](LoadStatus status, KeyLoads::Keys loaded, std::span<LocalKeyState> held,
-                           Now later) {
+  const auto then = [this](LoadStatus status, core::KeyLoads::Keys loaded,
+                           std::span<core::LocalKeyState> held, Now later) {
     is_loading_ = false;
     if (status == LoadStatus::kLoaded && apply(items_[applied_], loaded, held, later)) {
       ++applied_;
@@ -54,17 +52,18 @@ void LogApplier::load_next(Now now) {
   context_.loads.load(keys, now, guard_(then));
 }
 
-bool LogApplier::apply(Item& item, KeyLoads::Keys keys, std::span<LocalKeyState> held, Now now) {
+bool LogApplier::apply(Item& item, core::KeyLoads::Keys keys, std::span<core::LocalKeyState> held,
+                       Now now) {
   const Durability durability = context_.durability_of(*item.entry);
   for (size_t i = 0; i < keys.size(); ++i) {
-    const LocalReplica& copy = context_.core.replicas.at(keys[i].partition);
-    if (copy.state == ReplicaState::kNone || copy.state == ReplicaState::kHandingOff ||
+    const core::LocalReplica& copy = context_.core.replicas.at(keys[i].partition);
+    if (copy.state == core::ReplicaState::kNone || copy.state == core::ReplicaState::kHandingOff ||
         copy.missed_round != 0) {
       // Skip the key, because this node no longer stores it or is about to erase and refetch its
       // partition.
       continue;
     }
-    const StoreToken token = context_.make_token(IdKind::kLogApply, partition_);
+    const StoreToken token = context_.make_token(core::IdKind::kLogApply, partition_);
     const StoreStatus status =
         store_effect(item.entry->effects[i], keys[i], held[i], durability, token, now);
     if (status == StoreStatus::kFailed) {
@@ -79,10 +78,10 @@ bool LogApplier::apply(Item& item, KeyLoads::Keys keys, std::span<LocalKeyState>
 }
 
 StoreStatus LogApplier::store_effect(const KeyEffect& effect, const KeyRef& key,
-                                     LocalKeyState& held, Durability durability, StoreToken token,
-                                     Now now) {
-  ShardCore& core = context_.core;
-  Replica::Incoming incoming;
+                                     core::LocalKeyState& held, Durability durability,
+                                     StoreToken token, Now now) {
+  core::ShardCore& core = context_.core;
+  replica::Replica::Incoming incoming;
   if (context_.replica.read(key, effect.record.bytes(), &incoming, now) != AckStatus::kStored) {
     if (!incoming.is_flushed) {
       // The record is corrupt, so this replica has to recover the write from the others.
@@ -106,13 +105,14 @@ StoreStatus LogApplier::store_effect(const KeyEffect& effect, const KeyRef& key,
     return status;
   }
   const State& delta = incoming.state;
-  if (held.large != nullptr && Collection::is_change(delta) && held.large->can_merge(delta)) {
+  if (held.large != nullptr && types::Collection::is_change(delta) &&
+      held.large->can_merge(delta)) {
     return core.store.commit_change(key, *held.large, delta, through, durability, token, now);
   }
   held.take_full_state();
   State merged = merge(held.state, delta);
   merged.context.raise(through.actor, through.stamp);
-  return core.store.commit_state(key, key_stats(held.state), merged, durability, token, now);
+  return core.store.commit_state(key, core::key_stats(held.state), merged, durability, token, now);
 }
 
 void LogApplier::on_stored(StoreToken token, bool ok) {
@@ -145,4 +145,4 @@ bool LogApplier::skip_through(LogIndex index) {
   return skipped > 0;
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

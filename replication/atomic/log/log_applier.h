@@ -8,7 +8,7 @@
 
 #include "replication/atomic/log/log_context.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Applies a partition's committed log entries to local storage, in order. All writes of an entry
 /// are submitted together. An entry is kept until its writes are durable, and is applied again if
@@ -48,8 +48,9 @@ class LogApplier {
 
   std::optional<LogIndex> index_at(size_t offset) const;
   void load_next(Now now);
-  [[nodiscard]] bool apply(Item& item, KeyLoads::Keys keys, std::span<LocalKeyState> held, Now now);
-  StoreStatus store_effect(const KeyEffect& effect, const KeyRef& key, LocalKeyState& held,
+  [[nodiscard]] bool apply(Item& item, core::KeyLoads::Keys keys,
+                           std::span<core::LocalKeyState> held, Now now);
+  StoreStatus store_effect(const KeyEffect& effect, const KeyRef& key, core::LocalKeyState& held,
                            Durability durability, StoreToken token, Now now);
   void start_over();
 
@@ -65,4 +66,4 @@ class LogApplier {
   CallbackGuard guard_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

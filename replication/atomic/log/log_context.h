@@ -13,7 +13,7 @@
 #include "replication/replica/catch_ups.h"
 #include "replication/replica/replica.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 class KeyChecks;
 class LeaderLocator;
@@ -26,10 +26,10 @@ using ExchangePartition =
 
 /// The parts of a shard that the logs of all its partitions share. They outlive the logs.
 struct LogContext {
-  ShardCore& core;
-  KeyLoads& loads;
-  Replica& replica;
-  CatchUps& catch_ups;
+  core::ShardCore& core;
+  core::KeyLoads& loads;
+  replica::Replica& replica;
+  replica::CatchUps& catch_ups;
   LeaderNetwork& network;
   PeerMonitor& monitor;
   LeaderLocator& locator;
@@ -48,8 +48,9 @@ struct LogContext {
   }
   /// Returns a new id for a storage write or a message transfer. partition_of() extracts the
   /// partition from it.
-  uint64_t make_token(IdKind kind, uint16_t partition) {
-    return counted_id(core.config.shard_index, kind, uint64_t{partition} << 32 | ++last_token);
+  uint64_t make_token(core::IdKind kind, uint16_t partition) {
+    return core::counted_id(core.config.shard_index, kind,
+                            uint64_t{partition} << 32 | ++last_token);
   }
   static uint16_t partition_of(uint64_t token) { return static_cast<uint16_t>(token >> 32); }
 
@@ -76,4 +77,4 @@ class CallbackGuard {
   std::shared_ptr<bool> alive_ = std::make_shared<bool>();
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

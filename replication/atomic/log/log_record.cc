@@ -12,7 +12,7 @@
 // A log record is stored as a State, whose siblings serve as a list of byte strings. The last
 // sibling holds the record's encoded fields. Each large value gets a separate sibling before it, so
 // that the value need not be copied.
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -33,7 +33,7 @@ class LogRecordWriter {
   LogRecordWriter() {
     constexpr size_t kUsualBytes = 512;
     bytes_.reserve(kUsualBytes);
-    put(&bytes_, kLogRecordFormat);
+    types::put(&bytes_, kLogRecordFormat);
   }
 
   void operator()(const auto&... values) { (write(values), ...); }
@@ -43,7 +43,7 @@ class LogRecordWriter {
     if (value.size() < kLargeValueBytes) {
       return write(value);
     }
-    put(&bytes_, kInOwnSibling);
+    types::put(&bytes_, kInOwnSibling);
     add_sibling(value);
   }
 
@@ -54,19 +54,19 @@ class LogRecordWriter {
   }
 
  private:
-  void write(bool flag) { put(&bytes_, static_cast<uint8_t>(flag)); }
-  void write(uint16_t number) { put(&bytes_, number); }
-  void write(uint64_t number) { put(&bytes_, number); }
-  void write(const Value& value) { put_bytes(&bytes_, value.bytes()); }
+  void write(bool flag) { types::put(&bytes_, static_cast<uint8_t>(flag)); }
+  void write(uint16_t number) { types::put(&bytes_, number); }
+  void write(uint64_t number) { types::put(&bytes_, number); }
+  void write(const Value& value) { types::put_bytes(&bytes_, value.bytes()); }
   void write(const KeyHolder& holder) {
     const KeyRef key = holder.ref();
-    put(&bytes_, key.hash);
-    put(&bytes_, key.slot);
-    put_bytes(&bytes_, key.key);
+    types::put(&bytes_, key.hash);
+    types::put(&bytes_, key.slot);
+    types::put_bytes(&bytes_, key.key);
   }
   template <typename T>
   void write(const std::vector<T>& values) {
-    put(&bytes_, static_cast<uint32_t>(values.size()));
+    types::put(&bytes_, static_cast<uint32_t>(values.size()));
     for (const T& value : values) {
       write(value);
     }
@@ -145,7 +145,7 @@ class LogRecordReader {
   }
   void read(auto& value) { log_fields::fields(*this, value); }
 
-  PackedDecoder bytes_;
+  types::PackedDecoder bytes_;
   std::span<const Sibling> large_;  // The siblings with large values that have not been read yet.
   const uint8_t format_;
 };
@@ -176,4 +176,4 @@ std::optional<LogRecord> decode_log_record(const State& state) {
   return reader.is_complete() ? std::optional(std::move(record)) : std::nullopt;
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

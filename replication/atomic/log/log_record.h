@@ -6,7 +6,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/log_entry.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// One stored record of a partition's log (docs/design/formats.md). Every record includes the
 /// replica's current vote (`promise`) and the log's truncation point (`base`), so that appending an
@@ -25,4 +25,4 @@ struct LogRecord {
 /// Decodes a log record, or returns nullopt if `state` is not one. The result owns its values.
 [[nodiscard]] std::optional<LogRecord> decode_log_record(const State& state);
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -7,7 +7,7 @@
 #include "replication/atomic/log/majority.h"
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -33,7 +33,7 @@ void LogReplica::resign() {
 }
 
 void LogReplica::check_role(Now now) {
-  const ShardCore& core = context_.core;
+  const core::ShardCore& core = context_.core;
   if ((leader_ && !leader_->can_continue(now)) ||
       (election_ &&
        (election_epoch_ != core.topology.epoch(log_.partition()) || !log_.is_writable()))) {
@@ -234,7 +234,7 @@ void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
 }
 
 void LogReplica::send_progress(Now now) {
-  const ShardCore& core = context_.core;
+  const core::ShardCore& core = context_.core;
   const ReplicatedLog& entries = log_.entries();
   following_.received = std::min(following_.received, entries.last().index);
   const LogIndex stored = std::min(log_.stored(), following_.received);
@@ -336,7 +336,7 @@ bool LogReplica::is_settled() const {
                                log_.entries().committed().term == promise.term);
 }
 
-PartitionLogs::Pending LogReplica::pending(const KeyRef* key) const {
+core::PartitionLogs::Pending LogReplica::pending(const KeyRef* key) const {
   // At the leader, a read of one key need not wait for uncommitted entries, because this leader has
   // not acknowledged them to any client. If a newer leader has committed them, a majority of other
   // replicas has them, and every quorum read includes one of those.
@@ -392,4 +392,4 @@ void LogReplica::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -10,7 +10,7 @@
 #include "replication/atomic/log/log_context.h"
 #include "replication/atomic/log/partition_log.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// This node's member of one partition's consensus group. It acts as a voter and follower, and owns
 /// an Election while it is a candidate or a Leader while it leads. The caller must filter out
@@ -43,7 +43,7 @@ class LogReplica {
 
   /// Returns the unapplied entries and prepared transactions that a read of `key` must wait for. A
   /// null `key` means the entire partition.
-  PartitionLogs::Pending pending(const KeyRef* key) const;
+  core::PartitionLogs::Pending pending(const KeyRef* key) const;
   /// Adds this replica's term, its role and the key's highest pending version to the
   /// acknowledgement of a write that bypassed the log.
   void annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) const;
@@ -99,4 +99,4 @@ class LogReplica {
   uint64_t contact_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

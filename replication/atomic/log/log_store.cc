@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace kindred {
+namespace kindred::atomic {
 
 KeyRef LogStore::key_of(uint32_t slot) const {
   const KeyPartitions& partitions = context_.core.topology.partitions();
@@ -85,9 +85,9 @@ void LogStore::save(const ReplicatedLog& log, const TermPromise& promise) {
 /// Writes a record to a slot. Returns false if the storage engine refused it immediately, in which
 /// case the next save() tries again.
 bool LogStore::write(uint32_t slot, const LogRecord& record) {
-  ShardCore& core = context_.core;
+  core::ShardCore& core = context_.core;
   written_ = {record.serial, record.promise, record.base, nullptr};
-  const StoreToken token = context_.make_token(IdKind::kLog, partition_);
+  const StoreToken token = context_.make_token(core::IdKind::kLog, partition_);
   const Durability durability =
       record.entry != nullptr ? context_.durability_of(*record.entry) : core.config.durability;
   const StoreStatus status =
@@ -175,4 +175,4 @@ bool LogStore::holds(const KeyRef& key) const {
       entries_, [&key](const StoredEntry& stored) { return mentions(*stored.entry, key); });
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -10,7 +10,7 @@
 #include "replication/atomic/log/log_record.h"
 #include "replication/atomic/log/replicated_log.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Persists a partition's log entries and the replica's vote in the storage engine. Each entry is
 /// stored under a numbered key, called a slot (unrelated to hash slots). Slots are reused, so a
@@ -78,4 +78,4 @@ class LogStore {
   std::map<LogIndex, StoredEntry> found_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

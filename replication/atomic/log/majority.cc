@@ -1,8 +1,8 @@
 #include "replication/atomic/log/majority.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
-Majority::Majority(const ShardCore& core, uint16_t partition)
+Majority::Majority(const core::ShardCore& core, uint16_t partition)
     : old_(core.topology.cluster().ring.owners(partition)),
       replicas_(core.topology.cluster().replicas_for_quorum(partition)) {
   if (core.topology.is_moving(partition) && !KINDRED_BUG(commit_without_new_replicas)) {
@@ -11,7 +11,7 @@ Majority::Majority(const ShardCore& core, uint16_t partition)
   }
 }
 
-bool is_majority_up(const ShardCore& core, uint16_t partition) {
+bool is_majority_up(const core::ShardCore& core, uint16_t partition) {
   if (!core.topology.is_moving(partition) &&
       core.topology.replicas_up(partition) == core.topology.replica_count_of(partition)) {
     return core.topology.replica_count_of(partition) > 0;
@@ -21,4 +21,4 @@ bool is_majority_up(const ShardCore& core, uint16_t partition) {
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -6,7 +6,7 @@
 
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// How one replica counts towards a quorum.
 enum class Support : uint8_t {
@@ -28,7 +28,7 @@ inline Support support_of(bool agrees, bool is_recovering = false) {
 /// returns.
 class Majority {
  public:
-  Majority(const ShardCore& core, uint16_t partition);
+  Majority(const core::ShardCore& core, uint16_t partition);
 
   /// Returns how many of `list_length` replicas form a majority. If the list is shorter than the
   /// replication factor N, the majority of N is used (capped at the list's length), because a
@@ -68,6 +68,6 @@ class Majority {
 };
 
 /// Returns true if the failure detector considers a majority of the partition's replicas to be up.
-bool is_majority_up(const ShardCore& core, uint16_t partition);
+bool is_majority_up(const core::ShardCore& core, uint16_t partition);
 
-}  // namespace kindred
+}  // namespace kindred::atomic

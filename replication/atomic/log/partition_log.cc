@@ -7,7 +7,7 @@
 #include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -22,7 +22,7 @@ LogIndex last_index_of(const AppendRequest& other) {
 }  // namespace
 
 bool PartitionLog::is_recovering() const {
-  return context_.core.replicas.at(partition_).state == ReplicaState::kBootstrapping;
+  return context_.core.replicas.at(partition_).state == core::ReplicaState::kBootstrapping;
 }
 
 bool PartitionLog::is_writable() const {
@@ -196,8 +196,9 @@ std::optional<LogIndex> PartitionLog::take_entries(const AppendRequest& other, N
 }
 
 void PartitionLog::apply(Now now) {
-  const ShardCore& core = context_.core;
-  if (core.replicas.at(partition_).missed_round != 0 && (!entries_.empty() || applier_.size() > 0)) {
+  const core::ShardCore& core = context_.core;
+  if (core.replicas.at(partition_).missed_round != 0 &&
+      (!entries_.empty() || applier_.size() > 0)) {
     // The replica is being erased, so drop its log too. The entries could bring back deleted data
     // whose tombstones the other replicas have removed.
     start_from({});
@@ -215,7 +216,7 @@ void PartitionLog::save() {
 }
 
 void PartitionLog::watch_disk(Now now) {
-  const ShardCore& core = context_.core;
+  const core::ShardCore& core = context_.core;
   const std::pair oldest(store_.oldest_write(), applier_.first_undurable().value_or(0));
   if (std::exchange(oldest_disk_work_, oldest) != oldest ||
       (oldest.first == 0 && oldest.second == 0) || !core.large_work.long_loads().empty() ||
@@ -227,7 +228,7 @@ void PartitionLog::watch_disk(Now now) {
 
 void PartitionLog::on_stored(StoreToken token, bool ok) {
   is_disk_stalled_ = is_disk_stalled_ && !ok;
-  if (TableId::kind_of(token) == IdKind::kLog) {
+  if (core::TableId::kind_of(token) == core::IdKind::kLog) {
     store_.on_stored(token, ok);
   } else {
     applier_.on_stored(token, ok);
@@ -245,7 +246,8 @@ bool PartitionLog::may_apply(const KeyRef& key) const {
   return is_found;
 }
 
-void PartitionLog::wait(const PartitionLogs::Pending& pending, PartitionLogs::Callback then) {
+void PartitionLog::wait(const core::PartitionLogs::Pending& pending,
+                        core::PartitionLogs::Callback then) {
   Waiter& waiter =
       waiters_.emplace_back(Waiter{pending.through, std::move(then), pending.key_hash});
   if (pending.is_prepared) {
@@ -336,4 +338,4 @@ bool PartitionLog::is_idle() const {
          unverified_keys_.empty() && !is_disk_stalled_;
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -14,7 +14,7 @@
 #include "replication/atomic/log/unverified_keys.h"
 #include "replication/core/partition_logs.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// The log state that a replica keeps for a partition, whether it leads or follows. It holds the
 /// replica's vote and the entries, persists and applies them, and tracks the requests that wait for
@@ -108,7 +108,7 @@ class PartitionLog {
   }
   /// These two implement the methods of the same names in PartitionLogs.
   bool may_apply(const KeyRef& key) const;
-  void wait(const PartitionLogs::Pending& pending, PartitionLogs::Callback then);
+  void wait(const core::PartitionLogs::Pending& pending, core::PartitionLogs::Callback then);
   bool has_waiters() const { return !waiters_.empty(); }
   /// Resumes the waiting requests whose log entries have been applied or discarded. If `gives_up`
   /// is true, it also resumes those that wait for uncommitted entries or prepared transactions.
@@ -123,7 +123,7 @@ class PartitionLog {
  private:
   struct Waiter {
     LogIndex through = 0;
-    PartitionLogs::Callback then;
+    core::PartitionLogs::Callback then;
     uint64_t key_hash = 0;
     /// The transactions to wait for. TransactionId{} stands for a discarded entry (UnverifiedKeys).
     std::vector<TransactionId> prepared = {};
@@ -163,4 +163,4 @@ class PartitionLog {
   bool is_disk_stalled_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

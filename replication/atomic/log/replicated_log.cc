@@ -5,7 +5,7 @@
 
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 const SharedEntry& ReplicatedLog::at(LogIndex index) const {
   KINDRED_ASSERT(index > base_.position.index && index <= last().index,
@@ -115,4 +115,4 @@ HistoryHorizon horizon_of(const LogEntry& entry) {
   return horizon;
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -8,7 +8,7 @@
 
 #include "replication/ports/log_entry.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// The entries of a partition's log that have not been truncated, held in memory. The base is the
 /// position of the last truncated entry. The class maintains base <= committed <= last, and never
@@ -64,4 +64,4 @@ bool mentions_any(const LogEntry& entry, const std::function<bool(const KeyRef&)
 /// that forgets the entry has an incomplete history up to those values.
 HistoryHorizon horizon_of(const LogEntry& entry);
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::atomic {
 
 namespace {
 
@@ -76,4 +76,4 @@ std::vector<LoggedReply> RequestHistory::replies() const {
   return all;
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -9,7 +9,7 @@
 #include "replication/causal/clock.h"
 #include "replication/ports/log_entry.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Prevents retried requests from taking effect twice. It remembers the replies to committed
 /// requests, and the SETs whose values those requests read, even after the log is truncated.
@@ -46,4 +46,4 @@ class RequestHistory {
   HistoryHorizon horizon_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

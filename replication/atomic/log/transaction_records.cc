@@ -1,6 +1,6 @@
 #include "replication/atomic/log/transaction_records.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 void TransactionRecords::add(const SharedEntry& committed) {
   for (const PrepareRecord& record : committed->prepared) {
@@ -20,4 +20,4 @@ void TransactionRecords::drop_through(LogIndex index) {
   std::erase_if(prepared_, is_dropped);
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -4,7 +4,7 @@
 
 #include "replication/ports/log_entry.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// An index of the two-phase commit records in a log's committed entries: the commit decisions, and
 /// the prepare records of transactions that have not ended yet.
@@ -32,4 +32,4 @@ class TransactionRecords {
   std::map<TransactionId, Logged<DecisionRecord>> decisions_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

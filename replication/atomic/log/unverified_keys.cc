@@ -4,7 +4,7 @@
 
 #include "replication/atomic/execution/key_checks.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 void UnverifiedKeys::add(const TransactionId& id, std::span<const KeyEffect> effects,
                          LogIndex through, Now now) {
@@ -58,4 +58,4 @@ void UnverifiedKeys::expire(Now now) {
   std::erase_if(keys_, [now](const auto& one) { return now.mono_us >= one.second.expires_us; });
 }
 
-}  // namespace kindred
+}  // namespace kindred::atomic

@@ -7,7 +7,7 @@
 
 #include "replication/atomic/log/log_context.h"
 
-namespace kindred {
+namespace kindred::atomic {
 
 /// Tracks the keys for which this replica may lack a committed write, because the leader truncated
 /// its log before this replica learned the write's outcome. Such a write belongs to a prepared
@@ -48,4 +48,4 @@ class UnverifiedKeys {
   std::multimap<uint64_t, Key> keys_;  // The tracked keys, indexed by key hash.
 };
 
-}  // namespace kindred
+}  // namespace kindred::atomic

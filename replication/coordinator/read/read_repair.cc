@@ -3,9 +3,9 @@
 #include <memory>
 #include <utility>
 
-namespace kindred {
+namespace kindred::coordinator {
 
-void ReadRepair::set_state(ShardCore& core, const State& merged) {
+void ReadRepair::set_state(core::ShardCore& core, const State& merged) {
   if (core.store.is_slow_to_encode(key.ref(), merged) && core.large.has_background_threads()) {
     state = merged;
     state.own();
@@ -52,14 +52,15 @@ void ReadRepairs::send(const ReadRepair& plan, Now now) {
   message.is_repair = true;
   message.durability = core_.config.durability;
   for (const NodeId node : plan.nodes) {
-    const bool may_send = core_.budget.may_begin(BackgroundWork::kReadRepair, now.mono_us) &&
-                          recent_.note(plan.key.hash(), plan.digest, node, now.mono_us);
+    const bool may_send =
+        core_.budget.may_begin(entropy::BackgroundWork::kReadRepair, now.mono_us) &&
+        recent_.note(plan.key.hash(), plan.digest, node, now.mono_us);
     if (!may_send) {
       ++core_.metrics.read_repairs_skipped;
       continue;
     }
-    core_.budget.spend(BackgroundWork::kReadRepair,
-                       BackgroundBudget::kBytesPerKey + plan.record.size());
+    core_.budget.spend(entropy::BackgroundWork::kReadRepair,
+                       entropy::BackgroundBudget::kBytesPerKey + plan.record.size());
     ++core_.metrics.read_repairs;
     if (node == core_.self) {
       replica_.on_replicate(node, message, now);
@@ -69,4 +70,4 @@ void ReadRepairs::send(const ReadRepair& plan, Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

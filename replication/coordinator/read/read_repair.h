@@ -12,7 +12,7 @@
 #include "replication/replica/replica.h"
 #include "replication/ring/ring.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// A planned read repair: the merged state of a key and the replicas that lack it.
 struct ReadRepair {
@@ -25,7 +25,7 @@ struct ReadRepair {
   boost::container::small_vector<NodeId, 3> nodes;
 
   /// Sets `record` or `state` from the merged state. `key` must already be set.
-  void set_state(ShardCore& core, const State& merged);
+  void set_state(core::ShardCore& core, const State& merged);
 };
 
 /// A fixed-size cache of recent read repairs, which stops concurrent reads of a key from sending
@@ -58,7 +58,7 @@ class RecentRepairs {
 /// Updates the stale replicas that a read found, within the bandwidth budget for background work.
 class ReadRepairs {
  public:
-  ReadRepairs(ShardCore& core, Replica& replica) : core_(core), replica_(replica) {}
+  ReadRepairs(core::ShardCore& core, replica::Replica& replica) : core_(core), replica_(replica) {}
 
   /// Sends the repair, after the client has its reply. Skipped repairs are left to later reads and
   /// to anti-entropy.
@@ -67,10 +67,10 @@ class ReadRepairs {
  private:
   void send_later(const ReadRepair& plan);
 
-  ShardCore& core_;
-  Replica& replica_;
+  core::ShardCore& core_;
+  replica::Replica& replica_;
   RecentRepairs recent_;
   bool is_making_record_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -13,11 +13,8 @@
 
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
-#include "replication/types/collections/elements.h"
-#include "replication/types/execution/read_answer.h"
-#include "replication/types/mutation.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
@@ -40,26 +37,27 @@ bool waits_for(const ReadState& read, ReadState::Responder::Status status) {
                              [status](const auto& one) { return one.status == status; });
 }
 
-std::optional<Outcome> large_answer_of(const CoordinatedOp& op, const Collection& large, Now now) {
+std::optional<Outcome> large_answer_of(const CoordinatedOp& op, const types::Collection& large,
+                                       Now now) {
   const bool wants_state = (op.flags & op_flag::kWantState) != 0;
   if (wants_state && (op.flags & op_flag::kWantFingerprint) != 0) {
     Outcome outcome;
     outcome.state = large.head();
     outcome.is_answered = true;
-    outcome.integer = static_cast<int64_t>(version_fingerprint(large, now.cluster_ms));
+    outcome.integer = static_cast<int64_t>(types::version_fingerprint(large, now.cluster_ms));
     return outcome;
   }
   const bool is_query = wants_state || (op.flags & op_flag::kWantAnswer) != 0;
-  return read_collection(
+  return types::read_collection(
       large, op.flags, is_query ? op.operation.value.bytes() : std::string_view(), now.cluster_ms);
 }
 
 }  // namespace
 
-QuorumRule Reads::rule_of(const Op& op) const {
-  QuorumRule rule = op.quorum.read;
+core::QuorumRule Reads::rule_of(const Op& op) const {
+  core::QuorumRule rule = op.quorum.read;
   if (op.kind == OpKind::kReadLocal) {
-    rule = QuorumRule{};
+    rule = core::QuorumRule{};
   } else if (op.kind == OpKind::kExplain) {
     rule.needed = static_cast<uint8_t>(core_.topology.holders(op.key.partition()).size());
   }
@@ -124,7 +122,8 @@ void Reads::on_local_state(Op& op, const State& state, Now now) {
   read.local_digest = digest(read.merged);
   if (op.kind == OpKind::kExplain) {
     report(op, core_.self,
-           core_.replicas.at(op.key.partition()).state == ReplicaState::kBootstrapped, read.merged);
+           core_.replicas.at(op.key.partition()).state == core::ReplicaState::kBootstrapped,
+           read.merged);
   }
   ask_others(op, now);
 }
@@ -135,7 +134,7 @@ bool Reads::has_just_expired(const Op& op, Now now) const {
   const auto is_recent = [&](const Sibling& sibling) {
     return sibling.expire_at_ms != 0 && is_recent_expiry(op, sibling.expire_at_ms, now);
   };
-  const Collection* large =
+  const types::Collection* large =
       op.read.answer != nullptr ? core_.large_keys.find(op.key.ref()) : nullptr;
   return large != nullptr ? std::ranges::any_of(large->expiry_markers(),
                                                 [&](const Sibling* end) { return is_recent(*end); })
@@ -215,7 +214,7 @@ bool Reads::ask_fallback(Op& op) {
 
 /// Asks more nodes until the quorum can be met, trying replicas before fallback nodes.
 void Reads::ask_enough(Op& op) {
-  const QuorumRule& rule = op.read.rule;
+  const core::QuorumRule& rule = op.read.rule;
   const size_t needed = std::max(rule.needed, rule.primary);
   while (may_count(op) < needed &&
          (ask_next(op) || (!rule.is_strict && op.kind != OpKind::kExplain && ask_fallback(op)))) {
@@ -243,7 +242,8 @@ void Reads::on_wait(Op& op, Now now) {
 void Reads::hedge(Op& op, Now now) {
   const auto p99_us = static_cast<uint64_t>(core_.replicas.at(op.key.partition()).read_p99_us);
   const uint64_t unresponsive_at_us =
-      op.read.asked_us + std::max(UnresponsivePeers::kTimeoutUs, kUnresponsiveAtP99s * p99_us);
+      op.read.asked_us +
+      std::max(core::UnresponsivePeers::kTimeoutUs, kUnresponsiveAtP99s * p99_us);
   if (now.mono_us < unresponsive_at_us) {
     if (unresponsive_at_us < op.deadline_us) {
       parts_.requests.wake_at(op, unresponsive_at_us);
@@ -313,7 +313,7 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
   } else if (refused_by_epoch && read.phase == Phase::kAsking && op->kind != OpKind::kExplain) {
     asked->status = Responder::Status::kRefused;
     ask_next(*op);
-    parts_.requests.wake_at(*op, now.mono_us + kEpochRetryUs);
+    parts_.requests.wake_at(*op, now.mono_us + core::kEpochRetryUs);
   } else if (reply.status != FetchStatus::kOk) {
     asked->status = Responder::Status::kFailed;
     if (op->kind == OpKind::kExplain && reply.has_record) {
@@ -385,14 +385,14 @@ void Reads::take_state(Op& op, Responder& asked, const FetchReply& reply) {
 /// Counts a node's response towards the quorum.
 void Reads::accept(Op& op, Responder& asked) const {
   asked.status = Responder::Status::kDone;
-  Ack ack = core_.topology.ack_of(asked.node, op.key.partition(), core_.config.durability);
+  core::Ack ack = core_.topology.ack_of(asked.node, op.key.partition(), core_.config.durability);
   ack.is_primary = !asked.is_fallback;
   ack.is_empty = asked.is_empty;
   op.read.acks.add(ack);
 }
 
-Outstanding Reads::may_still_answer(const Op& op) {
-  Outstanding outstanding;
+core::Outstanding Reads::may_still_answer(const Op& op) {
+  core::Outstanding outstanding;
   for (const Responder& one : op.read.asked) {
     if (one.status == Responder::Status::kWaiting || one.status == Responder::Status::kRefused) {
       ++(one.is_fallback ? outstanding.fallbacks : outstanding.primaries);
@@ -403,18 +403,18 @@ Outstanding Reads::may_still_answer(const Op& op) {
 
 /// Returns the number of received and pending responses that can count towards the quorum.
 size_t Reads::may_count(const Op& op) {
-  const Outstanding outstanding = may_still_answer(op);
+  const core::Outstanding outstanding = may_still_answer(op);
   size_t primaries = outstanding.primaries;
   size_t fallbacks = outstanding.fallbacks;
   size_t empty = 0;
-  for (const Ack& ack : op.read.acks.all()) {
+  for (const core::Ack& ack : op.read.acks.all()) {
     ++(ack.is_primary ? primaries : ack.is_empty ? empty : fallbacks);
   }
   return primaries + fallbacks + (primaries > 0 ? empty : 0);
 }
 
 void Reads::evaluate_quorum(Op& op, Now now) {
-  const Outstanding outstanding = may_still_answer(op);
+  const core::Outstanding outstanding = may_still_answer(op);
   const bool waits = outstanding.primaries + outstanding.fallbacks > 0;
   if (op.read.phase == Phase::kAnswered) {
     return waits ? void() : end(op, now);
@@ -422,16 +422,16 @@ void Reads::evaluate_quorum(Op& op, Now now) {
   if (op.kind == OpKind::kExplain) {
     return waits || ask_next(op) ? void() : finish_explain(op, now);
   }
-  const QuorumRule& rule = op.read.rule;
-  switch (kindred::evaluate_quorum(op.read.acks, rule, outstanding)) {
-    case Verdict::kMet:
+  const core::QuorumRule& rule = op.read.rule;
+  switch (kindred::core::evaluate_quorum(op.read.acks, rule, outstanding)) {
+    case core::Verdict::kMet:
       return complete(op, now);
-    case Verdict::kPending:
+    case core::Verdict::kPending:
       return;
-    case Verdict::kImpossible:
+    case core::Verdict::kImpossible:
       ask_enough(op);
-      if (kindred::evaluate_quorum(op.read.acks, rule, may_still_answer(op)) ==
-          Verdict::kImpossible) {
+      if (kindred::core::evaluate_quorum(op.read.acks, rule, may_still_answer(op)) ==
+          core::Verdict::kImpossible) {
         parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, rule.needed, op.read.acks.size(), now);
       }
   }
@@ -439,11 +439,11 @@ void Reads::evaluate_quorum(Op& op, Now now) {
 
 /// Replies to a read that has its quorum, or continues the write that needed the read.
 void Reads::complete(Op& op, Now now) {
-  KINDRED_ASSERT(is_met(op.read.acks, op.read.rule), "A read succeeds only with its quorum.");
+  KINDRED_ASSERT(core::is_met(op.read.acks, op.read.rule), "A read succeeds only with its quorum.");
   learn_p99(&core_.replicas.at(op.key.partition()).read_p99_us,
             static_cast<double>(now.mono_us - op.started_us));
   if (op.fallback_for != 0 && !op.read.merged.never_written() &&
-      Collection::is_change(op.read.merged)) {
+      types::Collection::is_change(op.read.merged)) {
     // The hints hold only deltas, from which the full collection cannot be reconstructed.
     return parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, op.read.rule.needed, 0, now);
   }
@@ -457,16 +457,17 @@ void Reads::complete(Op& op, Now now) {
   ReadState& read = op.read;
   if (read.answer != nullptr) {
     Outcome answer = std::move(*read.answer);
-    answer.strict = is_strictly_met(read.acks, read.rule);
+    answer.strict = core::is_strictly_met(read.acks, read.rule);
     return parts_.requests.end(op, std::move(answer), now);
   }
-  if (!needs_no_reply_processing(op.flags, read.merged) && op.batch == nullptr &&
-      is_slow_to_reply(query_of(op, now), read.merged) && core_.large.has_background_threads()) {
+  if (!types::needs_no_reply_processing(op.flags, read.merged) && op.batch == nullptr &&
+      types::is_slow_to_reply(query_of(op, now), read.merged) &&
+      core_.large.has_background_threads()) {
     answer_in_background(op, now);
     return waits_for(read, Responder::Status::kWaiting) ? void() : end(op, now);
   }
   Outcome outcome;
-  outcome.strict = is_strictly_met(read.acks, read.rule) && !op.is_leaderless;
+  outcome.strict = core::is_strictly_met(read.acks, read.rule) && !op.is_leaderless;
   const bool waits = waits_for(read, Responder::Status::kWaiting);
   if (!read.differs && !waits) {
     if (op.flags != 0 || op.origin.forwarded()) {
@@ -489,7 +490,7 @@ void Reads::complete(Op& op, Now now) {
   }
 }
 
-ReadQuery Reads::query_of(const Op& op, Now now) const {
+types::ReadQuery Reads::query_of(const Op& op, Now now) const {
   return {op.kind,
           op.flags,
           op.key.ref(),
@@ -499,14 +500,14 @@ ReadQuery Reads::query_of(const Op& op, Now now) const {
 }
 
 void Reads::build_reply(const Op& op, Outcome* outcome, Now now) {
-  if (!needs_no_reply_processing(op.flags, outcome->state)) {
-    count(build_read_reply(query_of(op, now), core_.ports, outcome));
+  if (!types::needs_no_reply_processing(op.flags, outcome->state)) {
+    count(types::build_read_reply(query_of(op, now), core_.ports, outcome));
   }
 }
 
-void Reads::count(ReadConflict conflict) {
-  core_.metrics.conflicts_seen += conflict != ReadConflict::kNone ? 1 : 0;
-  core_.metrics.conflicts_hidden += conflict == ReadConflict::kHidden ? 1 : 0;
+void Reads::count(types::ReadConflict conflict) {
+  core_.metrics.conflicts_seen += conflict != types::ReadConflict::kNone ? 1 : 0;
+  core_.metrics.conflicts_hidden += conflict == types::ReadConflict::kHidden ? 1 : 0;
 }
 
 /// Sends any read repair and frees the request, once no more responses are expected.
@@ -553,7 +554,7 @@ bool Reads::begin_on_large(Op& op, Now now) {
   // If this node is the only reachable replica, the read that precedes a write need not copy the
   // local collection. It collects only the fallback nodes' hints, which are merged with the
   // collection later.
-  if (const Collection* lone =
+  if (const types::Collection* lone =
           op.kind == OpKind::kModify ? parts_.own.lone_collection(op) : nullptr) {
     op.read.merged.clear();
     ask_about_large(op, *lone, now);
@@ -561,7 +562,7 @@ bool Reads::begin_on_large(Op& op, Now now) {
   }
   const bool may_differ = op.kind != OpKind::kRead || op.fallback_for != 0 ||
                           op.read.wants_full_states || core_.store.is_stranded(op.key.ref());
-  const Collection* large = may_differ ? nullptr : core_.large_keys.find(op.key.ref());
+  const types::Collection* large = may_differ ? nullptr : core_.large_keys.find(op.key.ref());
   if (large == nullptr || parts_.own.is_lost(op)) {
     return false;
   }
@@ -574,7 +575,7 @@ bool Reads::begin_on_large(Op& op, Now now) {
   return true;
 }
 
-void Reads::ask_about_large(Op& op, const Collection& large, Now now) {
+void Reads::ask_about_large(Op& op, const types::Collection& large, Now now) {
   ReadState& read = op.read;
   read.clean = core_.round_marks.rounds(op.key.partition()).clean;
   read.phase = Phase::kAsking;
@@ -598,7 +599,7 @@ bool Reads::on_large_local_state(Op& op, const State& state, Now now) {
   if (begin_on_large(op, now)) {
     return true;
   }
-  if (const Collection* large = core_.large_keys.find(LocalStateLoader::ref(op));
+  if (const types::Collection* large = core_.large_keys.find(LocalStateLoader::ref(op));
       large != nullptr && state.siblings.empty()) {
     op.read.merged = large->full_state();
   } else if (&state != &op.read.merged) {
@@ -623,7 +624,7 @@ bool Reads::is_ahead_by(ActorId writer, const State& state, const State& held) {
 
 /// Returns true if the local collection is unchanged since the read's reply was computed.
 bool Reads::is_unchanged_since_answer(const Op& op) {
-  const Collection* large = core_.large_keys.find(op.key.ref());
+  const types::Collection* large = core_.large_keys.find(op.key.ref());
   return large != nullptr && large->digest() == op.read.local_digest;
 }
 
@@ -637,7 +638,7 @@ bool Reads::is_written_since(const Op& op, const FetchReply& reply) {
   }
   const State& head = op.read.answer->state;
   return is_ahead_by(parts_.own.actor(op), state, head) ||
-         (parts_.own.lone_collection(op) != nullptr && Collection::is_change(state) &&
+         (parts_.own.lone_collection(op) != nullptr && types::Collection::is_change(state) &&
           std::ranges::all_of(state.context.dots(), [&](const Dot& dot) {
             return dot.actor == parts_.own.actor(op) || head.context.covers(dot);
           }));
@@ -660,8 +661,8 @@ bool Reads::catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now)
   if (!std::exchange(asked.is_catching_up, true)) {
     ++core_.metrics.stale_reads;
     parts_.catch_ups.exchange(
-        op.key.ref(), asked.node, CatchUps::Await::kLocalReplica, now,
-        [this, id = op.id, node = asked.node](const CaughtUp& result, Now later) {
+        op.key.ref(), asked.node, replica::CatchUps::Await::kLocalReplica, now,
+        [this, id = op.id, node = asked.node](const replica::CaughtUp& result, Now later) {
           on_caught_up(id, node, result, later);
         });
   }
@@ -671,7 +672,7 @@ bool Reads::catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now)
 /// Continues a read after fetching a peer's differences. The earlier result is still valid if the
 /// peer had nothing new apart from this node's later writes. Otherwise the local replica is read
 /// again.
-void Reads::on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now now) {
+void Reads::on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& result, Now now) {
   Op* op = parts_.requests.find(id);
   if (op == nullptr || op->stage != Op::Stage::kReading) {
     return;
@@ -725,12 +726,12 @@ void Reads::answer_in_background(Op& op, Now now) {
     KeyHolder key;
     Value asked;
     std::optional<Keyspace> keyspace;
-    ReadQuery query;
+    types::ReadQuery query;
     Outcome outcome;
-    ReadConflict conflict = ReadConflict::kNone;
+    types::ReadConflict conflict = types::ReadConflict::kNone;
   };
   const auto task = std::make_shared<ReplyTask>();
-  ReadQuery& query = task->query = query_of(op, now);
+  types::ReadQuery& query = task->query = query_of(op, now);
   task->key.assign(query.key);
   query.key = task->key.ref();
   task->asked = Value::kept(query.bytes);
@@ -738,15 +739,15 @@ void Reads::answer_in_background(Op& op, Now now) {
   if (query.keyspace != nullptr) {
     query.keyspace = &task->keyspace.emplace(*query.keyspace);
   }
-  task->outcome.strict = is_strictly_met(op.read.acks, op.read.rule);
+  task->outcome.strict = core::is_strictly_met(op.read.acks, op.read.rule);
   task->outcome.state = op.read.merged;
   task->outcome.state.own();
   core_.large.run_in_background({.key_hash = op.key.hash(),
                                  .bytes = value_bytes(op.read.merged),
                                  .compute =
                                      [task, &resolvers = core_.ports](const auto& /*make_record*/) {
-                                       task->conflict =
-                                           build_read_reply(task->query, resolvers, &task->outcome);
+                                       task->conflict = types::build_read_reply(
+                                           task->query, resolvers, &task->outcome);
                                      },
                                  .then =
                                      [this, task, origin = Requests::claim_reply(op)](Now) {
@@ -782,4 +783,4 @@ void Reads::finish_explain(Op& op, Now now) {
   parts_.requests.end(op, std::move(outcome), now);
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -10,7 +10,7 @@
 #include "replication/replica/catch_ups.h"
 #include "replication/types/execution/read_reply.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Runs quorum reads (Dynamo paper, sections 4.5 and 5). A read loads the local state, compares it
 /// with digests from other replicas and merges any states that differ. It replies once R replicas
@@ -25,10 +25,10 @@ class Reads {
     Quorums& quorums;
     LocalStateLoader& own;
     ReadRepairs& repairs;
-    CatchUps& catch_ups;
+    replica::CatchUps& catch_ups;
     RequestRunner& runner;
   };
-  Reads(ShardCore& core, const Parts& parts) : core_(core), parts_(parts) {}
+  Reads(core::ShardCore& core, const Parts& parts) : core_(core), parts_(parts) {}
 
   void begin(CoordinatedOp& op, Now now);
   /// Discards the responses so far and restarts the read, for example after the replicas have
@@ -49,7 +49,7 @@ class Reads {
   using Phase = ReadState::Phase;
   using Responder = ReadState::Responder;
 
-  QuorumRule rule_of(const Op& op) const;
+  core::QuorumRule rule_of(const Op& op) const;
   void on_local_state(Op& op, const State& state, Now now);
   void ask_others(Op& op, Now now);
   bool has_just_expired(const Op& op, Now now) const;
@@ -60,15 +60,15 @@ class Reads {
   void ask(Op& op, Responder& asked);
   void ask_enough(Op& op);
   void hedge(Op& op, Now now);
-  static Outstanding may_still_answer(const Op& op);
+  static core::Outstanding may_still_answer(const Op& op);
   static size_t may_count(const Op& op);
   void accept(Op& op, Responder& asked) const;
   void take_state(Op& op, Responder& asked, const FetchReply& reply);
   void evaluate_quorum(Op& op, Now now);
   void complete(Op& op, Now now);
-  ReadQuery query_of(const Op& op, Now now) const;
+  types::ReadQuery query_of(const Op& op, Now now) const;
   void build_reply(const Op& op, Outcome* outcome, Now now);
-  void count(ReadConflict conflict);
+  void count(types::ReadConflict conflict);
   void answer_in_background(Op& op, Now now);
   void end(Op& op, Now now);
   void report(Op& op, NodeId node, bool is_bootstrapped, const State& state);
@@ -77,18 +77,18 @@ class Reads {
   // The following functions read large collections.
   [[nodiscard]] bool begin_on_large(Op& op, Now now);
   [[nodiscard]] bool on_large_local_state(Op& op, const State& state, Now now);
-  void ask_about_large(Op& op, const Collection& large, Now now);
+  void ask_about_large(Op& op, const types::Collection& large, Now now);
   bool is_unchanged_since_answer(const Op& op);
   bool is_written_since(const Op& op, const FetchReply& reply);
   static bool is_ahead_by(ActorId writer, const State& state, const State& held);
   bool may_catch_up(const Op& op, const Responder& asked) const;
   [[nodiscard]] bool catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now);
-  void on_caught_up(uint64_t id, NodeId node, const CaughtUp& result, Now now);
+  void on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& result, Now now);
   void count_caught_up(Op& op);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   const Parts parts_;
   double hedge_allowance_ = 0;  // A token bucket that limits hedged reads to 5 % of all reads.
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -4,7 +4,7 @@
 #include "replication/core/store/local_key_state.h"
 #include "replication/types/collections/elements.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
@@ -27,8 +27,8 @@ uint64_t cursor_hash_of(uint64_t cursor) {
 
 }  // namespace
 
-Scanner::Scanner(ShardCore& core)
-    : core_(core), table_(core.config.shard_index, IdKind::kScan, core.config.id_seed) {}
+Scanner::Scanner(core::ShardCore& core)
+    : core_(core), table_(core.config.shard_index, core::IdKind::kScan, core.config.id_seed) {}
 
 void Scanner::submit(ClientToken token, const ScanRequest& request, Now now) {
   Scan& scan = table_.make();
@@ -56,7 +56,7 @@ uint16_t Scanner::densest_layer(uint16_t partition, Now now) {
   uint64_t most = 0;
   for (uint32_t layer = 0;
        core_.topology.has_layers() && layer < core_.topology.partitions().layers(); ++layer) {
-    LocalReplica& replica =
+    core::LocalReplica& replica =
         core_.replicas.at(core_.topology.partitions().in_layer(partition, layer));
     if (const uint64_t keys = replica.count.live(now.cluster_ms); keys > most) {
       most = keys;
@@ -83,9 +83,9 @@ bool Scanner::go_to_next_layer(Scan& scan) const {
 void Scanner::begin(Scan& scan, Now now) {
   const auto replicas =
       static_cast<uint8_t>(core_.topology.cluster().replicas_for_quorum(scan.partition));
-  const ResolvedQuorum quorum =
-      resolve_quorum(QuorumSpec{}, core_.topology.quorum_of_any(), replicas,
-                     core_.topology.replica_count_of(scan.partition));
+  const core::ResolvedQuorum quorum =
+      core::resolve_quorum(QuorumSpec{}, core_.topology.quorum_of_any(), replicas,
+                           core_.topology.replica_count_of(scan.partition));
   scan.epoch = core_.topology.epoch(scan.partition);
   // Read enough replicas to overlap every write quorum, so that no acknowledged key is missed.
   scan.needed = quorum.overlapping_read;
@@ -190,10 +190,10 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
         continue;
       }
       core_.topology.drop_flushed(entry.key, state);
-      strip_for_scan(entry, &state);
+      core::strip_for_scan(entry, &state);
       auto [found, fresh] =
           scan.found.try_emplace({position_of(entry.key), std::string(entry.key.key)}, State{});
-      found->second = fresh ? std::move(state) : merge_scanned(found->second, state);
+      found->second = fresh ? std::move(state) : core::merge_scanned(found->second, state);
     }
   }
   evaluate_quorum(scan, now);
@@ -210,7 +210,7 @@ void Scanner::evaluate_quorum(Scan& scan, Now now) {
     }
     if (scan.was_refused_by_epoch) {
       // The scan is retried when this timer fires.
-      deadlines_.add(scan.id, now.mono_us + kEpochRetryUs);
+      deadlines_.add(scan.id, now.mono_us + core::kEpochRetryUs);
     } else {
       fail(scan, /*no_replicas=*/false);
     }
@@ -262,7 +262,7 @@ void Scanner::send_page(Scan& scan, Now now) {
     if (found.first < horizon && state.has_live_sibling(now.cluster_ms)) {
       ScannedKey key;
       key.key = found.second;
-      const auto collection = collection_of(state, now.cluster_ms);
+      const auto collection = types::collection_of(state, now.cluster_ms);
       key.type = collection ? collection->type : kTypeString;
       page.keys.push_back(std::move(key));
     }
@@ -312,4 +312,4 @@ void Scanner::tick(Now now) {
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

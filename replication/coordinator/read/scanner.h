@@ -12,14 +12,14 @@
 #include "replication/core/shard_core.h"
 #include "replication/ports/scan.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Produces the pages of a SCAN. It reads one partition from enough replicas to see every
 /// acknowledged write, merges the results, and returns the live keys with a cursor that any node
 /// can resume.
 class Scanner {
  public:
-  explicit Scanner(ShardCore& core);
+  explicit Scanner(core::ShardCore& core);
 
   void submit(ClientToken token, const ScanRequest& request, Now now);
   void on_range_reply(NodeId from, const FetchRangeReply& reply, Now now);
@@ -87,9 +87,9 @@ class Scanner {
   uint16_t densest_layer(uint16_t partition, Now now);
   bool go_to_next_layer(Scan& scan) const;
 
-  ShardCore& core_;
-  OpTable<Scan> table_;
-  Deadlines deadlines_;
+  core::ShardCore& core_;
+  core::OpTable<Scan> table_;
+  core::Deadlines deadlines_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

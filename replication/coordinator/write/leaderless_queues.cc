@@ -2,7 +2,7 @@
 
 #include <iterator>
 
-namespace kindred {
+namespace kindred::coordinator {
 
 void LeaderlessQueues::add(CoordinatedOp& op, Now now) {
   Queue& queue = queues_[op.key.hash()];
@@ -66,4 +66,4 @@ void LeaderlessQueues::tick(Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -12,7 +12,7 @@
 #include "replication/coordinator/request_router.h"
 #include "replication/coordinator/requests.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Serialises leaderless writes to each large key. Such a write may read, store and send the entire
 /// key, so only one runs at a time, and the requests that wait are combined into the next write.
@@ -55,4 +55,4 @@ class LeaderlessQueues {
   std::map<uint64_t, Queue> queues_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

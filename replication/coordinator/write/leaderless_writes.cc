@@ -12,18 +12,19 @@
 #include "replication/types/execution/resolution.h"
 #include "replication/types/mutation.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
-LeaderlessMode leaderless_mode_of(const Operation& operation) {
-  const auto write = element_write_of(operation);
-  return write ? data_type(write->type).leaderless_mode(*write) : LeaderlessMode::kRefused;
+types::LeaderlessMode leaderless_mode_of(const Operation& operation) {
+  const auto write = types::element_write_of(operation);
+  return write ? types::data_type(write->type).leaderless_mode(*write)
+               : types::LeaderlessMode::kRefused;
 }
 
 /// Returns true for inserts that do not depend on the current value, such as HSET, SADD or LPUSH.
 bool adds(const Operation& operation) {
-  return leaderless_mode_of(operation) == LeaderlessMode::kAdds;
+  return leaderless_mode_of(operation) == types::LeaderlessMode::kAdds;
 }
 
 /// Used only by deliberately injected test bugs, which run INCR or SET NX without a leader. Returns
@@ -36,13 +37,13 @@ bool computes_leaderless(const Operation& operation) {
 /// Returns true if the request can be combined with others into a single write. It must use the
 /// default quorum and must not need its own version id.
 bool is_batchable(const CoordinatedOp& op) {
-  const auto write = element_write_of(op.operation);
+  const auto write = types::element_write_of(op.operation);
   return op.spec.as_configured() && !(write && write->needs_own_dot());
 }
 
 }  // namespace
 
-LeaderlessWrites::LeaderlessWrites(ShardCore& core, const Parts& parts)
+LeaderlessWrites::LeaderlessWrites(core::ShardCore& core, const Parts& parts)
     : core_(core),
       parts_(parts),
       queues_(parts.requests, parts.request_router,
@@ -58,7 +59,7 @@ bool LeaderlessWrites::may_run_leaderless(const Operation& operation) {
     case Modification::kPersist:
       return true;
     case Modification::kElements:
-      return leaderless_mode_of(operation) != LeaderlessMode::kRefused &&
+      return leaderless_mode_of(operation) != types::LeaderlessMode::kRefused &&
              !KINDRED_BUG(elements_refused_in_a_cut);
     default:
       return computes_leaderless(operation);
@@ -82,7 +83,7 @@ bool LeaderlessWrites::may_be_large(CoordinatedOp& op) {
 
 /// Executes the requests queued behind `op` as part of its write. They are answered when `op` is.
 void LeaderlessWrites::run_batched_requests(CoordinatedOp& op, const State& state,
-                                            Workspace& workspace) {
+                                            types::Workspace& workspace) {
   // Limits the elements scanned per batch, since each request may scan the entire collection.
   constexpr size_t kScannedMax = size_t{8} << 20;
   const auto is_string = [](const Sibling& sibling) { return sibling.type == kTypeString; };
@@ -97,7 +98,7 @@ void LeaderlessWrites::run_batched_requests(CoordinatedOp& op, const State& stat
       return;
     }
     op.batch->batched_requests.push_back(
-        {Requests::claim_reply(*next), workspace.run(next->operation, MutationLimits{})});
+        {Requests::claim_reply(*next), workspace.run(next->operation, types::MutationLimits{})});
     parts_.requests.free(*next);
   }
 }
@@ -140,20 +141,22 @@ void LeaderlessWrites::apply(CoordinatedOp& op, const State& local, Now now) {
     // Read again.
     return parts_.reads.begin(op, now);
   }
-  const KeyStats before = key_stats(local);
+  const core::KeyStats before = core::key_stats(local);
   State state = merge(local, op.read.merged);
   state.round = op.fallback_for == 0 ? 0 : std::min(local.round, op.read.clean);
   const KeyRef key = op.key.ref();
   const Keyspace* keyspace = core_.topology.keyspace_of(key.key);
-  const Resolution seen(state, keyspace, key, now.cluster_ms, core_.ports);
-  Mutation mutation;
-  if (is_collection(state, now.cluster_ms) ||
+  const types::Resolution seen(state, keyspace, key, now.cluster_ms, core_.ports);
+  types::Mutation mutation;
+  if (types::is_collection(state, now.cluster_ms) ||
       op.operation.modification == Modification::kElements) {
-    mutation = compute(op, state,
-                       Workspace(state, seen.shown(), now.cluster_ms,
-                                 keyspace == nullptr ? 0 : keyspace->ttl_ms, ReadCoverage::kPart));
+    mutation = compute(
+        op, state,
+        types::Workspace(state, seen.shown(), now.cluster_ms,
+                         keyspace == nullptr ? 0 : keyspace->ttl_ms, types::ReadCoverage::kPart));
   } else {
-    mutation = mutate(op.operation, state, seen.shown(), now.cluster_ms, MutationLimits{});
+    mutation =
+        types::mutate(op.operation, state, seen.shown(), now.cluster_ms, types::MutationLimits{});
   }
   if (assign_dot(op, std::move(mutation), state, now)) {
     parts_.writes.store(op, before, state, now);
@@ -163,7 +166,7 @@ void LeaderlessWrites::apply(CoordinatedOp& op, const State& local, Now now) {
 /// Applies the write as a delta if this node is the only reachable replica of a large collection.
 /// Returns false, having done nothing, if that is not possible.
 bool LeaderlessWrites::apply_to_lone(CoordinatedOp& op, Now now) {
-  Collection* held = parts_.own.lone_collection(op);
+  types::Collection* held = parts_.own.lone_collection(op);
   if (held == nullptr || op.read.clean < parts_.own.required_round(op) ||
       !held->can_merge(op.read.merged)) {
     return false;
@@ -171,30 +174,30 @@ bool LeaderlessWrites::apply_to_lone(CoordinatedOp& op, Now now) {
   if (op.read.merged.context.dots().size() > held->size()) {
     return false;  // The accumulated deltas are larger than the full state, so send that instead.
   }
-  Collection all = *held;
-  merge_into(&all, op.read.merged);
+  types::Collection all = *held;
+  types::merge_into(&all, op.read.merged);
   if (all.has_passed_expiry(now.cluster_ms) || all.count() == 0) {
     return false;
   }
-  State part = CollectionSubset(all).state();
+  State part = types::CollectionSubset(all).state();
   const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
-  Mutation mutation =
+  types::Mutation mutation =
       compute(op, part,
-              Workspace(all, now.cluster_ms, keyspace == nullptr ? 0 : keyspace->ttl_ms,
-                        ReadCoverage::kPart));
+              types::Workspace(all, now.cluster_ms, keyspace == nullptr ? 0 : keyspace->ttl_ms,
+                               types::ReadCoverage::kPart));
   const bool stays =
-      mutation.effect == Mutation::Effect::kElements && !mutation.elements.drops_unread;
+      mutation.effect == types::Mutation::Effect::kElements && !mutation.elements.drops_unread;
   std::vector<Dot> read = std::move(mutation.elements.read_outside_subset);
   std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
   if (!assign_dot(op, std::move(mutation), part, now)) {
     return true;
   }
   if (!stays) {
-    parts_.writes.store(op, key_stats(*held), part, now);
+    parts_.writes.store(op, core::key_stats(*held), part, now);
     return true;
   }
   const Dot dot = op.write.dot;
-  const State change = change_of(all_dots({}, std::move(read)), part, dot);
+  const State change = types::change_of(types::all_dots({}, std::move(read)), part, dot);
   all.join(change);
   all.raise(dot.actor, dot.stamp);
   parts_.writes.store_change(op, *held, std::move(all),
@@ -202,27 +205,29 @@ bool LeaderlessWrites::apply_to_lone(CoordinatedOp& op, Now now) {
   return true;
 }
 
-Mutation LeaderlessWrites::compute(CoordinatedOp& op, const State& state, Workspace workspace) {
+types::Mutation LeaderlessWrites::compute(CoordinatedOp& op, const State& state,
+                                          types::Workspace workspace) {
   Outcome outcome =
-      workspace.run(op.operation, MutationLimits{.siblings_max = core_.config.siblings_max});
+      workspace.run(op.operation, types::MutationLimits{.siblings_max = core_.config.siblings_max});
   if (op.batch != nullptr && outcome.code == OutcomeCode::kOk) {
     run_batched_requests(op, state, workspace);
   }
-  Mutation mutation = workspace.result();
+  types::Mutation mutation = workspace.result();
   mutation.outcome = std::move(outcome);
   return mutation;
 }
 
 /// Gives the write its timestamp and applies the mutation to `state`. Returns false if the request
 /// has ended, because it changed nothing or failed.
-bool LeaderlessWrites::assign_dot(CoordinatedOp& op, Mutation mutation, State& state, Now now) {
+bool LeaderlessWrites::assign_dot(CoordinatedOp& op, types::Mutation mutation, State& state,
+                                  Now now) {
   WriteState& write = op.write;
   const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
   write.outcome = std::move(mutation.outcome);
-  if (mutation.effect == Mutation::Effect::kNothing) {
+  if (mutation.effect == types::Mutation::Effect::kNothing) {
     const ReadRepair plan = parts_.reads.plan_repair(op);
     Outcome outcome = std::move(write.outcome);
-    set_field_reply_context(op.operation, &outcome);
+    types::set_field_reply_context(op.operation, &outcome);
     parts_.requests.end(op, std::move(outcome), now);
     parts_.repairs.send(plan, now);
     return false;
@@ -240,21 +245,21 @@ bool LeaderlessWrites::assign_dot(CoordinatedOp& op, Mutation mutation, State& s
   }
   const ActorId actor = parts_.own.actor_to_write(op);
   write.has_version = false;
-  if (mutation.effect == Mutation::Effect::kKeepSiblings) {
+  if (mutation.effect == types::Mutation::Effect::kKeepSiblings) {
     write.is_register = false;
     write.dot = apply_expiry(state, actor, stamp, mutation.expire_at_ms, now.cluster_ms);
     core_.clock.observe(now.cluster_ms, write.dot.stamp);
-  } else if (mutation.effect == Mutation::Effect::kElements) {
+  } else if (mutation.effect == types::Mutation::Effect::kElements) {
     write.is_register = false;
     write.dot = Dot{stamp, actor};
     keep_expiry_after_write(mutation.elements, stamp, now.cluster_ms);
     apply_elements(state, write.dot, std::move(mutation.elements));
     write.outcome.dot = write.dot;
-    set_field_reply_context(op.operation, &write.outcome);
+    types::set_field_reply_context(op.operation, &write.outcome);
   } else if (computes_leaderless(op.operation)) {
     write.is_register = false;
     write.outcome.dot = write.dot = Dot{stamp, actor};
-    static_cast<void>(apply_mutation(write.dot, keyspace, mutation, now.cluster_ms, &state));
+    static_cast<void>(types::apply_mutation(write.dot, keyspace, mutation, now.cluster_ms, &state));
   } else {
     write.dot = Dot{stamp, actor};
     write.is_register = keyspace == nullptr || keyspace->has_registers;
@@ -268,4 +273,4 @@ bool LeaderlessWrites::assign_dot(CoordinatedOp& op, Mutation mutation, State& s
   return true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -10,7 +10,7 @@
 #include "replication/core/shard_core.h"
 #include "replication/types/execution/workspace.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Runs mergeable writes while a partition has no leader: most collection inserts, HDEL, SREM, DEL,
 /// EXPIRE and PERSIST. They are available whenever SET is, but both sides of a network partition
@@ -28,7 +28,7 @@ class LeaderlessWrites {
     Writes& writes;
     ReadRepairs& repairs;
   };
-  LeaderlessWrites(ShardCore& core, const Parts& parts);
+  LeaderlessWrites(core::ShardCore& core, const Parts& parts);
 
   [[nodiscard]] static bool may_run_leaderless(const Operation& operation);
   void begin(CoordinatedOp& op, Now now);
@@ -41,15 +41,15 @@ class LeaderlessWrites {
  private:
   bool may_be_large(CoordinatedOp& op);
   void start(CoordinatedOp& op, Now now);
-  void run_batched_requests(CoordinatedOp& op, const State& state, Workspace& workspace);
-  Mutation compute(CoordinatedOp& op, const State& state, Workspace workspace);
+  void run_batched_requests(CoordinatedOp& op, const State& state, types::Workspace& workspace);
+  types::Mutation compute(CoordinatedOp& op, const State& state, types::Workspace workspace);
   void apply(CoordinatedOp& op, const State& local, Now now);
   [[nodiscard]] bool apply_to_lone(CoordinatedOp& op, Now now);
-  [[nodiscard]] bool assign_dot(CoordinatedOp& op, Mutation mutation, State& state, Now now);
+  [[nodiscard]] bool assign_dot(CoordinatedOp& op, types::Mutation mutation, State& state, Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   const Parts parts_;
   LeaderlessQueues queues_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -6,7 +6,7 @@
 
 #include "replication/coordinator/coordinated_op.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Tracks the unanswered last-write-wins writes of each key in their original order. A write that
 /// is repeated with a higher timestamp must not overtake later ones, so that the last of several
@@ -59,4 +59,4 @@ class PendingRegisterWrites {
   std::array<Bucket, 1024> buckets_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -5,7 +5,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
@@ -184,8 +184,8 @@ void WriteHints::hint_unresponsive(CoordinatedOp& op, Now now) {
     return requests_.free(op);
   }
   write.keeps_hints_itself = write.keeps_hints_itself || write.loads_for_hints;
-  op.deadline_us = now.mono_us + core_.config.request_timeout_ms * kUsPerMs;
+  op.deadline_us = now.mono_us + core_.config.request_timeout_ms * core::kUsPerMs;
   requests_.wake_at(op, op.deadline_us);
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

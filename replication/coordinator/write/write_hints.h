@@ -11,7 +11,7 @@
 #include "replication/core/shard_core.h"
 #include "replication/replica/replica.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Stores a hint for each replica that missed a write (Dynamo paper, section 4.6). The hint is this
 /// node's state of the key after the write. It goes to a fallback node that is not yet involved in
@@ -21,8 +21,8 @@ class WriteHints {
   /// Called after an asynchronous load of the key, when the hints have been sent or abandoned.
   using OnResumed = std::function<void(CoordinatedOp& op, Now now)>;
 
-  WriteHints(ShardCore& core, Requests& requests, LocalStateLoader& own, Replica& replica,
-             OnResumed on_resumed)
+  WriteHints(core::ShardCore& core, Requests& requests, LocalStateLoader& own,
+             replica::Replica& replica, OnResumed on_resumed)
       : core_(core),
         requests_(requests),
         own_(own),
@@ -60,13 +60,13 @@ class WriteHints {
   void send(CoordinatedOp& op, std::string_view record, Now now);
   NodeId next_holder(const CoordinatedOp& op);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Requests& requests_;
   LocalStateLoader& own_;
-  Replica& replica_;
+  replica::Replica& replica_;
   const OnResumed on_resumed_;
   /// The ids of answered requests that still wait for replicas, oldest first.
   std::deque<uint64_t> settling_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

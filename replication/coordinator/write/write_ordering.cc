@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
@@ -101,12 +101,12 @@ WriteOrdering::Next WriteOrdering::ask_leader(CoordinatedOp& op, WriteOrder::Pha
     set.expire_at_ms = write.version.expire_at_ms;
     set.integer = static_cast<int64_t>(write.highest.stamp);
   }
-  Forwarder::Submission submission = submission_of(core_, op, set);
+  atomic::Forwarder::Submission submission = submission_of(core_, op, set);
   submission.message.purpose =
       repeats ? ExecuteRequest::Purpose::kRepeatSet : ExecuteRequest::Purpose::kConfirmWrite;
   submission.message.dot = write.dot;
-  submission.then = [this, id = op.id, phase](Forwarder::Result result, const ExecuteReply* reply,
-                                              Now later) {
+  submission.then = [this, id = op.id, phase](atomic::Forwarder::Result result,
+                                              const ExecuteReply* reply, Now later) {
     const Outcome* outcome = reply != nullptr ? reply->outcome.get() : nullptr;
     CoordinatedOp* waiting = requests_.find(id);
     if (waiting != nullptr && waiting->write.phase == WriteState::Phase::kSent &&
@@ -120,13 +120,14 @@ WriteOrdering::Next WriteOrdering::ask_leader(CoordinatedOp& op, WriteOrder::Pha
   return Next::kWait;
 }
 
-void WriteOrdering::take_result(CoordinatedOp& op, Forwarder::Result result,
+void WriteOrdering::take_result(CoordinatedOp& op, atomic::Forwarder::Result result,
                                 const Outcome* outcome) {
   using Phase = WriteOrder::Phase;
   WriteOrder& order = op.write.order;
   const bool was_repeated = order.phase == Phase::kRepeating;
-  if (result != Forwarder::Result::kDone) {
-    order.phase = result == Forwarder::Result::kReturned ? Phase::kLeaderless : Phase::kUnknown;
+  if (result != atomic::Forwarder::Result::kDone) {
+    order.phase =
+        result == atomic::Forwarder::Result::kReturned ? Phase::kLeaderless : Phase::kUnknown;
   } else if (outcome->code != OutcomeCode::kOk) {
     const bool lacks_majority =
         outcome->code == OutcomeCode::kNoQuorumRead || outcome->code == OutcomeCode::kKeyInDoubt;
@@ -139,4 +140,4 @@ void WriteOrdering::take_result(CoordinatedOp& op, Forwarder::Result result,
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

@@ -7,7 +7,7 @@
 #include "replication/coordinator/leader_requests.h"
 #include "replication/coordinator/requests.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Orders a quorum write, such as SET, with the atomic commands that the partition's leader
 /// executes. After the quorum has answered, it checks that the leader has the write too. If a newer
@@ -23,8 +23,8 @@ class WriteOrdering {
   /// Called when the leader has replied, so that the caller can call decide() again.
   using Resume = std::function<void(CoordinatedOp& op, Now now)>;
 
-  WriteOrdering(ShardCore& core, Requests& requests, LeaderRequests& leader, Leadership& leadership,
-                Resume resume)
+  WriteOrdering(core::ShardCore& core, Requests& requests, LeaderRequests& leader,
+                atomic::Leadership& leadership, Resume resume)
       : core_(core),
         requests_(requests),
         leader_(leader),
@@ -40,13 +40,14 @@ class WriteOrdering {
   Next await_leader(CoordinatedOp& op, Now now);
   Next give_up(CoordinatedOp& op);
   Next ask_leader(CoordinatedOp& op, WriteOrder::Phase phase, Now now);
-  static void take_result(CoordinatedOp& op, Forwarder::Result result, const Outcome* outcome);
+  static void take_result(CoordinatedOp& op, atomic::Forwarder::Result result,
+                          const Outcome* outcome);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   Requests& requests_;
   LeaderRequests& leader_;
-  Leadership& leadership_;
+  atomic::Leadership& leadership_;
   const Resume resume_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

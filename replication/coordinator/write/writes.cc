@@ -9,7 +9,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 namespace {
 
@@ -27,7 +27,7 @@ State bare_write(const State& state, const Dot& dot) {
 
 }  // namespace
 
-Writes::Writes(ShardCore& core, const Parts& parts)
+Writes::Writes(core::ShardCore& core, const Parts& parts)
     : core_(core),
       parts_(parts),
       hints_(core, parts.requests, parts.own, parts.replica,
@@ -65,7 +65,7 @@ void Writes::load(Op& op, const Operation& operation, Now now) {
       op, operation, now,
       [this](Op& loaded, const Operation& asked, LoadStatus status, State& state, Now later) {
         if (status == LoadStatus::kLoaded && !parts_.own.is_lost(loaded)) {
-          return apply(loaded, asked, key_stats(state), state, later);
+          return apply(loaded, asked, core::key_stats(state), state, later);
         }
         loaded.keep(asked);
         parts_.request_router.leave(loaded, later);
@@ -75,13 +75,13 @@ void Writes::load(Op& op, const Operation& operation, Now now) {
 /// Applies a SET over a large collection without copying the elements that it replaces. Returns
 /// false for any other write.
 bool Writes::replace_large(Op& op, const Operation& operation, Now now) {
-  const Collection* large = core_.large_keys.find(LocalStateLoader::ref(op));
+  const types::Collection* large = core_.large_keys.find(LocalStateLoader::ref(op));
   if (large == nullptr || operation.kind != OpKind::kSet || op.write.covers_read ||
       operation.modification == Modification::kMigrate || parts_.own.is_lost(op)) {
     return false;
   }
   State state = large->summary();
-  apply(op, operation, key_stats(*large), state, now);
+  apply(op, operation, core::key_stats(*large), state, now);
   return true;
 }
 
@@ -93,7 +93,7 @@ uint64_t Writes::expiry_of(const Op& op, uint64_t given_ms, Now now) const {
   return has_default ? now.cluster_ms + keyspace->ttl_ms : given_ms;
 }
 
-void Writes::apply(Op& op, const Operation& operation, const KeyStats& before, State& state,
+void Writes::apply(Op& op, const Operation& operation, const core::KeyStats& before, State& state,
                    Now now) {
   if (operation.kind == OpKind::kWaitForReplicas) {
     return resend_for_wait(op, operation, state, now);
@@ -119,7 +119,7 @@ void Writes::apply(Op& op, const Operation& operation, const KeyStats& before, S
   const Stamp stamp =
       core_.stamp(now, op.key.partition(), state,
                   std::max({context.highest_stamp(), is_locked ? 0 : logged.highest.stamp,
-                            op.fence - std::min(op.fence, kFenceWindow)}));
+                            op.fence - std::min(op.fence, atomic::kFenceWindow)}));
   if (op.fence != 0 && stamp > op.fence) {
     return finish(op, Outcome{}, now);
   }
@@ -179,7 +179,7 @@ bool Writes::leave_to_leader(Op& op, const Operation& operation, Now now) {
   return parts_.request_router.divert_to_leader(op, now);
 }
 
-void Writes::store(Op& op, const KeyStats& before, const State& state, Now now) {
+void Writes::store(Op& op, const core::KeyStats& before, const State& state, Now now) {
   WriteState& write = op.write;
   op.stage = Op::Stage::kWriting;
   if (core_.store.is_slow_to_encode(op.key.ref(), state) &&
@@ -199,8 +199,8 @@ void Writes::store(Op& op, const KeyStats& before, const State& state, Now now) 
   }
   const Durability durability = hints_.durability_of(op);
   const StoreStatus status =
-      op.fallback_for == 0 ? core_.store.commit(op.key.ref(), before, key_stats(state), record,
-                                                durability, op.id, now)
+      op.fallback_for == 0 ? core_.store.commit(op.key.ref(), before, core::key_stats(state),
+                                                record, durability, op.id, now)
                            : core_.hint_store.commit(LocalStateLoader::ref(op), write.hint_before,
                                                      state, record, durability, op.id);
   if (!track_store(op, status, now)) {
@@ -357,7 +357,7 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
       ack.status == AckStatus::kUnclean && write.hint_assignment(from) == nullptr;
   if (ack.status == AckStatus::kStale || ack.status == AckStatus::kBehind || must_reload) {
     write.refused.push_back(from);
-    return parts_.requests.wake_at(*op, now.mono_us + kEpochRetryUs);
+    return parts_.requests.wake_at(*op, now.mono_us + core::kEpochRetryUs);
   }
   write.highest = std::max(write.highest, ack.highest);
   if (from != core_.self && ack.status == AckStatus::kStored &&
@@ -416,12 +416,12 @@ void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) 
 
 /// Counts the nodes that may still acknowledge the write, separately for the old and new replicas
 /// of a moving partition. A fallback node counts for the replica that it replaces.
-OutstandingOfLists Writes::may_still_ack(const Op& op) const {
-  OutstandingOfLists outstanding;
+core::OutstandingOfLists Writes::may_still_ack(const Op& op) const {
+  core::OutstandingOfLists outstanding;
   const WriteState& write = op.write;
   const bool is_moving = core_.topology.is_moving(op.key.partition());
   const auto count = [&](NodeId replica, bool is_fallback) {
-    const Ack ack = core_.topology.ack_of(replica, op.key.partition(), Durability::kMemory);
+    const core::Ack ack = core_.topology.ack_of(replica, op.key.partition(), Durability::kMemory);
     if (ack.is_old_replica || !is_moving) {
       ++(is_fallback ? outstanding.of_old.fallbacks : outstanding.of_old.primaries);
     }
@@ -447,21 +447,22 @@ OutstandingOfLists Writes::may_still_ack(const Op& op) const {
   return outstanding;
 }
 
-Verdict Writes::verdict(const Op& op) const {
-  const OutstandingOfLists outstanding = may_still_ack(op);
+core::Verdict Writes::verdict(const Op& op) const {
+  const core::OutstandingOfLists outstanding = may_still_ack(op);
   if (core_.topology.is_moving(op.key.partition()) && op.kind != OpKind::kWaitForReplicas) {
-    return evaluate_joint_quorum(op.write.acks, op.quorum.write, op.quorum.write_new, outstanding);
+    return core::evaluate_joint_quorum(op.write.acks, op.quorum.write, op.quorum.write_new,
+                                       outstanding);
   }
-  return kindred::evaluate_quorum(op.write.acks, op.quorum.write, outstanding.of_old);
+  return kindred::core::evaluate_quorum(op.write.acks, op.quorum.write, outstanding.of_old);
 }
 
 /// Completes, repeats or fails the write, unless it must wait for more responses.
 void Writes::evaluate_quorum(Op& op, Now now) {
   WriteState& write = op.write;
-  const Verdict found = verdict(op);
+  const core::Verdict found = verdict(op);
   if (op.kind == OpKind::kWaitForReplicas) {
     // WAIT counts every replica that replies, even if the requested number cannot be reached.
-    if (found == Verdict::kMet || (write.waiting.empty() && write.refused.empty())) {
+    if (found == core::Verdict::kMet || (write.waiting.empty() && write.refused.empty())) {
       complete(op, now);
     }
     return;
@@ -469,9 +470,9 @@ void Writes::evaluate_quorum(Op& op, Now now) {
   const bool is_hidden = write.is_register && write.highest > write.dot && !KINDRED_BUG(no_restamp);
   using Next = WriteOrdering::Next;
   const Next next =
-      found == Verdict::kPending ? Next::kWait
-      : found == Verdict::kMet || is_hidden
-          ? ordering_.decide(op, is_hidden, found == Verdict::kMet && is_strict(op), now)
+      found == core::Verdict::kPending ? Next::kWait
+      : found == core::Verdict::kMet || is_hidden
+          ? ordering_.decide(op, is_hidden, found == core::Verdict::kMet && is_strict(op), now)
           : Next::kFail;
   if (next == Next::kWait) {
     // Only a SET needs to keep its value, because it may be repeated with a higher timestamp.
@@ -492,12 +493,12 @@ void Writes::evaluate_quorum(Op& op, Now now) {
     return finish(op, std::move(overtaken), now);
   }
   if (next == Next::kUnordered && is_hidden) {
-    write.had_quorum = found == Verdict::kMet || KINDRED_BUG(replaced_set_needs_no_quorum);
+    write.had_quorum = found == core::Verdict::kMet || KINDRED_BUG(replaced_set_needs_no_quorum);
     return restamp(op, now);
   }
   if (next == Next::kFail) {
     return fail(op, OutcomeCode::kNoQuorumWrite, op.quorum.write.needed,
-                found == Verdict::kMet ? 0 : write.acks.size(), now);
+                found == core::Verdict::kMet ? 0 : write.acks.size(), now);
   }
   complete(op, now);
 }
@@ -506,8 +507,8 @@ void Writes::evaluate_quorum(Op& op, Now now) {
 /// hold for both its old and its new replicas.
 bool Writes::is_strict(const Op& op) const {
   return core_.topology.is_moving(op.key.partition()) && op.kind != OpKind::kWaitForReplicas
-             ? are_strictly_met(op.write.acks, op.quorum.write, op.quorum.write_new)
-             : is_strictly_met(op.write.acks, op.quorum.write);
+             ? core::are_strictly_met(op.write.acks, op.quorum.write, op.quorum.write_new)
+             : core::is_strictly_met(op.write.acks, op.quorum.write);
 }
 
 void Writes::complete(Op& op, Now now) {
@@ -521,10 +522,11 @@ void Writes::complete(Op& op, Now now) {
   outcome.dot = is_ordered ? op.write.order.dot : op.write.dot;
   outcome.strict = is_ordered || is_strict(op);
   KINDRED_ASSERT(outcome.strict || op.kind == OpKind::kWaitForReplicas ||
-                     (op.write.is_replaced && op.write.had_quorum) || verdict(op) == Verdict::kMet,
+                     (op.write.is_replaced && op.write.had_quorum) ||
+                     verdict(op) == core::Verdict::kMet,
                  "A write succeeds only with its quorum or the leader's confirmation.");
   if (op.kind == OpKind::kWaitForReplicas) {
-    const AckSet& acks = op.write.acks;
+    const core::AckSet& acks = op.write.acks;
     outcome.integer = static_cast<int64_t>(acks.size() - (acks.contains(core_.self) ? 1 : 0));
   }
   finish(op, std::move(outcome), now);
@@ -534,7 +536,7 @@ void Writes::complete(Op& op, Now now) {
 /// version that would hide it. The repeat replaces the same versions as the first attempt.
 void Writes::restamp(Op& op, Now now) {
   ++core_.metrics.restamped_writes;
-  const AckSet first_acks = op.write.acks;
+  const core::AckSet first_acks = op.write.acks;
   parts_.requests.renew(op);
   op.write.phase = Phase::kLoadingAgain;
   State held;
@@ -557,8 +559,8 @@ void Writes::apply_again(Op& op, State& state, Now now) {
   }
   const ActorId actor = parts_.own.actor(op);
   const bool is_handing_off = op.fallback_for == 0 && core_.replicas.at(op.key.partition()).state ==
-                                                          ReplicaState::kHandingOff;
-  const KeyStats before = key_stats(state);
+                                                          core::ReplicaState::kHandingOff;
+  const core::KeyStats before = core::key_stats(state);
   const Stamp stamp = actor != write.dot.actor || is_handing_off
                           ? 0
                           : core_.stamp(now, op.key.partition(), state, write.highest.stamp);
@@ -603,7 +605,7 @@ void Writes::on_due(Op& op, Now now) {
 
 /// Stores the state first, which encodes it on a background thread. The record is then read back
 /// and sent to the other replicas.
-void Writes::store_first(Op& op, const KeyStats& before, const State& state, Now now) {
+void Writes::store_first(Op& op, const core::KeyStats& before, const State& state, Now now) {
   if (const OutcomeCode error = core_.store.size_error(value_bytes(state));
       error != OutcomeCode::kOk) {
     return fail(op, error, 0, 0, now);
@@ -680,7 +682,7 @@ void Writes::resend_for_wait(Op& op, const Operation& operation, const State& st
 /// migration is harmless.
 void Writes::merge_migrated(Op& op, const Operation& operation, const State& state, Now now) {
   State migrated;
-  if (core_.topology.cluster().key_migration.phase != KeyMigration::Phase::kMigrating ||
+  if (core_.topology.cluster().key_migration.phase != membership::KeyMigration::Phase::kMigrating ||
       !core_.ports.decode(op.key.ref(), operation.value.bytes(), &migrated)) {
     return fail(op, OutcomeCode::kOverloaded, 0, 0, now);
   }
@@ -694,11 +696,11 @@ void Writes::merge_migrated(Op& op, const Operation& operation, const State& sta
   op.write.dot = Dot{merged.highest_stamp(), parts_.own.actor_to_write(op)};
   op.write.outcome = Outcome{};
   note_own_term(op, state);
-  store(op, key_stats(state), merged, now);
+  store(op, core::key_stats(state), merged, now);
 }
 
-void Writes::store_change(Op& op, Collection& held, Collection after, const State& change,
-                          Now now) {
+void Writes::store_change(Op& op, types::Collection& held, types::Collection after,
+                          const State& change, Now now) {
   WriteState& write = op.write;
   write.phase = Phase::kSent;
   const Durability durability = hints_.durability_of(op);
@@ -752,8 +754,9 @@ void Writes::load_to_send(Op& op, bool is_committed, Now now) {
 }
 
 void Writes::send_stored(Op& op, const State& state, bool is_committed, Now now) {
-  const LocalReplica& replica = core_.replicas.at(op.key.partition());
-  if (op.kind != OpKind::kWaitForReplicas && !has_kept_writes_of(replica, op.write.dot.actor)) {
+  const core::LocalReplica& replica = core_.replicas.at(op.key.partition());
+  if (op.kind != OpKind::kWaitForReplicas &&
+      !core::has_kept_writes_of(replica, op.write.dot.actor)) {
     return fail_unknown(op, now);
   }
   op.write.phase = Phase::kSent;
@@ -763,8 +766,9 @@ void Writes::send_stored(Op& op, const State& state, bool is_committed, Now now)
   StoreStatus status = StoreStatus::kDone;
   if (is_committed) {
     status = storing_.contains(op.id) ? StoreStatus::kPending : StoreStatus::kDone;
-  } else if (replica.state == ReplicaState::kBootstrapped && op.kind != OpKind::kWaitForReplicas) {
-    const KeyStats stats = key_stats(state);
+  } else if (replica.state == core::ReplicaState::kBootstrapped &&
+             op.kind != OpKind::kWaitForReplicas) {
+    const core::KeyStats stats = core::key_stats(state);
     status = core_.store.commit(op.key.ref(), stats, stats, record, durability, op.id, now);
   }
   if (status == StoreStatus::kFailed) {
@@ -773,7 +777,7 @@ void Writes::send_stored(Op& op, const State& state, bool is_committed, Now now)
   if (status == StoreStatus::kPending) {
     storing_[op.id] = op.key.partition();
     op.write.waiting.push_back(core_.self);
-  } else if (replica.state == ReplicaState::kBootstrapped) {
+  } else if (replica.state == core::ReplicaState::kBootstrapped) {
     op.write.acks.add(core_.topology.ack_of(core_.self, op.key.partition(), durability));
   }
   send(op, record, now);
@@ -801,7 +805,7 @@ void Writes::on_wait(Op& op, Now now) {
                     if (status == LoadStatus::kLoaded) {
                       send_to_refused(loaded, core_.ports.encode(loaded.key.ref(), state));
                     } else {
-                      parts_.requests.wake_at(loaded, later.mono_us + kEpochRetryUs);
+                      parts_.requests.wake_at(loaded, later.mono_us + core::kEpochRetryUs);
                     }
                   });
 }
@@ -815,4 +819,4 @@ void Writes::send_to_refused(Op& op, std::string_view record) {
   op.write.refused.clear();
 }
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

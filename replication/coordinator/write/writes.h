@@ -15,7 +15,7 @@
 #include "replication/core/shard_core.h"
 #include "replication/replica/replica.h"
 
-namespace kindred {
+namespace kindred::coordinator {
 
 /// Runs SET, DPUT, DDEL and WAIT. A write gets a higher timestamp than any in the key's local state
 /// and is stored locally. The key's full state is then sent to the other replicas, and the write
@@ -29,11 +29,11 @@ class Writes {
     RequestRouter& request_router;
     Quorums& quorums;
     LocalStateLoader& own;
-    Replica& replica;
+    replica::Replica& replica;
     LeaderRequests& leader;
-    Leadership& leadership;
+    atomic::Leadership& leadership;
   };
-  Writes(ShardCore& core, const Parts& parts);
+  Writes(core::ShardCore& core, const Parts& parts);
 
   void begin(CoordinatedOp& op, const Operation& operation, Now now);
   /// Starts a write that replaces the versions found by the quorum read in `op.read`.
@@ -41,11 +41,11 @@ class Writes {
   void begin_over_read(CoordinatedOp& op, Now now);
   /// Stores `state`, which includes the write, and sends it in full to the other replicas. `before`
   /// summarises the state that it replaces.
-  void store(CoordinatedOp& op, const KeyStats& before, const State& state, Now now);
+  void store(CoordinatedOp& op, const core::KeyStats& before, const State& state, Now now);
   /// Like store(), for a large collection whose other replicas are unreachable. `after` replaces
   /// `held`, and fallback nodes receive only the delta `change`.
-  void store_change(CoordinatedOp& op, Collection& held, Collection after, const State& change,
-                    Now now);
+  void store_change(CoordinatedOp& op, types::Collection& held, types::Collection after,
+                    const State& change, Now now);
 
   void on_ack(NodeId from, const ReplicateAck& ack, Now now);
   void on_stored(uint64_t id, bool ok, Now now);
@@ -66,7 +66,8 @@ class Writes {
 
   void load(Op& op, const Operation& operation, Now now);
   [[nodiscard]] bool replace_large(Op& op, const Operation& operation, Now now);
-  void apply(Op& op, const Operation& operation, const KeyStats& before, State& state, Now now);
+  void apply(Op& op, const Operation& operation, const core::KeyStats& before, State& state,
+             Now now);
   [[nodiscard]] bool add_version(Op& op, const Operation& operation, const ClientContext& context,
                                  State& state, Now now);
   [[nodiscard]] bool leave_to_leader(Op& op, const Operation& operation, Now now);
@@ -82,8 +83,8 @@ class Writes {
   }
   void finish(Op& op, Outcome&& outcome, Now now);
   void note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now);
-  OutstandingOfLists may_still_ack(const Op& op) const;
-  Verdict verdict(const Op& op) const;
+  core::OutstandingOfLists may_still_ack(const Op& op) const;
+  core::Verdict verdict(const Op& op) const;
   bool is_strict(const Op& op) const;
   void note_own_term(Op& op, const State& state);
   void evaluate_quorum(Op& op, Now now);
@@ -92,7 +93,7 @@ class Writes {
   void apply_again(Op& op, State& state, Now now);
   void merge_migrated(Op& op, const Operation& operation, const State& state, Now now);
   void resend_for_wait(Op& op, const Operation& operation, const State& state, Now now);
-  void store_first(Op& op, const KeyStats& before, const State& state, Now now);
+  void store_first(Op& op, const core::KeyStats& before, const State& state, Now now);
   void encode_to_send(Op& op, State&& state);
   void send_hinted(Op& op, Now now);
   void load_to_send(Op& op, bool is_committed, Now now);
@@ -100,7 +101,7 @@ class Writes {
   void send_to_refused(Op& op, std::string_view record);
   void note_stored(Op& op, bool ok, Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   const Parts parts_;
   WriteHints hints_;
   WriteOrdering ordering_;
@@ -111,4 +112,4 @@ class Writes {
   std::unordered_map<uint64_t, KeyHolder> storing_hints_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::coordinator

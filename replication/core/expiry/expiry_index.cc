@@ -4,7 +4,7 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
@@ -85,4 +85,4 @@ std::vector<ExpiryIndex::Entry> ExpiryIndex::take_dead(uint64_t up_to_ms, size_t
   return dead;
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -12,7 +12,7 @@
 #include "replication/core/replicas/live_count.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// An index of a shard's keys by expiry time, maintained only while expiry notifications are
 /// needed. At its memory limit, it keeps only the keys that expire first. Writes update the index,
@@ -74,4 +74,4 @@ class ExpiryIndex {
   std::vector<Entry> replaced_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

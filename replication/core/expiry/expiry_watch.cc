@@ -6,7 +6,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/keyspace/key_groups.h"
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
@@ -77,7 +77,7 @@ void ExpiryWatch::poll(Now now) {
 
 void ExpiryWatch::read(Now now) {
   if (partitions_.empty() || request_ != 0 ||
-      !core_.budget.may_begin(BackgroundWork::kSweeps, now.mono_us)) {
+      !core_.budget.may_begin(entropy::BackgroundWork::kSweeps, now.mono_us)) {
     return;
   }
   request_ = counted_id(core_.config.shard_index, IdKind::kExpiry, ++counter_);
@@ -100,8 +100,8 @@ void ExpiryWatch::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry
     return core_.expiries.end_page();  // The next call to poll() retries the page.
   }
   for (const RangeEntry& entry : entries) {
-    core_.budget.spend(BackgroundWork::kSweeps,
-                       BackgroundBudget::kBytesPerKey + entry.record.size());
+    core_.budget.spend(entropy::BackgroundWork::kSweeps,
+                       entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
     cursor_.seek_after(entry.key);
     if (State state; core_.ports.decode(entry.key, entry.record, &state)) {
       core_.topology.drop_flushed(entry.key, state);
@@ -130,7 +130,7 @@ void ExpiryWatch::report(std::vector<ExpiryIndex::Entry> dead) {
   if (dead.empty()) {
     return;
   }
-  const ClusterConfig& cluster = core_.topology.cluster();
+  const membership::ClusterConfig& cluster = core_.topology.cluster();
   const KeyGroups groups(cluster.keyspaces);
   for (ExpiryIndex::Entry& entry : dead) {
     const SlotIndex slot = key_slot(entry.key);
@@ -151,4 +151,4 @@ void ExpiryWatch::report(std::vector<ExpiryIndex::Entry> dead) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -8,7 +8,7 @@
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_cursor.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Detects keys that expire in a shard's replicas, even if no client accesses them, and adds them
 /// to ReplicaNotifications. It does not delete or modify keys, and has no cost while disabled.
@@ -50,4 +50,4 @@ class ExpiryWatch {
   uint64_t request_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::core {
 
 HintMark HintsOfKey::mark_of(NodeId target) const {
   for (const auto& [target_id, mark] : marks) {
@@ -112,4 +112,4 @@ bool HintReader::take_loaded(HintsOfKey* hints, const KeyRef& hint, LoadStatus s
   return status == LoadStatus::kLoaded;
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

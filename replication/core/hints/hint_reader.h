@@ -10,7 +10,7 @@
 #include "replication/core/hints/hint_tracker.h"
 #include "replication/ports/ports.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// All hints that this node holds for one key.
 struct HintsOfKey {
@@ -74,4 +74,4 @@ class HintReader {
   std::map<uint64_t, Load> loads_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

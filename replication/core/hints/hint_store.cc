@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::core {
 
 StoreStatus HintStore::commit(const KeyRef& hint, const HintMark& before, const State& after,
                               std::string_view record, Durability durability, StoreToken token) {
@@ -50,4 +50,4 @@ bool HintStore::erase(const KeyRef& hint, const HintMark& before, HintRemoval wh
   return true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -6,7 +6,7 @@
 #include "replication/core/shard_metrics.h"
 #include "replication/core/store/storage_health.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Writes and erases hints (writes held for unreachable replicas), and enforces their size limit.
 class HintStore {
@@ -37,4 +37,4 @@ class HintStore {
   const Parts parts_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

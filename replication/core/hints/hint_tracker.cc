@@ -4,7 +4,7 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
@@ -198,4 +198,4 @@ std::string HintTracker::name_of(const KeyRef& hint) {
   return name;
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -10,7 +10,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// The size and age of one hint, used for accounting. `exists` is false if the hint does not
 /// exist.
@@ -120,4 +120,4 @@ class HintTracker {
   uint64_t version_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

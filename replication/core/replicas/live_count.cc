@@ -5,7 +5,7 @@
 
 #include "replication/core/replicas/replica_tree.h"
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
@@ -145,8 +145,8 @@ void LiveCount::reset() {
   expiry_sum_ = 0;
 }
 
-SavedKeyCounts LiveCount::saved_counts() const {
-  SavedKeyCounts counts;
+entropy::SavedKeyCounts LiveCount::saved_counts() const {
+  entropy::SavedKeyCounts counts;
   counts.by_siblings = by_siblings_;
   counts.by_clock = by_clock_;
   counts.live = static_cast<uint64_t>(live_);
@@ -160,7 +160,7 @@ SavedKeyCounts LiveCount::saved_counts() const {
   return counts;
 }
 
-void LiveCount::restore(const SavedKeyCounts& counts) {
+void LiveCount::restore(const entropy::SavedKeyCounts& counts) {
   by_siblings_ = counts.by_siblings;
   by_clock_ = counts.by_clock;
   live_ = static_cast<int64_t>(counts.live);
@@ -215,18 +215,18 @@ void ReplicaKeyCounts::reset(DatabaseSet databases) {
   });
 }
 
-void ReplicaKeyCounts::save(SavedReplica* saved) const {
+void ReplicaKeyCounts::save(entropy::SavedReplica* saved) const {
   saved->count = first_.saved_counts();
   for (const auto& [database, count] : others_) {
     saved->other_counts[database] = count.saved_counts();
   }
 }
 
-void ReplicaKeyCounts::restore(const SavedReplica& saved) {
+void ReplicaKeyCounts::restore(const entropy::SavedReplica& saved) {
   first_.restore(saved.count);
   for (const auto& [database, counts] : saved.other_counts) {
     others_[database].restore(counts);
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -9,7 +9,7 @@
 #include "replication/entropy/saved_replica.h"
 #include "replication/keyspace/full_key.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// The properties of a key's state that are needed to maintain the key counts and the Merkle tree.
 struct KeyStats {
@@ -68,8 +68,8 @@ class LiveCount {
   const SiblingHistogram& by_clock() const { return by_clock_; }
   void reset();
   /// These functions export and restore the counters across a clean restart.
-  SavedKeyCounts saved_counts() const;
-  void restore(const SavedKeyCounts& counts);
+  entropy::SavedKeyCounts saved_counts() const;
+  void restore(const entropy::SavedKeyCounts& counts);
 
  private:
   void add_expiring(uint64_t expiry_time_ms, int64_t by);
@@ -105,12 +105,12 @@ class ReplicaKeyCounts {
   uint64_t dead(uint64_t now_ms);
   uint64_t crowded();
   void reset(DatabaseSet databases = kAllDatabases);
-  void save(SavedReplica* saved) const;
-  void restore(const SavedReplica& saved);
+  void save(entropy::SavedReplica* saved) const;
+  void restore(const entropy::SavedReplica& saved);
 
  private:
   LiveCount first_;
   std::map<DatabaseId, LiveCount> others_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -5,16 +5,16 @@
 #include <tuple>
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
 /// Returns true if this node remains a replica while the partition's number of replicas decreases.
 /// It must then merge from its peers, because the smaller quorums may not overlap earlier write
 /// quorums.
-bool has_to_catch_up(const ClusterConfig& cluster, uint16_t partition, NodeId self) {
-  const Move* move = cluster.find_move(partition);
-  if (move == nullptr || move->phase != MovePhase::kReadOld) {
+bool has_to_catch_up(const membership::ClusterConfig& cluster, uint16_t partition, NodeId self) {
+  const membership::Move* move = cluster.find_move(partition);
+  if (move == nullptr || move->phase != membership::MovePhase::kReadOld) {
     return false;
   }
   const auto& list = move->new_replicas;
@@ -60,7 +60,7 @@ uint32_t LocalReplicas::count(ReplicaState state) const {
 
 bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_before,
                                  ReplicaState initial_replica_state) {
-  const ClusterConfig& cluster = topology_.cluster();
+  const membership::ClusterConfig& cluster = topology_.cluster();
   LocalReplica& replica = at(partition);
   const ReplicaState before = replica.state;
   const bool is_new_epoch = topology_.epoch(partition) != epoch_before;
@@ -68,8 +68,8 @@ bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_
   if (!cluster.holds(partition, topology_.self())) {
     replica.state = was_held ? ReplicaState::kHandingOff : before;
   } else {
-    const Move* move = cluster.find_move(partition);
-    const bool arrives = move != nullptr && move->phase == MovePhase::kReadOld &&
+    const membership::Move* move = cluster.find_move(partition);
+    const bool arrives = move != nullptr && move->phase == membership::MovePhase::kReadOld &&
                          !cluster.ring.owns(partition, topology_.self());
     if (arrives && (!was_held || is_new_epoch)) {
       // The replica may have missed writes, even if it was fully bootstrapped in an earlier epoch.
@@ -83,7 +83,8 @@ bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_
       // The move advanced before this replica finished bootstrapping.
       replica.state = ReplicaState::kBootstrapping;
     }
-    if (is_new_epoch && cluster.key_migration.phase == KeyMigration::Phase::kMigrating &&
+    if (is_new_epoch &&
+        cluster.key_migration.phase == membership::KeyMigration::Phase::kMigrating &&
         !KINDRED_BUG(actor_kept_for_carried_keys)) {
       // A migrated key may contain versions that were written under this replica's actor (writer
       // id). Switch to a new actor, or a new write would appear to supersede such versions without
@@ -131,7 +132,7 @@ void LocalReplicas::refresh_tree_level() {
   }
   // Leave memory for one extra tree per shard, which a rebuild needs.
   const uint8_t level =
-      MerkleTree::level_max_for(held + config_.shard_count, config_.tree_bytes_max);
+      entropy::MerkleTree::level_max_for(held + config_.shard_count, config_.tree_bytes_max);
   may_need_tree_rebuild = may_need_tree_rebuild || level != tree_level_max_;
   tree_level_max_ = level;
 }
@@ -181,4 +182,4 @@ void LocalReplicas::lose_writes(uint16_t partition) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

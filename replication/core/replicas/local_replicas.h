@@ -17,7 +17,7 @@
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// The state of this node's replica of a partition (docs/design/requests.md).
 enum class ReplicaState : uint8_t {
@@ -188,8 +188,8 @@ class LocalReplicas {
   ShardPorts& ports_;
   KeyChanges& key_changes_;
   LargeKeys& large_keys_;
-  uint8_t tree_level_max_ = MerkleTree::kLevelMin;
+  uint8_t tree_level_max_ = entropy::MerkleTree::kLevelMin;
   std::vector<LocalReplica> replicas_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

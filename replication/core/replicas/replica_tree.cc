@@ -3,13 +3,13 @@
 #include <algorithm>
 #include <utility>
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
 // A tree is rebuilt when its leaves hold four times the target number of keys. The new tree is
 // sized for kGrowth times the current keys, so rebuilds are rare.
-constexpr uint64_t kKeysPerLeafMax = 4 * MerkleTree::kKeysPerLeaf;
+constexpr uint64_t kKeysPerLeafMax = 4 * entropy::MerkleTree::kKeysPerLeaf;
 constexpr uint64_t kGrowth = 4;
 
 }  // namespace
@@ -19,13 +19,13 @@ Digest tree_digest(const State& state) {
 }
 
 void ReplicaTree::shape(SlotRange slots) {
-  tree_ = MerkleTree(slots);
+  tree_ = entropy::MerkleTree(slots);
   is_exact_ = true;
   is_unchecked_ = false;
   build_.reset();
 }
 
-void ReplicaTree::restore(MerkleTree&& saved) {
+void ReplicaTree::restore(entropy::MerkleTree&& saved) {
   tree_ = std::move(saved);
   is_exact_ = true;
   is_unchecked_ = true;
@@ -55,12 +55,12 @@ void ReplicaTree::reset() {
 
 void ReplicaTree::deepen(uint8_t level_max) {
   if (tree_.keys() == 0 && tree_.level() < level_max) {
-    tree_ = MerkleTree(tree_.slots(), level_max);
+    tree_ = entropy::MerkleTree(tree_.slots(), level_max);
   }
 }
 
 bool ReplicaTree::fit(uint8_t level_max) {
-  const uint8_t suits = MerkleTree::level_for(tree_.keys() * kGrowth, level_max);
+  const uint8_t suits = entropy::MerkleTree::level_for(tree_.keys() * kGrowth, level_max);
   if (tree_.level() > suits) {
     tree_.fold(suits);
   }
@@ -70,16 +70,16 @@ bool ReplicaTree::fit(uint8_t level_max) {
 }
 
 void ReplicaTree::begin_build(uint8_t level_max) {
-  build_ = std::make_unique<TreeBuild>(tree_.slots(),
-                                       MerkleTree::level_for(tree_.keys() * kGrowth, level_max));
+  build_ = std::make_unique<entropy::TreeBuild>(
+      tree_.slots(), entropy::MerkleTree::level_for(tree_.keys() * kGrowth, level_max));
 }
 
 void ReplicaTree::begin_check() {
-  build_ = std::make_unique<TreeBuild>(tree_.slots(), tree_.level());
+  build_ = std::make_unique<entropy::TreeBuild>(tree_.slots(), tree_.level());
 }
 
 bool ReplicaTree::finish_check() {
-  MerkleTree found = build_->take();
+  entropy::MerkleTree found = build_->take();
   build_.reset();
   is_unchecked_ = false;
   found.fold(tree_.level());
@@ -97,4 +97,4 @@ void ReplicaTree::finish_build() {
   built_root_ = tree_.root();
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -7,7 +7,7 @@
 #include "replication/entropy/tree.h"
 #include "replication/entropy/tree_build.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Returns the digest that represents the state in the Merkle tree. It is 0 only for a key that was
 /// never written.
@@ -21,13 +21,13 @@ class ReplicaTree {
   void shape(SlotRange slots);
   bool is_shaped() const { return tree_.level() != 0; }
 
-  void change(KeyPosition key, Digest before, Digest after) {
+  void change(entropy::KeyPosition key, Digest before, Digest after) {
     tree_.update(key, before, after);
     if (build_ != nullptr) {
       build_->note(key, before, after);
     }
   }
-  void prefetch(KeyPosition key) const {
+  void prefetch(entropy::KeyPosition key) const {
     if (is_shaped()) {
       tree_.prefetch(key);
     }
@@ -48,7 +48,7 @@ class ReplicaTree {
 
   /// Installs a tree that was saved at shutdown. is_unchecked() is true until the tree has been
   /// verified against storage or rebuilt.
-  void restore(MerkleTree&& saved);
+  void restore(entropy::MerkleTree&& saved);
   bool is_unchecked() const { return is_unchecked_; }
   /// Starts building a second tree from storage, in order to verify the current one.
   void begin_check();
@@ -64,22 +64,22 @@ class ReplicaTree {
   /// Starts a rebuild at a depth that suits the number of keys. finish_build() completes it, and
   /// invalidate() cancels it.
   void begin_build(uint8_t level_max);
-  TreeBuild* building() { return build_.get(); }
+  entropy::TreeBuild* building() { return build_.get(); }
   /// Replaces the tree with the completed rebuild.
   void finish_build();
   void abandon_build() { build_.reset(); }
 
-  const MerkleTree& tree() const { return tree_; }
+  const entropy::MerkleTree& tree() const { return tree_; }
   size_t bytes() const { return tree_.bytes(); }
 
  private:
-  MerkleTree tree_;
+  entropy::MerkleTree tree_;
   bool is_exact_ = true;
   bool is_unchecked_ = false;
-  std::unique_ptr<TreeBuild> build_;
+  std::unique_ptr<entropy::TreeBuild> build_;
   /// The root hash at the last anti-entropy exchange that found no differing key.
   std::optional<uint64_t> fruitless_root_;
   std::optional<uint64_t> built_root_;  // The root hash when the tree was last built from storage.
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

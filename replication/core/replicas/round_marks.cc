@@ -1,6 +1,6 @@
 #include "replication/core/replicas/round_marks.h"
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
@@ -228,4 +228,4 @@ Stamp RoundMarks::stamp_floor(uint16_t partition) const {
                          mark.hint_round_min, mark.new_hint_round});
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

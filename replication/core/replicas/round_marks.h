@@ -7,7 +7,7 @@
 #include "replication/core/shard_metrics.h"
 #include "replication/core/store/storage_health.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Tracks and persists each replica's progress (its RoundMark) in the cleanup rounds that remove
 /// tombstones (docs/design/reaping.md).
@@ -86,4 +86,4 @@ class RoundMarks {
   const Parts parts_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <unordered_map>
 
-namespace kindred {
+namespace kindred::core {
 
 /// Counts the changes to watched keys, so that asynchronous work can detect that a state it loaded
 /// is stale. Keys are identified by hash, so a collision counts as a change.
@@ -42,4 +42,4 @@ class KeyChanges {
   std::unordered_map<uint64_t, Watched> watched_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

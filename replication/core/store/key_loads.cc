@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::core {
 
 LoadStatus KeyLoads::try_load_held(const KeyRef& key, LocalKeyState* held) {
   held->large = core_.large_keys.find(key);
@@ -154,4 +154,4 @@ void KeyLoads::on_new_partitions() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

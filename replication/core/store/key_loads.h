@@ -12,7 +12,7 @@
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_holder.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// The keys of one request. Most requests have a single key.
 class KeyRefs : public boost::container::small_vector<KeyRef, 1> {
@@ -96,4 +96,4 @@ class KeyLoads {
   uint64_t counter_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

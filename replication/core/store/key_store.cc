@@ -3,10 +3,10 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/core/op_table.h"
 
-namespace kindred {
+namespace kindred::core {
 
 LoadStatus KeyStore::try_load(const KeyRef& key, State* state) {
-  if (const Collection* cached = parts_.large_keys.find(key); cached != nullptr) {
+  if (const types::Collection* cached = parts_.large_keys.find(key); cached != nullptr) {
     *state = cached->full_state();
     return LoadStatus::kLoaded;
   }
@@ -25,13 +25,13 @@ bool KeyStore::peek(const KeyRef& key, State* state) {
   return try_load(key, state) == LoadStatus::kLoaded;
 }
 
-Collection* KeyStore::cache_if_large(const KeyRef& key, const State& state) {
+types::Collection* KeyStore::cache_if_large(const KeyRef& key, const State& state) {
   if (state.siblings.size() < parts_.config.large_elements_min || key.hint_for != 0 ||
-      !Collection::should_index(state, parts_.config.large_elements_min)) {
+      !types::Collection::should_index(state, parts_.config.large_elements_min)) {
     return nullptr;
   }
-  Collection* held = parts_.large_keys.find(key);
-  return held != nullptr ? held : parts_.large_keys.add(key, Collection(state));
+  types::Collection* held = parts_.large_keys.find(key);
+  return held != nullptr ? held : parts_.large_keys.add(key, types::Collection(state));
 }
 
 void KeyStore::trim_large_keys() {
@@ -55,7 +55,7 @@ void KeyStore::note_change(const KeyRef& key, const KeyStats& before, const KeyS
 }
 
 template <typename Change>
-StoreStatus KeyStore::amend_by(const KeyRef& requested, Collection& collection,
+StoreStatus KeyStore::amend_by(const KeyRef& requested, types::Collection& collection,
                                Durability durability, StoreToken token, Now now, Change change) {
   const KeyRef key =
       parts_.topology.has_layers() ? parts_.topology.with_partition(requested) : requested;
@@ -63,7 +63,7 @@ StoreStatus KeyStore::amend_by(const KeyRef& requested, Collection& collection,
     return StoreStatus::kFailed;
   }
   const KeyStats before = key_stats(collection);
-  const Collection::Joined joined = change();
+  const types::Collection::Joined joined = change();
   if (collection.size() < parts_.config.large_elements_min / 2 ||
       collection.size() == collection.expiry_markers().size()) {
     const State left = collection.full_state();
@@ -89,22 +89,23 @@ StoreStatus KeyStore::amend_by(const KeyRef& requested, Collection& collection,
   return status;
 }
 
-StoreStatus KeyStore::commit_change(const KeyRef& key, Collection& collection, const State& change,
-                                    const Dot& dot, Durability durability, StoreToken token,
-                                    Now now) {
+StoreStatus KeyStore::commit_change(const KeyRef& key, types::Collection& collection,
+                                    const State& change, const Dot& dot, Durability durability,
+                                    StoreToken token, Now now) {
   return amend_by(key, collection, durability, token, now, [&] {
-    Collection::Joined joined = collection.join(change);
+    types::Collection::Joined joined = collection.join(change);
     collection.raise(dot.actor, dot.stamp);
     return joined;
   });
 }
 
-StoreStatus KeyStore::commit_collection(const KeyRef& key, Collection& collection, Collection after,
-                                        Durability durability, StoreToken token, Now now) {
+StoreStatus KeyStore::commit_collection(const KeyRef& key, types::Collection& collection,
+                                        types::Collection after, Durability durability,
+                                        StoreToken token, Now now) {
   // Store the entire collection if the delta is very large. A delta would be built on this thread
   // and written as a single storage batch.
-  std::optional<Collection::Joined> joined =
-      difference(collection, after, std::max(kHugeElements, after.size() / 16));
+  std::optional<types::Collection::Joined> joined =
+      types::difference(collection, after, std::max(kHugeElements, after.size() / 16));
   if (!joined) {
     return commit_huge(key, key_stats(collection), std::move(after), durability, token, now);
   }
@@ -165,14 +166,15 @@ StoreStatus KeyStore::commit_state(const KeyRef& requested, const KeyStats& befo
       [&](const KeyRef& key) { return parts_.ports.store_state(key, after, durability, token); });
 }
 
-StoreStatus KeyStore::commit_huge(const KeyRef& requested, const KeyStats& before, Collection after,
-                                  Durability durability, StoreToken token, Now now) {
+StoreStatus KeyStore::commit_huge(const KeyRef& requested, const KeyStats& before,
+                                  types::Collection after, Durability durability, StoreToken token,
+                                  Now now) {
   if (!parts_.large.has_background_threads() || after.size() < kHugeElements) {
     return commit_state(requested, before, after.full_state(), durability, token, now);
   }
   const StoreStatus status = commit_by(
       requested, before, key_stats(after), after.value_bytes(), token, now, [&](const KeyRef& key) {
-        return parts_.large.store_collection(key, std::make_shared<const Collection>(after),
+        return parts_.large.store_collection(key, std::make_shared<const types::Collection>(after),
                                              durability, token);
       });
   if (status != StoreStatus::kFailed) {
@@ -203,4 +205,4 @@ void KeyStore::quarantine(const KeyRef& key) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -11,7 +11,7 @@
 #include "replication/core/waiting/awaited_keys.h"
 #include "replication/ports/large_ports.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Loads and stores the keys of the local replicas. Each write also updates what is derived from
 /// the keys: counts, Merkle trees, the expiry index and the cache of large collections.
@@ -61,7 +61,7 @@ class KeyStore {
   /// quarantines a record.
   [[nodiscard]] bool peek(const KeyRef& key, State* state);
   /// Caches a loaded state if it is a large collection. Returns the cached collection, or null.
-  Collection* cache_if_large(const KeyRef& key, const State& state);
+  types::Collection* cache_if_large(const KeyRef& key, const State& state);
   /// Evicts large collections that exceed the cache limits, and frees huge ones on a background
   /// thread.
   void trim_large_keys();
@@ -82,18 +82,19 @@ class KeyStore {
   }
   /// Merges a delta into a large collection and stores the result. The collection's version vector
   /// is raised to `dot`. The call may invalidate `collection`.
-  [[nodiscard]] StoreStatus commit_change(const KeyRef& key, Collection& collection,
+  [[nodiscard]] StoreStatus commit_change(const KeyRef& key, types::Collection& collection,
                                           const State& change, const Dot& dot,
                                           Durability durability, StoreToken token, Now now);
   /// Replaces a large collection with `after`, storing only the differences if there are few
   /// enough. The call may invalidate `collection`.
-  [[nodiscard]] StoreStatus commit_collection(const KeyRef& key, Collection& collection,
-                                              Collection after, Durability durability,
+  [[nodiscard]] StoreStatus commit_collection(const KeyRef& key, types::Collection& collection,
+                                              types::Collection after, Durability durability,
                                               StoreToken token, Now now);
   /// Replaces the key's stored state with the entire collection `after`, and caches it if it is
   /// huge.
-  [[nodiscard]] StoreStatus commit_huge(const KeyRef& key, const KeyStats& before, Collection after,
-                                        Durability durability, StoreToken token, Now now);
+  [[nodiscard]] StoreStatus commit_huge(const KeyRef& key, const KeyStats& before,
+                                        types::Collection after, Durability durability,
+                                        StoreToken token, Now now);
   /// Returns true if committed log entries for the key cannot be applied because storage refuses
   /// writes. A read must then add them with PartitionLogs::merge_stranded().
   bool is_stranded(const KeyRef& key) const {
@@ -101,10 +102,10 @@ class KeyStore {
   }
   /// Returns the error that prevents writing a record of this size, or kOk.
   OutcomeCode size_error(size_t bytes) const {
-    return bytes < kLargeValueBytes           ? OutcomeCode::kOk
-           : bytes > kRecordBytesMax          ? OutcomeCode::kRecordTooLarge
+    return bytes < kLargeValueBytes            ? OutcomeCode::kOk
+           : bytes > kRecordBytesMax           ? OutcomeCode::kRecordTooLarge
            : parts_.large.has_space_for(bytes) ? OutcomeCode::kOk
-                                              : OutcomeCode::kNoSpaceForRecord;
+                                               : OutcomeCode::kNoSpaceForRecord;
   }
   /// Quarantines a corrupt record. Unless the record is a hint, its replica has lost data and
   /// recovers as in lose_writes().
@@ -122,10 +123,10 @@ class KeyStore {
   /// Stores a delta of a large collection. `change()` modifies the collection and returns the added
   /// and removed elements.
   template <typename Change>
-  StoreStatus amend_by(const KeyRef& requested, Collection& collection, Durability durability,
-                       StoreToken token, Now now, Change change);
+  StoreStatus amend_by(const KeyRef& requested, types::Collection& collection,
+                       Durability durability, StoreToken token, Now now, Change change);
 
   const Parts parts_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

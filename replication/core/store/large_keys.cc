@@ -3,9 +3,9 @@
 #include <algorithm>
 #include <iterator>
 
-namespace kindred {
+namespace kindred::core {
 
-Collection* LargeKeys::use(const KeyRef& key) {
+types::Collection* LargeKeys::use(const KeyRef& key) {
   const auto found = index_.find(key.hash);
   if (found == index_.end() || found->second->key.ref().key != key.key) {
     return nullptr;
@@ -21,7 +21,7 @@ const LargeKeys::Summary* LargeKeys::find_summary(const KeyRef& key) const {
                                                                              : nullptr;
 }
 
-Collection* LargeKeys::add(const KeyRef& key, Collection collection) {
+types::Collection* LargeKeys::add(const KeyRef& key, types::Collection collection) {
   erase(key);
   if (index_.contains(key.hash)) {
     return nullptr;
@@ -29,7 +29,7 @@ Collection* LargeKeys::add(const KeyRef& key, Collection collection) {
   may_have_grown_ = has_had_any_ = true;
   Key& added = keys_.emplace_front();
   added.key.assign(key);
-  added.collection = std::make_shared<Collection>(std::move(collection));
+  added.collection = std::make_shared<types::Collection>(std::move(collection));
   index_[key.hash] = keys_.begin();
   return added.collection.get();
 }
@@ -82,7 +82,7 @@ void LargeKeys::keep_within(size_t large_bytes_max, size_t huge_bytes_max,
   size_t large_bytes = 0;
   size_t huge_bytes = 0;
   for (auto key = keys_.begin(); key != keys_.end();) {
-    const Collection& all = *key->collection;
+    const types::Collection& all = *key->collection;
     const bool is_huge = all.size() >= kHugeElements;
     if (is_huge && ((all.size() == most && !std::exchange(has_largest, true)) ||
                     in_use.is_watched(key->key.hash()))) {
@@ -100,4 +100,4 @@ void LargeKeys::keep_within(size_t large_bytes_max, size_t huge_bytes_max,
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -11,13 +11,13 @@
 #include "replication/ports/key_holder.h"
 #include "replication/types/collections/collection.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// A shard's LRU cache of large collections. Every change is also passed to the storage engine, so
 /// an entry may be evicted at any time.
 class LargeKeys {
  public:
-  using Shared = std::shared_ptr<const Collection>;
+  using Shared = std::shared_ptr<const types::Collection>;
   /// A summary of an evicted huge collection, kept so that scans do not have to reload it.
   struct Summary {
     KeyHolder key;
@@ -27,7 +27,7 @@ class LargeKeys {
 
   bool empty() const { return index_.empty(); }
   /// Returns the cached collection, or null. The pointer is valid until the key is dropped.
-  Collection* find(const KeyRef& key) { return may_have(key) ? use(key) : nullptr; }
+  types::Collection* find(const KeyRef& key) { return may_have(key) ? use(key) : nullptr; }
   /// Returns shared ownership of a collection, which must be in the cache.
   Shared share(const KeyRef& key) const { return index_.at(key.hash)->collection; }
   /// Returns the summary of an evicted collection, or null. The pointer is valid until the cache
@@ -35,7 +35,7 @@ class LargeKeys {
   const Summary* find_summary(const KeyRef& key) const;
   /// Adds or replaces the key's collection. Returns null and adds nothing if a different cached key
   /// has the same hash, which clients can provoke.
-  Collection* add(const KeyRef& key, Collection collection);
+  types::Collection* add(const KeyRef& key, types::Collection collection);
   void drop(const KeyRef& key) {
     if (has_had_any_ && key.hint_for == 0) {
       erase(key);
@@ -61,13 +61,13 @@ class LargeKeys {
  private:
   struct Key {
     KeyHolder key;
-    std::shared_ptr<Collection> collection;
+    std::shared_ptr<types::Collection> collection;
     bool was_used = true;
   };
   using Keys = std::list<Key>;
 
   bool may_have(const KeyRef& key) const { return !empty() && key.hint_for == 0; }
-  Collection* use(const KeyRef& key);
+  types::Collection* use(const KeyRef& key);
   void erase(const KeyRef& key);
   Keys::iterator erase(Keys::iterator key);
 
@@ -80,4 +80,4 @@ class LargeKeys {
   bool may_have_grown_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -3,9 +3,8 @@
 #include <algorithm>
 
 #include "replication/causal/bug_bank.h"
-#include "replication/core/replicas/replica_tree.h"
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
@@ -22,8 +21,8 @@ KeyStats LocalKeyState::stats() const {
 /// Computes the statistics from a summary of the collection, without visiting every element. The
 /// result is exact, because all elements count as one version and newer elements never expire
 /// before older ones.
-KeyStats key_stats(const Collection& collection) {
-  static_assert(Collection::kSummaryElements >= KeyStats::kActorsMax);
+KeyStats key_stats(const types::Collection& collection) {
+  static_assert(types::Collection::kSummaryElements >= KeyStats::kActorsMax);
   const bool lives_on = collection.expiry_markers().empty() && collection.size() > 0;
   KeyStats stats = lives_on ? key_stats(collection.head()) : key_stats(collection.summary());
   if (lives_on) {
@@ -60,11 +59,11 @@ State merge_scanned(const State& a, const State& b) {
     if (outline->round == kRoundOfSummaries && !KINDRED_BUG(outline_hides_elements) &&
         std::ranges::none_of(merged.siblings, is_element)) {
       std::ranges::copy_if(other->siblings, std::back_inserter(merged.siblings), is_element);
-      std::sort(merged.siblings.begin(), merged.siblings.end(), DotOrder::sorts_before);
+      std::sort(merged.siblings.begin(), merged.siblings.end(), types::DotOrder::sorts_before);
     }
   }
   merged.round = std::ranges::any_of(merged.siblings, is_element) ? a.round | b.round : 0;
   return merged;
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -2,7 +2,7 @@
 
 #include "replication/ports/ports.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Whether the storage engine accepts writes. While it does not, every attempt to store a key, a
 /// hint or metadata fails immediately.
@@ -25,4 +25,4 @@ struct StorageHealth {
   }
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -6,7 +6,7 @@
 #include <vector>
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Tracks the keys that blocked clients wait for, and which of them KeyWaits must check again. Keys
 /// are identified by hash, so a collision only causes an extra check.
@@ -82,4 +82,4 @@ class AwaitedKeys {
   std::vector<uint64_t> due_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

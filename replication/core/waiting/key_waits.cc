@@ -8,7 +8,7 @@
 
 #include "replication/types/collections/elements.h"
 
-namespace kindred {
+namespace kindred::core {
 
 namespace {
 
@@ -38,7 +38,7 @@ std::vector<Stamp> living_elements(LocalKeyState& held, uint8_t type, uint64_t n
   }
   held.take_full_state();
   const State& state = held.state;
-  const auto shown = collection_of(state, now_ms);
+  const auto shown = types::collection_of(state, now_ms);
   if (!shown || shown->type != type) {
     return stamps;
   }
@@ -236,4 +236,4 @@ void KeyWaits::on_new_cluster() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -12,7 +12,7 @@
 #include "replication/core/waiting/wait_queue.h"
 #include "replication/ports/key_holder.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Manages clients that are blocked on keys, for example by BLPOP (docs/design/waiting.md). It
 /// registers local clients with the key's first reachable replica. On that replica, it queues the
@@ -79,4 +79,4 @@ class KeyWaits {
   std::deque<Woken> woken_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

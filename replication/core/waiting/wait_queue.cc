@@ -4,7 +4,7 @@
 #include <iterator>
 #include <utility>
 
-namespace kindred {
+namespace kindred::core {
 
 bool WaitQueue::add_or_renew(const Waiter& waiter, Stamp seen, uint64_t writes, uint64_t now_us) {
   const auto woken = woken_.extract(waiter);
@@ -82,4 +82,4 @@ size_t WaitQueue::drop_woken_until(uint64_t woken_us) {
                        [woken_us](const auto& found) { return found.second.woken_us <= woken_us; });
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

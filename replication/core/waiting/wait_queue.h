@@ -9,7 +9,7 @@
 
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// The clients that are blocked on one key and data type, in arrival order. A woken client keeps
 /// its position until it reports that it was served or times out. Times are microseconds on the
@@ -79,4 +79,4 @@ class WaitQueue {
   uint64_t writes_then_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -4,7 +4,7 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::core {
 
 void WokenRetries::expect(uint64_t key_hash, uint64_t blocked_since, uint64_t now_us) {
   if (!KINDRED_BUG(woken_clients_race)) {
@@ -42,4 +42,4 @@ std::vector<uint64_t> WokenRetries::take_due(uint64_t now_us) {
   return due;
 }
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -7,7 +7,7 @@
 
 #include "replication/core/unresponsive_peers.h"
 
-namespace kindred {
+namespace kindred::core {
 
 /// Serves blocked clients in the order in which they blocked (docs/design/waiting.md). Clients that
 /// are woken together retry from different nodes, so their retries can arrive in any order. The
@@ -41,4 +41,4 @@ class WokenRetries {
   std::multimap<std::pair<uint64_t, uint64_t>, Retry> retries_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::core

@@ -6,7 +6,7 @@
 #include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/gossip/liveness.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 constexpr uint64_t kGatherUs = 1'000'000;  // Joins within this time are committed as a batch.
@@ -124,4 +124,4 @@ uint64_t Admissions::next_deadline_us() const {
   return std::max(next, admit_again_us_);
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

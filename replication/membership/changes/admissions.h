@@ -10,7 +10,7 @@
 #include "replication/membership/local_member.h"
 #include "replication/membership/ports.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Tracks the nodes that are waiting to join and the members that have a new data directory, and
 /// decides when to add them to the cluster configuration.
@@ -55,4 +55,4 @@ class Admissions {
   uint64_t admit_again_us_ = 0;  // The earliest time for the next attempt to admit nodes.
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

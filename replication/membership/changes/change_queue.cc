@@ -4,7 +4,7 @@
 
 #include "replication/membership/gossip/liveness.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 /// Removes and returns the matching changes, preserving their order.
@@ -74,4 +74,4 @@ uint64_t ChangeQueue::next_deadline_us() const {
   return next;
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -11,7 +11,7 @@
 #include "replication/membership/clock/cluster_clock.h"
 #include "replication/membership/cluster.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// A change that this node wants to include in the next cluster configuration.
 struct PendingConfigChange {
@@ -45,4 +45,4 @@ class ChangeQueue {
   std::vector<PendingConfigChange> pending_changes_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -5,7 +5,7 @@
 
 #include "replication/membership/changes/ring_plan.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 bool needs_newcomer(const RingChange& change) {
@@ -281,4 +281,4 @@ uint64_t ChangeRequests::next_deadline_us() const {
   return next;
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

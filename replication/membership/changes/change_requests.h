@@ -14,7 +14,7 @@
 #include "replication/membership/record_store.h"
 #include "replication/membership/settings.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// A ring change as an operator asks for it.
 struct RingChange {
@@ -89,4 +89,4 @@ class ChangeRequests {
   std::vector<Lookup> lookups_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

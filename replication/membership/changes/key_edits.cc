@@ -6,7 +6,7 @@
 
 #include "replication/membership/changes/ring_plan.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 namespace {
 
@@ -117,4 +117,4 @@ std::string end_key_migration(uint64_t since_epoch, ClusterConfig* next) {
   return {};
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

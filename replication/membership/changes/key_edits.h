@@ -6,7 +6,7 @@
 
 #include "replication/membership/cluster.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 // Edits of the cluster configuration that flush or relocate keys. Functions that return a string
 // return it empty on success, and otherwise return the error reply without the leading '-'.
@@ -33,4 +33,4 @@ void flush_databases(DatabaseSet flushed, Stamp stamp, ClusterConfig* next);
 inline constexpr std::string_view kKeyMigrationUnderWay =
     "TRYAGAIN keys are being moved after a KEYSPACE TOGETHER change; retry when that finishes";
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 constexpr uint64_t kProgressGatherUs = 100'000;
@@ -131,4 +131,4 @@ void MoveDriver::apply_advances(uint64_t batch_due_us, LocalTime now, ClusterCon
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

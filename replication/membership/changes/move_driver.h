@@ -4,12 +4,11 @@
 #include <functional>
 
 #include "replication/membership/changes/move_progress.h"
-#include "replication/membership/changes/ring_plan.h"
 #include "replication/membership/gossip/liveness.h"
 #include "replication/membership/local_member.h"
 #include "replication/membership/ports.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Reports this node's progress on partition moves to the driver, which is the live member with the
 /// lowest id. On the driver, it collects the reports and advances the moves.
@@ -55,4 +54,4 @@ class MoveDriver {
   Progress progress_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

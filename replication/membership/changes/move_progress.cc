@@ -10,7 +10,7 @@
 #include "replication/membership/changes/ring_editor.h"
 #include "replication/membership/changes/ring_plan.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 using ring_plan_detail::RingEditor;
@@ -115,4 +115,4 @@ bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterConfig
   return has_advanced || has_dropped;
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

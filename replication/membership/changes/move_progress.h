@@ -6,7 +6,7 @@
 
 #include "replication/membership/cluster.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// A member's report on its data transfers, which is used to decide when partition moves can
 /// advance.
@@ -28,4 +28,4 @@ using Progress = std::map<NodeId, MemberProgress>;
 [[nodiscard]] bool advance_moves(const Progress& progress, uint32_t read_quorum,
                                  ClusterConfig* config);
 
-}  // namespace kindred
+}  // namespace kindred::membership

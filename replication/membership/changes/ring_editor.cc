@@ -6,7 +6,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred::ring_plan_detail {
+namespace kindred::membership::ring_plan_detail {
 
 bool contains(std::span<const NodeId> list, NodeId node) {
   return std::ranges::find(list, node) != list.end();
@@ -94,4 +94,4 @@ void RingEditor::assemble() {
   }
 }
 
-}  // namespace kindred::ring_plan_detail
+}  // namespace kindred::membership::ring_plan_detail

@@ -6,7 +6,7 @@
 
 #include "replication/membership/cluster.h"
 
-namespace kindred::ring_plan_detail {
+namespace kindred::membership::ring_plan_detail {
 
 using Owners = std::vector<NodeId>;
 
@@ -41,4 +41,4 @@ class RingEditor {
   std::vector<std::optional<Move>> new_;
 };
 
-}  // namespace kindred::ring_plan_detail
+}  // namespace kindred::membership::ring_plan_detail

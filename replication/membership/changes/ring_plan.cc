@@ -12,7 +12,7 @@
 #include "replication/ring/claim.h"
 #include "replication/ring/walk.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 using ring_plan_detail::contains;
@@ -505,4 +505,4 @@ RingPlan plan_staged(const ClusterConfig& config) {
   return plan;
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -12,7 +12,7 @@
 // increment the configuration's epoch (version number) with next_config(). Each changed partition
 // is marked with that epoch. See docs/design/ring-changes.md.
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Returns a copy of the configuration with its epoch incremented.
 ClusterConfig next_config(const ClusterConfig& config);
@@ -73,4 +73,4 @@ struct RingPlan {
 };
 RingPlan plan_staged(const ClusterConfig& config);
 
-}  // namespace kindred
+}  // namespace kindred::membership

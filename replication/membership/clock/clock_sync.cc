@@ -3,7 +3,7 @@
 #include <cstdlib>
 #include <utility>
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 constexpr uint64_t kOffsetStoreUs = 60'000'000;
@@ -80,4 +80,4 @@ void ClockSync::note_offset(LocalTime now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

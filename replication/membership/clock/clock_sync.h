@@ -8,7 +8,7 @@
 #include "replication/membership/local_member.h"
 #include "replication/membership/ports.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Keeps the cluster clock in step with the other members' clocks. It also logs large differences
 /// and decides when to save the clock offset.
@@ -52,4 +52,4 @@ class ClockSync {
   uint64_t time_awaited_until_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -1,11 +1,10 @@
 #include "replication/membership/clock/cluster_clock.h"
 
-#include <algorithm>
 #include <vector>
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 /// Returns the median of `values`, which must not be empty. For an even count, that is the mean of
@@ -93,4 +92,4 @@ int64_t ClusterClock::follow(LocalTime now, std::size_t member_count) {
   return jump_ms;
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

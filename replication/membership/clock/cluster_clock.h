@@ -6,7 +6,7 @@
 #include <cstdlib>
 #include <span>
 
-namespace kindred {
+namespace kindred::membership {
 
 /// A reading of this machine's clocks, which the caller passes to each state machine call.
 struct LocalTime {
@@ -96,4 +96,4 @@ class ClusterClock {
   bool is_set_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

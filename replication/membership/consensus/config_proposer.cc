@@ -5,7 +5,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 constexpr uint64_t kResendUs = 100'000;
@@ -89,7 +89,8 @@ void ConfigProposer::receive(const Accepted& accepted) {
   }
   const Voter voter{accepted.sender.node, accepted.sender.directory};
   if (attempt_->accepted(voter, accepted.ballot)) {
-    const auto chosen = attempt_->cluster_config();  // Copied, because the callback ends the attempt.
+    const auto chosen =
+        attempt_->cluster_config();  // Copied, because the callback ends the attempt.
     callbacks_.chosen(chosen);
   }
 }
@@ -183,4 +184,4 @@ uint64_t ConfigProposer::next_deadline_us() const {
                    scheduled_us_, recover_at_us_});
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

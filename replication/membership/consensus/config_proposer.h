@@ -11,7 +11,7 @@
 #include "replication/membership/local_member.h"
 #include "replication/membership/ports.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Runs this node's Paxos proposals for the next cluster configuration, including resends, backoff
 /// and recovery from a failed proposer. See docs/design/ring-changes.md.
@@ -82,4 +82,4 @@ class ConfigProposer {
   uint64_t recover_at_us_ = Liveness::kNever;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -4,7 +4,7 @@
 #include <utility>
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 constexpr uint64_t kForeignAnswerUs = 1'000'000;
@@ -178,4 +178,4 @@ void ConfigSync::store_config(std::shared_ptr<const ClusterConfig> config, bool 
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

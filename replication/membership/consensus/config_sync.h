@@ -8,7 +8,7 @@
 #include "replication/membership/gossip/liveness.h"
 #include "replication/membership/record_store.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Spreads committed cluster configurations between members. It sends this node's configuration to
 /// peers that are behind, and fetches, checks and stores newer ones. The node must be a member.
@@ -53,4 +53,4 @@ class ConfigSync {
   uint64_t config_requested_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

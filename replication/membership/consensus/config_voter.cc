@@ -6,7 +6,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/membership/flush/flushes.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 bool ConfigVoter::may_vote(const Address& from, const Sender& sender, ConfigNumber instance,
                            LocalTime now) {
@@ -76,4 +76,4 @@ void ConfigVoter::receive(const Address& from, const Accept& accept, LocalTime n
   proposer_.schedule_recovery(now);
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

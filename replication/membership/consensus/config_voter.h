@@ -4,7 +4,7 @@
 #include "replication/membership/consensus/config_sync.h"
 #include "replication/membership/record_store.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// The Paxos acceptor role: votes on the cluster configurations that other members propose. Each
 /// vote is synced to disk before it is sent. See docs/design/ring-changes.md.
@@ -37,4 +37,4 @@ class ConfigVoter {
   MembershipMetrics& metrics_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -5,7 +5,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 ConfigNumber number_of(const ClusterConfig& config) {
   return {config.generation, config.epoch};
@@ -87,4 +87,4 @@ bool Proposer::accepted(Voter voter, Ballot ballot) {
   return is_chosen_;
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

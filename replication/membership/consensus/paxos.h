@@ -12,7 +12,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/membership/cluster.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// A Paxos ballot, which orders competing proposals. Ballots are unique, because each includes the
 /// proposer's node id and a proposer never reuses a number within one Paxos instance.
@@ -50,7 +50,7 @@ struct Voter {
 struct Acceptor {
   ConfigNumber instance;
   Ballot promised;
-  Ballot accepted;                                // The ballot of the accepted proposal, if any.
+  Ballot accepted;  // The ballot of the accepted proposal, if any.
   std::shared_ptr<const ClusterConfig> cluster_config;  // The accepted proposal, or null.
 
   friend bool operator==(const Acceptor&, const Acceptor&) = default;
@@ -105,4 +105,4 @@ class Proposer {
   bool is_chosen_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -7,7 +7,7 @@
 
 #include "replication/membership/changes/key_edits.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 FlushCoordinator::FlushCoordinator(LocalMember self, const Liveness& liveness,
                                    const ClusterClock& clock, MembershipPorts& ports,
@@ -169,4 +169,4 @@ void FlushCoordinator::await_flush(const AwaitedFlush& awaited) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -14,7 +14,7 @@
 #include "replication/membership/local_member.h"
 #include "replication/membership/ports.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Runs FLUSHALL and FLUSHDB across the cluster, and takes part in other members' flushes. A flush
 /// collects the highest write timestamps, commits a configuration change, and then waits until the
@@ -77,4 +77,4 @@ class FlushCoordinator {
   std::vector<AwaitedFlush> awaited_flushes_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

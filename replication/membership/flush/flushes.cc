@@ -6,7 +6,7 @@
 
 #include "replication/causal/dot.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 bool Flushes::begin(FlushId id, FlushToken token, DatabaseSet databases,
                     std::vector<NodeId> members, uint64_t deadline_us) {
@@ -137,4 +137,4 @@ Flushes::States::iterator Flushes::fail(States::iterator at) {
   return states_.erase(at);
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -8,11 +8,9 @@
 #include <string_view>
 #include <vector>
 
-#include "replication/membership/cluster.h"
-#include "replication/membership/messages.h"
 #include "replication/membership/ports.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Returns the name of the command that flushes `databases`, for error messages.
 inline std::string flush_command_name(DatabaseSet databases) {
@@ -85,4 +83,4 @@ class Flushes {
   States states_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

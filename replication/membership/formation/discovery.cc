@@ -8,7 +8,7 @@
 #include "replication/membership/gossip/liveness.h"
 #include "replication/ring/claim.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 constexpr uint64_t kHelloIntervalUs = 500'000;
@@ -110,8 +110,8 @@ void Discovery::begin_identity() {
 
 void Discovery::resume_member(LocalTime now) {
   const Member* self = store_.record().cluster_config->find_member(self_.id());
-  if (!is_valid(*store_.record().cluster_config) || store_.record().cluster_config->tag_keys.empty() ||
-      self == nullptr) {
+  if (!is_valid(*store_.record().cluster_config) ||
+      store_.record().cluster_config->tag_keys.empty() || self == nullptr) {
     store_.fail(
         "the node record is inconsistent: its cluster configuration is invalid or does not list "
         "this node");
@@ -405,4 +405,4 @@ uint64_t Discovery::next_deadline_us() const {
   return std::min(is_forming() ? next_hello_us_ : Liveness::kNever, joiner_.next_deadline_us());
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

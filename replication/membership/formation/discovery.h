@@ -14,11 +14,12 @@
 #include "replication/membership/record_store.h"
 #include "replication/membership/settings.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Finds this node's cluster at startup. It resumes the stored membership, or exchanges Hello
 /// messages with the seeds until it can form or join a cluster. Formation makes the decisions, and
-/// this class performs the disk writes and sends the messages. See docs/design/cluster-formation.md.
+/// this class performs the disk writes and sends the messages. See
+/// docs/design/cluster-formation.md.
 class Discovery {
  public:
   /// Receives the node's first cluster configuration once that is on disk.
@@ -98,4 +99,4 @@ class Discovery {
   uint64_t seeds_checked_until_us_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

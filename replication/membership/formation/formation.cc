@@ -5,7 +5,7 @@
 #include <iterator>
 #include <utility>
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 std::string node_text(const Member& member) {
@@ -248,4 +248,4 @@ FormationDecision Formation::move_promise(const Closure& closure) const {
                        " will restart cluster formation"};
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -9,7 +9,7 @@
 
 #include "replication/membership/messages.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// The decision to keep waiting. `reason` explains the wait to the operator.
 struct FormationWait {
@@ -117,4 +117,4 @@ class Formation {
   std::set<DirectoryId> superseded_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

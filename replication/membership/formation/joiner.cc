@@ -5,7 +5,7 @@
 
 #include "replication/membership/gossip/liveness.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 void Joiner::note_cluster(const ClusterConfig& config) {
   newest_seen_ = cluster_seen_ == 0 ? number_of(config) : std::max(newest_seen_, number_of(config));
@@ -78,4 +78,4 @@ uint64_t Joiner::next_deadline_us() const {
   return next;
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

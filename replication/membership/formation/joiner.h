@@ -9,7 +9,7 @@
 #include "replication/membership/local_member.h"
 #include "replication/membership/ports.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// Tracks the existing cluster that this node is waiting to join, and the RING JOIN requests that
 /// it has sent to members of that cluster.
@@ -56,4 +56,4 @@ class Joiner {
   std::map<uint64_t, SentJoin> sent_joins_;  // Keyed by request id.
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <cmath>
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 constexpr float kMeanGain = 0.125F;
@@ -58,4 +58,4 @@ double deviations_at_phi(double phi) {
   return high;
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

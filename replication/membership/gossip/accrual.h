@@ -2,7 +2,7 @@
 
 #include <cstdint>
 
-namespace kindred {
+namespace kindred::membership {
 
 /// A phi accrual failure detector for one peer link (Hayashibara et al. 2004). Phi is -log10 of the
 /// probability that an outstanding reply will still arrive. It models response times instead of
@@ -27,4 +27,4 @@ class AccrualEstimator {
 /// to reach `phi`. `phi` must exceed 0.31, which is roughly its value at the mean.
 double deviations_at_phi(double phi);
 
-}  // namespace kindred
+}  // namespace kindred::membership

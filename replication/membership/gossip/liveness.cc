@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <utility>
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 constexpr uint8_t kBootstrappedFlag = 1;  // This value is part of the wire format.
@@ -177,4 +177,4 @@ std::optional<std::size_t> Liveness::index_of(NodeId member) const {
   return static_cast<std::size_t>(found - views_.begin());
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

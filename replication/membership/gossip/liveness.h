@@ -11,7 +11,7 @@
 #include "replication/membership/gossip/swim.h"
 #include "replication/membership/messages.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// What this node knows of another member.
 struct MemberView {
@@ -85,4 +85,4 @@ class Liveness {
   std::vector<std::optional<ClockReading>> clock_readings_;  // Parallel to `views_`.
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <tuple>
 
-namespace kindred {
+namespace kindred::membership {
 
 bool Rumour::overrides(const Rumour& other) const {
   return std::tie(incarnation, state, flags) >
@@ -33,4 +33,4 @@ void RumourQueue::take_for_message(std::size_t count, uint32_t max_transmissions
                 [&](const Waiting& each) { return each.transmissions >= max_transmissions; });
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

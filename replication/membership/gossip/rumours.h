@@ -6,7 +6,7 @@
 
 #include "replication/ring/ring.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 /// A member's state according to gossip. If two rumours have the same incarnation (the member's own
 /// version counter), the state with the higher value wins.
@@ -50,4 +50,4 @@ class RumourQueue {
   uint64_t last_added_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -9,7 +9,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/ring/mix.h"
 
-namespace kindred {
+namespace kindred::membership {
 namespace {
 
 constexpr double kLatePhi = 3;
@@ -747,4 +747,4 @@ void Swim::accuse(SwimPeer& peer) {
                Source::kOther);
 }
 
-}  // namespace kindred
+}  // namespace kindred::membership

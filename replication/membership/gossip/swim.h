@@ -10,7 +10,7 @@
 #include "replication/membership/gossip/rumours.h"
 #include "replication/ring/ring.h"
 
-namespace kindred {
+namespace kindred::membership {
 
 enum class SwimKind : uint8_t {
   kPing = 1,     // A direct probe.
@@ -267,4 +267,4 @@ class Swim {
   SwimEffects* effects_ = nullptr;  // The output of the current call.
 };
 
-}  // namespace kindred
+}  // namespace kindred::membership

@@ -7,7 +7,7 @@
 #include "replication/core/deadlines.h"
 #include "replication/core/store/local_key_state.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 namespace {
 
@@ -26,7 +26,7 @@ constexpr uint64_t kRestMsMax = 24ULL * 3600 * 1000;
 }  // namespace
 
 uint64_t Reaper::next_id() {
-  return counted_id(core_.config.shard_index, IdKind::kReap, ++counter_);
+  return core::counted_id(core_.config.shard_index, core::IdKind::kReap, ++counter_);
 }
 
 bool Reaper::active() const {
@@ -60,7 +60,7 @@ bool Reaper::is_due(uint16_t partition, Now now) {
   if (owners.empty() || owners.front() != core_.self) {
     return false;
   }
-  LocalReplica& replica = core_.replicas.at(partition);
+  core::LocalReplica& replica = core_.replicas.at(partition);
   if (const auto found = passes_.find(partition); found != passes_.end()) {
     const Pass& pass = found->second;
     const bool rests = now.mono_us < pass.paused_until_us;
@@ -75,7 +75,7 @@ bool Reaper::is_due(uint16_t partition, Now now) {
   // regardless.
   const bool is_counted =
       core_.metrics.quarantined_records == 0 && core_.metrics.storage_failures == 0;
-  return replica.state != ReplicaState::kNone &&
+  return replica.state != core::ReplicaState::kNone &&
          (!is_counted || replica.count.dead(now.cluster_ms) != 0 || replica.count.crowded() != 0);
 }
 
@@ -86,7 +86,7 @@ void Reaper::tick(Now now) {
   eraser_.tick();
   lookup_.tick(now);
   if (active_round_.phase == Phase::kScanning && active_round_.request == 0) {
-    if (core_.budget.may_begin(BackgroundWork::kReaping, now.mono_us)) {
+    if (core_.budget.may_begin(entropy::BackgroundWork::kReaping, now.mono_us)) {
       read_page(now);
     } else {
       active_round_.deadline_us = now.mono_us + kAnswerWithinUs;
@@ -124,7 +124,7 @@ NodeId Reaper::find_blocking_node(uint16_t partition) const {
       core_.replicas.at(partition).catches_up) {
     return core_.self;
   }
-  for (const Member& member : core_.topology.cluster().members) {
+  for (const membership::Member& member : core_.topology.cluster().members) {
     if (!core_.topology.is_up(member.id)) {
       return member.id;
     }
@@ -157,7 +157,7 @@ void Reaper::begin(uint16_t partition, Now now) {
 /// Returns whether the configuration and the local replica are unchanged since the cleanup of this
 /// batch of tombstones began.
 bool Reaper::is_round_current() const {
-  const LocalReplica& replica = core_.replicas.at(active_round_.partition);
+  const core::LocalReplica& replica = core_.replicas.at(active_round_.partition);
   return core_.topology.epoch(active_round_.partition) == active_round_.epoch &&
          core_.topology.cluster_config_version() == active_round_.config_version &&
          core_.replicas.serves(active_round_.partition) && replica.actor == active_round_.actor;
@@ -189,7 +189,8 @@ void Reaper::take_page(bool ok, std::span<const RangeEntry> entries, bool done, 
   if (!ok || (entries.empty() && !done) || !is_round_current()) {
     return give_up(core_.self);
   }
-  core_.budget.spend(BackgroundWork::kReaping, entries.size() * BackgroundBudget::kBytesPerKey);
+  core_.budget.spend(entropy::BackgroundWork::kReaping,
+                     entries.size() * entropy::BackgroundBudget::kBytesPerKey);
   size_t taken = 0;
   while (taken < entries.size() && active_round_.items.size() < kItemsMax) {
     if (std::optional<Item> item = reap_candidate(entries[taken], now); item) {
@@ -224,7 +225,7 @@ std::optional<Reaper::Item> Reaper::reap_candidate(const RangeEntry& entry, Now 
     return std::nullopt;  // Skip the corrupt record. The next read of the key quarantines it.
   }
   core_.topology.drop_flushed(entry.key, state);
-  const KeyStats mark = key_stats(entry, state);
+  const core::KeyStats mark = core::key_stats(entry, state);
   if (!mark.written) {
     return std::nullopt;
   }
@@ -257,7 +258,7 @@ void Reaper::prepare(Now now) {
   for (Item& item : active_round_.items) {
     item.ref.key = item.key;  // Growing the vector may have invalidated the view.
   }
-  const RoundMark& mark = core_.replicas.at(active_round_.partition).mark;
+  const core::RoundMark& mark = core_.replicas.at(active_round_.partition).mark;
   active_round_.base = mark.round;
   // Each batch of tombstones is removed in a round that is identified by a timestamp. Choose one
   // above those of all earlier rounds and all data being removed, so that any version with a higher
@@ -356,7 +357,7 @@ void Reaper::on_loaded(uint64_t id, LoadStatus status, const State& state, Now n
 }
 
 void Reaper::on_stored(uint64_t id, bool ok, Now now) {
-  if (TableId::kind_of(id) == IdKind::kReap) {
+  if (core::TableId::kind_of(id) == core::IdKind::kReap) {
     eraser_.on_stored(id, ok);
     return;
   }
@@ -422,7 +423,7 @@ void Reaper::phase_done(Now now) {
   switch (active_round_.phase) {
     case Phase::kPreparing: {
       std::vector<NodeId> members;
-      for (const Member& member : core_.topology.cluster().members) {
+      for (const membership::Member& member : core_.topology.cluster().members) {
         members.push_back(member.id);
       }
       return call(Phase::kBlockingHints, members, now);
@@ -473,8 +474,8 @@ void Reaper::finish_round(Now now) {
     const uint64_t due_in_ms =
         pass.next_due_ms > now.cluster_ms ? pass.next_due_ms - now.cluster_ms : 0;
     const uint64_t idles_ms = std::min({due_in_ms, core_.config.tombstone_grace_ms, kRestMsMax});
-    pass.paused_until_us = all_agreed ? now.mono_us + expired_grace_ms() * kUsPerMs : 0;
-    pass.idles_until_us = now.mono_us + idles_ms * kUsPerMs;
+    pass.paused_until_us = all_agreed ? now.mono_us + expired_grace_ms() * core::kUsPerMs : 0;
+    pass.idles_until_us = now.mono_us + idles_ms * core::kUsPerMs;
     pass.dead_left = core_.replicas.at(active_round_.partition).count.dead(now.cluster_ms);
   } else {
     due_.push_back(active_round_.partition);
@@ -500,4 +501,4 @@ void Reaper::on_peer_down(NodeId peer, Now now) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

@@ -14,7 +14,7 @@
 #include "replication/repair/reaping/round_voter.h"
 #include "replication/repair/reaping/stale_replica_eraser.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// Permanently removes (reaps) tombstones, expired keys and obsolete version vector entries. Each
 /// batch of keys is removed in a numbered cleanup round, or reap round, in which all replicas of
@@ -26,7 +26,8 @@ namespace kindred {
 /// result. See docs/design/reaping.md.
 class Reaper {
  public:
-  explicit Reaper(ShardCore& core) : core_(core), voter_(core), counter_(core.config.id_seed) {}
+  explicit Reaper(core::ShardCore& core)
+      : core_(core), voter_(core), counter_(core.config.id_seed) {}
 
   /// Queues a tombstone cleanup round for each partition that has something to remove and whose
   /// first replica is this node. Does nothing if the previous cycle is still running.
@@ -102,7 +103,7 @@ class Reaper {
   void finish_round(Now now);
   void answer_own(Now now);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   RoundVoter voter_;
   RoundLookup lookup_{core_, [this] { return next_id(); }};
   StaleReplicaEraser eraser_{core_, [this] { return next_id(); }};
@@ -129,4 +130,4 @@ class Reaper {
   Stamp highest_seen_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

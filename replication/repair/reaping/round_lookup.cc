@@ -4,7 +4,7 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::repair {
 namespace {
 
 constexpr size_t kLookupsMax = 1024;
@@ -63,14 +63,14 @@ void RoundLookup::request_current_round(uint16_t partition) {
 
 /// Handles another replica's report of the partition's latest tombstone cleanup round.
 void RoundLookup::on_current_round(uint16_t partition, const RoundReply& reply) {
-  LocalReplica& replica = core_.replicas.at(partition);
+  core::LocalReplica& replica = core_.replicas.at(partition);
   const bool is_credible = core_.round_marks.is_credible(reply.rounds.committed) &&
                            core_.round_marks.is_credible(reply.rounds.clean);
   if (reply.status != RoundStatus::kOk || replica.knows_round || !is_credible) {
     return;
   }
   replica.knows_round = true;
-  RoundMark mark;
+  core::RoundMark mark;
   mark.hint_round_min = reply.rounds.committed;
   replica.mark.hint_round_min = std::max(replica.mark.hint_round_min, mark.hint_round_min);
   // Each hint is labelled with the number of a tombstone cleanup, and replicas reject labels below
@@ -82,17 +82,18 @@ void RoundLookup::on_current_round(uint16_t partition, const RoundReply& reply) 
   // date with the latest tombstone cleanup. After a flush or a storage error, the Merkle tree's key
   // count is unreliable, so assume that there are keys.
   const bool has_keys = replica.tree.tree().keys() != 0 || !replica.tree.is_exact();
-  if (replica.state != ReplicaState::kNone && has_keys) {
+  if (replica.state != core::ReplicaState::kNone && has_keys) {
     core_.round_marks.observe_commit(partition, reply.rounds.committed);
-  } else if (replica.state != ReplicaState::kNone) {
+  } else if (replica.state != core::ReplicaState::kNone) {
     mark.round = reply.rounds.committed;
     replica.mark.round = std::max(replica.mark.round, mark.round);
     replica.mark.clean = std::max(replica.mark.clean, mark.round);
   }
-  if (mark.new_hint_round != 0 && core_.round_marks.save(partition, mark, 0) == StoreStatus::kFailed) {
+  if (mark.new_hint_round != 0 &&
+      core_.round_marks.save(partition, mark, 0) == StoreStatus::kFailed) {
     // The failure is harmless: the cleanup number is fetched again after a restart.
     ++core_.metrics.storage_failures;
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

@@ -7,7 +7,7 @@
 
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// Asks peers for the number of a partition's latest tombstone cleanup round (see Reaper) when this
 /// node does not know it, for example because its replica is new. The replica needs the number to
@@ -15,7 +15,7 @@ namespace kindred {
 class RoundLookup {
  public:
   /// `next_id` supplies request ids.
-  RoundLookup(ShardCore& core, std::function<uint64_t()> next_id)
+  RoundLookup(core::ShardCore& core, std::function<uint64_t()> next_id)
       : core_(core), next_id_(std::move(next_id)) {}
 
   /// Sends the requests. Call this when replicas are added or a peer comes up.
@@ -35,11 +35,11 @@ class RoundLookup {
   void request_current_round(uint16_t partition);
   void on_current_round(uint16_t partition, const RoundReply& reply);
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   std::function<uint64_t()> next_id_;
   bool has_unknown_ = false;
   uint64_t retry_at_us_ = 0;
   std::map<uint64_t, uint16_t> requests_;  // Maps request ids to partitions.
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

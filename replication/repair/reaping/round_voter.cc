@@ -6,7 +6,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/core/store/local_key_state.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 namespace {
 
@@ -19,8 +19,8 @@ constexpr size_t kItemsAtOnce = 32;
 
 }  // namespace
 
-RoundVoter::RoundVoter(ShardCore& core)
-    : core_(core), table_(core.config.shard_index, IdKind::kRoundVote, core.config.id_seed) {}
+RoundVoter::RoundVoter(core::ShardCore& core)
+    : core_(core), table_(core.config.shard_index, core::IdKind::kRoundVote, core.config.id_seed) {}
 
 void RoundVoter::answer(NodeId to, const RoundReply& reply) {
   if (to == core_.self) {
@@ -81,8 +81,9 @@ void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
 /// Replies with the number of the partition's latest tombstone cleanup, which a new replica needs
 /// before it accepts data.
 void RoundVoter::report_round(NodeId from, const RoundCall& call) {
-  const LocalReplica& replica = core_.replicas.at(call.partition);
-  const bool knows = replica.state == ReplicaState::kBootstrapped && replica.missed_round == 0;
+  const core::LocalReplica& replica = core_.replicas.at(call.partition);
+  const bool knows =
+      replica.state == core::ReplicaState::kBootstrapped && replica.missed_round == 0;
   RoundReply reply;
   reply.id = call.id;
   reply.status = knows ? RoundStatus::kOk : RoundStatus::kNotNow;
@@ -94,7 +95,7 @@ void RoundVoter::report_round(NodeId from, const RoundCall& call) {
 /// partition is not moving, and the local replica is fully bootstrapped.
 bool RoundVoter::may_vote(NodeId from, uint16_t partition, Epoch epoch,
                           uint64_t config_version) const {
-  const LocalReplica& replica = core_.replicas.at(partition);
+  const core::LocalReplica& replica = core_.replicas.at(partition);
   return config_version == core_.topology.cluster_config_version() &&
          epoch == core_.topology.epoch(partition) && !core_.topology.is_moving(partition) &&
          core_.replicas.serves(partition) && !replica.catches_up && replica.missed_round == 0 &&
@@ -117,7 +118,7 @@ RoundVoter::Task& RoundVoter::make_task(NodeId from, const RoundCall& call) {
   task.round = call.round;
   task.actor = core_.replicas.at(call.partition).actor;
   task.in_use.assign(call.in_use.begin(), call.in_use.end());
-  std::ranges::transform(call.in_use, std::back_inserter(task.in_use), log_actor_of);
+  std::ranges::transform(call.in_use, std::back_inserter(task.in_use), core::log_actor_of);
   std::ranges::sort(task.in_use);
   task.items.resize(call.items.size());
   task.agreed.assign(call.items.size(), '\0');
@@ -130,7 +131,7 @@ RoundVoter::Task& RoundVoter::make_task(NodeId from, const RoundCall& call) {
 }
 
 void RoundVoter::prepare(NodeId from, const RoundCall& call, Now now) {
-  const RoundMark& mark = core_.replicas.at(call.partition).mark;
+  const core::RoundMark& mark = core_.replicas.at(call.partition).mark;
   if (may_vote(from, call.partition, call.epoch, call.config_version)) {
     core_.round_marks.observe_commit(call.partition, call.base);
   }
@@ -147,7 +148,7 @@ void RoundVoter::prepare(NodeId from, const RoundCall& call, Now now) {
 /// Confirms that this node has no hints for the partition. From then on, the node rejects hints
 /// from before this tombstone cleanup, because they could bring deleted data back.
 void RoundVoter::block_old_hints(NodeId from, const RoundCall& call, Now now) {
-  LocalReplica& replica = core_.replicas.at(call.partition);
+  core::LocalReplica& replica = core_.replicas.at(call.partition);
   const bool is_owner = core_.topology.cluster().holds(call.partition, core_.self);
   const bool is_ready = call.config_version == core_.topology.cluster_config_version() &&
                         is_owner_of(from, call.partition) &&
@@ -157,7 +158,7 @@ void RoundVoter::block_old_hints(NodeId from, const RoundCall& call, Now now) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   const bool has_hints = !core_.hints.targets_in(call.partition).empty();
-  const bool has_old_replica = !is_owner && replica.state != ReplicaState::kNone;
+  const bool has_old_replica = !is_owner && replica.state != core::ReplicaState::kNone;
   if ((has_hints || has_old_replica) && !KINDRED_BUG(reap_without_hints_report)) {
     return answer(from, call.id, RoundStatus::kHints, call.partition);
   }
@@ -168,12 +169,12 @@ void RoundVoter::block_old_hints(NodeId from, const RoundCall& call, Now now) {
 }
 
 void RoundVoter::commit(NodeId from, const RoundCall& call, Now now) {
-  LocalReplica& replica = core_.replicas.at(call.partition);
+  core::LocalReplica& replica = core_.replicas.at(call.partition);
   if (!is_owner_of(from, call.partition)) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   core_.round_marks.observe_commit(call.partition, call.round);
-  if (replica.mark.round != call.round || replica.state != ReplicaState::kBootstrapped) {
+  if (replica.mark.round != call.round || replica.state != core::ReplicaState::kBootstrapped) {
     return answer(from, call.id, RoundStatus::kNotNow, call.partition);
   }
   Task& task = make_task(from, call);
@@ -182,7 +183,7 @@ void RoundVoter::commit(NodeId from, const RoundCall& call, Now now) {
   this->mark(task, replica.mark, now);
 }
 
-void RoundVoter::mark(Task& call, const RoundMark& mark, Now now) {
+void RoundVoter::mark(Task& call, const core::RoundMark& mark, Now now) {
   call.is_marking = true;
   const StoreStatus status = core_.round_marks.save(call.partition, mark, call.id);
   if (status != StoreStatus::kPending) {
@@ -192,7 +193,7 @@ void RoundVoter::mark(Task& call, const RoundMark& mark, Now now) {
 
 void RoundVoter::marked(Task& call, bool ok, Now now) {
   call.is_marking = false;
-  LocalReplica& replica = core_.replicas.at(call.partition);
+  core::LocalReplica& replica = core_.replicas.at(call.partition);
   if (!ok) {
     ++core_.metrics.storage_failures;
     return end(call, RoundStatus::kFailed);
@@ -250,7 +251,7 @@ void RoundVoter::take_items(Task& call, Now now) {
         core_.topology.with_partition(key).partition != call.partition) {
       continue;  // The key's keyspace has since been given separate partitions.
     }
-    if (const Collection* large = core_.large_keys.find(key); large != nullptr) {
+    if (const types::Collection* large = core_.large_keys.find(key); large != nullptr) {
       take_item(call, index, large->summary(), now);
       continue;
     }
@@ -274,8 +275,8 @@ void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now
   const bool is_vote = call.part == RoundStep::kPrepare;
   const bool is_ignored = (is_vote && KINDRED_BUG(reap_ignores_digests)) ||
                           (!is_vote && KINDRED_BUG(reap_changed_copy));
-  const Collection* large = core_.large_keys.find(item.key.ref());
-  const KeyStats mark = large != nullptr ? key_stats(*large) : key_stats(state);
+  const types::Collection* large = core_.large_keys.find(item.key.ref());
+  const core::KeyStats mark = large != nullptr ? core::key_stats(*large) : core::key_stats(state);
   const bool is_same = mark.digest == item.digest || is_ignored;
   if (!is_same || (is_vote && item.is_drop && state.has_live_sibling(now.cluster_ms))) {
     return;
@@ -294,14 +295,14 @@ void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now
 
 /// Stores the state again before voting for it. The vote promises that the state is as durable as a
 /// normal write, but the loaded state may not have reached the engine yet.
-void RoundVoter::vote_for_item(Task& call, size_t index, const State& state, const KeyStats& mark,
-                               Now now) {
+void RoundVoter::vote_for_item(Task& call, size_t index, const State& state,
+                               const core::KeyStats& mark, Now now) {
   const KeyRef key = call.items[index].key.ref();
-  Collection* large = core_.large_keys.find(key);
+  types::Collection* large = core_.large_keys.find(key);
   const uint64_t id = wait_for_key(call, index);
   const std::string_view record = core_.ports.encode(key, state);
-  core_.budget.spend(BackgroundWork::kReaping,
-                     BackgroundBudget::kBytesPerReapedKey + record.size());
+  core_.budget.spend(entropy::BackgroundWork::kReaping,
+                     entropy::BackgroundBudget::kBytesPerReapedKey + record.size());
   const StoreStatus status =
       large != nullptr
           ? core_.store.commit_collection(key, *large, *large, core_.config.durability, id, now)
@@ -314,7 +315,7 @@ void RoundVoter::vote_for_item(Task& call, size_t index, const State& state, con
   call.agreed[index] = '\1';
 }
 
-void RoundVoter::reap_item(Task& call, size_t index, const State& state, const KeyStats& mark,
+void RoundVoter::reap_item(Task& call, size_t index, const State& state, const core::KeyStats& mark,
                            Now now) {
   const Item& item = call.items[index];
   const KeyRef key = item.key.ref();
@@ -322,14 +323,15 @@ void RoundVoter::reap_item(Task& call, size_t index, const State& state, const K
       call.part == RoundStep::kCommit && !call.is_marking,
       "A replica removes tombstones only after it has stored the commit of their cleanup.");
   if (item.is_drop) {
-    const bool is_gone = core_.store.commit(key, mark, KeyStats{}, std::string_view(),
+    const bool is_gone = core_.store.commit(key, mark, core::KeyStats{}, std::string_view(),
                                             Durability::kMemory, 0, now) != StoreStatus::kFailed;
     core_.metrics.reaped_keys += is_gone && !state.never_written() ? 1 : 0;
     return;
   }
   State pruned = state;
-  Collection* large = core_.large_keys.find(key);
-  std::optional<Collection> of_large = large != nullptr ? std::optional(*large) : std::nullopt;
+  types::Collection* large = core_.large_keys.find(key);
+  std::optional<types::Collection> of_large =
+      large != nullptr ? std::optional(*large) : std::nullopt;
   if (!(of_large ? of_large->prune(call.in_use) : prune(pruned, call.in_use)) ||
       pruned.never_written()) {
     return;
@@ -373,7 +375,7 @@ void RoundVoter::items_done(Task& call, Now now) {
   KINDRED_ASSERT(
       call.open == 0 && call.next == call.items.size(),
       "A replica votes for a tombstone cleanup only after checking and storing every key.");
-  RoundMark mark;
+  core::RoundMark mark;
   mark.clean = call.round;
   this->mark(call, mark, now);
 }
@@ -421,4 +423,4 @@ void RoundVoter::on_stored(uint64_t id, bool ok, Now now) {
   item_done(*call, now);
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

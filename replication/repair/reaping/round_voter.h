@@ -9,7 +9,7 @@
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_holder.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// The participant side of tombstone cleanup, in which the replicas agree to remove one batch of
 /// keys per round. The coordinator (see Reaper) takes part too. A replica votes on the keys and
@@ -17,7 +17,7 @@ namespace kindred {
 /// See docs/design/reaping.md.
 class RoundVoter {
  public:
-  explicit RoundVoter(ShardCore& core);
+  explicit RoundVoter(core::ShardCore& core);
 
   void on_call(NodeId from, const RoundCall& call, Now now);
   void on_loaded(uint64_t id, LoadStatus status, const State& state, Now now);
@@ -75,20 +75,21 @@ class RoundVoter {
   bool may_vote(NodeId from, uint16_t partition, Epoch epoch, uint64_t config_version) const;
   void take_items(Task& call, Now now);
   void take_item(Task& call, size_t index, const State& state, Now now);
-  void vote_for_item(Task& call, size_t index, const State& state, const KeyStats& mark, Now now);
-  void reap_item(Task& call, size_t index, const State& state, const KeyStats& mark, Now now);
+  void vote_for_item(Task& call, size_t index, const State& state, const core::KeyStats& mark,
+                     Now now);
+  void reap_item(Task& call, size_t index, const State& state, const core::KeyStats& mark, Now now);
   void item_done(Task& call, Now now);
   void items_done(Task& call, Now now);
-  void mark(Task& call, const RoundMark& mark, Now now);
+  void mark(Task& call, const core::RoundMark& mark, Now now);
   void marked(Task& call, bool ok, Now now);
   uint64_t wait_for_key(Task& call, size_t index);
   void answer(NodeId to, MessageId id, RoundStatus status, uint16_t partition);
   void answer(NodeId to, const RoundReply& reply);
   void end(Task& call, RoundStatus status);
 
-  ShardCore& core_;
-  OpTable<Task> table_;
+  core::ShardCore& core_;
+  core::OpTable<Task> table_;
   std::vector<OwnReply> own_replies_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

@@ -3,7 +3,7 @@
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::repair {
 namespace {
 
 constexpr uint32_t kErasedAtOnce = 256;
@@ -26,8 +26,8 @@ void StaleReplicaEraser::read_page() {
   if (!partition_) {
     core_.replicas.has_replica_to_empty = false;
     for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
-      const LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
-      if (replica.missed_round == 0 || replica.state == ReplicaState::kHandingOff) {
+      const core::LocalReplica& replica = core_.replicas.at(static_cast<uint16_t>(p));
+      if (replica.missed_round == 0 || replica.state == core::ReplicaState::kHandingOff) {
         continue;
       }
       core_.replicas.has_replica_to_empty =
@@ -58,9 +58,9 @@ void StaleReplicaEraser::on_range_read(bool ok, std::span<const RangeEntry> entr
                                        Now now) {
   request_ = 0;
   const uint16_t partition = *partition_;
-  LocalReplica& replica = core_.replicas.at(partition);
-  if (replica.missed_round == 0 || replica.state == ReplicaState::kHandingOff ||
-      replica.state == ReplicaState::kNone) {
+  core::LocalReplica& replica = core_.replicas.at(partition);
+  if (replica.missed_round == 0 || replica.state == core::ReplicaState::kHandingOff ||
+      replica.state == core::ReplicaState::kNone) {
     is_scan_done_ = true;
     return;
   }
@@ -79,8 +79,8 @@ void StaleReplicaEraser::on_range_read(bool ok, std::span<const RangeEntry> entr
     }
     const uint64_t id = next_id_();
     const StoreStatus status =
-        core_.store.commit(entry.key, key_stats(entry, state), KeyStats{}, std::string_view(),
-                           core_.config.durability, id, now);
+        core_.store.commit(entry.key, core::key_stats(entry, state), core::KeyStats{},
+                           std::string_view(), core_.config.durability, id, now);
     if (status == StoreStatus::kFailed) {
       return;  // The next tick retries from this record.
     }
@@ -103,13 +103,13 @@ void StaleReplicaEraser::on_stored(uint64_t id, bool ok) {
 /// Finishes emptying a replica once all its stale records are erased, so that it can bootstrap.
 void StaleReplicaEraser::finish() {
   const uint16_t partition = *partition_;
-  LocalReplica& replica = core_.replicas.at(partition);
+  core::LocalReplica& replica = core_.replicas.at(partition);
   KINDRED_ASSERT(is_scan_done_ && pending_deletes_.empty(),
                  "A stale replica returns to use only after all its deletes have completed.");
   partition_.reset();
   is_scan_done_ = false;
-  if (replica.missed_round == 0 || replica.state == ReplicaState::kHandingOff ||
-      replica.state == ReplicaState::kNone) {
+  if (replica.missed_round == 0 || replica.state == core::ReplicaState::kHandingOff ||
+      replica.state == core::ReplicaState::kNone) {
     return;
   }
   replica.mark.round = replica.missed_round;
@@ -123,4 +123,4 @@ void StaleReplicaEraser::finish() {
   core_.replicas.has_new_bootstrap = true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::repair

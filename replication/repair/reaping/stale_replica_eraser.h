@@ -9,7 +9,7 @@
 
 #include "replication/core/shard_core.h"
 
-namespace kindred {
+namespace kindred::repair {
 
 /// Erases the old records of replicas that missed a tombstone cleanup (see Reaper), one replica at
 /// a time. Such a replica may hold deleted values whose tombstones no longer exist anywhere, so
@@ -17,7 +17,7 @@ namespace kindred {
 class StaleReplicaEraser {
  public:
   /// `next_id` supplies the ids of storage operations.
-  StaleReplicaEraser(ShardCore& core, std::function<uint64_t()> next_id)
+  StaleReplicaEraser(core::ShardCore& core, std::function<uint64_t()> next_id)
       : core_(core), next_id_(std::move(next_id)) {}
 
   void tick();
@@ -30,7 +30,7 @@ class StaleReplicaEraser {
   void read_page();
   void finish();
 
-  ShardCore& core_;
+  core::ShardCore& core_;
   std::function<uint64_t()> next_id_;
   std::optional<uint16_t> partition_;  // The partition whose replica is being erased.
   KeyCursor cursor_;
@@ -40,4 +40,4 @@ class StaleReplicaEraser {
   std::set<uint64_t> pending_deletes_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::repair

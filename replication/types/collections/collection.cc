@@ -1,14 +1,12 @@
 #include "replication/types/collections/collection.h"
 
-#include <algorithm>
 #include <boost/container/flat_set.hpp>
 #include <iterator>
 
 #include "replication/base/assert.h"
 #include "replication/causal/bug_bank.h"
-#include "replication/types/collections/elements.h"
 
-namespace kindred {
+namespace kindred::types {
 
 uint64_t NameOrder::key(const Sibling& element) {
   return scan_hash(element_of(element).name);
@@ -310,4 +308,4 @@ State change_of(const std::vector<Dot>& read, const State& after, const Dot& dot
   return change;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

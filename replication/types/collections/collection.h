@@ -11,7 +11,7 @@
 #include "replication/types/collections/ranked_elements.h"
 #include "replication/types/data_type.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// Orders elements by dot (their unique write id), oldest first.
 struct DotOrder {
@@ -177,4 +177,4 @@ void Collection::visit_versions(std::string_view name, Visit visit) const {
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -9,7 +9,7 @@
 #include "replication/types/collections/elements.h"
 #include "replication/types/execution/read_answer.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -251,4 +251,4 @@ std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
   return outcome;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

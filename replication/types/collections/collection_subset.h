@@ -12,7 +12,7 @@
 #include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// The subset of a large collection that one request needs. Given this subset and a summary of the
 /// rest (`OmittedElements`), the request has the same result as on the full collection.
@@ -72,4 +72,4 @@ class CollectionSubset {
 [[nodiscard]] std::optional<Outcome> read_collection(const Collection& all, uint16_t flags,
                                                      std::string_view query, uint64_t now_ms);
 
-}  // namespace kindred
+}  // namespace kindred::types

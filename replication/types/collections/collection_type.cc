@@ -6,13 +6,12 @@
 #include <optional>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/outcomes.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -414,4 +413,4 @@ Outcome replace_versions(const ElementRequest& request, const ClientContext& con
   return outcome;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -7,7 +7,7 @@
 
 #include "replication/types/data_type.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// The base class of types that store a key as named elements. It implements the requests that such
 /// types share (see accepts()), for small and large collections. A subclass that adds requests
@@ -59,4 +59,4 @@ using AddElements = Outcome (*)(const ElementRequest& request, State* state, uin
 [[nodiscard]] Outcome replace_versions(const ElementRequest& request, const ClientContext& context,
                                        State* state, uint64_t now_ms, const MutationLimits& limits);
 
-}  // namespace kindred
+}  // namespace kindred::types

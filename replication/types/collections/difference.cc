@@ -7,7 +7,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/types/packing.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -292,4 +292,4 @@ bool DifferenceWalk::take(const DifferencePage& page) {
   return listed.empty();
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

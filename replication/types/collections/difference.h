@@ -12,7 +12,7 @@
 // The replicas compare a checksum of each range, and split the ranges that differ until they are
 // small enough to send. See docs/design/large-collections.md.
 
-namespace kindred {
+namespace kindred::types {
 
 /// Returns the element versions that were removed and added between `before` and `after`. The
 /// `added` pointers refer into `after`. Gives up and returns nullopt on finding that more than
@@ -86,4 +86,4 @@ class DifferenceWalk {
   std::deque<StampRange> open_;  // The ranges left to compare, in ascending order.
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -7,7 +7,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/types/data_type.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -274,4 +274,4 @@ void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -9,7 +9,7 @@
 
 #include "replication/causal/state.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// One element of a collection: a hash field and its value, a sorted set member and its score, or a
 /// set or list element with an empty value. The views point into the Sibling object that stores the
@@ -88,4 +88,4 @@ void drop_elements(State* state);
 /// stored in a TTL marker, a special entry alongside the elements.
 void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms);
 
-}  // namespace kindred
+}  // namespace kindred::types

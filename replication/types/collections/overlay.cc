@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::types {
 
 void Overlay::apply(const Siblings& before, const Siblings& after) {
   std::vector<Dot> left;
@@ -59,4 +59,4 @@ Siblings Overlay::all() const {
   return siblings;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

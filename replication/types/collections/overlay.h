@@ -4,7 +4,7 @@
 
 #include "replication/types/collections/collection.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// A working copy of a large collection for a batch of writes that run without a partition leader.
 /// It lets each write see the earlier ones. The indexes need a dot (write id) for every element,
@@ -38,4 +38,4 @@ class Overlay {
   std::vector<Dot> removed_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

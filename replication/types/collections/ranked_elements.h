@@ -12,7 +12,7 @@
 #include "replication/base/assert.h"
 #include "replication/types/collections/shared_element.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// A counted B+ tree of elements. Insertion, removal and lookup by key or rank take O(log N).
 ///
@@ -412,4 +412,4 @@ class RankedElements {
   Subtree root_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -7,7 +7,7 @@
 
 #include "replication/causal/state.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// An immutable, reference-counted element that a collection shares with its snapshots. A short
 /// value is stored directly after the element, which saves an allocation and a cache miss.
@@ -57,4 +57,4 @@ class SharedElement : public Sibling {
   mutable std::atomic<uint32_t> holders_{0};
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

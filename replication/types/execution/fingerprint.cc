@@ -4,7 +4,7 @@
 
 #include "replication/types/collections/collection.h"
 
-namespace kindred {
+namespace kindred::types {
 
 uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
   const ExpiryTimes expiry(state);
@@ -37,4 +37,4 @@ uint64_t version_fingerprint(const Outcome& read, uint64_t now_ms) {
                           : version_fingerprint(read.state, now_ms);
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -5,7 +5,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 class Collection;
 
@@ -17,4 +17,4 @@ class Collection;
 /// Returns the WATCH fingerprint of a key, given the outcome of a read with the kWantState flag.
 [[nodiscard]] uint64_t version_fingerprint(const Outcome& read, uint64_t now_ms);
 
-}  // namespace kindred
+}  // namespace kindred::types

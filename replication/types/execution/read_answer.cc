@@ -6,10 +6,9 @@
 
 #include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
-#include "replication/types/mutation.h"
 #include "replication/types/string/string_read.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -107,4 +106,4 @@ void answer_read(uint16_t flags, std::string_view query, uint64_t now_ms, Outcom
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

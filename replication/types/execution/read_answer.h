@@ -6,7 +6,7 @@
 #include "replication/ports/operation.h"
 #include "replication/types/mutation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// Turns the key's state in `outcome` into the reply to a read. If `flags` has kWantAnswer, this
 /// evaluates the encoded query `query`, such as an HGET or STRLEN. If it has kWithoutValues, the
@@ -20,4 +20,4 @@ void answer_read(uint16_t flags, std::string_view query, uint64_t now_ms, Outcom
                                    const OmittedElements& omitted, const Sibling* shown,
                                    uint64_t now_ms, Outcome* outcome);
 
-}  // namespace kindred
+}  // namespace kindred::types

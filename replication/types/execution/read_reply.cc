@@ -2,9 +2,8 @@
 
 #include "replication/types/collections/elements.h"
 #include "replication/types/execution/read_answer.h"
-#include "replication/types/execution/resolution.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -64,4 +63,4 @@ bool is_slow_to_reply(const ReadQuery& query, const State& state) {
                              : state.siblings.size() > 1 && query.keyspace != nullptr;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

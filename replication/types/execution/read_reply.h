@@ -8,7 +8,7 @@
 #include "replication/ports/ports.h"
 #include "replication/types/execution/resolution.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// The parameters needed to build a read's reply from the key's state. It owns none of the data.
 struct ReadQuery {
@@ -45,4 +45,4 @@ inline ReadConflict build_read_reply(const ReadQuery& query, ShardPorts& resolve
 /// Returns whether `build_read_reply()` may copy so much data that it should run in the background.
 [[nodiscard]] bool is_slow_to_reply(const ReadQuery& query, const State& state);
 
-}  // namespace kindred
+}  // namespace kindred::types

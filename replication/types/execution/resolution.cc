@@ -1,15 +1,13 @@
 #include "replication/types/execution/resolution.h"
 
 #include <algorithm>
-#include <string>
-#include <string_view>
 #include <vector>
 
 #include "replication/causal/bug_bank.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/mutation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 Resolution::Resolution(const State& state, const Keyspace* keyspace, const KeyRef& key,
                        uint64_t now_ms, const Resolve& by)
@@ -67,4 +65,4 @@ void Resolution::resolve(const State& state, const Keyspace& keyspace, const Key
   shown_ = &computed_;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -12,7 +12,7 @@
 #include "replication/ports/operation.h"
 #include "replication/ports/ports.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// A callback that merges conflicting values. See ShardPorts::resolve().
 using Resolve =
@@ -58,4 +58,4 @@ class Resolution {
   bool is_open_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -11,7 +11,7 @@
 #include "replication/types/execution/read_reply.h"
 #include "replication/types/outcomes.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -474,4 +474,4 @@ void StagedKey::promote_if_large(const StagingContext& context) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -10,7 +10,7 @@
 #include "replication/types/execution/resolution.h"
 #include "replication/types/execution/workspace.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// Everything that an operation on a StagedKey depends on besides the key itself.
 struct StagingContext {
@@ -90,4 +90,4 @@ class StagedKey {
   std::shared_ptr<Collection> large_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

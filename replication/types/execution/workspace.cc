@@ -9,10 +9,9 @@
 #include "replication/types/collections/elements.h"
 #include "replication/types/collections/overlay.h"
 #include "replication/types/execution/read_answer.h"
-#include "replication/types/list/list_commands.h"
 #include "replication/types/outcomes.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -347,4 +346,4 @@ void Workspace::leave_overlay() {
   overlay_.reset();
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -10,7 +10,7 @@
 #include "replication/ports/operation.h"
 #include "replication/types/mutation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 class Collection;
 class Overlay;
@@ -111,4 +111,4 @@ class Workspace {
   bool replaces_ = false;              // Whether a request replaced the key's entire value.
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

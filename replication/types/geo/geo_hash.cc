@@ -7,7 +7,7 @@
 // The floating-point operations follow the same order as in Redis 7.0, so that scores, distances
 // and geohash strings match to the last digit.
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -139,4 +139,4 @@ double distance_m(const GeoPoint& a, const GeoPoint& b) {
   return 2.0 * kEarthRadiusM * std::asin(std::sqrt(haversine));
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

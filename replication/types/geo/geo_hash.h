@@ -4,7 +4,7 @@
 #include <numbers>
 #include <string>
 
-namespace kindred {
+namespace kindred::types {
 
 /// A geographic location, in degrees.
 struct GeoPoint {
@@ -62,4 +62,4 @@ struct GeoScores {
 };
 [[nodiscard]] GeoScores scores_in(const GeoCell& cell);
 
-}  // namespace kindred
+}  // namespace kindred::types

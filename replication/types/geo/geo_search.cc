@@ -7,7 +7,7 @@
 #include "replication/types/packing.h"
 #include "replication/types/zset/sorted_set.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -230,4 +230,4 @@ Outcome run_geo_search(const ElementRequest& request, const State& state, uint64
   return outcome;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -12,7 +12,7 @@
 #include "replication/types/element_request.h"
 #include "replication/types/geo/geo_hash.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// The parameters of GEOSEARCH and GEORADIUS.
 struct GeoSearch {
@@ -53,4 +53,4 @@ inline constexpr int64_t kNoSuchMember = -1;
 [[nodiscard]] Outcome run_geo_search(const ElementRequest& request, const State& state,
                                      uint64_t now_ms);
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -7,7 +7,7 @@
 #include "replication/types/outcomes.h"
 #include "replication/types/type_table.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -120,4 +120,4 @@ const DataType& hash_type() {
   return type;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -10,7 +10,7 @@
 #include "replication/causal/bug_bank.h"
 #include "replication/causal/write.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -340,4 +340,4 @@ Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t 
   return outcome;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -11,7 +11,7 @@
 #include "replication/types/collections/elements.h"
 #include "replication/types/element_request.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// Error codes that are returned in place of a HyperLogLog count.
 enum HyperLogLogError : int64_t {
@@ -63,4 +63,4 @@ class HyperLogLog {
 [[nodiscard]] Outcome write_hyperloglog(const ElementRequest& request, State* state,
                                         uint64_t now_ms);
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -2,7 +2,7 @@
 #include "replication/types/hll/hyperloglog.h"
 #include "replication/types/type_table.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -45,4 +45,4 @@ const DataType& hyperloglog_type() {
   return type;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -13,7 +13,7 @@
 #include "replication/types/outcomes.h"
 #include "replication/types/packing.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -364,4 +364,4 @@ void renew_list(State* state, uint64_t now_ms) {
   state->siblings.insert(state->siblings.end(), renewed.begin(), renewed.end());
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

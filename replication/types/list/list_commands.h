@@ -8,7 +8,7 @@
 #include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// The options of a kPush request, stored in its `cursor` field.
 namespace push_flag {
@@ -37,4 +37,4 @@ void renew_list(State* state, uint64_t now_ms);
 [[nodiscard]] Outcome find_in_list(const ElementRequest& request, size_t length,
                                    const std::function<const Sibling*(size_t)>& element_at);
 
-}  // namespace kindred
+}  // namespace kindred::types

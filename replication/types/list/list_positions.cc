@@ -9,7 +9,7 @@
 
 #include "replication/causal/bug_bank.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -219,4 +219,4 @@ std::vector<uint32_t> list_order(const State& state, uint64_t now_ms) {
   return order;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -12,7 +12,7 @@
 // pushed to, so concurrent pushes have the same order on every replica. Elements written by LSET or
 // LINSERT store their position explicitly.
 
-namespace kindred {
+namespace kindred::types {
 
 enum class ListEnd : uint8_t { kFirst = 0, kLast = 1 };
 
@@ -51,4 +51,4 @@ void add_hidden(const State& state, std::vector<uint32_t>* selected);
 /// write order.
 [[nodiscard]] std::vector<uint32_t> list_order(const State& state, uint64_t now_ms);
 
-}  // namespace kindred
+}  // namespace kindred::types

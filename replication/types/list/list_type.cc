@@ -10,7 +10,7 @@
 #include "replication/types/outcomes.h"
 #include "replication/types/type_table.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -198,4 +198,4 @@ const DataType& list_type() {
   return type;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -4,7 +4,7 @@
 #include "replication/types/integers.h"
 #include "replication/types/type_table.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -48,4 +48,4 @@ const DataType& set_type() {
   return type;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -8,7 +8,7 @@
 #include "replication/types/data_type.h"
 #include "replication/types/packing.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -383,4 +383,4 @@ OutcomeCode StreamChange::apply(State* state, uint64_t now_ms, const MutationLim
   return OutcomeCode::kOk;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

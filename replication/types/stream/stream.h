@@ -17,7 +17,7 @@
 // A stream is stored as a collection with one element for each entry, group, consumer and pending
 // entry, and one for its metadata. The first byte of an element's name gives its kind.
 
-namespace kindred {
+namespace kindred::types {
 
 /// A stream entry id: a time in milliseconds and a sequence number.
 struct StreamId {
@@ -163,4 +163,4 @@ class StreamChange {
   bool keeps_no_entries_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -8,7 +8,7 @@
 #include "replication/types/stream/stream_groups.h"
 #include "replication/types/stream/stream_outcomes.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -259,4 +259,4 @@ Outcome write_to_stream(const ElementRequest& request, State* state, uint64_t no
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

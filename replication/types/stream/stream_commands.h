@@ -6,7 +6,7 @@
 #include "replication/types/mutation.h"
 #include "replication/types/stream/stream_requests.h"
 
-namespace kindred {
+namespace kindred::types {
 
 // These implement DataType::read() and DataType::write() for stream requests.
 
@@ -20,4 +20,4 @@ struct StreamTrim;
 /// the MAXLEN or MINID threshold. Approximate trimming ("~") may remove fewer than `over`.
 [[nodiscard]] size_t entries_to_trim(const StreamTrim& trim, size_t over, size_t size);
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -9,7 +9,7 @@
 #include "replication/types/outcomes.h"
 #include "replication/types/stream/stream_outcomes.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -435,4 +435,4 @@ void put_parts_of_group(std::string_view name, const StreamGroup& group, StreamC
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -6,7 +6,7 @@
 #include "replication/types/mutation.h"
 #include "replication/types/stream/stream.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// Executes XPENDING. With a range, it returns each entry's id, consumer, idle time and delivery
 /// count. Without one, it returns the total in `integer`, and as items the lowest id, the highest
@@ -21,4 +21,4 @@ namespace kindred {
 /// Adds a group's consumers and pending entries to `change`.
 void put_parts_of_group(std::string_view name, const StreamGroup& group, StreamChange* change);
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -1,6 +1,6 @@
 #include "replication/types/stream/stream_outcomes.h"
 
-namespace kindred {
+namespace kindred::types {
 
 Outcome stream_error_outcome(StreamError error) {
   Outcome outcome;
@@ -34,4 +34,4 @@ void encode_stream_entry(const StreamEntry& entry, ItemWriter* items) {
   items->add(entry.fields);
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -13,7 +13,7 @@
 
 // Helpers that build the outcomes of stream requests.
 
-namespace kindred {
+namespace kindred::types {
 
 [[nodiscard]] Outcome stream_error_outcome(StreamError error);
 /// Applies `change` and returns `outcome`, or returns an error if it cannot be applied.
@@ -25,4 +25,4 @@ namespace kindred {
                                                           size_t first);
 void encode_stream_entry(const StreamEntry& entry, ItemWriter* items);
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -2,7 +2,7 @@
 
 #include "replication/types/packing.h"
 
-namespace kindred {
+namespace kindred::types {
 
 std::string encode(const StreamTrim& trim) {
   std::string bytes;
@@ -57,4 +57,4 @@ bool decode(std::string_view bytes, PendingRange* range) {
   return decoder.ok();
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -8,7 +8,7 @@
 #include "replication/types/element_request.h"
 #include "replication/types/stream/stream.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// Returns whether this kind of request is specific to streams.
 [[nodiscard]] constexpr bool is_stream_request(ElementRequest::What what) {
@@ -93,4 +93,4 @@ struct PendingRange {
 [[nodiscard]] bool decode(std::string_view bytes, StreamClaim* claim);
 [[nodiscard]] bool decode(std::string_view bytes, PendingRange* range);
 
-}  // namespace kindred
+}  // namespace kindred::types

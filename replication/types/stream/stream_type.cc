@@ -2,13 +2,12 @@
 
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/collection_type.h"
-#include "replication/types/outcomes.h"
 #include "replication/types/stream/stream.h"
 #include "replication/types/stream/stream_commands.h"
 #include "replication/types/stream/stream_requests.h"
 #include "replication/types/type_table.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -235,4 +234,4 @@ const DataType& stream_type() {
   return type;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -4,7 +4,7 @@
 #include <algorithm>
 #include <limits>
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -174,4 +174,4 @@ bool decode_results(std::string_view bytes, std::vector<BitfieldResult>* results
   return decoder.ok();
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

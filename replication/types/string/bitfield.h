@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kindred {
+namespace kindred::types {
 
 /// One BITFIELD operation on an integer within a string. SETBIT is represented as an operation on a
 /// one-bit integer. Bit 0 is the most significant bit of the first byte. Source:
@@ -55,4 +55,4 @@ enum class BitwiseOp : uint8_t { kAnd, kOr, kXor, kNot };
 [[nodiscard]] std::string encode_results(std::span<const BitfieldResult> results);
 [[nodiscard]] bool decode_results(std::string_view bytes, std::vector<BitfieldResult>* results);
 
-}  // namespace kindred
+}  // namespace kindred::types

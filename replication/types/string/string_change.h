@@ -8,7 +8,7 @@
 
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// Typed forms of the read-modify-write operations on strings, and of deletes and TTL changes on
 /// any key. Command handlers build them and mutate() executes them. This file maps them to the
@@ -212,4 +212,4 @@ auto visit_change(const Operation& operation, const Visitor& visitor) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

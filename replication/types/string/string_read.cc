@@ -10,7 +10,7 @@
 #include "replication/types/packing.h"
 #include "replication/types/string/bitfield.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -195,4 +195,4 @@ void evaluate_string_query(const StringQuery& query, const Sibling* found, Outco
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

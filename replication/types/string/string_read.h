@@ -7,7 +7,7 @@
 #include "replication/causal/state.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// A query on a string that a replica evaluates, so that only the result crosses the network. A
 /// missing key generally counts as an empty string, except for kBitPosition.
@@ -43,4 +43,4 @@ struct StringQuery {
 /// key's visible value, or null if the key does not exist.
 void evaluate_string_query(const StringQuery& query, const Sibling* found, Outcome* outcome);
 
-}  // namespace kindred
+}  // namespace kindred::types

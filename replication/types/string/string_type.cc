@@ -1,7 +1,7 @@
 
 #include "replication/types/type_table.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -26,4 +26,4 @@ const DataType& string_type() {
   return type;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -7,7 +7,7 @@
 
 #include "replication/types/packing.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -193,4 +193,4 @@ Outcome add_scored(const ElementRequest& request, State* state, uint64_t now_ms)
   return outcome;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -10,7 +10,7 @@
 #include "replication/types/collections/elements.h"
 #include "replication/types/element_request.h"
 
-namespace kindred {
+namespace kindred::types {
 
 /// Encodes a score as an element value: a little-endian double.
 [[nodiscard]] std::string score_bytes(double score);
@@ -70,4 +70,4 @@ inline constexpr uint64_t kUnchangedToo = 64;
 /// Executes ZADD or ZINCRBY. The arguments are score-member pairs.
 [[nodiscard]] Outcome add_scored(const ElementRequest& request, State* state, uint64_t now_ms);
 
-}  // namespace kindred
+}  // namespace kindred::types

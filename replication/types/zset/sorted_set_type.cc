@@ -11,7 +11,7 @@
 #include "replication/types/type_table.h"
 #include "replication/types/zset/sorted_set.h"
 
-namespace kindred {
+namespace kindred::types {
 
 namespace {
 
@@ -356,4 +356,4 @@ const DataType& sorted_set_type() {
   return type;
 }
 
-}  // namespace kindred
+}  // namespace kindred::types

@@ -7,25 +7,24 @@
 #include "protocol/command/command_table.h"
 #include "protocol/command/errors.h"
 #include "protocol/command/key_access.h"
-#include "protocol/resp/number.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
 #include "server/session/diagnostics/ring_view.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 constexpr int64_t kPasswordBitsMax = 4096;
 constexpr int64_t kPasswordBits = 256;
 
-void change_users(Call& call, const UserChange& change) {
-  const auto request = [change](NodeService& service, ClientToken token) {
+void change_users(Call& call, const access::UserChange& change) {
+  const auto request = [change](session::NodeService& service, ClientToken token) {
     service.change_users(token, change);
   };
-  request_number(call, request, change.kind == UserChange::Kind::kDelete);
+  request_number(call, request, change.kind == access::UserChange::Kind::kDelete);
 }
 
 std::vector<std::string> words_from(Call& call, size_t first) {
@@ -33,29 +32,31 @@ std::vector<std::string> words_from(Call& call, size_t first) {
 }
 
 /// Writes one selector's fields for ACL GETUSER.
-void write_selector(ReplyWriter& reply, const Selector& selector) {
-  write_text_field(reply, "commands", selector.commands_text());
-  write_text_field(reply, "keys", selector.keys_text());
-  write_text_field(reply, "channels", selector.channels_text());
+void write_selector(resp::ReplyWriter& reply, const access::Selector& selector) {
+  session::write_text_field(reply, "commands", selector.commands_text());
+  session::write_text_field(reply, "keys", selector.keys_text());
+  session::write_text_field(reply, "channels", selector.channels_text());
 }
 
-std::string dry_run_text(const Refusal& refusal, const CommandSpec& spec, std::string_view object) {
+std::string dry_run_text(const access::Refusal& refusal, const CommandSpec& spec,
+                         std::string_view object) {
   switch (refusal.denial) {
-    case Denial::kNone:
+    case access::Denial::kNone:
       break;
-    case Denial::kCommand:
+    case access::Denial::kCommand:
       return "This user has no permissions to run the '" + std::string(spec.name) + "' command";
-    case Denial::kKey:
+    case access::Denial::kKey:
       return "This user has no permissions to access the '" + std::string(object) + "' key";
-    case Denial::kChannel:
+    case access::Denial::kChannel:
       return "This user has no permissions to access the '" + std::string(object) + "' channel";
   }
   return "OK";
 }
 
-void write_log_entry(ReplyWriter& reply, const AccessLog::Entry& entry, uint64_t now_ms) {
+void write_log_entry(resp::ReplyWriter& reply, const access::AccessLog::Entry& entry,
+                     uint64_t now_ms) {
   reply.map(7);
-  write_number_field(reply, "count", entry.count);
+  session::write_number_field(reply, "count", entry.count);
   const std::pair<std::string_view, std::string_view> texts[] = {{"reason", entry.reason},
                                                                  {"context", entry.context},
                                                                  {"object", entry.object},
@@ -67,7 +68,7 @@ void write_log_entry(ReplyWriter& reply, const AccessLog::Entry& entry, uint64_t
   reply.bulk("age-seconds");
   reply.number(static_cast<double>(std::max(now_ms, entry.logged_at_ms) - entry.logged_at_ms) /
                1000);
-  write_text_field(reply, "client-info", entry.client);
+  session::write_text_field(reply, "client-info", entry.client);
 }
 
 void run_acl_whoami(Call& call) {
@@ -83,13 +84,13 @@ void run_acl_list(Call& call) {
 }
 
 void run_acl_getuser(Call& call) {
-  const std::shared_ptr<const User> user = call.hub().users().find(call.arg(2));
-  ReplyWriter& reply = call.reply();
+  const std::shared_ptr<const access::User> user = call.hub().users().find(call.arg(2));
+  resp::ReplyWriter& reply = call.reply();
   if (user == nullptr) {
     reply.null();
     return;
   }
-  const RateLimits& limits = user->limits();
+  const access::RateLimits& limits = user->limits();
   reply.map(limits.none() ? 6 : 7);
   reply.bulk("flags");
   const auto flags = user->flags();
@@ -99,48 +100,48 @@ void run_acl_getuser(Call& call) {
   }
   reply.bulk("passwords");
   reply.array(user->passwords().size());
-  for (const PasswordDigest& digest : user->passwords()) {
-    reply.bulk(to_hex(digest));
+  for (const access::PasswordDigest& digest : user->passwords()) {
+    reply.bulk(access::to_hex(digest));
   }
-  const std::span<const Selector> selectors = user->selectors();
+  const std::span<const access::Selector> selectors = user->selectors();
   write_selector(reply, selectors.front());
   reply.bulk("selectors");
   reply.array(selectors.size() - 1);
-  for (const Selector& selector : selectors.subspan(1)) {
+  for (const access::Selector& selector : selectors.subspan(1)) {
     reply.map(3);
     write_selector(reply, selector);
   }
   if (!limits.none()) {
-    write_text_field(reply, "limits",
-                     "ratelimit:" + std::to_string(limits.requests) +
-                         " bytelimit:" + std::to_string(limits.bytes));
+    session::write_text_field(reply, "limits",
+                              "ratelimit:" + std::to_string(limits.requests) +
+                                  " bytelimit:" + std::to_string(limits.bytes));
   }
 }
 
 void run_acl_setuser(Call& call) {
-  UserChange change;
-  change.kind = UserChange::Kind::kSet;
+  access::UserChange change;
+  change.kind = access::UserChange::Kind::kSet;
   change.name = call.arg(2);
   change.words = words_from(call, 3);
   change_users(call, change);
 }
 
 void run_acl_deluser(Call& call) {
-  UserChange change;
-  change.kind = UserChange::Kind::kDelete;
+  access::UserChange change;
+  change.kind = access::UserChange::Kind::kDelete;
   change.words = words_from(call, 2);
   change_users(call, change);
 }
 
 void run_acl_load(Call& call) {
-  UserChange change;
-  change.kind = UserChange::Kind::kLoad;
+  access::UserChange change;
+  change.kind = access::UserChange::Kind::kLoad;
   change_users(call, change);
 }
 
 void run_acl_save(Call& call) {
-  UserChange change;
-  change.kind = UserChange::Kind::kSave;
+  access::UserChange change;
+  change.kind = access::UserChange::Kind::kSave;
   change_users(call, change);
 }
 
@@ -174,7 +175,7 @@ void run_acl_cat(Call& call) {
 }
 
 void run_acl_dryrun(Call& call) {
-  const std::shared_ptr<const User> user = call.hub().users().find(call.arg(2));
+  const std::shared_ptr<const access::User> user = call.hub().users().find(call.arg(2));
   if (user == nullptr) {
     return call.error("ERR User '" + std::string(call.arg(2)) + "' not found");
   }
@@ -186,8 +187,8 @@ void run_acl_dryrun(Call& call) {
   if (!spec->accepts_arg_count(request.size())) {
     return call.error(arity_error(*spec));
   }
-  const Refusal refusal = user->check(*spec, request);
-  if (refusal.denial == Denial::kNone) {
+  const access::Refusal refusal = user->check(*spec, request);
+  if (refusal.denial == access::Denial::kNone) {
     call.reply().ok();
   } else {
     call.reply().bulk(dry_run_text(refusal, *spec, request[refusal.argument]));
@@ -211,11 +212,11 @@ void run_acl_genpass(Call& call) {
         "ERR ACL GENPASS argument must be the number of bits for the output password, a positive "
         "number up to 4096");
   }
-  call.reply().bulk(random_password(static_cast<unsigned>(bits)));
+  call.reply().bulk(access::random_password(static_cast<unsigned>(bits)));
 }
 
 void run_acl_log(Call& call) {
-  AccessLog& log = call.hub().access_log();
+  access::AccessLog& log = call.hub().access_log();
   if (call.arg_count() > 3) {
     return call.error(subcommand_arity_error(*find_command("acl"), call.arg(1)));
   }
@@ -232,11 +233,11 @@ void run_acl_log(Call& call) {
     }
     limit = static_cast<size_t>(std::max<int64_t>(*given, 0));
   }
-  const std::vector<AccessLog::Entry> entries = log.entries(limit);
-  ReplyWriter& reply = call.reply();
+  const std::vector<access::AccessLog::Entry> entries = log.entries(limit);
+  resp::ReplyWriter& reply = call.reply();
   reply.array(entries.size());
   const uint64_t now_ms = call.now_ms();
-  for (const AccessLog::Entry& entry : entries) {
+  for (const access::AccessLog::Entry& entry : entries) {
     write_log_entry(reply, entry, now_ms);
   }
 }
@@ -362,4 +363,4 @@ std::span<const CommandSpec> acl_commands() {
   return kAclCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -8,7 +8,7 @@
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -24,14 +24,14 @@ bool is_valid_backup_name(std::string_view name) {
 }
 
 /// Replies with one entry for each member of the cluster.
-void render_backups(Call& call, RingMetrics& metrics) {
-  ReplyWriter& reply = call.reply();
+void render_backups(Call& call, session::RingMetrics& metrics) {
+  resp::ReplyWriter& reply = call.reply();
   reply.array(metrics.backups.size());
-  for (const BackupSummary& backup : metrics.backups) {
+  for (const session::BackupSummary& backup : metrics.backups) {
     reply.map(3);
-    write_text_field(reply, "node", backup.node);
-    write_text_field(reply, "result", backup.error.empty() ? "complete" : backup.error);
-    write_text_field(reply, "directory", backup.directory);
+    session::write_text_field(reply, "node", backup.node);
+    session::write_text_field(reply, "result", backup.error.empty() ? "complete" : backup.error);
+    session::write_text_field(reply, "directory", backup.directory);
   }
 }
 
@@ -44,10 +44,10 @@ void run_ring_backup(Call& call) {
         "ERR a backup's name must consist of 1 to 64 letters, digits, '-', '_' or '.', and must "
         "not start with '.'");
   }
-  const auto request = [name](NodeService& service, ClientToken token) {
+  const auto request = [name](session::NodeService& service, ClientToken token) {
     service.backup(token, {name, /*everywhere=*/true});
   };
   request_ring_metrics(call, request, render_backups);
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -7,14 +7,14 @@
 #include "server/commands/handlers.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 void run_config_get(Call& call) {
   const std::vector<std::string> patterns(call.args().begin() + 2, call.args().end());
   const auto settings = call.service().config_get(patterns);
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.map(settings.size());
   for (const auto& [name, value] : settings) {
     reply.bulk(name);
@@ -30,17 +30,17 @@ void run_config_set(Call& call) {
   for (size_t i = 2; i < call.arg_count(); i += 2) {
     settings.emplace_back(call.arg(i), call.arg(i + 1));
   }
-  request_status(call, [settings](NodeService& service, ClientToken token) {
+  request_status(call, [settings](session::NodeService& service, ClientToken token) {
     service.config_set(token, settings);
   });
 }
 
 void run_config_rewrite(Call& call) {
-  request_status(call, &NodeService::rewrite_config);
+  request_status(call, &session::NodeService::rewrite_config);
 }
 
 void run_config_resetstat(Call& call) {
-  update_workers(call, [](SessionHub& hub) { hub.stats().reset(); });
+  update_workers(call, [](session::SessionHub& hub) { hub.stats().reset(); });
 }
 
 constexpr CommandSpec kConfigSubcommands[] = {
@@ -98,4 +98,4 @@ std::span<const CommandSpec> config_commands() {
   return kConfigCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

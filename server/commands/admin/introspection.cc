@@ -5,7 +5,7 @@
 
 #include "server/commands/handlers.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -117,4 +117,4 @@ std::span<const CommandSpec> introspection_commands() {
   return kIntrospectionCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -6,21 +6,21 @@
 
 #include "protocol/command/command_table.h"
 #include "server/commands/common/node_requests.h"
-#include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
 
 // Implements LATENCY. Kindred does not monitor latency spikes, so only HISTOGRAM returns data.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 struct MergedStats {
   std::mutex mutex;
-  SessionStats stats;
+  session::SessionStats stats;
 };
 
-void write_histogram(const CommandSpec& spec, const LatencyHistogram& latency, ReplyWriter& reply) {
+void write_histogram(const CommandSpec& spec, const session::LatencyHistogram& latency,
+                     resp::ReplyWriter& reply) {
   reply.bulk(spec.name);
   reply.map(2);
   reply.bulk("calls");
@@ -44,14 +44,14 @@ void write_histogram(const CommandSpec& spec, const LatencyHistogram& latency, R
 }
 
 void write_histograms(Call& call, const std::vector<const CommandSpec*>& specs,
-                      SessionStats& stats) {
+                      session::SessionStats& stats) {
   std::vector<const CommandSpec*> called;
   for (const CommandSpec* spec : specs) {
     if (stats.of(spec->id).latency.count() > 0) {
       called.push_back(spec);
     }
   }
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.map(called.size());
   for (const CommandSpec* spec : called) {
     write_histogram(*spec, stats.of(spec->id).latency, reply);
@@ -80,7 +80,7 @@ void run_latency_histogram(Call& call) {
     }
   }
   const auto sum = std::make_shared<MergedStats>();
-  const auto collect = [sum](SessionHub& hub) {
+  const auto collect = [sum](session::SessionHub& hub) {
     const std::lock_guard lock(sum->mutex);
     sum->stats.add(hub.stats());
     return std::string();
@@ -182,4 +182,4 @@ std::span<const CommandSpec> latency_commands() {
   return kLatencyCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

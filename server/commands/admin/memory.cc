@@ -14,7 +14,7 @@
 
 // Implements MEMORY. Its statistics describe this node's process.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -57,7 +57,7 @@ void render_memory_stats(Call& call, std::string& info) {
   const auto number_of = [&info](std::string_view field) {
     return sum_numbers_after(info, std::string("\n").append(field).append(":"));
   };
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.map(std::size(kMemoryFields) + 2);
   for (const MemoryField& field : kMemoryFields) {
     const double number = number_of(field.in_info);
@@ -95,7 +95,7 @@ void render_memory(Call& call, Outcome& outcome) {
 class MemoryUsage final : public Stages {
  private:
   void begin(Call& call) override {
-    query_ = encode_string_query({.what = StringQuery::What::kLength});
+    query_ = types::encode_string_query({.what = types::StringQuery::What::kLength});
     Operation length = operation(call, OpKind::kRead, 2);
     // kWantState returns all concurrent versions of the key instead of one resolved value. Each of
     // them uses memory.
@@ -121,7 +121,7 @@ class MemoryUsage final : public Stages {
 };
 
 void run_memory_stats(Call& call) {
-  const auto request = [](NodeService& service, ClientToken token) {
+  const auto request = [](session::NodeService& service, ClientToken token) {
     service.info(token, {"memory", "keyspace"});
   };
   request_text(call, request, render_memory_stats);
@@ -129,7 +129,7 @@ void run_memory_stats(Call& call) {
 
 void run_memory_doctor(Call& call) {
   constexpr uint64_t kReportedBytesMin = uint64_t{64} << 20;
-  const AllocatorStats heap = allocator_stats();
+  const io::AllocatorStats heap = io::allocator_stats();
   const bool is_fragmented = heap.resident_bytes > 2 * heap.allocated_bytes &&
                              heap.resident_bytes > heap.allocated_bytes + kReportedBytesMin;
   call.reply().verbatim(
@@ -140,11 +140,11 @@ void run_memory_doctor(Call& call) {
 }
 
 void run_memory_malloc_stats(Call& call) {
-  call.reply().bulk(allocator_report());
+  call.reply().bulk(io::allocator_report());
 }
 
 void run_memory_purge(Call& call) {
-  purge_allocator();
+  io::purge_allocator();
   call.reply().ok();
 }
 
@@ -222,4 +222,4 @@ std::span<const CommandSpec> memory_commands() {
   return kMemoryCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -1,6 +1,6 @@
 #include "server/commands/handlers.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -27,4 +27,4 @@ std::span<const CommandSpec> monitor_commands() {
   return kMonitorCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -6,12 +6,12 @@
 #include "server/commands/common/options.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 void start_save(Call& call, bool in_background) {
-  const auto request = [in_background](NodeService& service, ClientToken token) {
+  const auto request = [in_background](session::NodeService& service, ClientToken token) {
     service.save(token, in_background);
   };
   request_status(call, request, in_background ? "Background saving started" : "OK");
@@ -92,4 +92,4 @@ std::span<const CommandSpec> save_commands() {
   return kSaveCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -7,10 +7,9 @@
 #include "protocol/command/introspection.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
-#include "server/commands/common/read.h"
 #include "server/commands/handlers.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -20,12 +19,15 @@ void run_info(Call& call) {
     sections.emplace_back("default");
   }
   request_text(
-      call, [sections](NodeService& service, ClientToken token) { service.info(token, sections); },
+      call,
+      [sections](session::NodeService& service, ClientToken token) {
+        service.info(token, sections);
+      },
       [](Call& later, std::string& text) { later.reply().verbatim("txt", text); });
 }
 
 void run_role(Call& call) {
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(3);
   reply.bulk("master");
   reply.integer(0);
@@ -35,7 +37,7 @@ void run_role(Call& call) {
 void run_time(Call& call) {
   // Redis reports microseconds, but the cluster clock has only millisecond precision.
   const uint64_t now_ms = call.now_ms();
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(2);
   reply.bulk(std::to_string(now_ms / 1000));
   reply.bulk(std::to_string(now_ms % 1000 * 1000));
@@ -144,4 +146,4 @@ std::span<const CommandSpec> server_commands() {
   return kServerCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

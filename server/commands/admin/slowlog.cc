@@ -8,30 +8,30 @@
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
 #include "server/commands/common/node_requests.h"
-#include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
 
 // Implements SLOWLOG, which merges the logs of all workers.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 /// The collected entries. Each worker appends to them from its own thread.
 struct MergedSlowLog {
   std::mutex mutex;
-  std::vector<SlowCommand> commands;
+  std::vector<session::SlowCommand> commands;
 };
 
-void write_slow_commands(Call& call, std::vector<SlowCommand>& commands, size_t count) {
-  std::sort(commands.begin(), commands.end(),
-            [](const SlowCommand& a, const SlowCommand& b) { return a.id > b.id; });
+void write_slow_commands(Call& call, std::vector<session::SlowCommand>& commands, size_t count) {
+  std::sort(
+      commands.begin(), commands.end(),
+      [](const session::SlowCommand& a, const session::SlowCommand& b) { return a.id > b.id; });
   // Each worker keeps up to slowlog-max-len entries, so the merged log has to be truncated.
   commands.resize(std::min({commands.size(), count, call.hub().settings().slow_log_length_max}));
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(commands.size());
-  for (const SlowCommand& command : commands) {
+  for (const session::SlowCommand& command : commands) {
     reply.array(6);
     reply.integer(static_cast<int64_t>(command.id));
     reply.integer(static_cast<int64_t>(command.at_ms / 1000));
@@ -45,7 +45,7 @@ void write_slow_commands(Call& call, std::vector<SlowCommand>& commands, size_t 
 void render_slowlog_length(Call& call, std::vector<std::string>& workers) {
   int64_t length = 0;
   for (const std::string& count : workers) {
-    length += parse_int64(count).value_or(0);
+    length += resp::parse_int64(count).value_or(0);
   }
   const auto length_max = static_cast<int64_t>(call.hub().settings().slow_log_length_max);
   call.reply().integer(std::min(length, length_max));
@@ -57,7 +57,7 @@ void run_slowlog_get(Call& call) {
   }
   size_t count = 10;
   if (call.arg_count() == 3) {
-    const auto given = parse_int64(call.arg(2));
+    const auto given = resp::parse_int64(call.arg(2));
     if (!given || *given < -1) {
       return call.error("ERR count should be greater than or equal to -1");
     }
@@ -65,7 +65,7 @@ void run_slowlog_get(Call& call) {
     count = static_cast<size_t>(*given);
   }
   const auto merged = std::make_shared<MergedSlowLog>();
-  const auto collect = [merged](SessionHub& hub) {
+  const auto collect = [merged](session::SessionHub& hub) {
     const auto& commands = hub.slow_log().commands();
     const std::lock_guard lock(merged->mutex);
     merged->commands.insert(merged->commands.end(), commands.begin(), commands.end());
@@ -78,12 +78,13 @@ void run_slowlog_get(Call& call) {
 
 void run_slowlog_len(Call& call) {
   query_workers(
-      call, [](SessionHub& hub) { return std::to_string(hub.slow_log().commands().size()); },
+      call,
+      [](session::SessionHub& hub) { return std::to_string(hub.slow_log().commands().size()); },
       render_slowlog_length);
 }
 
 void run_slowlog_reset(Call& call) {
-  update_workers(call, [](SessionHub& hub) { hub.slow_log().clear(); });
+  update_workers(call, [](session::SessionHub& hub) { hub.slow_log().clear(); });
 }
 
 constexpr CommandSpec kSlowlogSubcommands[] = {
@@ -134,4 +135,4 @@ std::span<const CommandSpec> slowlog_commands() {
   return kSlowlogCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

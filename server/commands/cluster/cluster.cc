@@ -2,8 +2,6 @@
 #include <string>
 #include <vector>
 
-#include "protocol/command/errors.h"
-#include "protocol/resp/number.h"
 #include "replication/ring/slot.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/common/options.h"
@@ -12,16 +10,16 @@
 #include "server/session/diagnostics/cluster_text.h"
 #include "server/session/diagnostics/ring_view.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 /// A snapshot of the cluster, from which the CLUSTER subcommands build their replies.
 struct SlotMapView {
-  const ClusterConfig* cluster = nullptr;  // Null if the node has not joined a cluster.
+  const membership::ClusterConfig* cluster = nullptr;  // Null if the node has not joined a cluster.
   NodeId self = 0;
-  std::vector<MemberStatus> statuses;
-  std::vector<HeldRange> ranges;
+  std::vector<session::MemberStatus> statuses;
+  std::vector<session::HeldRange> ranges;
 };
 
 SlotMapView view_of(Call& call) {
@@ -30,44 +28,44 @@ SlotMapView view_of(Call& call) {
   view.self = call.service().self();
   view.statuses = call.service().member_statuses();
   if (view.cluster != nullptr) {
-    view.ranges = held_ranges(view.cluster->ring, call.service().first_live_holders());
+    view.ranges = session::held_ranges(view.cluster->ring, call.service().first_live_holders());
     // Drop slot ranges whose node is not a member. That can happen because first_live_holders() may
     // be based on a slightly older or newer cluster configuration than `view.cluster`.
-    std::erase_if(view.ranges, [&](const HeldRange& range) {
+    std::erase_if(view.ranges, [&](const session::HeldRange& range) {
       return view.cluster->find_member(range.holder) == nullptr;
     });
   }
   return view;
 }
 
-bool is_up(const SlotMapView& view, const Member& member) {
-  return member.id == view.self || status_of(view.statuses, member.id).up;
+bool is_up(const SlotMapView& view, const membership::Member& member) {
+  return member.id == view.self || session::status_of(view.statuses, member.id).up;
 }
 
 size_t ranges_of(const SlotMapView& view, NodeId id) {
   return static_cast<size_t>(
       std::count_if(view.ranges.begin(), view.ranges.end(),
-                    [&](const HeldRange& range) { return range.holder == id; }));
+                    [&](const session::HeldRange& range) { return range.holder == id; }));
 }
 
 /// Formats a CLUSTER NODES line:
 /// "<id> ip:port@cport flags master - ping pong epoch link-state range ..."
-std::string node_line(const SlotMapView& view, const Member& member) {
-  const MemberStatus status = status_of(view.statuses, member.id);
+std::string node_line(const SlotMapView& view, const membership::Member& member) {
+  const session::MemberStatus status = session::status_of(view.statuses, member.id);
   const bool up = is_up(view, member);
   std::string flags = member.id == view.self ? "myself,master" : "master";
   if (!up) {
     flags += ",fail";
   }
   const bool is_self = member.id == view.self;
-  std::string line = node_name_hex(member.id);
+  std::string line = session::node_name_hex(member.id);
   line += ' ' + member.client_address.host + ':' + std::to_string(member.client_address.port) +
           '@' + std::to_string(member.peer_address.port);
   line += ' ' + flags + " - ";
   line += std::to_string(is_self ? 0 : status.ping_sent_ms) + ' ';
   line += std::to_string(is_self ? 0 : status.pong_received_ms) + ' ';
   line += std::to_string(view.cluster->epoch) + (up ? " connected" : " disconnected");
-  for (const HeldRange& range : view.ranges) {
+  for (const session::HeldRange& range : view.ranges) {
     if (range.holder == member.id) {
       line += ' ' + std::to_string(range.first);
       if (range.last != range.first) {
@@ -79,19 +77,20 @@ std::string node_line(const SlotMapView& view, const Member& member) {
   return line;
 }
 
-void write_slot_node(ReplyWriter& reply, const Member& member) {
+void write_slot_node(resp::ReplyWriter& reply, const membership::Member& member) {
   reply.array(4);
   reply.bulk(member.client_address.host);
   reply.integer(member.client_address.port);
-  reply.bulk(node_name_hex(member.id));
+  reply.bulk(session::node_name_hex(member.id));
   reply.map(0);  // There is no additional networking metadata, such as a hostname.
 }
 
-void write_shard(ReplyWriter& reply, const SlotMapView& view, const Member& member) {
+void write_shard(resp::ReplyWriter& reply, const SlotMapView& view,
+                 const membership::Member& member) {
   reply.map(2);
   reply.bulk("slots");
   reply.array(2 * ranges_of(view, member.id));
-  for (const HeldRange& range : view.ranges) {
+  for (const session::HeldRange& range : view.ranges) {
     if (range.holder == member.id) {
       reply.integer(range.first);
       reply.integer(range.last);
@@ -100,26 +99,26 @@ void write_shard(ReplyWriter& reply, const SlotMapView& view, const Member& memb
   reply.bulk("nodes");
   reply.array(1);
   reply.map(7);
-  write_text_field(reply, "id", node_name_hex(member.id));
+  session::write_text_field(reply, "id", session::node_name_hex(member.id));
   reply.bulk("port");
   reply.integer(member.client_address.port);
-  write_text_field(reply, "ip", member.client_address.host);
-  write_text_field(reply, "endpoint", member.client_address.host);
-  write_text_field(reply, "role", "master");
+  session::write_text_field(reply, "ip", member.client_address.host);
+  session::write_text_field(reply, "endpoint", member.client_address.host);
+  session::write_text_field(reply, "role", "master");
   reply.bulk("replication-offset");
   reply.integer(0);
-  write_text_field(reply, "health", is_up(view, member) ? "online" : "fail");
+  session::write_text_field(reply, "health", is_up(view, member) ? "online" : "fail");
 }
 
 std::string cluster_info_text(const SlotMapView& view) {
   size_t slots_held = 0;
-  for (const HeldRange& range : view.ranges) {
+  for (const session::HeldRange& range : view.ranges) {
     slots_held += range.last - range.first + 1U;
   }
   size_t holders = 0;
   const size_t known = view.cluster != nullptr ? view.cluster->members.size() : 1;
   if (view.cluster != nullptr) {
-    for (const Member& member : view.cluster->members) {
+    for (const membership::Member& member : view.cluster->members) {
       holders += ranges_of(view, member.id) != 0 ? 1 : 0;
     }
   }
@@ -158,7 +157,7 @@ std::optional<uint16_t> slot_argument(Call& call, size_t index) {
 }
 
 ServiceRequest keys_in_slot(uint16_t slot, uint32_t limit) {
-  return [slot, limit](NodeService& service, ClientToken token) {
+  return [slot, limit](session::NodeService& service, ClientToken token) {
     service.keys_in_slot(token, slot, limit);
   };
 }
@@ -168,7 +167,7 @@ void run_ok(Call& call) {
 }
 
 void run_cluster_myid(Call& call) {
-  call.reply().bulk(node_name_hex(call.service().self()));
+  call.reply().bulk(session::node_name_hex(call.service().self()));
 }
 
 void run_cluster_keyslot(Call& call) {
@@ -210,7 +209,7 @@ void run_cluster_nodes(Call& call) {
   const SlotMapView view = view_of(call);
   std::string text;
   if (view.cluster != nullptr) {
-    for (const Member& member : view.cluster->members) {
+    for (const membership::Member& member : view.cluster->members) {
       text += node_line(view, member);
     }
   }
@@ -219,9 +218,9 @@ void run_cluster_nodes(Call& call) {
 
 void run_cluster_slots(Call& call) {
   const SlotMapView view = view_of(call);
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(view.ranges.size());
-  for (const HeldRange& range : view.ranges) {
+  for (const session::HeldRange& range : view.ranges) {
     reply.array(3);
     reply.integer(range.first);
     reply.integer(range.last);
@@ -231,13 +230,13 @@ void run_cluster_slots(Call& call) {
 
 void run_cluster_shards(Call& call) {
   const SlotMapView view = view_of(call);
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   if (view.cluster == nullptr) {
     reply.array(0);
     return;
   }
   reply.array(view.cluster->members.size());
-  for (const Member& member : view.cluster->members) {
+  for (const membership::Member& member : view.cluster->members) {
     write_shard(reply, view, member);
   }
 }
@@ -359,4 +358,4 @@ std::span<const CommandSpec> cluster_commands() {
   return kClusterCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -7,46 +7,45 @@
 #include "replication/keyspace/keyspace_parser.h"
 #include "server/commands/common/node_requests.h"
 #include "server/commands/handlers.h"
-#include "server/commands/keys/databases.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/service/keyspace_request.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-void change_keyspaces(Call& call, const KeyspaceRequest& change) {
-  const auto request = [change](NodeService& service, ClientToken token) {
+void change_keyspaces(Call& call, const session::KeyspaceRequest& change) {
+  const auto request = [change](session::NodeService& service, ClientToken token) {
     service.change_keyspaces(token, change);
   };
-  request_number(call, request, change.kind == KeyspaceRequest::kDelete);
+  request_number(call, request, change.kind == session::KeyspaceRequest::kDelete);
 }
 
 /// Writes a keyspace's settings. For n, r and w, 0 means the default. For ttl, 0 means no expiry.
-void write_keyspace(ReplyWriter& reply, const Keyspace& keyspace) {
+void write_keyspace(resp::ReplyWriter& reply, const Keyspace& keyspace) {
   reply.map(keyspace.together ? 8 : 7);
-  write_text_field(reply, "pattern", key_name(keyspace.pattern));
-  write_number_field(reply, "n", keyspace.replicas);
-  write_number_field(reply, "r", keyspace.read);
-  write_number_field(reply, "w", keyspace.write);
-  write_text_field(reply, "registers", keyspace.has_registers ? "on" : "off");
-  write_text_field(reply, "resolver", keyspace.resolver);
-  write_number_field(reply, "ttl", keyspace.ttl_ms);
+  session::write_text_field(reply, "pattern", key_name(keyspace.pattern));
+  session::write_number_field(reply, "n", keyspace.replicas);
+  session::write_number_field(reply, "r", keyspace.read);
+  session::write_number_field(reply, "w", keyspace.write);
+  session::write_text_field(reply, "registers", keyspace.has_registers ? "on" : "off");
+  session::write_text_field(reply, "resolver", keyspace.resolver);
+  session::write_number_field(reply, "ttl", keyspace.ttl_ms);
   if (keyspace.together) {
-    write_number_field(reply, "together", *keyspace.together);
+    session::write_number_field(reply, "together", *keyspace.together);
   }
 }
 
 /// Returns the replication factor that a pattern inherits if it does not set its own.
-uint32_t inherited_replicas(const ClusterConfig& cluster, std::string_view pattern) {
+uint32_t inherited_replicas(const membership::ClusterConfig& cluster, std::string_view pattern) {
   Keyspaces others = cluster.keyspaces;
   remove_keyspace(others, pattern);
   return replication_factor_for(others, pattern, cluster.replicas);
 }
 
 void run_keyspace_set(Call& call) {
-  KeyspaceRequest request;
+  session::KeyspaceRequest request;
   const std::string error = parse_keyspace(
       call.args().subspan(2),
       inherited_replicas(*call.service().cluster(), full_pattern(call.database_id(), call.arg(2))),
@@ -58,8 +57,8 @@ void run_keyspace_set(Call& call) {
 }
 
 void run_keyspace_del(Call& call) {
-  KeyspaceRequest request;
-  request.kind = KeyspaceRequest::kDelete;
+  session::KeyspaceRequest request;
+  request.kind = session::KeyspaceRequest::kDelete;
   for (const std::string_view pattern : call.args().subspan(2)) {
     request.patterns.push_back(full_pattern(call.database_id(), pattern));
   }
@@ -82,7 +81,7 @@ void run_keyspace_list(Call& call) {
   std::erase_if(keyspaces, [&call](const Keyspace& one) {
     return database_of(one.pattern) != call.database_id();
   });
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(keyspaces.size());
   for (const Keyspace& keyspace : keyspaces) {
     write_keyspace(reply, keyspace);
@@ -153,4 +152,4 @@ std::span<const CommandSpec> keyspaces_commands() {
   return kKeyspacesCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -14,7 +14,7 @@
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -32,64 +32,64 @@ std::string directive_text(Call& call, std::string_view name) {
   return found.empty() ? std::string() : found.front().second;
 }
 
-void render_ring_status(Call& call, RingMetrics& metrics) {
-  const RingView view = ring_view(call);
-  write_ring_status(call.reply(), view,
-                    {.read_quorum = directive_number(call, "read-quorum"),
-                     .write_quorum = directive_number(call, "write-quorum"),
-                     .sloppy_quorum = directive_text(call, "sloppy-quorum") == "yes",
-                     .hints = hint_count(metrics)});
+void render_ring_status(Call& call, session::RingMetrics& metrics) {
+  const session::RingView view = session::ring_view(call);
+  session::write_ring_status(call.reply(), view,
+                             {.read_quorum = directive_number(call, "read-quorum"),
+                              .write_quorum = directive_number(call, "write-quorum"),
+                              .sloppy_quorum = directive_text(call, "sloppy-quorum") == "yes",
+                              .hints = session::hint_count(metrics)});
 }
 
-void render_hints(Call& call, RingMetrics& metrics) {
-  const RingView view = ring_view(call);
-  ReplyWriter& reply = call.reply();
+void render_hints(Call& call, session::RingMetrics& metrics) {
+  const session::RingView view = session::ring_view(call);
+  resp::ReplyWriter& reply = call.reply();
   reply.array(metrics.hints.size());
-  for (const HintSummary& summary : metrics.hints) {
+  for (const session::HintSummary& summary : metrics.hints) {
     reply.map(5);
-    write_text_field(reply, "node", view.name_of(summary.target));
-    write_text_field(reply, "state", view.is_up(summary.target) ? "up" : "down");
-    write_number_field(reply, "hints", summary.hints);
-    write_number_field(reply, "bytes", summary.bytes);
-    write_number_field(reply, "oldest_ms", summary.oldest_ms);
+    session::write_text_field(reply, "node", view.name_of(summary.target));
+    session::write_text_field(reply, "state", view.is_up(summary.target) ? "up" : "down");
+    session::write_number_field(reply, "hints", summary.hints);
+    session::write_number_field(reply, "bytes", summary.bytes);
+    session::write_number_field(reply, "oldest_ms", summary.oldest_ms);
   }
 }
 
-std::string_view local_replica_state(const ClusterConfig& cluster, NodeId self,
+std::string_view local_replica_state(const membership::ClusterConfig& cluster, NodeId self,
                                      PartitionIndex partition) {
   return cluster.holds(partition, self) ? "whole" : "none";
 }
 
-void write_transfer(ReplyWriter& reply, const RingView& view, PartitionIndex partition,
-                    const TransferSummary& summary) {
-  const ClusterConfig& cluster = *view.cluster;
-  const Move* move = cluster.find_move(partition);
+void write_transfer(resp::ReplyWriter& reply, const session::RingView& view,
+                    PartitionIndex partition, const session::TransferSummary& summary) {
+  const membership::ClusterConfig& cluster = *view.cluster;
+  const membership::Move* move = cluster.find_move(partition);
   const std::span<const NodeId> old_owners = cluster.ring.owners(partition);
   reply.map(8);
-  write_number_field(reply, "partition", partition);
-  write_text_field(reply, "phase",
-                   move == nullptr                      ? "settled"
-                   : move->phase == MovePhase::kReadOld ? "read-old"
-                                                        : "read-new");
-  write_names(reply, view, "from", old_owners);
-  write_names(reply, view, "to",
-              move == nullptr ? old_owners : std::span<const NodeId>(move->new_replicas));
-  write_text_field(reply, "copy", summary.copy);
-  write_text_field(reply, "source",
-                   summary.source == 0 ? std::string() : view.name_of(summary.source));
-  write_number_field(reply, "keys", summary.keys);
-  write_number_field(reply, "bytes", summary.bytes);
+  session::write_number_field(reply, "partition", partition);
+  session::write_text_field(reply, "phase",
+                            move == nullptr                                  ? "settled"
+                            : move->phase == membership::MovePhase::kReadOld ? "read-old"
+                                                                             : "read-new");
+  session::write_names(reply, view, "from", old_owners);
+  session::write_names(reply, view, "to",
+                       move == nullptr ? old_owners : std::span<const NodeId>(move->new_replicas));
+  session::write_text_field(reply, "copy", summary.copy);
+  session::write_text_field(reply, "source",
+                            summary.source == 0 ? std::string() : view.name_of(summary.source));
+  session::write_number_field(reply, "keys", summary.keys);
+  session::write_number_field(reply, "bytes", summary.bytes);
 }
 
 /// Replies to RING TRANSFERS, which lists the partitions that are moving between nodes and the
 /// replicas on this node that are still copying their data.
-void render_transfers(Call& call, RingMetrics& metrics) {
-  const RingView view = ring_view(call);
-  std::map<PartitionIndex, TransferSummary> rows;
-  for (const Move& move : view.cluster->moves) {
+void render_transfers(Call& call, session::RingMetrics& metrics) {
+  const session::RingView view = session::ring_view(call);
+  std::map<PartitionIndex, session::TransferSummary> rows;
+  for (const membership::Move& move : view.cluster->moves) {
     rows[move.partition] = {.copy = local_replica_state(*view.cluster, view.self, move.partition)};
   }
-  for (const TransferSummary& summary : metrics.transfers) {
+  for (const session::TransferSummary& summary : metrics.transfers) {
     rows[summary.partition] = summary;
   }
   call.reply().array(rows.size());
@@ -99,8 +99,9 @@ void render_transfers(Call& call, RingMetrics& metrics) {
 }
 
 /// Replies to RING REPAIR with one entry for each compared partition.
-void write_repairs(Call& call, RingMetrics& metrics, std::optional<PartitionIndex> partition) {
-  const RingView view = ring_view(call);
+void write_repairs(Call& call, session::RingMetrics& metrics,
+                   std::optional<PartitionIndex> partition) {
+  const session::RingView view = session::ring_view(call);
   if (partition && metrics.repairs.empty()) {
     std::string error = "ERR this node holds no replica of partition " +
                         std::to_string(*partition) + "; run the command on one of:";
@@ -109,19 +110,20 @@ void write_repairs(Call& call, RingMetrics& metrics, std::optional<PartitionInde
     }
     return call.error(error);
   }
-  std::sort(
-      metrics.repairs.begin(), metrics.repairs.end(),
-      [](const RepairSummary& a, const RepairSummary& b) { return a.partition < b.partition; });
-  ReplyWriter& reply = call.reply();
+  std::sort(metrics.repairs.begin(), metrics.repairs.end(),
+            [](const session::RepairSummary& a, const session::RepairSummary& b) {
+              return a.partition < b.partition;
+            });
+  resp::ReplyWriter& reply = call.reply();
   reply.array(metrics.repairs.size());
-  for (const RepairSummary& summary : metrics.repairs) {
+  for (const session::RepairSummary& summary : metrics.repairs) {
     reply.map(6);
-    write_number_field(reply, "partition", summary.partition);
-    write_text_field(reply, "result", summary.is_complete ? "complete" : "incomplete");
-    write_number_field(reply, "exchanges", summary.exchanges);
-    write_number_field(reply, "keys_compared", summary.keys_compared);
-    write_number_field(reply, "keys_repaired", summary.keys_repaired);
-    write_number_field(reply, "bytes", summary.bytes);
+    session::write_number_field(reply, "partition", summary.partition);
+    session::write_text_field(reply, "result", summary.is_complete ? "complete" : "incomplete");
+    session::write_number_field(reply, "exchanges", summary.exchanges);
+    session::write_number_field(reply, "keys_compared", summary.keys_compared);
+    session::write_number_field(reply, "keys_repaired", summary.keys_repaired);
+    session::write_number_field(reply, "bytes", summary.bytes);
   }
 }
 
@@ -143,48 +145,53 @@ void run_ring_repair(Call& call) {
   }
   request_ring_metrics(
       call,
-      [partition](NodeService& service, ClientToken token) { service.repair(token, partition); },
-      [partition](Call& later, RingMetrics& metrics) { write_repairs(later, metrics, partition); });
+      [partition](session::NodeService& service, ClientToken token) {
+        service.repair(token, partition);
+      },
+      [partition](Call& later, session::RingMetrics& metrics) {
+        write_repairs(later, metrics, partition);
+      });
 }
 
 void run_ring_status(Call& call) {
-  request_ring_metrics(call, &NodeService::ring_metrics, render_ring_status);
+  request_ring_metrics(call, &session::NodeService::ring_metrics, render_ring_status);
 }
 
 void run_ring_hints(Call& call) {
-  request_ring_metrics(call, &NodeService::ring_metrics, render_hints);
+  request_ring_metrics(call, &session::NodeService::ring_metrics, render_hints);
 }
 
 void run_ring_members(Call& call) {
-  write_members(call.reply(), ring_view(call));
+  session::write_members(call.reply(), session::ring_view(call));
 }
 
 void run_ring_owners(Call& call) {
-  const RingView view = ring_view(call);
-  const ClusterConfig& cluster = *view.cluster;
+  const session::RingView view = session::ring_view(call);
+  const membership::ClusterConfig& cluster = *view.cluster;
   const uint32_t partitions = cluster.ring.partition_count();
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(partitions);
   for (PartitionIndex p = 0; p < partitions; ++p) {
     const SlotRange slots = cluster.ring.slots_of(p);
     const uint32_t layer = p / cluster.ring.slot_partitions();
     reply.map(6);
-    write_number_field(reply, "partition", p);
-    write_text_field(reply, "keyspace",
-                     layer == 0 ? "" : key_name(cluster.layers[layer - 1].pattern));
-    write_number_field(reply, "first_slot", slots.first);
-    write_number_field(reply, "last_slot", slots.last);
-    write_number_field(reply, "step", cluster.epoch_of(p));
-    write_names(reply, view, "nodes", cluster.serving_replicas(p));
+    session::write_number_field(reply, "partition", p);
+    session::write_text_field(reply, "keyspace",
+                              layer == 0 ? "" : key_name(cluster.layers[layer - 1].pattern));
+    session::write_number_field(reply, "first_slot", slots.first);
+    session::write_number_field(reply, "last_slot", slots.last);
+    session::write_number_field(reply, "step", cluster.epoch_of(p));
+    session::write_names(reply, view, "nodes", cluster.serving_replicas(p));
   }
 }
 
 void run_ring_preflist(Call& call) {
-  write_preference_list(call.reply(), ring_view(call), call.session().key(call.arg(2)).partition);
+  session::write_preference_list(call.reply(), session::ring_view(call),
+                                 call.session().key(call.arg(2)).partition);
 }
 
 void run_ring_transfers(Call& call) {
-  request_ring_metrics(call, &NodeService::ring_metrics, render_transfers);
+  request_ring_metrics(call, &session::NodeService::ring_metrics, render_transfers);
 }
 
 constexpr std::string_view kNondeterministic = "nondeterministic_output";
@@ -317,4 +324,4 @@ std::span<const CommandSpec> ring_commands() {
   return kRingCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

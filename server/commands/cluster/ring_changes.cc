@@ -13,32 +13,32 @@
 #include "server/session/service/ring_request.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 /// Requests a ring change. Replies with the new epoch if the change was committed, and otherwise
 /// with OK.
-void change_ring(Call& call, const RingRequest& change) {
-  const auto request = [change](NodeService& service, ClientToken token) {
+void change_ring(Call& call, const session::RingRequest& change) {
+  const auto request = [change](session::NodeService& service, ClientToken token) {
     service.change_ring(token, change);
   };
-  const bool commits = change.now || change.force || change.kind == RingRequest::kCommit;
+  const bool commits = change.now || change.force || change.kind == session::RingRequest::kCommit;
   request_number(call, request, commits);
 }
 
 /// Parses between `nodes_min` and `nodes_max` node names, optionally followed by NOW and FORCE. On
 /// failure, writes an error reply and returns nullopt.
-std::optional<RingRequest> ring_request(Call& call, RingRequest::Kind kind, size_t nodes_min,
-                                        size_t nodes_max) {
-  RingRequest request;
+std::optional<session::RingRequest> ring_request(Call& call, session::RingRequest::Kind kind,
+                                                 size_t nodes_min, size_t nodes_max) {
+  session::RingRequest request;
   request.kind = kind;
   size_t end = call.arg_count();
   for (; end > 2; --end) {
     const std::string_view word = call.arg(end - 1);
     if (is_word(word, "now") && !request.now) {
       request.now = true;
-    } else if (is_word(word, "force") && !request.force && kind == RingRequest::kRemove) {
+    } else if (is_word(word, "force") && !request.force && kind == session::RingRequest::kRemove) {
       request.force = true;
     } else {
       break;
@@ -53,7 +53,8 @@ std::optional<RingRequest> ring_request(Call& call, RingRequest::Kind kind, size
   return request;
 }
 
-void run_ring_change(Call& call, RingRequest::Kind kind, size_t nodes_min, size_t nodes_max) {
+void run_ring_change(Call& call, session::RingRequest::Kind kind, size_t nodes_min,
+                     size_t nodes_max) {
   if (auto request = ring_request(call, kind, nodes_min, nodes_max)) {
     change_ring(call, *request);
   }
@@ -61,66 +62,67 @@ void run_ring_change(Call& call, RingRequest::Kind kind, size_t nodes_min, size_
 
 /// Returns how many nodes must receive a copy of the partition: those in its new replica set that
 /// are not in the old one.
-size_t replicas_to_receive(const RingPlan::PartitionMove& move) {
+size_t replicas_to_receive(const membership::RingPlan::PartitionMove& move) {
   return static_cast<size_t>(std::count_if(move.to.begin(), move.to.end(), [&](NodeId node) {
     return std::find(move.from.begin(), move.from.end(), node) == move.from.end();
   }));
 }
 
-void write_plan(ReplyWriter& reply, const ClusterConfig& cluster, const RingView& view,
-                const RingPlan& plan, uint64_t bytes_per_replica) {
+void write_plan(resp::ReplyWriter& reply, const membership::ClusterConfig& cluster,
+                const session::RingView& view, const membership::RingPlan& plan,
+                uint64_t bytes_per_replica) {
   reply.array(1);
   reply.map(5);
   reply.bulk("changes");
   reply.array(cluster.staged.size());
-  for (const StagedChange& change : cluster.staged) {
-    reply.bulk(change_text(change, cluster));
+  for (const membership::StagedChange& change : cluster.staged) {
+    reply.bulk(membership::change_text(change, cluster));
   }
-  write_number_field(reply, "partitions_that_move", plan.moves.size());
+  session::write_number_field(reply, "partitions_that_move", plan.moves.size());
   reply.bulk("transfers");
   reply.array(plan.replicas_to_receive.size());
   for (const auto& [node, replicas] : plan.replicas_to_receive) {
     reply.map(3);
-    write_text_field(reply, "to", view.name_of(node));
-    write_number_field(reply, "copies", replicas);
-    write_number_field(reply, "bytes", replicas * bytes_per_replica);
+    session::write_text_field(reply, "to", view.name_of(node));
+    session::write_number_field(reply, "copies", replicas);
+    session::write_number_field(reply, "bytes", replicas * bytes_per_replica);
   }
   reply.bulk("moves");
   reply.array(plan.moves.size());
-  for (const RingPlan::PartitionMove& move : plan.moves) {
+  for (const membership::RingPlan::PartitionMove& move : plan.moves) {
     reply.map(4);
-    write_number_field(reply, "partition", move.partition);
-    write_names(reply, view, "from", move.from);
-    write_names(reply, view, "to", move.to);
-    write_number_field(reply, "bytes", replicas_to_receive(move) * bytes_per_replica);
+    session::write_number_field(reply, "partition", move.partition);
+    session::write_names(reply, view, "from", move.from);
+    session::write_names(reply, view, "to", move.to);
+    session::write_number_field(reply, "bytes", replicas_to_receive(move) * bytes_per_replica);
   }
   reply.bulk("crowded");
   reply.array(plan.crowded.size());
-  for (const RingPlan::Crowding& crowded : plan.crowded) {
+  for (const membership::RingPlan::Crowding& crowded : plan.crowded) {
     reply.map(3);
-    write_number_field(reply, "partition", crowded.partition);
-    write_number_field(reply, "nodes", crowded.nodes);
-    write_number_field(reply, "zones", crowded.zones);
+    session::write_number_field(reply, "partition", crowded.partition);
+    session::write_number_field(reply, "nodes", crowded.nodes);
+    session::write_number_field(reply, "zones", crowded.zones);
   }
 }
 
 /// Replies to RING PLAN. Transfer sizes are estimated from the average size of this node's
 /// replicas.
-void render_plan(Call& call, RingMetrics& metrics) {
-  const RingView view = ring_view(call);
+void render_plan(Call& call, session::RingMetrics& metrics) {
+  const session::RingView view = session::ring_view(call);
   if (view.cluster->staged.empty()) {
     call.reply().array(0);
     return;
   }
-  RingPlan plan = plan_staged(*view.cluster);
+  membership::RingPlan plan = membership::plan_staged(*view.cluster);
   if (!plan.error.empty()) {
     return call.error(plan.error);
   }
   const uint64_t bytes_per_replica = metrics.copies == 0 ? 0 : metrics.data_bytes / metrics.copies;
   // Include joining and leaving nodes, so that the reply can show their names.
-  ClusterConfig planned;
+  membership::ClusterConfig planned;
   planned.members = std::move(plan.members);
-  for (const Member& member : view.cluster->members) {
+  for (const membership::Member& member : view.cluster->members) {
     if (planned.find_member(member.id) == nullptr) {
       planned.members.push_back(member);
     }
@@ -132,39 +134,39 @@ void render_plan(Call& call, RingMetrics& metrics) {
 }  // namespace
 
 void run_ring_drain(Call& call) {
-  request_status(call, &NodeService::drain);
+  request_status(call, &session::NodeService::drain);
 }
 
 void run_ring_join(Call& call) {
-  run_ring_change(call, RingRequest::kJoin, 1, 1);
+  run_ring_change(call, session::RingRequest::kJoin, 1, 1);
 }
 
 void run_ring_leave(Call& call) {
-  run_ring_change(call, RingRequest::kLeave, 0, 1);
+  run_ring_change(call, session::RingRequest::kLeave, 0, 1);
 }
 
 void run_ring_remove(Call& call) {
-  run_ring_change(call, RingRequest::kRemove, 1, 1);
+  run_ring_change(call, session::RingRequest::kRemove, 1, 1);
 }
 
 void run_ring_replace(Call& call) {
-  run_ring_change(call, RingRequest::kReplace, 2, 2);
+  run_ring_change(call, session::RingRequest::kReplace, 2, 2);
 }
 
 void run_ring_commit(Call& call) {
-  run_ring_change(call, RingRequest::kCommit, 0, 0);
+  run_ring_change(call, session::RingRequest::kCommit, 0, 0);
 }
 
 void run_ring_clear(Call& call) {
   if (call.arg_count() == 3 && is_word(call.arg(2), "gossip")) {
-    request_status(call, &NodeService::clear_gossip);
+    request_status(call, &session::NodeService::clear_gossip);
     return;
   }
-  run_ring_change(call, RingRequest::kClear, 0, 0);
+  run_ring_change(call, session::RingRequest::kClear, 0, 0);
 }
 
 void run_ring_plan(Call& call) {
-  request_ring_metrics(call, &NodeService::ring_metrics, render_plan);
+  request_ring_metrics(call, &session::NodeService::ring_metrics, render_plan);
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -10,17 +10,16 @@
 #include "protocol/resp/glob.h"
 #include "protocol/resp/number.h"
 #include "replication/types/data_type.h"
-#include "replication/types/execution/read_answer.h"
 #include "replication/types/zset/sorted_set.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 #include "server/commands/common/stages.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-Operation operation_of(const KeyRef& key, const ElementRequest& request, Value packed) {
+Operation operation_of(const KeyRef& key, const types::ElementRequest& request, Value packed) {
   Operation operation;
   operation.key = key;
   operation.kind = request.writes() ? OpKind::kModify : OpKind::kRead;
@@ -33,7 +32,8 @@ Operation operation_of(const KeyRef& key, const ElementRequest& request, Value p
 /// Writes a large element, after encoding the request on a background thread.
 class LargeElementWrite final : public Stages {
  public:
-  LargeElementWrite(const ElementRequest& request, OutcomeRenderer render, size_t key_index)
+  LargeElementWrite(const types::ElementRequest& request, session::OutcomeRenderer render,
+                    size_t key_index)
       : owned_(std::make_shared<Owned>(request)), render_(render), key_index_(key_index) {
     for (std::string_view& argument : owned_->request.arguments) {
       argument = owned_->arguments.emplace_back(Value::kept(argument)).bytes();
@@ -42,14 +42,15 @@ class LargeElementWrite final : public Stages {
 
  private:
   struct Owned {
-    explicit Owned(ElementRequest of) : request(std::move(of)) {}
-    ElementRequest request;
+    explicit Owned(types::ElementRequest of) : request(std::move(of)) {}
+    types::ElementRequest request;
     std::vector<Value> arguments;
   };
 
   void begin(Call& call) override {
     make_value(
-        call, kBackgroundBytesMin, [owned = owned_] { return encode_request(owned->request); },
+        call, kBackgroundBytesMin,
+        [owned = owned_] { return types::encode_request(owned->request); },
         [this](Call& later, const Value& packed) {
           submit_one(later,
                      operation_of(later.session().key(arg(key_index_)), owned_->request, packed),
@@ -58,14 +59,14 @@ class LargeElementWrite final : public Stages {
   }
 
   std::shared_ptr<Owned> owned_;
-  OutcomeRenderer render_;
+  session::OutcomeRenderer render_;
   size_t key_index_;
 };
 
 /// Returns whether the request is a write so large that a background thread should encode it.
 /// Stream commands other than XADD never qualify: some build their reply from the encoded request
 /// in ReplySlot::key, which the background path does not fill in.
-bool is_slow_to_encode(Call& call, const ElementRequest& request) {
+bool is_slow_to_encode(Call& call, const types::ElementRequest& request) {
   const auto is_large = [](std::string_view argument) {
     return argument.size() >= kBackgroundBytesMin;
   };
@@ -76,13 +77,14 @@ bool is_slow_to_encode(Call& call, const ElementRequest& request) {
 
 }  // namespace
 
-Operation request_operation(const KeyRef& key, const ElementRequest& request, std::string* bytes) {
-  *bytes = encode_request(request);
+Operation request_operation(const KeyRef& key, const types::ElementRequest& request,
+                            std::string* bytes) {
+  *bytes = types::encode_request(request);
   return operation_of(key, request, Value::borrowed(*bytes));
 }
 
-void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer render,
-                    size_t key_index) {
+void submit_request(Call& call, const types::ElementRequest& request,
+                    session::OutcomeRenderer render, size_t key_index) {
   if (is_slow_to_encode(call, request)) {
     if (!call.stall_until_first()) {
       call.start(std::make_unique<LargeElementWrite>(request, render, key_index));
@@ -92,8 +94,9 @@ void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer r
   call.submit(request_operation(call.key(key_index), request, &call.slot().key), render);
 }
 
-ElementRequest request_of(Call& call, uint8_t type, ElementRequest::What what, size_t first) {
-  ElementRequest request{.what = what, .type = type};
+types::ElementRequest request_of(Call& call, uint8_t type, types::ElementRequest::What what,
+                                 size_t first) {
+  types::ElementRequest request{.what = what, .type = type};
   const auto args = call.args();
   if (first < args.size()) {
     request.arguments.assign(args.begin() + static_cast<std::ptrdiff_t>(first), args.end());
@@ -103,7 +106,7 @@ ElementRequest request_of(Call& call, uint8_t type, ElementRequest::What what, s
 
 std::vector<std::string_view> items_of(const Outcome& outcome) {
   std::vector<std::string_view> items;
-  ItemReader reader(outcome.value.bytes());
+  types::ItemReader reader(outcome.value.bytes());
   for (size_t left = reader.count(); left > 0; --left) {
     items.push_back(reader.next().value_or(std::string_view()));
   }
@@ -112,7 +115,7 @@ std::vector<std::string_view> items_of(const Outcome& outcome) {
 
 void render_exists(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
-    call.reply().integer(ItemReader(outcome.value.bytes()).next() ? 1 : 0);
+    call.reply().integer(types::ItemReader(outcome.value.bytes()).next() ? 1 : 0);
   }
 }
 
@@ -120,7 +123,7 @@ void render_one(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  ItemReader items(outcome.value.bytes());
+  types::ItemReader items(outcome.value.bytes());
   const auto item = items.count() > 0 ? items.next() : std::nullopt;
   if (item) {
     call.reply().bulk(*item);
@@ -131,8 +134,8 @@ void render_one(Call& call, Outcome& outcome) {
 
 namespace {
 
-void write_items(Outcome& outcome, ReplyWriter& reply) {
-  ItemReader items(outcome.value.bytes());
+void write_items(Outcome& outcome, resp::ReplyWriter& reply) {
+  types::ItemReader items(outcome.value.bytes());
   for (size_t left = items.count(); left > 0; --left) {
     if (const auto item = items.next(); item) {
       reply.bulk(*item);
@@ -153,7 +156,7 @@ std::string_view read_page_options(Call& call, PageOptions* options) {
   for (size_t i = 3; i < call.arg_count(); i += 2) {
     const bool has_value = i + 1 < call.arg_count();
     if (has_value && is_word(call.arg(i), "count")) {
-      const auto count = parse_int64(call.arg(i + 1));
+      const auto count = resp::parse_int64(call.arg(i + 1));
       if (!count) {
         return error_text::kNotAnInteger;
       }
@@ -171,7 +174,7 @@ std::string_view read_page_options(Call& call, PageOptions* options) {
 }
 
 void write_page(std::string_view cursor, const std::vector<std::string_view>& items,
-                ReplyWriter& reply) {
+                resp::ReplyWriter& reply) {
   reply.array(2);
   reply.bulk(cursor);
   write_bulks(reply, items);
@@ -197,19 +200,19 @@ void render_page(Call& call, Outcome& outcome) {
   }
   const std::vector<std::string_view> items = items_of(outcome);
   // Recover the type and the pattern from the request that was sent.
-  ElementRequest request;
-  static_cast<void>(decode_request(call.slot().key, &request));
-  const bool has_scores = data_type(request.type).traits().has_scores;
-  const size_t stride = data_type(request.type).traits().items_per_element();
+  types::ElementRequest request;
+  static_cast<void>(types::decode_request(call.slot().key, &request));
+  const bool has_scores = types::data_type(request.type).traits().has_scores;
+  const size_t stride = types::data_type(request.type).traits().items_per_element();
   std::vector<std::string_view> matching;
   std::deque<std::string> scores;  // Owns the formatted scores.
   for (size_t i = 1; i + stride <= items.size(); i += stride) {
-    if (!glob_match(request.arguments.front(), items[i])) {
+    if (!resp::glob_match(request.arguments.front(), items[i])) {
       continue;
     }
     matching.push_back(items[i]);
     if (has_scores) {
-      matching.push_back(scores.emplace_back(format_double(score_of(items[i + 1]))));
+      matching.push_back(scores.emplace_back(resp::format_double(types::score_of(items[i + 1]))));
     } else if (stride == 2) {
       matching.push_back(items[i + 1]);
     }
@@ -221,21 +224,22 @@ void render_page(Call& call, Outcome& outcome) {
 
 void render_items(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
-    call.reply().array(ItemReader(outcome.value.bytes()).count());
+    call.reply().array(types::ItemReader(outcome.value.bytes()).count());
     write_items(outcome, call.reply());
   }
 }
 
 void render_items_as_set(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
-    call.reply().set(ItemReader(outcome.value.bytes()).count());
+    call.reply().set(types::ItemReader(outcome.value.bytes()).count());
     write_items(outcome, call.reply());
   }
 }
 
 void run_random_elements(Call& call, uint8_t type, std::string_view values_word,
                          const RandomRenderers& renderers) {
-  ElementRequest request = request_of(call, type, ElementRequest::What::kPick, call.arg_count());
+  types::ElementRequest request =
+      request_of(call, type, types::ElementRequest::What::kPick, call.arg_count());
   request.integer = 1;
   request.cursor = call.hub().random();
   if (call.arg_count() == 2) {
@@ -268,15 +272,15 @@ void run_element_scan(Call& call, uint8_t type) {
   }
   PageOptions options;
   const std::string_view error = read_page_options(call, &options);
-  ElementRequest request;
+  types::ElementRequest request;
   request.type = type;
   if (!error.empty()) {
-    request.what = ElementRequest::What::kCount;
+    request.what = types::ElementRequest::What::kCount;
     call.slot().number = error == error_text::kSyntax ? 0 : 1;
     submit_request(call, request, render_scan_option_error);
     return;
   }
-  request.what = ElementRequest::What::kPage;
+  request.what = types::ElementRequest::What::kPage;
   request.cursor = *cursor;
   request.integer = options.count;
   // The pattern is stored in the request only so that render_page() can filter the results with it.
@@ -284,4 +288,4 @@ void run_element_scan(Call& call, uint8_t type) {
   submit_request(call, request, render_page);
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -8,7 +8,7 @@
 #include "replication/types/element_request.h"
 #include "server/session/call.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// Redis's error for a count of INT64_MIN, which cannot be negated.
 inline constexpr std::string_view kCountOutOfRange =
@@ -16,17 +16,17 @@ inline constexpr std::string_view kCountOutOfRange =
 
 /// Submits a request that reads or changes the collection at argument `key_index`. `render` writes
 /// the reply.
-void submit_request(Call& call, const ElementRequest& request, OutcomeRenderer render,
-                    size_t key_index = 1);
+void submit_request(Call& call, const types::ElementRequest& request,
+                    session::OutcomeRenderer render, size_t key_index = 1);
 
 /// Builds the operation for a collection request. The request is encoded into `bytes`, which must
 /// stay valid until the operation is submitted.
-[[nodiscard]] Operation request_operation(const KeyRef& key, const ElementRequest& request,
+[[nodiscard]] Operation request_operation(const KeyRef& key, const types::ElementRequest& request,
                                           std::string* bytes);
 
 /// Builds a request from the command's arguments, starting at index `first`.
-[[nodiscard]] ElementRequest request_of(Call& call, uint8_t type, ElementRequest::What what,
-                                        size_t first = 2);
+[[nodiscard]] types::ElementRequest request_of(Call& call, uint8_t type,
+                                               types::ElementRequest::What what, size_t first = 2);
 
 // The following functions turn an operation's outcome into a reply. The hash, set, sorted set, list
 // and stream commands share them.
@@ -39,9 +39,9 @@ void render_items_as_set(Call& call, Outcome& outcome);
 [[nodiscard]] std::vector<std::string_view> items_of(const Outcome& outcome);
 
 struct RandomRenderers {
-  OutcomeRenderer one;          // Used if no count was given.
-  OutcomeRenderer names;        // Used if only a count was given.
-  OutcomeRenderer with_values;  // Used with WITHVALUES or WITHSCORES.
+  session::OutcomeRenderer one;          // Used if no count was given.
+  session::OutcomeRenderer names;        // Used if only a count was given.
+  session::OutcomeRenderer with_values;  // Used with WITHVALUES or WITHSCORES.
 };
 /// Implements HRANDFIELD and ZRANDMEMBER. `values_word` is the lowercase option that also requests
 /// the values.
@@ -51,4 +51,4 @@ void run_random_elements(Call& call, uint8_t type, std::string_view values_word,
 // Implements HSCAN, SSCAN and ZSCAN.
 void run_element_scan(Call& call, uint8_t type);
 
-}  // namespace kindred
+}  // namespace kindred::commands

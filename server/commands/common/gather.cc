@@ -4,7 +4,7 @@
 
 #include "server/session/service/outcome_text.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 void Gather::start(Call& call) {
   args_ = call.args();
@@ -27,7 +27,7 @@ void Gather::submit_next(Call& call) {
     if (submitted_ == total_) {
       return false;
     }
-    if (submitted_ - batch_begin_ == kPartsMax) {
+    if (submitted_ - batch_begin_ == session::kPartsMax) {
       if (completed_ != submitted_) {
         return false;
       }
@@ -67,9 +67,10 @@ void Gather::end(Call& call) {
     return;
   }
   if (call.spec().has(CommandFlag::kWrite) && some_written_) {
-    return call.error(partial_write_error(failure_, call.hub().settings().request_timeout_ms));
+    return call.error(
+        session::partial_write_error(failure_, call.hub().settings().request_timeout_ms));
   }
   static_cast<void>(call.failed(failure_));
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

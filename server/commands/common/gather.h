@@ -8,11 +8,11 @@
 #include "server/session/call.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// The base class of multi-key commands that submit one operation for each key. Up to kPartsMax
 /// operations run in parallel.
-class Gather : public Task {
+class Gather : public session::Task {
  public:
   /// The keys are the arguments at `first`, `first + stride`, and so on.
   Gather(size_t first, size_t stride) : first_(first), stride_(stride) {}
@@ -51,10 +51,10 @@ class Gather : public Task {
   size_t submitted_ = 0;
   size_t completed_ = 0;
   size_t batch_begin_ = 0;  // The first key of the batch in flight.
-  Pump pump_;
+  session::Pump pump_;
   bool ended_ = false;
   bool some_written_ = false;  // Whether any key may have been written.
   Outcome failure_;            // The first failed outcome.
 };
 
-}  // namespace kindred
+}  // namespace kindred::commands

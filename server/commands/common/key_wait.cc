@@ -10,7 +10,7 @@
 #include "replication/types/floats.h"
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -40,7 +40,8 @@ void KeyWait::begin(Call& call, std::span<const std::string_view> args) {
     call.session().set_waiter(this);
     // Check now whether the client has already closed its sending side, because end_wait() will not
     // be called for a close that happened earlier.
-    end_ = call.session().lifecycle().is_ending() ? WaitEnd::kGone : WaitEnd::kNone;
+    end_ =
+        call.session().lifecycle().is_ending() ? session::WaitEnd::kGone : session::WaitEnd::kNone;
   }
 }
 
@@ -48,7 +49,7 @@ void KeyWait::found_nothing(Call& call) {
   if (hub_ == nullptr) {
     return render_timeout_(call);
   }
-  if (end_ != WaitEnd::kNone || has_timed_out(call)) {
+  if (end_ != session::WaitEnd::kNone || has_timed_out(call)) {
     return render_end(call);
   }
   if (!woken_.empty()) {
@@ -105,7 +106,7 @@ void KeyWait::woken(Call& call, uint32_t part) {
     return;
   }
   // `part` is the key's index modulo kPartsMax, so try every key that it could refer to.
-  for (uint32_t key = part; key < options_.keys; key += kPartsMax) {
+  for (uint32_t key = part; key < options_.keys; key += session::kPartsMax) {
     if (std::find(woken_.begin(), woken_.end(), key) == woken_.end()) {
       woken_.push_back(key);
     }
@@ -148,9 +149,9 @@ void KeyWait::owners_changed(Call&) {
   }
 }
 
-void KeyWait::end_wait(Call& call, WaitEnd why) {
+void KeyWait::end_wait(Call& call, session::WaitEnd why) {
   end_ = why;
-  if (why == WaitEnd::kGone && has_waited()) {
+  if (why == session::WaitEnd::kGone && has_waited()) {
     call.session().mark_wait_abandoned();
   }
   if (!is_trying_) {
@@ -165,11 +166,11 @@ void KeyWait::send_wait(AwaitStatus part, uint32_t key) {
   wait.takes = options_.takes;
   wait.since = ticket_;
   wait.seen = seen_[key];
-  const KeyLayout& layout = hub_->gateway().layout();
+  const colocation::KeyLayout& layout = hub_->gateway().layout();
   const std::string full =
       layout.full_key(layout.id_of(database_), args_[options_.first_key + key]);
-  wait.key = make_key(full, layout.partitions());
-  hub_->service().await(token_ + key % kPartsMax, wait);
+  wait.key = record::make_key(full, layout.partitions());
+  hub_->service().await(token_ + key % session::kPartsMax, wait);
 }
 
 void KeyWait::send_wait_for_all_keys(AwaitStatus part) {
@@ -198,12 +199,12 @@ void KeyWait::replied() {
 
 void KeyWait::render_end(Call& call) {
   call.slot().started_us = call.service().mono_us();
-  if (end_ == WaitEnd::kGone) {
+  if (end_ == session::WaitEnd::kGone) {
     call.session().mark_wait_abandoned();
   }
-  if (end_ == WaitEnd::kUnblocked) {
+  if (end_ == session::WaitEnd::kUnblocked) {
     call.error(kUnblockedByClient);
-  } else if (end_ == WaitEnd::kStopping) {
+  } else if (end_ == session::WaitEnd::kStopping) {
     call.error(kUnblockedByStop);
   } else {
     render_timeout_(call);
@@ -212,7 +213,7 @@ void KeyWait::render_end(Call& call) {
 
 std::optional<uint64_t> wait_seconds(Call& call, size_t index) {
   long double seconds = 0;
-  if (!parse_long_double(call.arg(index), &seconds)) {
+  if (!types::parse_long_double(call.arg(index), &seconds)) {
     return reject_arguments(call, "ERR timeout is not a float or out of range");
   }
   const long double ms = std::ceil(seconds * 1000);
@@ -223,4 +224,4 @@ std::optional<uint64_t> wait_seconds(Call& call, size_t index) {
   return static_cast<uint64_t>(ms);
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

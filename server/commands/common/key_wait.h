@@ -12,7 +12,7 @@
 #include "server/session/call.h"
 #include "server/session/clients/waiter.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// Blocks a command until one of its keys has data for it (docs/design/waiting.md). A blocking
 /// command is a task, such as Stages, that holds its arguments and owns a KeyWait.
@@ -25,7 +25,7 @@ namespace kindred {
 /// Each attempt is independent of the earlier ones and of which nodes serve the keys. PopFirst is
 /// an example that consumes elements. A command that only reads sets `takes` to false and reports
 /// its position with saw().
-class KeyWait final : public Waiter {
+class KeyWait final : public session::Waiter {
  public:
   struct Options {
     uint8_t type = 0;  // The data type to wait for.
@@ -70,7 +70,7 @@ class KeyWait final : public Waiter {
   void woken(Call& call, uint32_t part) override;
   void on_timer(Call& call) override;
   void owners_changed(Call& call) override;
-  void end_wait(Call& call, WaitEnd why) override;
+  void end_wait(Call& call, session::WaitEnd why) override;
   void replied() override;
 
   void try_again(Call& call, std::vector<uint32_t> keys);
@@ -84,7 +84,7 @@ class KeyWait final : public Waiter {
   Retry retry_;
   TimeoutRenderer render_timeout_;
   std::span<const std::string_view> args_;
-  SessionHub* hub_ = nullptr;  // Null if the command may not block.
+  session::SessionHub* hub_ = nullptr;  // Null if the command may not block.
   /// The token that identifies wake-ups for the first key. Later keys add their index to it.
   ClientToken token_ = 0;
   uint64_t deadline_ms_ = 0;  // The monotonic deadline, or 0 for none.
@@ -95,7 +95,7 @@ class KeyWait final : public Waiter {
   bool is_trying_ = true;
   /// Whether an attempt failed with a temporary error. The next timer event then retries all keys.
   bool retries_ = false;
-  WaitEnd end_ = WaitEnd::kNone;
+  session::WaitEnd end_ = session::WaitEnd::kNone;
   std::vector<uint32_t> tried_;  // The keys tried since the command last blocked.
   std::vector<uint32_t> woken_;  // The keys whose wake-ups arrived during an attempt.
   std::vector<Stamp> seen_;      // The highest timestamp seen in each key.
@@ -105,4 +105,4 @@ class KeyWait final : public Waiter {
 /// and returns nullopt.
 [[nodiscard]] std::optional<uint64_t> wait_seconds(Call& call, size_t index);
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -3,7 +3,7 @@
 #include <memory>
 #include <utility>
 
-namespace kindred {
+namespace kindred::commands {
 namespace {
 
 /// How to reply to each kind of result. A command sets only the member for the kind it expects.
@@ -12,10 +12,10 @@ struct ServiceRenderers {
   bool returns_number = false;
   ResultRenderer<std::string> text = {};
   ResultRenderer<std::vector<std::string>> strings = {};
-  ResultRenderer<RingMetrics> ring_metrics = {};
+  ResultRenderer<session::RingMetrics> ring_metrics = {};
 };
 
-class ServiceTask final : public Task {
+class ServiceTask final : public session::Task {
  public:
   ServiceTask(ServiceRequest request, ServiceRenderers render)
       : request_(std::move(request)), render_(std::move(render)) {}
@@ -32,7 +32,7 @@ class ServiceTask final : public Task {
   void keys_done(Call& call, std::vector<std::string>& keys) override {
     render_.strings(call, keys);
   }
-  void ring_metrics_done(Call& call, RingMetrics& metrics) override {
+  void ring_metrics_done(Call& call, session::RingMetrics& metrics) override {
     render_.ring_metrics(call, metrics);
   }
 
@@ -64,24 +64,26 @@ void request_strings(Call& call, ServiceRequest request,
   start_service_task(call, std::move(request), {.strings = std::move(render)});
 }
 
-void request_ring_metrics(Call& call, ServiceRequest request, ResultRenderer<RingMetrics> render) {
+void request_ring_metrics(Call& call, ServiceRequest request,
+                          ResultRenderer<session::RingMetrics> render) {
   start_service_task(call, std::move(request), {.ring_metrics = std::move(render)});
 }
 
-void query_workers(Call& call, NodeService::HubVisit visit,
+void query_workers(Call& call, session::NodeService::HubVisit visit,
                    ResultRenderer<std::vector<std::string>> render) {
-  const auto request = [visit = std::move(visit)](NodeService& service, ClientToken token) {
+  const auto request = [visit = std::move(visit)](session::NodeService& service,
+                                                  ClientToken token) {
     service.visit_hubs(token, visit);
   };
   request_strings(call, request, std::move(render));
 }
 
-void update_workers(Call& call, std::function<void(SessionHub& hub)> update) {
-  const auto visit = [update = std::move(update)](SessionHub& hub) {
+void update_workers(Call& call, std::function<void(session::SessionHub& hub)> update) {
+  const auto visit = [update = std::move(update)](session::SessionHub& hub) {
     update(hub);
     return std::string();
   };
   query_workers(call, visit, [](Call& later, std::vector<std::string>&) { later.reply().ok(); });
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -6,13 +6,13 @@
 
 #include "server/session/call.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 // These functions run a command that consists of one asynchronous NodeService request. They differ
 // in the kind of result that the request produces. If it fails, they reply with its error.
 
 /// Calls one asynchronous method of NodeService with the given token.
-using ServiceRequest = std::function<void(NodeService& service, ClientToken token)>;
+using ServiceRequest = std::function<void(session::NodeService& service, ClientToken token)>;
 
 /// Writes the reply for a result. It cannot use the command's arguments, which may be gone by then.
 template <typename Result>
@@ -25,12 +25,13 @@ void request_number(Call& call, ServiceRequest request, bool returns_number);
 void request_text(Call& call, ServiceRequest request, ResultRenderer<std::string> render);
 void request_strings(Call& call, ServiceRequest request,
                      ResultRenderer<std::vector<std::string>> render);
-void request_ring_metrics(Call& call, ServiceRequest request, ResultRenderer<RingMetrics> render);
+void request_ring_metrics(Call& call, ServiceRequest request,
+                          ResultRenderer<session::RingMetrics> render);
 
 /// Calls `visit` on every worker thread, and passes the strings that it returns to `render`.
-void query_workers(Call& call, NodeService::HubVisit visit,
+void query_workers(Call& call, session::NodeService::HubVisit visit,
                    ResultRenderer<std::vector<std::string>> render);
 /// Calls `update` on every worker thread, and then replies OK.
-void update_workers(Call& call, std::function<void(SessionHub& hub)> update);
+void update_workers(Call& call, std::function<void(session::SessionHub& hub)> update);
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -10,7 +10,7 @@
 #include "protocol/resp/number.h"
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -37,7 +37,7 @@ std::optional<int64_t> absolute_ms(int64_t value, TimeArgument kind, uint64_t no
 }
 
 std::optional<int64_t> integer_argument(Call& call, size_t index) {
-  const std::optional<int64_t> value = parse_int64(call.arg(index));
+  const std::optional<int64_t> value = resp::parse_int64(call.arg(index));
   if (!value) {
     call.error(error_text::kNotAnInteger);
   }
@@ -98,7 +98,7 @@ class StringOptionParser {
   size_t parse(Call& call, size_t index) {
     const std::string_view word = call.arg(index);
     if (command_ == StringCommand::kSet) {
-      string_change::SetConditions& terms = options_.terms;
+      types::string_change::SetConditions& terms = options_.terms;
       if (is_word(word, "nx") && !terms.if_present) {
         return set_flag(&terms.if_absent);
       }
@@ -235,13 +235,13 @@ bool parse_quorum(Call& call, size_t index, QuorumSpec* quorum) {
   if (!requested) {
     return false;
   }
-  const std::string name = upper_case(call.arg(index));
+  const std::string name = resp::upper_case(call.arg(index));
   const bool may_be_zero = entry.field != &QuorumSpec::r && entry.field != &QuorumSpec::w;
   if (*requested < (may_be_zero ? 0 : 1)) {
     call.error("ERR " + name + " must be " + (may_be_zero ? "at least 0" : "at least 1"));
     return false;
   }
-  const ClusterConfig* cluster = call.hub().gateway().cluster();
+  const membership::ClusterConfig* cluster = call.hub().gateway().cluster();
   constexpr size_t kKey = 1;  // The argument index of the key in DGET, DPUT and DDEL.
   const int64_t replicas =
       cluster == nullptr ? 1 : cluster->replicas_of(call.session().key(call.arg(kKey)).partition);
@@ -255,7 +255,7 @@ bool parse_quorum(Call& call, size_t index, QuorumSpec* quorum) {
 }
 
 bool parse_timeout(Call& call, size_t index, QuorumSpec* quorum) {
-  const std::optional<int64_t> timeout_ms = parse_int64(call.arg(index));
+  const std::optional<int64_t> timeout_ms = resp::parse_int64(call.arg(index));
   if (!timeout_ms || *timeout_ms > std::numeric_limits<uint32_t>::max()) {
     call.error(error_text::kTimeoutNotAnInteger);
     return false;
@@ -306,4 +306,4 @@ std::optional<VersionOptions> version_options(Call& call, size_t first) {
   return options;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -8,11 +8,11 @@
 #include "protocol/resp/ascii.h"
 #include "server/session/call.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// Returns whether an argument is the keyword `word`, ignoring case.
 [[nodiscard]] inline bool is_word(std::string_view argument, std::string_view word) {
-  return equals_ignoring_case(argument, word);
+  return resp::equals_ignoring_case(argument, word);
 }
 
 /// Describes the format of an expiry argument.
@@ -40,7 +40,7 @@ struct TimeArgument {
 
 /// The options of SET and GETEX.
 struct StringOptions {
-  string_change::SetConditions terms;
+  types::string_change::SetConditions terms;
   bool persist = false;
   uint64_t expire_at_ms = 0;
 };
@@ -58,4 +58,4 @@ struct VersionOptions {
 };
 [[nodiscard]] std::optional<VersionOptions> version_options(Call& call, size_t first);
 
-}  // namespace kindred
+}  // namespace kindred::commands

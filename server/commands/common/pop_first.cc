@@ -8,11 +8,11 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 std::optional<PopOptions> pop_options(Call& call, size_t at, std::string_view begin,
                                       std::string_view end) {
-  const auto keys = parse_int64(call.arg(at));
+  const auto keys = resp::parse_int64(call.arg(at));
   if (!keys || *keys <= 0) {
     return reject_arguments(call, "ERR numkeys should be greater than 0");
   }
@@ -33,7 +33,7 @@ std::optional<PopOptions> pop_options(Call& call, size_t at, std::string_view be
     return reject_arguments(call, error_text::kSyntax);
   }
   if (left == 2) {
-    const auto count = parse_int64(call.arg(side + 2));
+    const auto count = resp::parse_int64(call.arg(side + 2));
     if (!count || *count <= 0) {
       return reject_arguments(call, "ERR count should be greater than 0");
     }
@@ -78,7 +78,7 @@ void PopFirst::try_all(Call& call) {
 /// key that woke the blocked client is tried even if it looks empty, because this quorum read may
 /// not see the new element yet.
 void PopFirst::check_sizes(Call& call, size_t first) {
-  ElementRequest count{.what = ElementRequest::What::kCount, .type = request().type};
+  types::ElementRequest count{.what = types::ElementRequest::What::kCount, .type = request().type};
   std::vector<Operation> reads;
   constexpr size_t kBatchSize =
       256;  // The batch is limited because each read may scan a long list.
@@ -153,4 +153,4 @@ void PopFirst::put_back(Call& call, uint32_t key, const Items& items) {
              [](Call& later, Outcome&) { later.reply().null_array(); });
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -12,7 +12,7 @@
 #include "server/commands/common/key_wait.h"
 #include "server/commands/common/stages.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// The parsed arguments of ZMPOP and LMPOP: numkeys key [key ...] <MIN | MAX> [COUNT count].
 struct PopOptions {
@@ -41,10 +41,10 @@ class PopFirst : public Stages {
 
   const PopOptions& options() const { return options_; }
   /// Returns the request that pops the elements. It may point into this object.
-  virtual ElementRequest request() const = 0;
+  virtual types::ElementRequest request() const = 0;
   /// Returns the request that restores popped elements if the client has disconnected. It may point
   /// into `items`.
-  virtual ElementRequest restore_request(const Items& items) const = 0;
+  virtual types::ElementRequest restore_request(const Items& items) const = 0;
   /// Writes the reply for the `items` that were popped from `key`.
   virtual void write_reply(Call& call, std::string_view key, const Items& items) = 0;
 
@@ -79,4 +79,4 @@ void start_waiting_pop(Call& call, const PopOptions& options, size_t timeout_ind
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -1,20 +1,18 @@
 #include "server/commands/common/read.h"
 
 #include <iterator>
-#include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/rdb/payload.h"
-#include "replication/types/string/bitfield.h"
 #include "replication/types/type_table.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/stages.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 std::optional<uint8_t> type_named(std::string_view name) {
-  for (const auto instance : kDataTypes) {
-    const TypeTraits& traits = instance().traits();
+  for (const auto instance : types::kDataTypes) {
+    const types::TypeTraits& traits = instance().traits();
     if (!traits.appears_as_string && is_word(name, traits.name)) {
       return traits.tag;
     }
@@ -73,19 +71,19 @@ void render_payload(Call& call, const Outcome& outcome) {
 }
 
 void render_answer(Call& call, Outcome& outcome) {
-  StringQuery query;
+  types::StringQuery query;
   // Decoding cannot fail, because submit_string_query() encoded the query.
-  static_cast<void>(decode_string_query(call.slot().key, &query));
+  static_cast<void>(types::decode_string_query(call.slot().key, &query));
   if (call.failed(outcome)) {
     return;
   }
   switch (query.what) {
-    case StringQuery::What::kBitfield:
+    case types::StringQuery::What::kBitfield:
       return render_bitfield_results(call, outcome);
-    case StringQuery::What::kRange:
-    case StringQuery::What::kEncoding:
+    case types::StringQuery::What::kRange:
+    case types::StringQuery::What::kEncoding:
       return outcome.has_value ? call.reply().bulk(outcome.value.bytes()) : call.reply().null();
-    case StringQuery::What::kContents:
+    case types::StringQuery::What::kContents:
       return outcome.has_value ? render_payload(call, outcome) : call.reply().null();
     default:
       return call.reply().integer(outcome.integer);
@@ -98,13 +96,13 @@ void render_bitfield_results(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  std::vector<BitfieldResult> results;
-  if (!decode_results(outcome.value.bytes(), &results)) {
+  std::vector<types::BitfieldResult> results;
+  if (!types::decode_results(outcome.value.bytes(), &results)) {
     return call.error("ERR could not decode the response from the coordinating node");
   }
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(results.size());
-  for (const BitfieldResult& result : results) {
+  for (const types::BitfieldResult& result : results) {
     if (result) {
       reply.integer(*result);
     } else {
@@ -113,8 +111,8 @@ void render_bitfield_results(Call& call, Outcome& outcome) {
   }
 }
 
-void submit_string_query(Call& call, const StringQuery& query, size_t key_index) {
-  call.slot().key = encode_string_query(query);
+void submit_string_query(Call& call, const types::StringQuery& query, size_t key_index) {
+  call.slot().key = types::encode_string_query(query);
   Operation operation = call.operation(OpKind::kRead, key_index);
   operation.flags = op_flag::kWantAnswer;
   operation.value = Value::borrowed(call.slot().key);
@@ -132,4 +130,4 @@ bool find_string(Call& call, Outcome& outcome, Value* value) {
   return true;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -10,12 +10,12 @@
 #include "replication/types/string/string_read.h"
 #include "server/session/call.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// Returns the version of the key that GET would show, chosen among the concurrent versions in a
 /// read's outcome, or null if the key does not exist. The pointer is valid as long as `outcome`.
 [[nodiscard]] inline const Sibling* found_sibling(const Outcome& outcome, uint64_t now_ms) {
-  return winner(outcome.state, now_ms);
+  return types::winner(outcome.state, now_ms);
 }
 
 /// Returns the tag of the data type that TYPE reports under this name, ignoring case.
@@ -39,6 +39,6 @@ void render_bitfield_results(Call& call, Outcome& outcome);
 
 /// Submits a query, such as a length or range, about the key at argument `key_index`, and replies
 /// with the result.
-void submit_string_query(Call& call, const StringQuery& query, size_t key_index = 1);
+void submit_string_query(Call& call, const types::StringQuery& query, size_t key_index = 1);
 
-}  // namespace kindred
+}  // namespace kindred::commands

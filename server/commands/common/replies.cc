@@ -1,6 +1,6 @@
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 void render_ok(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
@@ -20,4 +20,4 @@ void render_applied(Call& call, Outcome& outcome) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

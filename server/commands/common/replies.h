@@ -5,11 +5,11 @@
 
 #include "server/session/call.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// Writes an array of bulk strings.
 template <typename Strings>
-void write_bulks(ReplyWriter& reply, const Strings& strings) {
+void write_bulks(resp::ReplyWriter& reply, const Strings& strings) {
   reply.array(strings.size());
   for (const std::string_view text : strings) {
     reply.bulk(text);
@@ -30,4 +30,4 @@ void render_integer(Call& call, Outcome& outcome);
 /// Replies 1 if the write was applied, and 0 if its condition was not met.
 void render_applied(Call& call, Outcome& outcome);
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -6,7 +6,7 @@
 #include "replication/base/assert.h"
 #include "server/session/service/outcome_text.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 void Stages::start(Call& call) {
   args_ = call.args();
@@ -21,7 +21,7 @@ Operation Stages::operation(Call& call, OpKind kind, size_t key_index) const {
 }
 
 void Stages::submit_all(Call& call, std::span<const Operation> operations, Next next) {
-  KINDRED_ASSERT(operations.size() <= kPartsMax,
+  KINDRED_ASSERT(operations.size() <= session::kPartsMax,
                  "Each operation of a stage must have its own part number.");
   next_ = std::move(next);
   missing_ = operations.size();
@@ -91,7 +91,7 @@ bool Stages::any_failed(Call& call, std::span<const Outcome> outcomes, bool some
       continue;
     }
     if (some_written) {
-      call.error(partial_write_error(outcome, call.hub().settings().request_timeout_ms));
+      call.error(session::partial_write_error(outcome, call.hub().settings().request_timeout_ms));
       return true;
     }
     return call.failed(outcome);
@@ -101,7 +101,7 @@ bool Stages::any_failed(Call& call, std::span<const Outcome> outcomes, bool some
 
 namespace {
 
-class SingleRead final : public Task {
+class SingleRead final : public session::Task {
  public:
   SingleRead(size_t key_index, std::function<void(Call&, Outcome&)> render)
       : key_index_(key_index), render_(std::move(render)) {}
@@ -123,4 +123,4 @@ void read_key(Call& call, size_t key_index, std::function<void(Call&, Outcome&)>
   call.start(std::make_unique<SingleRead>(key_index, std::move(render)));
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

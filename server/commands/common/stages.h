@@ -8,13 +8,13 @@
 #include "server/session/call.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// The base class of commands whose operations depend on earlier results. Each stage submits
 /// operations in parallel, and the next stage starts when all have completed. The connection
 /// executes nothing else meanwhile. The command should start with nothing in flight (see
 /// CommandSpec::waits_for_all).
-class Stages : public Task {
+class Stages : public session::Task {
  public:
   Stages() = default;
   Stages(const Stages&) = delete;
@@ -91,4 +91,4 @@ class Stages : public Task {
 /// reply.
 void read_key(Call& call, size_t key_index, std::function<void(Call&, Outcome&)> render);
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -2,15 +2,15 @@
 
 #include "server/commands/common/elements.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 void StoreCollection::store(Call& call, size_t key_index, uint8_t type,
                             std::vector<std::string_view> items) {
-  ElementRequest request{.what = ElementRequest::What::kReplace, .type = type};
+  types::ElementRequest request{.what = types::ElementRequest::What::kReplace, .type = type};
   request.arguments = std::move(items);
   Operation write = request_operation(key_argument(call, key_index), request, &bytes_);
   if (request.arguments.empty()) {
-    pack_change(string_change::Delete{}, &write);
+    types::pack_change(types::string_change::Delete{}, &write);
     write.value = Value{};
   }
   const auto count =
@@ -18,4 +18,4 @@ void StoreCollection::store(Call& call, size_t key_index, uint8_t type,
   submit_or_fail(call, write, [count](Call& later, Outcome&) { later.reply().integer(count); });
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

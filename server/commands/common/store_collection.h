@@ -6,7 +6,7 @@
 
 #include "server/commands/common/stages.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// The base class of commands that store a collection, such as SUNIONSTORE and GEOSEARCHSTORE.
 class StoreCollection : public Stages {
@@ -18,4 +18,4 @@ class StoreCollection : public Stages {
   std::string bytes_;  // The storage for the encoded request in flight.
 };
 
-}  // namespace kindred
+}  // namespace kindred::commands

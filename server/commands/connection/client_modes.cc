@@ -11,7 +11,7 @@
 
 // Implements CLIENT NO-EVICT, NO-TOUCH, UNBLOCK, PAUSE and UNPAUSE.
 
-namespace kindred {
+namespace kindred::commands {
 
 void run_client_noevict(Call& call) {
   const bool is_on = is_word(call.arg(2), "on");
@@ -41,8 +41,9 @@ void run_client_unblock(Call& call) {
   }
   const bool sends_error = has_reason && is_word(call.arg(3), "error");
   if (const auto id = integer_argument(call, 2); id) {
-    const WaitEnd end = sends_error ? WaitEnd::kUnblocked : WaitEnd::kTimeout;
-    const auto unblock = [client = static_cast<uint64_t>(*id), end](SessionHub& hub) {
+    const session::WaitEnd end =
+        sends_error ? session::WaitEnd::kUnblocked : session::WaitEnd::kTimeout;
+    const auto unblock = [client = static_cast<uint64_t>(*id), end](session::SessionHub& hub) {
       return std::string(hub.unblock_client(client, end) ? "1" : "");
     };
     // The blocked client may belong to any worker thread.
@@ -60,7 +61,7 @@ void run_client_pause(Call& call) {
   if (call.arg_count() == 4 && !only_writes && !is_word(call.arg(3), "all")) {
     return call.error("ERR CLIENT PAUSE mode must be WRITE or ALL");
   }
-  const auto timeout_ms = parse_int64(call.arg(2));
+  const auto timeout_ms = resp::parse_int64(call.arg(2));
   const auto now_ms = static_cast<int64_t>(call.service().mono_us() / 1000);
   if (!timeout_ms) {
     return call.error(error_text::kTimeoutNotAnInteger);
@@ -72,11 +73,12 @@ void run_client_pause(Call& call) {
     return call.error("ERR timeout is out of range");
   }
   const auto for_ms = static_cast<uint64_t>(*timeout_ms);
-  update_workers(call, [for_ms, only_writes](SessionHub& hub) { hub.pause(for_ms, only_writes); });
+  update_workers(
+      call, [for_ms, only_writes](session::SessionHub& hub) { hub.pause(for_ms, only_writes); });
 }
 
 void run_client_unpause(Call& call) {
-  update_workers(call, [](SessionHub& hub) { hub.end_pause(); });
+  update_workers(call, [](session::SessionHub& hub) { hub.end_pause(); });
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

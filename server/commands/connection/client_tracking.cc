@@ -12,11 +12,11 @@
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using Prefixes = decltype(TrackingOptions::prefixes);
+using Prefixes = decltype(session::TrackingOptions::prefixes);
 
 constexpr std::string_view kNoTarget = "ERR The client ID you want redirect to does not exist";
 constexpr std::string_view kNoOverlap = "'. Prefixes for a single client must not overlap.";
@@ -26,9 +26,9 @@ constexpr std::string_view kNoSwitch =
 /// Implements CLIENT TRACKING ON. It looks for the REDIRECT client on all worker threads and
 /// enables tracking. Before it replies, it waits until the other nodes know that they must report
 /// changed keys to this node.
-class StartTracking final : public Task {
+class StartTracking final : public session::Task {
  public:
-  explicit StartTracking(TrackingOptions options) : options_(std::move(options)) {}
+  explicit StartTracking(session::TrackingOptions options) : options_(std::move(options)) {}
 
   // Returning true makes the connection's later commands wait, so that they read no key before
   // tracking is active.
@@ -38,8 +38,8 @@ class StartTracking final : public Task {
     if (options_.redirect == 0) {
       return turn_on(call);
     }
-    call.call_service([this](NodeService& service, ClientToken token) {
-      service.visit_hubs(token, [id = options_.redirect](SessionHub& hub) {
+    call.call_service([this](session::NodeService& service, ClientToken token) {
+      service.visit_hubs(token, [id = options_.redirect](session::SessionHub& hub) {
         return std::string(hub.tracking().add_target(id) ? "1" : "");
       });
     });
@@ -59,17 +59,19 @@ class StartTracking final : public Task {
   void turn_on(Call& call) {
     is_on_ = true;
     call.hub().tracking().start(call.session(), std::move(options_));
-    call.call_service([](NodeService& service, ClientToken token) { service.poll(token, {}); });
+    call.call_service(
+        [](session::NodeService& service, ClientToken token) { service.poll(token, {}); });
   }
 
-  TrackingOptions options_;
+  session::TrackingOptions options_;
   bool is_on_ = false;
 };
 
 /// Parses the options, and stores the PREFIX arguments in `prefixes` unchecked. On failure, writes
 /// an error reply and returns nullopt.
-std::optional<TrackingOptions> tracking_options(Call& call, std::vector<std::string>* prefixes) {
-  TrackingOptions options;
+std::optional<session::TrackingOptions> tracking_options(Call& call,
+                                                         std::vector<std::string>* prefixes) {
+  session::TrackingOptions options;
   for (size_t i = 3; i < call.arg_count(); ++i) {
     const std::string_view word = call.arg(i);
     const bool has_value = i + 1 < call.arg_count();
@@ -102,8 +104,8 @@ std::optional<TrackingOptions> tracking_options(Call& call, std::vector<std::str
 
 /// Returns the error for an invalid combination of options, or an empty string. `before` holds the
 /// client's current options, or is null if tracking is off.
-std::string modes_error(const TrackingOptions& options, bool has_prefixes,
-                        const TrackingOptions* before) {
+std::string modes_error(const session::TrackingOptions& options, bool has_prefixes,
+                        const session::TrackingOptions* before) {
   if (has_prefixes && !options.broadcasts) {
     return "ERR PREFIX option requires BCAST mode to be enabled";
   }
@@ -153,12 +155,12 @@ std::string add_prefixes(const std::vector<std::string>& given, Prefixes* known)
   return {};
 }
 
-int64_t redirect_of(const Tracker* tracker) {
+int64_t redirect_of(const session::Tracker* tracker) {
   return tracker != nullptr ? static_cast<int64_t>(tracker->options.redirect) : -1;
 }
 
-std::vector<std::string_view> tracking_flags(const Tracker& tracker) {
-  const TrackingOptions& options = tracker.options;
+std::vector<std::string_view> tracking_flags(const session::Tracker& tracker) {
+  const session::TrackingOptions& options = tracker.options;
   const std::pair<bool, std::string_view> all[] = {
       {true, "on"},
       {options.broadcasts, "bcast"},
@@ -192,7 +194,7 @@ void run_client_tracking(Call& call) {
   if (!is_word(call.arg(2), "on")) {
     return call.error(error_text::kSyntax);
   }
-  const Tracker* tracker = call.session().tracker();
+  const session::Tracker* tracker = call.session().tracker();
   std::string error =
       modes_error(*options, !prefixes.empty(), tracker != nullptr ? &tracker->options : nullptr);
   if (error.empty() && options->broadcasts) {
@@ -206,10 +208,10 @@ void run_client_tracking(Call& call) {
 }
 
 void run_client_trackinginfo(Call& call) {
-  const Tracker* tracker = call.session().tracker();
+  const session::Tracker* tracker = call.session().tracker();
   const auto flags =
       tracker != nullptr ? tracking_flags(*tracker) : std::vector<std::string_view>{"off"};
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.map(3);
   reply.bulk("flags");
   reply.set(flags.size());
@@ -228,7 +230,7 @@ void run_client_getredir(Call& call) {
 }
 
 void run_client_caching(Call& call) {
-  Tracker* tracker = call.session().tracker();
+  session::Tracker* tracker = call.session().tracker();
   const bool is_yes = is_word(call.arg(2), "yes");
   if (tracker == nullptr) {
     call.error(
@@ -246,4 +248,4 @@ void run_client_caching(Call& call) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

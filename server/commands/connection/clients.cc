@@ -11,7 +11,7 @@
 #include "server/commands/handlers.h"
 #include "server/session/diagnostics/client_list.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -36,8 +36,8 @@ struct ClientFilter {
   std::optional<bool> is_subscriber;  // True for TYPE pubsub, and false for TYPE normal.
   bool skip_me = true;
 
-  bool matches(const Session& session) const {
-    const ClientInfo& info = session.info();
+  bool matches(const session::Session& session) const {
+    const session::ClientInfo& info = session.info();
     const bool id_matches = ids.empty() || std::find(ids.begin(), ids.end(), info.id) != ids.end();
     return !matches_nothing && id_matches &&
            (!is_subscriber || *is_subscriber == !session.subscriber().subscriptions().empty()) &&
@@ -63,7 +63,7 @@ bool take_type(Call& call, std::string_view type, ClientFilter* filter) {
 bool take_kill_pair(Call& call, std::string_view name, std::string_view value,
                     ClientFilter* filter) {
   if (is_word(name, "id")) {
-    const auto id = parse_int64(value);
+    const auto id = resp::parse_int64(value);
     if (!id || *id < 1) {
       call.error("ERR client-id should be greater than 0");
       return false;
@@ -121,7 +121,7 @@ std::optional<ClientFilter> list_filter(Call& call) {
   }
   if (call.arg_count() > 3 && is_word(call.arg(2), "id")) {
     for (size_t i = 3; i < call.arg_count(); ++i) {
-      const auto id = parse_int64(call.arg(i));
+      const auto id = resp::parse_int64(call.arg(i));
       if (!id) {
         return reject_arguments(call, "ERR Invalid client ID");
       }
@@ -133,11 +133,11 @@ std::optional<ClientFilter> list_filter(Call& call) {
 }
 
 /// Returns the CLIENT LIST lines of one worker thread.
-std::string list_clients(SessionHub& hub, const ClientFilter& filter) {
+std::string list_clients(session::SessionHub& hub, const ClientFilter& filter) {
   std::string lines;
-  hub.sessions().for_each([&](const Session& session) {
+  hub.sessions().for_each([&](const session::Session& session) {
     if (filter.matches(session)) {
-      lines += client_line(session, hub.service().cluster_now_ms()) + "\n";
+      lines += session::client_line(session, hub.service().cluster_now_ms()) + "\n";
     }
   });
   return lines;
@@ -151,7 +151,7 @@ void render_client_list(Call& call, std::vector<std::string>& workers) {
       const size_t end = text.find('\n', begin) + 1;
       const std::string_view line = text.substr(begin, end - begin);
       const std::string_view id = line.substr(line.find('=') + 1);
-      lines.emplace_back(parse_int64(id.substr(0, id.find(' '))).value_or(0), line);
+      lines.emplace_back(resp::parse_int64(id.substr(0, id.find(' '))).value_or(0), line);
       begin = end;
     }
   }
@@ -165,9 +165,9 @@ void render_client_list(Call& call, std::vector<std::string>& workers) {
 
 /// Closes the matching connections of one worker thread, and returns their number. A client that
 /// kills itself still receives the reply.
-size_t kill_clients(SessionHub& hub, const ClientFilter& filter, uint64_t self) {
+size_t kill_clients(session::SessionHub& hub, const ClientFilter& filter, uint64_t self) {
   size_t killed = 0;
-  hub.sessions().for_each([&](Session& session) {
+  hub.sessions().for_each([&](session::Session& session) {
     const bool is_self = session.info().id == self;
     if (!filter.matches(session) || (filter.skip_me && is_self)) {
       return;
@@ -184,7 +184,7 @@ size_t kill_clients(SessionHub& hub, const ClientFilter& filter, uint64_t self) 
 
 void run_client_info(Call& call) {
   call.session().info().last_command = &call.spec();
-  call.reply().verbatim("txt", client_line(call.session(), call.now_ms()) + "\n");
+  call.reply().verbatim("txt", session::client_line(call.session(), call.now_ms()) + "\n");
 }
 
 void run_client_list(Call& call) {
@@ -192,7 +192,8 @@ void run_client_list(Call& call) {
   if (filter) {
     call.session().info().last_command = &call.spec();
     query_workers(
-        call, [filter](SessionHub& hub) { return list_clients(hub, *filter); }, render_client_list);
+        call, [filter](session::SessionHub& hub) { return list_clients(hub, *filter); },
+        render_client_list);
   }
 }
 
@@ -201,14 +202,14 @@ void run_client_kill(Call& call) {
   if (!filter) {
     return;
   }
-  const auto visit = [filter, self = call.session().info().id](SessionHub& hub) {
+  const auto visit = [filter, self = call.session().info().id](session::SessionHub& hub) {
     return std::to_string(kill_clients(hub, *filter, self));
   };
   const bool returns_count = call.arg_count() > 3;
   query_workers(call, visit, [returns_count](Call& later, std::vector<std::string>& workers) {
     int64_t killed = 0;
     for (const std::string& count : workers) {
-      killed += parse_int64(count).value_or(0);
+      killed += resp::parse_int64(count).value_or(0);
     }
     if (returns_count) {
       later.reply().integer(killed);
@@ -398,4 +399,4 @@ std::span<const CommandSpec> clients_commands() {
   return kClientsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

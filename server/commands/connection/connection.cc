@@ -6,22 +6,21 @@
 #include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
 #include "server/session/admission.h"
-#include "server/session/diagnostics/client_list.h"
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/version.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 /// Logs the client in. On failure, writes an error reply and returns false.
 bool authenticate(Call& call, std::string_view name, std::string_view password) {
   // Check an unknown user against a dummy, so that timing does not reveal which users exist.
-  static const User kNobody{std::string()};
-  const std::shared_ptr<const User> user = call.hub().users().find(name);
+  static const access::User kNobody{std::string()};
+  const std::shared_ptr<const access::User> user = call.hub().users().find(name);
   if (!(user != nullptr ? *user : kNobody).accepts_password(password)) {
-    log_failed_login(call.session(), call.arg(0), name);
-    note_wrong_password(call.session());
+    session::log_failed_login(call.session(), call.arg(0), name);
+    session::note_wrong_password(call.session());
     call.error(error_text::kWrongPass);
     return false;
   }
@@ -49,15 +48,15 @@ bool set_name(Call& call, std::string_view name) {
 }
 
 void render_hello(Call& call) {
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.map(7);
-  write_text_field(reply, "server", "redis");
-  write_text_field(reply, "version", kRedisVersion);
+  session::write_text_field(reply, "server", "redis");
+  session::write_text_field(reply, "version", session::kRedisVersion);
   reply.bulk("proto");
   reply.integer(static_cast<int64_t>(reply.version()));
-  write_number_field(reply, "id", call.session().info().id);
-  write_text_field(reply, "mode", "cluster");
-  write_text_field(reply, "role", "master");
+  session::write_number_field(reply, "id", call.session().info().id);
+  session::write_text_field(reply, "mode", "cluster");
+  session::write_text_field(reply, "role", "master");
   reply.bulk("modules");
   reply.array(0);
 }
@@ -90,7 +89,7 @@ void run_ping(Call& call) {
   if (call.arg_count() > 2) {
     call.error(arity_error(call.spec()));
   } else if (!call.session().subscriber().subscriptions().empty() &&
-             call.session().resp_version() == RespVersion::kResp2) {
+             call.session().resp_version() == resp::RespVersion::kResp2) {
     // A subscribed RESP2 client expects every reply to be an array.
     call.reply().array(2);
     call.reply().bulk("pong");
@@ -132,17 +131,17 @@ void run_auth(Call& call) {
 }
 
 void run_hello(Call& call) {
-  Session& session = call.session();
-  RespVersion version = session.resp_version();
+  session::Session& session = call.session();
+  resp::RespVersion version = session.resp_version();
   if (call.arg_count() > 1) {
-    const auto wanted = parse_int64(call.arg(1));
+    const auto wanted = resp::parse_int64(call.arg(1));
     if (!wanted) {
       return call.error(error_text::kProtoNotAnInteger);
     }
     if (*wanted != 2 && *wanted != 3) {
       return call.error(error_text::kNoProto);
     }
-    version = *wanted == 3 ? RespVersion::kResp3 : RespVersion::kResp2;
+    version = *wanted == 3 ? resp::RespVersion::kResp3 : resp::RespVersion::kResp2;
   }
   const auto options = hello_options(call);
   if (!options) {
@@ -268,13 +267,13 @@ void run_client_setinfo(Call& call) {
     return call.error("ERR " + std::string(call.arg(2)) +
                       " cannot contain spaces, newlines or special characters.");
   }
-  ClientInfo& info = call.session().info();
+  session::ClientInfo& info = call.session().info();
   (is_name ? info.lib_name : info.lib_version) = call.arg(3);
   call.reply().ok();
 }
 
 void run_client_reply(Call& call) {
-  Session& session = call.session();
+  session::Session& session = call.session();
   if (is_word(call.arg(2), "on")) {
     session.replies().set_enabled(true);
     call.slot().suppressed = false;
@@ -294,4 +293,4 @@ std::span<const CommandSpec> connection_commands() {
   return kConnectionCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

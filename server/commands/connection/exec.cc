@@ -9,19 +9,18 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "replication/ports/large_ports.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/transactions/procedure_call.h"
 #include "server/session/transactions/queue_plan.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 /// Writes the array header of EXEC's reply and makes the session step through the MULTI queue. The
 /// replies of the queued commands become the array's elements.
 void start_transaction(Call& call) {
-  Transaction& transaction = call.session().transaction();
+  session::Transaction& transaction = call.session().transaction();
   call.reply().array(transaction.size());
   transaction.run(call.slot().suppressed);
   call.hub().scheduler().note_stall_ended(call.session());
@@ -31,12 +30,12 @@ void start_transaction(Call& call) {
 /// pipelining client can begin its next transaction meanwhile. With `returns_queue`, the queue is
 /// returned to the session together with the leader's replies. That is needed if this node still
 /// has to run some of the commands, or to report them to MONITOR or CLIENT TRACKING.
-class ExecCall final : public ProcedureCall {
+class ExecCall final : public session::ProcedureCall {
  public:
   /// `positions[i]` is the index in the MULTI queue of the i-th command that is sent to the leader.
-  ExecCall(Session& session, std::shared_ptr<Input> own, const Footprint& footprint,
-           std::vector<size_t> positions, bool returns_queue)
-      : ProcedureCall(session, std::move(own), footprint, returns_queue),
+  ExecCall(session::Session& session, std::shared_ptr<Input> own,
+           const session::Footprint& footprint, std::vector<size_t> positions, bool returns_queue)
+      : session::ProcedureCall(session, std::move(own), footprint, returns_queue),
         positions_(std::move(positions)),
         returns_queue_(returns_queue) {}
 
@@ -46,8 +45,8 @@ class ExecCall final : public ProcedureCall {
     start_transaction(call);
   }
 
-  void finish(Call& call, std::vector<CommandResult> results) override {
-    Transaction& queue = input().queue;
+  void finish(Call& call, std::vector<session::CommandResult> results) override {
+    session::Transaction& queue = input().queue;
     for (size_t i = 0; i < results.size(); ++i) {
       queue.result_of(positions_[i]) = std::move(results[i]);
     }
@@ -57,11 +56,11 @@ class ExecCall final : public ProcedureCall {
     results.resize(queue.size());
     for (size_t i = 0; i < queue.size(); ++i) {
       results[i] = std::move(queue.result_of(i));
-      if (publishes(queue.spec_of(i))) {
+      if (session::publishes(queue.spec_of(i))) {
         results[i].trace.push_back(
             {&queue.spec_of(i), 0, false, {queue.args_of(i).begin(), queue.args_of(i).end()}});
       }
-      count_nested_call(call.hub().stats(), queue.spec_of(i), results[i].reply.bytes());
+      session::count_nested_call(call.hub().stats(), queue.spec_of(i), results[i].reply.bytes());
       call.hub().stats().of(queue.spec_of(i).id).latency.note(0);
     }
     replay(call, std::move(results), /*as_array=*/true);
@@ -83,23 +82,23 @@ class ExecCall final : public ProcedureCall {
 /// task runs a segment other than the first, and stores its replies in the queue. Part of EXEC's
 /// reply has already been written by then, so if the segment fails, each of its commands gets the
 /// error as its reply.
-class SegmentCall final : public ProcedureCall {
+class SegmentCall final : public session::ProcedureCall {
  public:
-  SegmentCall(Session& session, std::shared_ptr<Input> own, const Footprint& footprint,
-              std::vector<size_t> positions)
-      : ProcedureCall(session, std::move(own), footprint, /*is_exclusive=*/true),
+  SegmentCall(session::Session& session, std::shared_ptr<Input> own,
+              const session::Footprint& footprint, std::vector<size_t> positions)
+      : session::ProcedureCall(session, std::move(own), footprint, /*is_exclusive=*/true),
         positions_(std::move(positions)) {
-    set_replies(session, encode_error(error_text::kUnreadableAnswer));
+    set_replies(session, session::encode_error(error_text::kUnreadableAnswer));
   }
 
  private:
-  void set_replies(Session& session, const Value& reply) {
+  void set_replies(session::Session& session, const Value& reply) {
     for (const size_t position : positions_) {
       session.transaction().result_of(position).reply = reply;
     }
   }
 
-  void finish(Call& call, std::vector<CommandResult> results) override {
+  void finish(Call& call, std::vector<session::CommandResult> results) override {
     for (size_t i = 0; i < results.size(); ++i) {
       call.session().transaction().result_of(positions_[i]) = std::move(results[i]);
     }
@@ -107,7 +106,7 @@ class SegmentCall final : public ProcedureCall {
   }
 
   void fail(Call& call, std::string_view error) override {
-    set_replies(call.session(), encode_error(error));
+    set_replies(call.session(), session::encode_error(error));
     call.no_reply();
   }
 
@@ -121,7 +120,7 @@ class SegmentCall final : public ProcedureCall {
 
 /// Raises the transaction's quorums and timeout in `overall` to those that `operation` asks for, as
 /// in DPUT ... W 3. A command cannot lower them below the configured values.
-void raise_quorum(SessionHub& hub, const Operation& operation, QuorumSpec* overall) {
+void raise_quorum(session::SessionHub& hub, const Operation& operation, QuorumSpec* overall) {
   const auto given = [](uint8_t replicas) {
     return replicas == QuorumSpec::kAsConfigured ? uint8_t{0} : replicas;
   };
@@ -130,7 +129,7 @@ void raise_quorum(SessionHub& hub, const Operation& operation, QuorumSpec* overa
                                                                                          : *part;
   };
   const QuorumSpec& own = operation.quorum;
-  const SessionSettings& settings = hub.settings();
+  const session::SessionSettings& settings = hub.settings();
   const Keyspace* const keyspace = hub.gateway().keyspace_of(operation.key);
   raise(&overall->r, std::max(given(own.r), own.pr), keyspace != nullptr ? keyspace->read : 0,
         settings.read_quorum);
@@ -146,15 +145,15 @@ void raise_quorum(SessionHub& hub, const Operation& operation, QuorumSpec* overa
 /// transaction's quorum to match. It does so by calling the handler without executing the resulting
 /// operation. Returns false if the leader cannot run the command, as with DEXPLAIN, which queries
 /// individual replicas. This node then runs it after the commit.
-bool inspect_versions_command(Session& client, const ProcedureCommand& command,
-                              ProcedureCall::Input* input) {
-  SessionHub& hub = client.hub();
-  std::unique_ptr<ScriptSession> session = hub.scripts().take_session();
+bool inspect_versions_command(session::Session& client, const session::ProcedureCommand& command,
+                              session::ProcedureCall::Input* input) {
+  session::SessionHub& hub = client.hub();
+  std::unique_ptr<session::ScriptSession> session = hub.scripts().take_session();
   if (session == nullptr) {
     return true;
   }
-  ProcedureResult unused;
-  KeyAccess no_keys(hub, input->request, unused);
+  session::ProcedureResult unused;
+  session::KeyAccess no_keys(hub, input->request, unused);
   session->begin({.user = client.auth().user(), .keys = &no_keys});
   // Pretend that Lua called the command, so that its handler does not hand work to a background
   // thread and the operation is available as soon as run() returns.
@@ -172,10 +171,10 @@ bool inspect_versions_command(Session& client, const ProcedureCommand& command,
 
 /// Moves the planned commands into the request for the partition leader, and returns the index of
 /// each in the MULTI queue.
-std::vector<size_t> build_exec_request(Session& session, QueuePlan& plan,
-                                       ProcedureCall::Input* input) {
-  WorkerScripts& scripts = session.hub().scripts();
-  Transaction& queue = session.transaction();
+std::vector<size_t> build_exec_request(session::Session& session, session::QueuePlan& plan,
+                                       session::ProcedureCall::Input* input) {
+  session::WorkerScripts& scripts = session.hub().scripts();
+  session::Transaction& queue = session.transaction();
   input->is_whole_store_counted = plan.uses_whole_store;
   input->request.is_transaction = true;
   input->request.needs_overlay = plan.needs_overlay;
@@ -186,22 +185,22 @@ std::vector<size_t> build_exec_request(Session& session, QueuePlan& plan,
   positions.reserve(plan.commands.size());
   size_t loaded = queue.position();
   for (auto& [position, command] : plan.commands) {
-    if (is_script_call(*command.spec)) {
+    if (session::is_script_call(*command.spec)) {
       std::string error;
       // This command may be an EVALSHA of a script that an earlier SCRIPT LOAD in the same
       // transaction provides. SCRIPT LOAD itself runs only after the commit, so cache its script
       // now. Any error is reported when it runs.
       for (; loaded < position; ++loaded) {
         if (queue.spec_of(loaded).id == CommandId::kScriptLoad && !queue.is_refused(loaded)) {
-          static_cast<void>(cache_script(scripts, queue.args_of(loaded)[2], &error));
+          static_cast<void>(session::cache_script(scripts, queue.args_of(loaded)[2], &error));
         }
       }
-      command.script = parse_script_request(scripts, *command.spec, command.args, &error);
+      command.script = session::parse_script_request(scripts, *command.spec, command.args, &error);
       if (!command.script) {
-        queue.result_of(position).reply = encode_error(error);
+        queue.result_of(position).reply = session::encode_error(error);
         continue;
       }
-    } else if (is_on_versions(*command.spec) &&
+    } else if (session::is_on_versions(*command.spec) &&
                !inspect_versions_command(session, command, input)) {
       continue;
     }
@@ -212,15 +211,15 @@ std::vector<size_t> build_exec_request(Session& session, QueuePlan& plan,
 }
 
 void run_later_segment(Call& call) {
-  Session& session = call.session();
-  QueuePlan plan = plan_segment(session, session.transaction().position());
+  session::Session& session = call.session();
+  session::QueuePlan plan = session::plan_segment(session, session.transaction().position());
   session.transaction().set_next_segment(plan.end, run_later_segment);
   if (plan.commands.empty()) {
     return call.no_reply();
   }
-  auto input = std::make_shared<ProcedureCall::Input>();
+  auto input = std::make_shared<session::ProcedureCall::Input>();
   std::vector<size_t> positions = build_exec_request(session, plan, input.get());
-  for (ProcedureCommand& command : input->request.commands) {
+  for (session::ProcedureCommand& command : input->request.commands) {
     input->queue.queue(*command.spec, command.args);
     command.args = input->queue.args_of(input->queue.size() - 1);
   }
@@ -228,14 +227,14 @@ void run_later_segment(Call& call) {
                                            std::move(positions)));
 }
 
-void exec_at_leader(Call& call, QueuePlan& plan) {
-  Session& session = call.session();
-  auto input = std::make_shared<ProcedureCall::Input>();
+void exec_at_leader(Call& call, session::QueuePlan& plan) {
+  session::Session& session = call.session();
+  auto input = std::make_shared<session::ProcedureCall::Input>();
   std::vector<size_t> positions = build_exec_request(session, plan, input.get());
-  const Transaction& queue = input->queue = std::exchange(session.transaction(), {});
-  const bool returns_queue =
-      session.replies().in_flight() == 1 && (!queue.is_self_contained() || is_observed(session) ||
-                                             queue.queued_bytes() >= kLargeValueBytes);
+  const session::Transaction& queue = input->queue = std::exchange(session.transaction(), {});
+  const bool returns_queue = session.replies().in_flight() == 1 &&
+                             (!queue.is_self_contained() || session::is_observed(session) ||
+                              queue.queued_bytes() >= kLargeValueBytes);
   call.start(std::make_unique<ExecCall>(session, std::move(input), plan.footprint,
                                         std::move(positions), returns_queue));
 }
@@ -249,17 +248,17 @@ void refuse_transaction(Call& call, std::string_view error) {
 /// Handles EXEC. The session has already checked the queued commands against the user's ACL
 /// rules.
 void run_exec(Call& call) {
-  Session& session = call.session();
-  Transaction& transaction = session.transaction();
+  session::Session& session = call.session();
+  session::Transaction& transaction = session.transaction();
   if (!transaction.queueing()) {
     return call.error(error_text::kExecWithoutMulti);
   }
   if (transaction.broken()) {
     return refuse_transaction(call, error_text::kExecAbort);
   }
-  QueuePlan plan = plan_segment(session, 0);
+  session::QueuePlan plan = session::plan_segment(session, 0);
   for (size_t start = plan.end; start < transaction.size() && plan.obstacle == nullptr;) {
-    const QueuePlan later = plan_segment(session, start);
+    const session::QueuePlan later = session::plan_segment(session, start);
     plan.obstacle = later.obstacle;
     plan.uses_whole_store |= later.uses_whole_store;
     start = later.end;
@@ -277,7 +276,7 @@ void run_exec(Call& call) {
   // with the quorum that it would have outside MULTI.
   const bool is_trivial =
       plan.commands.size() == 1 &&
-      (plan.footprint.keys <= 1 || is_script_call(*plan.commands.front().second.spec)) &&
+      (plan.footprint.keys <= 1 || session::is_script_call(*plan.commands.front().second.spec)) &&
       !plan.has_other_effects && session.replies().in_flight() == 1;
   if (session.watches().empty() && (plan.commands.empty() || is_trivial)) {
     start_transaction(call);
@@ -307,4 +306,4 @@ std::span<const CommandSpec> exec_commands() {
   return kExecCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -10,42 +10,42 @@
 
 // Implements the pub/sub commands.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-SubscriptionKind subscription_kind_of(CommandId id) {
+session::SubscriptionKind subscription_kind_of(CommandId id) {
   switch (id) {
     case CommandId::kPsubscribe:
     case CommandId::kPunsubscribe:
-      return SubscriptionKind::kPattern;
+      return session::SubscriptionKind::kPattern;
     case CommandId::kSsubscribe:
     case CommandId::kSunsubscribe:
     case CommandId::kSpublish:
     case CommandId::kPubsubShardchannels:
     case CommandId::kPubsubShardnumsub:
-      return SubscriptionKind::kShardChannel;
+      return session::SubscriptionKind::kShardChannel;
     default:
-      return SubscriptionKind::kChannel;
+      return session::SubscriptionKind::kChannel;
   }
 }
 
 /// Returns the subscription count for a reply. Channels and patterns are counted together, and
 /// shard channels separately.
-int64_t counted_channels(const Session& session, SubscriptionKind kind) {
-  const Subscriptions& names = session.subscriber().subscriptions();
-  const size_t count = kind == SubscriptionKind::kShardChannel
+int64_t counted_channels(const session::Session& session, session::SubscriptionKind kind) {
+  const session::Subscriptions& names = session.subscriber().subscriptions();
+  const size_t count = kind == session::SubscriptionKind::kShardChannel
                            ? names.of(kind).size()
-                           : names.of(SubscriptionKind::kChannel).size() +
-                                 names.of(SubscriptionKind::kPattern).size();
+                           : names.of(session::SubscriptionKind::kChannel).size() +
+                                 names.of(session::SubscriptionKind::kPattern).size();
   return static_cast<int64_t>(count);
 }
 
 /// Writes one confirmation, such as ["subscribe", name, count]. It is a push message, so CLIENT
 /// REPLY OFF does not suppress it.
-void render_change(Call& call, SubscriptionKind kind, const std::string* name) {
+void render_change(Call& call, session::SubscriptionKind kind, const std::string* name) {
   call.slot().suppressed = false;
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.push(3);
   reply.bulk(call.spec().name);
   if (name != nullptr) {
@@ -58,42 +58,46 @@ void render_change(Call& call, SubscriptionKind kind, const std::string* name) {
 
 /// Sends a PUBLISH or PUBSUB query to all nodes. A message is handed to the subscribers before the
 /// publisher receives its reply.
-class PubSubQuery final : public Task {
+class PubSubQuery final : public session::Task {
  public:
-  PubSubQuery(Call& call, PollQuery::Kind kind, std::span<const std::string_view> words)
+  PubSubQuery(Call& call, notifications::PollQuery::Kind kind,
+              std::span<const std::string_view> words)
       : query_{kind,
-               subscription_kind_of(call.spec().id) == SubscriptionKind::kShardChannel,
-               {words.begin(), words.end() - (kind == PollQuery::Kind::kPublish ? 1 : 0)}} {
-    if (kind == PollQuery::Kind::kPublish) {
+               subscription_kind_of(call.spec().id) == session::SubscriptionKind::kShardChannel,
+               {words.begin(),
+                words.end() - (kind == notifications::PollQuery::Kind::kPublish ? 1 : 0)}} {
+    if (kind == notifications::PollQuery::Kind::kPublish) {
       query_.add_message(words.back());
     }
   }
 
   void start(Call& call) override {
-    PollQuery query =
-        query_.kind == PollQuery::Kind::kListeners ? query_ : std::exchange(query_, {query_.kind});
-    call.call_service(
-        [&](NodeService& service, ClientToken token) { service.poll(token, std::move(query)); });
+    notifications::PollQuery query = query_.kind == notifications::PollQuery::Kind::kListeners
+                                         ? query_
+                                         : std::exchange(query_, {query_.kind});
+    call.call_service([&](session::NodeService& service, ClientToken token) {
+      service.poll(token, std::move(query));
+    });
   }
 
   void keys_done(Call& call, std::vector<std::string>& packed) override {
-    Tally tally = unpack_tally(packed);
-    ReplyWriter& reply = call.reply();
+    notifications::Tally tally = notifications::unpack_tally(packed);
+    resp::ReplyWriter& reply = call.reply();
     switch (query_.kind) {
-      case PollQuery::Kind::kChannels:
+      case notifications::PollQuery::Kind::kChannels:
         reply.array(tally.size());
         for (const auto& [name, count] : tally) {
           reply.bulk(name);
         }
         break;
-      case PollQuery::Kind::kListeners:
+      case notifications::PollQuery::Kind::kListeners:
         reply.array(2 * query_.words.size());
         for (const std::string& name : query_.words) {
           reply.bulk(name);
           reply.integer(static_cast<int64_t>(tally[name]));
         }
         break;
-      case PollQuery::Kind::kPatterns:
+      case notifications::PollQuery::Kind::kPatterns:
         reply.integer(static_cast<int64_t>(tally.size()));
         break;
       default:
@@ -103,11 +107,11 @@ class PubSubQuery final : public Task {
 
  private:
   // The query to send. start() moves out everything that is not needed to build the reply.
-  PollQuery query_;
+  notifications::PollQuery query_;
 };
 
 void run_subscribe(Call& call) {
-  const SubscriptionKind kind = subscription_kind_of(call.spec().id);
+  const session::SubscriptionKind kind = subscription_kind_of(call.spec().id);
   for (size_t i = 1; i < call.arg_count(); ++i) {
     const std::string name(call.arg(i));
     call.session().subscriber().subscribe(kind, name);
@@ -116,14 +120,14 @@ void run_subscribe(Call& call) {
 }
 
 void run_unsubscribe(Call& call) {
-  const SubscriptionKind kind = subscription_kind_of(call.spec().id);
-  Session& session = call.session();
+  const session::SubscriptionKind kind = subscription_kind_of(call.spec().id);
+  session::Session& session = call.session();
   std::vector<std::string> names;
   for (size_t i = 1; i < call.arg_count(); ++i) {
     names.emplace_back(call.arg(i));
   }
   if (names.empty()) {
-    const Subscriptions::Names& all = session.subscriber().subscriptions().of(kind);
+    const session::Subscriptions::Names& all = session.subscriber().subscriptions().of(kind);
     names.assign(all.begin(), all.end());
   }
   if (names.empty()) {
@@ -136,8 +140,8 @@ void run_unsubscribe(Call& call) {
 }
 
 void run_publish(Call& call) {
-  call.start(
-      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kPublish, call.args().subspan(1)));
+  call.start(std::make_unique<PubSubQuery>(call, notifications::PollQuery::Kind::kPublish,
+                                           call.args().subspan(1)));
 }
 
 void run_pubsub_channels(Call& call) {
@@ -145,18 +149,18 @@ void run_pubsub_channels(Call& call) {
     return call.error(subcommand_arity_error(*find_command("pubsub"), call.arg(1)));
   }
   const std::string_view pattern = call.arg_count() == 3 ? call.arg(2) : "*";
-  call.start(
-      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kChannels, std::span(&pattern, 1)));
+  call.start(std::make_unique<PubSubQuery>(call, notifications::PollQuery::Kind::kChannels,
+                                           std::span(&pattern, 1)));
 }
 
 void run_pubsub_numsub(Call& call) {
-  call.start(
-      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kListeners, call.args().subspan(2)));
+  call.start(std::make_unique<PubSubQuery>(call, notifications::PollQuery::Kind::kListeners,
+                                           call.args().subspan(2)));
 }
 
 void run_pubsub_numpat(Call& call) {
-  call.start(
-      std::make_unique<PubSubQuery>(call, PollQuery::Kind::kPatterns, call.args().subspan(2)));
+  call.start(std::make_unique<PubSubQuery>(call, notifications::PollQuery::Kind::kPatterns,
+                                           call.args().subspan(2)));
 }
 
 constexpr CommandSpec kPubsubSubcommands[] = {
@@ -337,4 +341,4 @@ std::span<const CommandSpec> pubsub_commands() {
   return kPubsubCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -1,11 +1,11 @@
 #include "protocol/command/errors.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 void run_multi(Call& call) {
-  Transaction& transaction = call.session().transaction();
+  session::Transaction& transaction = call.session().transaction();
   if (transaction.queueing()) {
     return call.error(error_text::kNestedMulti);
   }
@@ -14,7 +14,7 @@ void run_multi(Call& call) {
 }
 
 void run_discard(Call& call) {
-  Transaction& transaction = call.session().transaction();
+  session::Transaction& transaction = call.session().transaction();
   if (!transaction.queueing()) {
     return call.error(error_text::kDiscardWithoutMulti);
   }
@@ -54,4 +54,4 @@ std::span<const CommandSpec> transactions_commands() {
   return kTransactionsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -6,7 +6,7 @@
 #include "replication/types/execution/fingerprint.h"
 #include "server/commands/common/stages.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -25,7 +25,7 @@ class Watch final : public Stages {
       }
       for (size_t i = 0; i < outcomes.size(); ++i) {
         later.session().watches().add(later.session().key(arg(i + 1)),
-                                      version_fingerprint(outcomes[i], later.now_ms()));
+                                      types::version_fingerprint(outcomes[i], later.now_ms()));
       }
       later.reply().ok();
     });
@@ -36,8 +36,8 @@ void run_watch(Call& call) {
   if (call.session().transaction().queueing()) {
     return call.error("ERR WATCH inside MULTI is not allowed");
   }
-  if (call.arg_count() - 1 > kPartsMax) {
-    return call.error("ERR WATCH takes at most " + std::to_string(kPartsMax) + " keys");
+  if (call.arg_count() - 1 > session::kPartsMax) {
+    return call.error("ERR WATCH takes at most " + std::to_string(session::kPartsMax) + " keys");
   }
   call.start(std::make_unique<Watch>());
 }
@@ -81,4 +81,4 @@ std::span<const CommandSpec> watch_commands() {
   return kWatchCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -15,7 +15,7 @@
 
 // Implements the bitmap commands, which operate on the bits of a string.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -30,7 +30,7 @@ constexpr std::string_view kBadBitType =
 std::optional<uint64_t> bit_offset(Call& call, std::string_view text, unsigned bits,
                                    bool takes_hash) {
   const bool hash = takes_hash && !text.empty() && text.front() == '#';
-  const auto number = parse_int64(hash ? text.substr(1) : text);
+  const auto number = resp::parse_int64(hash ? text.substr(1) : text);
   uint64_t offset = 0;
   const bool valid =
       number && *number >= 0 &&
@@ -48,18 +48,18 @@ void render_first_result(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  std::vector<BitfieldResult> results;
-  if (!decode_results(outcome.value.bytes(), &results) || results.empty()) {
+  std::vector<types::BitfieldResult> results;
+  if (!types::decode_results(outcome.value.bytes(), &results) || results.empty()) {
     return call.error("ERR could not decode the response from the coordinating node");
   }
   call.reply().integer(results.front().value_or(0));
 }
 
 /// Parses a BITFIELD type such as "i16" or "u8" into its signedness and width.
-bool parse_bitfield_type(Call& call, std::string_view text, BitfieldOp* op) {
+bool parse_bitfield_type(Call& call, std::string_view text, types::BitfieldOp* op) {
   const bool is_signed = !text.empty() && text.front() == 'i';
   const bool known = is_signed || (!text.empty() && text.front() == 'u');
-  const auto bits = known ? parse_int64(text.substr(1)) : std::nullopt;
+  const auto bits = known ? resp::parse_int64(text.substr(1)) : std::nullopt;
   if (!bits || *bits < 1 || *bits > (is_signed ? 64 : 63)) {
     call.error(kBadBitType);
     return false;
@@ -69,15 +69,15 @@ bool parse_bitfield_type(Call& call, std::string_view text, BitfieldOp* op) {
   return true;
 }
 
-std::optional<BitfieldOp::Overflow> overflow_word(std::string_view text) {
+std::optional<types::BitfieldOp::Overflow> overflow_word(std::string_view text) {
   if (is_word(text, "wrap")) {
-    return BitfieldOp::Overflow::kWrap;
+    return types::BitfieldOp::Overflow::kWrap;
   }
   if (is_word(text, "sat")) {
-    return BitfieldOp::Overflow::kSaturate;
+    return types::BitfieldOp::Overflow::kSaturate;
   }
   if (is_word(text, "fail")) {
-    return BitfieldOp::Overflow::kFail;
+    return types::BitfieldOp::Overflow::kFail;
   }
   return std::nullopt;
 }
@@ -85,7 +85,7 @@ std::optional<BitfieldOp::Overflow> overflow_word(std::string_view text) {
 /// Parses the subcommands of BITFIELD.
 class BitfieldParser {
  public:
-  std::optional<std::vector<BitfieldOp>> read(Call& call) {
+  std::optional<std::vector<types::BitfieldOp>> read(Call& call) {
     for (size_t i = 2; i < call.arg_count();) {
       const size_t taken = parse(call, i);
       if (taken == 0) {
@@ -94,7 +94,7 @@ class BitfieldParser {
       i += taken;
     }
     const bool read_only = call.spec().id == CommandId::kBitfieldRo;
-    if (read_only && bytes_written(ops_) > 0) {
+    if (read_only && types::bytes_written(ops_) > 0) {
       return reject_arguments(call, "ERR BITFIELD_RO only supports the GET subcommand");
     }
     return std::move(ops_);
@@ -106,15 +106,15 @@ class BitfieldParser {
   size_t parse(Call& call, size_t index) {
     const std::string_view word = call.arg(index);
     const size_t more = call.arg_count() - 1 - index;
-    BitfieldOp op;
+    types::BitfieldOp op;
     size_t count = 0;
     if (is_word(word, "get") && more >= 2) {
       count = 3;
     } else if (is_word(word, "set") && more >= 3) {
-      op.kind = BitfieldOp::Kind::kSet;
+      op.kind = types::BitfieldOp::Kind::kSet;
       count = 4;
     } else if (is_word(word, "incrby") && more >= 3) {
-      op.kind = BitfieldOp::Kind::kIncrement;
+      op.kind = types::BitfieldOp::Kind::kIncrement;
       count = 4;
     } else if (is_word(word, "overflow") && more >= 1) {
       return parse_overflow(call, call.arg(index + 1));
@@ -152,21 +152,21 @@ class BitfieldParser {
     return 2;
   }
 
-  std::vector<BitfieldOp> ops_;
-  BitfieldOp::Overflow overflow_ = BitfieldOp::Overflow::kWrap;
+  std::vector<types::BitfieldOp> ops_;
+  types::BitfieldOp::Overflow overflow_ = types::BitfieldOp::Overflow::kWrap;
 };
 
 // --- BITCOUNT, BITPOS ---
 
 /// Parses [start [end [BYTE|BIT]]] at `index` and returns the error text, if any. The error is not
 /// written yet, because Redis reports it only if the key exists.
-std::string_view parse_bit_range(Call& call, size_t index, StringQuery* range) {
+std::string_view parse_bit_range(Call& call, size_t index, types::StringQuery* range) {
   const size_t given = call.arg_count() - std::min(index, call.arg_count());
   if (given > 3) {
     return error_text::kSyntax;
   }
   if (given >= 1) {
-    const auto start = parse_int64(call.arg(index));
+    const auto start = resp::parse_int64(call.arg(index));
     if (!start) {
       return error_text::kNotAnInteger;
     }
@@ -179,7 +179,7 @@ std::string_view parse_bit_range(Call& call, size_t index, StringQuery* range) {
     }
   }
   if (given >= 2) {
-    const auto end = parse_int64(call.arg(index + 1));
+    const auto end = resp::parse_int64(call.arg(index + 1));
     if (!end) {
       return error_text::kNotAnInteger;
     }
@@ -191,7 +191,7 @@ std::string_view parse_bit_range(Call& call, size_t index, StringQuery* range) {
 
 /// Runs a BITCOUNT or BITPOS query. `range_error` is the error from parsing the range, or empty. As
 /// in Redis, that error is reported only if the key exists.
-void submit_bit_query(Call& call, const StringQuery& query, std::string_view range_error) {
+void submit_bit_query(Call& call, const types::StringQuery& query, std::string_view range_error) {
   if (range_error.empty()) {
     submit_string_query(call, query);
     return;
@@ -202,7 +202,7 @@ void submit_bit_query(Call& call, const StringQuery& query, std::string_view ran
     if (read == StringRead::kFound) {
       later.error(range_error);
     } else if (read == StringRead::kMissing) {
-      evaluate_string_query(query, nullptr, &outcome);
+      types::evaluate_string_query(query, nullptr, &outcome);
       later.reply().integer(outcome.integer);
     }
   });
@@ -210,25 +210,25 @@ void submit_bit_query(Call& call, const StringQuery& query, std::string_view ran
 
 // --- BITOP ---
 
-std::optional<BitwiseOp> bitwise_word(std::string_view text) {
+std::optional<types::BitwiseOp> bitwise_word(std::string_view text) {
   if (is_word(text, "and")) {
-    return BitwiseOp::kAnd;
+    return types::BitwiseOp::kAnd;
   }
   if (is_word(text, "or")) {
-    return BitwiseOp::kOr;
+    return types::BitwiseOp::kOr;
   }
   if (is_word(text, "xor")) {
-    return BitwiseOp::kXor;
+    return types::BitwiseOp::kXor;
   }
   if (is_word(text, "not")) {
-    return BitwiseOp::kNot;
+    return types::BitwiseOp::kNot;
   }
   return std::nullopt;
 }
 
 class CombineBits final : public Stages {
  public:
-  explicit CombineBits(BitwiseOp op) : op_(op) {}
+  explicit CombineBits(types::BitwiseOp op) : op_(op) {}
 
  private:
   static constexpr size_t kFirstSource = 3;
@@ -258,7 +258,7 @@ class CombineBits final : public Stages {
     const auto combine = [op = op_, kept = std::move(kept)] {
       std::vector<std::string_view> sources;
       std::ranges::transform(kept, std::back_inserter(sources), &Value::bytes);
-      return combine_bits(op, sources);
+      return types::combine_bits(op, sources);
     };
     make_value(call, bytes, combine,
                [this](Call& later, const Value& result) { write_result(later, result); });
@@ -267,7 +267,7 @@ class CombineBits final : public Stages {
   void write_result(Call& call, const Value& result) {
     Operation write = operation(call, OpKind::kSet, 2);
     if (result.size() == 0) {
-      pack_change(string_change::Delete{}, &write);
+      types::pack_change(types::string_change::Delete{}, &write);
     }
     write.value = result;
     submit_or_fail(call, write, [size = result.size()](Call& later, Outcome&) {
@@ -275,7 +275,7 @@ class CombineBits final : public Stages {
     });
   }
 
-  BitwiseOp op_;
+  types::BitwiseOp op_;
 };
 
 void run_setbit(Call& call) {
@@ -283,23 +283,24 @@ void run_setbit(Call& call) {
   if (!offset) {
     return;
   }
-  const auto bit = parse_int64(call.arg(3));
+  const auto bit = resp::parse_int64(call.arg(3));
   if (!bit || (*bit != 0 && *bit != 1)) {
     return call.error(kBadBit);
   }
-  BitfieldOp op;
-  op.kind = BitfieldOp::Kind::kSet;
+  types::BitfieldOp op;
+  op.kind = types::BitfieldOp::Kind::kSet;
   op.offset_bits = *offset;
   op.value = *bit;
-  const std::string program = encode_bitfield({&op, 1});
-  call.submit(call.modification(string_change::EditBits{.program = program}), render_first_result);
+  const std::string program = types::encode_bitfield({&op, 1});
+  call.submit(call.modification(types::string_change::EditBits{.program = program}),
+              render_first_result);
 }
 
 void run_getbit(Call& call) {
   const auto offset = bit_offset(call, call.arg(2), 1, false);
   if (offset) {
-    submit_string_query(call,
-                        {.what = StringQuery::What::kBit, .first = static_cast<int64_t>(*offset)});
+    submit_string_query(
+        call, {.what = types::StringQuery::What::kBit, .first = static_cast<int64_t>(*offset)});
   }
 }
 
@@ -308,18 +309,18 @@ void run_bitfield_command(Call& call) {
   if (!ops) {
     return;
   }
-  if (bytes_written(*ops) > 0) {
-    const std::string program = encode_bitfield(*ops);
-    call.submit(call.modification(string_change::EditBits{.program = program}),
+  if (types::bytes_written(*ops) > 0) {
+    const std::string program = types::encode_bitfield(*ops);
+    call.submit(call.modification(types::string_change::EditBits{.program = program}),
                 render_bitfield_results);
     return;
   }
-  const std::string program = encode_bitfield(*ops);
-  submit_string_query(call, {.what = StringQuery::What::kBitfield, .program = program});
+  const std::string program = types::encode_bitfield(*ops);
+  submit_string_query(call, {.what = types::StringQuery::What::kBitfield, .program = program});
 }
 
 void run_bitcount(Call& call) {
-  StringQuery range{.what = StringQuery::What::kBitCount};
+  types::StringQuery range{.what = types::StringQuery::What::kBitCount};
   std::string_view range_error = parse_bit_range(call, 2, &range);
   if (range_error.empty() && call.arg_count() == 3) {
     range_error = error_text::kSyntax;
@@ -335,7 +336,8 @@ void run_bitpos(Call& call) {
   if (*bit != 0 && *bit != 1) {
     return call.error("ERR The bit argument must be 1 or 0.");
   }
-  StringQuery range{.what = StringQuery::What::kBitPosition, .is_set_wanted = *bit == 1};
+  types::StringQuery range{.what = types::StringQuery::What::kBitPosition,
+                           .is_set_wanted = *bit == 1};
   const std::string_view range_error = parse_bit_range(call, 3, &range);
   submit_bit_query(call, range, range_error);
 }
@@ -345,11 +347,12 @@ void run_bitop(Call& call) {
   if (!op) {
     return call.error(error_text::kSyntax);
   }
-  if (*op == BitwiseOp::kNot && call.arg_count() != 4) {
+  if (*op == types::BitwiseOp::kNot && call.arg_count() != 4) {
     return call.error("ERR BITOP NOT must be called with a single source key.");
   }
-  if (call.arg_count() - 3 > kPartsMax) {
-    return call.error("ERR BITOP takes at most " + std::to_string(kPartsMax) + " source keys");
+  if (call.arg_count() - 3 > session::kPartsMax) {
+    return call.error("ERR BITOP takes at most " + std::to_string(session::kPartsMax) +
+                      " source keys");
   }
   call.start(std::make_unique<CombineBits>(*op));
 }
@@ -449,4 +452,4 @@ std::span<const CommandSpec> bitmaps_commands() {
   return kBitmapsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

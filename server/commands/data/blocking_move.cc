@@ -10,15 +10,15 @@
 #include "server/commands/common/key_wait.h"
 #include "server/session/transactions/procedure_call.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-class BlockingMove final : public ProcedureCall {
+class BlockingMove final : public session::ProcedureCall {
  public:
-  BlockingMove(Session& session, std::shared_ptr<Input> command, const Footprint& footprint,
-               uint64_t timeout_ms)
-      : ProcedureCall(session, std::move(command), footprint, /*is_exclusive=*/true),
+  BlockingMove(session::Session& session, std::shared_ptr<Input> command,
+               const session::Footprint& footprint, uint64_t timeout_ms)
+      : session::ProcedureCall(session, std::move(command), footprint, /*is_exclusive=*/true),
         wait_(
             {.type = kTypeList, .timeout_ms = timeout_ms},
             [this](Call& woken, std::span<const uint32_t>) {
@@ -28,7 +28,7 @@ class BlockingMove final : public ProcedureCall {
 
   void start(Call& call) override {
     wait_.begin(call, call.args());
-    wait_.is_client_gone(call) ? reply_timeout(call) : ProcedureCall::start(call);
+    wait_.is_client_gone(call) ? reply_timeout(call) : session::ProcedureCall::start(call);
   }
 
   void operation_done(Call& call, uint32_t part, Outcome& outcome) override {
@@ -39,14 +39,14 @@ class BlockingMove final : public ProcedureCall {
     if (is_behind_others || wait_.should_keep_waiting(outcome)) {
       wait_.found_nothing(call);
     } else if (part != kSourceCheckPart) {
-      ProcedureCall::operation_done(call, part, outcome);
+      session::ProcedureCall::operation_done(call, part, outcome);
     } else if (!call.failed(outcome)) {
       outcome.integer == 0 ? wait_.found_nothing(call) : call.error(error_text::kWrongType);
     }
   }
 
  private:
-  static constexpr uint32_t kSourceCheckPart = kPartsMax - 1;
+  static constexpr uint32_t kSourceCheckPart = session::kPartsMax - 1;
 
   /// Writes the reply for an empty source list. As in Redis, it is a null array if the command was
   /// allowed to block, and a null bulk string inside MULTI or a script.
@@ -58,14 +58,14 @@ class BlockingMove final : public ProcedureCall {
 
   void prepare(Operation* operation) const override { wait_.set_wait_position(operation); }
 
-  void finish(Call& call, std::vector<CommandResult> results) override {
+  void finish(Call& call, std::vector<session::CommandResult> results) override {
     const std::string_view reply = results.front().reply.bytes();
     if (reply == "$-1\r\n") {
       wait_.found_nothing(call);
     } else if (wait_.has_waited() && reply.starts_with("-WRONGTYPE")) {
       check_source(call);
     } else {
-      forward_reply(call, results.front());
+      session::forward_reply(call, results.front());
     }
   }
 
@@ -73,7 +73,8 @@ class BlockingMove final : public ProcedureCall {
   /// destination, the blocked client gets the error. If it was the source, the client keeps
   /// waiting.
   void check_source(Call& call) {
-    const ElementRequest length{.what = ElementRequest::What::kCount, .type = kTypeList};
+    const types::ElementRequest length{.what = types::ElementRequest::What::kCount,
+                                       .type = kTypeList};
     const KeyRef source = call.session().key(input().queue.args_of(0)[1]);
     std::string bytes;
     call.ask(request_operation(source, length, &bytes), kSourceCheckPart);
@@ -85,12 +86,12 @@ class BlockingMove final : public ProcedureCall {
 }  // namespace
 
 void start_blocking_move(Call& call, uint64_t timeout_ms) {
-  Session& session = call.session();
-  auto input = std::make_shared<ProcedureCall::Input>();
+  session::Session& session = call.session();
+  auto input = std::make_shared<session::ProcedureCall::Input>();
   input->queue.queue(call.spec(), call.args());
   input->request.commands = {
-      {&call.spec(), input->queue.args_of(0), session.database(), RespVersion::kResp2}};
-  Footprint footprint;
+      {&call.spec(), input->queue.args_of(0), session.database(), resp::RespVersion::kResp2}};
+  session::Footprint footprint;
   footprint.add(call.hub().gateway().layout(), session.database(), call.spec(), call.args());
   // Run the command at the leader of the source key's partition, because that node keeps the queue
   // of clients blocked on the key.
@@ -98,4 +99,4 @@ void start_blocking_move(Call& call, uint64_t timeout_ms) {
   call.start(std::make_unique<BlockingMove>(session, std::move(input), footprint, timeout_ms));
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

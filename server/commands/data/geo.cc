@@ -13,11 +13,11 @@
 // Implements the basic geo commands. A location is a sorted set member whose score encodes its
 // coordinates (see geo_hash.h).
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
 // --- renderers ---
 
@@ -27,12 +27,12 @@ void render_each(Call& call, Outcome& outcome, Write write, None none) {
   if (call.failed(outcome)) {
     return;
   }
-  ItemReader items(outcome.value.bytes());
+  types::ItemReader items(outcome.value.bytes());
   const size_t count = items.count();
   call.reply().array(count);
   for (size_t i = 0; i < count; ++i) {
     if (const auto score = items.next(); score) {
-      write(score_of(*score));
+      write(types::score_of(*score));
     } else {
       none();
     }
@@ -41,13 +41,13 @@ void render_each(Call& call, Outcome& outcome, Write write, None none) {
 
 void render_points(Call& call, Outcome& outcome) {
   render_each(
-      call, outcome, [&](double score) { write_point(geo_point(score), call.reply()); },
+      call, outcome, [&](double score) { write_point(types::geo_point(score), call.reply()); },
       [&] { call.reply().null_array(); });
 }
 
 void render_texts(Call& call, Outcome& outcome) {
   render_each(
-      call, outcome, [&](double score) { call.reply().bulk(geo_text(score)); },
+      call, outcome, [&](double score) { call.reply().bulk(types::geo_text(score)); },
       [&] { call.reply().null(); });
 }
 
@@ -57,7 +57,7 @@ void render_distance(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  ItemReader items(outcome.value.bytes());
+  types::ItemReader items(outcome.value.bytes());
   const bool are_two = items.count() == 2;
   const auto from = are_two ? items.next() : std::nullopt;
   const auto to = are_two ? items.next() : std::nullopt;
@@ -65,7 +65,8 @@ void render_distance(Call& call, Outcome& outcome) {
     call.reply().null();
     return;
   }
-  const double metres = distance_m(geo_point(score_of(*from)), geo_point(score_of(*to)));
+  const double metres = types::distance_m(types::geo_point(types::score_of(*from)),
+                                          types::geo_point(types::score_of(*to)));
   write_distance(metres / std::bit_cast<double>(call.slot().number), call.reply());
 }
 
@@ -76,9 +77,9 @@ void run_geoadd(Call& call) {
   size_t first = 2;
   for (; first < call.arg_count(); ++first) {
     const std::string_view word = call.arg(first);
-    const uint64_t flag = is_word(word, "nx")   ? score_flag::kIfAbsent
-                          : is_word(word, "xx") ? score_flag::kIfPresent
-                          : is_word(word, "ch") ? score_flag::kCountChanged
+    const uint64_t flag = is_word(word, "nx")   ? types::score_flag::kIfAbsent
+                          : is_word(word, "xx") ? types::score_flag::kIfPresent
+                          : is_word(word, "ch") ? types::score_flag::kCountChanged
                                                 : 0;
     if (flag == 0) {
       break;
@@ -87,7 +88,7 @@ void run_geoadd(Call& call) {
   }
   const size_t left = call.arg_count() - first;
   const bool is_both =
-      (flags & score_flag::kIfAbsent) != 0 && (flags & score_flag::kIfPresent) != 0;
+      (flags & types::score_flag::kIfAbsent) != 0 && (flags & types::score_flag::kIfPresent) != 0;
   if (left == 0 || left % 3 != 0 || is_both) {
     return call.error(error_text::kSyntax);
   }
@@ -98,9 +99,10 @@ void run_geoadd(Call& call) {
     if (!point) {
       return;
     }
-    scores.push_back(score_bytes(geo_score(*point)));
+    scores.push_back(types::score_bytes(types::geo_score(*point)));
   }
-  ElementRequest request = request_of(call, kTypeSortedSet, What::kAddScored, call.arg_count());
+  types::ElementRequest request =
+      request_of(call, kTypeSortedSet, What::kAddScored, call.arg_count());
   request.cursor = flags;
   request.arguments.reserve(2 * scores.size());
   for (size_t i = 0; i < scores.size(); ++i) {
@@ -118,7 +120,7 @@ void run_geodist(Call& call) {
   if (!unit) {
     return;
   }
-  ElementRequest request = request_of(call, kTypeSortedSet, What::kFind, call.arg_count());
+  types::ElementRequest request = request_of(call, kTypeSortedSet, What::kFind, call.arg_count());
   request.arguments = {call.arg(2), call.arg(3)};
   call.slot().number = std::bit_cast<int64_t>(*unit);
   submit_request(call, request, render_distance);
@@ -186,4 +188,4 @@ std::span<const CommandSpec> geo_commands() {
   return kGeoCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

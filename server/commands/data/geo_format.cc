@@ -11,13 +11,13 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-void write_coordinate(double degrees, ReplyWriter& reply) {
-  const std::string text = format_long_double(degrees);
-  if (reply.version() == RespVersion::kResp3) {
+void write_coordinate(double degrees, resp::ReplyWriter& reply) {
+  const std::string text = types::format_long_double(degrees);
+  if (reply.version() == resp::RespVersion::kResp3) {
     reply.raw("," + text + "\r\n");  // number() would format the digits differently from Redis.
   } else {
     reply.bulk(text);
@@ -26,14 +26,14 @@ void write_coordinate(double degrees, ReplyWriter& reply) {
 
 }  // namespace
 
-std::optional<GeoPoint> point_argument(Call& call, size_t index) {
-  const auto longitude = parse_double(call.arg(index));
-  const auto latitude = longitude ? parse_double(call.arg(index + 1)) : std::nullopt;
+std::optional<types::GeoPoint> point_argument(Call& call, size_t index) {
+  const auto longitude = resp::parse_double(call.arg(index));
+  const auto latitude = longitude ? resp::parse_double(call.arg(index + 1)) : std::nullopt;
   if (!latitude) {
     return reject_arguments(call, error_text::kNotAFloat);
   }
-  const GeoPoint point{*longitude, *latitude};
-  if (!is_on_map(point)) {
+  const types::GeoPoint point{*longitude, *latitude};
+  if (!types::is_on_map(point)) {
     return reject_arguments(call, "ERR invalid longitude,latitude pair " +
                                       std::to_string(point.longitude) + "," +
                                       std::to_string(point.latitude));
@@ -55,7 +55,7 @@ std::optional<double> unit_argument(Call& call, size_t index) {
   return reject_arguments(call, "ERR unsupported unit provided. please use M, KM, FT, MI");
 }
 
-void write_distance(double distance, ReplyWriter& reply) {
+void write_distance(double distance, resp::ReplyWriter& reply) {
   constexpr int64_t kScale = 10'000;
   const auto scaled = static_cast<int64_t>(std::llrint(distance * static_cast<double>(kScale)));
   std::array<char, 32> text{};
@@ -65,10 +65,10 @@ void write_distance(double distance, ReplyWriter& reply) {
   reply.bulk({text.data(), static_cast<size_t>(length)});
 }
 
-void write_point(const GeoPoint& point, ReplyWriter& reply) {
+void write_point(const types::GeoPoint& point, resp::ReplyWriter& reply) {
   reply.array(2);
   write_coordinate(point.longitude, reply);
   write_coordinate(point.latitude, reply);
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -16,7 +16,7 @@
 // Implements GEOSEARCH, GEORADIUS and their variants. The search runs on the node that coordinates
 // the read, which returns only the matches.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -27,7 +27,7 @@ constexpr size_t kItemsPerGeoMatch = 3;
 enum GeoDetail : int64_t { kDistance = 1, kScore = 2, kPoint = 4 };
 
 struct SearchOptions {
-  GeoSearch search;
+  types::GeoSearch search;
   int64_t details = 0;
   size_t store_at = 0;  // The argument index of the destination key, or 0 to return the matches.
   bool stores_distances = false;
@@ -42,7 +42,7 @@ bool is_search(CommandId id) {
 }
 
 std::optional<double> length_argument(Call& call, size_t index, std::string_view name) {
-  const auto length = parse_double(call.arg(index));
+  const auto length = resp::parse_double(call.arg(index));
   if (!length) {
     call.error("ERR need numeric " + std::string(name));
   }
@@ -51,7 +51,7 @@ std::optional<double> length_argument(Call& call, size_t index, std::string_view
 
 /// Parses a radius and its unit. On failure, this and the parsers below write an error reply and
 /// return false.
-bool read_circle(Call& call, size_t index, GeoSearch* search) {
+bool read_circle(Call& call, size_t index, types::GeoSearch* search) {
   search->radius = length_argument(call, index, "radius");
   if (!search->radius) {
     return false;
@@ -65,7 +65,7 @@ bool read_circle(Call& call, size_t index, GeoSearch* search) {
   return unit.has_value();
 }
 
-bool read_box(Call& call, size_t index, GeoSearch* search) {
+bool read_box(Call& call, size_t index, types::GeoSearch* search) {
   const auto width = length_argument(call, index, "width");
   const auto height = width ? length_argument(call, index + 1, "height") : std::nullopt;
   if (!height) {
@@ -82,13 +82,13 @@ bool read_box(Call& call, size_t index, GeoSearch* search) {
   return unit.has_value();
 }
 
-bool read_point(Call& call, size_t index, GeoSearch* search) {
+bool read_point(Call& call, size_t index, types::GeoSearch* search) {
   const auto point = point_argument(call, index);
-  search->center = point.value_or(GeoPoint());
+  search->center = point.value_or(types::GeoPoint());
   return point.has_value();
 }
 
-bool read_count(Call& call, size_t index, GeoSearch* search) {
+bool read_count(Call& call, size_t index, types::GeoSearch* search) {
   const auto count = integer_argument(call, index);
   if (count && *count <= 0) {
     call.error("ERR COUNT must be > 0");
@@ -109,9 +109,9 @@ bool parse_search_flag(std::string_view word, SearchOptions* options) {
   } else if (is_word(word, "any")) {
     options->search.is_any = true;
   } else if (is_word(word, "asc")) {
-    options->search.order = GeoSearch::Order::kNearest;
+    options->search.order = types::GeoSearch::Order::kNearest;
   } else if (is_word(word, "desc")) {
-    options->search.order = GeoSearch::Order::kFarthest;
+    options->search.order = types::GeoSearch::Order::kFarthest;
   } else {
     return false;
   }
@@ -121,7 +121,7 @@ bool parse_search_flag(std::string_view word, SearchOptions* options) {
 /// Parses the option at `index` and returns how many values it consumed. On failure, writes an
 /// error reply and returns nullopt.
 std::optional<size_t> read_option(Call& call, size_t index, SearchOptions* options) {
-  GeoSearch& search = options->search;
+  types::GeoSearch& search = options->search;
   const CommandId id = call.spec().id;
   const std::string_view word = call.arg(index);
   const size_t left = call.arg_count() - index - 1;
@@ -222,9 +222,9 @@ std::optional<SearchOptions> search_options(Call& call) {
   if (!are_compatible(call, options)) {
     return std::nullopt;
   }
-  GeoSearch& search = options.search;
-  if (search.count != 0 && search.order == GeoSearch::Order::kNone && !search.is_any) {
-    search.order = GeoSearch::Order::kNearest;
+  types::GeoSearch& search = options.search;
+  if (search.count != 0 && search.order == types::GeoSearch::Order::kNone && !search.is_any) {
+    search.order = types::GeoSearch::Order::kNearest;
   }
   return options;
 }
@@ -234,10 +234,10 @@ std::optional<SearchOptions> search_options(Call& call) {
 /// Checks that the member at the centre of the search exists. On failure, writes an error reply and
 /// returns false.
 bool check_center_member(Call& call, const Outcome& outcome) {
-  if (outcome.integer == kNoSuchMember) {
+  if (outcome.integer == types::kNoSuchMember) {
     call.error("ERR could not decode requested zset member");
   }
-  return outcome.integer != kNoSuchMember;
+  return outcome.integer != types::kNoSuchMember;
 }
 
 void render_geo_matches(Call& call, Outcome& outcome) {
@@ -248,28 +248,29 @@ void render_geo_matches(Call& call, Outcome& outcome) {
   const int64_t details = call.slot().number;
   const auto has = [details](GeoDetail what) { return (details & what) != 0; };
   const size_t parts = 1 + (has(kDistance) ? 1 : 0) + (has(kScore) ? 1 : 0) + (has(kPoint) ? 1 : 0);
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(items.size() / kItemsPerGeoMatch);
   for (size_t i = 0; i + kItemsPerGeoMatch <= items.size(); i += kItemsPerGeoMatch) {
     if (parts > 1) {
       reply.array(parts);
     }
     reply.bulk(items[i]);
-    const double score = score_of(items[i + 1]);
+    const double score = types::score_of(items[i + 1]);
     if (has(kDistance)) {
-      write_distance(score_of(items[i + 2]), reply);
+      write_distance(types::score_of(items[i + 2]), reply);
     }
     if (has(kScore)) {
       reply.integer(static_cast<int64_t>(score));
     }
     if (has(kPoint)) {
-      write_point(geo_point(score), reply);
+      write_point(types::geo_point(score), reply);
     }
   }
 }
 
-ElementRequest search_request(std::string_view search) {
-  ElementRequest request{.what = ElementRequest::What::kGeoSearch, .type = kTypeSortedSet};
+types::ElementRequest search_request(std::string_view search) {
+  types::ElementRequest request{.what = types::ElementRequest::What::kGeoSearch,
+                                .type = kTypeSortedSet};
   request.arguments = {search};
   return request;
 }
@@ -278,7 +279,7 @@ ElementRequest search_request(std::string_view search) {
 class StoreGeoMatches final : public StoreCollection {
  public:
   StoreGeoMatches(const SearchOptions& options, size_t source_at)
-      : search_(encode_search(options.search)),
+      : search_(types::encode_search(options.search)),
         source_at_(source_at),
         store_at_(options.store_at),
         value_at_(options.stores_distances ? 2 : 1) {}
@@ -326,7 +327,7 @@ void run_search(Call& call) {
     return;
   }
   call.slot().number = options->details;
-  const std::string search = encode_search(options->search);
+  const std::string search = types::encode_search(options->search);
   submit_request(call, search_request(search), render_geo_matches);
 }
 
@@ -443,4 +444,4 @@ std::span<const CommandSpec> geo_search_commands() {
   return kGeoSearchCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

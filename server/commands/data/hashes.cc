@@ -7,13 +7,13 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
-ElementRequest hash_request(Call& call, What what, size_t first = 2) {
+types::ElementRequest hash_request(Call& call, What what, size_t first = 2) {
   return request_of(call, kTypeHash, what, first);
 }
 
@@ -56,7 +56,7 @@ void render_pairs(Call& call, Outcome& outcome) {
     return;
   }
   const std::vector<std::string_view> items = items_of(outcome);
-  const bool in_pairs = call.session().resp_version() == RespVersion::kResp3;
+  const bool in_pairs = call.session().resp_version() == resp::RespVersion::kResp3;
   call.reply().array(in_pairs ? items.size() / 2 : items.size());
   for (size_t i = 0; i < items.size(); ++i) {
     if (in_pairs && i % 2 == 0) {
@@ -68,7 +68,7 @@ void render_pairs(Call& call, Outcome& outcome) {
 
 void render_length(Call& call, Outcome& outcome) {
   if (!call.failed(outcome)) {
-    const auto value = ItemReader(outcome.value.bytes()).next();
+    const auto value = types::ItemReader(outcome.value.bytes()).next();
     call.reply().integer(static_cast<int64_t>(value ? value->size() : 0));
   }
 }
@@ -143,17 +143,17 @@ void run_hincrby(Call& call) {
   if (!by) {
     return;
   }
-  ElementRequest request = hash_request(call, What::kIncrement);
+  types::ElementRequest request = hash_request(call, What::kIncrement);
   request.integer = *by;
   submit_request(call, request, render_sum);
 }
 
 void run_hincrbyfloat(Call& call) {
   long double by = 0;
-  if (!parse_long_double(call.arg(3), &by)) {
+  if (!types::parse_long_double(call.arg(3), &by)) {
     return call.error(error_text::kNotAFloat);
   }
-  if (!is_finite(by)) {
+  if (!types::is_finite(by)) {
     return call.error("ERR value is NaN or Infinity");
   }
   submit_request(call, hash_request(call, What::kIncrementByFloat), render_sum);
@@ -362,4 +362,4 @@ std::span<const CommandSpec> hashes_commands() {
   return kHashesCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -13,11 +13,11 @@
 #include "server/commands/common/read.h"
 #include "server/commands/common/stages.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
 constexpr std::string_view kNotAHyperLogLog =
     "WRONGTYPE Key is not a valid HyperLogLog string value.";
@@ -27,7 +27,7 @@ constexpr std::string_view kCorruptedError = "INVALIDOBJ Corrupted HLL object de
 /// HyperLogLog, and produces the matching error reply.
 void write_count(Call& call, int64_t count) {
   if (count < 0) {
-    call.error(count == kCorrupted ? kCorruptedError : kNotAHyperLogLog);
+    call.error(count == types::kCorrupted ? kCorruptedError : kNotAHyperLogLog);
   } else {
     call.reply().integer(count);
   }
@@ -60,20 +60,20 @@ class Union {
   }
 
   std::string_view error() const { return error_; }
-  const HyperLogLog& log() const { return log_; }
+  const types::HyperLogLog& log() const { return log_; }
 
  private:
   std::string_view join(const Sibling& found) {
     if (found.type != kTypeString) {
       return error_text::kWrongType;
     }
-    if (!HyperLogLog::is_payload(found.value.bytes())) {
+    if (!types::HyperLogLog::is_payload(found.value.bytes())) {
       return kNotAHyperLogLog;
     }
     return log_.merge(found.value.bytes()) ? std::string_view{} : kCorruptedError;
   }
 
-  HyperLogLog log_;
+  types::HyperLogLog log_;
   std::string_view error_;
   size_t invalid_key_ = 0;
 };
@@ -104,7 +104,8 @@ void run_pfcount(Call& call) {
     call.start(std::make_unique<CountUnion>());
     return;
   }
-  const std::string query = encode_string_query({.what = StringQuery::What::kDistinct});
+  const std::string query =
+      types::encode_string_query({.what = types::StringQuery::What::kDistinct});
   Operation read = call.operation(OpKind::kRead);
   read.flags = op_flag::kWantAnswer;
   read.value = Value::borrowed(query);
@@ -144,7 +145,7 @@ class MergeHyperLogLogs final : public Stages {
 
   void write(Call& call) {
     const std::string payload = union_.log().payload();
-    ElementRequest request{.what = What::kMergeHashed, .type = kTypeHyperLogLog};
+    types::ElementRequest request{.what = What::kMergeHashed, .type = kTypeHyperLogLog};
     request.arguments = {payload};
     submit_or_fail(call, request_operation(key_argument(call, 1), request, &bytes_),
                    [](Call& later, Outcome& outcome) {
@@ -169,18 +170,18 @@ void run_pfmerge(Call& call) {
 // --- PFDEBUG ---
 
 void write_registers(Call& call, std::string_view payload) {
-  HyperLogLog log;
+  types::HyperLogLog log;
   if (!log.merge(payload)) {
     return call.error(kCorruptedError);
   }
-  call.reply().array(HyperLogLog::kRegisters);
+  call.reply().array(types::HyperLogLog::kRegisters);
   for (const uint8_t held : log.registers()) {
     call.reply().integer(held);
   }
 }
 
 void write_encoding(Call& call, std::string_view payload) {
-  call.reply().simple_string(HyperLogLog::is_dense_payload(payload) ? "dense" : "sparse");
+  call.reply().simple_string(types::HyperLogLog::is_dense_payload(payload) ? "dense" : "sparse");
 }
 
 struct DebugWord {
@@ -201,7 +202,7 @@ void run_pfdebug(Call& call) {
     const StringRead read = read_string(later, outcome, &payload);
     if (read == StringRead::kMissing) {
       later.error("ERR The specified key does not exist");
-    } else if (read == StringRead::kFound && !HyperLogLog::is_payload(payload)) {
+    } else if (read == StringRead::kFound && !types::HyperLogLog::is_payload(payload)) {
       later.error(kNotAHyperLogLog);
     } else if (read == StringRead::kFound) {
       write(later, payload);
@@ -268,4 +269,4 @@ std::span<const CommandSpec> hyperloglogs_commands() {
   return kHyperLogLogsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

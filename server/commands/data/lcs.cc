@@ -13,7 +13,7 @@
 
 // LCS: the longest common subsequence of two strings. Source: https://redis.io/commands/lcs/.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -88,7 +88,7 @@ class LcsTable {
   std::vector<uint32_t> cells_;
 };
 
-void write_match_range(uint32_t first, uint32_t last, ReplyWriter& reply) {
+void write_match_range(uint32_t first, uint32_t last, resp::ReplyWriter& reply) {
   reply.array(2);
   reply.integer(first);
   reply.integer(last);
@@ -140,7 +140,8 @@ class Lcs final : public Stages {
     }
   }
 
-  void render_matches(uint32_t length, std::vector<LcsMatch>& matches, ReplyWriter& reply) const {
+  void render_matches(uint32_t length, std::vector<LcsMatch>& matches,
+                      resp::ReplyWriter& reply) const {
     std::erase_if(matches, [&](const LcsMatch& match) {
       return options_.length_min > 0 && match.length() < options_.length_min;
     });
@@ -216,4 +217,4 @@ std::span<const CommandSpec> lcs_commands() {
   return kLcsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -10,11 +10,11 @@
 #include "server/commands/data/blocking_move.h"
 #include "server/commands/data/move_element.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
 /// Implements LMPOP, BLMPOP, BLPOP and BRPOP.
 class PopElements final : public PopFirst {
@@ -22,25 +22,25 @@ class PopElements final : public PopFirst {
   using PopFirst::PopFirst;
 
  private:
-  ElementRequest request() const override {
-    ElementRequest request{.what = What::kPop, .type = kTypeList};
-    request.cursor =
-        static_cast<uint64_t>(options().is_from_end ? ListEnd::kLast : ListEnd::kFirst);
+  types::ElementRequest request() const override {
+    types::ElementRequest request{.what = What::kPop, .type = kTypeList};
+    request.cursor = static_cast<uint64_t>(options().is_from_end ? types::ListEnd::kLast
+                                                                 : types::ListEnd::kFirst);
     request.integer = options().count;
     return request;
   }
 
   /// Pushes the elements back in reverse, which restores their original order.
-  ElementRequest restore_request(const Items& items) const override {
-    ElementRequest request{.what = What::kPush, .type = kTypeList};
-    request.cursor = options().is_from_end ? 0 : push_flag::kAtFirst;
+  types::ElementRequest restore_request(const Items& items) const override {
+    types::ElementRequest request{.what = What::kPush, .type = kTypeList};
+    request.cursor = options().is_from_end ? 0 : types::push_flag::kAtFirst;
     request.arguments.assign(items.rbegin(), items.rend());
     return request;
   }
 
   void write_reply(Call& call, std::string_view key, const Items& items) override {
     const CommandId id = call.spec().id;
-    ReplyWriter& reply = call.reply();
+    resp::ReplyWriter& reply = call.reply();
     reply.array(2);
     reply.bulk(key);
     if (id == CommandId::kBlpop || id == CommandId::kBrpop) {
@@ -73,7 +73,7 @@ void run_bpop(Call& call) {
 }
 
 /// Handles BLMOVE and BRPOPLPUSH.
-void run_blocking_move(Call& call, ListEnd from, ListEnd to) {
+void run_blocking_move(Call& call, types::ListEnd from, types::ListEnd to) {
   const auto timeout_ms = wait_seconds(call, call.arg_count() - 1);
   if (!timeout_ms) {
     return;
@@ -94,7 +94,7 @@ void run_blmove(Call& call) {
 }
 
 void run_brpoplpush(Call& call) {
-  run_blocking_move(call, ListEnd::kLast, ListEnd::kFirst);
+  run_blocking_move(call, types::ListEnd::kLast, types::ListEnd::kFirst);
 }
 
 constexpr CommandSpec kListPopsCommands[] = {
@@ -207,4 +207,4 @@ std::span<const CommandSpec> list_pops_commands() {
   return kListPopsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -12,13 +12,13 @@
 #include "server/commands/common/replies.h"
 #include "server/commands/data/move_element.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
-ElementRequest list_request(Call& call, What what, size_t first) {
+types::ElementRequest list_request(Call& call, What what, size_t first) {
   return request_of(call, kTypeList, what, first);
 }
 
@@ -26,11 +26,11 @@ ElementRequest list_request(Call& call, What what, size_t first) {
 
 void run_push(Call& call) {
   const CommandId id = call.spec().id;
-  ElementRequest request = list_request(call, What::kPush, 2);
+  types::ElementRequest request = list_request(call, What::kPush, 2);
   const bool is_at_first = id == CommandId::kLpush || id == CommandId::kLpushx;
   const bool is_for_existing = id == CommandId::kLpushx || id == CommandId::kRpushx;
-  request.cursor =
-      (is_at_first ? push_flag::kAtFirst : 0) | (is_for_existing ? push_flag::kIfListExists : 0);
+  request.cursor = (is_at_first ? types::push_flag::kAtFirst : 0) |
+                   (is_for_existing ? types::push_flag::kIfListExists : 0);
   submit_request(call, request, render_integer);
 }
 
@@ -39,7 +39,7 @@ void run_linsert(Call& call) {
   if (!is_after && !is_word(call.arg(2), "before")) {
     return call.error(error_text::kSyntax);
   }
-  ElementRequest request = list_request(call, What::kInsertAt, 3);
+  types::ElementRequest request = list_request(call, What::kInsertAt, 3);
   constexpr uint64_t kRandomMax = uint64_t{1} << 32;
   request.cursor = (call.hub().random() % kRandomMax) << 1U | (is_after ? 1U : 0U);
   submit_request(call, request, render_integer);
@@ -60,15 +60,15 @@ void run_pop(Call& call) {
   if (call.arg_count() > 3) {
     return call.error(arity_error(call.spec()));
   }
-  ElementRequest request = list_request(call, What::kPop, call.arg_count());
-  request.cursor =
-      static_cast<uint64_t>(call.spec().id == CommandId::kLpop ? ListEnd::kFirst : ListEnd::kLast);
+  types::ElementRequest request = list_request(call, What::kPop, call.arg_count());
+  request.cursor = static_cast<uint64_t>(
+      call.spec().id == CommandId::kLpop ? types::ListEnd::kFirst : types::ListEnd::kLast);
   request.integer = 1;
   if (call.arg_count() == 2) {
     submit_request(call, request, render_one);
     return;
   }
-  const auto count = parse_int64(call.arg(2));
+  const auto count = resp::parse_int64(call.arg(2));
   if (!count || *count < 0) {
     return call.error("ERR value is out of range, must be positive");
   }
@@ -85,7 +85,7 @@ void run_lmove(Call& call) {
 }
 
 void run_rpoplpush(Call& call) {
-  call.start(std::make_unique<MoveElement>(ListEnd::kLast, ListEnd::kFirst));
+  call.start(std::make_unique<MoveElement>(types::ListEnd::kLast, types::ListEnd::kFirst));
 }
 
 // --- access by index ---
@@ -107,7 +107,7 @@ void render_index_error(Call& call, Outcome& outcome) {
 /// Parses the list index in argument 2. If it is not an integer, returns nullopt and takes care of
 /// the reply. That needs a read, because Redis reports the error only if the key exists.
 std::optional<int64_t> list_index_argument(Call& call) {
-  const auto index = parse_int64(call.arg(2));
+  const auto index = resp::parse_int64(call.arg(2));
   if (!index) {
     submit_request(call, list_request(call, What::kCount, call.arg_count()), render_index_error);
   }
@@ -116,7 +116,7 @@ std::optional<int64_t> list_index_argument(Call& call) {
 
 void run_lindex(Call& call) {
   if (const auto index = list_index_argument(call); index) {
-    ElementRequest request = list_request(call, What::kListRange, call.arg_count());
+    types::ElementRequest request = list_request(call, What::kListRange, call.arg_count());
     request.integer = *index;
     request.cursor = static_cast<uint64_t>(*index);
     submit_request(call, request, render_one);
@@ -136,7 +136,7 @@ void render_whether_set(Call& call, Outcome& outcome) {
 
 void run_lset(Call& call) {
   if (const auto index = list_index_argument(call); index) {
-    ElementRequest request = list_request(call, What::kSetAt, 3);
+    types::ElementRequest request = list_request(call, What::kSetAt, 3);
     request.integer = *index;
     submit_request(call, request, render_whether_set);
   }
@@ -154,7 +154,7 @@ void run_on_range(Call& call) {
   if (!last) {
     return;
   }
-  ElementRequest request =
+  types::ElementRequest request =
       list_request(call, trims ? What::kTrim : What::kListRange, call.arg_count());
   request.integer = *first;
   request.cursor = static_cast<uint64_t>(*last);
@@ -168,7 +168,7 @@ void run_lrem(Call& call) {
   if (!count) {
     return;
   }
-  ElementRequest request = list_request(call, What::kRemoveEqual, 3);
+  types::ElementRequest request = list_request(call, What::kRemoveEqual, 3);
   request.integer = *count;
   submit_request(call, request, render_integer);
 }
@@ -199,7 +199,7 @@ std::optional<FindOptions> find_options(Call& call) {
       options.rank = *rank == std::numeric_limits<int64_t>::min() ? -1 : *rank;
     } else if (has_value && (is_word(word, "count") || is_word(word, "maxlen"))) {
       const bool is_count = is_word(word, "count");
-      const auto number = parse_int64(call.arg(i + 1));
+      const auto number = resp::parse_int64(call.arg(i + 1));
       if (!number || *number < 0) {
         return reject_arguments(
             call, is_count ? "ERR COUNT can't be negative" : "ERR MAXLEN can't be negative");
@@ -221,7 +221,7 @@ void render_positions(Call& call, Outcome& outcome) {
     const std::vector<std::string_view> indexes = items_of(outcome);
     call.reply().array(indexes.size());
     for (const std::string_view index : indexes) {
-      call.reply().integer(parse_int64(index).value_or(0));
+      call.reply().integer(resp::parse_int64(index).value_or(0));
     }
   }
 }
@@ -231,7 +231,7 @@ void render_position(Call& call, Outcome& outcome) {
     return;
   }
   if (const std::vector<std::string_view> indexes = items_of(outcome); !indexes.empty()) {
-    call.reply().integer(parse_int64(indexes.front()).value_or(0));
+    call.reply().integer(resp::parse_int64(indexes.front()).value_or(0));
   } else {
     call.reply().null();
   }
@@ -242,7 +242,7 @@ void run_lpos(Call& call) {
   if (!options) {
     return;
   }
-  ElementRequest request = list_request(call, What::kListFind, call.arg_count());
+  types::ElementRequest request = list_request(call, What::kListFind, call.arg_count());
   const std::string count = std::to_string(options->count.value_or(1));
   const std::string compared_max = std::to_string(options->compared_max);
   request.integer = options->rank;
@@ -454,4 +454,4 @@ std::span<const CommandSpec> lists_commands() {
   return kListsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -7,33 +7,33 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
-ElementRequest request_at(What what, ListEnd end) {
-  ElementRequest request{.what = what, .type = kTypeList};
+types::ElementRequest request_at(What what, types::ListEnd end) {
+  types::ElementRequest request{.what = what, .type = kTypeList};
   request.cursor = static_cast<uint64_t>(end);
   request.integer = 1;
   return request;
 }
 
-ElementRequest push_at(ListEnd end) {
-  ElementRequest request = request_at(What::kPush, end);
-  request.cursor = end == ListEnd::kFirst ? push_flag::kAtFirst : 0;
+types::ElementRequest push_at(types::ListEnd end) {
+  types::ElementRequest request = request_at(What::kPush, end);
+  request.cursor = end == types::ListEnd::kFirst ? types::push_flag::kAtFirst : 0;
   return request;
 }
 
 }  // namespace
 
-std::optional<ListEnd> list_end_argument(Call& call, size_t index) {
+std::optional<types::ListEnd> list_end_argument(Call& call, size_t index) {
   if (is_word(call.arg(index), "left")) {
-    return ListEnd::kFirst;
+    return types::ListEnd::kFirst;
   }
   if (is_word(call.arg(index), "right")) {
-    return ListEnd::kLast;
+    return types::ListEnd::kLast;
   }
   return reject_arguments(call, error_text::kSyntax);
 }
@@ -53,7 +53,7 @@ void MoveElement::begin(Call& call) {
 }
 
 void MoveElement::push(Call& call) {
-  ElementRequest request = push_at(to_);
+  types::ElementRequest request = push_at(to_);
   request.arguments = {element_};
   submit_or_fail(call, request_operation(call.session().key(arg(2)), request, &bytes_),
                  [this](Call& later, Outcome&) { pop(later); });
@@ -69,4 +69,4 @@ void MoveElement::pop(Call& call) {
              });
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -7,19 +7,19 @@
 #include "server/commands/common/options.h"
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 /// Parses a score bound such as "(1.5" or "-inf". Returns false if it is not a number.
 bool read_score_bound(std::string_view text, double* score, bool* is_open) {
   *is_open = !text.empty() && text.front() == '(';
-  const auto number = parse_double(text.substr(*is_open ? 1 : 0));
+  const auto number = resp::parse_double(text.substr(*is_open ? 1 : 0));
   *score = number.value_or(0);
   return number.has_value();
 }
 
-bool read_name_bound(std::string_view text, SortedRange::NameBound* bound) {
+bool read_name_bound(std::string_view text, types::SortedRange::NameBound* bound) {
   if (text == "-" || text == "+") {
     bound->is_lowest = text == "-";
     bound->is_highest = text == "+";
@@ -44,8 +44,9 @@ bool is_general(CommandId id) {
 
 }  // namespace
 
-void write_members(const std::vector<std::string_view>& items, Scores scores, ReplyWriter& reply) {
-  const bool in_pairs = scores == Scores::kInPairs && reply.version() == RespVersion::kResp3;
+void write_members(const std::vector<std::string_view>& items, Scores scores,
+                   resp::ReplyWriter& reply) {
+  const bool in_pairs = scores == Scores::kInPairs && reply.version() == resp::RespVersion::kResp3;
   const size_t members = items.size() / 2;
   reply.array(scores == Scores::kNone || in_pairs ? members : 2 * members);
   for (size_t i = 0; i < 2 * members; i += 2) {
@@ -54,45 +55,45 @@ void write_members(const std::vector<std::string_view>& items, Scores scores, Re
     }
     reply.bulk(items[i]);
     if (scores != Scores::kNone) {
-      reply.number(score_of(items[i + 1]));
+      reply.number(types::score_of(items[i + 1]));
     }
   }
 }
 
-SortedRange::By range_by(CommandId id) {
+types::SortedRange::By range_by(CommandId id) {
   switch (id) {
     case CommandId::kZcount:
     case CommandId::kZrangebyscore:
     case CommandId::kZrevrangebyscore:
     case CommandId::kZremrangebyscore:
-      return SortedRange::By::kScore;
+      return types::SortedRange::By::kScore;
     case CommandId::kZlexcount:
     case CommandId::kZrangebylex:
     case CommandId::kZrevrangebylex:
     case CommandId::kZremrangebylex:
-      return SortedRange::By::kName;
+      return types::SortedRange::By::kName;
     default:
-      return SortedRange::By::kRank;
+      return types::SortedRange::By::kRank;
   }
 }
 
-bool read_bounds(Call& call, size_t low, size_t high, SortedRange* range) {
+bool read_bounds(Call& call, size_t low, size_t high, types::SortedRange* range) {
   switch (range->by) {
-    case SortedRange::By::kRank: {
+    case types::SortedRange::By::kRank: {
       const auto first = integer_argument(call, low);
       const auto last = first ? integer_argument(call, high) : std::nullopt;
       range->first = first.value_or(0);
       range->last = last.value_or(0);
       return last.has_value();
     }
-    case SortedRange::By::kScore:
+    case types::SortedRange::By::kScore:
       if (!read_score_bound(call.arg(low), &range->low, &range->is_low_open) ||
           !read_score_bound(call.arg(high), &range->high, &range->is_high_open)) {
         call.error("ERR min or max is not a float");
         return false;
       }
       return true;
-    case SortedRange::By::kName:
+    case types::SortedRange::By::kName:
       if (!read_name_bound(call.arg(low), &range->from) ||
           !read_name_bound(call.arg(high), &range->to)) {
         call.error("ERR min or max not valid string range item");
@@ -106,12 +107,12 @@ bool read_bounds(Call& call, size_t low, size_t high, SortedRange* range) {
 std::optional<RangeOptions> range_options(Call& call, size_t key_index) {
   const CommandId id = call.spec().id;
   RangeOptions options;
-  SortedRange& range = options.range;
+  types::SortedRange& range = options.range;
   range.by = range_by(id);
   range.is_reversed = is_reversed(id);
   for (size_t i = key_index + 3; i < call.arg_count(); ++i) {
     const std::string_view word = call.arg(i);
-    const bool takes_kind = is_general(id) && range.by == SortedRange::By::kRank;
+    const bool takes_kind = is_general(id) && range.by == types::SortedRange::By::kRank;
     if (id != CommandId::kZrangestore && is_word(word, "withscores")) {
       options.with_scores = true;
     } else if (is_word(word, "limit") && i + 2 < call.arg_count()) {
@@ -126,28 +127,28 @@ std::optional<RangeOptions> range_options(Call& call, size_t key_index) {
     } else if (is_general(id) && !range.is_reversed && is_word(word, "rev")) {
       range.is_reversed = true;
     } else if (takes_kind && is_word(word, "bylex")) {
-      range.by = SortedRange::By::kName;
+      range.by = types::SortedRange::By::kName;
     } else if (takes_kind && is_word(word, "byscore")) {
-      range.by = SortedRange::By::kScore;
+      range.by = types::SortedRange::By::kScore;
     } else {
       return reject_arguments(call, error_text::kSyntax);
     }
   }
-  if (range.count != -1 && range.by == SortedRange::By::kRank) {
+  if (range.count != -1 && range.by == types::SortedRange::By::kRank) {
     return reject_arguments(
         call,
         "ERR syntax error, LIMIT is only supported in combination with either BYSCORE or BYLEX");
   }
-  if (options.with_scores && range.by == SortedRange::By::kName) {
+  if (options.with_scores && range.by == types::SortedRange::By::kName) {
     return reject_arguments(call,
                             "ERR syntax error, WITHSCORES not supported in combination with BYLEX");
   }
   size_t low = key_index + 1;
   size_t high = key_index + 2;
-  if (range.is_reversed && range.by != SortedRange::By::kRank) {
+  if (range.is_reversed && range.by != types::SortedRange::By::kRank) {
     std::swap(low, high);  // A reversed range gives the upper bound first.
   }
   return read_bounds(call, low, high, &range) ? std::optional(options) : std::nullopt;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

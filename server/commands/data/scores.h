@@ -9,7 +9,7 @@
 
 // Range parsing and reply formatting that the sorted set commands share.
 
-namespace kindred {
+namespace kindred::commands {
 
 enum class Scores : uint8_t {
   kNone,
@@ -18,20 +18,21 @@ enum class Scores : uint8_t {
 };
 
 /// Writes an array of members. `items` alternates between members and encoded scores.
-void write_members(const std::vector<std::string_view>& items, Scores scores, ReplyWriter& reply);
+void write_members(const std::vector<std::string_view>& items, Scores scores,
+                   resp::ReplyWriter& reply);
 
 /// Returns whether the command selects by rank, by score or lexicographically.
-[[nodiscard]] SortedRange::By range_by(CommandId id);
+[[nodiscard]] types::SortedRange::By range_by(CommandId id);
 
 /// Parses the range bounds in arguments `low` and `high`. On failure, writes an error reply and
 /// returns false.
-[[nodiscard]] bool read_bounds(Call& call, size_t low, size_t high, SortedRange* range);
+[[nodiscard]] bool read_bounds(Call& call, size_t low, size_t high, types::SortedRange* range);
 
 struct RangeOptions {
-  SortedRange range;
+  types::SortedRange range;
   bool with_scores = false;
 };
 /// Parses the arguments that follow the key at `key_index` in ZRANGE and its variants.
 [[nodiscard]] std::optional<RangeOptions> range_options(Call& call, size_t key_index);
 
-}  // namespace kindred
+}  // namespace kindred::commands

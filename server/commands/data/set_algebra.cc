@@ -13,11 +13,11 @@
 
 // Implements set union, intersection and difference.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 using Members = std::vector<std::string>;  // Sorted and without duplicates.
 
 /// Combines the result so far with the next set.
@@ -55,7 +55,7 @@ class CombineSets final : public StoreCollection {
   static constexpr size_t kBatchSize = 8;
 
   void begin(Call& call) override {
-    ElementRequest request{.what = What::kAll, .type = kTypeSet};
+    types::ElementRequest request{.what = What::kAll, .type = kTypeSet};
     read_next_batch(call, request_operation(KeyRef{}, request, &bytes_));
   }
 
@@ -118,7 +118,7 @@ void run_algebra(Call& call) {
 }
 
 void run_sintercard(Call& call) {
-  const auto keys = parse_int64(call.arg(1));
+  const auto keys = resp::parse_int64(call.arg(1));
   if (!keys || *keys <= 0) {
     return call.error("ERR numkeys should be greater than 0");
   }
@@ -131,7 +131,7 @@ void run_sintercard(Call& call) {
     if (!is_word(call.arg(i), "limit") || i + 1 == call.arg_count()) {
       return call.error(error_text::kSyntax);
     }
-    const auto given = parse_int64(call.arg(i + 1));
+    const auto given = resp::parse_int64(call.arg(i + 1));
     if (!given || *given < 0) {
       return call.error("ERR LIMIT can't be negative");
     }
@@ -258,4 +258,4 @@ std::span<const CommandSpec> set_algebra_commands() {
   return kSetAlgebraCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -10,13 +10,13 @@
 #include "server/commands/common/replies.h"
 #include "server/commands/common/stages.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
-ElementRequest set_request(Call& call, What what) {
+types::ElementRequest set_request(Call& call, What what) {
   return request_of(call, kTypeSet, what);
 }
 
@@ -44,7 +44,7 @@ void render_each_exists(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  ItemReader items(outcome.value.bytes());
+  types::ItemReader items(outcome.value.bytes());
   const size_t count = items.count();
   call.reply().array(count);
   for (size_t i = 0; i < count; ++i) {
@@ -62,14 +62,14 @@ void run_pick(Call& call) {
   if (call.arg_count() > 3) {
     return call.error(error_text::kSyntax);
   }
-  ElementRequest request{.what = pops ? What::kTake : What::kPick, .type = kTypeSet};
+  types::ElementRequest request{.what = pops ? What::kTake : What::kPick, .type = kTypeSet};
   request.cursor = call.hub().random();
   request.integer = 1;
   if (call.arg_count() == 2) {
     submit_request(call, request, render_one);
     return;
   }
-  const auto count = pops ? parse_int64(call.arg(2)) : integer_argument(call, 2);
+  const auto count = pops ? resp::parse_int64(call.arg(2)) : integer_argument(call, 2);
   if (pops && count.value_or(-1) < 0) {
     return call.error("ERR value is out of range, must be positive");
   }
@@ -92,8 +92,8 @@ void run_sscan(Call& call) {
 /// unchanged.
 class MoveMember final : public Stages {
  private:
-  ElementRequest on_member(What what) const {
-    ElementRequest request{.what = what, .type = kTypeSet};
+  types::ElementRequest on_member(What what) const {
+    types::ElementRequest request{.what = what, .type = kTypeSet};
     request.arguments = {arg(3)};
     return request;
   }
@@ -114,10 +114,10 @@ class MoveMember final : public Stages {
       if (any_failed(later, outcomes, false)) {
         return;
       }
-      const bool is_member = ItemReader(outcomes[0].value.bytes()).next().has_value();
+      const bool is_member = types::ItemReader(outcomes[0].value.bytes()).next().has_value();
       if (!is_member || arg(1) == arg(2)) {
         later.reply().integer(is_member ? 1 : 0);
-      } else if (ItemReader(outcomes[1].value.bytes()).next()) {
+      } else if (types::ItemReader(outcomes[1].value.bytes()).next()) {
         remove(later);
       } else {
         add(later);
@@ -276,4 +276,4 @@ std::span<const CommandSpec> sets_commands() {
   return kSetsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

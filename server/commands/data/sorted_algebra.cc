@@ -23,11 +23,11 @@
 
 // Implements sorted set union, intersection and difference, and ZRANGESTORE.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
 /// The parsed arguments of ZUNION, ZINTER, ZDIFF and their variants.
 struct CombineOptions {
@@ -58,7 +58,7 @@ bool parse_combine_options(Call& call, size_t index, CombineOptions* options) {
         is_word(call.arg(i), "weights")) {
       options->weights.clear();
       for (size_t key = 0; key < options->count; ++key) {
-        const auto weight = parse_double(call.arg(++i));
+        const auto weight = resp::parse_double(call.arg(++i));
         if (!weight) {
           call.error("ERR weight value is not a float");
           return false;
@@ -78,7 +78,7 @@ bool parse_combine_options(Call& call, size_t index, CombineOptions* options) {
     } else if (!stores && id != CommandId::kZintercard && is_word(call.arg(i), "withscores")) {
       options->with_scores = true;
     } else if (id == CommandId::kZintercard && left >= 1 && is_word(call.arg(i), "limit")) {
-      const auto limit = parse_int64(call.arg(++i));
+      const auto limit = resp::parse_int64(call.arg(++i));
       if (!limit || *limit < 0) {
         call.error("ERR LIMIT can't be negative");
         return false;
@@ -132,7 +132,7 @@ class CombineSorted final : public StoreCollection {
     is_union_ = is_union(call.spec().id);
     order_.resize(options_.count);
     std::iota(order_.begin(), order_.end(), 0);
-    query_ = encode_string_query({.what = StringQuery::What::kContents});
+    query_ = types::encode_string_query({.what = types::StringQuery::What::kContents});
     // measure() reads each key an extra time. Skip it if keymiss notifications are enabled, because
     // a missing key would be reported twice.
     const bool reports_misses = (call.hub().settings().notify_events & event_class::kKeyMiss) != 0;
@@ -141,7 +141,7 @@ class CombineSorted final : public StoreCollection {
     may_skip ? measure(call) : read_next_batch(call);
   }
 
-  Operation sorted_set_operation(Call& call, size_t position, ElementRequest request,
+  Operation sorted_set_operation(Call& call, size_t position, types::ElementRequest request,
                                  std::string* bytes) {
     request.type = kTypeSortedSet;
     return request_operation(key_argument(call, options_.first + key_at(position)), request, bytes);
@@ -181,7 +181,7 @@ class CombineSorted final : public StoreCollection {
 
   Operation read_at(Call& call, size_t position, std::string* bytes) {
     if (is_read_by_member(position)) {
-      ElementRequest find{.what = What::kFind};
+      types::ElementRequest find{.what = What::kFind};
       for (const auto& member : members_) {
         find.arguments.emplace_back(member.first);
       }
@@ -232,7 +232,7 @@ class CombineSorted final : public StoreCollection {
   void put_smallest_first(std::span<const Outcome> reads) {
     std::vector<size_t> sizes;
     for (const Outcome& read : reads) {
-      const size_t items = read.has_value ? ItemReader(read.value.bytes()).count() : 0;
+      const size_t items = read.has_value ? types::ItemReader(read.value.bytes()).count() : 0;
       sizes.push_back(read.integer == kTypeSortedSet ? items / 2 : items);
     }
     std::ranges::stable_sort(std::span(order_).subspan(taken_, reads.size()), {},
@@ -260,12 +260,12 @@ class CombineSorted final : public StoreCollection {
   }
 
   Members members_found(const Outcome& outcome) const {
-    ItemReader scores(outcome.value.bytes());
+    types::ItemReader scores(outcome.value.bytes());
     Members found;
     if (scores.count() == members_.size()) {
       for (const auto& member : members_) {
         if (const auto score = scores.next()) {
-          found.emplace(member.first, weighted(score_of(*score)));
+          found.emplace(member.first, weighted(types::score_of(*score)));
         }
       }
     }
@@ -277,7 +277,7 @@ class CombineSorted final : public StoreCollection {
     const bool has_scores = outcome.integer == kTypeSortedSet;
     Members next;
     for (size_t i = 0; i < items.size(); i += has_scores ? 2 : 1) {
-      next.emplace(items[i], weighted(has_scores ? score_of(items[i + 1]) : 1));
+      next.emplace(items[i], weighted(has_scores ? types::score_of(items[i + 1]) : 1));
     }
     return next;
   }
@@ -320,7 +320,7 @@ class CombineSorted final : public StoreCollection {
     std::vector<std::string> scores;
     scores.reserve(sorted.size());
     for (const auto& [score, name] : sorted) {
-      scores.push_back(score_bytes(score));
+      scores.push_back(types::score_bytes(score));
       // score_bytes() turns -0 into 0 for storage. Restore the sign if the score goes into a reply
       // instead.
       if (score == 0 && !call.spec().has(CommandFlag::kWrite)) {
@@ -357,11 +357,11 @@ void run_combine(Call& call) {
 /// Implements ZRANGESTORE.
 class StoreRange final : public StoreCollection {
  public:
-  explicit StoreRange(const SortedRange& range) : range_(encode_range(range)) {}
+  explicit StoreRange(const types::SortedRange& range) : range_(types::encode_range(range)) {}
 
  private:
   void begin(Call& call) override {
-    ElementRequest request{.what = What::kRange, .type = kTypeSortedSet};
+    types::ElementRequest request{.what = What::kRange, .type = kTypeSortedSet};
     request.arguments = {range_};
     submit_or_fail(call, request_operation(key_argument(call, 2), request, &bytes_),
                    [this](Call& later, Outcome& outcome) {
@@ -532,4 +532,4 @@ std::span<const CommandSpec> sorted_algebra_commands() {
   return kSortedAlgebraCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

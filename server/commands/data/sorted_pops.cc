@@ -5,34 +5,34 @@
 #include "replication/types/zset/sorted_set.h"
 #include "server/commands/common/pop_first.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
 /// Implements ZMPOP, BZMPOP, BZPOPMIN and BZPOPMAX.
 class PopMembers final : public PopFirst {
  public:
   explicit PopMembers(const PopOptions& options) : PopFirst(options) {
-    SortedRange range;
+    types::SortedRange range;
     range.is_reversed = options.is_from_end;
     range.last = options.count - 1;
-    range_ = encode_range(range);
+    range_ = types::encode_range(range);
   }
 
  private:
-  ElementRequest request() const override {
-    ElementRequest request{.what = What::kTakeRange, .type = kTypeSortedSet};
+  types::ElementRequest request() const override {
+    types::ElementRequest request{.what = What::kTakeRange, .type = kTypeSortedSet};
     request.arguments = {range_};
     return request;
   }
 
   /// Builds the request that puts popped members back after the client has disconnected. It works
   /// like ZADD NX, so that a member added again meanwhile keeps its newer score.
-  ElementRequest restore_request(const Items& items) const override {
-    ElementRequest request{.what = What::kAddScored, .type = kTypeSortedSet};
-    request.cursor = score_flag::kIfAbsent;
+  types::ElementRequest restore_request(const Items& items) const override {
+    types::ElementRequest request{.what = What::kAddScored, .type = kTypeSortedSet};
+    request.cursor = types::score_flag::kIfAbsent;
     request.arguments.reserve(items.size());
     for (size_t i = 0; i + 1 < items.size(); i += 2) {
       request.arguments.push_back(items[i + 1]);
@@ -43,12 +43,12 @@ class PopMembers final : public PopFirst {
 
   void write_reply(Call& call, std::string_view key, const Items& items) override {
     const CommandId id = call.spec().id;
-    ReplyWriter& reply = call.reply();
+    resp::ReplyWriter& reply = call.reply();
     if (id == CommandId::kBzpopmin || id == CommandId::kBzpopmax) {
       reply.array(3);
       reply.bulk(key);
       reply.bulk(items[0]);
-      reply.number(score_of(items[1]));
+      reply.number(types::score_of(items[1]));
       return;
     }
     reply.array(2);
@@ -57,7 +57,7 @@ class PopMembers final : public PopFirst {
     for (size_t i = 0; i + 1 < items.size(); i += 2) {
       reply.array(2);
       reply.bulk(items[i]);
-      reply.number(score_of(items[i + 1]));
+      reply.number(types::score_of(items[i + 1]));
     }
   }
 
@@ -160,4 +160,4 @@ std::span<const CommandSpec> sorted_pops_commands() {
   return kSortedPopsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

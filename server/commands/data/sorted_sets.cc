@@ -11,13 +11,13 @@
 #include "server/commands/common/replies.h"
 #include "server/commands/data/scores.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
-ElementRequest sorted_request(Call& call, What what, size_t first = 2) {
+types::ElementRequest sorted_request(Call& call, What what, size_t first = 2) {
   return request_of(call, kTypeSortedSet, what, first);
 }
 
@@ -34,23 +34,23 @@ void render_score(Call& call, Outcome& outcome) {
   // For ZINCRBY and ZADD INCR, the outcome's value is the score itself. For ZSCORE, it is an
   // encoded list of one item.
   if (call.spec().has(CommandFlag::kWrite)) {
-    return outcome.has_value ? call.reply().number(score_of(outcome.value.bytes()))
+    return outcome.has_value ? call.reply().number(types::score_of(outcome.value.bytes()))
                              : call.reply().null();
   }
-  const auto score = ItemReader(outcome.value.bytes()).next();
-  return score ? call.reply().number(score_of(*score)) : call.reply().null();
+  const auto score = types::ItemReader(outcome.value.bytes()).next();
+  return score ? call.reply().number(types::score_of(*score)) : call.reply().null();
 }
 
 void render_scores(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  ItemReader items(outcome.value.bytes());
+  types::ItemReader items(outcome.value.bytes());
   const size_t count = items.count();
   call.reply().array(count);
   for (size_t i = 0; i < count; ++i) {
     const auto score = items.next();
-    score ? call.reply().number(score_of(*score)) : call.reply().null();
+    score ? call.reply().number(types::score_of(*score)) : call.reply().null();
   }
 }
 
@@ -91,9 +91,10 @@ std::optional<AddOptions> add_options(Call& call) {
     std::string_view word;
     uint64_t flag;
   };
-  constexpr Word kWords[] = {{"nx", score_flag::kIfAbsent},     {"xx", score_flag::kIfPresent},
-                             {"gt", score_flag::kIfGreater},    {"lt", score_flag::kIfLess},
-                             {"ch", score_flag::kCountChanged}, {"incr", score_flag::kIncrement}};
+  constexpr Word kWords[] = {
+      {"nx", types::score_flag::kIfAbsent},     {"xx", types::score_flag::kIfPresent},
+      {"gt", types::score_flag::kIfGreater},    {"lt", types::score_flag::kIfLess},
+      {"ch", types::score_flag::kCountChanged}, {"incr", types::score_flag::kIncrement}};
   AddOptions options;
   for (; options.first < call.arg_count(); ++options.first) {
     uint64_t flag = 0;
@@ -109,13 +110,13 @@ std::optional<AddOptions> add_options(Call& call) {
   const size_t left = call.arg_count() - options.first;
   if (left == 0 || left % 2 != 0) {
     call.error(error_text::kSyntax);
-  } else if (has(score_flag::kIfAbsent) && has(score_flag::kIfPresent)) {
+  } else if (has(types::score_flag::kIfAbsent) && has(types::score_flag::kIfPresent)) {
     call.error("ERR XX and NX options at the same time are not compatible");
-  } else if ((has(score_flag::kIfGreater) && has(score_flag::kIfLess)) ||
-             (has(score_flag::kIfAbsent) &&
-              (has(score_flag::kIfGreater) || has(score_flag::kIfLess)))) {
+  } else if ((has(types::score_flag::kIfGreater) && has(types::score_flag::kIfLess)) ||
+             (has(types::score_flag::kIfAbsent) &&
+              (has(types::score_flag::kIfGreater) || has(types::score_flag::kIfLess)))) {
     call.error("ERR GT, LT, and/or NX options at the same time are not compatible");
-  } else if (has(score_flag::kIncrement) && left != 2) {
+  } else if (has(types::score_flag::kIncrement) && left != 2) {
     call.error("ERR INCR option supports a single increment-element pair");
   } else {
     return options;
@@ -126,14 +127,14 @@ std::optional<AddOptions> add_options(Call& call) {
 /// Adds the score and member pairs starting at argument `first` to the request. On failure, writes
 /// an error reply and returns false.
 bool scored_arguments(Call& call, size_t first, std::vector<std::string>* scores,
-                      ElementRequest* request) {
+                      types::ElementRequest* request) {
   for (size_t i = first; i < call.arg_count(); i += 2) {
-    const auto score = parse_double(call.arg(i));
+    const auto score = resp::parse_double(call.arg(i));
     if (!score) {
       call.error(error_text::kNotAFloat);
       return false;
     }
-    scores->push_back(score_bytes(*score));
+    scores->push_back(types::score_bytes(*score));
   }
   for (size_t i = 0; i < scores->size(); ++i) {
     request->arguments.push_back((*scores)[i]);
@@ -147,18 +148,18 @@ void run_zadd(Call& call) {
   if (!options) {
     return;
   }
-  ElementRequest request = sorted_request(call, What::kAddScored, call.arg_count());
+  types::ElementRequest request = sorted_request(call, What::kAddScored, call.arg_count());
   request.cursor = options->flags;
   std::vector<std::string> scores;
   if (scored_arguments(call, options->first, &scores, &request)) {
-    const bool returns_score = (options->flags & score_flag::kIncrement) != 0;
+    const bool returns_score = (options->flags & types::score_flag::kIncrement) != 0;
     submit_request(call, request, returns_score ? render_score : render_integer);
   }
 }
 
 void run_zincrby(Call& call) {
-  ElementRequest request = sorted_request(call, What::kAddScored, call.arg_count());
-  request.cursor = score_flag::kIncrement;
+  types::ElementRequest request = sorted_request(call, What::kAddScored, call.arg_count());
+  request.cursor = types::score_flag::kIncrement;
   std::vector<std::string> scores;
   if (scored_arguments(call, 2, &scores, &request)) {
     submit_request(call, request, render_score);
@@ -182,14 +183,15 @@ void run_zrem(Call& call) {
 }
 
 void run_zrank(Call& call) {
-  ElementRequest request = sorted_request(call, What::kRank);
+  types::ElementRequest request = sorted_request(call, What::kRank);
   request.cursor = call.spec().id == CommandId::kZrevrank ? 1 : 0;
   submit_request(call, request, render_rank);
 }
 
-void submit_range(Call& call, What what, const SortedRange& range, OutcomeRenderer render) {
-  const std::string bytes = encode_range(range);
-  ElementRequest request = sorted_request(call, what, call.arg_count());
+void submit_range(Call& call, What what, const types::SortedRange& range,
+                  session::OutcomeRenderer render) {
+  const std::string bytes = types::encode_range(range);
+  types::ElementRequest request = sorted_request(call, what, call.arg_count());
   request.arguments = {bytes};
   submit_request(call, request, render);
 }
@@ -206,7 +208,7 @@ void run_zrange(Call& call) {
 /// Handles the commands that take two bounds and return a count, such as ZCOUNT and
 /// ZREMRANGEBYRANK.
 void run_bounded(Call& call) {
-  SortedRange range;
+  types::SortedRange range;
   range.by = range_by(call.spec().id);
   if (read_bounds(call, 2, 3, &range)) {
     const bool removes = call.spec().has(CommandFlag::kWrite);
@@ -215,14 +217,14 @@ void run_bounded(Call& call) {
 }
 
 void run_zpop(Call& call) {
-  SortedRange range;
+  types::SortedRange range;
   range.is_reversed = call.spec().id == CommandId::kZpopmax;
   range.last = 0;
   if (call.arg_count() > 3) {
     return call.error(error_text::kSyntax);
   }
   if (call.arg_count() == 3) {
-    const auto count = parse_int64(call.arg(2));
+    const auto count = resp::parse_int64(call.arg(2));
     if (!count || *count < 0) {
       return call.error("ERR value is out of range, must be positive");
     }
@@ -532,4 +534,4 @@ std::span<const CommandSpec> sorted_sets_commands() {
   return kSortedSetsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -5,14 +5,12 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "protocol/resp/number.h"
-#include "server/commands/common/elements.h"
 #include "server/commands/common/gather.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -73,7 +71,7 @@ class GetMany final : public Gather {
     values_[part].found = find_string(call, outcome, &values_[part].value);
   }
   void finish(Call& call) override {
-    ReplyWriter& reply = call.reply();
+    resp::ReplyWriter& reply = call.reply();
     reply.array(values_.size());
     for (const Found& found : values_) {
       if (found.found) {
@@ -111,10 +109,10 @@ class SetMany final : public Gather {
 };
 
 /// Submits a conditional SET.
-void submit_set(Call& call, uint64_t expire_at_ms, string_change::SetConditions terms,
-                OutcomeRenderer render) {
-  call.submit(call.modification(
-                  string_change::ConditionalSet{Value::borrowed(call.arg(2)), expire_at_ms, terms}),
+void submit_set(Call& call, uint64_t expire_at_ms, types::string_change::SetConditions terms,
+                session::OutcomeRenderer render) {
+  call.submit(call.modification(types::string_change::ConditionalSet{Value::borrowed(call.arg(2)),
+                                                                     expire_at_ms, terms}),
               render);
 }
 
@@ -123,7 +121,7 @@ void run_get(Call& call) {
 }
 
 void run_strlen(Call& call) {
-  submit_string_query(call, {.what = StringQuery::What::kLength});
+  submit_string_query(call, {.what = types::StringQuery::What::kLength});
 }
 
 void run_set(Call& call) {
@@ -133,7 +131,7 @@ void run_set(Call& call) {
     if (!options) {
       return;
     }
-    if (options->terms != string_change::SetConditions{}) {
+    if (options->terms != types::string_change::SetConditions{}) {
       return submit_set(call, options->expire_at_ms, options->terms,
                         options->terms.returns_old ? render_value : render_ok_or_null);
     }
@@ -166,7 +164,7 @@ void run_getset(Call& call) {
 }
 
 void run_getdel(Call& call) {
-  call.submit(call.modification(string_change::Delete{.returns_old = true}), render_value);
+  call.submit(call.modification(types::string_change::Delete{.returns_old = true}), render_value);
 }
 
 void run_getex(Call& call) {
@@ -178,14 +176,15 @@ void run_getex(Call& call) {
     run_get(call);
     return;
   }
-  call.submit(options->persist ? call.modification(string_change::Persist{.returns_old = true})
-                               : call.modification(string_change::Expire{
-                                     .at_ms = options->expire_at_ms, .returns_old = true}),
+  call.submit(options->persist
+                  ? call.modification(types::string_change::Persist{.returns_old = true})
+                  : call.modification(types::string_change::Expire{.at_ms = options->expire_at_ms,
+                                                                   .returns_old = true}),
               render_value);
 }
 
 void run_append(Call& call) {
-  call.submit(call.modification(string_change::Append{.tail = call.arg(2)}), render_integer);
+  call.submit(call.modification(types::string_change::Append{.tail = call.arg(2)}), render_integer);
 }
 
 void run_setrange(Call& call) {
@@ -196,8 +195,9 @@ void run_setrange(Call& call) {
   if (*offset < 0) {
     return call.error(error_text::kOffsetOutOfRange);
   }
-  call.submit(call.modification(string_change::SetRange{.offset = *offset, .patch = call.arg(3)}),
-              render_integer);
+  call.submit(
+      call.modification(types::string_change::SetRange{.offset = *offset, .patch = call.arg(3)}),
+      render_integer);
 }
 
 void run_getrange(Call& call) {
@@ -209,7 +209,8 @@ void run_getrange(Call& call) {
   if (!end) {
     return;
   }
-  submit_string_query(call, {.what = StringQuery::What::kRange, .first = *start, .last = *end});
+  submit_string_query(call,
+                      {.what = types::StringQuery::What::kRange, .first = *start, .last = *end});
 }
 
 void run_increment(Call& call) {
@@ -228,11 +229,12 @@ void run_increment(Call& call) {
     }
     by = -by;
   }
-  call.submit(call.modification(string_change::Increment{.by = by}), render_integer);
+  call.submit(call.modification(types::string_change::Increment{.by = by}), render_integer);
 }
 
 void run_incrbyfloat(Call& call) {
-  call.submit(call.modification(string_change::IncrementByFloat{.by = call.arg(2)}), render_value);
+  call.submit(call.modification(types::string_change::IncrementByFloat{.by = call.arg(2)}),
+              render_value);
 }
 
 void run_mget(Call& call) {
@@ -498,4 +500,4 @@ std::span<const CommandSpec> strings_commands() {
   return kStringsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

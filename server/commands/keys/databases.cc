@@ -11,21 +11,21 @@
 #include "server/commands/common/options.h"
 #include "server/session/transactions/store_overlay.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 /// Makes one NodeService request and replies with its result: an integer, OK or an error.
-class DatabaseTask final : public Task {
+class DatabaseTask final : public session::Task {
  public:
-  explicit DatabaseTask(std::function<void(NodeService&, ClientToken)> request)
+  explicit DatabaseTask(std::function<void(session::NodeService&, ClientToken)> request)
       : request_(std::move(request)) {}
 
   void start(Call& call) override { call.call_service(request_); }
   // Returning true makes the connection's later commands wait until this one has finished.
   bool holds_arguments() const override { return true; }
   void number_done(Call& call, uint64_t number) override {
-    if (const StoreOverlay* const overlay = call.session().internal().store_overlay) {
+    if (const session::StoreOverlay* const overlay = call.session().internal().store_overlay) {
       number = overlay->corrected_count(call.database_id(), number);
     }
     call.reply().integer(static_cast<int64_t>(number));
@@ -35,7 +35,7 @@ class DatabaseTask final : public Task {
   }
 
  private:
-  std::function<void(NodeService&, ClientToken)> request_;
+  std::function<void(session::NodeService&, ClientToken)> request_;
 };
 
 void run_select(Call& call) {
@@ -48,7 +48,7 @@ void run_select(Call& call) {
 void run_dbsize(Call& call) {
   if (!reject_during_migration(call)) {
     call.start(std::make_unique<DatabaseTask>(
-        [id = call.database_id()](NodeService& service, ClientToken token) {
+        [id = call.database_id()](session::NodeService& service, ClientToken token) {
           service.count_keys(token, id);
         }));
   }
@@ -64,13 +64,15 @@ void run_flush(Call& call) {
   const bool flushes_all = call.spec().id == CommandId::kFlushall;
   call.session().last_write().clear();
   const DatabaseSet databases = flushes_all ? kAllDatabases : only_database(call.database_id());
-  call.start(std::make_unique<DatabaseTask>(
-      [databases](NodeService& service, ClientToken token) { service.flush(token, databases); }));
+  call.start(
+      std::make_unique<DatabaseTask>([databases](session::NodeService& service, ClientToken token) {
+        service.flush(token, databases);
+      }));
 }
 
 void run_swapdb(Call& call) {
   constexpr std::string_view kSecond = "ERR invalid second DB index";
-  if (parse_int64(call.arg(1)) && !parse_int64(call.arg(2))) {
+  if (resp::parse_int64(call.arg(1)) && !resp::parse_int64(call.arg(2))) {
     return call.error(kSecond);
   }
   const auto one = database_argument(call, 1, "ERR invalid first DB index");
@@ -81,9 +83,10 @@ void run_swapdb(Call& call) {
   if (one == other) {
     return call.reply().ok();
   }
-  call.start(std::make_unique<DatabaseTask>([one, other](NodeService& service, ClientToken token) {
-    service.swap_databases(token, *one, *other);
-  }));
+  call.start(std::make_unique<DatabaseTask>(
+      [one, other](session::NodeService& service, ClientToken token) {
+        service.swap_databases(token, *one, *other);
+      }));
 }
 
 constexpr CommandSpec kDatabasesCommands[] = {
@@ -158,7 +161,7 @@ constexpr CommandSpec kDatabasesCommands[] = {
 }  // namespace
 
 std::optional<uint8_t> database_argument(Call& call, size_t index, std::string_view not_a_number) {
-  const auto number = parse_int64(call.arg(index));
+  const auto number = resp::parse_int64(call.arg(index));
   if (!number || *number > INT32_MAX || *number < INT32_MIN) {
     call.error(!not_a_number.empty() ? not_a_number
                : !number
@@ -176,7 +179,7 @@ bool reject_during_migration(Call& call) {
   const bool is_migrating =
       call.hub().gateway().layout().is_being_migrated(call.session().database());
   if (is_migrating) {
-    call.error(kKeyMigrationUnderWay);
+    call.error(membership::kKeyMigrationUnderWay);
   }
   return is_migrating;
 }
@@ -185,4 +188,4 @@ std::span<const CommandSpec> databases_commands() {
   return kDatabasesCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -7,7 +7,7 @@
 
 #include "server/session/call.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// Parses a database number. On failure, writes an error reply and returns nullopt. `not_a_number`
 /// overrides the error text for a non-integer.
@@ -18,4 +18,4 @@ namespace kindred {
 /// returns true. Commands such as SCAN and DBSIZE could otherwise see a key twice.
 [[nodiscard]] bool reject_during_migration(Call& call);
 
-}  // namespace kindred
+}  // namespace kindred::commands

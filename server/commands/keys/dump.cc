@@ -5,9 +5,7 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/rdb/payload.h"
-#include "protocol/rdb/value_type.h"
 #include "protocol/record/dump.h"
-#include "protocol/resp/number.h"
 #include "replication/types/data_type.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
@@ -18,7 +16,7 @@
 
 // Implements DUMP, RESTORE and OBJECT.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -114,11 +112,11 @@ std::optional<RestoreOptions> restore_options(Call& call) {
 
 /// Builds a request that replaces a collection with the payload's elements. Returns false if they
 /// are malformed.
-bool read_elements(uint8_t type, std::string_view value, ElementRequest* request) {
-  ItemReader items(value);
+bool read_elements(uint8_t type, std::string_view value, types::ElementRequest* request) {
+  types::ItemReader items(value);
   const size_t count = items.count();
   request->type = type;
-  request->what = ElementRequest::What::kReplace;
+  request->what = types::ElementRequest::What::kReplace;
   request->arguments.reserve(count);
   for (size_t i = 0; i < count; ++i) {
     const auto item = items.next();
@@ -127,7 +125,7 @@ bool read_elements(uint8_t type, std::string_view value, ElementRequest* request
     }
     request->arguments.push_back(*item);
   }
-  return data_type(type).can_restore(request->arguments);
+  return types::data_type(type).can_restore(request->arguments);
 }
 
 /// Returns the error reply for a payload that could not be decoded.
@@ -146,7 +144,7 @@ std::string error_of(rdb::DecodeError error, std::string_view payload) {
     default:
       return "ERR Bad data format";
   }
-  return outcome_error(outcome, true, 0);
+  return session::outcome_error(outcome, true, 0);
 }
 
 Operation string_write(Call& call, bool replace, std::string_view value) {
@@ -169,7 +167,7 @@ bool read_payload(Call& call, std::string_view payload, bool replace, Operation*
   rdb::Contents contents;
   std::string_view items;
   uint8_t native_type = kTypeString;
-  if (decode_native_dump(payload, &native_type, &items)) {
+  if (record::decode_native_dump(payload, &native_type, &items)) {
     contents.type = native_type;
     contents.string = items;
   } else if (!rdb::is_payload(payload)) {
@@ -179,7 +177,7 @@ bool read_payload(Call& call, std::string_view payload, bool replace, Operation*
     // Allow twice the usual number of elements here, because streams have that higher limit. Other
     // types are checked against the usual limit later, when the key is written.
     const rdb::ContentLimits limits{.bytes_max = call.hub().settings().value_bytes_max(),
-                                    .elements_max = 2 * kElementsMax};
+                                    .elements_max = 2 * types::kElementsMax};
     const rdb::DecodeError error = rdb::decode_payload(payload, limits, &contents);
     if (error != rdb::DecodeError::kNone) {
       call.error(error_of(error, payload));
@@ -192,7 +190,7 @@ bool read_payload(Call& call, std::string_view payload, bool replace, Operation*
     }
   }
   if (contents.type != kTypeString) {
-    ElementRequest request;
+    types::ElementRequest request;
     if (!read_elements(contents.type, items, &request)) {
       call.error(error_of(rdb::DecodeError::kMalformed, payload));
       return false;
@@ -209,12 +207,12 @@ bool read_payload(Call& call, std::string_view payload, bool replace, Operation*
 }
 
 void run_dump(Call& call) {
-  submit_string_query(call, {.what = StringQuery::What::kContents});
+  submit_string_query(call, {.what = types::StringQuery::What::kContents});
 }
 
 void run_object(Call& call) {
   if (call.spec().id == CommandId::kObjectEncoding) {
-    submit_string_query(call, {.what = StringQuery::What::kEncoding}, 2);
+    submit_string_query(call, {.what = types::StringQuery::What::kEncoding}, 2);
     return;
   }
   Operation operation = call.operation(OpKind::kRead, 2);
@@ -359,4 +357,4 @@ std::span<const CommandSpec> dump_commands() {
   return kDumpCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -3,16 +3,14 @@
 #include <memory>
 
 #include "protocol/command/errors.h"
-#include "protocol/record/key.h"
 #include "protocol/resp/number.h"
 #include "replication/types/data_type.h"
-#include "server/commands/common/elements.h"
 #include "server/commands/common/gather.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -30,7 +28,7 @@ void render_type(Call& call, Outcome& outcome) {
   if (sibling == nullptr) {
     call.reply().simple_string("none");
   } else {
-    call.reply().simple_string(data_type(sibling->type).traits().name);
+    call.reply().simple_string(types::data_type(sibling->type).traits().name);
   }
 }
 
@@ -60,7 +58,7 @@ class DeleteMany final : public Gather {
 
  private:
   void prepare(size_t, Operation* operation) override {
-    pack_change(string_change::Delete{}, operation);
+    types::pack_change(types::string_change::Delete{}, operation);
   }
   void take(Call&, size_t, Outcome& outcome) override { deleted_ += outcome.integer; }
   void finish(Call& call) override { call.reply().integer(deleted_); }
@@ -87,7 +85,7 @@ class CountMany final : public Gather {
 };
 
 /// Returns the field of `terms` that an NX, XX, GT or LT option sets, or null for any other text.
-bool* expire_condition(std::string_view text, string_change::ExpireConditions* terms) {
+bool* expire_condition(std::string_view text, types::string_change::ExpireConditions* terms) {
   return is_word(text, "nx")   ? &terms->if_none
          : is_word(text, "xx") ? &terms->if_any
          : is_word(text, "gt") ? &terms->if_later
@@ -96,7 +94,7 @@ bool* expire_condition(std::string_view text, string_change::ExpireConditions* t
 }
 
 /// Parses the conditions of EXPIRE. On failure, writes an error reply and returns false.
-bool expire_conditions(Call& call, string_change::ExpireConditions* terms) {
+bool expire_conditions(Call& call, types::string_change::ExpireConditions* terms) {
   for (size_t i = 3; i < call.arg_count(); ++i) {
     bool* const term = expire_condition(call.arg(i), terms);
     if (term == nullptr) {
@@ -119,7 +117,7 @@ bool expire_conditions(Call& call, string_change::ExpireConditions* terms) {
 
 /// Implements WAIT. It asks the coordinator of the last written key to replicate the key and count
 /// the replicas. It uses short repeated attempts, so that it stops soon after a client disconnects.
-class Wait final : public Task {
+class Wait final : public session::Task {
  public:
   Wait(int64_t replicas, uint64_t until_ms) : replicas_(replicas), until_ms_(until_ms) {}
 
@@ -168,7 +166,7 @@ class Wait final : public Task {
 };
 
 /// Reads a key's metadata without its value.
-void read_key_metadata(Call& call, OutcomeRenderer render) {
+void read_key_metadata(Call& call, session::OutcomeRenderer render) {
   Operation operation = call.operation(OpKind::kRead);
   operation.flags = op_flag::kWithoutValues;
   call.submit(operation, render);
@@ -183,12 +181,12 @@ void run_ttl(Call& call) {
 }
 
 void run_persist(Call& call) {
-  call.submit(call.modification(string_change::Persist{}), render_applied);
+  call.submit(call.modification(types::string_change::Persist{}), render_applied);
 }
 
 void run_expire(Call& call) {
   const CommandId id = call.spec().id;
-  string_change::Expire expire;
+  types::string_change::Expire expire;
   if (!expire_conditions(call, &expire.terms)) {
     return;
   }
@@ -209,7 +207,7 @@ void run_expire(Call& call) {
 
 void run_del(Call& call) {
   if (call.arg_count() == 2) {
-    call.submit(call.modification(string_change::Delete{}), render_integer);
+    call.submit(call.modification(types::string_change::Delete{}), render_integer);
     return;
   }
   call.start(std::make_unique<DeleteMany>());
@@ -228,7 +226,7 @@ void run_wait(Call& call) {
   if (!replicas) {
     return;
   }
-  const auto timeout_ms = parse_int64(call.arg(2));
+  const auto timeout_ms = resp::parse_int64(call.arg(2));
   if (!timeout_ms) {
     return call.error(error_text::kTimeoutNotAnInteger);
   }
@@ -443,4 +441,4 @@ std::span<const CommandSpec> keys_commands() {
   return kKeysCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

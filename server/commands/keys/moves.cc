@@ -3,7 +3,6 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "protocol/resp/number.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
 #include "server/commands/common/elements.h"
@@ -16,7 +15,7 @@
 // leader. Each command first performs the step that can fail, such as writing RENAME's destination,
 // so a failed command changes nothing.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -63,11 +62,11 @@ class CopyTo : public Stages {
     const bool is_resolved = read.has_value;
     const Value resolved = std::move(read.value);
     source_ = std::move(read.state);
-    found = winner(source_, call.now_ms());
+    found = types::winner(source_, call.now_ms());
     Operation write;
     write.kind = target_.only_if_absent ? OpKind::kModify : OpKind::kSet;
     write.key = target_key(call);
-    const auto collection = collection_of(source_, call.now_ms());
+    const auto collection = types::collection_of(source_, call.now_ms());
     if (collection && collection->type != kTypeString) {
       write = write_elements(call, *collection);
     } else {
@@ -87,10 +86,12 @@ class CopyTo : public Stages {
   }
 
   Operation write_elements(Call& call, const Sibling& collection) {
-    ElementRequest request{.what = ElementRequest::What::kReplace, .type = collection.type};
-    for (const Element& element : Elements(source_, collection.type, call.now_ms()).all()) {
+    types::ElementRequest request{.what = types::ElementRequest::What::kReplace,
+                                  .type = collection.type};
+    for (const types::Element& element :
+         types::Elements(source_, collection.type, call.now_ms()).all()) {
       request.arguments.push_back(element.name);
-      if (data_type(collection.type).traits().has_values) {
+      if (types::data_type(collection.type).traits().has_values) {
         request.arguments.push_back(element.value);
       }
     }
@@ -126,7 +127,7 @@ class Rename final : public CopyTo {
   void target_exists(Call& call) override { call.reply().integer(0); }
   void copied(Call& call) override {
     Operation remove = operation(call, OpKind::kModify, 1);
-    pack_change(string_change::Delete{}, &remove);
+    types::pack_change(types::string_change::Delete{}, &remove);
     submit_one(call, remove, [this](Call& later, Outcome& outcome) {
       if (!any_failed(later, {&outcome, 1}, true)) {
         done(later);
@@ -188,9 +189,10 @@ class SetManyIfAbsent final : public Stages {
       return call.reply().integer(1);
     }
     Operation write = operation(call, OpKind::kModify, index);
-    pack_change(string_change::ConditionalSet{.value = Value::borrowed(arg(index + 1)),
-                                              .terms = {.if_absent = if_absent}},
-                &write);
+    types::pack_change(
+        types::string_change::ConditionalSet{.value = Value::borrowed(arg(index + 1)),
+                                             .terms = {.if_absent = if_absent}},
+        &write);
     submit_one(call, write, [this, index, if_absent](Call& later, Outcome& outcome) {
       if (any_failed(later, {&outcome, 1}, index > 1)) {
         return;
@@ -335,4 +337,4 @@ std::span<const CommandSpec> moves_commands() {
   return kMovesCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -8,7 +8,6 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/glob.h"
-#include "protocol/resp/number.h"
 #include "replication/ring/slot.h"
 #include "server/commands/common/options.h"
 #include "server/commands/common/read.h"
@@ -17,7 +16,7 @@
 #include "server/session/service/outcome_text.h"
 #include "server/session/transactions/store_overlay.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -31,7 +30,7 @@ enum class TimeoutScope : uint8_t { kForAll, kForWaiting };
 
 /// Reads the cluster's keys page by page, starting at a cursor. Subclasses decide what to do with
 /// the keys and when to stop.
-class KeyScan : public Task {
+class KeyScan : public session::Task {
  public:
   KeyScan(uint64_t cursor, uint32_t count, TimeoutScope timeout)
       : cursor_(cursor), count_(count), timeout_(timeout) {}
@@ -53,13 +52,13 @@ class KeyScan : public Task {
     spent_ms_ += page_ms - work_ms;
     if (!page.ok) {
       ended_ = true;
-      return call.error(scan_error(page, call.hub().settings().request_timeout_ms));
+      return call.error(session::scan_error(page, call.hub().settings().request_timeout_ms));
     }
     if (reject_during_migration(call)) {
       ended_ = true;
       return;
     }
-    if (const StoreOverlay* const overlay = call.session().internal().store_overlay) {
+    if (const session::StoreOverlay* const overlay = call.session().internal().store_overlay) {
       overlay->correct_page(cursor_, &page);
     }
     cursor_ = page.cursor;
@@ -107,8 +106,9 @@ class KeyScan : public Task {
           .count = std::max(count_, static_cast<uint32_t>(std::min<uint64_t>(
                                         skipped_ / (seen_ + 1), kSkippedKeysPerCount))),
           .timeout_ms = page_timeout_ms()};
-      call.call_service(
-          [&](NodeService& service, ClientToken token) { service.submit_scan(token, request); });
+      call.call_service([&](session::NodeService& service, ClientToken token) {
+        service.submit_scan(token, request);
+      });
       return true;
     });
     if (!waiting_ && !ended_ && !wants_more()) {
@@ -138,7 +138,7 @@ class KeyScan : public Task {
   bool started_ = false;
   bool waiting_ = false;
   bool ended_ = false;
-  Pump pump_;
+  session::Pump pump_;
 };
 
 struct Filter {
@@ -148,7 +148,7 @@ struct Filter {
 
   bool passes(const ScannedKey& key) const {
     return !matches_nothing && (!type || key.type == *type) &&
-           (!pattern || glob_match(*pattern, key.key));
+           (!pattern || resp::glob_match(*pattern, key.key));
   }
 };
 
@@ -165,7 +165,7 @@ class Scan final : public KeyScan {
   }
   bool wants_more() const override { return cursor() != 0 && seen() < wanted_ && !half_spent(); }
   void finish(Call& call) override {
-    ReplyWriter& reply = call.reply();
+    resp::ReplyWriter& reply = call.reply();
     reply.array(2);
     reply.bulk(std::to_string(cursor()));
     write_bulks(reply, keys_);
@@ -192,7 +192,7 @@ class Keys final : public KeyScan {
   }
   bool wants_more() const override { return cursor() != 0; }
   void finish(Call& call) override {
-    ReplyWriter& reply = call.reply();
+    resp::ReplyWriter& reply = call.reply();
     write_bulks(reply, keys_);
   }
 
@@ -267,7 +267,7 @@ void run_scan(Call& call) {
     return;
   }
   if (*cursor >= kCursorEnd) {
-    ReplyWriter& reply = call.reply();
+    resp::ReplyWriter& reply = call.reply();
     reply.array(2);
     reply.bulk("0");
     reply.array(0);
@@ -334,4 +334,4 @@ std::span<const CommandSpec> scan_commands() {
   return kScanCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -16,7 +16,7 @@
 #include "server/commands/common/replies.h"
 #include "server/commands/common/store_collection.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -123,7 +123,7 @@ class Sort final : public StoreCollection {
   };
 
   void begin(Call& call) override {
-    requests_.assign(1, encode_string_query({.what = StringQuery::What::kContents}));
+    requests_.assign(1, types::encode_string_query({.what = types::StringQuery::What::kContents}));
     Operation read = operation(call, OpKind::kRead, 1);
     read.flags = op_flag::kWantAnswer;
     read.value = Value::borrowed(requests_.front());
@@ -224,7 +224,7 @@ class Sort final : public StoreCollection {
   }
 
   void write_reply(Call& call) {
-    ReplyWriter& reply = call.reply();
+    resp::ReplyWriter& reply = call.reply();
     reply.array(items_.size() * std::max<size_t>(options_.get.size(), 1));
     for (const Item& item : items_) {
       if (options_.get.empty()) {
@@ -249,7 +249,7 @@ class Sort final : public StoreCollection {
 
   /// Performs the pending lookups in batches of up to kPartsMax, and then calls `next`.
   void look_up(Call& call, std::function<void(Call&)> next) {
-    const size_t count = std::min<size_t>(pending_.size(), kPartsMax);
+    const size_t count = std::min<size_t>(pending_.size(), session::kPartsMax);
     if (count == 0) {
       return next(call);
     }
@@ -261,8 +261,8 @@ class Sort final : public StoreCollection {
       read.kind = OpKind::kRead;
       read.key = call.session().key(lookup.key);
       if (!lookup.field.empty()) {
-        ElementRequest request;
-        request.what = ElementRequest::What::kFind;
+        types::ElementRequest request;
+        request.what = types::ElementRequest::What::kFind;
         request.arguments = {lookup.field};
         read = request_operation(read.key, request, &requests_[i]);
       }
@@ -289,7 +289,7 @@ class Sort final : public StoreCollection {
       return;  // A key of the wrong type is treated as missing.
     }
     if (!pending.lookup.field.empty()) {
-      if (const auto found = ItemReader(outcome.value.bytes()).next(); found) {
+      if (const auto found = types::ItemReader(outcome.value.bytes()).next(); found) {
         *pending.result = std::string(*found);
       }
     } else if (find_string(call, outcome, &value)) {
@@ -357,4 +357,4 @@ std::span<const CommandSpec> sort_commands() {
   return kSortCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -19,12 +19,12 @@
 #include "server/session/diagnostics/cluster_text.h"
 #include "server/session/diagnostics/ring_view.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 std::string dot_text(const Dot& dot) {
-  return hex(dot.actor) + "@" + std::to_string(dot.stamp);
+  return session::hex(dot.actor) + "@" + std::to_string(dot.stamp);
 }
 
 /// Returns the key name, qualified by its database, that is signed into a causal context (the
@@ -35,28 +35,28 @@ std::string bound_name(Call& call, std::string_view key) {
 }
 
 std::string context_text(Call& call, std::string_view key, const ClientContext& context) {
-  ContextCodec* codec = call.hub().gateway().contexts();
+  context::ContextCodec* codec = call.hub().gateway().contexts();
   return codec != nullptr && !context.empty() ? codec->encode(bound_name(call, key), context)
                                               : std::string();
 }
 
-std::string_view bad_context_text(ContextStatus status) {
+std::string_view bad_context_text(context::ContextStatus status) {
   switch (status) {
-    case ContextStatus::kOk:
+    case context::ContextStatus::kOk:
       break;
-    case ContextStatus::kMalformed:
+    case context::ContextStatus::kMalformed:
       return "BADCONTEXT the context is malformed or has an unsupported format";
-    case ContextStatus::kUnknownTagKey:
+    case context::ContextStatus::kUnknownTagKey:
       return "BADCONTEXT the context's signing key is no longer valid; get a new context with DGET";
-    case ContextStatus::kForged:
+    case context::ContextStatus::kForged:
       return "BADCONTEXT the context was altered or belongs to another cluster";
-    case ContextStatus::kOtherKey:
+    case context::ContextStatus::kOtherKey:
       return "BADCONTEXT the context belongs to another key";
   }
   return "BADCONTEXT refused";
 }
 
-void refuse_context(Call& call, ContextStatus status) {
+void refuse_context(Call& call, context::ContextStatus status) {
   ++call.hub().stats().rejected_contexts;
   call.error(bad_context_text(status));
 }
@@ -68,11 +68,11 @@ bool context_argument(Call& call, std::string_view key, std::string_view text,
   if (text.empty()) {
     return true;
   }
-  ContextCodec* codec = call.hub().gateway().contexts();
-  const ContextStatus status = codec != nullptr
-                                   ? codec->decode(bound_name(call, key), text, context)
-                                   : ContextStatus::kForged;
-  if (status != ContextStatus::kOk) {
+  context::ContextCodec* codec = call.hub().gateway().contexts();
+  const context::ContextStatus status = codec != nullptr
+                                            ? codec->decode(bound_name(call, key), text, context)
+                                            : context::ContextStatus::kForged;
+  if (status != context::ContextStatus::kOk) {
     refuse_context(call, status);
     return false;
   }
@@ -87,7 +87,8 @@ constexpr uint16_t kWithMeta = 1;
 // and ReplySlot::number holds the field name's length.
 constexpr uint16_t kOfField = 2;
 
-void write_sibling(ReplyWriter& reply, const Sibling& sibling, bool with_meta, uint64_t now_ms) {
+void write_sibling(resp::ReplyWriter& reply, const Sibling& sibling, bool with_meta,
+                   uint64_t now_ms) {
   if (!with_meta) {
     reply.bulk(sibling.value.bytes());
     return;
@@ -105,13 +106,14 @@ void write_sibling(ReplyWriter& reply, const Sibling& sibling, bool with_meta, u
 std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
   const State& state = read.state;
   std::vector<Sibling> shown;
-  if (const auto collection = collection_of(state, now_ms); collection) {
+  if (const auto collection = types::collection_of(state, now_ms); collection) {
     shown.push_back(*collection);
     // Replace the value with the element count. A HyperLogLog has the string type, so it skips this
     // and keeps its value.
     if (collection->type != kTypeString) {
-      const size_t count = read.is_answered ? static_cast<size_t>(read.integer)
-                                            : data_type(collection->type).count(state, now_ms);
+      const size_t count = read.is_answered
+                               ? static_cast<size_t>(read.integer)
+                               : types::data_type(collection->type).count(state, now_ms);
       shown.back().value = Value::copied(std::to_string(count));
     }
     return shown;
@@ -126,15 +128,15 @@ std::vector<Sibling> versions_shown(const Outcome& read, uint64_t now_ms) {
 std::vector<Sibling> versions_of_field(const State& state, std::string_view field,
                                        uint64_t now_ms) {
   std::vector<Sibling> shown;
-  const auto collection = collection_of(state, now_ms);
+  const auto collection = types::collection_of(state, now_ms);
   const ExpiryTimes expiry_times(state);
   for (const Sibling& sibling : state.siblings) {
-    const Element element = element_of(sibling);
+    const types::Element element = types::element_of(sibling);
     if (collection && sibling.type == collection->type && element.name == field &&
         expiry_times.is_alive(sibling, now_ms)) {
       shown.push_back(sibling);
-      shown.back().value = Value::copied(data_type(collection->type).traits().has_scores
-                                             ? format_double(score_of(element.value))
+      shown.back().value = Value::copied(types::data_type(collection->type).traits().has_scores
+                                             ? resp::format_double(types::score_of(element.value))
                                              : std::string(element.value));
       shown.back().expire_at_ms = collection->expire_at_ms;
     }
@@ -164,12 +166,12 @@ ClientContext context_shown(const Outcome& read, std::span<const Sibling> of_fie
 /// Encodes a request that limits how much of a large collection DGET fetches: only the given field,
 /// or only the element count if there is none. See read_collection().
 std::string subset_request(std::optional<std::string_view> field) {
-  ElementRequest request;
-  request.what = field ? ElementRequest::What::kFind : ElementRequest::What::kCount;
+  types::ElementRequest request;
+  request.what = field ? types::ElementRequest::What::kFind : types::ElementRequest::What::kCount;
   if (field) {
     request.arguments = {*field};
   }
-  return encode_request(request);
+  return types::encode_request(request);
 }
 
 /// Writes a DGET reply: the causal context and the key's concurrent values. WITHMETA adds "strict"
@@ -182,7 +184,7 @@ void write_versions(Call& call, std::string_view key, const Outcome& outcome, bo
       field ? versions_of_field(outcome.state, *field, now_ms) : versions_shown(outcome, now_ms);
   const std::string context = context_text(
       call, key, context_shown(outcome, field ? std::span(versions) : std::span<const Sibling>()));
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(with_meta ? 3 : 2);
   reply.bulk(context);
   reply.array(versions.size());
@@ -198,14 +200,14 @@ void render_versions(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  const ReplySlot& slot = call.slot();
+  const session::ReplySlot& slot = call.slot();
   const bool with_meta = (slot.flags & kWithMeta) != 0;
   if ((slot.flags & kOfField) == 0) {
     return write_versions(call, slot.key, outcome, with_meta);
   }
-  const auto collection = collection_of(outcome.state, call.now_ms());
+  const auto collection = types::collection_of(outcome.state, call.now_ms());
   const uint8_t type = collection ? collection->type : kTypeString;
-  const bool has_fields = data_type(type).traits().has_fields;
+  const bool has_fields = types::data_type(type).traits().has_fields;
   if (!has_fields && outcome.state.has_live_sibling(call.now_ms())) {
     return call.error(error_text::kWrongType);
   }
@@ -262,19 +264,19 @@ void render_context(Call& call, Outcome& outcome) {
 
 // --- DEXPLAIN and DCONTEXT ---
 
-void write_replica(Call& call, ReplyWriter& reply, const ReplicaReport& report) {
+void write_replica(Call& call, resp::ReplyWriter& reply, const ReplicaReport& report) {
   const std::string context = context_text(call, call.slot().key, context_of_read(report.state));
   reply.map(5);
-  write_text_field(reply, "node", ring_view(call).name_of(report.node));
-  write_text_field(reply, "copy", report.is_bootstrapped ? "whole" : "filling");
-  write_text_field(reply, "context", context);
-  write_text_field(reply, "digest", hex(digest(report.state)));
+  session::write_text_field(reply, "node", session::ring_view(call).name_of(report.node));
+  session::write_text_field(reply, "copy", report.is_bootstrapped ? "whole" : "filling");
+  session::write_text_field(reply, "context", context);
+  session::write_text_field(reply, "digest", session::hex(digest(report.state)));
   reply.bulk("versions");
   reply.array(report.state.siblings.size());
   for (const Sibling& sibling : report.state.siblings) {
     reply.map(2);
-    write_text_field(reply, "dot", dot_text(sibling.dot));
-    write_number_field(reply, "size", sibling.value.size());
+    session::write_text_field(reply, "dot", dot_text(sibling.dot));
+    session::write_number_field(reply, "size", sibling.value.size());
   }
 }
 
@@ -294,14 +296,14 @@ void render_explanation(Call& call, Outcome& outcome) {
       agree &= digest(report.state) == digest(first->state);
     }
   }
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.map(7);
-  write_text_field(reply, "key", call.slot().key);
-  write_number_field(reply, "slot", slot);
-  write_number_field(reply, "partition", partition);
-  write_number_field(reply, "ring_epoch", outcome.epoch);
+  session::write_text_field(reply, "key", call.slot().key);
+  session::write_number_field(reply, "slot", slot);
+  session::write_number_field(reply, "partition", partition);
+  session::write_number_field(reply, "ring_epoch", outcome.epoch);
   reply.bulk("preference_list");
-  write_preference_list(reply, ring_view(call), partition);
+  session::write_preference_list(reply, session::ring_view(call), partition);
   reply.bulk("replicas");
   reply.array(answered);
   for (const ReplicaReport& report : outcome.replicas) {
@@ -315,9 +317,10 @@ void render_explanation(Call& call, Outcome& outcome) {
 
 /// Implements DCONTEXT, which decodes a causal context for display. A context identifies writers by
 /// actor id, so this task asks the cluster which node each id belongs to.
-class ExplainContext final : public Task {
+class ExplainContext final : public session::Task {
  public:
-  explicit ExplainContext(ContextDescription description) : description_(std::move(description)) {}
+  explicit ExplainContext(context::ContextDescription description)
+      : description_(std::move(description)) {}
 
   void start(Call& call) override {
     const CausalContext& covered = description_.context.covered;
@@ -328,7 +331,7 @@ class ExplainContext final : public Task {
     for (const Dot& dot : covered.dots()) {
       actors.push_back(dot.actor);
     }
-    call.call_service([&](NodeService& service, ClientToken token) {
+    call.call_service([&](session::NodeService& service, ClientToken token) {
       service.name_actors(token, std::move(actors));
     });
   }
@@ -336,13 +339,14 @@ class ExplainContext final : public Task {
   void keys_done(Call& call, std::vector<std::string>& names) override {
     std::string key_hash;
     for (const uint8_t byte : description_.key_digest) {
-      key_hash += hex(byte).substr(14);
+      key_hash += session::hex(byte).substr(14);
     }
     const CausalContext& covered = description_.context.covered;
     const Dot floor = description_.context.floor;
-    ReplyWriter& reply = call.reply();
+    resp::ReplyWriter& reply = call.reply();
     reply.map(3);
-    write_text_field(reply, "key_hash", description_.context.empty() ? std::string() : key_hash);
+    session::write_text_field(reply, "key_hash",
+                              description_.context.empty() ? std::string() : key_hash);
     reply.bulk("entries");
     reply.array(covered.vector().size() + covered.dots().size());
     auto name = names.begin();
@@ -352,22 +356,22 @@ class ExplainContext final : public Task {
     for (const Dot& dot : covered.dots()) {
       write_entry(reply, dot, *name++, "only");
     }
-    write_text_field(reply, "floor", floor.is_zero() ? std::string() : dot_text(floor));
+    session::write_text_field(reply, "floor", floor.is_zero() ? std::string() : dot_text(floor));
   }
 
  private:
   /// Writes one entry of DCONTEXT's reply. `covers` is "up to" if the entry stands for all writes
   /// of its writer up to `last`, or "only" if it stands for that single write.
-  static void write_entry(ReplyWriter& reply, const Dot& last, std::string_view node,
+  static void write_entry(resp::ReplyWriter& reply, const Dot& last, std::string_view node,
                           std::string_view covers) {
     reply.map(4);
-    write_text_field(reply, "actor", hex(last.actor));
-    write_text_field(reply, "node", node);
-    write_number_field(reply, "counter", last.stamp);
-    write_text_field(reply, "covers", covers);
+    session::write_text_field(reply, "actor", session::hex(last.actor));
+    session::write_text_field(reply, "node", node);
+    session::write_number_field(reply, "counter", last.stamp);
+    session::write_text_field(reply, "covers", covers);
   }
 
-  ContextDescription description_;
+  context::ContextDescription description_;
 };
 
 void run_dget(Call& call) {
@@ -398,9 +402,9 @@ void run_dmget(Call& call) {
 
 /// Builds the operation for DPUT or DDEL with the FIELD option. The request is encoded into
 /// `bytes`, which must stay valid until the operation is submitted.
-Operation on_field(const KeyRef& key, ElementRequest::What what,
+Operation on_field(const KeyRef& key, types::ElementRequest::What what,
                    std::vector<std::string_view> arguments, std::string* bytes) {
-  ElementRequest request{.what = what, .type = kTypeString};
+  types::ElementRequest request{.what = what, .type = kTypeString};
   request.arguments = std::move(arguments);
   return request_operation(key, request, bytes);
 }
@@ -413,7 +417,7 @@ void run_dput(Call& call) {
   Operation operation = call.operation(OpKind::kPut);
   std::string request;
   if (options->field) {
-    operation = on_field(operation.key, ElementRequest::What::kPutVersion,
+    operation = on_field(operation.key, types::ElementRequest::What::kPutVersion,
                          {*options->field, call.arg(3)}, &request);
   } else {
     operation.value = Value::borrowed(call.arg(3));
@@ -435,8 +439,8 @@ void run_ddel(Call& call) {
   Operation operation = call.operation(OpKind::kRemove);
   std::string request;
   if (options->field) {
-    operation =
-        on_field(operation.key, ElementRequest::What::kRemoveVersion, {*options->field}, &request);
+    operation = on_field(operation.key, types::ElementRequest::What::kRemoveVersion,
+                         {*options->field}, &request);
   }
   if (!context_argument(call, call.arg(1), call.arg(2), &operation.context)) {
     return;
@@ -458,13 +462,13 @@ void run_dexplain(Call& call) {
 }
 
 void run_dcontext(Call& call) {
-  ContextDescription description;
-  ContextCodec* codec = call.hub().gateway().contexts();
+  context::ContextDescription description;
+  context::ContextCodec* codec = call.hub().gateway().contexts();
   const std::string_view text = call.arg(1);
   if (!text.empty()) {
-    const ContextStatus status =
-        codec != nullptr ? codec->describe(text, &description) : ContextStatus::kForged;
-    if (status != ContextStatus::kOk) {
+    const context::ContextStatus status =
+        codec != nullptr ? codec->describe(text, &description) : context::ContextStatus::kForged;
+    if (status != context::ContextStatus::kOk) {
       refuse_context(call, status);
       return;
     }
@@ -555,4 +559,4 @@ std::span<const CommandSpec> versions_commands() {
   return kVersionsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

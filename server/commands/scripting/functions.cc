@@ -8,7 +8,6 @@
 #include "protocol/command/errors.h"
 #include "protocol/rdb/functions.h"
 #include "protocol/resp/glob.h"
-#include "protocol/resp/number.h"
 #include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
 #include "server/commands/scripting/library_load.h"
@@ -16,20 +15,20 @@
 #include "server/session/diagnostics/ring_view.h"
 #include "server/session/transactions/procedure_call.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using Policy = Catalog::Policy;
+using Policy = catalog::Catalog::Policy;
 
 /// The maximum size of a function library's source. Sending a larger one to the other nodes would
 /// delay other cluster messages.
 constexpr size_t kLibraryBytesMax = size_t{1} << 20;
 
 /// Parses a library's source. On failure, writes an error reply and returns null.
-std::shared_ptr<Library> read_library(Call& call, std::string_view body) {
+std::shared_ptr<catalog::Library> read_library(Call& call, std::string_view body) {
   std::string error;
-  std::shared_ptr<Library> library = make_library(body, &error);
+  std::shared_ptr<catalog::Library> library = scripts::make_library(body, &error);
   if (library == nullptr) {
     call.error("ERR " + error);
   } else if (body.size() > kLibraryBytesMax) {
@@ -48,13 +47,13 @@ void run_function_load(Call& call) {
     }
     policy = Policy::kReplace;
   }
-  std::shared_ptr<Library> library = read_library(call, call.arg(last));
+  std::shared_ptr<catalog::Library> library = read_library(call, call.arg(last));
   if (library == nullptr) {
     return;
   }
-  SharedCatalog& libraries = call.hub().scripts().catalog();
+  scripting::SharedCatalog& libraries = call.hub().scripts().catalog();
   if (policy == Policy::kAppend && libraries.table()->libraries.contains(library->name) &&
-      !libraries.with_lock([&](const Catalog& catalog) {
+      !libraries.with_lock([&](const catalog::Catalog& catalog) {
         return catalog.was_loaded_elsewhere(*library, call.service().self());
       })) {
     return call.error("ERR Library '" + library->name + "' already exists");
@@ -64,8 +63,9 @@ void run_function_load(Call& call) {
 }
 
 void run_function_delete(Call& call) {
-  auto update = call.hub().scripts().catalog().with_lock(
-      [&](Catalog& catalog) { return catalog.delete_library(call.arg(2), stamp_of(call)); });
+  auto update = call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
+    return catalog.delete_library(call.arg(2), stamp_of(call));
+  });
   if (update) {
     replicate_libraries(call, std::move(*update));
   } else {
@@ -80,9 +80,10 @@ void run_function_flush(Call& call) {
              !is_word(call.arg(2), "async")) {
     call.error("ERR FUNCTION FLUSH only supports SYNC|ASYNC option");
   } else {
-    replicate_libraries(call, call.hub().scripts().catalog().with_lock([&](Catalog& catalog) {
-      return catalog.flush_libraries(stamp_of(call));
-    }));
+    replicate_libraries(call,
+                        call.hub().scripts().catalog().with_lock([&](catalog::Catalog& catalog) {
+                          return catalog.flush_libraries(stamp_of(call));
+                        }));
   }
 }
 
@@ -110,11 +111,11 @@ void run_function_restore(Call& call) {
         "ERR Wrong restore policy given, value should be either FLUSH, APPEND or REPLACE.");
   }
   std::string error;
-  const auto bodies = rdb::decode_functions(call.arg(2), Catalog::kBytesMax, &error);
+  const auto bodies = rdb::decode_functions(call.arg(2), catalog::Catalog::kBytesMax, &error);
   if (!bodies) {
     return call.error("ERR " + error);
   }
-  std::vector<std::shared_ptr<Library>> libraries;
+  std::vector<std::shared_ptr<catalog::Library>> libraries;
   libraries.reserve(bodies->size());
   for (const std::string& body : *bodies) {
     libraries.push_back(read_library(call, body));
@@ -126,9 +127,9 @@ void run_function_restore(Call& call) {
                                              LoadLibraries::From::kDump));
 }
 
-void write_function(ReplyWriter& reply, const LibraryFunction& function) {
+void write_function(resp::ReplyWriter& reply, const catalog::LibraryFunction& function) {
   reply.map(3);
-  write_text_field(reply, "name", function.name);
+  session::write_text_field(reply, "name", function.name);
   reply.bulk("description");
   if (function.description) {
     reply.bulk(*function.description);
@@ -136,24 +137,24 @@ void write_function(ReplyWriter& reply, const LibraryFunction& function) {
     reply.null();
   }
   reply.bulk("flags");
-  const std::vector<std::string_view> flags = names_of(function.flags);
+  const std::vector<std::string_view> flags = scripts::names_of(function.flags);
   reply.set(flags.size());
   for (const std::string_view flag : flags) {
     reply.simple_string(flag);
   }
 }
 
-void write_library(ReplyWriter& reply, const Library& library, bool with_code) {
+void write_library(resp::ReplyWriter& reply, const catalog::Library& library, bool with_code) {
   reply.map(with_code ? 4 : 3);
-  write_text_field(reply, "library_name", library.name);
-  write_text_field(reply, "engine", "LUA");
+  session::write_text_field(reply, "library_name", library.name);
+  session::write_text_field(reply, "engine", "LUA");
   reply.bulk("functions");
   reply.array(library.functions.size());
-  for (const LibraryFunction& function : library.functions) {
+  for (const catalog::LibraryFunction& function : library.functions) {
     write_function(reply, function);
   }
   if (with_code) {
-    write_text_field(reply, "library_code", library.body);
+    session::write_text_field(reply, "library_code", library.body);
   }
 }
 
@@ -173,15 +174,15 @@ void run_function_list(Call& call) {
     }
   }
   const auto table = call.hub().scripts().catalog().table();
-  std::vector<const Library*> wanted;
+  std::vector<const catalog::Library*> wanted;
   wanted.reserve(table->libraries.size());
   for (const auto& [name, library] : table->libraries) {
-    if (!pattern || glob_match(*pattern, name, GlobCase::kInsensitive)) {
+    if (!pattern || resp::glob_match(*pattern, name, resp::GlobCase::kInsensitive)) {
       wanted.push_back(library.get());
     }
   }
   call.reply().array(wanted.size());
-  for (const Library* library : wanted) {
+  for (const catalog::Library* library : wanted) {
     write_library(call.reply(), *library, with_code);
   }
 }
@@ -280,7 +281,7 @@ constexpr CommandSpec kFunctionSubcommands[] = {
 constexpr CommandSpec kFunctionsCommands[] = {
     {.name = "fcall",
      .id = CommandId::kFcall,
-     .run = run_as_procedure,
+     .run = session::run_as_procedure,
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kNoscript, CommandFlag::kStale, CommandFlag::kSkipMonitor,
@@ -298,7 +299,7 @@ constexpr CommandSpec kFunctionsCommands[] = {
      .syntax = "function numkeys [key ...] [arg ...]"},
     {.name = "fcall_ro",
      .id = CommandId::kFcallRo,
-     .run = run_as_procedure,
+     .run = session::run_as_procedure,
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kNoscript, CommandFlag::kStale,
@@ -329,4 +330,4 @@ std::span<const CommandSpec> functions_commands() {
   return kFunctionsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

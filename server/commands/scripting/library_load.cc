@@ -5,11 +5,11 @@
 #include "server/commands/common/node_requests.h"
 #include "server/scripting/runtime/runner.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using Pause = ScriptRunner::Pause;
+using Pause = scripting::ScriptRunner::Pause;
 
 /// FUNCTION LOAD fails if a library's code runs for this many time slices of one millisecond. That
 /// is ample, because the code only has to register its functions.
@@ -17,19 +17,19 @@ constexpr int kLoadTimeSlicesMax = 500;
 
 }  // namespace
 
-void replicate_libraries(Call& call, CatalogUpdate update) {
-  const auto shared = std::make_shared<const CatalogUpdate>(std::move(update));
-  request_status(call, [shared](NodeService& service, ClientToken token) {
+void replicate_libraries(Call& call, catalog::CatalogUpdate update) {
+  const auto shared = std::make_shared<const catalog::CatalogUpdate>(std::move(update));
+  request_status(call, [shared](session::NodeService& service, ClientToken token) {
     service.replicate_libraries(token, shared);
   });
 }
 
-CatalogStamp stamp_of(Call& call) {
+catalog::CatalogStamp stamp_of(Call& call) {
   return {call.service().cluster_now_ms(), call.service().self()};
 }
 
-LoadLibraries::LoadLibraries(Call& call, std::vector<std::shared_ptr<Library>> libraries,
-                             Catalog::Policy policy, From from)
+LoadLibraries::LoadLibraries(Call& call, std::vector<std::shared_ptr<catalog::Library>> libraries,
+                             catalog::Catalog::Policy policy, From from)
     : scripts_(call.hub().scripts()),
       libraries_(std::move(libraries)),
       policy_(policy),
@@ -54,7 +54,7 @@ void LoadLibraries::number_done(Call& call, uint64_t) {
 }
 
 void LoadLibraries::advance(Call& call) {
-  ScriptRunner& runner = *runner_;
+  scripting::ScriptRunner& runner = *runner_;
   std::string error;
   while (next_ < libraries_.size()) {
     if (!runner.is_loading()) {
@@ -83,7 +83,7 @@ void LoadLibraries::advance(Call& call) {
 }
 
 bool LoadLibraries::take_functions(Call& call) {
-  ScriptRunner& runner = *runner_;
+  scripting::ScriptRunner& runner = *runner_;
   std::string error;
   if (!runner.end_load(&error)) {
     fail(call, error);
@@ -108,7 +108,7 @@ std::string LoadLibraries::name_for_error(const std::string& name) const {
 }
 
 void LoadLibraries::add(Call& call) {
-  Catalog::Change change = scripts_.catalog().with_lock([&](Catalog& catalog) {
+  catalog::Catalog::Change change = scripts_.catalog().with_lock([&](catalog::Catalog& catalog) {
     return catalog.add_libraries({libraries_.begin(), libraries_.end()}, policy_, stamp_of(call));
   });
   if (!change.library.empty()) {
@@ -119,8 +119,9 @@ void LoadLibraries::add(Call& call) {
     call.error(
         "OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");
   } else {
-    call.call_service([&](NodeService& service, ClientToken token) {
-      service.replicate_libraries(token, std::make_shared<CatalogUpdate>(std::move(change.update)));
+    call.call_service([&](session::NodeService& service, ClientToken token) {
+      service.replicate_libraries(
+          token, std::make_shared<catalog::CatalogUpdate>(std::move(change.update)));
     });
   }
 }
@@ -135,4 +136,4 @@ void LoadLibraries::status_done(Call& call, std::string& error) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

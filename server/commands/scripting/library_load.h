@@ -5,23 +5,22 @@
 #include <string_view>
 #include <vector>
 
-#include "server/scripting/shared_catalog.h"
 #include "server/session/call.h"
 #include "server/session/scripting/worker_scripts.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 /// Implements FUNCTION LOAD and FUNCTION RESTORE. It runs each library's code to discover its
 /// functions, and then adds either all the libraries or none.
-class LoadLibraries final : public Task {
+class LoadLibraries final : public session::Task {
  public:
   enum class From : uint8_t { kText, kDump };
 
   /// `libraries` have no function lists yet. The task fills those in by running each library's
   /// code.
-  LoadLibraries(Call& call, std::vector<std::shared_ptr<Library>> libraries, Catalog::Policy policy,
-                From from);
+  LoadLibraries(Call& call, std::vector<std::shared_ptr<catalog::Library>> libraries,
+                catalog::Catalog::Policy policy, From from);
   ~LoadLibraries() override;
 
   void start(Call& call) override;
@@ -35,19 +34,19 @@ class LoadLibraries final : public Task {
   void fail(Call& call, const std::string& error);
   std::string name_for_error(const std::string& name) const;
 
-  WorkerScripts& scripts_;
-  ScriptRunner* runner_ = nullptr;
-  std::vector<std::shared_ptr<Library>> libraries_;
-  Catalog::Policy policy_;
+  session::WorkerScripts& scripts_;
+  scripting::ScriptRunner* runner_ = nullptr;
+  std::vector<std::shared_ptr<catalog::Library>> libraries_;
+  catalog::Catalog::Policy policy_;
   From from_;
   size_t next_ = 0;      // The index of the library that is loading.
   int time_slices_ = 0;  // The number of time slices that this library has used.
 };
 
 /// Persists and replicates a change of the libraries, and then replies OK.
-void replicate_libraries(Call& call, CatalogUpdate update);
+void replicate_libraries(Call& call, catalog::CatalogUpdate update);
 
 /// Returns the timestamp for a library change that this node makes now.
-[[nodiscard]] CatalogStamp stamp_of(Call& call);
+[[nodiscard]] catalog::CatalogStamp stamp_of(Call& call);
 
-}  // namespace kindred
+}  // namespace kindred::commands

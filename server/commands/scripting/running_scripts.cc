@@ -14,25 +14,26 @@
 #include "server/session/hub.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 void kill_busy_scripts(Call& call, bool of_functions) {
-  const auto request = [of_functions](NodeService& service, ClientToken token) {
-    service.poll(token, {.kind = PollQuery::Kind::kKillScripts, .number = of_functions ? 1U : 0U});
+  const auto request = [of_functions](session::NodeService& service, ClientToken token) {
+    service.poll(token, {.kind = notifications::PollQuery::Kind::kKillScripts,
+                         .number = of_functions ? 1U : 0U});
   };
   request_strings(call, request, [of_functions](Call& later, std::vector<std::string>& packed) {
-    const Tally tally = unpack_tally(packed);
-    if (tally.contains(kill_result::kKilled)) {
+    const notifications::Tally tally = notifications::unpack_tally(packed);
+    if (tally.contains(notifications::kill_result::kKilled)) {
       later.reply().ok();
-    } else if (tally.contains(kill_result::kUnkillable)) {
+    } else if (tally.contains(notifications::kill_result::kUnkillable)) {
       later.error(
           "UNKILLABLE Sorry the script already executed write commands against the dataset. You "
           "can either wait the script termination or kill the server in a hard way using the "
           "SHUTDOWN NOSAVE command.");
-    } else if (tally.contains(kill_result::kOtherKind)) {
-      later.error(busy_error(!of_functions));
+    } else if (tally.contains(notifications::kill_result::kOtherKind)) {
+      later.error(session::busy_error(!of_functions));
     } else {
       later.error("NOTBUSY No scripts in execution right now.");
     }
@@ -40,26 +41,26 @@ void kill_busy_scripts(Call& call, bool of_functions) {
 }
 
 /// Implements FUNCTION STATS, which reports the longest-running function in the cluster.
-class FunctionStats final : public Task {
+class FunctionStats final : public session::Task {
  public:
   void start(Call& call) override {
     table_ = call.hub().scripts().catalog().table();
-    call.call_service([](NodeService& service, ClientToken token) {
-      service.poll(token, {.kind = PollQuery::Kind::kBusyFunctions});
+    call.call_service([](session::NodeService& service, ClientToken token) {
+      service.poll(token, {.kind = notifications::PollQuery::Kind::kBusyFunctions});
     });
   }
 
   void keys_done(Call& call, std::vector<std::string>& packed) override {
     uint64_t longest_ms = 0;
     std::string_view described;
-    const Tally tally = unpack_tally(packed);
+    const notifications::Tally tally = notifications::unpack_tally(packed);
     for (const auto& [description, ms] : tally) {
       if (ms >= longest_ms) {
         longest_ms = ms;
         described = description;
       }
     }
-    ReplyWriter& reply = call.reply();
+    resp::ReplyWriter& reply = call.reply();
     reply.map(2);
     reply.bulk("running_script");
     if (described.empty()) {
@@ -67,18 +68,18 @@ class FunctionStats final : public Task {
     } else {
       reply.map(3);
       reply.raw(described);
-      write_number_field(reply, "duration_ms", longest_ms);
+      session::write_number_field(reply, "duration_ms", longest_ms);
     }
     reply.bulk("engines");
     reply.map(1);
     reply.bulk("LUA");
     reply.map(2);
-    write_number_field(reply, "libraries_count", table_->libraries.size());
-    write_number_field(reply, "functions_count", table_->functions.size());
+    session::write_number_field(reply, "libraries_count", table_->libraries.size());
+    session::write_number_field(reply, "functions_count", table_->functions.size());
   }
 
  private:
-  std::shared_ptr<const LibraryTable> table_;  // The libraries when the command started.
+  std::shared_ptr<const catalog::LibraryTable> table_;  // The libraries when the command started.
 };
 
 }  // namespace
@@ -95,4 +96,4 @@ void run_function_stats(Call& call) {
   call.start(std::make_unique<FunctionStats>());
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -4,22 +4,21 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/command/errors.h"
-#include "protocol/resp/number.h"
 #include "server/commands/common/options.h"
 #include "server/commands/handlers.h"
 #include "server/session/transactions/procedure_call.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 /// Delays the reply to SCRIPT LOAD or SCRIPT FLUSH until all reachable nodes have received the
 /// change, because the client may connect to any of them next.
-class AwaitOtherNodes final : public Task {
+class AwaitOtherNodes final : public session::Task {
  public:
   /// `loaded` is the script that SCRIPT LOAD added, or null for SCRIPT FLUSH.
-  explicit AwaitOtherNodes(std::shared_ptr<const Script> loaded) : loaded_(std::move(loaded)) {}
+  explicit AwaitOtherNodes(std::shared_ptr<const catalog::Script> loaded)
+      : loaded_(std::move(loaded)) {}
 
   void start(Call& call) override {
     until_ms_ = call.service().mono_ms() + call.hub().settings().request_timeout_ms / 2;
@@ -29,7 +28,7 @@ class AwaitOtherNodes final : public Task {
   void keys_done(Call& call, std::vector<std::string>& tally) override {
     if (loaded_ == nullptr) {
       call.reply().ok();
-    } else if (unpack_tally(tally)[""] != 0 && may_be_on_its_way(call)) {
+    } else if (notifications::unpack_tally(tally)[""] != 0 && may_be_on_its_way(call)) {
       ask(call);
     } else {
       call.reply().bulk(loaded_->sha);
@@ -38,7 +37,7 @@ class AwaitOtherNodes final : public Task {
 
  private:
   void ask(Call& call) const {
-    call.call_service([this](NodeService& service, ClientToken token) {
+    call.call_service([this](session::NodeService& service, ClientToken token) {
       service.poll(token, {.words = {loaded_ != nullptr ? loaded_->sha : std::string()}});
     });
   }
@@ -51,7 +50,7 @@ class AwaitOtherNodes final : public Task {
            call.hub().scripts().catalog().is_loaded(loaded_->sha);
   }
 
-  const std::shared_ptr<const Script> loaded_;
+  const std::shared_ptr<const catalog::Script> loaded_;
   uint64_t until_ms_ = 0;
 };
 
@@ -60,11 +59,11 @@ bool may_await_other_nodes(Call& call) {
 }
 
 void run_script_load(Call& call) {
-  const bool is_kept = call.hub().scripts().catalog().is_loaded(sha1_hex(call.arg(2)));
-  std::string error(kScriptCacheFull);
-  const std::shared_ptr<const Script> script =
-      cache_script(call.hub().scripts(), call.arg(2), &error);
-  std::optional<CatalogUpdate> update;
+  const bool is_kept = call.hub().scripts().catalog().is_loaded(scripts::sha1_hex(call.arg(2)));
+  std::string error(session::kScriptCacheFull);
+  const std::shared_ptr<const catalog::Script> script =
+      session::cache_script(call.hub().scripts(), call.arg(2), &error);
+  std::optional<catalog::CatalogUpdate> update;
   if (script != nullptr) {
     update = call.hub().scripts().catalog().load_script(script, call.service().cluster_now_ms());
   }
@@ -81,8 +80,8 @@ void run_script_load(Call& call) {
 }
 
 void run_script_exists(Call& call) {
-  SharedCatalog& store = call.hub().scripts().catalog();
-  ReplyWriter& reply = call.reply();
+  scripting::SharedCatalog& store = call.hub().scripts().catalog();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(call.arg_count() - 2);
   for (const std::string_view sha : call.args().subspan(2)) {
     reply.integer(store.has_script(sha) ? 1 : 0);
@@ -100,7 +99,8 @@ void run_script_flush(Call& call) {
   }
   call.service().replicate_scripts(
       call.hub().scripts().catalog().flush_scripts(call.service().cluster_now_ms()));
-  call.service().run_at_hubs([](SessionHub& hub) { hub.scripts().engine().forget_compiled(); });
+  call.service().run_at_hubs(
+      [](session::SessionHub& hub) { hub.scripts().engine().forget_compiled(); });
   if (may_await_other_nodes(call)) {
     return call.start(std::make_unique<AwaitOtherNodes>(nullptr));
   }
@@ -174,7 +174,7 @@ constexpr CommandSpec kScriptSubcommands[] = {
 constexpr CommandSpec kScriptsCommands[] = {
     {.name = "eval",
      .id = CommandId::kEval,
-     .run = run_as_procedure,
+     .run = session::run_as_procedure,
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kNoscript, CommandFlag::kStale, CommandFlag::kSkipMonitor,
@@ -192,7 +192,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .syntax = "script numkeys [key ...] [arg ...]"},
     {.name = "eval_ro",
      .id = CommandId::kEvalRo,
-     .run = run_as_procedure,
+     .run = session::run_as_procedure,
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kNoscript, CommandFlag::kStale,
@@ -210,7 +210,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .syntax = "script numkeys [key ...] [arg ...]"},
     {.name = "evalsha",
      .id = CommandId::kEvalsha,
-     .run = run_as_procedure,
+     .run = session::run_as_procedure,
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kNoscript, CommandFlag::kStale, CommandFlag::kSkipMonitor,
@@ -228,7 +228,7 @@ constexpr CommandSpec kScriptsCommands[] = {
      .syntax = "sha1 numkeys [key ...] [arg ...]"},
     {.name = "evalsha_ro",
      .id = CommandId::kEvalshaRo,
-     .run = run_as_procedure,
+     .run = session::run_as_procedure,
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kNoscript, CommandFlag::kStale,
@@ -259,4 +259,4 @@ std::span<const CommandSpec> scripts_commands() {
   return kScriptsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

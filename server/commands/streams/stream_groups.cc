@@ -16,15 +16,15 @@
 
 // Implements the commands for consumer groups and their pending entries.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
 /// Builds a request for the consumer group whose name follows the key at `key_index`.
-ElementRequest group_request(Call& call, What what, size_t key_index = 1) {
-  ElementRequest request{.what = what, .type = kTypeStream};
+types::ElementRequest group_request(Call& call, What what, size_t key_index = 1) {
+  types::ElementRequest request{.what = what, .type = kTypeStream};
   request.arguments = {call.arg(key_index), call.arg(key_index + 1)};
   return request;
 }
@@ -36,9 +36,9 @@ struct GroupNames {
 };
 
 GroupNames names_sent(Call& call) {
-  ElementRequest request;
+  types::ElementRequest request;
   // Decoding cannot fail, because group_request() built the request.
-  static_cast<void>(decode_request(call.slot().key, &request));
+  static_cast<void>(types::decode_request(call.slot().key, &request));
   return {request.arguments[0], request.arguments[1]};
 }
 
@@ -60,16 +60,16 @@ void render_changed_group(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  switch (static_cast<StreamError>(outcome.integer)) {
-    case StreamError::kNoKey:
+  switch (static_cast<types::StreamError>(outcome.integer)) {
+    case types::StreamError::kNoKey:
       return call.error(
           "ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want "
           "to use the MKSTREAM option to create an empty stream automatically.");
-    case StreamError::kNoGroup: {
+    case types::StreamError::kNoGroup: {
       const GroupNames names = names_sent(call);
       return call.error(no_group_of_key_error(names.key, names.group));
     }
-    case StreamError::kGroupExists:
+    case types::StreamError::kGroupExists:
       return call.error("BUSYGROUP Consumer Group name already exists");
     default:
       break;
@@ -84,17 +84,18 @@ void render_changed_group(Call& call, Outcome& outcome) {
 /// Handles XGROUP CREATE and XGROUP SETID.
 void run_xgroup_create_or_setid(Call& call) {
   const bool creates = call.spec().id == CommandId::kXgroupCreate;
-  ElementRequest request = group_request(call, creates ? What::kCreateGroup : What::kSetGroupId, 2);
-  request.integer = StreamGroup::kUnknown;
+  types::ElementRequest request =
+      group_request(call, creates ? What::kCreateGroup : What::kSetGroupId, 2);
+  request.integer = types::StreamGroup::kUnknown;
   for (size_t i = 5; i < call.arg_count(); ++i) {
     if (creates && is_word(call.arg(i), "mkstream")) {
-      request.cursor |= stream_flag::kMakesStream;
+      request.cursor |= types::stream_flag::kMakesStream;
     } else if (is_word(call.arg(i), "entriesread") && i + 1 < call.arg_count()) {
       const auto read = integer_argument(call, ++i);
       if (!read) {
         return;
       }
-      if (*read < 0 && *read != StreamGroup::kUnknown) {
+      if (*read < 0 && *read != types::StreamGroup::kUnknown) {
         return call.error("ERR value for ENTRIESREAD must be positive or -1");
       }
       request.integer = *read;
@@ -102,9 +103,9 @@ void run_xgroup_create_or_setid(Call& call) {
       return call.error(subcommand_arity_error(*find_command("xgroup"), call.arg(1)));
     }
   }
-  StreamId id;
+  types::StreamId id;
   if (call.arg(4) == "$") {
-    request.cursor |= stream_flag::kOfLastEntry;
+    request.cursor |= types::stream_flag::kOfLastEntry;
   } else {
     const auto given =
         creates ? stream_id_argument(call, 4) : range_end_argument(call, 4, RangeEnd::kLowest);
@@ -113,7 +114,7 @@ void run_xgroup_create_or_setid(Call& call) {
     }
     id = *given;
   }
-  request.arguments.push_back(bytes_of(id));
+  request.arguments.push_back(types::bytes_of(id));
   submit_request(call, request, render_changed_group, 2);
 }
 
@@ -124,15 +125,15 @@ void run_xgroup_destroy(Call& call) {
 /// Handles XGROUP CREATECONSUMER and XGROUP DELCONSUMER.
 void run_xgroup_consumer(Call& call) {
   const bool creates = call.spec().id == CommandId::kXgroupCreateconsumer;
-  ElementRequest request =
+  types::ElementRequest request =
       group_request(call, creates ? What::kCreateConsumer : What::kDeleteConsumer, 2);
   request.arguments.push_back(call.arg(4));
   submit_request(call, request, render_changed_group, 2);
 }
 
 void run_xack(Call& call) {
-  ElementRequest request = group_request(call, What::kAcknowledge);
-  std::vector<StreamId> ids;
+  types::ElementRequest request = group_request(call, What::kAcknowledge);
+  std::vector<types::StreamId> ids;
   if (!add_stream_ids(call, 3, &ids, &request)) {
     refuse_stream_ids(call, call.arg(2));
     return;
@@ -142,14 +143,14 @@ void run_xack(Call& call) {
 
 /// Parses argument `index` as an integer. On failure, replies with `error` and returns nullopt.
 std::optional<int64_t> number_or_error(Call& call, size_t index, std::string_view error) {
-  const auto number = parse_int64(call.arg(index));
+  const auto number = resp::parse_int64(call.arg(index));
   if (!number) {
     call.error(error);
   }
   return number;
 }
 
-void write_claimed(Call& call, ItemReader& items, size_t count) {
+void write_claimed(Call& call, types::ItemReader& items, size_t count) {
   const bool ids_only = call.slot().number != 0;
   if (!ids_only) {
     write_stream_entries(items, count, call.reply());
@@ -163,14 +164,14 @@ void write_claimed(Call& call, ItemReader& items, size_t count) {
 
 void render_claimed(Call& call, Outcome& outcome) {
   if (has_group(call, outcome)) {
-    ItemReader items(outcome.value.bytes());
+    types::ItemReader items(outcome.value.bytes());
     write_claimed(call, items, items.count() / (call.slot().number != 0 ? 1 : 2));
   }
 }
 
 /// Parses XCLAIM's options, starting at `index`. On failure, writes an error reply and returns
 /// false.
-bool read_claim_options(Call& call, size_t index, StreamClaim* claim) {
+bool read_claim_options(Call& call, size_t index, types::StreamClaim* claim) {
   for (; index < call.arg_count(); ++index) {
     const std::string_view word = call.arg(index);
     const bool has_value = index + 1 < call.arg_count();
@@ -216,13 +217,13 @@ bool read_claim_options(Call& call, size_t index, StreamClaim* claim) {
 }
 
 void run_xclaim(Call& call) {
-  StreamClaim claim;
+  types::StreamClaim claim;
   const auto idle_ms = number_or_error(call, 4, "ERR Invalid min-idle-time argument for XCLAIM");
   if (!idle_ms) {
     return;
   }
   claim.idle_min_ms = *idle_ms;
-  std::vector<StreamId> ids;
+  std::vector<types::StreamId> ids;
   size_t index = 5;
   for (; index < call.arg_count(); ++index) {
     const auto id = parse_stream_id(call.arg(index));
@@ -234,11 +235,11 @@ void run_xclaim(Call& call) {
   if (!read_claim_options(call, index, &claim)) {
     return;
   }
-  const std::string options = encode(claim);
-  ElementRequest request = group_request(call, What::kClaim);
+  const std::string options = types::encode(claim);
+  types::ElementRequest request = group_request(call, What::kClaim);
   request.arguments.push_back(call.arg(3));
   request.arguments.push_back(options);
-  std::transform(ids.begin(), ids.end(), std::back_inserter(request.arguments), bytes_of);
+  std::transform(ids.begin(), ids.end(), std::back_inserter(request.arguments), types::bytes_of);
   call.slot().number = claim.ids_only ? 1 : 0;
   submit_request(call, request, render_claimed);
 }
@@ -247,8 +248,8 @@ void render_next_claimed(Call& call, Outcome& outcome) {
   if (!has_group(call, outcome)) {
     return;
   }
-  ItemReader items(outcome.value.bytes());
-  ReplyWriter& reply = call.reply();
+  types::ItemReader items(outcome.value.bytes());
+  resp::ReplyWriter& reply = call.reply();
   reply.array(3);
   write_stream_id(items.next().value_or(std::string_view()), reply);
   write_claimed(call, items, static_cast<size_t>(outcome.integer));
@@ -262,7 +263,7 @@ void render_next_claimed(Call& call, Outcome& outcome) {
 void run_xautoclaim(Call& call) {
   constexpr int64_t kDefaultCount = 100;
   constexpr int64_t kCountMax = std::numeric_limits<int64_t>::max() / 16;
-  StreamClaim claim;
+  types::StreamClaim claim;
   const auto idle_ms =
       number_or_error(call, 4, "ERR Invalid min-idle-time argument for XAUTOCLAIM");
   if (!idle_ms) {
@@ -277,7 +278,7 @@ void run_xautoclaim(Call& call) {
   claim.count = kDefaultCount;
   for (size_t i = 6; i < call.arg_count(); ++i) {
     if (is_word(call.arg(i), "count") && i + 1 < call.arg_count()) {
-      const auto count = parse_int64(call.arg(++i));
+      const auto count = resp::parse_int64(call.arg(++i));
       if (!count || *count < 1 || *count > kCountMax) {
         return call.error("ERR COUNT must be > 0");
       }
@@ -288,8 +289,8 @@ void run_xautoclaim(Call& call) {
       return call.error(error_text::kSyntax);
     }
   }
-  const std::string options = encode(claim);
-  ElementRequest request = group_request(call, What::kClaimNext);
+  const std::string options = types::encode(claim);
+  types::ElementRequest request = group_request(call, What::kClaimNext);
   request.arguments.push_back(call.arg(3));
   request.arguments.push_back(options);
   call.slot().number = claim.ids_only ? 1 : 0;
@@ -300,7 +301,7 @@ void render_pending_summary(Call& call, Outcome& outcome) {
   if (!has_group(call, outcome)) {
     return;
   }
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(4);
   reply.integer(outcome.integer);
   const std::vector<std::string_view> items = items_of(outcome);
@@ -325,20 +326,20 @@ void render_pending_entries(Call& call, Outcome& outcome) {
   if (!has_group(call, outcome)) {
     return;
   }
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   const std::vector<std::string_view> items = items_of(outcome);
   reply.array(items.size() / kItemsEach);
   for (size_t i = 0; i + kItemsEach <= items.size(); i += kItemsEach) {
     reply.array(kItemsEach);
     write_stream_id(items[i], reply);
     reply.bulk(items[i + 1]);
-    reply.integer(parse_int64(items[i + 2]).value_or(0));
-    reply.integer(parse_int64(items[i + 3]).value_or(0));
+    reply.integer(resp::parse_int64(items[i + 2]).value_or(0));
+    reply.integer(resp::parse_int64(items[i + 3]).value_or(0));
   }
 }
 
 void run_xpending(Call& call) {
-  ElementRequest request = group_request(call, What::kPendingEntries);
+  types::ElementRequest request = group_request(call, What::kPendingEntries);
   if (call.arg_count() == 3) {
     submit_request(call, request, render_pending_summary);
     return;
@@ -346,7 +347,7 @@ void run_xpending(Call& call) {
   if (call.arg_count() < 6 || call.arg_count() > 9) {
     return call.error(error_text::kSyntax);
   }
-  PendingRange range;
+  types::PendingRange range;
   size_t first = 3;
   if (is_word(call.arg(3), "idle")) {
     const auto idle_ms = integer_argument(call, 4);
@@ -371,7 +372,7 @@ void run_xpending(Call& call) {
   if (first + 3 < call.arg_count()) {
     range.consumer = call.arg(first + 3);
   }
-  const std::string wanted = encode(range);
+  const std::string wanted = types::encode(range);
   request.arguments.push_back(wanted);
   submit_request(call, request, render_pending_entries);
 }
@@ -497,4 +498,4 @@ std::span<const CommandSpec> stream_groups_commands() {
   return kStreamGroupsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

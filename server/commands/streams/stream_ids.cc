@@ -2,13 +2,12 @@
 
 #include <cerrno>
 #include <cstdlib>
-#include <string>
 
 #include "protocol/resp/number.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/replies.h"
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
@@ -16,7 +15,7 @@ constexpr size_t kIdBytesMax = 127;
 
 /// Parses one half of an id as Redis does, first strictly and then with strtoull().
 std::optional<uint64_t> parse_part(std::string_view text) {
-  if (const auto number = parse_int64(text); number) {
+  if (const auto number = resp::parse_int64(text); number) {
     return *number < 0 ? std::nullopt : std::optional(static_cast<uint64_t>(*number));
   }
   const std::string terminated(text);
@@ -33,7 +32,7 @@ std::string_view terminated(std::string_view text) {
 
 }  // namespace
 
-std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t missing_sequence) {
+std::optional<types::StreamId> parse_stream_id(std::string_view text, uint64_t missing_sequence) {
   if (text.size() > kIdBytesMax) {
     return std::nullopt;
   }
@@ -42,10 +41,10 @@ std::optional<StreamId> parse_stream_id(std::string_view text, uint64_t missing_
   const auto ms = parse_part(text.substr(0, hyphen));
   const auto sequence = hyphen == std::string_view::npos ? std::optional(missing_sequence)
                                                          : parse_part(text.substr(hyphen + 1));
-  return ms && sequence ? std::optional(StreamId{*ms, *sequence}) : std::nullopt;
+  return ms && sequence ? std::optional(types::StreamId{*ms, *sequence}) : std::nullopt;
 }
 
-std::optional<StreamId> stream_id_argument(Call& call, size_t index) {
+std::optional<types::StreamId> stream_id_argument(Call& call, size_t index) {
   const auto id = parse_stream_id(call.arg(index));
   if (!id) {
     call.error(kInvalidStreamId);
@@ -53,14 +52,14 @@ std::optional<StreamId> stream_id_argument(Call& call, size_t index) {
   return id;
 }
 
-std::optional<StreamId> range_end_argument(Call& call, size_t index, RangeEnd end) {
+std::optional<types::StreamId> range_end_argument(Call& call, size_t index, RangeEnd end) {
   const std::string_view text = call.arg(index);
   const bool is_lowest = end == RangeEnd::kLowest;
   if (terminated(text) == "-") {
-    return StreamId{};
+    return types::StreamId{};
   }
   if (terminated(text) == "+") {
-    return kHighestStreamId;
+    return types::kHighestStreamId;
   }
   const bool is_open = text.size() > 1 && text.front() == '(';
   const auto id = parse_stream_id(is_open ? text.substr(1) : text, is_lowest ? 0 : UINT64_MAX);
@@ -70,7 +69,7 @@ std::optional<StreamId> range_end_argument(Call& call, size_t index, RangeEnd en
   if (!is_open) {
     return id;
   }
-  const auto next = is_lowest ? id_after(*id) : id_before(*id);
+  const auto next = is_lowest ? types::id_after(*id) : types::id_before(*id);
   if (!next) {
     call.error(is_lowest ? "ERR invalid start ID for the interval"
                          : "ERR invalid end ID for the interval");
@@ -78,20 +77,22 @@ std::optional<StreamId> range_end_argument(Call& call, size_t index, RangeEnd en
   return next;
 }
 
-bool add_stream_ids(Call& call, size_t first, std::vector<StreamId>* ids, ElementRequest* request) {
+bool add_stream_ids(Call& call, size_t first, std::vector<types::StreamId>* ids,
+                    types::ElementRequest* request) {
   ids->reserve(call.arg_count() - first);
   for (size_t i = first; i < call.arg_count(); ++i) {
     const auto id = parse_stream_id(call.arg(i));
     if (!id) {
       return false;
     }
-    request->arguments.push_back(bytes_of(ids->emplace_back(*id)));
+    request->arguments.push_back(types::bytes_of(ids->emplace_back(*id)));
   }
   return true;
 }
 
 void refuse_stream_ids(Call& call, std::optional<std::string_view> group) {
-  ElementRequest request{.what = ElementRequest::What::kExistence, .type = kTypeStream};
+  types::ElementRequest request{.what = types::ElementRequest::What::kExistence,
+                                .type = kTypeStream};
   if (group) {
     request.arguments = {*group};
   }
@@ -107,19 +108,19 @@ void refuse_stream_ids(Call& call, std::optional<std::string_view> group) {
   });
 }
 
-void write_stream_id(std::string_view bytes, ReplyWriter& reply) {
-  reply.bulk(text_of(id_from(bytes).value_or(StreamId{})));
+void write_stream_id(std::string_view bytes, resp::ReplyWriter& reply) {
+  reply.bulk(types::text_of(types::id_from(bytes).value_or(types::StreamId{})));
 }
 
 void write_stream_entry(std::string_view id, std::optional<std::string_view> fields,
-                        ReplyWriter& reply) {
+                        resp::ReplyWriter& reply) {
   reply.array(2);
   write_stream_id(id, reply);
   if (!fields) {
     reply.null_array();
     return;
   }
-  ItemReader items(*fields);
+  types::ItemReader items(*fields);
   const size_t count = items.count();
   reply.array(count);
   for (size_t i = 0; i < count; ++i) {
@@ -127,7 +128,7 @@ void write_stream_entry(std::string_view id, std::optional<std::string_view> fie
   }
 }
 
-void write_stream_entries(ItemReader& items, size_t count, ReplyWriter& reply) {
+void write_stream_entries(types::ItemReader& items, size_t count, resp::ReplyWriter& reply) {
   reply.array(count);
   for (size_t i = 0; i < count; ++i) {
     const std::string_view id = items.next().value_or(std::string_view());
@@ -145,4 +146,4 @@ std::string no_group_of_key_error(std::string_view key, std::string_view group) 
          std::string(key) + "'";
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

@@ -17,13 +17,15 @@
 
 // Implements XINFO.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
 /// Requests a stream's metadata, its consumer groups and up to `entries` of its entries.
-void request_stream_parts(Call& call, int64_t entries, uint64_t flags, OutcomeRenderer render) {
-  ElementRequest request{.what = ElementRequest::What::kStreamParts, .type = kTypeStream};
+void request_stream_parts(Call& call, int64_t entries, uint64_t flags,
+                          session::OutcomeRenderer render) {
+  types::ElementRequest request{.what = types::ElementRequest::What::kStreamParts,
+                                .type = kTypeStream};
   request.integer = entries;
   request.cursor = flags;
   // The arguments are stored in the request only so that `render` can get the key and group names
@@ -34,33 +36,34 @@ void request_stream_parts(Call& call, int64_t entries, uint64_t flags, OutcomeRe
 
 /// Decodes the requested parts of the stream. The result points into `outcome`. On failure, writes
 /// an error reply and returns nullopt.
-std::optional<Stream> decode_stream_outcome(Call& call, Outcome& outcome) {
+std::optional<types::Stream> decode_stream_outcome(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return std::nullopt;
   }
   if (outcome.integer < 0) {
     return reject_arguments(call, error_text::kNoSuchKey);
   }
-  StreamReader reader(StreamReader::Parts::kAll);
-  ItemReader items(outcome.value.bytes());
+  types::StreamReader reader(types::StreamReader::Parts::kAll);
+  types::ItemReader items(outcome.value.bytes());
   for (size_t left = items.count() / 2; left > 0; --left) {
     const std::string_view name = items.next().value_or(std::string_view());
     reader.add({name, items.next().value_or(std::string_view())});
   }
-  Stream stream = reader.finish();
+  types::Stream stream = reader.finish();
   stream.length = static_cast<uint64_t>(outcome.integer);
   return stream;
 }
 
-void write_id(std::string_view name, const StreamId& id, ReplyWriter& reply) {
+void write_id(std::string_view name, const types::StreamId& id, resp::ReplyWriter& reply) {
   reply.bulk(name);
-  reply.bulk(text_of(id));
+  reply.bulk(types::text_of(id));
 }
 
 /// Writes a consumer group's entries-read and lag fields.
-void write_progress(const Stream& stream, const StreamGroup& group, ReplyWriter& reply) {
+void write_progress(const types::Stream& stream, const types::StreamGroup& group,
+                    resp::ReplyWriter& reply) {
   reply.bulk("entries-read");
-  if (group.entries_read == StreamGroup::kUnknown) {
+  if (group.entries_read == types::StreamGroup::kUnknown) {
     reply.null();
   } else {
     reply.integer(group.entries_read);
@@ -74,14 +77,14 @@ void write_progress(const Stream& stream, const StreamGroup& group, ReplyWriter&
 }
 
 /// The pending entries of each consumer, ordered by id.
-using PendingOfConsumers = std::map<std::string_view, std::vector<const PendingEntry*>>;
+using PendingOfConsumers = std::map<std::string_view, std::vector<const types::PendingEntry*>>;
 
-PendingOfConsumers pending_of_consumers(const StreamGroup& group) {
+PendingOfConsumers pending_of_consumers(const types::StreamGroup& group) {
   PendingOfConsumers pending;
   for (const auto& [consumer, seen_ms] : group.consumers) {
     pending[consumer];
   }
-  for (const PendingEntry& entry : group.pending) {
+  for (const types::PendingEntry& entry : group.pending) {
     pending[entry.consumer].push_back(&entry);
   }
   return pending;
@@ -92,20 +95,20 @@ void render_groups(Call& call, Outcome& outcome) {
   if (!stream) {
     return;
   }
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.array(stream->groups.size());
   for (const auto& [name, group] : stream->groups) {
     reply.map(6);
-    write_text_field(reply, "name", name);
-    write_number_field(reply, "consumers", group.consumers.size());
-    write_number_field(reply, "pending", group.pending.size());
+    session::write_text_field(reply, "name", name);
+    session::write_number_field(reply, "consumers", group.consumers.size());
+    session::write_number_field(reply, "pending", group.pending.size());
     write_id("last-delivered-id", group.last_id, reply);
     write_progress(*stream, group, reply);
   }
 }
 
 void run_xinfo_groups(Call& call) {
-  request_stream_parts(call, 1, stream_flag::kFullGroups, render_groups);
+  request_stream_parts(call, 1, types::stream_flag::kFullGroups, render_groups);
 }
 
 void render_consumers(Call& call, Outcome& outcome) {
@@ -113,44 +116,44 @@ void render_consumers(Call& call, Outcome& outcome) {
   if (!stream) {
     return;
   }
-  ElementRequest request;
+  types::ElementRequest request;
   // Decoding cannot fail, because request_stream_parts() built the request.
-  static_cast<void>(decode_request(call.slot().key, &request));
-  const StreamGroup* group = stream->find_group(request.arguments[1]);
+  static_cast<void>(types::decode_request(call.slot().key, &request));
+  const types::StreamGroup* group = stream->find_group(request.arguments[1]);
   if (group == nullptr) {
     return call.error(no_group_of_key_error(request.arguments[0], request.arguments[1]));
   }
   const uint64_t now_ms = call.now_ms();
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   const PendingOfConsumers pending = pending_of_consumers(*group);
   reply.array(group->consumers.size());
   for (const auto& [name, seen_ms] : group->consumers) {
     reply.map(3);
-    write_text_field(reply, "name", name);
-    write_number_field(reply, "pending", pending.at(name).size());
-    write_number_field(reply, "idle", now_ms - std::min(now_ms, seen_ms));
+    session::write_text_field(reply, "name", name);
+    session::write_number_field(reply, "pending", pending.at(name).size());
+    session::write_number_field(reply, "idle", now_ms - std::min(now_ms, seen_ms));
   }
 }
 
 void run_xinfo_consumers(Call& call) {
-  request_stream_parts(call, 1, stream_flag::kFullGroups, render_consumers);
+  request_stream_parts(call, 1, types::stream_flag::kFullGroups, render_consumers);
 }
 
 /// Writes the fields that XINFO STREAM reports both with and without FULL.
-void write_metrics(const Stream& stream, ReplyWriter& reply) {
+void write_metrics(const types::Stream& stream, resp::ReplyWriter& reply) {
   constexpr uint64_t kEntriesPerNode = 100;  // Redis's default stream-node-max-entries.
   const uint64_t keys = (stream.length + kEntriesPerNode - 1) / kEntriesPerNode;
-  write_number_field(reply, "length", stream.length);
-  write_number_field(reply, "radix-tree-keys", keys);
-  write_number_field(reply, "radix-tree-nodes", keys + 1);
+  session::write_number_field(reply, "length", stream.length);
+  session::write_number_field(reply, "radix-tree-keys", keys);
+  session::write_number_field(reply, "radix-tree-nodes", keys + 1);
   write_id("last-generated-id", stream.metadata.last_id, reply);
   write_id("max-deleted-entry-id", stream.metadata.max_deleted_id, reply);
-  write_number_field(reply, "entries-added", stream.metadata.entries_added);
+  session::write_number_field(reply, "entries-added", stream.metadata.entries_added);
   write_id("recorded-first-entry-id", stream.first_id(), reply);
 }
 
-void write_entry(const StreamEntry& entry, ReplyWriter& reply) {
-  write_stream_entry(bytes_of(entry.id), entry.fields, reply);
+void write_entry(const types::StreamEntry& entry, resp::ReplyWriter& reply) {
+  write_stream_entry(types::bytes_of(entry.id), entry.fields, reply);
 }
 
 void render_stream(Call& call, Outcome& outcome) {
@@ -158,10 +161,10 @@ void render_stream(Call& call, Outcome& outcome) {
   if (!stream) {
     return;
   }
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.map(10);
   write_metrics(*stream, reply);
-  write_number_field(reply, "groups", stream->groups.size());
+  session::write_number_field(reply, "groups", stream->groups.size());
   for (const bool is_first : {true, false}) {
     reply.bulk(is_first ? "first-entry" : "last-entry");
     if (stream->entries.empty()) {
@@ -173,14 +176,14 @@ void render_stream(Call& call, Outcome& outcome) {
 }
 
 /// Writes up to `count` pending entries, each with its consumer's name if `names_consumer` is set.
-void write_pending(std::span<const PendingEntry* const> pending, bool names_consumer, size_t count,
-                   ReplyWriter& reply) {
+void write_pending(std::span<const types::PendingEntry* const> pending, bool names_consumer,
+                   size_t count, resp::ReplyWriter& reply) {
   pending = pending.first(std::min(count, pending.size()));
   reply.bulk("pending");
   reply.array(pending.size());
-  for (const PendingEntry* entry : pending) {
+  for (const types::PendingEntry* entry : pending) {
     reply.array(names_consumer ? 4 : 3);
-    reply.bulk(text_of(entry->id));
+    reply.bulk(types::text_of(entry->id));
     if (names_consumer) {
       reply.bulk(entry->consumer);
     }
@@ -189,16 +192,16 @@ void write_pending(std::span<const PendingEntry* const> pending, bool names_cons
   }
 }
 
-void write_full_group(const Stream& stream, std::string_view name, const StreamGroup& group,
-                      size_t count, ReplyWriter& reply) {
+void write_full_group(const types::Stream& stream, std::string_view name,
+                      const types::StreamGroup& group, size_t count, resp::ReplyWriter& reply) {
   reply.map(7);
-  write_text_field(reply, "name", name);
+  session::write_text_field(reply, "name", name);
   write_id("last-delivered-id", group.last_id, reply);
   write_progress(stream, group, reply);
-  write_number_field(reply, "pel-count", group.pending.size());
-  std::vector<const PendingEntry*> all;
+  session::write_number_field(reply, "pel-count", group.pending.size());
+  std::vector<const types::PendingEntry*> all;
   all.reserve(group.pending.size());
-  for (const PendingEntry& entry : group.pending) {
+  for (const types::PendingEntry& entry : group.pending) {
     all.push_back(&entry);
   }
   write_pending(all, true, count, reply);
@@ -207,9 +210,9 @@ void write_full_group(const Stream& stream, std::string_view name, const StreamG
   reply.array(group.consumers.size());
   for (const auto& [consumer, seen_ms] : group.consumers) {
     reply.map(4);
-    write_text_field(reply, "name", consumer);
-    write_number_field(reply, "seen-time", seen_ms);
-    write_number_field(reply, "pel-count", pending.at(consumer).size());
+    session::write_text_field(reply, "name", consumer);
+    session::write_number_field(reply, "seen-time", seen_ms);
+    session::write_number_field(reply, "pel-count", pending.at(consumer).size());
     write_pending(pending.at(consumer), false, count, reply);
   }
 }
@@ -220,7 +223,7 @@ void render_full_stream(Call& call, Outcome& outcome) {
     return;
   }
   const size_t count = call.slot().number == 0 ? SIZE_MAX : static_cast<size_t>(call.slot().number);
-  ReplyWriter& reply = call.reply();
+  resp::ReplyWriter& reply = call.reply();
   reply.map(9);
   write_metrics(*stream, reply);
   reply.bulk("entries");
@@ -256,7 +259,7 @@ void run_xinfo_stream(Call& call) {
     count = *given < 0 ? kDefaultCount : *given;
   }
   call.slot().number = count;
-  request_stream_parts(call, count, stream_flag::kFullGroups, render_full_stream);
+  request_stream_parts(call, count, types::stream_flag::kFullGroups, render_full_stream);
 }
 
 constexpr CommandSpec kXinfoSubcommands[] = {
@@ -310,4 +313,4 @@ std::span<const CommandSpec> stream_info_commands() {
   return kStreamInfoCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

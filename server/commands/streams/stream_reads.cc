@@ -19,11 +19,11 @@
 
 // Implements XREAD and XREADGROUP.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
 /// The parsed options of XREAD and XREADGROUP.
 struct ReadOptions {
@@ -95,20 +95,22 @@ class ReadStreams final : public Stages {
 
   Operation operation_on(Call& call, uint32_t key, What what, std::string* bytes) {
     const size_t index = options_.first_key + key;
-    const std::optional<StreamId>& id = ids_[key];
+    const std::optional<types::StreamId>& id = ids_[key];
     // Read the entries after `id`. If the id is "$" (nullopt) or the highest possible id, there are
     // none, so `from` and `to` form an empty range.
-    const StreamId from = id ? id_after(*id).value_or(kHighestStreamId) : kHighestStreamId;
-    const StreamId to = id && id != kHighestStreamId ? kHighestStreamId : StreamId{};
-    ElementRequest request{.what = what, .type = kTypeStream};
+    const types::StreamId from =
+        id ? types::id_after(*id).value_or(types::kHighestStreamId) : types::kHighestStreamId;
+    const types::StreamId to =
+        id && id != types::kHighestStreamId ? types::kHighestStreamId : types::StreamId{};
+    types::ElementRequest request{.what = what, .type = kTypeStream};
     request.integer = options_.count;
     if (what == What::kEntries) {
-      request.arguments = {bytes_of(from), bytes_of(to)};
+      request.arguments = {types::bytes_of(from), types::bytes_of(to)};
     } else if (what == What::kReadGroup) {
       request.arguments = {arg(index), arg(options_.group), arg(options_.group + 1)};
-      request.cursor = options_.no_ack ? stream_flag::kNotPending : 0;
+      request.cursor = options_.no_ack ? types::stream_flag::kNotPending : 0;
       if (id) {
-        request.arguments.push_back(bytes_of(*id));
+        request.arguments.push_back(types::bytes_of(*id));
       }
     } else if (is_group_read()) {
       request.arguments = {arg(options_.group)};
@@ -185,7 +187,7 @@ class ReadStreams final : public Stages {
            std::ranges::any_of(outcomes, [](const Outcome& outcome) {
              return outcome.code == OutcomeCode::kWrongType ||
                     (outcome.code == OutcomeCode::kOk &&
-                     outcome.integer == static_cast<int64_t>(StreamError::kNoKey));
+                     outcome.integer == static_cast<int64_t>(types::StreamError::kNoKey));
            });
   }
 
@@ -202,7 +204,7 @@ class ReadStreams final : public Stages {
         wait_->saw(key, outcomes[i].state.highest_stamp());
       }
       if (!is_group_read() && !ids_[key]) {
-        ids_[key] = id_from(outcomes[i].value.bytes()).value_or(StreamId{});
+        ids_[key] = types::id_from(outcomes[i].value.bytes()).value_or(types::StreamId{});
       }
     }
   }
@@ -247,8 +249,8 @@ class ReadStreams final : public Stages {
       wait_ ? wait_->found_nothing(call) : call.reply().null_array();
       return;
     }
-    ReplyWriter& reply = call.reply();
-    const bool is_map = reply.version() == RespVersion::kResp3;
+    resp::ReplyWriter& reply = call.reply();
+    const bool is_map = reply.version() == resp::RespVersion::kResp3;
     is_map ? reply.map(streams) : reply.array(streams);
     for (size_t i = 0; i < answers_.size(); ++i) {
       if (!is_in_reply(answers_[i])) {
@@ -264,7 +266,7 @@ class ReadStreams final : public Stages {
 
   ReadOptions options_;
   // The start id for each key, or nullopt for "$" and ">".
-  std::vector<std::optional<StreamId>> ids_;
+  std::vector<std::optional<types::StreamId>> ids_;
   std::vector<uint32_t> keys_;    // The keys of the current attempt.
   std::vector<Outcome> answers_;  // The outcome for each key.
   static constexpr size_t kStreamReplyBytesMax = size_t{512} << 20;
@@ -277,7 +279,7 @@ class ReadStreams final : public Stages {
 
 /// Parses the BLOCK timeout. On failure, writes an error reply and returns nullopt.
 std::optional<uint64_t> wait_milliseconds(Call& call, size_t index) {
-  const auto timeout_ms = parse_int64(call.arg(index));
+  const auto timeout_ms = resp::parse_int64(call.arg(index));
   if (!timeout_ms || *timeout_ms < 0) {
     return reject_arguments(
         call, timeout_ms ? error_text::kTimeoutNegative : error_text::kTimeoutNotAnInteger);
@@ -419,4 +421,4 @@ std::span<const CommandSpec> stream_reads_commands() {
   return kStreamReadsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

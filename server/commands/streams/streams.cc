@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "protocol/command/errors.h"
-#include "protocol/resp/number.h"
 #include "replication/types/stream/stream_requests.h"
 #include "server/commands/common/elements.h"
 #include "server/commands/common/options.h"
@@ -15,21 +14,21 @@
 // Implements the commands on stream entries. Consumer groups, XREAD and XINFO are in separate
 // files.
 
-namespace kindred {
+namespace kindred::commands {
 
 namespace {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
 /// XADD's id argument, which is an explicit id, "*", or a partial id such as "5-*".
 struct IdToAdd {
-  StreamId id;
+  types::StreamId id;
   uint64_t flags = 0;
 };
 
 std::optional<IdToAdd> parse_id_to_add(std::string_view text) {
   if (text == "*") {
-    return IdToAdd{{}, stream_flag::kAnyId};
+    return IdToAdd{{}, types::stream_flag::kAnyId};
   }
   const size_t hyphen = text.find('-');
   const bool has_any_sequence = hyphen != std::string_view::npos && text.substr(hyphen) == "-*";
@@ -37,19 +36,19 @@ std::optional<IdToAdd> parse_id_to_add(std::string_view text) {
   if (!id) {
     return std::nullopt;
   }
-  return IdToAdd{*id, has_any_sequence ? stream_flag::kAnySequence : 0};
+  return IdToAdd{*id, has_any_sequence ? types::stream_flag::kAnySequence : 0};
 }
 
 /// The options of XADD and XTRIM.
 struct TrimOptions {
-  StreamTrim trim;
+  types::StreamTrim trim;
   bool only_if_present = false;
   size_t end = 0;  // The index of the first argument after the options.
 };
 
 /// Parses the threshold that follows MAXLEN or MINID.
-bool read_trim(Call& call, size_t* index, StreamTrim::By by, StreamTrim* trim) {
-  if (trim->by != StreamTrim::By::kNothing) {
+bool read_trim(Call& call, size_t* index, types::StreamTrim::By by, types::StreamTrim* trim) {
+  if (trim->by != types::StreamTrim::By::kNothing) {
     call.error("ERR syntax error, MAXLEN and MINID options at the same time are not compatible");
     return false;
   }
@@ -59,9 +58,9 @@ bool read_trim(Call& call, size_t* index, StreamTrim::By by, StreamTrim* trim) {
   trim->is_approximate = has_sign && call.arg(at) == "~";
   at += has_sign ? 1 : 0;
   *index = at;
-  if (by == StreamTrim::By::kId) {
+  if (by == types::StreamTrim::By::kId) {
     const auto id = stream_id_argument(call, at);
-    trim->id = id.value_or(StreamId{});
+    trim->id = id.value_or(types::StreamId{});
     return id.has_value();
   }
   const auto length = integer_argument(call, at);
@@ -74,11 +73,11 @@ bool read_trim(Call& call, size_t* index, StreamTrim::By by, StreamTrim* trim) {
 }
 
 /// Returns the error for an invalid combination of options, or an empty string.
-std::string_view trim_options_error(const StreamTrim& trim, bool has_limit, bool adds) {
-  if (trim.limit != 0 && trim.by == StreamTrim::By::kNothing) {
+std::string_view trim_options_error(const types::StreamTrim& trim, bool has_limit, bool adds) {
+  if (trim.limit != 0 && trim.by == types::StreamTrim::By::kNothing) {
     return "ERR syntax error, LIMIT cannot be used without specifying a trimming strategy";
   }
-  if (!adds && trim.by == StreamTrim::By::kNothing) {
+  if (!adds && trim.by == types::StreamTrim::By::kNothing) {
     return "ERR syntax error, XTRIM must be called with a trimming strategy";
   }
   if (has_limit && !trim.is_approximate) {
@@ -98,11 +97,11 @@ std::optional<TrimOptions> trim_options(Call& call, bool adds) {
     const std::string_view word = call.arg(i);
     const bool has_value = i + 1 < call.arg_count();
     if (has_value && is_word(word, "maxlen")) {
-      if (!read_trim(call, &i, StreamTrim::By::kLength, &options.trim)) {
+      if (!read_trim(call, &i, types::StreamTrim::By::kLength, &options.trim)) {
         return std::nullopt;
       }
     } else if (has_value && is_word(word, "minid")) {
-      if (!read_trim(call, &i, StreamTrim::By::kId, &options.trim)) {
+      if (!read_trim(call, &i, types::StreamTrim::By::kId, &options.trim)) {
         return std::nullopt;
       }
     } else if (has_value && is_word(word, "limit")) {
@@ -144,14 +143,14 @@ void render_added(Call& call, Outcome& outcome) {
     write_stream_id(outcome.value.bytes(), call.reply());
     return;
   }
-  switch (static_cast<StreamError>(outcome.integer)) {
-    case StreamError::kIdTooLow:
+  switch (static_cast<types::StreamError>(outcome.integer)) {
+    case types::StreamError::kIdTooLow:
       return call.error(
           "ERR The ID specified in XADD is equal or smaller than the target stream top item");
-    case StreamError::kNoSequenceLeft:
+    case types::StreamError::kNoSequenceLeft:
       // Redis uses this text when the sequence number overflows.
       return call.error("ERR Elements are too large to be stored");
-    case StreamError::kNoIdLeft:
+    case types::StreamError::kNoIdLeft:
       return call.error(
           "ERR The stream has exhausted the last possible ID, unable to add more items");
     default:
@@ -177,14 +176,14 @@ void run_xadd(Call& call) {
   if (id->flags == 0 && id->id.is_zero()) {
     return call.error("ERR The ID specified in XADD must be greater than 0-0");
   }
-  ItemWriter fields;
+  types::ItemWriter fields;
   for (size_t i = first; i < call.arg_count(); ++i) {
     fields.add(call.arg(i));
   }
-  const std::string trim = encode(options->trim);
-  ElementRequest request{.what = What::kAddEntry, .type = kTypeStream};
-  request.cursor = id->flags | (options->only_if_present ? stream_flag::kOnlyIfPresent : 0);
-  request.arguments = {bytes_of(id->id), trim, fields.bytes()};
+  const std::string trim = types::encode(options->trim);
+  types::ElementRequest request{.what = What::kAddEntry, .type = kTypeStream};
+  request.cursor = id->flags | (options->only_if_present ? types::stream_flag::kOnlyIfPresent : 0);
+  request.arguments = {types::bytes_of(id->id), trim, fields.bytes()};
   submit_request(call, request, render_added);
 }
 
@@ -193,15 +192,15 @@ void run_xtrim(Call& call) {
   if (!options) {
     return;
   }
-  const std::string trim = encode(options->trim);
-  ElementRequest request{.what = What::kTrimEntries, .type = kTypeStream};
+  const std::string trim = types::encode(options->trim);
+  types::ElementRequest request{.what = What::kTrimEntries, .type = kTypeStream};
   request.arguments = {trim};
   submit_request(call, request, render_integer);
 }
 
 void run_xdel(Call& call) {
-  ElementRequest request{.what = What::kRemoveEntries, .type = kTypeStream};
-  std::vector<StreamId> ids;
+  types::ElementRequest request{.what = What::kRemoveEntries, .type = kTypeStream};
+  std::vector<types::StreamId> ids;
   if (!add_stream_ids(call, 2, &ids, &request)) {
     refuse_stream_ids(call, {});
     return;
@@ -217,13 +216,13 @@ void render_last_id_set(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
     return;
   }
-  switch (static_cast<StreamError>(outcome.integer)) {
-    case StreamError::kNoKey:
+  switch (static_cast<types::StreamError>(outcome.integer)) {
+    case types::StreamError::kNoKey:
       return call.error(error_text::kNoSuchKey);
-    case StreamError::kBelowTopEntry:
+    case types::StreamError::kBelowTopEntry:
       return call.error(
           "ERR The ID specified in XSETID is smaller than the target stream top item");
-    case StreamError::kEntriesAddedTooSmall:
+    case types::StreamError::kEntriesAddedTooSmall:
       return call.error(
           "ERR The entries_added specified in XSETID is smaller than the target stream length");
     default:
@@ -237,7 +236,7 @@ void run_xsetid(Call& call) {
   if (!id) {
     return;
   }
-  StreamSetIdArgs given;
+  types::StreamSetIdArgs given;
   given.last_id = *id;
   for (size_t i = 3; i < call.arg_count(); i += 2) {
     const bool has_value = i + 1 < call.arg_count();
@@ -264,8 +263,8 @@ void run_xsetid(Call& call) {
       return call.error(error_text::kSyntax);
     }
   }
-  const std::string metadata = encode(given);
-  ElementRequest request{.what = What::kSetLastId, .type = kTypeStream};
+  const std::string metadata = types::encode(given);
+  types::ElementRequest request{.what = What::kSetLastId, .type = kTypeStream};
   request.arguments = {metadata};
   submit_request(call, request, render_last_id_set);
 }
@@ -307,10 +306,10 @@ void run_range(Call& call) {
     }
     wanted = std::max<int64_t>(*count, 0);
   }
-  ElementRequest request{.what = What::kEntries, .type = kTypeStream};
+  types::ElementRequest request{.what = What::kEntries, .type = kTypeStream};
   request.integer = std::max<int64_t>(wanted, 1);
-  request.cursor = is_reversed ? stream_flag::kReversed : 0;
-  request.arguments = {bytes_of(*lowest), bytes_of(*highest)};
+  request.cursor = is_reversed ? types::stream_flag::kReversed : 0;
+  request.arguments = {types::bytes_of(*lowest), types::bytes_of(*highest)};
   call.slot().number = wanted;
   submit_request(call, request, render_stream_range);
 }
@@ -406,4 +405,4 @@ std::span<const CommandSpec> streams_commands() {
   return kStreamsCommands;
 }
 
-}  // namespace kindred
+}  // namespace kindred::commands

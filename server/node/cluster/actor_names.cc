@@ -5,11 +5,11 @@
 
 #include "protocol/peer/control/peer_messages.h"
 
-namespace kindred {
+namespace kindred::node {
 
 void ActorNames::begin(uint64_t id, std::vector<ActorId> actors, uint64_t deadline_us, Done done) {
   std::vector<NodeId> peers;
-  for (const MemberStatus& status : channel_.member_statuses()) {
+  for (const session::MemberStatus& status : channel_.member_statuses()) {
     if (status.up && status.id != channel_.self_id()) {
       peers.push_back(status.id);
     }
@@ -20,7 +20,8 @@ void ActorNames::begin(uint64_t id, std::vector<ActorId> actors, uint64_t deadli
   query.names.resize(query.actors.size());
   query.answers_missing = peers.size() + 1;
   query.deadline_us = deadline_us;
-  const std::string frame = control_frame(channel_.origin(), ActorsRequest{id, query.actors});
+  const std::string frame =
+      peer::control_frame(channel_.origin(), peer::ActorsRequest{id, query.actors});
   for (const NodeId peer : peers) {
     channel_.send_frame(peer, frame);
   }
@@ -33,7 +34,7 @@ void ActorNames::add_result(uint64_t id, NodeId node, const std::vector<ActorId>
   }
   Query& query = found->second;
   const auto cluster = channel_.cluster_config();
-  const Member* member = cluster != nullptr ? cluster->find_member(node) : nullptr;
+  const membership::Member* member = cluster != nullptr ? cluster->find_member(node) : nullptr;
   for (size_t i = 0; i < query.actors.size() && member != nullptr; ++i) {
     if (std::find(own.begin(), own.end(), query.actors[i]) != own.end()) {
       query.names[i] = member->name;
@@ -60,4 +61,4 @@ void ActorNames::expire(uint64_t now_us) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

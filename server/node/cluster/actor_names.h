@@ -8,7 +8,7 @@
 #include "replication/causal/dot.h"
 #include "server/node/cluster/control_channel.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Maps actors (writer IDs) to the names of the nodes that use them, for DCONTEXT.
 class ActorNames {
@@ -40,4 +40,4 @@ class ActorNames {
   std::map<uint64_t, Query> queries_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -5,7 +5,7 @@
 #include <utility>
 #include <variant>
 
-namespace kindred {
+namespace kindred::node {
 namespace {
 
 constexpr uint64_t kQueryCheckMs = 50;
@@ -13,21 +13,21 @@ constexpr uint64_t kBackupCheckMs = 100;
 
 }  // namespace
 
-void ClusterQueries::count_keys(Requester requester, DatabaseId database) {
+void ClusterQueries::count_keys(worker::Requester requester, DatabaseId database) {
   timer_.start(kQueryCheckMs, kQueryCheckMs);
   const uint32_t partitions =
       channel_.cluster_config() != nullptr ? channel_.cluster_config()->ring.partition_count() : 0;
   key_counts_.begin(requester, database, partitions, context_.config->request_timeout_ms,
-                    Loop::mono_us());
+                    io::Loop::mono_us());
 }
 
-void ClusterQueries::name_actors(Requester requester, std::vector<ActorId> actors) {
+void ClusterQueries::name_actors(worker::Requester requester, std::vector<ActorId> actors) {
   const uint64_t id = ++last_query_id_;
   const uint64_t deadline_us =
-      Loop::mono_us() + uint64_t{context_.config->request_timeout_ms} * 1000;
+      io::Loop::mono_us() + uint64_t{context_.config->request_timeout_ms} * 1000;
   timer_.start(kQueryCheckMs, kQueryCheckMs);
   const auto done = [this, requester](const std::vector<std::string>& names) {
-    context_.workers.reply(requester, &ServiceClient::keys_done, names);
+    context_.workers.reply(requester, &session::ServiceClient::keys_done, names);
     stop_idle_timer();
   };
   actor_names_.begin(id, actors, deadline_us, done);
@@ -36,30 +36,30 @@ void ClusterQueries::name_actors(Requester requester, std::vector<ActorId> actor
   });
 }
 
-void ClusterQueries::backup(const BackupRequest& request, Backups::Done done) {
+void ClusterQueries::backup(const session::BackupRequest& request, Backups::Done done) {
   timer_.start(kBackupCheckMs, kBackupCheckMs);
   backups_.begin(++last_query_id_, request, std::move(done));
 }
 
-void ClusterQueries::receive(const LinkHello& from, const ControlMessage& message) {
-  const auto reply = [this, address = from.peer_address](const ControlMessage& answer) {
-    channel_.send_to(address, control_frame(channel_.origin(), answer));
+void ClusterQueries::receive(const peer::LinkHello& from, const peer::ControlMessage& message) {
+  const auto reply = [this, address = from.peer_address](const peer::ControlMessage& answer) {
+    channel_.send_to(address, peer::control_frame(channel_.origin(), answer));
   };
-  if (const auto* count = std::get_if<CountKeys>(&message)) {
+  if (const auto* count = std::get_if<peer::CountKeys>(&message)) {
     count_own_keys(count->database, count->partitions, [reply, id = count->id](uint64_t keys) {
-      reply(CountKeysReply{id, keys});
+      reply(peer::CountKeysReply{id, keys});
     });
-  } else if (const auto* total = std::get_if<CountKeysReply>(&message)) {
+  } else if (const auto* total = std::get_if<peer::CountKeysReply>(&message)) {
     key_counts_.answered(total->id, total->keys);
-  } else if (const auto* lookup = std::get_if<ActorsRequest>(&message)) {
+  } else if (const auto* lookup = std::get_if<peer::ActorsRequest>(&message)) {
     find_own_actors(lookup->actors, [reply, id = lookup->id](const std::vector<ActorId>& own) {
-      reply(ActorsReply{id, own});
+      reply(peer::ActorsReply{id, own});
     });
-  } else if (const auto* actors = std::get_if<ActorsReply>(&message)) {
+  } else if (const auto* actors = std::get_if<peer::ActorsReply>(&message)) {
     actor_names_.add_result(actors->id, from.node, actors->own);
-  } else if (const auto* request = std::get_if<MakeBackup>(&message)) {
+  } else if (const auto* request = std::get_if<peer::MakeBackup>(&message)) {
     backups_.serve(from, *request);
-  } else if (const auto* result = std::get_if<BackupReply>(&message)) {
+  } else if (const auto* result = std::get_if<peer::BackupReply>(&message)) {
     backups_.add_result(result->id, from.node, result->error, result->directory);
   }
 }
@@ -68,8 +68,8 @@ void ClusterQueries::receive(const LinkHello& from, const ControlMessage& messag
 void ClusterQueries::count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
                                     const std::function<void(uint64_t)>& done) {
   context_.workers.gather<uint64_t>(
-      [database, partitions](Worker& worker, const auto& answer) {
-        ShardDriver* driver = worker.driver();
+      [database, partitions](worker::Worker& worker, const auto& answer) {
+        worker::ShardDriver* driver = worker.driver();
         answer(driver != nullptr ? driver->count_live_keys(database, partitions) : 0);
       },
       [done](const std::vector<uint64_t>& counts) {
@@ -83,7 +83,7 @@ void ClusterQueries::find_own_actors(const std::vector<ActorId>& actors,
                                      const std::function<void(const std::vector<ActorId>&)>& done) {
   using Actors = std::vector<ActorId>;
   context_.workers.gather<Actors>(
-      [actors](Worker& worker, const auto& answer) {
+      [actors](worker::Worker& worker, const auto& answer) {
         answer(worker.driver() != nullptr ? worker.driver()->own_actors(actors) : Actors());
       },
       [done](const std::vector<Actors>& parts) {
@@ -96,7 +96,7 @@ void ClusterQueries::find_own_actors(const std::vector<ActorId>& actors,
 }
 
 void ClusterQueries::expire_queries() {
-  const uint64_t now_us = Loop::mono_us();
+  const uint64_t now_us = io::Loop::mono_us();
   key_counts_.tick(now_us);
   actor_names_.expire(now_us);
   backups_.expire(now_us);
@@ -116,9 +116,9 @@ void ClusterQueries::ask_count(NodeId holder, uint64_t query, DatabaseId databas
                    [this, query](uint64_t keys) { key_counts_.answered(query, keys); });
     return;
   }
-  const std::string frame =
-      control_frame(channel_.origin(), CountKeys{query, std::move(partitions), database});
+  const std::string frame = peer::control_frame(
+      channel_.origin(), peer::CountKeys{query, std::move(partitions), database});
   channel_.send_frame(holder, frame);
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

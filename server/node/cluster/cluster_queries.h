@@ -11,7 +11,7 @@
 #include "server/node/disk/backups.h"
 #include "server/node/node_context.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Runs the commands that collect answers from other nodes (DBSIZE, DCONTEXT and RING BACKUP), and
 /// answers the same queries from those nodes.
@@ -21,11 +21,11 @@ class ClusterQueries final : private KeyCountPorts {
                  Backups& backups)
       : context_(context), channel_(channel), views_(views), backups_(backups) {}
 
-  void count_keys(Requester requester, DatabaseId database);
-  void name_actors(Requester requester, std::vector<ActorId> actors);
-  void backup(const BackupRequest& request, Backups::Done done);
+  void count_keys(worker::Requester requester, DatabaseId database);
+  void name_actors(worker::Requester requester, std::vector<ActorId> actors);
+  void backup(const session::BackupRequest& request, Backups::Done done);
   /// Handles a peer's query or answer, and ignores other messages.
-  void receive(const LinkHello& from, const ControlMessage& message);
+  void receive(const peer::LinkHello& from, const peer::ControlMessage& message);
 
  private:
   void count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
@@ -41,10 +41,10 @@ class ClusterQueries final : private KeyCountPorts {
   bool is_node_reachable(NodeId node) override { return channel_.is_node_reachable(node); }
   void ask_count(NodeId holder, uint64_t query, DatabaseId database,
                  std::vector<uint16_t> partitions) override;
-  void counted(Requester requester, uint64_t keys) override {
+  void counted(worker::Requester requester, uint64_t keys) override {
     context_.workers.reply_number(requester, "", keys);
   }
-  void count_failed(Requester requester, std::string_view error) override {
+  void count_failed(worker::Requester requester, std::string_view error) override {
     context_.workers.reply_status(requester, error);
   }
 
@@ -54,8 +54,8 @@ class ClusterQueries final : private KeyCountPorts {
   Backups& backups_;
   KeyCounts key_counts_{*this};
   ActorNames actor_names_{channel_};
-  Timer timer_{context_.workers.main_loop(), [this] { expire_queries(); }};
+  io::Timer timer_{context_.workers.main_loop(), [this] { expire_queries(); }};
   uint64_t last_query_id_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -8,7 +8,7 @@
 #include "replication/membership/cluster.h"
 #include "server/session/service/node_service.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Lets a component of the node find its peers and send them frames. Use it on the main thread.
 class ControlChannel {
@@ -16,17 +16,17 @@ class ControlChannel {
   virtual ~ControlChannel() = default;
   virtual NodeId self_id() const = 0;
   /// Returns the cluster configuration, or null if the node has not joined a cluster.
-  virtual std::shared_ptr<const ClusterConfig> cluster_config() = 0;
+  virtual std::shared_ptr<const membership::ClusterConfig> cluster_config() = 0;
   /// Returns the status of every member, including this node.
-  virtual std::vector<MemberStatus> member_statuses() const = 0;
+  virtual std::vector<session::MemberStatus> member_statuses() const = 0;
   virtual bool is_node_reachable(NodeId node) = 0;
   /// Returns a peer's address, or null if it is unknown.
-  virtual const Address* peer_address_of(NodeId peer) const = 0;
+  virtual const membership::Address* peer_address_of(NodeId peer) const = 0;
   /// Returns the cluster identity to put in outgoing frames.
-  virtual FrameOrigin origin() const = 0;
+  virtual peer::FrameOrigin origin() const = 0;
   /// Sends a frame, or drops it if the peer's address is unknown.
   virtual void send_frame(NodeId to, std::string_view frame) = 0;
-  virtual void send_to(const Address& to, std::string_view frame) = 0;
+  virtual void send_to(const membership::Address& to, std::string_view frame) = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

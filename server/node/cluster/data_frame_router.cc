@@ -3,12 +3,12 @@
 #include <utility>
 #include <variant>
 
-namespace kindred {
+namespace kindred::node {
 namespace {
 
 /// Returns the worker that must handle a message. Requests go to the worker of their partition.
 /// Replies carry the index of the requesting shard in their ID.
-uint8_t receiver_of(const Message& message, const WorkerState& state) {
+uint8_t receiver_of(const Message& message, const worker::WorkerState& state) {
   return std::visit(
       [&state](const auto& content) -> uint8_t {
         using Content = std::decay_t<decltype(content)>;
@@ -24,7 +24,7 @@ uint8_t receiver_of(const Message& message, const WorkerState& state) {
                              std::is_same_v<Content, LeaderMessage>) {
           return state.worker_of(content.partition);
         } else {
-          return TableId::shard_of(content.id);
+          return core::TableId::shard_of(content.id);
         }
       },
       message);
@@ -43,12 +43,12 @@ void DataFrameRouter::open() {
   }
   for (const EarlyFrame& early : std::exchange(early_frames_, {})) {
     if (early.header.origin.cluster_id == channel_.cluster_config()->cluster_id) {
-      receive(early.from, Frame{early.header, early.payload});
+      receive(early.from, peer::Frame{early.header, early.payload});
     }
   }
 }
 
-void DataFrameRouter::receive(const LinkHello& from, const Frame& frame) {
+void DataFrameRouter::receive(const peer::LinkHello& from, const peer::Frame& frame) {
   if (!is_open_) {
     return buffer_early_frame(from, frame);
   }
@@ -61,9 +61,9 @@ void DataFrameRouter::receive(const LinkHello& from, const Frame& frame) {
 }
 
 // A large frame holds a single message, so it is passed to its worker without copying.
-bool DataFrameRouter::receive_large(const LinkHello& from, const Frame& frame,
+bool DataFrameRouter::receive_large(const peer::LinkHello& from, const peer::Frame& frame,
                                     const boost::intrusive_ptr<ByteBlock>& assembled) {
-  if (frame.header.kind != FrameKind::kData || !is_open_) {
+  if (frame.header.kind != peer::FrameKind::kData || !is_open_) {
     return false;
   }
   uint8_t receiver = 0;
@@ -80,13 +80,13 @@ bool DataFrameRouter::receive_large(const LinkHello& from, const Frame& frame,
   if (receiver == 0) {
     workers_.main().shard_host().receive_large(from.node, frame, assembled);
   } else if (receiver < workers_.size()) {
-    workers_.main().mail().send_to(receiver, InboundLargeFrame{from.node, assembled});
+    workers_.main().mail().send_to(receiver, worker::InboundLargeFrame{from.node, assembled});
   }
   return true;
 }
 
 /// Buffers a data frame that arrives before the workers have scanned their stored records.
-void DataFrameRouter::buffer_early_frame(const LinkHello& from, const Frame& frame) {
+void DataFrameRouter::buffer_early_frame(const peer::LinkHello& from, const peer::Frame& frame) {
   if (early_bytes_ + frame.payload.size() > kEarlyBytesMax) {
     return;  // The buffer is full, so drop the frame. Senders already tolerate lost frames.
   }
@@ -95,16 +95,16 @@ void DataFrameRouter::buffer_early_frame(const LinkHello& from, const Frame& fra
 }
 
 // Splits a peer's data frame into one frame per destination worker.
-void DataFrameRouter::route_data(NodeId from, const Frame& frame) {
+void DataFrameRouter::route_data(NodeId from, const peer::Frame& frame) {
   const auto hand_over = [&](size_t worker) {
     if (routed_[worker].message_count() > 0) {
       std::string bytes(routed_[worker].finish(frame.header.origin));
       routed_[worker].clear();
       workers_.main().mail().send_to(static_cast<uint8_t>(worker),
-                                     InboundFrame{from, std::move(bytes)});
+                                     worker::InboundFrame{from, std::move(bytes)});
     }
   };
-  ShardDriver* own = workers_.main().driver();
+  worker::ShardDriver* own = workers_.main().driver();
   if (own->partitions().layers() > 1) {
     // Messages for worker 0 are not decoded a second time, so their keys need exact partition
     // numbers here. That requires the full partition map if some keyspaces have partitions of their
@@ -127,4 +127,4 @@ void DataFrameRouter::route_data(NodeId from, const Frame& frame) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

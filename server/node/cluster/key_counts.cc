@@ -5,13 +5,13 @@
 #include <numeric>
 #include <utility>
 
-namespace kindred {
+namespace kindred::node {
 
 namespace {
 constexpr std::string_view kNoLiveReplica = "NOREPLICAS read needs R=1 replicas, up=0";
 }
 
-void KeyCounts::begin(Requester requester, DatabaseId database, uint32_t partition_count,
+void KeyCounts::begin(worker::Requester requester, DatabaseId database, uint32_t partition_count,
                       uint32_t timeout_ms, uint64_t now_us) {
   const auto at = counts_.try_emplace(++last_number_).first;
   Count& count = at->second;
@@ -118,4 +118,4 @@ KeyCounts::CountMap::iterator KeyCounts::fail(CountMap::iterator at, std::string
   return counts_.erase(at);
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

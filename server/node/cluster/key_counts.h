@@ -11,7 +11,7 @@
 #include "replication/ring/ring.h"
 #include "server/worker/node_shared.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// The interface through which KeyCounts reaches the cluster. Implementations must not call back
 /// into KeyCounts synchronously.
@@ -25,9 +25,9 @@ class KeyCountPorts {
   /// KeyCounts::answered().
   virtual void ask_count(NodeId holder, uint64_t query_id, DatabaseId database,
                          std::vector<uint16_t> partitions) = 0;
-  virtual void counted(Requester requester, uint64_t keys) = 0;
+  virtual void counted(worker::Requester requester, uint64_t keys) = 0;
   /// Reports a failure. `error` is an error reply without the leading '-'.
-  virtual void count_failed(Requester requester, std::string_view error) = 0;
+  virtual void count_failed(worker::Requester requester, std::string_view error) = 0;
 };
 
 /// Implements DBSIZE by adding up the live keys of one replica of each partition. If a node goes
@@ -39,7 +39,7 @@ class KeyCounts {
   /// `ports` must outlive this object.
   explicit KeyCounts(KeyCountPorts& ports) : ports_(ports) {}
 
-  void begin(Requester requester, DatabaseId database, uint32_t partition_count,
+  void begin(worker::Requester requester, DatabaseId database, uint32_t partition_count,
              uint32_t timeout_ms, uint64_t now_us);
   void answered(uint64_t query_id, uint64_t keys);
   /// Checks for timeouts. Call this regularly unless idle() is true.
@@ -52,7 +52,7 @@ class KeyCounts {
     std::vector<uint16_t> partitions;
   };
   struct Count {
-    Requester requester;
+    worker::Requester requester;
     DatabaseId database = 0;
     uint64_t keys = 0;
     uint32_t timeout_ms = 0;
@@ -74,4 +74,4 @@ class KeyCounts {
   uint64_t last_number_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

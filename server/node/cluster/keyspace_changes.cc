@@ -5,7 +5,7 @@
 
 #include "replication/membership/changes/key_edits.h"
 
-namespace kindred {
+namespace kindred::node {
 namespace {
 
 std::string known_names(const plugins::ResolverRegistry& resolvers) {
@@ -18,9 +18,10 @@ std::string known_names(const plugins::ResolverRegistry& resolvers) {
 
 /// Applies a KEYSPACE command and sets `*count` to the number of keyspaces affected. Returns an
 /// error reply, or an empty string on success.
-std::string apply_request(const KeyspaceRequest& request, Keyspaces* keyspaces, uint64_t* count) {
+std::string apply_request(const session::KeyspaceRequest& request, Keyspaces* keyspaces,
+                          uint64_t* count) {
   *count = 0;
-  if (request.kind == KeyspaceRequest::kSet) {
+  if (request.kind == session::KeyspaceRequest::kSet) {
     *count = 1;
     return put_keyspace(*keyspaces, request.keyspace)
                ? ""
@@ -34,9 +35,10 @@ std::string apply_request(const KeyspaceRequest& request, Keyspaces* keyspaces, 
 
 }  // namespace
 
-void KeyspaceChanges::change_keyspaces(Requester requester, const KeyspaceRequest& request) {
+void KeyspaceChanges::change_keyspaces(worker::Requester requester,
+                                       const session::KeyspaceRequest& request) {
   const std::string& resolver = request.keyspace.resolver;
-  if (request.kind == KeyspaceRequest::kSet && !resolvers_.knows(resolver)) {
+  if (request.kind == session::KeyspaceRequest::kSet && !resolvers_.knows(resolver)) {
     return context_.workers.reply_number(
         requester, "ERR unknown resolver '" + resolver + "'; known:" + known_names(resolvers_), 0);
   }
@@ -47,12 +49,12 @@ void KeyspaceChanges::change_keyspaces(Requester requester, const KeyspaceReques
     return begin_key_migration(requester, std::move(wanted), *count);
   }
   edit_cluster_config(
-      [request, count](ClusterConfig* next) {
+      [request, count](membership::ClusterConfig* next) {
         Keyspaces changed = next->keyspaces;
         std::string error = apply_request(request, &changed, count.get());
         if (next->key_migration.is_under_way() ||
             KeyGroups(changed) != KeyGroups(next->keyspaces)) {
-          return std::string(kKeyMigrationUnderWay);
+          return std::string(membership::kKeyMigrationUnderWay);
         }
         next->keyspaces = std::move(changed);
         return error;
@@ -64,62 +66,68 @@ void KeyspaceChanges::change_keyspaces(Requester requester, const KeyspaceReques
       });
 }
 
-void KeyspaceChanges::swap_databases(Requester requester, uint8_t one, uint8_t other) {
+void KeyspaceChanges::swap_databases(worker::Requester requester, uint8_t one, uint8_t other) {
   edit_cluster_config(
-      [one, other, seen = std::make_shared<std::optional<ClusterConfig>>()](ClusterConfig* next) {
+      [one, other, seen = std::make_shared<std::optional<membership::ClusterConfig>>()](
+          membership::ClusterConfig* next) {
         // The edit may be retried. Remember the configuration of the first attempt, so that a retry
         // can recognise that its swap has already been applied.
-        const ClusterConfig& first = *seen ? **seen : seen->emplace(*next);
-        return kindred::swap_databases(one, other, first, next);
+        const membership::ClusterConfig& first = *seen ? **seen : seen->emplace(*next);
+        return kindred::membership::swap_databases(one, other, first, next);
       },
       [this, requester](std::string_view error, uint64_t epoch) {
         if (!error.empty()) {
           return context_.workers.reply_status(requester, error);
         }
-        answer_once_known(requester, epoch,
-                          Loop::mono_us() + uint64_t{context_.config->request_timeout_ms} * 1000);
+        answer_once_known(
+            requester, epoch,
+            io::Loop::mono_us() + uint64_t{context_.config->request_timeout_ms} * 1000);
       });
 }
 
-void KeyspaceChanges::cluster_changed(const ClusterConfig* before) {
+void KeyspaceChanges::cluster_changed(const membership::ClusterConfig* before) {
   const bool is_first = before == nullptr;
   if (is_first) {
-    migration_driver_.emplace(channel_.self_id(), static_cast<MigrationDriverPorts&>(*this));
+    migration_driver_.emplace(channel_.self_id(),
+                              static_cast<colocation::MigrationDriverPorts&>(*this));
   }
   if (cluster_config()->key_migration.is_under_way()) {
-    migration_timer_.start(0, MigrationDriver::kTickMs);
+    migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
   }
   warn_about_keyspaces(is_first ? Keyspaces{} : before->keyspaces, is_first);
 }
 
-void KeyspaceChanges::begin_key_migration(Requester requester, Keyspaces wanted, uint64_t count) {
+void KeyspaceChanges::begin_key_migration(worker::Requester requester, Keyspaces wanted,
+                                          uint64_t count) {
   migration_driver_->begin(
       std::move(wanted),
       [this, requester, count](std::string_view error) {
         context_.workers.reply_number(requester, error, count);
       },
-      Loop::mono_us() / 1000);
-  migration_timer_.start(0, MigrationDriver::kTickMs);
+      io::Loop::mono_us() / 1000);
+  migration_timer_.start(0, colocation::MigrationDriver::kTickMs);
 }
 
 void KeyspaceChanges::tick_key_migration() {
   if (context_.state.is_stopping || migration_driver_->is_idle()) {
     migration_timer_.stop();
   } else if (context_.state.is_ready) {
-    migration_driver_->tick(Loop::mono_us() / 1000);
+    migration_driver_->tick(io::Loop::mono_us() / 1000);
   }
 }
 
 // Replies to the client once the other members have version `epoch` of the cluster configuration,
 // so that the change is visible on all nodes. If they are still behind at the deadline, it replies
 // anyway.
-void KeyspaceChanges::answer_once_known(Requester requester, uint64_t epoch, uint64_t deadline_us) {
-  ask_members(epoch, [this, requester, epoch, deadline_us](const MembersState& members) {
-    if (members.any_behind && Loop::mono_us() < deadline_us) {
-      return answer_once_known(requester, epoch, deadline_us);
-    }
-    context_.workers.reply_status(requester, "");
-  });
+void KeyspaceChanges::answer_once_known(worker::Requester requester, uint64_t epoch,
+                                        uint64_t deadline_us) {
+  ask_members(epoch,
+              [this, requester, epoch, deadline_us](const colocation::MembersState& members) {
+                if (members.any_behind && io::Loop::mono_us() < deadline_us) {
+                  return answer_once_known(requester, epoch, deadline_us);
+                }
+                context_.workers.reply_status(requester, "");
+              });
 }
 
 void KeyspaceChanges::warn_about_keyspaces(const Keyspaces& before, bool is_first) {
@@ -153,17 +161,18 @@ NodeId KeyspaceChanges::driver_for(NodeId named) {
   return channel_.is_node_reachable(named) ? named : std::ranges::min(views_.live_members().live);
 }
 
-void KeyspaceChanges::ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) {
-  notifications_.poll(
-      {.kind = PollQuery::Kind::kState, .number = epoch},
-      [report = std::move(done)](Tally tally, bool all_answered) {
-        report({all_answered, tally[worker_state::kBehind] != 0, tally[worker_state::kWrites] != 0,
-                tally[worker_state::kSweeps] != 0});
-      });
+void KeyspaceChanges::ask_members(uint64_t epoch,
+                                  std::function<void(const colocation::MembersState&)> done) {
+  notifications_.poll({.kind = notifications::PollQuery::Kind::kState, .number = epoch},
+                      [report = std::move(done)](notifications::Tally tally, bool all_answered) {
+                        report({all_answered, tally[notifications::worker_state::kBehind] != 0,
+                                tally[notifications::worker_state::kWrites] != 0,
+                                tally[notifications::worker_state::kSweeps] != 0});
+                      });
 }
 
 void KeyspaceChanges::migrate_all(std::function<void(bool ok, uint64_t keys)> done) {
   context_.workers.main().hub().gateway().router().migrator().migrate_all(std::move(done));
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

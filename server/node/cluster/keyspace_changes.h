@@ -13,11 +13,11 @@
 #include "server/node/node_context.h"
 #include "server/node/notification_service.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Implements KEYSPACE SET, KEYSPACE DEL and SWAPDB, which change the cluster configuration. It
 /// also runs the key migration that is needed if a change assigns keys to different hash slots.
-class KeyspaceChanges final : private MigrationDriverPorts {
+class KeyspaceChanges final : private colocation::MigrationDriverPorts {
  public:
   KeyspaceChanges(const NodeContext& context, ControlChannel& channel, MembershipHost& membership,
                   const ViewPublisher& views, NotificationService& notifications,
@@ -31,23 +31,26 @@ class KeyspaceChanges final : private MigrationDriverPorts {
 
   /// Sets or deletes keyspaces. The client is answered once every worker uses the new cluster
   /// configuration.
-  void change_keyspaces(Requester requester, const KeyspaceRequest& request);
-  void swap_databases(Requester requester, uint8_t one, uint8_t other);
+  void change_keyspaces(worker::Requester requester, const session::KeyspaceRequest& request);
+  void swap_databases(worker::Requester requester, uint8_t one, uint8_t other);
   /// Reacts to a new cluster configuration. `before` is null for the first one after startup.
-  void cluster_changed(const ClusterConfig* before);
+  void cluster_changed(const membership::ClusterConfig* before);
 
  private:
-  void begin_key_migration(Requester requester, Keyspaces wanted, uint64_t count);
+  void begin_key_migration(worker::Requester requester, Keyspaces wanted, uint64_t count);
   void tick_key_migration();
-  void answer_once_known(Requester requester, uint64_t epoch, uint64_t deadline_us);
+  void answer_once_known(worker::Requester requester, uint64_t epoch, uint64_t deadline_us);
   /// Logs a warning for each keyspace that was given a conflict resolver that this node does not
   /// have. `is_first` is true for the first cluster configuration after startup. In that case, it
   /// also warns about local `keyspace` directives that differ from the cluster's settings.
   void warn_about_keyspaces(const Keyspaces& before, bool is_first);
 
-  std::shared_ptr<const ClusterConfig> cluster_config() override { return channel_.cluster_config(); }
+  std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
+    return channel_.cluster_config();
+  }
   NodeId driver_for(NodeId named) override;
-  void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) override;
+  void ask_members(uint64_t epoch,
+                   std::function<void(const colocation::MembersState&)> done) override;
   void edit_cluster_config(Edit edit, MembershipHost::ChangeDone done) override {
     membership_.edit_cluster_config(std::move(edit), std::move(done));
   }
@@ -60,8 +63,9 @@ class KeyspaceChanges final : private MigrationDriverPorts {
   const ViewPublisher& views_;
   NotificationService& notifications_;
   const plugins::ResolverRegistry& resolvers_;
-  std::optional<MigrationDriver> migration_driver_;  // Present once the node is in a cluster.
-  Timer migration_timer_{context_.workers.main_loop(), [this] { tick_key_migration(); }};
+  std::optional<colocation::MigrationDriver>
+      migration_driver_;  // Present once the node is in a cluster.
+  io::Timer migration_timer_{context_.workers.main_loop(), [this] { tick_key_migration(); }};
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -7,36 +7,36 @@
 #include "protocol/peer/membership/message_codec.h"
 #include "protocol/peer/membership/node_record_codec.h"
 
-namespace kindred {
+namespace kindred::node {
 namespace {
 
 constexpr uint64_t kLinkSweepUs = 10'000'000;
 
 }  // namespace
 
-void MembershipHost::start(NodeRecord record) {
+void MembershipHost::start(membership::NodeRecord record) {
   // Until a worker has reported its progress, assume that its partition transfers to and from other
   // nodes are unfinished.
-  worker_progress_.assign(context_.workers.size(), MemberProgress{0, {}, true});
+  worker_progress_.assign(context_.workers.size(), membership::MemberProgress{0, {}, true});
   membership_.set_progress(worker_progress_.front(), local_time());
   membership_.start(std::move(record), local_time());
   after_step();
 }
 
-bool MembershipHost::receive(const Address& from, std::string_view payload) {
-  const std::optional<MembershipMessage> message = decode_membership(payload);
+bool MembershipHost::receive(const membership::Address& from, std::string_view payload) {
+  const std::optional<membership::MembershipMessage> message = peer::decode_membership(payload);
   if (!message) {
     return false;
   }
-  if (std::holds_alternative<Gossip>(*message)) {
-    gossip_.received(kFrameHeaderBytes + payload.size());
+  if (std::holds_alternative<membership::Gossip>(*message)) {
+    gossip_.received(peer::kFrameHeaderBytes + payload.size());
   }
   membership_.receive(from, *message, local_time());
   after_step();
   return true;
 }
 
-void MembershipHost::link_changed(const Address& address, bool is_up) {
+void MembershipHost::link_changed(const membership::Address& address, bool is_up) {
   link_changes_.emplace_back(address, is_up);
   timer_.start(0);
 }
@@ -46,10 +46,10 @@ void MembershipHost::apply_config() {
   after_step();
 }
 
-void MembershipHost::change_ring(const RingRequest& request, ChangeDone done) {
-  const ChangeToken token = register_change(std::move(done));
-  const auto stage = [&](ChangeKind kind) {
-    RingChange change;
+void MembershipHost::change_ring(const session::RingRequest& request, ChangeDone done) {
+  const membership::ChangeToken token = register_change(std::move(done));
+  const auto stage = [&](membership::ChangeKind kind) {
+    membership::RingChange change;
     change.kind = kind;
     change.node = request.node;
     change.replacement = request.replacement;
@@ -58,43 +58,45 @@ void MembershipHost::change_ring(const RingRequest& request, ChangeDone done) {
     membership_.changes().request_change(token, change, local_time());
   };
   switch (request.kind) {
-    case RingRequest::kCommit:
+    case session::RingRequest::kCommit:
       membership_.changes().commit_staged(token, local_time());
       break;
-    case RingRequest::kClear:
+    case session::RingRequest::kClear:
       membership_.changes().clear_staged(token, local_time());
       break;
-    case RingRequest::kJoin:
-      stage(ChangeKind::kJoin);
+    case session::RingRequest::kJoin:
+      stage(membership::ChangeKind::kJoin);
       break;
-    case RingRequest::kLeave:
-      stage(ChangeKind::kLeave);
+    case session::RingRequest::kLeave:
+      stage(membership::ChangeKind::kLeave);
       break;
-    case RingRequest::kRemove:
-      stage(ChangeKind::kRemove);
+    case session::RingRequest::kRemove:
+      stage(membership::ChangeKind::kRemove);
       break;
-    case RingRequest::kReplace:
-      stage(ChangeKind::kReplace);
+    case session::RingRequest::kReplace:
+      stage(membership::ChangeKind::kReplace);
       break;
   }
   after_step();
 }
 
-void MembershipHost::edit_cluster_config(ChangeRequests::ConfigEdit edit, ChangeDone done) {
+void MembershipHost::edit_cluster_config(membership::ChangeRequests::ConfigEdit edit,
+                                         ChangeDone done) {
   membership_.changes().request_edit(register_change(std::move(done)), std::move(edit),
                                      local_time());
   after_step();
 }
 
-void MembershipHost::flush(Requester requester, DatabaseSet databases) {
-  const FlushToken token = register_change([this, requester](std::string_view error, uint64_t) {
-    context_.workers.reply_status(requester, error);
-  });
+void MembershipHost::flush(worker::Requester requester, DatabaseSet databases) {
+  const membership::FlushToken token =
+      register_change([this, requester](std::string_view error, uint64_t) {
+        context_.workers.reply_status(requester, error);
+      });
   membership_.request_flush(token, local_time(), databases);
   after_step();
 }
 
-void MembershipHost::clear_gossip(Requester requester) {
+void MembershipHost::clear_gossip(worker::Requester requester) {
   membership_.clear_gossip();
   after_step();
   context_.log.notice("Cleared the gossip state of all members");
@@ -109,11 +111,11 @@ void MembershipHost::replicas_changed() {
 
 // Records one worker's progress in transferring partitions, and reports the combined progress to
 // Membership. The node has finished only when all of its workers have.
-void MembershipHost::report_replica_progress(uint8_t worker, MemberProgress progress) {
+void MembershipHost::report_replica_progress(uint8_t worker, membership::MemberProgress progress) {
   worker_progress_[worker] = std::move(progress);
-  MemberProgress sum = worker_progress_.front();
+  membership::MemberProgress sum = worker_progress_.front();
   for (size_t i = 1; i < worker_progress_.size(); ++i) {
-    const MemberProgress& each = worker_progress_[i];
+    const membership::MemberProgress& each = worker_progress_[i];
     sum.epoch = std::min(sum.epoch, each.epoch);
     sum.not_bootstrapped.insert(sum.not_bootstrapped.end(), each.not_bootstrapped.begin(),
                                 each.not_bootstrapped.end());
@@ -132,21 +134,21 @@ void MembershipHost::fetch_config_from(NodeId holder) {
   }
 }
 
-Address MembershipHost::announced(uint16_t announce_port, uint16_t port) const {
+membership::Address MembershipHost::announced(uint16_t announce_port, uint16_t port) const {
   return {context_.config->announce_host.empty() ? context_.config->bind.front()
                                                  : context_.config->announce_host,
           announce_port != 0 ? announce_port : port};
 }
 
-MembershipConfig MembershipHost::membership_config() const {
-  MembershipConfig config;
+membership::MembershipConfig MembershipHost::membership_config() const {
+  membership::MembershipConfig config;
   config.name = context_.config->node_name;
   config.client_address = announced(context_.config->announce_port, context_.config->client_port());
   config.peer_address =
       announced(context_.config->announce_peer_port, context_.config->effective_peer_port());
   config.zone = context_.config->zone;
   config.weight = context_.config->weight;
-  for (const SeedAddress& seed : context_.config->seeds) {
+  for (const config::SeedAddress& seed : context_.config->seeds) {
     config.seeds.push_back({seed.host, seed.port});
   }
   config.partition_count = context_.config->ring_partitions;
@@ -166,7 +168,7 @@ void MembershipHost::update_hello() {
        announced(context_.config->announce_peer_port, context_.config->effective_peer_port())});
 }
 
-ChangeToken MembershipHost::register_change(ChangeDone done) {
+membership::ChangeToken MembershipHost::register_change(ChangeDone done) {
   pending_changes_[++last_token_] = std::move(done);
   return last_token_;
 }
@@ -194,49 +196,50 @@ void MembershipHost::after_step() {
   if (channel_.self_id() == 0 && membership_.self() != 0) {
     update_hello();
   }
-  const ClockSetting& clock = membership_.clock_setting();
+  const membership::ClockSetting& clock = membership_.clock_setting();
   context_.shared.clock_offset_ms.store(clock.offset_ms, std::memory_order_relaxed);
   context_.shared.clock_base_ms.store(clock.base_ms, std::memory_order_relaxed);
   context_.shared.clock_error_ms.store(membership_.clock_error_ms(), std::memory_order_relaxed);
   if (channel_.cluster_config() != nullptr) {
     listener_.membership_stepped();
   }
-  const uint64_t now_us = Loop::mono_us();
+  const uint64_t now_us = io::Loop::mono_us();
   gossip_.sample(now_us);
   if (now_us > links_swept_us_ + kLinkSweepUs) {
     links_swept_us_ = now_us;
     channel_.links().forget_unused();
   }
   const uint64_t deadline_us = membership_.next_deadline_us();
-  if (deadline_us == Liveness::kNever) {
+  if (deadline_us == membership::Liveness::kNever) {
     timer_.stop();
   } else {
     timer_.start(deadline_us > now_us ? (deadline_us - now_us) / 1000 + 1 : 0);
   }
 }
 
-void MembershipHost::send(const Address& to, const MembershipMessage& message) {
+void MembershipHost::send(const membership::Address& to,
+                          const membership::MembershipMessage& message) {
   std::string payload;
   std::string frame;
-  encode_membership(message, &payload);
-  encode_frame(FrameKind::kMembership, {}, payload, &frame);
-  if (std::holds_alternative<Gossip>(message)) {
+  peer::encode_membership(message, &payload);
+  peer::encode_frame(peer::FrameKind::kMembership, {}, payload, &frame);
+  if (std::holds_alternative<membership::Gossip>(message)) {
     gossip_.sent(frame.size());
   }
   channel_.links().send(to, frame);
 }
 
-void MembershipHost::persist(const NodeRecord& record, PersistToken token) {
+void MembershipHost::persist(const membership::NodeRecord& record, membership::PersistToken token) {
   std::string bytes;
-  encode_node_record(record, &bytes);
+  peer::encode_node_record(record, &bytes);
   record_writer_.save(std::move(bytes), [this, token] {
     membership_.persisted(token, local_time());
     after_step();
   });
 }
 
-void MembershipHost::installed(std::shared_ptr<const ClusterConfig> cluster, NodeId self,
-                               bool replicas_bootstrapping) {
+void MembershipHost::installed(std::shared_ptr<const membership::ClusterConfig> cluster,
+                               NodeId self, bool replicas_bootstrapping) {
   const auto before = channel_.cluster_config();
   channel_.set_cluster(std::move(cluster), self);
   update_hello();
@@ -246,9 +249,9 @@ void MembershipHost::installed(std::shared_ptr<const ClusterConfig> cluster, Nod
 // Finds the highest write timestamp on any worker and passes it to Membership. The query goes
 // through the workers' mailboxes, so each worker first installs any cluster configuration that was
 // sent to it earlier.
-void MembershipHost::collect_stamp(StampToken token) {
+void MembershipHost::collect_stamp(membership::StampToken token) {
   context_.workers.gather<Stamp>(
-      [](Worker& worker, const auto& answer) {
+      [](worker::Worker& worker, const auto& answer) {
         answer(worker.driver() != nullptr ? worker.driver()->shard().highest_stamp() : 0);
       },
       [this, token](const std::vector<Stamp>& stamps) {
@@ -257,24 +260,25 @@ void MembershipHost::collect_stamp(StampToken token) {
       });
 }
 
-void MembershipHost::change_done(ChangeToken token, std::string_view error, uint64_t epoch) {
+void MembershipHost::change_done(membership::ChangeToken token, std::string_view error,
+                                 uint64_t epoch) {
   if (const auto pending = pending_changes_.extract(token)) {
     pending.mapped()(error, epoch);
   }
 }
 
-void MembershipHost::log(LogLevel level, std::string_view text) {
+void MembershipHost::log(membership::LogLevel level, std::string_view text) {
   switch (level) {
-    case LogLevel::kDebug:
+    case membership::LogLevel::kDebug:
       context_.log.debug(text);
       break;
-    case LogLevel::kNotice:
+    case membership::LogLevel::kNotice:
       context_.log.notice(text);
       break;
-    case LogLevel::kWarning:
+    case membership::LogLevel::kWarning:
       context_.log.warning(text);
       break;
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -14,14 +14,15 @@
 #include "server/node/disk/node_record_writer.h"
 #include "server/node/node_context.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Receives the membership events that concern the rest of the node.
 class MembershipListener {
  public:
   virtual ~MembershipListener() = default;
   /// Reports a new cluster configuration. `before` is null for the first one after startup.
-  virtual void cluster_changed(const ClusterConfig* before, bool replicas_bootstrapping) = 0;
+  virtual void cluster_changed(const membership::ClusterConfig* before,
+                               bool replicas_bootstrapping) = 0;
   virtual void alive_changed(NodeId member, bool is_up) = 0;
   /// Called after each input to the state machine, once the node has joined a cluster.
   virtual void membership_stepped() = 0;
@@ -30,7 +31,7 @@ class MembershipListener {
 };
 
 /// Runs the Membership state machine, and connects it to the clock, the disk and the peer links.
-class MembershipHost final : public ReplicaEvents, private MembershipPorts {
+class MembershipHost final : public worker::ReplicaEvents, private membership::MembershipPorts {
  public:
   /// Receives an error reply, or an empty string and the epoch (version number) of the changed
   /// cluster configuration.
@@ -40,13 +41,13 @@ class MembershipHost final : public ReplicaEvents, private MembershipPorts {
                  MembershipListener& listener)
       : context_(context), channel_(channel), record_writer_(record_writer), listener_(listener) {}
 
-  void start(NodeRecord record);
-  const Membership& state() const { return membership_; }
-  const GossipCount& gossip() const { return gossip_; }
+  void start(membership::NodeRecord record);
+  const membership::Membership& state() const { return membership_; }
+  const metrics::GossipCount& gossip() const { return gossip_; }
 
   /// Handles a membership frame. Returns false if it is malformed.
-  bool receive(const Address& from, std::string_view payload);
-  void link_changed(const Address& address, bool is_up);
+  bool receive(const membership::Address& from, std::string_view payload);
+  void link_changed(const membership::Address& address, bool is_up);
   void set_bootstrapped(bool is_bootstrapped) {
     membership_.set_bootstrapped(is_bootstrapped, local_time());
   }
@@ -54,33 +55,33 @@ class MembershipHost final : public ReplicaEvents, private MembershipPorts {
   void apply_config();
 
   /// Implements the RING subcommands that stage, commit or discard membership changes.
-  void change_ring(const RingRequest& request, ChangeDone done);
+  void change_ring(const session::RingRequest& request, ChangeDone done);
   /// Proposes a change to the cluster configuration.
-  void edit_cluster_config(ChangeRequests::ConfigEdit edit, ChangeDone done);
+  void edit_cluster_config(membership::ChangeRequests::ConfigEdit edit, ChangeDone done);
   /// Implements FLUSHALL and FLUSHDB.
-  void flush(Requester requester, DatabaseSet databases);
-  void clear_gossip(Requester requester);
+  void flush(worker::Requester requester, DatabaseSet databases);
+  void clear_gossip(worker::Requester requester);
 
   void replicas_changed() override;
-  void report_replica_progress(uint8_t worker, MemberProgress progress) override;
+  void report_replica_progress(uint8_t worker, membership::MemberProgress progress) override;
   void fetch_config_from(NodeId holder) override;
 
  private:
-  static LocalTime local_time() { return {Loop::mono_us(), Loop::unix_ms()}; }
-  Address announced(uint16_t announce_port, uint16_t port) const;
-  MembershipConfig membership_config() const;
+  static membership::LocalTime local_time() { return {io::Loop::mono_us(), io::Loop::unix_ms()}; }
+  membership::Address announced(uint16_t announce_port, uint16_t port) const;
+  membership::MembershipConfig membership_config() const;
   void update_hello();
-  ChangeToken register_change(ChangeDone done);
+  membership::ChangeToken register_change(ChangeDone done);
   void tick();
   void after_step();
 
-  void send(const Address& to, const MembershipMessage& message) override;
-  void persist(const NodeRecord& record, PersistToken token) override;
-  void installed(std::shared_ptr<const ClusterConfig> cluster, NodeId self,
+  void send(const membership::Address& to, const membership::MembershipMessage& message) override;
+  void persist(const membership::NodeRecord& record, membership::PersistToken token) override;
+  void installed(std::shared_ptr<const membership::ClusterConfig> cluster, NodeId self,
                  bool replicas_bootstrapping) override;
-  void collect_stamp(StampToken token) override;
-  void change_done(ChangeToken token, std::string_view error, uint64_t epoch) override;
-  void flush_done(FlushToken token, std::string_view error) override {
+  void collect_stamp(membership::StampToken token) override;
+  void change_done(membership::ChangeToken token, std::string_view error, uint64_t epoch) override;
+  void flush_done(membership::FlushToken token, std::string_view error) override {
     change_done(token, error, 0);
   }
   void alive_changed(NodeId member, bool is_up) override { listener_.alive_changed(member, is_up); }
@@ -88,23 +89,23 @@ class MembershipHost final : public ReplicaEvents, private MembershipPorts {
     listener_.left(why, restarts_empty);
   }
   void fatal(std::string_view text) override { listener_.fatal(text); }
-  void log(LogLevel level, std::string_view text) override;
-  uint64_t random() override { return random_number(); }
+  void log(membership::LogLevel level, std::string_view text) override;
+  uint64_t random() override { return io::random_number(); }
 
   const NodeContext& context_;
   PeerChannel& channel_;
   NodeRecordWriter& record_writer_;
   MembershipListener& listener_;
-  Membership membership_{membership_config(), *this};
-  Timer timer_{context_.workers.main_loop(), [this] { tick(); }};
+  membership::Membership membership_{membership_config(), *this};
+  io::Timer timer_{context_.workers.main_loop(), [this] { tick(); }};
   /// Link up (true) and down (false) events that have not been passed to `membership_` yet. They
   /// are queued because they can occur during a call into `membership_`.
-  std::vector<std::pair<Address, bool>> link_changes_;
+  std::vector<std::pair<membership::Address, bool>> link_changes_;
   uint64_t links_swept_us_ = 0;
-  GossipCount gossip_;
-  std::vector<MemberProgress> worker_progress_;
-  std::map<ChangeToken, ChangeDone> pending_changes_;
-  ChangeToken last_token_ = 0;
+  metrics::GossipCount gossip_;
+  std::vector<membership::MemberProgress> worker_progress_;
+  std::map<membership::ChangeToken, ChangeDone> pending_changes_;
+  membership::ChangeToken last_token_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

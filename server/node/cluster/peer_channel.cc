@@ -3,11 +3,9 @@
 #include <algorithm>
 #include <utility>
 
-#include "server/node/worker_service.h"
+namespace kindred::node {
 
-namespace kindred {
-
-void PeerChannel::open(PeerLinkEvents& events) {
+void PeerChannel::open(peers::PeerLinkEvents& events) {
   links_.emplace(context_.workers.main_loop(), context_.config->bind.front(), events);
   links_->set_secret(context_.config->cluster_secret);
 }
@@ -17,35 +15,37 @@ void PeerChannel::close() {
   links_.reset();
 }
 
-void PeerChannel::set_cluster(std::shared_ptr<const ClusterConfig> cluster, NodeId self) {
+void PeerChannel::set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster,
+                              NodeId self) {
   cluster_config_ = std::move(cluster);
   self_ = self;
-  for (const Member& member : cluster_config_->members) {
+  for (const membership::Member& member : cluster_config_->members) {
     peer_addresses_[member.id] = member.peer_address;
   }
   links_->set_cluster(cluster_config_->cluster_id);
 }
 
-void PeerChannel::remember_address(const LinkHello& peer) {
+void PeerChannel::remember_address(const peer::LinkHello& peer) {
   if (peer_addresses_.size() < kPeersKnownMax) {
     peer_addresses_.try_emplace(peer.node, peer.peer_address);
   }
 }
 
 bool PeerChannel::is_node_reachable(NodeId node) {
-  return std::ranges::any_of(member_statuses(), [node](const MemberStatus& status) {
+  return std::ranges::any_of(member_statuses(), [node](const session::MemberStatus& status) {
     return status.id == node && status.up;
   });
 }
 
-const Address* PeerChannel::peer_address_of(NodeId peer) const {
+const membership::Address* PeerChannel::peer_address_of(NodeId peer) const {
   const auto found = peer_addresses_.find(peer);
   return found != peer_addresses_.end() ? &found->second : nullptr;
 }
 
-FrameOrigin PeerChannel::origin() const {
-  return cluster_config_ == nullptr ? FrameOrigin{}
-                              : FrameOrigin{cluster_config_->cluster_id, cluster_config_->generation};
+peer::FrameOrigin PeerChannel::origin() const {
+  return cluster_config_ == nullptr
+             ? peer::FrameOrigin{}
+             : peer::FrameOrigin{cluster_config_->cluster_id, cluster_config_->generation};
 }
 
 void PeerChannel::send_frame(NodeId to, std::string_view frame) {
@@ -55,7 +55,7 @@ void PeerChannel::send_frame(NodeId to, std::string_view frame) {
   }
 }
 
-void PeerChannel::send_large(NodeId to, LargeFrame frame) {
+void PeerChannel::send_large(NodeId to, peer::LargeFrame frame) {
   const auto address = peer_addresses_.find(to);
   if (address != peer_addresses_.end()) {
     links_->send_large(address->second, std::move(frame));
@@ -63,13 +63,13 @@ void PeerChannel::send_large(NodeId to, LargeFrame frame) {
 }
 
 void PeerChannel::send_progress_notice(NodeId waiter, MessageId id) {
-  send_frame(waiter, control_frame(origin(), ProgressNotice{id}));
+  send_frame(waiter, peer::control_frame(origin(), peer::ProgressNotice{id}));
 }
 
 // Records that work on a key's large record is progressing, so that requests waiting for the key do
 // not time out. All peers are notified, because any of them may have such a request.
 void PeerChannel::note_key_progress(uint64_t key_hash) {
-  if (key_hash == 0 || !context_.shared.transfers.record_key(key_hash, Loop::mono_us()) ||
+  if (key_hash == 0 || !context_.shared.transfers.record_key(key_hash, io::Loop::mono_us()) ||
       !is_running_) {
     return;
   }
@@ -80,4 +80,4 @@ void PeerChannel::note_key_progress(uint64_t key_hash) {
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

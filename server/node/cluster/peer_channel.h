@@ -11,10 +11,10 @@
 #include "server/node/node_context.h"
 #include "server/peers/peer_links.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Sends frames to other nodes by node ID. It owns the links and knows the peers' addresses.
-class PeerChannel final : public ControlChannel, public PeerSender {
+class PeerChannel final : public ControlChannel, public worker::PeerSender {
  public:
   /// Limits the size of the per-peer tables, because nodes that are not cluster members can add
   /// entries to them too.
@@ -22,39 +22,43 @@ class PeerChannel final : public ControlChannel, public PeerSender {
 
   explicit PeerChannel(const NodeContext& context) : context_(context) {}
 
-  void open(PeerLinkEvents& events);
+  void open(peers::PeerLinkEvents& events);
   /// Enables progress reports to the peers. Call this just before the main loop runs.
   void start() { is_running_ = true; }
   void close();
   /// Returns the links, which exist between open() and close().
-  PeerLinks& links() { return *links_; }
+  peers::PeerLinks& links() { return *links_; }
 
-  void set_cluster(std::shared_ptr<const ClusterConfig> cluster, NodeId self);
+  void set_cluster(std::shared_ptr<const membership::ClusterConfig> cluster, NodeId self);
   /// Remembers where to reply to a peer. A new member may send requests before this node has a
   /// cluster configuration that lists its address.
-  void remember_address(const LinkHello& peer);
+  void remember_address(const peer::LinkHello& peer);
 
   NodeId self_id() const override { return self_; }
-  std::shared_ptr<const ClusterConfig> cluster_config() override { return cluster_config_; }
-  std::vector<MemberStatus> member_statuses() const override {
+  std::shared_ptr<const membership::ClusterConfig> cluster_config() override {
+    return cluster_config_;
+  }
+  std::vector<session::MemberStatus> member_statuses() const override {
     return context_.shared.member_statuses();
   }
   bool is_node_reachable(NodeId node) override;
-  const Address* peer_address_of(NodeId peer) const override;
-  FrameOrigin origin() const override;
-  void send_to(const Address& to, std::string_view frame) override { links_->send(to, frame); }
+  const membership::Address* peer_address_of(NodeId peer) const override;
+  peer::FrameOrigin origin() const override;
+  void send_to(const membership::Address& to, std::string_view frame) override {
+    links_->send(to, frame);
+  }
   void send_frame(NodeId to, std::string_view frame) override;
-  void send_large(NodeId to, LargeFrame frame) override;
+  void send_large(NodeId to, peer::LargeFrame frame) override;
   void send_progress_notice(NodeId waiter, MessageId id) override;
   void note_key_progress(uint64_t key_hash) override;
 
  private:
   const NodeContext& context_;
-  std::optional<PeerLinks> links_;
-  std::map<NodeId, Address> peer_addresses_;
-  std::shared_ptr<const ClusterConfig> cluster_config_;
+  std::optional<peers::PeerLinks> links_;
+  std::map<NodeId, membership::Address> peer_addresses_;
+  std::shared_ptr<const membership::ClusterConfig> cluster_config_;
   NodeId self_ = 0;
   std::atomic<bool> is_running_{false};  // True while worker 0 accepts tasks.
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -2,48 +2,48 @@
 
 #include <variant>
 
-namespace kindred {
+namespace kindred::node {
 
-bool PeerDispatcher::frame_arrived(const LinkHello& from, const Frame& frame) {
+bool PeerDispatcher::frame_arrived(const peer::LinkHello& from, const peer::Frame& frame) {
   if (known_peers_.size() < PeerChannel::kPeersKnownMax && known_peers_.insert(from.node).second) {
     receivers_.catalog.compare_with(from.peer_address);
   }
-  if (frame.header.kind == FrameKind::kData) {
+  if (frame.header.kind == peer::FrameKind::kData) {
     receivers_.data.receive(from, frame);
     return true;
   }
-  if (channel_.cluster_config() == nullptr && frame.header.kind != FrameKind::kMembership) {
+  if (channel_.cluster_config() == nullptr && frame.header.kind != peer::FrameKind::kMembership) {
     // Until this node has joined a cluster, it ignores everything except membership frames.
     return true;
   }
   switch (frame.header.kind) {
-    case FrameKind::kMembership:
+    case peer::FrameKind::kMembership:
       return receivers_.membership.receive(from.peer_address, frame.payload);
-    case FrameKind::kControl: {
-      ControlMessage message;
-      if (!decode_control(frame.payload, &message)) {
+    case peer::FrameKind::kControl: {
+      peer::ControlMessage message;
+      if (!peer::decode_control(frame.payload, &message)) {
         return false;
       }
       receive_control(from, message);
       return true;
     }
-    case FrameKind::kPublication:
+    case peer::FrameKind::kPublication:
       return receivers_.notifications.receive(from.node, frame.payload);
-    case FrameKind::kData:  // Handled above.
-    case FrameKind::kHello:
-    case FrameKind::kPart:
-    case FrameKind::kPartsKept:
-    case FrameKind::kPartsSkipped:
+    case peer::FrameKind::kData:  // Handled above.
+    case peer::FrameKind::kHello:
+    case peer::FrameKind::kPart:
+    case peer::FrameKind::kPartsKept:
+    case peer::FrameKind::kPartsSkipped:
       break;  // PeerLinks handles these frames itself.
-    case FrameKind::kChallenge:
-    case FrameKind::kAnswer:
-    case FrameKind::kWelcome:
+    case peer::FrameKind::kChallenge:
+    case peer::FrameKind::kAnswer:
+    case peer::FrameKind::kWelcome:
       return false;  // These frames are valid only during the handshake.
   }
   return true;
 }
 
-bool PeerDispatcher::large_frame_arrived(const LinkHello& from, const Frame& frame,
+bool PeerDispatcher::large_frame_arrived(const peer::LinkHello& from, const peer::Frame& frame,
                                          const boost::intrusive_ptr<ByteBlock>& assembled) {
   return receivers_.data.receive_large(from, frame, assembled) || frame_arrived(from, frame);
 }
@@ -52,20 +52,21 @@ void PeerDispatcher::frame_rejected(const std::string& from, std::string_view wh
   context_.log.warning("Closed the link from " + from + ": " + std::string(why));
 }
 
-void PeerDispatcher::receive_control(const LinkHello& from, const ControlMessage& message) {
-  if (std::holds_alternative<DrainNotice>(message)) {
+void PeerDispatcher::receive_control(const peer::LinkHello& from,
+                                     const peer::ControlMessage& message) {
+  if (std::holds_alternative<peer::DrainNotice>(message)) {
     receivers_.views.receive_drain_notice(from.node);
     return;
   }
   if (receivers_.catalog.receive(from, message)) {
     return;
   }
-  if (const auto* work = std::get_if<ProgressNotice>(&message)) {
-    context_.shared.transfers.record(work->id, Loop::mono_us());
-    context_.shared.transfers.record(LargeRecordPorts::kAnyKey, Loop::mono_us());
+  if (const auto* work = std::get_if<peer::ProgressNotice>(&message)) {
+    context_.shared.transfers.record(work->id, io::Loop::mono_us());
+    context_.shared.transfers.record(LargeRecordPorts::kAnyKey, io::Loop::mono_us());
     return;
   }
   receivers_.queries.receive(from, message);
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

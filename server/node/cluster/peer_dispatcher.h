@@ -13,10 +13,10 @@
 #include "server/node/node_context.h"
 #include "server/node/notification_service.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Passes each frame and event from the peer links to the part of the node that handles it.
-class PeerDispatcher final : public PeerLinkEvents {
+class PeerDispatcher final : public peers::PeerLinkEvents {
  public:
   struct Receivers {
     DataFrameRouter& data;
@@ -31,21 +31,25 @@ class PeerDispatcher final : public PeerLinkEvents {
       : context_(context), channel_(channel), receivers_(receivers) {}
 
  private:
-  bool frame_arrived(const LinkHello& from, const Frame& frame) override;
-  bool large_frame_arrived(const LinkHello& from, const Frame& frame,
+  bool frame_arrived(const peer::LinkHello& from, const peer::Frame& frame) override;
+  bool large_frame_arrived(const peer::LinkHello& from, const peer::Frame& frame,
                            const boost::intrusive_ptr<ByteBlock>& assembled) override;
   void frame_rejected(const std::string& from, std::string_view why) override;
-  void link_up(const Address& to) override { receivers_.membership.link_changed(to, true); }
-  void link_down(const Address& to) override { receivers_.membership.link_changed(to, false); }
+  void link_up(const membership::Address& to) override {
+    receivers_.membership.link_changed(to, true);
+  }
+  void link_down(const membership::Address& to) override {
+    receivers_.membership.link_changed(to, false);
+  }
   void note_key_progress(uint64_t key_hash) override { channel_.note_key_progress(key_hash); }
   void note_frame_progress(MessageId id) override {
-    context_.shared.transfers.record(id, Loop::mono_us());
+    context_.shared.transfers.record(id, io::Loop::mono_us());
   }
   uint64_t large_pause_ms(size_t bytes) override {
-    return context_.shared.large_value_throttle.pause_ms(bytes, Loop::mono_us());
+    return context_.shared.large_value_throttle.pause_ms(bytes, io::Loop::mono_us());
   }
 
-  void receive_control(const LinkHello& from, const ControlMessage& message);
+  void receive_control(const peer::LinkHello& from, const peer::ControlMessage& message);
 
   const NodeContext& context_;
   PeerChannel& channel_;
@@ -53,4 +57,4 @@ class PeerDispatcher final : public PeerLinkEvents {
   std::set<NodeId> known_peers_;  // The peers that have sent a frame since this node started.
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

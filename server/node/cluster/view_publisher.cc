@@ -7,27 +7,27 @@
 
 #include "protocol/peer/control/peer_messages.h"
 
-namespace kindred {
+namespace kindred::node {
 namespace {
 
 // A peer counts as drained (RING DRAIN) for this long after it last announced that state.
-constexpr uint64_t kDrainNoticeUs = 4 * Membership::kHeartbeatUs;
+constexpr uint64_t kDrainNoticeUs = 4 * membership::Membership::kHeartbeatUs;
 
 }  // namespace
 
-std::shared_ptr<const ClusterView> ViewPublisher::reset() {
+std::shared_ptr<const worker::ClusterView> ViewPublisher::reset() {
   members_of_view_.reset();
-  view_ = std::make_shared<const ClusterView>(
-      ClusterView{channel_.cluster_config(), channel_.self_id(), {}, context_.state.is_ready});
+  view_ = std::make_shared<const worker::ClusterView>(worker::ClusterView{
+      channel_.cluster_config(), channel_.self_id(), {}, context_.state.is_ready});
   return view_;
 }
 
 void ViewPublisher::refresh() {
-  std::vector<MemberStatus> statuses = {{.id = channel_.self_id(),
-                                         .up = true,
-                                         .word = SwimState::kAlive,
-                                         .incarnation = membership_.incarnation()}};
-  for (const MemberView& member : membership_.others()) {
+  std::vector<session::MemberStatus> statuses = {{.id = channel_.self_id(),
+                                                  .up = true,
+                                                  .word = membership::SwimState::kAlive,
+                                                  .incarnation = membership_.incarnation()}};
+  for (const membership::MemberView& member : membership_.others()) {
     statuses.push_back({.id = member.id,
                         .up = member.is_up,
                         .ping_sent_ms = static_cast<int64_t>(member.ping_sent_ms),
@@ -46,15 +46,15 @@ void ViewPublisher::refresh() {
       view_->ready == context_.state.is_ready) {
     return;
   }
-  ClusterView view{channel_.cluster_config(), channel_.self_id(), first_live_holders(members),
-                   context_.state.is_ready};
+  worker::ClusterView view{channel_.cluster_config(), channel_.self_id(),
+                           first_live_holders(members), context_.state.is_ready};
   members_of_view_ = std::move(members);
   if (view.cluster_config == view_->cluster_config && view.ready == view_->ready &&
       view.first_live_holders == view_->first_live_holders) {
     return;
   }
-  view_ = std::make_shared<const ClusterView>(std::move(view));
-  context_.workers.run_on_all([shown = view_](Worker& worker) { worker.set_view(shown); });
+  view_ = std::make_shared<const worker::ClusterView>(std::move(view));
+  context_.workers.run_on_all([shown = view_](worker::Worker& worker) { worker.set_view(shown); });
 }
 
 ViewPublisher::LiveMembers ViewPublisher::live_members() const {
@@ -63,7 +63,7 @@ ViewPublisher::LiveMembers ViewPublisher::live_members() const {
   if (context_.workers.all_replicas_bootstrapped() && !is_member_drained(channel_.self_id())) {
     members.preferred.push_back(channel_.self_id());
   }
-  for (const MemberView& member : membership_.others()) {
+  for (const membership::MemberView& member : membership_.others()) {
     if (member.is_up) {
       members.live.push_back(member.id);
       if (member.is_bootstrapped && !is_member_drained(member.id)) {
@@ -89,9 +89,9 @@ std::vector<NodeId> ViewPublisher::reachable_replicas(uint16_t partition) {
   return reachable;
 }
 
-void ViewPublisher::drain(Requester requester) {
+void ViewPublisher::drain(worker::Requester requester) {
   is_drained_ = true;
-  context_.workers.post_to_all([](Worker& worker) {
+  context_.workers.post_to_all([](worker::Worker& worker) {
     if (worker.driver() != nullptr) {
       worker.driver()->shard().yield();
     }
@@ -103,12 +103,12 @@ void ViewPublisher::drain(Requester requester) {
 }
 
 void ViewPublisher::announce_drain() {
-  const uint64_t now_us = Loop::mono_us();
+  const uint64_t now_us = io::Loop::mono_us();
   if (!is_drained_ || now_us < drain_announced_us_ + kDrainNoticeUs / 4) {
     return;
   }
   drain_announced_us_ = now_us;
-  const std::string frame = control_frame(channel_.origin(), DrainNotice{});
+  const std::string frame = peer::control_frame(channel_.origin(), peer::DrainNotice{});
   for (const NodeId peer : live_members().live) {
     if (peer != channel_.self_id()) {
       channel_.send_frame(peer, frame);
@@ -117,7 +117,7 @@ void ViewPublisher::announce_drain() {
 }
 
 void ViewPublisher::receive_drain_notice(NodeId member) {
-  drained_until_us_[member] = Loop::mono_us() + kDrainNoticeUs;
+  drained_until_us_[member] = io::Loop::mono_us() + kDrainNoticeUs;
   refresh();
 }
 
@@ -141,7 +141,7 @@ bool ViewPublisher::is_member_drained(NodeId member) const {
   const auto found = drained_until_us_.find(member);
   return member == channel_.self_id()
              ? is_drained_
-             : found != drained_until_us_.end() && found->second > Loop::mono_us();
+             : found != drained_until_us_.end() && found->second > io::Loop::mono_us();
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -9,7 +9,7 @@
 #include "server/node/cluster/control_channel.h"
 #include "server/node/node_context.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Decides which node should serve each partition, and publishes the result to the workers as a
 /// ClusterView. It avoids nodes that are down, still copying their data, or drained by RING DRAIN.
@@ -22,11 +22,12 @@ class ViewPublisher {
     friend bool operator==(const LiveMembers&, const LiveMembers&) = default;
   };
 
-  ViewPublisher(const NodeContext& context, ControlChannel& channel, const Membership& membership)
+  ViewPublisher(const NodeContext& context, ControlChannel& channel,
+                const membership::Membership& membership)
       : context_(context), channel_(channel), membership_(membership) {}
 
   /// Returns the initial view of a new cluster configuration, which the next refresh() completes.
-  std::shared_ptr<const ClusterView> reset();
+  std::shared_ptr<const worker::ClusterView> reset();
   /// Publishes the members' statuses, and the view if it has changed.
   void refresh();
   LiveMembers live_members() const;
@@ -37,7 +38,7 @@ class ViewPublisher {
   bool is_drained() const { return is_drained_; }
   /// Implements RING DRAIN. The peers are notified immediately, so that they direct cluster clients
   /// to other nodes before this node stops.
-  void drain(Requester requester);
+  void drain(worker::Requester requester);
   /// Tells the peers that RING DRAIN is in effect on this node. The announcement expires unless it
   /// is repeated, so the peers use the node again after it restarts.
   void announce_drain();
@@ -49,8 +50,8 @@ class ViewPublisher {
 
   const NodeContext& context_;
   ControlChannel& channel_;
-  const Membership& membership_;
-  std::shared_ptr<const ClusterView> view_ = std::make_shared<const ClusterView>();
+  const membership::Membership& membership_;
+  std::shared_ptr<const worker::ClusterView> view_ = std::make_shared<const worker::ClusterView>();
   std::optional<LiveMembers> members_of_view_;  // The live members from which `view_` was built.
   bool is_drained_ = false;                     // Set by RING DRAIN.
   uint64_t drain_announced_us_ = 0;
@@ -59,4 +60,4 @@ class ViewPublisher {
   std::map<NodeId, uint64_t> drained_until_us_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

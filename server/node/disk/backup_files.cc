@@ -8,7 +8,7 @@
 #include "plugins/api/plugin_name.h"
 #include "protocol/peer/membership/node_record_codec.h"
 
-namespace kindred {
+namespace kindred::node {
 
 namespace {
 
@@ -57,8 +57,8 @@ std::string check_backup(const std::string& backup, const std::string& engine) {
     return "'" + backup + "' is a backup of another storage engine: " + std::string(backup_engine);
   }
   const std::string record = backup + "/" + kNodeRecordFile;
-  NodeRecord unused;
-  if (decode_node_record(read_file(record), &unused) == NodeRecordBytes::kValid) {
+  membership::NodeRecord unused;
+  if (peer::decode_node_record(read_file(record), &unused) == peer::NodeRecordBytes::kValid) {
     return "";
   }
   return "'" + record +
@@ -187,4 +187,4 @@ std::string restore_backup(const std::string& backup, const std::string& dir,
   return error;
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

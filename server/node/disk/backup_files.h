@@ -8,7 +8,7 @@
 #include "plugins/api/engine.h"
 #include "server/node/disk/node_directory.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// The names of the files in a node's data directory. Backups use the same names.
 inline constexpr char kNodeRecordFile[] = "node";
@@ -42,4 +42,4 @@ std::string remove_other_backups(const std::string& kept);
 std::string restore_backup(const std::string& backup, const std::string& dir,
                            const std::string& engine);
 
-}  // namespace kindred
+}  // namespace kindred::node

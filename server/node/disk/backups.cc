@@ -7,7 +7,7 @@
 #include "server/io/loop.h"
 #include "server/node/disk/backup_files.h"
 
-namespace kindred {
+namespace kindred::node {
 
 namespace {
 
@@ -19,15 +19,16 @@ std::string backup_path_of(const NodeDirectory& directory, const std::string& na
 
 }  // namespace
 
-void Backups::begin(uint64_t id, const BackupRequest& request, Done done) {
+void Backups::begin(uint64_t id, const session::BackupRequest& request, Done done) {
   Query& query = queries_[id];
   query.done = std::move(done);
-  query.deadline_us = Loop::mono_us() + kBackupUsMax;
-  const std::string frame = control_frame(channel_.origin(), MakeBackup{id, request.name});
+  query.deadline_us = io::Loop::mono_us() + kBackupUsMax;
+  const std::string frame =
+      peer::control_frame(channel_.origin(), peer::MakeBackup{id, request.name});
   query.missing.push_back(channel_.self_id());
   std::vector<NodeId> unreachable;
   const auto cluster = channel_.cluster_config();
-  for (const Member& member : cluster->members) {
+  for (const membership::Member& member : cluster->members) {
     if (member.id == channel_.self_id() || !request.everywhere) {
       continue;
     }
@@ -59,7 +60,7 @@ void Backups::add_result(uint64_t id, NodeId member, const std::string& error,
   }
   query.missing.erase(position);
   const auto cluster = channel_.cluster_config();
-  const Member* known = cluster->find_member(member);
+  const membership::Member* known = cluster->find_member(member);
   query.results.backups.push_back(
       {known != nullptr ? known->name : "?", error, error.empty() ? directory : ""});
   if (!query.missing.empty()) {
@@ -84,10 +85,10 @@ void Backups::expire(uint64_t now_us) {
   }
 }
 
-void Backups::serve(const LinkHello& from, const MakeBackup& request) {
+void Backups::serve(const peer::LinkHello& from, const peer::MakeBackup& request) {
   make_backup(request.name, [this, request, address = from.peer_address](const std::string& error) {
-    BackupReply reply{request.id, error, backup_path_of(directory_, request.name)};
-    const std::string frame = control_frame(channel_.origin(), reply);
+    peer::BackupReply reply{request.id, error, backup_path_of(directory_, request.name)};
+    const std::string frame = peer::control_frame(channel_.origin(), reply);
     channel_.send_to(address, frame);
   });
 }
@@ -105,4 +106,4 @@ void Backups::make_backup(const std::string& name, const Checkpoints::Done& done
   return error.empty() ? checkpoints_.create(backup_path_of(directory_, name), done) : done(error);
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

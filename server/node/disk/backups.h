@@ -11,19 +11,19 @@
 #include "server/node/disk/node_directory.h"
 #include "server/session/service/ring_metrics.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Implements RING BACKUP, which makes each member write a backup of its own data.
 class Backups {
  public:
   /// Receives one result per member, in RingMetrics::backups.
-  using Done = std::function<void(RingMetrics&&)>;
+  using Done = std::function<void(session::RingMetrics&&)>;
 
   Backups(const NodeDirectory& directory, Checkpoints& checkpoints, ControlChannel& channel)
       : directory_(directory), checkpoints_(checkpoints), channel_(channel) {}
 
   /// Starts a backup with a unique `id`. Call expire() periodically until idle() is true.
-  void begin(uint64_t id, const BackupRequest& request, Done done);
+  void begin(uint64_t id, const session::BackupRequest& request, Done done);
   /// Records a member's result. Late and repeated results are ignored.
   void add_result(uint64_t id, NodeId member, const std::string& error,
                   const std::string& directory);
@@ -31,13 +31,13 @@ class Backups {
   void expire(uint64_t now_us);
   bool idle() const { return queries_.empty(); }
   /// Writes the backup that a peer has requested, and sends it the result.
-  void serve(const LinkHello& from, const MakeBackup& request);
+  void serve(const peer::LinkHello& from, const peer::MakeBackup& request);
 
  private:
   struct Query {
     Done done;
     std::vector<NodeId> missing;  // The members that have not answered yet.
-    RingMetrics results;
+    session::RingMetrics results;
     uint64_t deadline_us = 0;
   };
 
@@ -49,4 +49,4 @@ class Backups {
   std::map<uint64_t, Query> queries_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

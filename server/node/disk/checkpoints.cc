@@ -7,7 +7,7 @@
 #include "server/io/loop.h"
 #include "server/node/disk/backup_files.h"
 
-namespace kindred {
+namespace kindred::node {
 
 namespace {
 
@@ -64,13 +64,13 @@ void Checkpoints::save(bool in_background, const Done& answer) {
   if (!error.empty()) {
     return answer("ERR " + error);
   }
-  saves_.begun_us = Loop::mono_us();
+  saves_.begun_us = io::Loop::mono_us();
   if (in_background) {
     answer("");
   }
   const std::string target =
       std::filesystem::absolute(storage_.directory().path_of(kSavesDirectory)).string() + "/" +
-      checkpoint_name_at(Loop::unix_ms());
+      checkpoint_name_at(io::Loop::unix_ms());
   create(target, [this, answer, in_background, target](const std::string& failure) {
     save_done(target, failure);
     if (!in_background) {
@@ -80,12 +80,12 @@ void Checkpoints::save(bool in_background, const Done& answer) {
 }
 
 void Checkpoints::note_saved() {
-  saves_.last_save_s = Loop::unix_ms() / 1000;
+  saves_.last_save_s = io::Loop::unix_ms() / 1000;
   last_save_s_.store(saves_.last_save_s, std::memory_order_relaxed);
 }
 
 void Checkpoints::save_done(const std::string& target, const std::string& error) {
-  saves_.last_duration_s = (Loop::mono_us() - saves_.begun_us) / 1'000'000;
+  saves_.last_duration_s = (io::Loop::mono_us() - saves_.begun_us) / 1'000'000;
   saves_.begun_us = 0;
   saves_.last_failed = !error.empty();
   if (saves_.last_failed) {
@@ -103,4 +103,4 @@ void Checkpoints::save_done(const std::string& target, const std::string& error)
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

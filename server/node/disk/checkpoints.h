@@ -12,7 +12,7 @@
 #include "server/node/disk/storage_lifecycle.h"
 #include "server/node/task_runner.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Writes checkpoints of this node's data, for SAVE, BGSAVE and RING BACKUP.
 class Checkpoints {
@@ -30,7 +30,7 @@ class Checkpoints {
 
   /// The time that LASTSAVE returns is published in `last_save_s`.
   Checkpoints(const StorageLifecycle& storage, Sources sources, std::atomic<uint64_t>& last_save_s,
-              TaskRunner& tasks, Log& log)
+              TaskRunner& tasks, logging::Log& log)
       : storage_(storage),
         sources_(std::move(sources)),
         last_save_s_(last_save_s),
@@ -49,7 +49,7 @@ class Checkpoints {
   void create(const std::string& target, const Done& done);
   /// Implements SAVE and BGSAVE, which keep only their latest checkpoint.
   void save(bool in_background, const Done& answer);
-  const SaveMetrics& metrics() const { return saves_; }
+  const metrics::SaveMetrics& metrics() const { return saves_; }
 
  private:
   void write_checkpoint(const std::string& target, const Done& done);
@@ -60,9 +60,10 @@ class Checkpoints {
   Sources sources_;
   std::atomic<uint64_t>& last_save_s_;
   TaskRunner& tasks_;
-  Log& log_;
-  SaveMetrics saves_;
-  std::optional<BackgroundThread> thread_;  // Checkpoints are slow, so they have their own thread.
+  logging::Log& log_;
+  metrics::SaveMetrics saves_;
+  std::optional<io::BackgroundThread>
+      thread_;  // Checkpoints are slow, so they have their own thread.
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

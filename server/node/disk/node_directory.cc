@@ -11,7 +11,7 @@
 #include <sstream>
 #include <utility>
 
-namespace kindred {
+namespace kindred::node {
 
 namespace {
 
@@ -127,4 +127,4 @@ std::string machine_boot_id() {
   return id;
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::node {
 
 /// A node's data directory, locked against other processes while this object exists. Files are
 /// replaced atomically by writing, syncing and renaming a temporary file. Errors are messages that
@@ -43,4 +43,4 @@ class NodeDirectory {
 /// unavailable.
 std::string machine_boot_id();
 
-}  // namespace kindred
+}  // namespace kindred::node

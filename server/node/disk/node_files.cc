@@ -3,19 +3,20 @@
 #include "protocol/peer/membership/node_record_codec.h"
 #include "server/node/disk/backup_files.h"
 
-namespace kindred {
+namespace kindred::node {
 namespace {
 
-std::string read_node_record(const std::string& path, std::string_view bytes, NodeRecord* record) {
-  switch (decode_node_record(bytes, record)) {
-    case NodeRecordBytes::kValid:
+std::string read_node_record(const std::string& path, std::string_view bytes,
+                             membership::NodeRecord* record) {
+  switch (peer::decode_node_record(bytes, record)) {
+    case peer::NodeRecordBytes::kValid:
       return "";
-    case NodeRecordBytes::kVersionNewer:
+    case peer::NodeRecordBytes::kVersionNewer:
       return "'" + path +
              "' was written by a later version of Kindred: start that version (see \"Going "
              "back\" in docs/operations.md)";
-    case NodeRecordBytes::kForeign:
-    case NodeRecordBytes::kDamaged:
+    case peer::NodeRecordBytes::kForeign:
+    case peer::NodeRecordBytes::kDamaged:
       break;
   }
   return "'" + path +
@@ -36,8 +37,8 @@ std::string read_node_files(const NodeDirectory& directory, NodeFiles* files) {
     return error;
   }
   const std::optional<std::string> boot = directory.read(kBootFile, &error);
-  BootRecord before;
-  if (boot && decode_boot_record(*boot, &before)) {
+  repair::BootRecord before;
+  if (boot && repair::decode_boot_record(*boot, &before)) {
     files->boot = before;
   } else if (boot) {
     files->warning = "'" + directory.path_of(kBootFile) +
@@ -47,4 +48,4 @@ std::string read_node_files(const NodeDirectory& directory, NodeFiles* files) {
   return error;
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -7,14 +7,14 @@
 #include "replication/repair/boot_record.h"
 #include "server/node/disk/node_directory.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// The node metadata read from the data directory at startup.
 struct NodeFiles {
-  NodeRecord record;  // Default-constructed if the directory has no node record.
+  membership::NodeRecord record;  // Default-constructed if the directory has no node record.
   /// How the previous run ended, or nullopt if the boot file is missing or damaged. In that case
   /// the node assumes that it lost writes, and copies its data from other nodes.
-  std::optional<BootRecord> boot;
+  std::optional<repair::BootRecord> boot;
   std::string warning;  // A message to log, if any.
 };
 
@@ -22,4 +22,4 @@ struct NodeFiles {
 /// that names the file and a remedy.
 [[nodiscard]] std::string read_node_files(const NodeDirectory& directory, NodeFiles* files);
 
-}  // namespace kindred
+}  // namespace kindred::node

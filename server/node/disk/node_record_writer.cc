@@ -2,7 +2,7 @@
 
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::node {
 
 void NodeRecordWriter::save(std::string bytes, std::function<void()> done) {
   queue_.push_back({std::move(bytes), std::move(done)});
@@ -34,4 +34,4 @@ void NodeRecordWriter::write_done(const std::string& error) {
   done();
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -9,7 +9,7 @@
 #include "server/log/log.h"
 #include "server/node/task_runner.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Saves successive versions of the node record (the node's identity and membership state) in
 /// order, on the background thread. A failed write is retried until it succeeds, because the disk
@@ -19,7 +19,7 @@ class NodeRecordWriter {
   /// Replaces the file. Returns an error message, or an empty string on success.
   using WriteFile = std::function<std::string(const std::string& bytes)>;
 
-  NodeRecordWriter(Loop& loop, TaskRunner& tasks, Log& log, WriteFile write_file)
+  NodeRecordWriter(io::Loop& loop, TaskRunner& tasks, logging::Log& log, WriteFile write_file)
       : tasks_(tasks),
         log_(log),
         write_file_(std::move(write_file)),
@@ -40,11 +40,11 @@ class NodeRecordWriter {
   void write_done(const std::string& error);
 
   TaskRunner& tasks_;
-  Log& log_;
+  logging::Log& log_;
   const WriteFile write_file_;
   std::deque<Pending> queue_;  // The first entry is being written.
-  Timer retry_timer_;
+  io::Timer retry_timer_;
   bool is_failing_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

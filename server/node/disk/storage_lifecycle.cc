@@ -6,8 +6,8 @@
 #include <cerrno>
 
 #include "plugins/api/files.h"
-#include "protocol/scripts/catalog_bytes.h"
 #include "protocol/peer/membership/node_record_codec.h"
+#include "protocol/scripts/catalog_bytes.h"
 #include "replication/base/assert.h"
 #include "replication/causal/value.h"
 #include "server/node/disk/backup_files.h"
@@ -17,7 +17,7 @@
 #include "server/storage/split/split_records.h"
 #include "server/worker/settings.h"
 
-namespace kindred {
+namespace kindred::node {
 
 namespace {
 
@@ -26,7 +26,7 @@ constexpr uint32_t kHostLayout = 1;
 
 /// Returns advice for the operator on whether to keep the damaged engine files, which were moved to
 /// another directory during recovery.
-std::string advice_on_damaged_files(const ClusterConfig* cluster_config) {
+std::string advice_on_damaged_files(const membership::ClusterConfig* cluster_config) {
   const bool all_are_replicated =
       cluster_config != nullptr && cluster_config->ring.list_length() > 1 &&
       std::ranges::count(cluster_config->keyspaces, 1, &Keyspace::replicas) == 0;
@@ -66,9 +66,9 @@ std::string StorageLifecycle::open(
     log_.warning(files.warning);
   }
   loaded_record_ = std::move(files.record);
-  BootSituation situation;
+  repair::BootSituation situation;
   situation.has_record = files.boot.has_value();
-  situation.before = files.boot.value_or(BootRecord{});
+  situation.before = files.boot.value_or(repair::BootRecord{});
   situation.machine_boot_id = machine_boot_id();
   situation.engine = config_->storage_engine;
 
@@ -94,7 +94,7 @@ std::string StorageLifecycle::open(
   engine_capabilities_ = engines_.front()->capabilities();
   situation.engine_persistent = engine_capabilities_.persistent;
   least_durability_ = boot_durability_ =
-      effective_durability(config_->durability, engine_capabilities_);
+      worker::effective_durability(config_->durability, engine_capabilities_);
   error = erase_former_cluster_data();
   if (!error.empty()) {
     return error;
@@ -106,15 +106,15 @@ std::string StorageLifecycle::open(
 // Records on disk that the node has started. The old boot file says how the previous run ended,
 // which determines whether writes were lost and whether the saved Merkle trees are valid. It is
 // overwritten last, so that a crash during this function does not lose that information.
-std::string StorageLifecycle::record_startup(const BootSituation& situation) {
+std::string StorageLifecycle::record_startup(const repair::BootSituation& situation) {
   std::string error = record_bootstrap_needed(inherited_.replicas_bootstrapping ||
-                                              replicas_need_bootstrap(situation));
+                                              repair::replicas_need_bootstrap(situation));
   if (error.empty()) {
     error = adopt_saved_trees(situation);
   }
-  return error.empty()
-             ? directory_->write(kBootFile, encode_boot_record(boot_record(boot_durability_)))
-             : error;
+  return error.empty() ? directory_->write(
+                             kBootFile, repair::encode_boot_record(boot_record(boot_durability_)))
+                       : error;
 }
 
 // Continues startup although the disk is not writable. Reads can be served, but writes are blocked
@@ -141,14 +141,14 @@ std::string StorageLifecycle::start_read_only(const std::string& error) {
   }
   has_written_ = false;
   log_.warning(error + "; serving reads only until the disk is writable again");
-  held_writes_.emplace([this, boot = encode_boot_record(boot_record(boot_durability_))] {
+  held_writes_.emplace([this, boot = repair::encode_boot_record(boot_record(boot_durability_))] {
     plugins::Engine& engine = *engines_.front();
     const bool can_sync = engine_capabilities_.can_sync;
     plugins::Status status =
         engine.apply(plugins::WriteBatch(),
                      can_sync ? plugins::Durability::kGroup : plugins::Durability::kAsync);
-    if (status.ok() && can_save_replicas(engine_capabilities_)) {
-      status = take_shutdown_marker(engine).status;
+    if (status.ok() && storage::can_save_replicas(engine_capabilities_)) {
+      status = storage::take_shutdown_marker(engine).status;
     }
     if (!status.ok()) {
       return status;
@@ -160,7 +160,7 @@ std::string StorageLifecycle::start_read_only(const std::string& error) {
   return "";
 }
 
-BootRecord StorageLifecycle::boot_record(Durability durability) const {
+repair::BootRecord StorageLifecycle::boot_record(Durability durability) const {
   return {false, machine_boot_id(), durability, config_->storage_engine};
 }
 
@@ -168,7 +168,7 @@ BootRecord StorageLifecycle::boot_record(Durability durability) const {
 // new files.
 std::string StorageLifecycle::open_engine(unsigned index, const plugins::OpenOptions& options) {
   const std::string& name = config_->storage_engine;
-  std::string error = finish_salvage(options.dir);
+  std::string error = storage::finish_salvage(options.dir);
   plugins::OpenedEngine opened;
   if (error.empty() && !inherited_.salvages) {
     opened = registry_.open(name, options);
@@ -183,8 +183,9 @@ std::string StorageLifecycle::open_engine(unsigned index, const plugins::OpenOpt
     // Record that first, because a restart would no longer detect the damage once the files have
     // been replaced.
     error = record_bootstrap_needed(true);
-    const Salvage salvage =
-        error.empty() ? salvage_engine(registry_, name, options) : Salvage{error, "", 0, 0};
+    const storage::Salvage salvage = error.empty()
+                                         ? storage::salvage_engine(registry_, name, options)
+                                         : storage::Salvage{error, "", 0, 0};
     error = salvage.error;
     if (error.empty()) {
       salvaged_ranges_lost_ += salvage.ranges_lost;
@@ -203,7 +204,7 @@ std::string StorageLifecycle::open_engine(unsigned index, const plugins::OpenOpt
   if (!error.empty()) {
     return "storage engine '" + name + "': " + error;
   }
-  opened = SplitRecords::open(std::move(opened.engine));
+  opened = storage::SplitRecords::open(std::move(opened.engine));
   if (!opened.status.ok()) {
     return "storage engine '" + name + "': " + opened.status.text();
   }
@@ -217,14 +218,14 @@ std::string StorageLifecycle::open_engine(unsigned index, const plugins::OpenOpt
 // writes. Otherwise a restart during the copy would treat the replicas as complete.
 std::string StorageLifecycle::record_bootstrap_needed(bool is_needed) {
   // With only one replica, there is no other node to bootstrap from.
-  const bool has_other_replicas =
-      loaded_record_.cluster_config != nullptr && loaded_record_.cluster_config->ring.list_length() > 1;
+  const bool has_other_replicas = loaded_record_.cluster_config != nullptr &&
+                                  loaded_record_.cluster_config->ring.list_length() > 1;
   if (!has_other_replicas || loaded_record_.replicas_bootstrapping || !is_needed) {
     return "";
   }
   loaded_record_.replicas_bootstrapping = true;
   std::string bytes;
-  encode_node_record(loaded_record_, &bytes);
+  peer::encode_node_record(loaded_record_, &bytes);
   return directory_->write(kNodeRecordFile, bytes);
 }
 
@@ -243,30 +244,31 @@ std::string StorageLifecycle::erase_former_cluster_data() {
       return "erasing the data of a cluster that this node left: " + status.text();
     }
   }
-  std::string error =
-      directory_->write(kLibrariesFile, encode_catalog_file({CatalogKind::kLibraries}));
+  std::string error = directory_->write(
+      kLibrariesFile, scripts::encode_catalog_file({catalog::CatalogKind::kLibraries}));
   if (!error.empty()) {
     return error;
   }
   loaded_record_.must_erase_data = false;
   std::string bytes;
-  encode_node_record(loaded_record_, &bytes);
+  peer::encode_node_record(loaded_record_, &bytes);
   return directory_->write(kNodeRecordFile, bytes);
 }
 
 // Decides whether the Merkle trees saved at the last shutdown can be used. The marker that declares
 // them valid is removed from the engine in either case, because new writes will make the saved
 // trees stale.
-std::string StorageLifecycle::adopt_saved_trees(const BootSituation& situation) {
-  if (!can_save_replicas(engine_capabilities_)) {
+std::string StorageLifecycle::adopt_saved_trees(const repair::BootSituation& situation) {
+  if (!storage::can_save_replicas(engine_capabilities_)) {
     return "";
   }
-  const TakenShutdownMarker taken = take_shutdown_marker(*engines_.front());
+  const storage::TakenShutdownMarker taken = storage::take_shutdown_marker(*engines_.front());
   if (!taken.status.ok()) {
     return "storage engine '" + config_->storage_engine + "': " + taken.status.text();
   }
   const bool is_trusted = !inherited_.replicas_bootstrapping && !inherited_.salvages &&
-                          situation.before.clean_stop && !replicas_need_bootstrap(situation);
+                          situation.before.clean_stop &&
+                          !repair::replicas_need_bootstrap(situation);
   shutdown_marker_ = is_trusted ? taken.mark : std::nullopt;
   return "";
 }
@@ -278,7 +280,8 @@ void StorageLifecycle::delete_saved_trees(uint64_t restored_replicas) {
   shutdown_marker_.reset();
   log_.notice("Restored the Merkle trees and key counts of " + std::to_string(restored_replicas) +
               " partitions; verifying them in the background");
-  if (const plugins::Status status = drop_saved_replicas(*engines_.front()); !status.ok()) {
+  if (const plugins::Status status = storage::drop_saved_replicas(*engines_.front());
+      !status.ok()) {
     log_.warning("Could not delete the saved Merkle trees: " + status.text());
   }
 }
@@ -327,9 +330,9 @@ std::string StorageLifecycle::close(bool is_clean) {
   if (!is_clean || !has_new_writes) {
     return "";
   }
-  BootRecord clean = boot_record(least_durability_);
+  repair::BootRecord clean = boot_record(least_durability_);
   clean.clean_stop = true;
-  return directory_->write(kBootFile, encode_boot_record(clean));
+  return directory_->write(kBootFile, repair::encode_boot_record(clean));
 }
 
 StorageFault StorageLifecycle::worst_fault() const {
@@ -342,7 +345,7 @@ bool StorageLifecycle::needs_reopen() const {
 
 std::string StorageLifecycle::prepare_durability(Durability durability) {
   boot_durability_ = std::min(boot_durability_, durability);
-  return encode_boot_record(boot_record(boot_durability_));
+  return repair::encode_boot_record(boot_record(boot_durability_));
 }
 
 void StorageLifecycle::commit_durability(Durability durability) {
@@ -351,4 +354,4 @@ void StorageLifecycle::commit_durability(Durability durability) {
   least_durability_ = std::min(least_durability_, durability);
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -17,7 +17,7 @@
 #include "server/node/disk/node_directory.h"
 #include "server/storage/held_writes.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// The state passed to the next Node when the node restarts within the same process.
 struct NextRun {
@@ -30,8 +30,9 @@ struct NextRun {
 /// writes were lost.
 class StorageLifecycle {
  public:
-  StorageLifecycle(const std::shared_ptr<const Config>& config, const plugins::Registry& registry,
-                   uint8_t worker_count, NextRun inherited, Log& log)
+  StorageLifecycle(const std::shared_ptr<const config::Config>& config,
+                   const plugins::Registry& registry, uint8_t worker_count, NextRun inherited,
+                   logging::Log& log)
       : config_(config),
         registry_(registry),
         worker_count_(worker_count),
@@ -53,14 +54,14 @@ class StorageLifecycle {
   const std::string& engine_name() const { return config_->storage_engine; }
   const plugins::Capabilities& capabilities() const { return engine_capabilities_; }
   /// Returns the node record that open() read. It is valid until take_loaded_record() is called.
-  const NodeRecord& loaded_record() const { return loaded_record_; }
-  NodeRecord take_loaded_record() { return std::move(loaded_record_); }
+  const membership::NodeRecord& loaded_record() const { return loaded_record_; }
+  membership::NodeRecord take_loaded_record() { return std::move(loaded_record_); }
   /// Returns null unless the disk was unwritable at startup.
-  HeldWrites* held_writes() { return held_writes_ ? &*held_writes_ : nullptr; }
+  storage::HeldWrites* held_writes() { return held_writes_ ? &*held_writes_ : nullptr; }
   bool are_writes_held() const { return held_writes_ && held_writes_->is_held(); }
   uint64_t salvaged_ranges_lost() const { return salvaged_ranges_lost_; }
 
-  const std::optional<ShutdownMarker>& shutdown_marker() const { return shutdown_marker_; }
+  const std::optional<record::ShutdownMarker>& shutdown_marker() const { return shutdown_marker_; }
   /// Deletes the saved Merkle trees. Call this once all workers have loaded theirs.
   void delete_saved_trees(uint64_t restored_replicas);
 
@@ -79,30 +80,31 @@ class StorageLifecycle {
 
  private:
   std::string open_engine(unsigned index, const plugins::OpenOptions& options);
-  std::string record_startup(const BootSituation& situation);
+  std::string record_startup(const repair::BootSituation& situation);
   std::string start_read_only(const std::string& error);
   std::string record_bootstrap_needed(bool is_needed);
   std::string erase_former_cluster_data();
-  std::string adopt_saved_trees(const BootSituation& situation);
-  BootRecord boot_record(Durability durability) const;
+  std::string adopt_saved_trees(const repair::BootSituation& situation);
+  repair::BootRecord boot_record(Durability durability) const;
   bool accepts_writes() const;
 
-  const std::shared_ptr<const Config>& config_;  // Follows CONFIG SET.
+  const std::shared_ptr<const config::Config>& config_;  // Follows CONFIG SET.
   const plugins::Registry& registry_;
   const uint8_t worker_count_;
   const NextRun inherited_;
-  Log& log_;
+  logging::Log& log_;
 
   std::unique_ptr<NodeDirectory> directory_;
-  NodeRecord loaded_record_;
+  membership::NodeRecord loaded_record_;
   std::vector<std::unique_ptr<plugins::Engine>> engines_;  // One shared engine, or one per worker.
   plugins::Capabilities engine_capabilities_;
-  std::optional<HeldWrites> held_writes_;  // Present if the disk was not writable at startup.
+  std::optional<storage::HeldWrites>
+      held_writes_;  // Present if the disk was not writable at startup.
   /// After starting on an unwritable disk, this is false until the first successful write.
   bool has_written_ = true;
   /// The marker written at the last clean shutdown, which identifies the Merkle trees saved then.
   /// It is cleared once all workers have loaded their trees.
-  std::optional<ShutdownMarker> shutdown_marker_;
+  std::optional<record::ShutdownMarker> shutdown_marker_;
   std::vector<StorageFault> faults_;  // The current storage error of each worker.
   std::string fault_text_;
   /// The weakest `durability` setting in effect since the node started.
@@ -113,4 +115,4 @@ class StorageLifecycle {
   uint64_t salvaged_ranges_lost_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

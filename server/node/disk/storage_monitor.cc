@@ -5,7 +5,7 @@
 
 #include "replication/atomic/progress_ids.h"
 
-namespace kindred {
+namespace kindred::node {
 namespace {
 
 constexpr uint64_t kReopenCheckMs = 500;
@@ -35,16 +35,16 @@ void StorageMonitor::schedule_reopen_if_unsynced() {
 }
 
 void StorageMonitor::between_chunks(const plugins::Progress& progress) {
-  peers_.note_key_progress(hash_in_stored_key(progress.key));
-  if (progress.value_bytes >= LargeValueThrottle::kValueBytesMin) {
-    peers_.note_key_progress(kVeryLargeProgressId);
+  peers_.note_key_progress(record::hash_in_stored_key(progress.key));
+  if (progress.value_bytes >= peers::LargeValueThrottle::kValueBytesMin) {
+    peers_.note_key_progress(atomic::kVeryLargeProgressId);
   }
   uint64_t pause_ms = 0;
-  if (!progress.is_awaited && progress.value_bytes >= LargeValueThrottle::kValueBytesMin) {
+  if (!progress.is_awaited && progress.value_bytes >= peers::LargeValueThrottle::kValueBytesMin) {
     pause_ms = progress.written_bytes == 0
-                   ? context_.shared.large_value_throttle.read_pause_ms(Loop::mono_us())
+                   ? context_.shared.large_value_throttle.read_pause_ms(io::Loop::mono_us())
                    : context_.shared.large_value_throttle.disk_pause_ms(progress.written_bytes,
-                                                                        Loop::mono_us());
+                                                                        io::Loop::mono_us());
   }
   pause_ms != 0 ? std::this_thread::sleep_for(std::chrono::milliseconds(pause_ms))
                 : std::this_thread::yield();
@@ -64,4 +64,4 @@ void StorageMonitor::reopen_when_writable() {
   restart_(next, "The disk accepts writes again, but unsynced writes may have been lost");
 }
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -6,15 +6,15 @@
 #include "server/node/disk/storage_lifecycle.h"
 #include "server/node/node_context.h"
 
-namespace kindred {
+namespace kindred::node {
 
 /// Reacts to the storage engine while the node runs. It restarts the node after errors that may
 /// have lost data, and throttles the disk traffic of very large values.
-class StorageMonitor final : public StorageEvents {
+class StorageMonitor final : public worker::StorageEvents {
  public:
   using Restart = std::function<void(const NextRun& next, const std::string& why)>;
 
-  StorageMonitor(const NodeContext& context, StorageLifecycle& storage, PeerSender& peers,
+  StorageMonitor(const NodeContext& context, StorageLifecycle& storage, worker::PeerSender& peers,
                  const Restart& restart)
       : context_(context), storage_(storage), peers_(peers), restart_(restart) {}
 
@@ -32,9 +32,9 @@ class StorageMonitor final : public StorageEvents {
 
   const NodeContext& context_;
   StorageLifecycle& storage_;
-  PeerSender& peers_;
+  worker::PeerSender& peers_;
   const Restart restart_;
-  Timer reopen_check_{context_.workers.main_loop(), [this] { reopen_when_writable(); }};
+  io::Timer reopen_check_{context_.workers.main_loop(), [this] { reopen_when_writable(); }};
 };
 
-}  // namespace kindred
+}  // namespace kindred::node

@@ -11,7 +11,7 @@
 #include "server/scripting/api/libraries.h"
 #include "server/scripting/runtime/engine.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -371,4 +371,4 @@ void open_cmsgpack(lua_State* lua) {
   lua_setfield(lua, -2, "_VERSION");
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -11,7 +11,7 @@ extern "C" {
 #include <lua-cjson.h>
 }
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -172,4 +172,4 @@ void open_json(lua_State* lua) {
   guard(lua);
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

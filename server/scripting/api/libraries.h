@@ -2,7 +2,7 @@
 
 #include <lua.hpp>
 
-namespace kindred {
+namespace kindred::scripting {
 
 // The Lua libraries that Redis provides to scripts.
 
@@ -30,4 +30,4 @@ void replace_random(lua_State* lua);
 /// versions. See Matcher.
 void replace_patterns(lua_State* lua);
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -7,7 +7,7 @@
 #include "server/scripting/runtime/engine.h"
 #include "server/scripting/runtime/runner.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -238,4 +238,4 @@ int Matcher::push_captures() const {
   return static_cast<int>(count);
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

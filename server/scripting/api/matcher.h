@@ -8,7 +8,7 @@
 
 struct lua_State;
 
-namespace kindred {
+namespace kindred::scripting {
 
 /// Implements Lua 5.1 patterns (section 5.4.1 of the Lua manual). Even a short pattern can take
 /// exponential time, so unlike Lua's own matcher this one yields to other clients and can be
@@ -67,4 +67,4 @@ class Matcher {
   size_t spent_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::scripting

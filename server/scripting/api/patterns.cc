@@ -8,7 +8,7 @@
 #include "server/scripting/api/libraries.h"
 #include "server/scripting/api/matcher.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -181,4 +181,4 @@ void replace_patterns(lua_State* lua) {
   luaL_register(lua, nullptr, kFunctions);
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -1,6 +1,6 @@
 #include "server/scripting/api/random.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 constexpr uint64_t kFactor = 0x5DEECE66D;
@@ -19,4 +19,4 @@ double ScriptRandom::next() {
   return static_cast<double>(number % kMax) / kMax;
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

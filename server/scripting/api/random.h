@@ -2,7 +2,7 @@
 
 #include <cstdint>
 
-namespace kindred {
+namespace kindred::scripting {
 
 /// The generator behind Redis's math.random (drand48). A seed gives the same sequence on every
 /// machine.
@@ -16,4 +16,4 @@ class ScriptRandom {
   uint64_t state_ = 0x1234ABCD330E;
 };
 
-}  // namespace kindred
+}  // namespace kindred::scripting

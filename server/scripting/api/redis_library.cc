@@ -11,7 +11,7 @@
 #include "server/scripting/runtime/runner.h"
 #include "server/scripting/runtime/values.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -86,7 +86,7 @@ int sha1hex(lua_State* lua) {
   size_t size = 0;
   const char* bytes = lua_tolstring(lua, 1, &size);
   std::string& hex = ScriptEngine::of(lua).scratch();
-  hex = sha1_hex(std::string_view(bytes == nullptr ? "" : bytes, size));
+  hex = scripts::sha1_hex(std::string_view(bytes == nullptr ? "" : bytes, size));
   lua_pushlstring(lua, hex.data(), hex.size());
   return 1;
 }
@@ -126,7 +126,8 @@ int setresp(lua_State* lua) {
   if (version != 2 && version != 3) {
     return fail(lua, "RESP version must be 2 or 3.");
   }
-  runner_of(lua).set_resp_version(version == 3 ? RespVersion::kResp3 : RespVersion::kResp2);
+  runner_of(lua).set_resp_version(version == 3 ? resp::RespVersion::kResp3
+                                               : resp::RespVersion::kResp2);
   return 0;
 }
 
@@ -242,4 +243,4 @@ void replace_random(lua_State* lua) {
   luaL_register(lua, nullptr, kFunctions);
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

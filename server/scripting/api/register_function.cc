@@ -4,14 +4,13 @@
 #include <algorithm>
 #include <string>
 
-#include "protocol/scripts/library.h"
 #include "protocol/resp/ascii.h"
 #include "server/scripting/api/libraries.h"
 #include "server/scripting/runtime/engine.h"
 #include "server/scripting/runtime/runner.h"
 #include "server/scripting/runtime/values.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -28,7 +27,7 @@ const char* read_lua_text(lua_State* lua, int index, std::string* text) {
 }
 
 /// Reads the flag names from the table on top of the stack.
-bool read_flags(lua_State* lua, ScriptFlags* flags, std::string* name) {
+bool read_flags(lua_State* lua, catalog::ScriptFlags* flags, std::string* name) {
   for (int i = 1;; ++i) {
     lua_rawgeti(lua, -1, i);
     if (lua_isnil(lua, -1)) {
@@ -40,15 +39,15 @@ bool read_flags(lua_State* lua, ScriptFlags* flags, std::string* name) {
     if (text == nullptr) {
       return false;
     }
-    std::transform(name->begin(), name->end(), name->begin(), ascii_lower);
-    if (!set_flag(*name, flags)) {
+    std::transform(name->begin(), name->end(), name->begin(), resp::ascii_lower);
+    if (!scripts::set_flag(*name, flags)) {
       return false;
     }
   }
 }
 
 struct NamedArguments {
-  LibraryFunction* function;
+  catalog::LibraryFunction* function;
   std::string* scratch;
   bool have_name = false;
 };
@@ -56,7 +55,7 @@ struct NamedArguments {
 /// Reads one named argument, whose key and value are on top of the stack. A callback is stored at
 /// stack index 2. Returns an error message, or null on success.
 const char* read_field(lua_State* lua, NamedArguments* arguments) {
-  LibraryFunction* const function = arguments->function;
+  catalog::LibraryFunction* const function = arguments->function;
   if (lua_type(lua, -2) == LUA_TNUMBER) {
     return "unknown argument given to redis.register_function";
   }
@@ -64,18 +63,18 @@ const char* read_field(lua_State* lua, NamedArguments* arguments) {
     return "named argument key given to redis.register_function is not a string";
   }
   const std::string_view key = lua_tostring(lua, -2);
-  if (equals_ignoring_case(key, "function_name")) {
+  if (resp::equals_ignoring_case(key, "function_name")) {
     arguments->have_name = true;
     return read_lua_text(lua, -1, &function->name) != nullptr
                ? nullptr
                : "function_name argument given to redis.register_function must be a string";
   }
-  if (equals_ignoring_case(key, "description")) {
+  if (resp::equals_ignoring_case(key, "description")) {
     return read_lua_text(lua, -1, &function->description.emplace()) != nullptr
                ? nullptr
                : "description argument given to redis.register_function must be a string";
   }
-  if (equals_ignoring_case(key, "callback")) {
+  if (resp::equals_ignoring_case(key, "callback")) {
     if (!lua_isfunction(lua, -1)) {
       return "callback argument given to redis.register_function must be a function";
     }
@@ -83,7 +82,7 @@ const char* read_field(lua_State* lua, NamedArguments* arguments) {
     lua_replace(lua, 2);
     return nullptr;
   }
-  if (equals_ignoring_case(key, "flags")) {
+  if (resp::equals_ignoring_case(key, "flags")) {
     if (!lua_istable(lua, -1)) {
       return "flags argument to redis.register_function must be a table representing function "
              "flags";
@@ -113,7 +112,7 @@ const char* read_named(lua_State* lua, NamedArguments arguments) {
 }
 
 /// Parses the form register_function(name, callback).
-const char* read_positional(lua_State* lua, LibraryFunction* function) {
+const char* read_positional(lua_State* lua, catalog::LibraryFunction* function) {
   if (read_lua_text(lua, 1, &function->name) == nullptr) {
     return "first argument to redis.register_function must be a string";
   }
@@ -131,7 +130,7 @@ int register_function(lua_State* lua) {
   } else if (count < 1 || count > 2) {
     error = "wrong number of arguments to redis.register_function";
   } else {
-    LibraryFunction& function = runner.next_function();
+    catalog::LibraryFunction& function = runner.next_function();
     error = count == 1 ? read_named(lua, {&function, &engine.scratch()})
                        : read_positional(lua, &function);
     if (error == nullptr) {
@@ -155,4 +154,4 @@ void open_registration(lua_State* lua) {
   open_log(lua);
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -8,7 +8,7 @@
 
 #include "server/scripting/api/libraries.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -278,4 +278,4 @@ void open_struct(lua_State* lua) {
   luaL_register(lua, nullptr, kFunctions);
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -54,4 +54,4 @@ bool is_call_statement(std::string_view source, int line, std::string_view comma
          is_lone_call(take_source_line(&source), command);
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

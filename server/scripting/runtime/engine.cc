@@ -9,7 +9,7 @@
 #include "server/scripting/runtime/runner.h"
 #include "server/scripting/runtime/sandbox.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -71,7 +71,7 @@ void* ScriptEngine::allocate(void* self, void* bytes, size_t old_size, size_t ne
   return moved;
 }
 
-bool ScriptEngine::compile(const Script& script, std::string* error) {
+bool ScriptEngine::compile(const catalog::Script& script, std::string* error) {
   if (factories_.contains(script.sha)) {
     return true;
   }
@@ -139,7 +139,7 @@ void ScriptEngine::forget_libraries() {
   }
 }
 
-void ScriptEngine::push_factory(const Script& script) {
+void ScriptEngine::push_factory(const catalog::Script& script) {
   std::string error;
   // Recompiling can fail only if memory runs out.
   const bool is_compiled = compile(script, &error);
@@ -175,4 +175,4 @@ void ScriptEngine::collect_garbage() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

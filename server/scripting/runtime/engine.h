@@ -13,7 +13,7 @@
 
 struct lua_State;
 
-namespace kindred {
+namespace kindred::scripting {
 
 class Sandbox;
 class ScriptRunner;
@@ -32,7 +32,7 @@ class ScriptEngine {
   ScriptEngine& operator=(const ScriptEngine&) = delete;
 
   /// Compiles and caches a script. On failure, stores Lua's message in `error` and returns false.
-  [[nodiscard]] bool compile(const Script& script, std::string* error);
+  [[nodiscard]] bool compile(const catalog::Script& script, std::string* error);
   /// Clears the cache of compiled scripts. Scripts that are running or about to start are not
   /// affected.
   void forget_compiled();
@@ -71,7 +71,7 @@ class ScriptEngine {
   /// Pushes the script's factory: a Lua function that returns the script as a new closure, which
   /// inherits the factory's globals. The script must have compiled successfully before. It is
   /// compiled again if it has been evicted from the cache.
-  void push_factory(const Script& script);
+  void push_factory(const catalog::Script& script);
   bool load_factory(std::string_view code);
   void collect_garbage();
 
@@ -90,4 +90,4 @@ class ScriptEngine {
   std::chrono::steady_clock::time_point next_collection_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -27,7 +27,7 @@
 #include <sanitizer/tsan_interface.h>
 #endif
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -102,4 +102,4 @@ void Fiber::arrive([[maybe_unused]] Side& at, [[maybe_unused]] Side* from) {
 #endif
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -4,7 +4,7 @@
 #include <functional>
 #include <memory>
 
-namespace kindred {
+namespace kindred::scripting {
 
 /// Runs a function on its own stack, so that it can be suspended anywhere and resumed later. Not
 /// thread-safe.
@@ -42,4 +42,4 @@ class Fiber {
   bool is_over_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -5,7 +5,6 @@
 #include <cmath>
 #include <cstdio>
 #include <lua.hpp>
-#include <utility>
 
 #include <algorithm>
 #include "protocol/resp/ascii.h"
@@ -15,7 +14,7 @@
 #include "server/scripting/runtime/stack.h"
 #include "server/scripting/runtime/values.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -89,12 +88,12 @@ void ScriptRunner::begin(std::string_view name, int32_t seed) {
   is_in_use_ = true;
   name_ = name;
   random_.seed(seed);
-  resp_version_ = RespVersion::kResp2;
+  resp_version_ = resp::RespVersion::kResp2;
   abort_text_.clear();
   lua_settop(lua_, 0);
 }
 
-void ScriptRunner::start(const Script& script, std::span<const std::string_view> keys,
+void ScriptRunner::start(const catalog::Script& script, std::span<const std::string_view> keys,
                          std::span<const std::string_view> args, int32_t seed) {
   begin(script.sha, seed);
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, variables_);
@@ -272,7 +271,7 @@ bool ScriptRunner::push_access(lua_State* lua) {
 
 // --- the result ---
 
-void ScriptRunner::write_result(ReplyWriter& reply) {
+void ScriptRunner::write_result(resp::ReplyWriter& reply) {
   if (is_aborted() && !is_abort_error()) {  // The script caught the abort error and then ended.
     reply.error("ERR " + abort_text_);
   } else if (has_failed_) {
@@ -292,7 +291,7 @@ bool ScriptRunner::is_abort_error() {
   return matches;
 }
 
-void ScriptRunner::write_error(ReplyWriter& reply) {
+void ScriptRunner::write_error(resp::ReplyWriter& reply) {
   if (lua_istable(lua_, -1) == 0) {
     constexpr size_t kShownMax = 100;
     const char* text = lua_tostring(lua_, -1);
@@ -324,7 +323,7 @@ void ScriptRunner::set_library_globals(int table) {
   Sandbox::forward_reads(lua_);
 }
 
-bool ScriptRunner::start_load(std::shared_ptr<const Library> library, std::string* error) {
+bool ScriptRunner::start_load(std::shared_ptr<const catalog::Library> library, std::string* error) {
   begin(library->name, 0);
   const std::string_view code = library->code();
   lua_pushcfunction(lua_, describe_error);
@@ -375,7 +374,7 @@ void ScriptRunner::clear_load_state() {
   set_library_globals(variables_);
 }
 
-bool ScriptRunner::has_loaded(const Library& library) const {
+bool ScriptRunner::has_loaded(const catalog::Library& library) const {
   const auto found = libraries_.find(library.name);
   return found != libraries_.end() && found->second.library.lock().get() == &library;
 }
@@ -394,7 +393,7 @@ void ScriptRunner::forget_libraries() {
   }
 }
 
-void ScriptRunner::start(const Library& library, const LibraryFunction& function,
+void ScriptRunner::start(const catalog::Library& library, const catalog::LibraryFunction& function,
                          std::span<const std::string_view> keys,
                          std::span<const std::string_view> args, int32_t seed) {
   begin(function.name, seed);
@@ -406,7 +405,7 @@ void ScriptRunner::start(const Library& library, const LibraryFunction& function
   push_strings(lua_, args);
 }
 
-LibraryFunction& ScriptRunner::next_function() {
+catalog::LibraryFunction& ScriptRunner::next_function() {
   next_function_ = {};
   next_function_.flags.are_given = true;
   return next_function_;
@@ -415,12 +414,12 @@ LibraryFunction& ScriptRunner::next_function() {
 /// redis.register_function() calls this while the library's code is running.
 const char* ScriptRunner::add_function(lua_State* lua) {
   const std::string& name = next_function_.name;
-  if (const char* reason = library_name_error(name); reason != nullptr) {
+  if (const char* reason = scripts::library_name_error(name); reason != nullptr) {
     return reason;
   }
   // Function names are case-insensitive.
-  if (std::any_of(functions_.begin(), functions_.end(), [&](const LibraryFunction& other) {
-        return equals_ignoring_case(other.name, name);
+  if (std::any_of(functions_.begin(), functions_.end(), [&](const catalog::LibraryFunction& other) {
+        return resp::equals_ignoring_case(other.name, name);
       })) {
     return "Function already exists in the library";
   }
@@ -436,4 +435,4 @@ const char* ScriptRunner::add_function(lua_State* lua) {
   return nullptr;
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -9,14 +9,13 @@
 #include <utility>
 #include <vector>
 
-#include "protocol/scripts/library.h"
-#include "protocol/scripts/script.h"
 #include "protocol/resp/writer.h"
+#include "protocol/scripts/library.h"
 #include "server/scripting/api/random.h"
 
 struct lua_State;
 
-namespace kindred {
+namespace kindred::scripting {
 
 class Fiber;
 class ScriptEngine;
@@ -39,24 +38,25 @@ class ScriptRunner {
   ScriptRunner& operator=(const ScriptRunner&) = delete;
 
   /// Prepares to run a script that the engine has compiled. `seed` seeds math.random.
-  void start(const Script& script, std::span<const std::string_view> keys,
+  void start(const catalog::Script& script, std::span<const std::string_view> keys,
              std::span<const std::string_view> args, int32_t seed);
   /// Prepares to run a function of a library that this runner has loaded.
-  void start(const Library& library, const LibraryFunction& function,
+  void start(const catalog::Library& library, const catalog::LibraryFunction& function,
              std::span<const std::string_view> keys, std::span<const std::string_view> args,
              int32_t seed);
   [[nodiscard]] Pause resume();
 
   /// Prepares to run a library's code, which registers its functions. Call end_load() when the code
   /// has ended. On failure, both set `error` and return false.
-  [[nodiscard]] bool start_load(std::shared_ptr<const Library> library, std::string* error);
+  [[nodiscard]] bool start_load(std::shared_ptr<const catalog::Library> library,
+                                std::string* error);
   [[nodiscard]] bool end_load(std::string* error);
   bool is_loading() const { return loading_ != nullptr; }
   /// Returns whether this exact library object is loaded. As in Redis, a library's variables
   /// persist between calls, but each runner has its own set.
-  bool has_loaded(const Library& library) const;
+  bool has_loaded(const catalog::Library& library) const;
   /// Moves out the functions that the last loaded library registered.
-  std::vector<LibraryFunction> take_functions() { return std::exchange(functions_, {}); }
+  std::vector<catalog::LibraryFunction> take_functions() { return std::exchange(functions_, {}); }
 
   /// Returns the arguments of the pending call, which are valid until the next resume().
   std::span<const std::string_view> arguments() const { return arguments_; }
@@ -69,7 +69,7 @@ class ScriptRunner {
   /// Starts a new time slice. resume() does this automatically after kTimeSliceOver.
   void begin_time_slice();
   /// Returns the protocol version selected by redis.setresp().
-  RespVersion resp_version() const { return resp_version_; }
+  resp::RespVersion resp_version() const { return resp_version_; }
 
   /// Completes the pending call with a RESP-encoded reply.
   void answer(std::string_view reply);
@@ -84,7 +84,7 @@ class ScriptRunner {
 
   /// Writes the script's result or error. Call this once, after kEnd. An aborted script always
   /// produces the abort error.
-  void write_result(ReplyWriter& reply);
+  void write_result(resp::ReplyWriter& reply);
 
   // --- Interface for the C functions that Lua calls ---
 
@@ -98,14 +98,14 @@ class ScriptRunner {
   /// Pushes the result of an ACL check. If the check was refused, pushes an error and returns
   /// false.
   bool push_access(lua_State* lua);
-  void set_resp_version(RespVersion version) { resp_version_ = version; }
+  void set_resp_version(resp::RespVersion version) { resp_version_ = version; }
   ScriptRandom& random() { return random_; }
   /// The maximum length of a function's name or description.
   static constexpr size_t kTextBytesMax = size_t{1} << 20;
   /// These two implement redis.register_function(). next_function() returns an empty record for the
   /// function's name, description and flags. add_function() then registers that record with the
   /// callback at stack index 2, and returns an error message, or null on success.
-  LibraryFunction& next_function();
+  catalog::LibraryFunction& next_function();
   const char* add_function(lua_State* lua);
   /// Yields if the time slice is over, and raises an error if the script is aborted. Lua's
   /// instruction count hook calls this.
@@ -118,7 +118,7 @@ class ScriptRunner {
   friend class ScriptEngine;
 
   struct Loaded {
-    std::weak_ptr<const Library> library;
+    std::weak_ptr<const catalog::Library> library;
     int callbacks = 0;  // A Lua registry reference to the table of callbacks.
   };
 
@@ -132,7 +132,7 @@ class ScriptRunner {
   void forget_libraries();
   void end_if_aborted(lua_State* lua);
   bool is_abort_error();
-  void write_error(ReplyWriter& reply);
+  void write_error(resp::ReplyWriter& reply);
 
   ScriptEngine& engine_;
   std::unique_ptr<Fiber> fiber_;
@@ -155,15 +155,15 @@ class ScriptRunner {
   bool is_refused_ = false;
   bool is_allowed_ = false;
   std::string abort_text_;  // Empty unless the script has been aborted.
-  RespVersion resp_version_ = RespVersion::kResp2;
+  resp::RespVersion resp_version_ = resp::RespVersion::kResp2;
   ScriptRandom random_;
 
   std::map<std::string, Loaded> libraries_;  // Keyed by library name.
-  std::shared_ptr<const Library> loading_;
+  std::shared_ptr<const catalog::Library> loading_;
   int callbacks_ = 0;  // A registry reference to the callbacks of the library that is loading.
-  std::vector<LibraryFunction> functions_;
+  std::vector<catalog::LibraryFunction> functions_;
   size_t functions_bytes_ = 0;
-  LibraryFunction next_function_;
+  catalog::LibraryFunction next_function_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::scripting

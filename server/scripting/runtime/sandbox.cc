@@ -14,7 +14,7 @@ extern "C" {
 #include <lua-bitop.h>
 }
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -453,4 +453,4 @@ void Sandbox::unwrap_proxy(lua_State* lua, int index) const {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -4,7 +4,7 @@
 
 struct lua_State;
 
-namespace kindred {
+namespace kindred::scripting {
 
 /// The environment of scripts, in which Redis's libraries are read-only. Lua 5.1 has no read-only
 /// tables, so each table is hidden behind an empty proxy that forwards reads and rejects writes.
@@ -49,4 +49,4 @@ class Sandbox {
   int registration_ = 0;  // A registry reference to the globals for loading a library.
 };
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -1,6 +1,6 @@
 #include "server/scripting/runtime/stack.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -59,4 +59,4 @@ std::string_view text_field(lua_State* lua, const char* name) {
   return text == nullptr ? std::string_view() : std::string_view(text);
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -4,7 +4,7 @@
 #include <span>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::scripting {
 
 // Helpers for the Lua stack.
 
@@ -18,4 +18,4 @@ void push_strings(lua_State* lua, std::span<const std::string_view> strings);
 /// is missing. It bypasses metatables, because no script code may run here.
 std::string_view text_field(lua_State* lua, const char* name);
 
-}  // namespace kindred
+}  // namespace kindred::scripting

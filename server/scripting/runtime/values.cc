@@ -4,7 +4,7 @@
 #include <cstdlib>
 #include <string>
 
-namespace kindred {
+namespace kindred::scripting {
 
 namespace {
 
@@ -175,7 +175,7 @@ std::string one_line(std::string_view text) {
 
 class ValueWriter {
  public:
-  ValueWriter(lua_State* lua, RespVersion version, ReplyWriter& reply)
+  ValueWriter(lua_State* lua, resp::RespVersion version, resp::ReplyWriter& reply)
       : lua_(lua), version_(version), reply_(reply) {}
 
   /// Pops and writes the top value. The output is limited, because a table that contains itself
@@ -223,7 +223,7 @@ class ValueWriter {
   }
 
   void write_boolean(bool value) {
-    if (version_ == RespVersion::kResp3) {
+    if (version_ == resp::RespVersion::kResp3) {
       reply_.boolean(value);
     } else if (value) {
       reply_.integer(1);
@@ -266,7 +266,7 @@ class ValueWriter {
 
   void write_big_number() {
     const std::string digits = one_line(bytes_at(lua_, -1));
-    if (reply_.version() == RespVersion::kResp3) {
+    if (reply_.version() == resp::RespVersion::kResp3) {
       reply_.raw("(" + digits + "\r\n");
     } else {
       reply_.bulk(digits);
@@ -338,8 +338,8 @@ class ValueWriter {
   }
 
   lua_State* lua_;
-  RespVersion version_;
-  ReplyWriter& reply_;
+  resp::RespVersion version_;
+  resp::ReplyWriter& reply_;
   size_t values_ = 0;
   bool is_too_large_ = false;
 };
@@ -369,8 +369,8 @@ void push_error(lua_State* lua, std::string_view text) {
   lua_setfield(lua, -2, "err");
 }
 
-void write_value(lua_State* lua, RespVersion version, ReplyWriter& reply) {
+void write_value(lua_State* lua, resp::RespVersion version, resp::ReplyWriter& reply) {
   ValueWriter(lua, version, reply).write_all();
 }
 
-}  // namespace kindred
+}  // namespace kindred::scripting

@@ -5,7 +5,7 @@
 
 #include "protocol/resp/writer.h"
 
-namespace kindred {
+namespace kindred::scripting {
 
 // Converts between RESP replies and Lua values as Redis does. Source:
 // https://redis.io/docs/interact/programmability/lua-api/#data-type-conversion.
@@ -20,6 +20,6 @@ void push_error(lua_State* lua, std::string_view text);
 
 /// Pops a Lua value and writes it as a reply. `version` is the script's redis.setresp() setting. It
 /// may allocate, but never raises a Lua error.
-void write_value(lua_State* lua, RespVersion version, ReplyWriter& reply);
+void write_value(lua_State* lua, resp::RespVersion version, resp::ReplyWriter& reply);
 
-}  // namespace kindred
+}  // namespace kindred::scripting

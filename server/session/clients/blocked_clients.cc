@@ -5,7 +5,7 @@
 
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 // A wait ticket orders blocked clients by arrival. It is the time in milliseconds followed by this
@@ -53,4 +53,4 @@ void BlockedClients::notify_all(const Event& event) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -10,7 +10,7 @@
 #include "server/session/clients/waiter.h"
 #include "server/session/service/token.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The clients of one worker that are blocked on keys, and their timers.
 class BlockedClients {
@@ -49,4 +49,4 @@ class BlockedClients {
   uint64_t last_ticket_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -8,7 +8,7 @@
 #include <cstdint>
 #include <mutex>
 
-namespace kindred {
+namespace kindred::session {
 
 /// Tracks the total buffer memory of a node's clients and the size class of the largest ones. Each
 /// worker uses this to decide whether to evict one of its own clients. Thread-safe.
@@ -61,4 +61,4 @@ class ClientMemory {
   std::mutex eviction_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

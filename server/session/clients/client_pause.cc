@@ -3,20 +3,21 @@
 #include <algorithm>
 #include <utility>
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
 /// Returns whether CLIENT PAUSE WRITE delays the command, because it may write or publish.
-bool may_write(const CommandSpec* spec, const Transaction& transaction) {
+bool may_write(const commands::CommandSpec* spec, const Transaction& transaction) {
   if (spec == nullptr) {
     return false;
   }
-  bool writes = spec->has(CommandFlag::kWrite) || runs_script(*spec) ||
-                spec->id == CommandId::kPublish || spec->id == CommandId::kSpublish;
-  if (spec->id == CommandId::kExec) {
-    transaction.for_each([&](const CommandSpec& queued, const auto&) {
-      writes |= queued.has(CommandFlag::kWrite) || runs_script(queued);
+  bool writes = spec->has(commands::CommandFlag::kWrite) || runs_script(*spec) ||
+                spec->id == commands::CommandId::kPublish ||
+                spec->id == commands::CommandId::kSpublish;
+  if (spec->id == commands::CommandId::kExec) {
+    transaction.for_each([&](const commands::CommandSpec& queued, const auto&) {
+      writes |= queued.has(commands::CommandFlag::kWrite) || runs_script(queued);
     });
   }
   return writes;
@@ -30,7 +31,7 @@ uint64_t ClientPause::extend(uint64_t until_ms, bool only_writes) {
   return ends_ms_;
 }
 
-bool ClientPause::hold(Session& session, const CommandSpec* spec) {
+bool ClientPause::hold(Session& session, const commands::CommandSpec* spec) {
   if (!is_active() || (only_writes_ && !may_write(spec, session.transaction()))) {
     return false;
   }
@@ -50,4 +51,4 @@ void ClientPause::end(SessionTable& sessions, SessionScheduler& scheduler) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

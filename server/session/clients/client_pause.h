@@ -5,7 +5,7 @@
 
 #include "server/session/clients/scheduler.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The CLIENT PAUSE state of one worker, and the sessions that wait for the pause to end.
 class ClientPause {
@@ -15,7 +15,7 @@ class ClientPause {
   uint64_t extend(uint64_t until_ms, bool only_writes);
   /// Returns whether the session's next command must wait. If so, end() resumes the session.
   /// `spec` is null for an unknown command.
-  [[nodiscard]] bool hold(Session& session, const CommandSpec* spec);
+  [[nodiscard]] bool hold(Session& session, const commands::CommandSpec* spec);
   void end(SessionTable& sessions, SessionScheduler& scheduler);
 
  private:
@@ -24,4 +24,4 @@ class ClientPause {
   std::vector<SessionId> held_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

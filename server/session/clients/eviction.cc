@@ -7,7 +7,7 @@
 
 #include "server/session/hub.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -49,4 +49,4 @@ void evict_clients(SessionHub& hub) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -2,7 +2,7 @@
 
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::session {
 
 void SessionScheduler::note_changed(Session& session) {
   if (!std::exchange(session.schedule().is_changed, true)) {
@@ -124,4 +124,4 @@ void SessionScheduler::maintain_sessions() {
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

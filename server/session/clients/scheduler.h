@@ -9,7 +9,7 @@
 #include "server/session/clients/session_table.h"
 #include "server/session/settings.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Decides when the stalled sessions of one worker continue, and lists the sessions whose sockets
 /// need attention. Each session's ScheduleFlags keep it from being listed twice.
@@ -81,4 +81,4 @@ class SessionScheduler {
   const Session* admitted_ = nullptr;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,7 +5,7 @@
 
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::session {
 
 Session* SessionTable::add(SessionHub& hub, ClientInfo info) {
   if (free_indexes_.empty()) {
@@ -70,4 +70,4 @@ void SessionTable::destroy_clients() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

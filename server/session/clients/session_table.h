@@ -6,7 +6,7 @@
 
 #include "server/session/session.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Owns the sessions of one worker and finds them by id. A closed session stays in the table until
 /// its last response has arrived, so that a late response cannot reach another session.
@@ -48,4 +48,4 @@ class SessionTable {
   std::deque<uint32_t> free_indexes_;  // Unused session indexes, reused oldest first.
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

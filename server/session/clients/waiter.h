@@ -5,7 +5,7 @@
 
 #include "server/session/service/token.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class Call;
 
@@ -35,4 +35,4 @@ class Waiter {
   virtual void replied() = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

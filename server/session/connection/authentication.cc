@@ -2,9 +2,9 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::session {
 
-void Authentication::set_user(std::shared_ptr<const User> user, bool authenticated) {
+void Authentication::set_user(std::shared_ptr<const access::User> user, bool authenticated) {
   user_ = std::move(user);
   authenticated_ = authenticated;
   may_do_everything_ = user_->may_do_everything();
@@ -18,4 +18,4 @@ uint32_t Authentication::note_wrong_password() {
   return wrong_passwords_;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

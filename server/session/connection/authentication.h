@@ -6,7 +6,7 @@
 
 #include "server/access/user.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The login state of one connection: its ACL user and its failed login attempts.
 class Authentication {
@@ -16,10 +16,10 @@ class Authentication {
   static constexpr uint32_t kWrongPasswordsMax = 10;
 
   /// Must be called before user() is used.
-  void set_user(std::shared_ptr<const User> user, bool authenticated);
+  void set_user(std::shared_ptr<const access::User> user, bool authenticated);
   /// Replaces only the user. This is for internal sessions, whose callers check permissions.
-  void act_as(std::shared_ptr<const User> user) { user_ = std::move(user); }
-  const std::shared_ptr<const User>& user() const { return user_; }
+  void act_as(std::shared_ptr<const access::User> user) { user_ = std::move(user); }
+  const std::shared_ptr<const access::User>& user() const { return user_; }
   bool is_authenticated() const { return authenticated_; }
   bool may_do_everything() const { return may_do_everything_; }
   bool is_limited() const { return is_limited_; }
@@ -33,7 +33,7 @@ class Authentication {
   void end_login_delay() { is_login_delayed_ = false; }
 
  private:
-  std::shared_ptr<const User> user_;
+  std::shared_ptr<const access::User> user_;
   bool authenticated_ = true;
   bool may_do_everything_ = true;  // Lets unrestricted users skip the ACL check.
   bool is_limited_ = false;        // Whether the user has rate limits.
@@ -41,4 +41,4 @@ class Authentication {
   uint8_t wrong_passwords_ = 0;    // The number of consecutive failed logins.
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,7 +5,7 @@
 
 #include "protocol/command/command_table.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The connection details that CLIENT LIST and CLIENT INFO report.
 struct ClientInfo {
@@ -18,7 +18,7 @@ struct ClientInfo {
   std::string user = "default";
   uint64_t created_ms = 0;  // This and `last_active_ms` use the cluster clock.
   uint64_t last_active_ms = 0;
-  const CommandSpec* last_command = nullptr;
+  const commands::CommandSpec* last_command = nullptr;
   int file_descriptor = -1;
   bool evictable = true;  // False after CLIENT NO-EVICT ON.
 
@@ -29,4 +29,4 @@ struct ClientInfo {
   }
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -2,7 +2,7 @@
 
 #include <iterator>
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 /// A block with less free space than this is treated as full, because small reads are inefficient.
@@ -50,4 +50,4 @@ void InputQueue::consume(size_t size) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -7,7 +7,7 @@
 #include <string_view>
 #include <vector>
 
-namespace kindred {
+namespace kindred::session {
 
 /// Buffers the input that a client sends while its session is stalled. The data is kept in small
 /// blocks, so the queue grows and shrinks without copying. Not thread-safe.
@@ -40,4 +40,4 @@ class InputQueue {
   size_t size_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -7,7 +7,7 @@
 
 #include "replication/causal/value.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The large values in a client's output. They are not copied into the output buffer. Each is sent
 /// from its own memory when the output reaches its offset in that buffer. Not thread-safe.
@@ -93,4 +93,4 @@ class LargeReplies {
   size_t first_sent_ = 0;  // How many bytes of the first value have been sent.
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -2,7 +2,7 @@
 
 #include "server/session/transactions/procedure_messages.h"
 
-namespace kindred {
+namespace kindred::session {
 
 void LastWrite::note_finished(uint64_t order, const KeyName& key, const Dot& dot) {
   if (order >= order_) {
@@ -14,4 +14,4 @@ void LastWrite::note_finished(uint64_t order, const KeyName& key, const Dot& dot
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

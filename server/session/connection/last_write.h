@@ -9,7 +9,7 @@
 #include "replication/ports/operation.h"
 #include "server/session/service/token.h"
 
-namespace kindred {
+namespace kindred::session {
 
 struct KeyName;
 
@@ -72,4 +72,4 @@ class LastWrite {
   uint8_t database_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

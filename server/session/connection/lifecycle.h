@@ -3,7 +3,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::session {
 
 /// Records how far the closing of a connection has progressed. No step can be undone.
 class Lifecycle {
@@ -44,4 +44,4 @@ class Lifecycle {
   bool closed_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,7 +5,7 @@
 #include "protocol/resp/ascii.h"
 #include "server/session/command_traits.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -20,18 +20,20 @@ std::string limit_text(const OutputLimit& limit) {
 }
 
 /// Returns whether the reply may contain stored data, whose size is not known in advance.
-bool may_have_large_reply(const CommandSpec& spec, std::span<const std::string_view> args) {
+bool may_have_large_reply(const commands::CommandSpec& spec,
+                          std::span<const std::string_view> args) {
   switch (spec.id) {
-    case CommandId::kExec:
-    case CommandId::kGetdel:
-    case CommandId::kGetex:
-    case CommandId::kGetset:
+    case commands::CommandId::kExec:
+    case commands::CommandId::kGetdel:
+    case commands::CommandId::kGetex:
+    case commands::CommandId::kGetset:
       return true;
-    case CommandId::kSet:
-      return std::any_of(args.begin() + std::min<std::ptrdiff_t>(3, std::ssize(args)), args.end(),
-                         [](std::string_view word) { return equals_ignoring_case(word, "get"); });
+    case commands::CommandId::kSet:
+      return std::any_of(
+          args.begin() + std::min<std::ptrdiff_t>(3, std::ssize(args)), args.end(),
+          [](std::string_view word) { return resp::equals_ignoring_case(word, "get"); });
     default:
-      return spec.has(CommandFlag::kReadonly) || runs_script(spec);
+      return spec.has(commands::CommandFlag::kReadonly) || runs_script(spec);
   }
 }
 
@@ -52,7 +54,7 @@ bool OutputLimiter::has_capacity() const {
   return replies_.slots().size() < settings_.in_flight_max && !output_is_full();
 }
 
-bool OutputLimiter::has_reply_capacity(const CommandSpec& spec,
+bool OutputLimiter::has_reply_capacity(const commands::CommandSpec& spec,
                                        std::span<const std::string_view> args) const {
   return replies_.slots().size() < long_replies_ || !may_have_large_reply(spec, args);
 }
@@ -97,4 +99,4 @@ std::string OutputLimiter::check(bool login_needed, uint64_t mono_ms) {
          (is_pubsub ? "pubsub " : "normal ") + limit_text(limit);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -9,7 +9,7 @@
 #include "server/session/pubsub/subscriber.h"
 #include "server/session/settings.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Bounds the unread output of one connection. It first holds back commands, and finally reports
 /// that the client has exceeded client-output-buffer-limit.
@@ -33,7 +33,8 @@ class OutputLimiter {
   /// Returns whether the command may start without risking too much buffered output. A reply's size
   /// is not known in advance, so a command that may return a lot of data waits if `long_replies_`
   /// commands are in flight. That limit adapts to the sizes of recent replies.
-  bool has_reply_capacity(const CommandSpec& spec, std::span<const std::string_view> args) const;
+  bool has_reply_capacity(const commands::CommandSpec& spec,
+                          std::span<const std::string_view> args) const;
   void note_reply(size_t bytes);
   /// The bytes that were written to the socket but have not reached the client yet.
   size_t undelivered_bytes() const { return undelivered_bytes_; }
@@ -58,4 +59,4 @@ class OutputLimiter {
   size_t undelivered_bytes_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,7 +5,7 @@
 #include "replication/base/assert.h"
 #include "server/session/transactions/footprint.h"
 
-namespace kindred {
+namespace kindred::session {
 
 bool PipelineOrder::admits(const Footprint& footprint) const {
   const uint16_t home = footprint.home.partition;
@@ -47,4 +47,4 @@ void PipelineOrder::remove(Entry& entry) {
   entry = {};
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

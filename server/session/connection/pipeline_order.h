@@ -5,7 +5,7 @@
 #include <cstdint>
 #include <utility>
 
-namespace kindred {
+namespace kindred::session {
 
 struct Footprint;
 
@@ -74,4 +74,4 @@ class PipelineOrder {
   bool has_stale_routes_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

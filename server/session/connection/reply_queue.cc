@@ -6,14 +6,14 @@
 #include "server/session/command_traits.h"
 #include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 constexpr size_t kRetainedBytes = 16 * 1024;
 constexpr size_t kCompactBytes = 64 * 1024;
 }  // namespace
 
-uint32_t ReplyQueue::reserve(const CommandSpec* spec, bool is_silent) {
+uint32_t ReplyQueue::reserve(const commands::CommandSpec* spec, bool is_silent) {
   const uint32_t sequence = slots_.push();
   ReplySlot& slot = slots_.at(sequence);
   slot.spec = spec;
@@ -22,7 +22,7 @@ uint32_t ReplyQueue::reserve(const CommandSpec* spec, bool is_silent) {
   return sequence;
 }
 
-ReplyWriter& ReplyQueue::open(uint32_t sequence) {
+resp::ReplyWriter& ReplyQueue::open(uint32_t sequence) {
   KINDRED_ASSERT(slots_.in_use(sequence) && !slots_.at(sequence).ready,
                  "A request must get exactly one reply.");
   KINDRED_ASSERT(!reply_open_, "Only one reply may be written at a time.");
@@ -117,7 +117,7 @@ void ReplyQueue::consume(size_t size) {
       writer_.buffer().clear();
     }
   } else if (sent_bytes_ > kCompactBytes && sent_bytes_ > writer_.size() / 2) {
-    ReplyBuffer rest;
+    resp::ReplyBuffer rest;
     rest.append(writer_.view().substr(sent_bytes_));
     std::swap(writer_.buffer(), rest);
     large_replies_.shift(sent_bytes_);
@@ -172,10 +172,10 @@ bool ReplyQueue::has_only_procedures(std::optional<uint16_t> home) const {
 
 std::optional<uint32_t> ReplyQueue::last_reply_about_keys() const {
   for (uint32_t sequence = slots_.head() + slots_.size(); sequence-- != slots_.head();) {
-    const CommandSpec* spec = slots_.at(sequence).spec;
+    const commands::CommandSpec* spec = slots_.at(sequence).spec;
     if (spec != nullptr &&
-        (is_on_keys(*spec) || has_effect(*spec) || spec->id == CommandId::kExec) &&
-        !spec->has(CommandFlag::kAdmin)) {
+        (is_on_keys(*spec) || has_effect(*spec) || spec->id == commands::CommandId::kExec) &&
+        !spec->has(commands::CommandFlag::kAdmin)) {
       return sequence;
     }
   }
@@ -186,12 +186,12 @@ bool ReplyQueue::has_unfinished_write() const {
   for (uint32_t i = 0; i < slots_.size(); ++i) {
     const ReplySlot& slot = slots_.at(slots_.head() + i);
     if (slot.task != nullptr && !slot.ready &&
-        (slot.spec->has(CommandFlag::kWrite) || slot.spec->id == CommandId::kExec ||
-         runs_script(*slot.spec))) {
+        (slot.spec->has(commands::CommandFlag::kWrite) ||
+         slot.spec->id == commands::CommandId::kExec || runs_script(*slot.spec))) {
       return true;
     }
   }
   return false;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -9,7 +9,7 @@
 #include "server/session/connection/large_replies.h"
 #include "server/session/connection/reply_slot.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The output of one connection. Replies may be written in any order but are sent in command order,
 /// and push messages are sent between them.
@@ -23,7 +23,7 @@ class ReplyQueue {
   const ReplySlot& last() const { return slots_.at(slots_.head() + slots_.size() - 1); }
   /// Reserves the next position in the reply order, and returns its sequence number. The reply is
   /// discarded if `is_silent` is set or CLIENT REPLY says so.
-  uint32_t reserve(const CommandSpec* spec, bool is_silent);
+  uint32_t reserve(const commands::CommandSpec* spec, bool is_silent);
   /// These implement CLIENT REPLY ON, OFF and SKIP.
   void set_enabled(bool is_enabled) { is_enabled_ = is_enabled; }
   void skip_next_reply() { skips_next_ |= is_enabled_; }
@@ -48,11 +48,11 @@ class ReplyQueue {
   /// Returns whether a script, transaction or multi-stage write is in flight.
   bool has_unfinished_write() const;
 
-  ReplyWriter& writer() { return writer_; }
-  const ReplyWriter& writer() const { return writer_; }
+  resp::ReplyWriter& writer() { return writer_; }
+  const resp::ReplyWriter& writer() const { return writer_; }
 
   /// Starts the reply of the command with this sequence number.
-  ReplyWriter& open(uint32_t sequence);
+  resp::ReplyWriter& open(uint32_t sequence);
   [[nodiscard]] bool take_bulk(std::string_view bytes, bool discard);
   /// Finishes the open reply, or drops it if `discard` is set. Returns the number of bytes to send.
   size_t close(uint32_t sequence, bool discard);
@@ -103,13 +103,13 @@ class ReplyQueue {
   }
 
  private:
-  ReplyWriter writer_;          // Holds the output buffer.
+  resp::ReplyWriter writer_;    // Holds the output buffer.
   size_t sent_bytes_ = 0;       // How much of the output buffer has been sent.
   LargeReplies large_replies_;  // The large values to interleave with the output buffer.
   size_t reply_mark_ = 0;       // The buffer offset of the reply that is being written.
   size_t early_bytes_ = 0;      // The size of finished replies that wait for earlier ones.
   ReplySlots slots_;
-  ReplyBuffer pushed_;         // Push messages that wait for the current reply to be finished.
+  resp::ReplyBuffer pushed_;   // Push messages that wait for the current reply to be finished.
   LargeReplies pushed_large_;  // The large values of `pushed_`.
   /// While a push message is being written, the list to which its large values are added instead of
   /// being copied. It is null at other times.
@@ -120,4 +120,4 @@ class ReplyQueue {
   uint32_t open_sequence_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -4,9 +4,8 @@
 
 #include "replication/base/assert.h"
 #include "server/session/service/token.h"
-#include "server/session/task.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 constexpr size_t kFirstSlots = 4;
@@ -76,4 +75,4 @@ void ReplySlots::grow() {
   slots_.swap(wider);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -11,7 +11,7 @@
 #include "server/session/connection/large_replies.h"
 #include "server/session/connection/pipeline_order.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class Call;
 class Task;
@@ -32,7 +32,7 @@ struct ReplySlot {
   /// Clears the slot for the next command, keeping small buffers allocated.
   void reset();
 
-  const CommandSpec* spec = nullptr;
+  const commands::CommandSpec* spec = nullptr;
   OutcomeRenderer render = nullptr;  // Set for a command that submits a single operation.
   /// The command's original task, if atomic execution failed and the command was restarted key by
   /// key. It is kept alive because it owns the arguments.
@@ -49,7 +49,7 @@ struct ReplySlot {
   /// Bytes that the handler saves until the reply is written, such as the key name or the encoded
   /// request.
   std::string key;
-  ReplyBuffer early;  // Holds the reply while earlier replies are still pending.
+  resp::ReplyBuffer early;  // Holds the reply while earlier replies are still pending.
   /// The large values that belong to the reply in `early` but were not copied into it, or null.
   std::unique_ptr<LargeReplies> early_large;
 };
@@ -85,4 +85,4 @@ class ReplySlots {
   uint32_t tail_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

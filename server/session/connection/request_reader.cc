@@ -3,7 +3,7 @@
 #include "protocol/command/command_table.h"
 #include "replication/colocation/key_layout.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -12,10 +12,10 @@ constexpr size_t kBatchMax = 32;
 
 /// Returns the command or subcommand that a request names. Returns the parent command if the
 /// subcommand is unknown, and null if the command is unknown.
-const CommandSpec* find_spec(std::span<const std::string_view> args) {
-  const CommandSpec* spec = find_command(args[0]);
+const commands::CommandSpec* find_spec(std::span<const std::string_view> args) {
+  const commands::CommandSpec* spec = commands::find_command(args[0]);
   if (spec != nullptr && spec->is_container() && args.size() > 1) {
-    const CommandSpec* subcommand = find_subcommand(*spec, args[1]);
+    const commands::CommandSpec* subcommand = commands::find_subcommand(*spec, args[1]);
     return subcommand != nullptr ? subcommand : spec;
   }
   return spec;
@@ -23,24 +23,26 @@ const CommandSpec* find_spec(std::span<const std::string_view> args) {
 
 }  // namespace
 
-ParseStatus RequestReader::parse(const KeyLayout& layout, uint8_t database, bool login_needed) {
+resp::ParseStatus RequestReader::parse(const colocation::KeyLayout& layout, uint8_t database,
+                                       bool login_needed) {
   batch_.clear();
   batch_args_.clear();
   batch_next_ = 0;
   // Parse one request at a time until the client has authenticated. Unauthenticated clients have
   // lower size limits, which must not be applied to the requests that follow an AUTH.
   const size_t batch_max = login_needed ? 1 : kBatchMax;
-  Request request;
-  ParseStatus status = ParseStatus::kNeedMore;
-  while (batch_.size() < batch_max && (status = parser_.next(request)) == ParseStatus::kRequest) {
+  resp::Request request;
+  resp::ParseStatus status = resp::ParseStatus::kNeedMore;
+  while (batch_.size() < batch_max &&
+         (status = parser_.next(request)) == resp::ParseStatus::kRequest) {
     add_to_batch(request.args, layout, database);
   }
   requests_since_yield_ += batch_.size();
   return status;
 }
 
-void RequestReader::add_to_batch(std::span<const std::string_view> args, const KeyLayout& layout,
-                                 uint8_t database) {
+void RequestReader::add_to_batch(std::span<const std::string_view> args,
+                                 const colocation::KeyLayout& layout, uint8_t database) {
   ParsedRequest& parsed = batch_.emplace_back();
   parsed.spec = find_spec(args);
   parsed.first_arg = static_cast<uint32_t>(batch_args_.size());
@@ -55,7 +57,7 @@ void RequestReader::add_to_batch(std::span<const std::string_view> args, const K
   }
 }
 
-void RequestReader::remap_keys(const KeyLayout& layout, uint8_t database) {
+void RequestReader::remap_keys(const colocation::KeyLayout& layout, uint8_t database) {
   for (size_t i = batch_next_; i < batch_.size(); ++i) {
     if (batch_[i].has_key) {
       batch_[i].key = layout.client_key(database, batch_[i].key.key);
@@ -94,4 +96,4 @@ void RequestReader::shrink() {
   parser_.shrink_idle();
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

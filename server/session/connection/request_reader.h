@@ -11,12 +11,14 @@
 #include "replication/ports/operation.h"
 #include "server/session/connection/input_queue.h"
 
-namespace kindred {
-
+namespace kindred::colocation {
 class KeyLayout;
+}  // namespace kindred::colocation
+
+namespace kindred::session {
 
 struct ParsedRequest {
-  const CommandSpec* spec = nullptr;  // Null for an unknown command.
+  const commands::CommandSpec* spec = nullptr;  // Null for an unknown command.
   uint32_t first_arg = 0;
   uint32_t arg_count = 0;
   bool has_key = false;
@@ -28,7 +30,7 @@ struct ParsedRequest {
 class RequestReader {
  public:
   /// `limits` must outlive the reader.
-  explicit RequestReader(const RequestLimits& limits) : parser_(limits) {}
+  explicit RequestReader(const resp::RequestLimits& limits) : parser_(limits) {}
 
   /// Returns whether new input goes to the queue instead of the parser.
   bool queues_input(bool stalled) const { return stalled || !waiting_input_.empty(); }
@@ -48,8 +50,8 @@ class RequestReader {
 
   /// Parses the next requests into `batch_` and returns the parser's last status. Callers may
   /// ignore a parse error for now, because the parser reports it again on the next call.
-  ParseStatus parse(const KeyLayout& layout, uint8_t database, bool login_needed);
-  const RequestParser& parser() const { return parser_; }
+  resp::ParseStatus parse(const colocation::KeyLayout& layout, uint8_t database, bool login_needed);
+  const resp::RequestParser& parser() const { return parser_; }
   void set_authenticated(bool authenticated) { parser_.set_authenticated(authenticated); }
 
   const std::vector<ParsedRequest>& batch() const { return batch_; }
@@ -62,7 +64,7 @@ class RequestReader {
   /// Appends the first key of each request in the batch to `keys`.
   void list_keys(std::vector<KeyRef>* keys) const;
   /// Recomputes the keys of the remaining requests after the layout or the database has changed.
-  void remap_keys(const KeyLayout& layout, uint8_t database);
+  void remap_keys(const colocation::KeyLayout& layout, uint8_t database);
 
   /// Returns whether the connection may handle more requests before it yields to other clients.
   bool has_budget() const { return requests_since_yield_ < kRequestsPerYield; }
@@ -86,10 +88,10 @@ class RequestReader {
   /// A session yields to other clients after this many requests.
   static constexpr size_t kRequestsPerYield = 1024;
 
-  void add_to_batch(std::span<const std::string_view> args, const KeyLayout& layout,
+  void add_to_batch(std::span<const std::string_view> args, const colocation::KeyLayout& layout,
                     uint8_t database);
 
-  RequestParser parser_;
+  resp::RequestParser parser_;
   /// The parsed requests. Their arguments point into the parser's buffer.
   std::vector<ParsedRequest> batch_;
   std::vector<std::string_view> batch_args_;
@@ -99,4 +101,4 @@ class RequestReader {
   InputQueue waiting_input_;  // Input that has not been passed to the parser yet.
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

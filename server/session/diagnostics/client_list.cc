@@ -4,7 +4,7 @@
 
 #include "server/session/hub.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -75,8 +75,8 @@ std::string client_line(const Session& session, uint64_t now_ms) {
   field(line, "user", info.user);
   field(line, "redir",
         session.tracker() != nullptr ? std::to_string(session.tracker()->options.redirect) : "-1");
-  field(line, "resp", session.resp_version() == RespVersion::kResp3 ? 3 : 2);
+  field(line, "resp", session.resp_version() == resp::RespVersion::kResp3 ? 3 : 2);
   return line;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

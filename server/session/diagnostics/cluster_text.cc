@@ -2,7 +2,7 @@
 
 #include <cstdio>
 
-namespace kindred {
+namespace kindred::session {
 
 std::string hex(uint64_t number) {
   char digits[17];
@@ -35,4 +35,4 @@ std::vector<HeldRange> held_ranges(const Ring& ring,
   return ranges;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

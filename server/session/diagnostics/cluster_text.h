@@ -6,7 +6,7 @@
 
 #include "server/session/service/node_service.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Formats a number as 16 hexadecimal digits.
 [[nodiscard]] std::string hex(uint64_t number);
@@ -27,4 +27,4 @@ struct HeldRange {
 [[nodiscard]] std::vector<HeldRange> held_ranges(const Ring& ring,
                                                  const std::vector<NodeId>& first_live_holders);
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -1,6 +1,6 @@
 #include "server/session/diagnostics/command_metrics.h"
 
-namespace kindred {
+namespace kindred::session {
 
 void CommandMetrics::sample_rates(uint64_t now_ms) {
   commands_rate_.sample(stats_.commands_processed, now_ms);
@@ -11,7 +11,7 @@ void CommandMetrics::sample_rates(uint64_t now_ms) {
   stats_.sent_bytes_per_s = sent_rate_.per_s();
 }
 
-void CommandMetrics::count_call(CommandId id) {
+void CommandMetrics::count_call(commands::CommandId id) {
   ++stats_.of(id).calls;
   ++stats_.commands_processed;
   untimed_calls_.push_back(id);
@@ -22,10 +22,10 @@ void CommandMetrics::distribute_time(uint64_t nanoseconds) {
     return;
   }
   const uint64_t share = nanoseconds / untimed_calls_.size();
-  for (const CommandId id : untimed_calls_) {
+  for (const commands::CommandId id : untimed_calls_) {
     stats_.of(id).nanoseconds += share;
   }
   untimed_calls_.clear();
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

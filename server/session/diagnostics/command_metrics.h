@@ -3,17 +3,16 @@
 #include <cstdint>
 #include <vector>
 
-#include "protocol/command/command_spec.h"
 #include "server/session/diagnostics/stats.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Owns the client statistics of one worker, and computes their rates and per-command times.
 class CommandMetrics {
  public:
   SessionStats& stats() { return stats_; }
   const SessionStats& stats() const { return stats_; }
-  void count_call(CommandId id);
+  void count_call(commands::CommandId id);
   /// Divides the execution time of a batch evenly among its commands, for INFO commandstats. The
   /// batch consists of the commands passed to count_call() since this method last ran.
   void distribute_time(uint64_t nanoseconds);
@@ -25,7 +24,7 @@ class CommandMetrics {
   RecentRate commands_rate_;
   RecentRate received_rate_;
   RecentRate sent_rate_;
-  std::vector<CommandId> untimed_calls_;
+  std::vector<commands::CommandId> untimed_calls_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

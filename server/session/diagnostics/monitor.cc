@@ -4,7 +4,7 @@
 
 #include "protocol/resp/ascii.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -14,23 +14,25 @@ constexpr std::string_view kRedacted = "(redacted)";
 constexpr size_t kShownBytesMax = size_t{256} << 10;
 
 bool is_secret_directive(std::string_view name) {
-  return equals_ignoring_case(name, "requirepass") ||
-         equals_ignoring_case(name, "cluster-secret") ||
-         equals_ignoring_case(name, "tls-key-file-pass") || equals_ignoring_case(name, "user") ||
-         equals_ignoring_case(name, "storage-engine-setting");
+  return resp::equals_ignoring_case(name, "requirepass") ||
+         resp::equals_ignoring_case(name, "cluster-secret") ||
+         resp::equals_ignoring_case(name, "tls-key-file-pass") ||
+         resp::equals_ignoring_case(name, "user") ||
+         resp::equals_ignoring_case(name, "storage-engine-setting");
 }
 
 /// Returns how many leading arguments are safe to show. The rest may contain passwords.
-size_t visible_arg_count(const CommandSpec& spec, std::span<const std::string_view> args) {
-  if (spec.id == CommandId::kAuth) {
+size_t visible_arg_count(const commands::CommandSpec& spec,
+                         std::span<const std::string_view> args) {
+  if (spec.id == commands::CommandId::kAuth) {
     return 1;
   }
   if (spec.name == "acl|setuser") {
     return 3;
   }
-  if (spec.id == CommandId::kHello) {
+  if (spec.id == commands::CommandId::kHello) {
     for (size_t i = 2; i < args.size(); ++i) {
-      if (equals_ignoring_case(args[i], "auth")) {
+      if (resp::equals_ignoring_case(args[i], "auth")) {
         return i + 1;
       }
     }
@@ -77,18 +79,18 @@ void append_quoted(std::string& line, std::string_view text) {
 
 }  // namespace
 
-bool may_hold_secrets(const CommandSpec& spec) {
-  return spec.id == CommandId::kAuth || spec.id == CommandId::kHello ||
-         spec.id == CommandId::kConfigSet || spec.name == "acl|setuser";
+bool may_hold_secrets(const commands::CommandSpec& spec) {
+  return spec.id == commands::CommandId::kAuth || spec.id == commands::CommandId::kHello ||
+         spec.id == commands::CommandId::kConfigSet || spec.name == "acl|setuser";
 }
 
-std::vector<std::string_view> redacted_args(const CommandSpec& spec,
+std::vector<std::string_view> redacted_args(const commands::CommandSpec& spec,
                                             std::span<const std::string_view> args) {
   std::vector<std::string_view> shown(args.begin(), args.end());
   for (size_t i = visible_arg_count(spec, args); i < shown.size(); ++i) {
     shown[i] = kRedacted;
   }
-  if (spec.id == CommandId::kConfigSet) {
+  if (spec.id == commands::CommandId::kConfigSet) {
     for (size_t i = 2; i + 1 < shown.size(); i += 2) {
       shown[i + 1] = is_secret_directive(shown[i]) ? kRedacted : shown[i + 1];
     }
@@ -114,4 +116,4 @@ std::string monitor_line(uint64_t now_ms, uint8_t database, std::string_view pee
   return line;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -7,13 +7,13 @@
 
 #include "protocol/command/command_spec.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Returns whether the command's arguments may contain passwords.
-[[nodiscard]] bool may_hold_secrets(const CommandSpec& spec);
+[[nodiscard]] bool may_hold_secrets(const commands::CommandSpec& spec);
 
 /// Returns views of `args` with each password replaced by "(redacted)".
-[[nodiscard]] std::vector<std::string_view> redacted_args(const CommandSpec& spec,
+[[nodiscard]] std::vector<std::string_view> redacted_args(const commands::CommandSpec& spec,
                                                           std::span<const std::string_view> args);
 
 /// Formats a MONITOR line as Redis does, with the time, the address and the quoted arguments.
@@ -21,4 +21,4 @@ namespace kindred {
                                        std::string_view peer_address,
                                        std::span<const std::string_view> args);
 
-}  // namespace kindred
+}  // namespace kindred::session

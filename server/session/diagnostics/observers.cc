@@ -8,7 +8,7 @@
 #include "server/session/diagnostics/monitor.h"
 #include "server/session/hub.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -24,10 +24,11 @@ bool is_observed(Session& session) {
   return session.tracker() != nullptr || session.hub().pubsub().is_monitored();
 }
 
-void note_script_call(Session& session, const CommandSpec& spec,
+void note_script_call(Session& session, const commands::CommandSpec& spec,
                       std::span<const std::string_view> args, uint8_t database, bool is_denied) {
   if (is_denied) {
-    if (const Refusal refusal = session.user().check(spec, args); refusal.denial != Denial::kNone) {
+    if (const access::Refusal refusal = session.user().check(spec, args);
+        refusal.denial != access::Denial::kNone) {
       log_denial(session, refusal, spec, args, /*is_from_script=*/true);
     }
     return;
@@ -40,7 +41,7 @@ void note_script_call(Session& session, const CommandSpec& spec,
   }
 }
 
-void show_to_monitors(Session& session, const CommandSpec& spec,
+void show_to_monitors(Session& session, const commands::CommandSpec& spec,
                       std::span<const std::string_view> args) {
   broadcast_monitor_line(session.hub(), session.database(), session.info().peer_address,
                          redacted_args(spec, args));
@@ -53,7 +54,7 @@ void note_latency(Session& session, const ReplySlot& slot, std::span<const std::
   hub.stats().of(slot.spec->id).latency.note(took_us);
   const int64_t slow_us = hub.settings().slow_log_us;
   if (slow_us < 0 || took_us < static_cast<uint64_t>(slow_us) ||
-      slot.spec->has(CommandFlag::kSkipSlowlog)) {
+      slot.spec->has(commands::CommandFlag::kSkipSlowlog)) {
     return;
   }
   std::string packed;
@@ -70,4 +71,4 @@ void note_latency(Session& session, const ReplySlot& slot, std::span<const std::
   hub.slow_log().add(std::move(command), hub.settings().slow_log_length_max);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,7 +5,7 @@
 
 #include "server/session/session.h"
 
-namespace kindred {
+namespace kindred::session {
 
 // Reports a session's commands to MONITOR, CLIENT TRACKING, SLOWLOG and the latency statistics.
 
@@ -13,12 +13,12 @@ namespace kindred {
 bool is_observed(Session& session);
 /// Reports a command that one of this client's scripts called. A denied command goes to ACL LOG,
 /// and any other to MONITOR and CLIENT TRACKING.
-void note_script_call(Session& session, const CommandSpec& spec,
+void note_script_call(Session& session, const commands::CommandSpec& spec,
                       std::span<const std::string_view> args, uint8_t database, bool is_denied);
-void show_to_monitors(Session& session, const CommandSpec& spec,
+void show_to_monitors(Session& session, const commands::CommandSpec& spec,
                       std::span<const std::string_view> args);
 /// Records a finished command's latency, and adds it to SLOWLOG if it was slow. `args` is empty if
 /// the command completed asynchronously, in which case the copy saved in `slot` is logged.
 void note_latency(Session& session, const ReplySlot& slot, std::span<const std::string_view> args);
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,22 +5,22 @@
 #include <cstdio>
 #include <map>
 #include <numeric>
-#include <span>
 #include "replication/ring/walk.h"
 #include "server/session/call.h"
-#include "server/session/diagnostics/cluster_text.h"
 #include "server/session/service/ring_metrics.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
-void write_preference(ReplyWriter& reply, const RingView& view, NodeId id, std::string_view role) {
-  const Member* member = view.cluster->find_member(id);
+void write_preference(resp::ReplyWriter& reply, const RingView& view, NodeId id,
+                      std::string_view role) {
+  const membership::Member* member = view.cluster->find_member(id);
   reply.map(5);
   write_text_field(reply, "node", view.name_of(id));
-  write_text_field(reply, "address",
-                   member == nullptr ? std::string() : address_text(member->client_address));
+  write_text_field(
+      reply, "address",
+      member == nullptr ? std::string() : membership::address_text(member->client_address));
   write_text_field(reply, "zone", member == nullptr ? std::string_view() : member->zone);
   write_text_field(reply, "state", view.is_up(id) ? "up" : "down");
   write_text_field(reply, "role", role);
@@ -37,8 +37,8 @@ bool RingView::is_up(NodeId id) const {
 }
 
 std::string RingView::name_of(NodeId id) const {
-  const Member* member = cluster != nullptr ? cluster->find_member(id) : nullptr;
-  return member != nullptr && !member->name.empty() ? member->name : id_text(id);
+  const membership::Member* member = cluster != nullptr ? cluster->find_member(id) : nullptr;
+  return member != nullptr && !member->name.empty() ? member->name : membership::id_text(id);
 }
 
 RingView ring_view(Call& call) {
@@ -52,7 +52,7 @@ MemberStatus status_of(std::span<const MemberStatus> statuses, NodeId id) {
   return found == statuses.end() ? MemberStatus{.id = id} : *found;
 }
 
-void write_names(ReplyWriter& reply, const RingView& view, std::string_view name,
+void write_names(resp::ReplyWriter& reply, const RingView& view, std::string_view name,
                  std::span<const NodeId> nodes) {
   reply.bulk(name);
   reply.array(nodes.size());
@@ -61,22 +61,23 @@ void write_names(ReplyWriter& reply, const RingView& view, std::string_view name
   }
 }
 
-void write_text_field(ReplyWriter& reply, std::string_view name, std::string_view value) {
+void write_text_field(resp::ReplyWriter& reply, std::string_view name, std::string_view value) {
   reply.bulk(name);
   reply.bulk(value);
 }
 
-void write_number_field(ReplyWriter& reply, std::string_view name, uint64_t value) {
+void write_number_field(resp::ReplyWriter& reply, std::string_view name, uint64_t value) {
   reply.bulk(name);
   reply.integer(static_cast<int64_t>(value));
 }
 
-void write_preference_list(ReplyWriter& reply, const RingView& view, PartitionIndex partition) {
+void write_preference_list(resp::ReplyWriter& reply, const RingView& view,
+                           PartitionIndex partition) {
   if (view.cluster == nullptr) {
     reply.array(0);
     return;
   }
-  const ClusterConfig& cluster = *view.cluster;
+  const membership::ClusterConfig& cluster = *view.cluster;
   struct Listed {
     NodeId node;
     std::string_view role;
@@ -86,8 +87,8 @@ void write_preference_list(ReplyWriter& reply, const RingView& view, PartitionIn
   for (const NodeId node : primaries) {
     listed.push_back({node, "primary"});
   }
-  if (const Move* move = cluster.find_move(partition); move != nullptr) {
-    const bool reads_old = move->phase == MovePhase::kReadOld;
+  if (const membership::Move* move = cluster.find_move(partition); move != nullptr) {
+    const bool reads_old = move->phase == membership::MovePhase::kReadOld;
     const std::span<const NodeId> others =
         reads_old ? std::span<const NodeId>(move->new_replicas) : cluster.ring.owners(partition);
     for (const NodeId node : others) {
@@ -97,7 +98,7 @@ void write_preference_list(ReplyWriter& reply, const RingView& view, PartitionIn
     }
   }
   std::vector<ClaimMember> members;
-  for (const Member& member : cluster.members) {
+  for (const membership::Member& member : cluster.members) {
     members.push_back({.id = member.id, .weight = member.weight, .zone = member.zone});
   }
   const size_t owners = listed.size();
@@ -130,7 +131,7 @@ struct ClusterLoad {
   uint64_t replicas = 0;  // The number of replicas that serve requests, summed over all partitions.
 };
 
-ClusterLoad cluster_load(const ClusterConfig& cluster) {
+ClusterLoad cluster_load(const membership::ClusterConfig& cluster) {
   ClusterLoad all;
   auto& result = all.by_node;
   for (PartitionIndex p = 0; p < cluster.ring.partition_count(); ++p) {
@@ -142,8 +143,8 @@ ClusterLoad cluster_load(const ClusterConfig& cluster) {
     if (!owners.empty()) {
       ++result[owners.front()].first_places;
     }
-    const Move* move = cluster.find_move(p);
-    if (move != nullptr && move->phase == MovePhase::kReadOld) {
+    const membership::Move* move = cluster.find_move(p);
+    if (move != nullptr && move->phase == membership::MovePhase::kReadOld) {
       for (const NodeId node : move->new_replicas) {
         const bool is_new = std::find(owners.begin(), owners.end(), node) == owners.end();
         result[node].arriving += is_new ? 1 : 0;
@@ -162,22 +163,22 @@ std::string share_text(uint64_t part, uint64_t total) {
 }
 
 /// Returns "up", "down" or "leaving", as seen from this node.
-std::string_view state_of(const RingView& view, const Member& member) {
+std::string_view state_of(const RingView& view, const membership::Member& member) {
   if (!view.is_up(member.id)) {
     return "down";
   }
   return member.is_leaving ? "leaving" : "up";
 }
 
-std::string_view gossip_state_text(SwimState word) {
+std::string_view gossip_state_text(membership::SwimState word) {
   switch (word) {
-    case SwimState::kAlive:
+    case membership::SwimState::kAlive:
       return "alive";
-    case SwimState::kSuspect:
+    case membership::SwimState::kSuspect:
       return "suspect";
-    case SwimState::kDead:
+    case membership::SwimState::kDead:
       return "dead";
-    case SwimState::kUnknown:
+    case membership::SwimState::kUnknown:
       break;
   }
   return "unknown";
@@ -185,7 +186,7 @@ std::string_view gossip_state_text(SwimState word) {
 
 /// Writes a member's gossip state and the time since its last response, which is -1 if it has never
 /// responded.
-void write_gossip(ReplyWriter& reply, const RingView& view, NodeId member) {
+void write_gossip(resp::ReplyWriter& reply, const RingView& view, NodeId member) {
   const MemberStatus status = status_of(view.statuses, member);
   const uint64_t answered_ms = member == view.self ? view.mono_ms : status.answered_ms;
   char phi[16];
@@ -201,18 +202,18 @@ void write_gossip(ReplyWriter& reply, const RingView& view, NodeId member) {
 
 }  // namespace
 
-void write_members(ReplyWriter& reply, const RingView& view) {
-  const ClusterConfig& cluster = *view.cluster;
+void write_members(resp::ReplyWriter& reply, const RingView& view) {
+  const membership::ClusterConfig& cluster = *view.cluster;
   const ClusterLoad held = cluster_load(cluster);
   reply.array(cluster.members.size());
-  for (const Member& member : cluster.members) {
+  for (const membership::Member& member : cluster.members) {
     const auto found = held.by_node.find(member.id);
     const MemberLoad load = found == held.by_node.end() ? MemberLoad() : found->second;
     reply.map(15);
     write_text_field(reply, "node", view.name_of(member.id));
-    write_text_field(reply, "id", id_text(member.id));
-    write_text_field(reply, "address", address_text(member.client_address));
-    write_text_field(reply, "peer_address", address_text(member.peer_address));
+    write_text_field(reply, "id", membership::id_text(member.id));
+    write_text_field(reply, "address", membership::address_text(member.client_address));
+    write_text_field(reply, "peer_address", membership::address_text(member.peer_address));
     write_text_field(reply, "zone", member.zone);
     write_number_field(reply, "weight", member.weight);
     write_text_field(reply, "state", state_of(view, member));
@@ -230,15 +231,16 @@ uint64_t hint_count(const RingMetrics& metrics) {
       [](uint64_t sum, const HintSummary& summary) { return sum + summary.hints; });
 }
 
-void write_ring_status(ReplyWriter& reply, const RingView& view, const RingStatusFacts& facts) {
-  const ClusterConfig& cluster = *view.cluster;
+void write_ring_status(resp::ReplyWriter& reply, const RingView& view,
+                       const RingStatusFacts& facts) {
+  const membership::ClusterConfig& cluster = *view.cluster;
   reply.array(1);
   reply.map(16);
-  write_text_field(reply, "cluster_id", id_text(cluster.cluster_id));
+  write_text_field(reply, "cluster_id", membership::id_text(cluster.cluster_id));
   write_text_field(reply, "node", view.name_of(view.self));
   write_number_field(reply, "generation", cluster.generation);
   write_number_field(reply, "epoch", cluster.epoch);
-  write_text_field(reply, "ring_hash", id_text(ring_hash(cluster.ring)));
+  write_text_field(reply, "ring_hash", membership::id_text(ring_hash(cluster.ring)));
   write_number_field(reply, "partitions", cluster.ring.slot_partitions());
   write_number_field(reply, "layers", cluster.ring.layers());
   write_number_field(reply, "strategy", 3);
@@ -253,4 +255,4 @@ void write_ring_status(ReplyWriter& reply, const RingView& view, const RingStatu
   write_members(reply, view);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

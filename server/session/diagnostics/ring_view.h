@@ -9,13 +9,13 @@
 #include "replication/membership/cluster.h"
 #include "server/session/service/node_service.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class Call;
 
 /// A snapshot of the ring, from which commands build their replies.
 struct RingView {
-  const ClusterConfig* cluster = nullptr;  // Null if the node has not joined a cluster.
+  const membership::ClusterConfig* cluster = nullptr;  // Null if the node has not joined a cluster.
   NodeId self = 0;
   std::vector<MemberStatus> statuses;
   uint64_t mono_ms = 0;  // The monotonic time of the snapshot.
@@ -32,10 +32,11 @@ struct RingView {
 /// Writes the nodes that store a partition, as an array of maps. The replicas that serve requests
 /// come first. If the partition is moving, the nodes that are gaining or losing it come next. The
 /// fallback nodes, which accept writes for unreachable replicas, come last.
-void write_preference_list(ReplyWriter& reply, const RingView& view, PartitionIndex partition);
+void write_preference_list(resp::ReplyWriter& reply, const RingView& view,
+                           PartitionIndex partition);
 
 /// Writes the reply to RING MEMBERS, an array of maps.
-void write_members(ReplyWriter& reply, const RingView& view);
+void write_members(resp::ReplyWriter& reply, const RingView& view);
 
 /// The values that RING STATUS reports in addition to the ring.
 struct RingStatusFacts {
@@ -45,14 +46,15 @@ struct RingStatusFacts {
   uint64_t hints = 0;  // The number of writes that this node holds for delivery to other nodes.
 };
 /// Writes the reply to RING STATUS, an array that contains one map.
-void write_ring_status(ReplyWriter& reply, const RingView& view, const RingStatusFacts& facts);
+void write_ring_status(resp::ReplyWriter& reply, const RingView& view,
+                       const RingStatusFacts& facts);
 /// Returns the total number of hints for all target nodes.
 uint64_t hint_count(const RingMetrics& metrics_snapshot);
 
-void write_text_field(ReplyWriter& reply, std::string_view name, std::string_view value);
-void write_number_field(ReplyWriter& reply, std::string_view name, uint64_t value);
+void write_text_field(resp::ReplyWriter& reply, std::string_view name, std::string_view value);
+void write_number_field(resp::ReplyWriter& reply, std::string_view name, uint64_t value);
 /// Writes a map field whose value is an array of member names.
-void write_names(ReplyWriter& reply, const RingView& view, std::string_view name,
+void write_names(resp::ReplyWriter& reply, const RingView& view, std::string_view name,
                  std::span<const NodeId> nodes);
 
-}  // namespace kindred
+}  // namespace kindred::session

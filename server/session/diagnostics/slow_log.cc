@@ -5,7 +5,7 @@
 
 #include "server/session/diagnostics/monitor.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -31,7 +31,7 @@ void pack_arg(std::string_view arg, std::string* packed) {
 
 }  // namespace
 
-void pack_slow_args(const CommandSpec& spec, std::span<const std::string_view> args,
+void pack_slow_args(const commands::CommandSpec& spec, std::span<const std::string_view> args,
                     std::string* packed) {
   packed->clear();
   const size_t kept = args.size() > kArgsMax ? kArgsMax - 1 : args.size();
@@ -60,4 +60,4 @@ std::vector<std::string> unpack_slow_args(std::string_view packed) {
   return args;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -9,7 +9,7 @@
 
 #include "protocol/command/command_spec.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// A SLOWLOG entry. The duration runs from the start of the command to its reply.
 struct SlowCommand {
@@ -24,7 +24,7 @@ struct SlowCommand {
 /// Stores a command's arguments in `packed` for SLOWLOG, truncated and with passwords redacted.
 /// Every command in flight needs such a copy in case it turns out to be slow, so a single string is
 /// used to keep it cheap.
-void pack_slow_args(const CommandSpec& spec, std::span<const std::string_view> args,
+void pack_slow_args(const commands::CommandSpec& spec, std::span<const std::string_view> args,
                     std::string* packed);
 [[nodiscard]] std::vector<std::string> unpack_slow_args(std::string_view packed);
 
@@ -48,4 +48,4 @@ class SlowLog {
   std::deque<SlowCommand> commands_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

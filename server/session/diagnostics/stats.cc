@@ -1,9 +1,8 @@
 #include "server/session/diagnostics/stats.h"
 
-#include <algorithm>
 #include <numeric>
 
-namespace kindred {
+namespace kindred::session {
 
 uint64_t LatencyHistogram::count() const {
   return std::accumulate(counts_.begin(), counts_.end(), uint64_t{0});
@@ -75,4 +74,4 @@ void SessionStats::reset() {
   *this = SessionStats();
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -10,7 +10,7 @@
 
 #include "protocol/command/command_spec.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// A latency histogram whose bucket bounds are powers of two, in microseconds.
 class LatencyHistogram {
@@ -96,7 +96,7 @@ struct SessionStats {
   };
   static constexpr size_t kErrorPrefixesMax = 128;
 
-  std::array<Command, kCommandIdsMax> commands{};  // Indexed by CommandId.
+  std::array<Command, commands::kCommandIdsMax> commands{};  // Indexed by CommandId.
   std::vector<Error> errors;
   uint64_t commands_processed = 0;
   uint64_t connections_received = 0;
@@ -121,7 +121,7 @@ struct SessionStats {
   uint64_t received_bytes_per_s = 0;
   uint64_t sent_bytes_per_s = 0;
 
-  Command& of(CommandId id) { return commands[static_cast<size_t>(id)]; }
+  Command& of(commands::CommandId id) { return commands[static_cast<size_t>(id)]; }
   /// Counts an error reply by its prefix. `text` must not include the leading '-'.
   void count_error(std::string_view text, uint64_t count = 1);
   void add(const SessionStats& other);
@@ -129,4 +129,4 @@ struct SessionStats {
   void reset();
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -3,7 +3,7 @@
 #include <algorithm>
 #include <functional>
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 /// Estimates the memory of one subscription. The name is stored twice, in the connection's
@@ -73,4 +73,4 @@ const std::vector<SessionId>* Channels::listeners(SubscriptionKind kind,
   return found != of(kind).end() ? &found->second : nullptr;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

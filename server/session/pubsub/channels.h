@@ -11,7 +11,7 @@
 
 #include "server/session/service/token.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The kinds of pub/sub subscription. Patterns match ordinary channels only, not shard channels.
 enum class SubscriptionKind : uint8_t { kChannel, kPattern, kShardChannel, kCount };
@@ -69,4 +69,4 @@ class Channels {
   std::array<Listeners, static_cast<size_t>(SubscriptionKind::kCount)> by_name_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

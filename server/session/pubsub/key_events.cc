@@ -1,12 +1,10 @@
 #include "server/session/pubsub/key_events.h"
 
-#include "protocol/command/keyspace_events.h"
-#include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
 #include "replication/types/element_request.h"
 #include "replication/types/mutation.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -16,11 +14,11 @@ struct Event {
 };
 
 Event of_elements(const Operation& operation) {
-  ElementRequest request;
-  if (!decode_request(operation.value.bytes(), &request)) {
+  types::ElementRequest request;
+  if (!types::decode_request(operation.value.bytes(), &request)) {
     return {};
   }
-  const DataType& type = data_type(request.type);
+  const types::DataType& type = types::data_type(request.type);
   return {type.event_name(request), type.traits().events};
 }
 
@@ -58,50 +56,50 @@ Event of_modification(const Operation& operation, uint64_t now_ms) {
 
 /// Returns the operation's main keyspace event, such as "set" or "lpush", as opposed to
 /// accompanying events such as "new". The name is empty if there is none.
-Event event_of(const CommandSpec& spec, const Operation& operation, uint64_t now_ms) {
+Event event_of(const commands::CommandSpec& spec, const Operation& operation, uint64_t now_ms) {
   const bool deletes =
       operation.kind == OpKind::kRemove || operation.modification == Modification::kDelete;
   switch (spec.id) {
-    case CommandId::kRename:
-    case CommandId::kRenamenx:
+    case commands::CommandId::kRename:
+    case commands::CommandId::kRenamenx:
       return {deletes ? std::string_view("rename_from") : "rename_to", event_class::kGeneric};
-    case CommandId::kMove:
+    case commands::CommandId::kMove:
       return {deletes ? std::string_view("move_from") : "move_to", event_class::kGeneric};
-    case CommandId::kCopy:
+    case commands::CommandId::kCopy:
       return {"copy_to", event_class::kGeneric};
-    case CommandId::kRestore:
-    case CommandId::kRestoreAsking:
+    case commands::CommandId::kRestore:
+    case commands::CommandId::kRestoreAsking:
       return {deletes ? std::string_view("del") : "restore", event_class::kGeneric};
-    case CommandId::kSort:
+    case commands::CommandId::kSort:
       if (!deletes) {
         return {"sortstore", event_class::kList};
       }
       break;
-    case CommandId::kSinterstore:
-    case CommandId::kSunionstore:
-    case CommandId::kSdiffstore:
+    case commands::CommandId::kSinterstore:
+    case commands::CommandId::kSunionstore:
+    case commands::CommandId::kSdiffstore:
       if (!deletes) {
         return {spec.name, event_class::kSet};
       }
       break;
-    case CommandId::kZinterstore:
-    case CommandId::kZunionstore:
-    case CommandId::kZdiffstore:
-    case CommandId::kZrangestore:
-    case CommandId::kZpopmin:
-    case CommandId::kZpopmax:
-    case CommandId::kZremrangebyrank:
-    case CommandId::kZremrangebyscore:
-    case CommandId::kZremrangebylex:
+    case commands::CommandId::kZinterstore:
+    case commands::CommandId::kZunionstore:
+    case commands::CommandId::kZdiffstore:
+    case commands::CommandId::kZrangestore:
+    case commands::CommandId::kZpopmin:
+    case commands::CommandId::kZpopmax:
+    case commands::CommandId::kZremrangebyrank:
+    case commands::CommandId::kZremrangebyscore:
+    case commands::CommandId::kZremrangebylex:
       if (!deletes) {
         return {spec.name, event_class::kSortedSet};
       }
       break;
-    case CommandId::kGeosearchstore:
-    case CommandId::kGeoradius:
-    case CommandId::kGeoradiusbymember:
+    case commands::CommandId::kGeosearchstore:
+    case commands::CommandId::kGeoradius:
+    case commands::CommandId::kGeoradiusbymember:
       if (!deletes) {
-        const bool is_search = spec.id == CommandId::kGeosearchstore;
+        const bool is_search = spec.id == commands::CommandId::kGeosearchstore;
         return {is_search ? spec.name : "georadiusstore", event_class::kSortedSet};
       }
       break;
@@ -124,19 +122,21 @@ Event event_of(const CommandSpec& spec, const Operation& operation, uint64_t now
 
 }  // namespace
 
-bool looks_keys_up(const CommandSpec& spec) {
-  return (spec.has(CommandFlag::kReadonly) && spec.id != CommandId::kDexplain) ||
-         spec.id == CommandId::kGetdel || spec.id == CommandId::kGetex ||
-         spec.id == CommandId::kGetset;
+bool looks_keys_up(const commands::CommandSpec& spec) {
+  return (spec.has(commands::CommandFlag::kReadonly) &&
+          spec.id != commands::CommandId::kDexplain) ||
+         spec.id == commands::CommandId::kGetdel || spec.id == commands::CommandId::kGetex ||
+         spec.id == commands::CommandId::kGetset;
 }
 
 bool is_hit(const Outcome& outcome, uint64_t now_ms) {
   // `has_value` does not prove that the key exists if the outcome is a query result
   // (`is_answered`). HMGET, for example, returns a list of nulls for a missing key.
-  return (outcome.has_value && !outcome.is_answered) || winner(outcome.state, now_ms) != nullptr;
+  return (outcome.has_value && !outcome.is_answered) ||
+         types::winner(outcome.state, now_ms) != nullptr;
 }
 
-KeyEvents::KeyEvents(const CommandSpec& spec, const Operation& operation, uint64_t now_ms)
+KeyEvents::KeyEvents(const commands::CommandSpec& spec, const Operation& operation, uint64_t now_ms)
     : database_(operation.key.database),
       key_(operation.key.key),
       now_ms_(now_ms),
@@ -165,7 +165,7 @@ bool KeyEvents::has_changed(const Outcome& outcome) const {
          (!counts_new_elements || outcome.integer > 0);
 }
 
-void KeyEvents::add_to(std::vector<KeyEvent>* events, const Outcome& outcome) const {
+void KeyEvents::add_to(std::vector<notifications::KeyEvent>* events, const Outcome& outcome) const {
   const auto add_if = [&](bool condition, std::string_view name, uint32_t its_class) {
     if (condition) {
       events->push_back({database_, key_, std::string(name), its_class});
@@ -188,4 +188,4 @@ void KeyEvents::add_to(std::vector<KeyEvent>* events, const Outcome& outcome) co
          event_class::kGeneric);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -9,16 +9,16 @@
 #include "replication/notifications/changes.h"
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Derives the keyspace events of one operation, with the same names and order as Redis 7.0.
 /// Source: the "Keyspace notifications" page of the Redis manual.
 class KeyEvents {
  public:
-  KeyEvents(const CommandSpec& spec, const Operation& operation, uint64_t now_ms);
+  KeyEvents(const commands::CommandSpec& spec, const Operation& operation, uint64_t now_ms);
 
   /// Appends the events that the outcome caused. A write with an unknown outcome causes none.
-  void add_to(std::vector<KeyEvent>* events, const Outcome& outcome) const;
+  void add_to(std::vector<notifications::KeyEvent>* events, const Outcome& outcome) const;
   /// Returns true if the operation writes the destination of RENAME or MOVE. Its event must be held
   /// back until the source has been deleted: Kindred writes the destination first, but Redis emits
   /// the source's event first.
@@ -41,7 +41,7 @@ class KeyEvents {
 };
 
 /// Returns whether the command counts towards keyspace_hits and keyspace_misses.
-[[nodiscard]] bool looks_keys_up(const CommandSpec& spec);
+[[nodiscard]] bool looks_keys_up(const commands::CommandSpec& spec);
 [[nodiscard]] bool is_hit(const Outcome& outcome, uint64_t now_ms);
 
-}  // namespace kindred
+}  // namespace kindred::session

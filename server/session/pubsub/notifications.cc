@@ -4,7 +4,7 @@
 
 #include "protocol/command/keyspace_events.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -12,8 +12,9 @@ constexpr ClientToken kProcedureToken = ~ClientToken{0};
 
 }  // namespace
 
-void Notifications::note_submitted(uint32_t wanted, ClientToken token, const CommandSpec& spec,
-                                   const Operation& operation, Writer writer, uint64_t now_ms) {
+void Notifications::note_submitted(uint32_t wanted, ClientToken token,
+                                   const commands::CommandSpec& spec, const Operation& operation,
+                                   Writer writer, uint64_t now_ms) {
   // Record reads only if keymiss events are enabled, and all other operations always. That includes
   // WAIT: note_outcome() would otherwise mistake its outcome for a write to an unknown key, and
   // invalidate all client caches.
@@ -30,7 +31,7 @@ void Notifications::note_submitted(uint32_t wanted, ClientToken token, const Com
 void Notifications::note_outcome(uint32_t wanted, ClientToken token, const Outcome& outcome) {
   const bool is_unknown = outcome.code == OutcomeCode::kNoQuorumWrite;
   const bool invalidates_keys =
-      (wanted & kWantChangedKeys) != 0 && (is_unknown || !outcome.dot.is_zero());
+      (wanted & notifications::kWantChangedKeys) != 0 && (is_unknown || !outcome.dot.is_zero());
   auto found = in_flight_.extract(token);
   if (found.empty()) {
     // note_submitted() did not record this operation, so its key is unknown. If it may have
@@ -51,14 +52,14 @@ void Notifications::note_outcome(uint32_t wanted, ClientToken token, const Outco
   }
 }
 
-void Notifications::note_action(uint32_t wanted, const CommandSpec& spec, const Operation& action,
-                                const Outcome& outcome, uint64_t now_ms) {
+void Notifications::note_action(uint32_t wanted, const commands::CommandSpec& spec,
+                                const Operation& action, const Outcome& outcome, uint64_t now_ms) {
   add_events(wanted, kProcedureToken, {spec, action, now_ms}, outcome);
 }
 
 void Notifications::add_events(uint32_t wanted, ClientToken token, const KeyEvents& of,
                                const Outcome& outcome) {
-  std::vector<KeyEvent> events;
+  std::vector<notifications::KeyEvent> events;
   of.add_to(&events, outcome);
   if (auto earlier = deferred_events_.extract(token); !earlier.empty()) {
     events.push_back(std::move(earlier.mapped()));
@@ -66,11 +67,11 @@ void Notifications::add_events(uint32_t wanted, ClientToken token, const KeyEven
     deferred_events_[token] = std::move(events.back());
     events.pop_back();
   }
-  for (KeyEvent& event : events) {
+  for (notifications::KeyEvent& event : events) {
     if ((wanted & event.event_class) != 0) {
       gathered_.events.push_back(std::move(event));
     }
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

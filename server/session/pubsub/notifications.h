@@ -10,7 +10,7 @@
 #include "replication/ports/ports.h"
 #include "server/session/pubsub/key_events.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Collects the keyspace events and changed keys of one worker's clients. It remembers each
 /// operation until its outcome arrives. The `wanted` arguments are bit masks; see kWantChangedKeys.
@@ -23,7 +23,7 @@ class Notifications {
   };
 
   /// Records that an operation was submitted with `token`.
-  void note_submitted(uint32_t wanted, ClientToken token, const CommandSpec& spec,
+  void note_submitted(uint32_t wanted, ClientToken token, const commands::CommandSpec& spec,
                       const Operation& operation, Writer writer, uint64_t now_ms);
   /// Collects the keyspace events and cache invalidations that a completed operation causes.
   /// note_submitted() may not have been called for it, if notifications were enabled while it was
@@ -31,11 +31,11 @@ class Notifications {
   void note_outcome(uint32_t wanted, ClientToken token, const Outcome& outcome);
   /// Collects the keyspace events of one operation that a script, transaction or multi-key command
   /// has executed at the partition leader.
-  void note_action(uint32_t wanted, const CommandSpec& spec, const Operation& action,
+  void note_action(uint32_t wanted, const commands::CommandSpec& spec, const Operation& action,
                    const Outcome& outcome, uint64_t now_ms);
   bool any_in_flight() const { return !in_flight_.empty() || !deferred_events_.empty(); }
   /// Returns the changes collected since the caller last cleared them.
-  Changes& gathered() { return gathered_; }
+  notifications::Changes& gathered() { return gathered_; }
 
  private:
   struct Pending {
@@ -52,8 +52,8 @@ class Notifications {
   std::unordered_map<ClientToken, Pending> in_flight_;
   /// The "rename_to" and "move_to" events that are held back until the command has deleted its
   /// source key, so that events appear in Redis's order.
-  std::unordered_map<ClientToken, KeyEvent> deferred_events_;
-  Changes gathered_;
+  std::unordered_map<ClientToken, notifications::KeyEvent> deferred_events_;
+  notifications::Changes gathered_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

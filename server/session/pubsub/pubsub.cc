@@ -5,13 +5,13 @@
 #include "protocol/command/keyspace_events.h"
 #include "protocol/resp/glob.h"
 
-namespace kindred {
+namespace kindred::session {
 
 size_t PubSub::publish(const Publication& publication) {
   size_t receivers = 0;
   const auto deliver = [&](const std::vector<SessionId>& listeners, std::string_view kind,
                            const std::string* pattern) {
-    const auto write = [&](ReplyWriter& writer) {
+    const auto write = [&](resp::ReplyWriter& writer) {
       writer.push(pattern != nullptr ? 4 : 3);
       writer.bulk(kind);
       if (pattern != nullptr) {
@@ -33,7 +33,7 @@ size_t PubSub::publish(const Publication& publication) {
   if (!publication.to_shard_channel) {
     channels_.for_each(SubscriptionKind::kPattern,
                        [&](const std::string& pattern, const std::vector<SessionId>& listeners) {
-                         if (glob_match(pattern, publication.channel)) {
+                         if (resp::glob_match(pattern, publication.channel)) {
                            deliver(listeners, "pmessage", &pattern);
                          }
                        });
@@ -41,7 +41,7 @@ size_t PubSub::publish(const Publication& publication) {
   return receivers;
 }
 
-Tally PubSub::answer(const PollQuery& query) {
+notifications::Tally PubSub::answer(const notifications::PollQuery& query) {
   const SubscriptionKind kind =
       query.of_shard_channels ? SubscriptionKind::kShardChannel : SubscriptionKind::kChannel;
   const std::vector<std::string>& words = query.words;
@@ -49,32 +49,32 @@ Tally PubSub::answer(const PollQuery& query) {
     const auto* listeners = channels_.listeners(kind, channel);
     return listeners != nullptr ? listeners->size() : 0;
   };
-  Tally tally;
+  notifications::Tally tally;
   switch (query.kind) {
-    case PollQuery::Kind::kPublish:
+    case notifications::PollQuery::Kind::kPublish:
       tally[""] = publish({query.of_shard_channels, words[0], query.message()});
       break;
-    case PollQuery::Kind::kReceivers:
+    case notifications::PollQuery::Kind::kReceivers:
       tally[""] = listeners_of(words[0]);
-      channels_.for_each(
-          SubscriptionKind::kPattern, [&](const std::string& pattern, const auto& listeners) {
-            tally[""] +=
-                !query.of_shard_channels && glob_match(pattern, words[0]) ? listeners.size() : 0;
-          });
+      channels_.for_each(SubscriptionKind::kPattern, [&](const std::string& pattern,
+                                                         const auto& listeners) {
+        tally[""] +=
+            !query.of_shard_channels && resp::glob_match(pattern, words[0]) ? listeners.size() : 0;
+      });
       break;
-    case PollQuery::Kind::kChannels:
+    case notifications::PollQuery::Kind::kChannels:
       channels_.for_each(kind, [&](const std::string& name, const auto& listeners) {
-        if (glob_match(words[0], name)) {
+        if (resp::glob_match(words[0], name)) {
           tally[name] = listeners.size();
         }
       });
       break;
-    case PollQuery::Kind::kListeners:
+    case notifications::PollQuery::Kind::kListeners:
       for (const std::string& name : words) {
         tally[name] = listeners_of(name);
       }
       break;
-    case PollQuery::Kind::kPatterns:
+    case notifications::PollQuery::Kind::kPatterns:
       channels_.for_each(
           SubscriptionKind::kPattern,
           [&](const std::string& name, const auto& listeners) { tally[name] = listeners.size(); });
@@ -85,12 +85,12 @@ Tally PubSub::answer(const PollQuery& query) {
   return tally;
 }
 
-void PubSub::publish_events(const Changes& changes, uint32_t classes) {
+void PubSub::publish_events(const notifications::Changes& changes, uint32_t classes) {
   if (channels_.count(SubscriptionKind::kChannel) + channels_.count(SubscriptionKind::kPattern) ==
       0) {
     return;
   }
-  for (const KeyEvent& event : changes.events) {
+  for (const notifications::KeyEvent& event : changes.events) {
     if ((classes & event.event_class) == 0) {
       continue;
     }
@@ -116,10 +116,10 @@ void PubSub::remove_monitor(SessionId id) {
 }
 
 void PubSub::send_to_monitors(std::string_view line) {
-  const auto write = [&](ReplyWriter& writer) { writer.simple_string(line); };
+  const auto write = [&](resp::ReplyWriter& writer) { writer.simple_string(line); };
   for (const SessionId id : monitors_) {
     push_(id, std::cref(write));
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

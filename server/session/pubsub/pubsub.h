@@ -12,12 +12,12 @@
 #include "replication/notifications/poll_query.h"
 #include "server/session/pubsub/channels.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Delivers pub/sub messages, keyspace events and MONITOR lines to the clients of one worker.
 class PubSub {
  public:
-  using Write = std::function<void(ReplyWriter&)>;
+  using Write = std::function<void(resp::ReplyWriter&)>;
   /// Sends a push message to a session by calling the given function with the session's writer.
   using Push = std::function<void(SessionId, const Write&)>;
 
@@ -29,9 +29,9 @@ class PubSub {
   /// Delivers a message to this worker's subscribers and returns their number.
   size_t publish(const Publication& publication);
   /// Publishes the keyspace events that `classes`, a mask of event_class bits, enables.
-  void publish_events(const Changes& changes, uint32_t classes);
+  void publish_events(const notifications::Changes& changes, uint32_t classes);
   /// Answers a query about pub/sub. Returns an empty tally for other kinds of query.
-  Tally answer(const PollQuery& query);
+  notifications::Tally answer(const notifications::PollQuery& query);
 
   /// Returns whether any client of this node is running MONITOR.
   bool is_monitored() const { return node_monitors_.load(std::memory_order_relaxed) != 0; }
@@ -47,4 +47,4 @@ class PubSub {
   std::vector<SessionId> monitors_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

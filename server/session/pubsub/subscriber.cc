@@ -1,6 +1,6 @@
 #include "server/session/pubsub/subscriber.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -53,4 +53,4 @@ void Subscriber::unsubscribe_all() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,7 +5,7 @@
 
 #include "server/session/pubsub/pubsub.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The subscriptions and MONITOR mode of one connection. It keeps the worker's PubSub up to date.
 class Subscriber {
@@ -39,4 +39,4 @@ class Subscriber {
   bool closed_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -8,7 +8,7 @@
 #include "server/session/hub.h"
 #include "server/session/session.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -37,11 +37,11 @@ size_t tracked_bytes_of(const std::vector<std::string>& keys) {
 /// push messages, so a RESP2 client gets a pub/sub message instead, and only if it is a REDIRECT
 /// target in subscriber mode.
 void push_invalidation(Session& session, const std::vector<std::string>& keys, bool is_target) {
-  const bool has_pushes = session.resp_version() == RespVersion::kResp3;
+  const bool has_pushes = session.resp_version() == resp::RespVersion::kResp3;
   if (!has_pushes && (!is_target || session.subscriber().subscriptions().empty())) {
     return;
   }
-  session.push([&](ReplyWriter& writer) {
+  session.push([&](resp::ReplyWriter& writer) {
     writer.push(has_pushes ? 2 : 3);
     if (!has_pushes) {
       writer.bulk("message");
@@ -128,37 +128,38 @@ void Tracking::note_closing(const Session& session) {
 
 // --- recording reads ---
 
-void Tracking::note_command(Tracker& tracker, const CommandSpec& spec,
+void Tracking::note_command(Tracker& tracker, const commands::CommandSpec& spec,
                             std::span<const std::string_view> args) {
   const Transaction& transaction = tracker.session->transaction();
-  const bool is_queued = transaction.running() && spec.id != CommandId::kExec;
+  const bool is_queued = transaction.running() && spec.id != commands::CommandId::kExec;
   if (!is_queued) {
     tracker.reads_since = changes_;
   }
   // CLIENT CACHING applies only to the next command, or to the whole of the next transaction or
   // script.
-  const CommandSpec* last = tracker.session->info().last_command;
+  const commands::CommandSpec* last = tracker.session->info().last_command;
   if (!is_queued && !transaction.queueing() && last != nullptr &&
       !last->name.starts_with("client|")) {
     tracker.caching = false;
   }
   tracker.script_keys.clear();
   if (spec.group == "scripting") {
-    for_each_key(spec, args, [&](size_t index) { tracker.script_keys.emplace_back(args[index]); });
+    commands::for_each_key(spec, args,
+                           [&](size_t index) { tracker.script_keys.emplace_back(args[index]); });
   } else {
     note_reads(tracker, spec, args, is_queued);
   }
 }
 
-void Tracking::note_script_command(Tracker& tracker, const CommandSpec& spec,
+void Tracking::note_script_command(Tracker& tracker, const commands::CommandSpec& spec,
                                    std::span<const std::string_view> args) {
   note_reads(tracker, spec, args, /*were_read_before=*/true);
 }
 
-void Tracking::note_reads(Tracker& tracker, const CommandSpec& spec,
+void Tracking::note_reads(Tracker& tracker, const commands::CommandSpec& spec,
                           std::span<const std::string_view> args, bool were_read_before) {
   const TrackingOptions& options = tracker.options;
-  if (!spec.has(CommandFlag::kReadonly) || !is_on_keys(spec) || options.broadcasts ||
+  if (!spec.has(commands::CommandFlag::kReadonly) || !is_on_keys(spec) || options.broadcasts ||
       (tracker.caching ? options.opts_out : options.opts_in)) {
     return;
   }
@@ -167,8 +168,8 @@ void Tracking::note_reads(Tracker& tracker, const CommandSpec& spec,
     // read.
     remember(tracker.session->info().id, key);
   }
-  for_each_key(spec, args,
-               [&](size_t index) { note_read(tracker, args[index], were_read_before); });
+  commands::for_each_key(spec, args,
+                         [&](size_t index) { note_read(tracker, args[index], were_read_before); });
 }
 
 /// The reads of transactions and scripts are recorded only after they have run. If the key changed
@@ -207,7 +208,7 @@ uint64_t& Tracking::last_change_of(std::string_view key) {
 
 // --- handling key changes ---
 
-void Tracking::invalidate(const Changes& changes) {
+void Tracking::invalidate(const notifications::Changes& changes) {
   if (trackers_.empty()) {
     return;
   }
@@ -217,7 +218,7 @@ void Tracking::invalidate(const Changes& changes) {
     // be notified when that key next changes.
     drop_caches();
   }
-  for (const ChangedKey& changed : changes.keys) {
+  for (const notifications::ChangedKey& changed : changes.keys) {
     last_change_of(changed.key) = ++changes_;
     if (const auto at = readers_.find(changed.key); at != readers_.end()) {
       forget(at, changed.client_id);
@@ -227,9 +228,9 @@ void Tracking::invalidate(const Changes& changes) {
 }
 
 /// Queues one BCAST invalidation for each matching prefix and client.
-void Tracking::broadcast(const std::vector<ChangedKey>& changed) {
+void Tracking::broadcast(const std::vector<notifications::ChangedKey>& changed) {
   std::map<std::pair<std::string_view, uint64_t>, std::set<std::string_view>> messages;
-  for (const ChangedKey& one : changed) {
+  for (const notifications::ChangedKey& one : changed) {
     for (auto length = prefix_lengths_.begin();
          length != prefix_lengths_.end() && length->first <= one.key.size(); ++length) {
       const auto at = by_prefix_.find(std::string_view(one.key).substr(0, length->first));
@@ -356,8 +357,8 @@ void Tracking::send_invalidation(Tracker& tracker, std::vector<std::string> keys
     push_invalidation(*tracker.session, keys, /*is_target=*/false);
   } else if (tracker.is_target_gone) {
     tracker.is_redirect_broken = true;
-    if (tracker.session->resp_version() == RespVersion::kResp3) {
-      tracker.session->push([target](ReplyWriter& writer) {
+    if (tracker.session->resp_version() == resp::RespVersion::kResp3) {
+      tracker.session->push([target](resp::ReplyWriter& writer) {
         writer.push(2);
         writer.bulk("tracking-redir-broken");
         writer.integer(static_cast<int64_t>(target));
@@ -378,4 +379,4 @@ bool Tracking::send_to_target(uint64_t client_id, const std::vector<std::string>
   return at != targets_.end();
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

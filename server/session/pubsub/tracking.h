@@ -17,7 +17,7 @@
 #include "server/session/service/token.h"
 #include "server/session/shared_counters.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class Session;
 class SessionHub;
@@ -80,13 +80,13 @@ class Tracking {
 
   /// Records the keys that a command is about to read, so that the client is notified when they
   /// change.
-  void note_command(Tracker& tracker, const CommandSpec& spec,
+  void note_command(Tracker& tracker, const commands::CommandSpec& spec,
                     std::span<const std::string_view> args);
   /// Tracks the keys that a command in the client's script has read.
-  void note_script_command(Tracker& tracker, const CommandSpec& spec,
+  void note_script_command(Tracker& tracker, const commands::CommandSpec& spec,
                            std::span<const std::string_view> args);
 
-  void invalidate(const Changes& changes);
+  void invalidate(const notifications::Changes& changes);
   void invalidate_all();
   /// Enforces the limit on tracked keys and sends the invalidations that are ready. Call this at
   /// the end of each event loop iteration.
@@ -111,15 +111,15 @@ class Tracking {
   using ClientIds = boost::container::small_vector<uint64_t, 1>;
   using Readers = std::unordered_map<std::string, ClientIds>;
 
-  void note_reads(Tracker& tracker, const CommandSpec& spec, std::span<const std::string_view> args,
-                  bool were_read_before);
+  void note_reads(Tracker& tracker, const commands::CommandSpec& spec,
+                  std::span<const std::string_view> args, bool were_read_before);
   void note_read(Tracker& tracker, std::string_view key, bool was_read_before);
   void remember(uint64_t client_id, std::string_view key);
   void forget(Readers::iterator at, uint64_t writer_id);
   void forget_all();
   void drop_caches();
   void drop_prefixes(Tracker& tracker);
-  void broadcast(const std::vector<ChangedKey>& changed);
+  void broadcast(const std::vector<notifications::ChangedKey>& changed);
   uint64_t& last_change_of(std::string_view key);
   void enforce_key_limit(bool asks_others);
   void queue(Tracker& tracker, std::vector<std::string> keys);
@@ -144,4 +144,4 @@ class Tracking {
   std::vector<uint64_t> last_changes_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

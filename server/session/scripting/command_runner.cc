@@ -14,7 +14,7 @@
 #include "server/session/transactions/procedure_call.h"
 #include "server/session/transactions/procedure_effects.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -30,11 +30,11 @@ constexpr size_t kTraceBytesMax = size_t{16} << 20;
 constexpr size_t kScriptWriteBytesMax = size_t{256} << 20;
 constexpr size_t kTransactionReplyBytesMax = size_t{256} << 20;
 
-std::string_view denial_text(Denial denial) {
+std::string_view denial_text(access::Denial denial) {
   switch (denial) {
-    case Denial::kKey:
+    case access::Denial::kKey:
       return "can't access at least one of the keys mentioned in the command arguments";
-    case Denial::kChannel:
+    case access::Denial::kChannel:
       return "can't publish to the channel mentioned in the command";
     default:
       return "can't run this command or subcommand";
@@ -44,8 +44,8 @@ std::string_view denial_text(Denial denial) {
 /// Returns whether the script ignores the result of the PUBLISH that it is calling, as most scripts
 /// do. The subscribers then need not be counted, which saves a round trip to all nodes while the
 /// script's keys are locked.
-bool ignores_receivers(const ScriptRequest& script, const ScriptRunner& lua) {
-  return is_call_statement(
+bool ignores_receivers(const ScriptRequest& script, const scripting::ScriptRunner& lua) {
+  return scripting::is_call_statement(
       script.script != nullptr ? script.script->code() : script.library->code(), lua.call_line(),
       lua.arguments()[0]);
 }
@@ -62,13 +62,13 @@ class CountReceivers final : public Task {
 
   void start(Call& call) override {
     call.call_service([&](NodeService& service, ClientToken token) {
-      service.poll(token, {PollQuery::Kind::kReceivers,
-                           call.spec().id == CommandId::kSpublish,
+      service.poll(token, {notifications::PollQuery::Kind::kReceivers,
+                           call.spec().id == commands::CommandId::kSpublish,
                            {std::string(call.arg(1))}});
     });
   }
   void keys_done(Call& call, std::vector<std::string>& tally) override {
-    call.reply().integer(static_cast<int64_t>(unpack_tally(tally)[""]));
+    call.reply().integer(static_cast<int64_t>(notifications::unpack_tally(tally)[""]));
   }
 };
 
@@ -180,12 +180,12 @@ bool CommandRunner::start_command() {
   return true;
 }
 
-void CommandRunner::run_pending(CommandHandler handler) {
+void CommandRunner::run_pending(commands::CommandHandler handler) {
   lua_ != nullptr ? session_->run(*pending_, lua_->arguments(), lua_->resp_version(), handler)
                   : session_->run(*pending_, command().args, command().version, handler);
 }
 
-void CommandRunner::count_call(CommandId id, std::string_view reply) {
+void CommandRunner::count_call(commands::CommandId id, std::string_view reply) {
   const std::string_view prefix =
       reply.starts_with('-') ? reply.substr(1, reply.find_first_of(" \r") - 1) : "";
   for (CallCount& calls : result_.calls) {
@@ -198,7 +198,7 @@ void CommandRunner::count_call(CommandId id, std::string_view reply) {
 }
 
 void CommandRunner::take_reply() {
-  const CommandSpec& spec = *std::exchange(pending_, nullptr);
+  const commands::CommandSpec& spec = *std::exchange(pending_, nullptr);
   if (lua_ == nullptr) {
     return end_command(session_->reply());
   }
@@ -257,20 +257,21 @@ void CommandRunner::start_lua() {
 /// Runs the script until it next pauses, and handles the reason for the pause. Returns false if its
 /// time slice is over.
 bool CommandRunner::resume_lua() {
-  switch (lua_->is_time_slice_over() ? ScriptRunner::Pause::kTimeSliceOver : lua_->resume()) {
-    case ScriptRunner::Pause::kCommand:
-      if (const CommandSpec* const spec = check_call()) {
+  switch (lua_->is_time_slice_over() ? scripting::ScriptRunner::Pause::kTimeSliceOver
+                                     : lua_->resume()) {
+    case scripting::ScriptRunner::Pause::kCommand:
+      if (const commands::CommandSpec* const spec = check_call()) {
         trace(*spec, /*is_denied=*/false);
         start_call(*spec);
       }
       break;
-    case ScriptRunner::Pause::kAccess:
+    case scripting::ScriptRunner::Pause::kAccess:
       check_access();
       break;
-    case ScriptRunner::Pause::kEnd:
+    case scripting::ScriptRunner::Pause::kEnd:
       end_lua();
       break;
-    case ScriptRunner::Pause::kTimeSliceOver:
+    case scripting::ScriptRunner::Pause::kTimeSliceOver:
       return false;
   }
   return true;
@@ -284,7 +285,7 @@ void CommandRunner::end_lua() {
   if (lua_->is_aborted() && is_atomic()) {
     result_.status = ProcedureResult::Status::kAborted;
   }
-  ReplyWriter reply(command().version);
+  resp::ReplyWriter reply(command().version);
   lua_->write_result(reply);
   end_command(reply.view());
 }
@@ -298,22 +299,23 @@ void CommandRunner::release_lua() {
 
 /// Validates the script's pending redis.call() and returns the command to run. If the call is
 /// invalid or not permitted, passes an error to the script and returns null.
-const CommandSpec* CommandRunner::check_call() {
+const commands::CommandSpec* CommandRunner::check_call() {
   const std::span<const std::string_view> args = lua_->arguments();
-  const CommandSpec* const spec = find_requested(args);
-  const User& user = is_atomic() ? session_->session().user() : client_->user();
+  const commands::CommandSpec* const spec = commands::find_requested(args);
+  const access::User& user = is_atomic() ? session_->session().user() : client_->user();
   if (spec == nullptr || (spec->run == nullptr && args.size() > 1)) {
     lua_->refuse("Unknown Redis command called from script");
   } else if (!spec->accepts_arg_count(args.size())) {
     lua_->refuse("Wrong number of args calling Redis command from script");
-  } else if (spec->has(CommandFlag::kNoscript)) {
+  } else if (spec->has(commands::CommandFlag::kNoscript)) {
     lua_->refuse("This Redis command is not allowed from script");
-  } else if (const Denial denial =
-                 user.may_do_everything() ? Denial::kNone : user.check(*spec, args).denial;
-             denial != Denial::kNone) {
+  } else if (const access::Denial denial =
+                 user.may_do_everything() ? access::Denial::kNone : user.check(*spec, args).denial;
+             denial != access::Denial::kNone) {
     trace(*spec, /*is_denied=*/true);
     lua_->refuse("The user executing the script " + std::string(denial_text(denial)));
-  } else if (command().script->reads_only && (spec->has(CommandFlag::kWrite) || publishes(*spec))) {
+  } else if (command().script->reads_only &&
+             (spec->has(commands::CommandFlag::kWrite) || publishes(*spec))) {
     lua_->refuse("Write commands are not allowed from read-only scripts.");
   } else {
     return spec;
@@ -322,21 +324,21 @@ const CommandSpec* CommandRunner::check_call() {
 }
 
 void CommandRunner::check_access() {
-  const CommandSpec* const spec = find_requested(lua_->arguments());
+  const commands::CommandSpec* const spec = commands::find_requested(lua_->arguments());
   if (spec == nullptr || !spec->accepts_arg_count(lua_->arguments().size())) {
     return lua_->refuse("Invalid command passed to redis.acl_check_cmd()");
   }
   lua_->answer_access(session_->session().user().check(*spec, lua_->arguments()).denial ==
-                      Denial::kNone);
+                      access::Denial::kNone);
 }
 
-void CommandRunner::start_call(const CommandSpec& spec) {
+void CommandRunner::start_call(const commands::CommandSpec& spec) {
   pending_ = &spec;
   result_.uses_whole_store |= reads_whole_store(spec) || changes_whole_store(spec);
-  CommandHandler handler = spec.run;
+  commands::CommandHandler handler = spec.run;
   if (!is_atomic()) {
-    has_visible_writes_ |= spec.has(CommandFlag::kWrite);
-    if (is_on_keys(spec) && spec.has(CommandFlag::kWrite) && !is_per_key(spec)) {
+    has_visible_writes_ |= spec.has(commands::CommandFlag::kWrite);
+    if (is_on_keys(spec) && spec.has(commands::CommandFlag::kWrite) && !is_per_key(spec)) {
       handler = run_as_procedure;
     }
   } else if (publishes(spec)) {
@@ -354,7 +356,7 @@ void CommandRunner::start_call(const CommandSpec& spec) {
 /// commands cannot be rolled back, so they end the atomic attempt. KEYS and similar commands read
 /// only committed data, so they could miss the writes of the connection's unanswered commands. If
 /// there are any, the client's node is told to send the request again later.
-void CommandRunner::start_cluster_call(const CommandSpec& spec) {
+void CommandRunner::start_cluster_call(const commands::CommandSpec& spec) {
   result_.is_confined = false;
   if (changes_whole_store(spec)) {
     result_.status = ProcedureResult::Status::kFlushes;
@@ -382,7 +384,7 @@ bool CommandRunner::schedule_cluster_call() {
   return true;
 }
 
-void CommandRunner::trace(const CommandSpec& spec, bool is_denied) {
+void CommandRunner::trace(const commands::CommandSpec& spec, bool is_denied) {
   const std::span<const std::string_view> args = lua_->arguments();
   const uint8_t database = session_->session().database();
   if (!is_atomic()) {
@@ -415,7 +417,7 @@ bool CommandRunner::is_busy() const {
 }
 
 std::string CommandRunner::describe() const {
-  ReplyWriter reply;
+  resp::ReplyWriter reply;
   reply.bulk("name");
   reply.bulk(command().script->function);
   reply.bulk("command");
@@ -449,9 +451,9 @@ void CommandRunner::request_verdict() {
     return lua_->abort(kScriptClientGone);
   }
   asked_ms_ = now_ms;
-  hub_.service().announce({.kind = PollQuery::Kind::kScriptRuns,
+  hub_.service().announce({.kind = notifications::PollQuery::Kind::kScriptRuns,
                            .words = {std::to_string(running_ms())},
                            .number = request_.id});
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -9,9 +9,11 @@
 #include "server/session/transactions/key_access.h"
 #include "server/session/transactions/procedure_messages.h"
 
-namespace kindred {
-
+namespace kindred::scripting {
 class ScriptRunner;
+}  // namespace kindred::scripting
+
+namespace kindred::session {
 
 inline constexpr std::string_view kScriptClientGone = "the script's client has disconnected";
 
@@ -67,8 +69,8 @@ class CommandRunner {
   void run_next_iteration(std::function<void()> job);
   Progress yield();
   [[nodiscard]] bool start_command();
-  void run_pending(CommandHandler handler);
-  void count_call(CommandId id, std::string_view reply);
+  void run_pending(commands::CommandHandler handler);
+  void count_call(commands::CommandId id, std::string_view reply);
   void take_reply();
   void end_command(std::string_view reply);
   void abort(std::string_view error);
@@ -76,12 +78,12 @@ class CommandRunner {
   [[nodiscard]] bool resume_lua();
   void end_lua();
   void release_lua();
-  const CommandSpec* check_call();
+  const commands::CommandSpec* check_call();
   void check_access();
-  void start_call(const CommandSpec& spec);
-  void start_cluster_call(const CommandSpec& spec);
+  void start_call(const commands::CommandSpec& spec);
+  void start_cluster_call(const commands::CommandSpec& spec);
   [[nodiscard]] bool schedule_cluster_call();
-  void trace(const CommandSpec& spec, bool is_denied);
+  void trace(const commands::CommandSpec& spec, bool is_denied);
 
   SessionHub& hub_;
   const ProcedureRequest& request_;
@@ -90,7 +92,7 @@ class CommandRunner {
   ProcedureResult result_;
   KeyAccess keys_;
   std::unique_ptr<ScriptSession> session_;
-  const CommandSpec* pending_ = nullptr;  // The command that is running on `session_`.
+  const commands::CommandSpec* pending_ = nullptr;  // The command that is running on `session_`.
   /// Deferred jobs hold a weak reference to this to detect that the runner was destroyed.
   std::shared_ptr<bool> alive_;
   /// Whether `pending_` is a cluster-wide command, such as KEYS, that has not been started yet.
@@ -100,7 +102,7 @@ class CommandRunner {
   size_t trace_bytes_ = 0;
   size_t published_bytes_ = 0;
 
-  ScriptRunner* lua_ = nullptr;  // Null unless a script is running.
+  scripting::ScriptRunner* lua_ = nullptr;  // Null unless a script is running.
   std::vector<TracedCommand> trace_;
   /// The script's start time. This and the next three fields use the monotonic clock.
   uint64_t began_ms_ = 0;
@@ -110,4 +112,4 @@ class CommandRunner {
   bool has_visible_writes_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

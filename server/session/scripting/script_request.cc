@@ -2,10 +2,9 @@
 
 #include "protocol/command/errors.h"
 #include "protocol/resp/number.h"
-#include "server/scripting/shared_catalog.h"
 #include "server/session/scripting/worker_scripts.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -16,7 +15,7 @@ constexpr std::string_view kNoScript = "NOSCRIPT No matching script. Please use 
 
 std::string parse_key_count(std::span<const std::string_view> args, std::string_view not_a_number,
                             ScriptRequest* request) {
-  const auto count = parse_int64(args[2]);
+  const auto count = resp::parse_int64(args[2]);
   if (!count) {
     return std::string(not_a_number);
   }
@@ -28,12 +27,12 @@ std::string parse_key_count(std::span<const std::string_view> args, std::string_
 }
 
 std::string parse_eval(WorkerScripts& scripts, bool by_sha, std::span<const std::string_view> args,
-                       ScriptRequest* request, ScriptFlags* flags) {
+                       ScriptRequest* request, catalog::ScriptFlags* flags) {
   constexpr size_t kShaLength = 40;
   if (by_sha && args[1].size() != kShaLength) {
     return std::string(kNoScript);
   }
-  std::string error = parse_key_count(args, error_text::kNotAnInteger, request);
+  std::string error = parse_key_count(args, commands::error_text::kNotAnInteger, request);
   if (!error.empty()) {
     return error;
   }
@@ -49,9 +48,9 @@ std::string parse_eval(WorkerScripts& scripts, bool by_sha, std::span<const std:
 }
 
 std::string parse_fcall(WorkerScripts& scripts, std::span<const std::string_view> args,
-                        ScriptRequest* request, ScriptFlags* flags) {
+                        ScriptRequest* request, catalog::ScriptFlags* flags) {
   const auto table = scripts.catalog().table();
-  const LibraryTable::Function* const found = table->find(args[1]);
+  const catalog::LibraryTable::Function* const found = table->find(args[1]);
   if (found == nullptr) {
     return "ERR Function not found";
   }
@@ -65,12 +64,13 @@ std::string parse_fcall(WorkerScripts& scripts, std::span<const std::string_view
 
 }  // namespace
 
-std::shared_ptr<const Script> cache_script(WorkerScripts& scripts, std::string_view body,
-                                           std::string* error) {
-  std::shared_ptr<const Script> known = scripts.catalog().find_script(scripts.sha_of(body));
+std::shared_ptr<const catalog::Script> cache_script(WorkerScripts& scripts, std::string_view body,
+                                                    std::string* error) {
+  std::shared_ptr<const catalog::Script> known =
+      scripts.catalog().find_script(scripts.sha_of(body));
   std::string reason;
   if (known == nullptr) {
-    known = make_script(body, &reason);
+    known = scripts::make_script(body, &reason);
   }
   if (known == nullptr) {
     *error = "ERR " + reason;
@@ -84,16 +84,18 @@ std::shared_ptr<const Script> cache_script(WorkerScripts& scripts, std::string_v
   return nullptr;
 }
 
-std::optional<ScriptRequest> parse_script_request(WorkerScripts& scripts, const CommandSpec& spec,
+std::optional<ScriptRequest> parse_script_request(WorkerScripts& scripts,
+                                                  const commands::CommandSpec& spec,
                                                   std::span<const std::string_view> args,
                                                   std::string* error) {
   ScriptRequest request;
-  ScriptFlags flags;
-  const bool by_sha = spec.id == CommandId::kEvalsha || spec.id == CommandId::kEvalshaRo;
-  *error = spec.id == CommandId::kFcall || spec.id == CommandId::kFcallRo
+  catalog::ScriptFlags flags;
+  const bool by_sha =
+      spec.id == commands::CommandId::kEvalsha || spec.id == commands::CommandId::kEvalshaRo;
+  *error = spec.id == commands::CommandId::kFcall || spec.id == commands::CommandId::kFcallRo
                ? parse_fcall(scripts, args, &request, &flags)
                : parse_eval(scripts, by_sha, args, &request, &flags);
-  const bool is_ro_command = spec.has(CommandFlag::kReadonly);
+  const bool is_ro_command = spec.has(commands::CommandFlag::kReadonly);
   if (error->empty() && is_ro_command && flags.are_given && !flags.no_writes) {
     *error = "ERR Can not execute a script with write flag using *_ro command.";
   }
@@ -108,14 +110,14 @@ bool find_script_code(WorkerScripts& scripts, ScriptRequest* request) {
   std::string error;
   if (!request->function.empty()) {
     const auto table = scripts.catalog().table();
-    const LibraryTable::Function* const found = table->find(request->function);
+    const catalog::LibraryTable::Function* const found = table->find(request->function);
     const bool is_same = found != nullptr && found->library->sha == request->sha;
-    request->library = is_same ? found->library : make_library(request->body, &error);
+    request->library = is_same ? found->library : scripts::make_library(request->body, &error);
     return request->library != nullptr;
   }
   request->script = scripts.catalog().find_script(request->sha);
   if (request->script == nullptr) {
-    request->script = make_script(request->body, &error);
+    request->script = scripts::make_script(request->body, &error);
     if (request->script == nullptr || request->script->sha != request->sha) {
       return false;
     }
@@ -125,4 +127,4 @@ bool find_script_code(WorkerScripts& scripts, ScriptRequest* request) {
   return scripts.engine().compile(*request->script, &error);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,11 +5,10 @@
 #include <string>
 #include <string_view>
 
-#include "protocol/scripts/library.h"
 #include "protocol/command/command_spec.h"
 #include "server/scripting/shared_catalog.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class WorkerScripts;
 
@@ -25,17 +24,18 @@ struct ScriptRequest {
   std::string_view function;  // The function name, or empty for a script.
   size_t key_count = 0;
   bool reads_only = false;
-  std::shared_ptr<const Script> script = {};
-  std::shared_ptr<const Library> library = {};
+  std::shared_ptr<const catalog::Script> script = {};
+  std::shared_ptr<const catalog::Library> library = {};
 };
 
 /// Compiles a script and adds it to the node's cache. Returns null and sets `error` on failure.
-[[nodiscard]] std::shared_ptr<const Script> cache_script(WorkerScripts& scripts,
-                                                         std::string_view body, std::string* error);
+[[nodiscard]] std::shared_ptr<const catalog::Script> cache_script(WorkerScripts& scripts,
+                                                                  std::string_view body,
+                                                                  std::string* error);
 /// Checks the arguments of an EVAL or FCALL and finds its code. Sets `error` on failure.
 [[nodiscard]] std::optional<ScriptRequest> parse_script_request(
-    WorkerScripts& scripts, const CommandSpec& spec, std::span<const std::string_view> args,
-    std::string* error);
+    WorkerScripts& scripts, const commands::CommandSpec& spec,
+    std::span<const std::string_view> args, std::string* error);
 /// Sets `script` or `library` in a request received from another node. Returns false if this node
 /// does not have the code, in which case the request must be sent again with the source.
 [[nodiscard]] bool find_script_code(WorkerScripts& scripts, ScriptRequest* request);
@@ -43,4 +43,4 @@ struct ScriptRequest {
 inline constexpr std::string_view kScriptCacheFull =
     "OOM the script cache is full; see SCRIPT FLUSH";
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -1,11 +1,9 @@
 #include "server/session/scripting/script_session.h"
 
-#include <utility>
-
 #include "server/session/call.h"
 #include "server/session/transactions/key_access.h"
 
-namespace kindred {
+namespace kindred::session {
 
 ScriptSession::ScriptSession(Session& session) : session_(session) {
   session_.internal_.owner = this;
@@ -59,8 +57,8 @@ void ScriptSession::select(uint8_t database, bool is_lua_call) {
   session_.internal_.is_lua_call = is_lua_call;
 }
 
-void ScriptSession::run(const CommandSpec& spec, std::span<const std::string_view> args,
-                        RespVersion version, CommandHandler handler) {
+void ScriptSession::run(const commands::CommandSpec& spec, std::span<const std::string_view> args,
+                        resp::RespVersion version, commands::CommandHandler handler) {
   session_.replies_.writer().buffer().clear();
   session_.replies().writer().set_version(version);
   is_awaited_ = false;
@@ -128,4 +126,4 @@ void ScriptSession::note_replied() const {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

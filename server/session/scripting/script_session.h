@@ -10,7 +10,7 @@
 
 #include "server/session/session.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class KeyAccess;
 
@@ -19,7 +19,7 @@ class KeyAccess;
 class ScriptSession {
  public:
   struct Setup {
-    std::shared_ptr<const User> user;
+    std::shared_ptr<const access::User> user;
     uint64_t client_id = 0;
     /// Executes the commands' reads and writes atomically at the partition leader. If null, they
     /// are submitted as ordinary, independent requests.
@@ -44,8 +44,8 @@ class ScriptSession {
   Session& session() { return session_; }
 
   /// Starts a command with `handler`. The arguments must stay valid until poll() returns true.
-  void run(const CommandSpec& spec, std::span<const std::string_view> args, RespVersion version,
-           CommandHandler handler);
+  void run(const commands::CommandSpec& spec, std::span<const std::string_view> args,
+           resp::RespVersion version, commands::CommandHandler handler);
   /// Continues the current command by retrying the operations whose keys were not ready. Returns
   /// true when the command has finished and reply() is available. It does so only once per command.
   [[nodiscard]] bool poll();
@@ -84,4 +84,4 @@ class ScriptSession {
   bool is_awaited_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -9,7 +9,7 @@
 #include "server/session/scripting/command_runner.h"
 #include "server/session/scripting/script_session.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -32,8 +32,9 @@ bool mentions_publish(std::string_view text) {
 
 }  // namespace
 
-WorkerScripts::WorkerScripts(SessionHub& hub, std::shared_ptr<SharedCatalog> shared_catalog,
-                             ScriptEngine::Log log)
+WorkerScripts::WorkerScripts(SessionHub& hub,
+                             std::shared_ptr<scripting::SharedCatalog> shared_catalog,
+                             scripting::ScriptEngine::Log log)
     : hub_(hub),
       catalog_(std::move(shared_catalog)),
       engine_(std::move(log)),
@@ -44,22 +45,22 @@ WorkerScripts::~WorkerScripts() = default;
 const std::string& WorkerScripts::sha_of(std::string_view body) {
   constexpr size_t kKeptBytesMax = 64 << 10;
   if (body.empty() || body != last_body_) {
-    last_sha_ = sha1_hex(body);
+    last_sha_ = scripts::sha1_hex(body);
     last_body_ = body.size() <= kKeptBytesMax ? body : std::string_view();
   }
   return last_sha_;
 }
 
-ScriptRunner* WorkerScripts::take_runner() {
+scripting::ScriptRunner* WorkerScripts::take_runner() {
   if (free_runners_.empty()) {
     return engine_.make_runner();
   }
-  ScriptRunner* const runner = free_runners_.back();
+  scripting::ScriptRunner* const runner = free_runners_.back();
   free_runners_.pop_back();
   return runner;
 }
 
-void WorkerScripts::recycle(ScriptRunner* runner) {
+void WorkerScripts::recycle(scripting::ScriptRunner* runner) {
   runner->finish();
   engine_.clean(*runner);
   free_runners_.push_back(runner);
@@ -81,27 +82,27 @@ void WorkerScripts::recycle(std::unique_ptr<ScriptSession> session) {
   }
 }
 
-const std::string& WorkerScripts::rules_of(const std::shared_ptr<const User>& user) {
+const std::string& WorkerScripts::rules_of(const std::shared_ptr<const access::User>& user) {
   if (rules_.size() > kCachedUsersMax) {
     rules_.clear();
   }
   const auto [entry, is_new] = rules_.try_emplace(user);
   if (is_new && !user->may_do_everything()) {
-    User without_passwords = *user;
+    access::User without_passwords = *user;
     without_passwords.set_only_password("");
     entry->second = without_passwords.rules_text();
   }
   return entry->second;
 }
 
-std::shared_ptr<const User> WorkerScripts::user_with(const std::string& rules) {
+std::shared_ptr<const access::User> WorkerScripts::user_with(const std::string& rules) {
   if (users_.size() > kCachedUsersMax) {
     users_.clear();
   }
-  std::shared_ptr<const User>& user = users_[rules];
+  std::shared_ptr<const access::User>& user = users_[rules];
   if (user == nullptr) {
-    user = rules.empty() ? Users().find(kDefaultUser)
-                         : with_committed({}, {{"caller", rules}}).find("caller");
+    user = rules.empty() ? access::Users().find(access::kDefaultUser)
+                         : access::with_committed({}, {{"caller", rules}}).find("caller");
   }
   return user;
 }
@@ -128,36 +129,37 @@ bool WorkerScripts::has_completed(uint64_t id) const {
   return !completed_.empty() && completed_[id / 2 % kCompletedRequestsMax] == id;
 }
 
-void WorkerScripts::answer_leader(const PollQuery& query) {
-  const auto running_ms = static_cast<uint64_t>(parse_int64(query.words[0]).value_or(0));
+void WorkerScripts::answer_leader(const notifications::PollQuery& query) {
+  const auto running_ms = static_cast<uint64_t>(resp::parse_int64(query.words[0]).value_or(0));
   for (ScriptCaller& caller : callers_) {
     if (caller.request_id() == query.number) {
-      return hub_.service().announce({.kind = PollQuery::Kind::kScriptVerdict,
+      return hub_.service().announce({.kind = notifications::PollQuery::Kind::kScriptVerdict,
                                       .words = {std::string(caller.abort_reason(running_ms))},
                                       .number = query.number});
     }
   }
 }
 
-Tally WorkerScripts::answer(const PollQuery& query) {
-  Tally tally;
-  if (query.kind == PollQuery::Kind::kScriptRuns) {
+notifications::Tally WorkerScripts::answer(const notifications::PollQuery& query) {
+  notifications::Tally tally;
+  if (query.kind == notifications::PollQuery::Kind::kScriptRuns) {
     answer_leader(query);
   }
   for (CommandRunner* const runner : running_) {
-    if (query.kind == PollQuery::Kind::kScriptVerdict && runner->request_id() == query.number) {
+    if (query.kind == notifications::PollQuery::Kind::kScriptVerdict &&
+        runner->request_id() == query.number) {
       runner->take_verdict(query.words[0]);
-    } else if (query.kind == PollQuery::Kind::kBusyFunctions && runner->is_busy() &&
+    } else if (query.kind == notifications::PollQuery::Kind::kBusyFunctions && runner->is_busy() &&
                runner->is_function()) {
       tally[runner->describe()] = runner->running_ms();
-    } else if (query.kind == PollQuery::Kind::kKillScripts && runner->is_busy()) {
+    } else if (query.kind == notifications::PollQuery::Kind::kKillScripts && runner->is_busy()) {
       const bool is_meant = runner->is_function() == (query.number != 0);
-      ++tally[!is_meant        ? kill_result::kOtherKind
-              : runner->kill() ? kill_result::kKilled
-                               : kill_result::kUnkillable];
+      ++tally[!is_meant        ? notifications::kill_result::kOtherKind
+              : runner->kill() ? notifications::kill_result::kKilled
+                               : notifications::kill_result::kUnkillable];
     }
   }
   return tally;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -11,12 +11,15 @@
 #include "server/scripting/runtime/engine.h"
 #include "server/scripting/shared_catalog.h"
 
-namespace kindred {
+namespace kindred::access {
+class User;
+}  // namespace kindred::access
+
+namespace kindred::session {
 
 class CommandRunner;
 class ScriptSession;
 class SessionHub;
-class User;
 struct ScriptRequest;
 
 inline std::string busy_error(bool is_function) {
@@ -39,29 +42,29 @@ class ScriptCaller : public boost::intrusive::list_base_hook<
 /// and the pools of runners and internal sessions. Not thread-safe.
 class WorkerScripts {
  public:
-  WorkerScripts(SessionHub& hub, std::shared_ptr<SharedCatalog> shared_catalog,
-                ScriptEngine::Log log);
+  WorkerScripts(SessionHub& hub, std::shared_ptr<scripting::SharedCatalog> shared_catalog,
+                scripting::ScriptEngine::Log log);
   ~WorkerScripts();
   WorkerScripts(const WorkerScripts&) = delete;
   WorkerScripts& operator=(const WorkerScripts&) = delete;
 
-  SharedCatalog& catalog() { return *catalog_; }
-  ScriptEngine& engine() { return engine_; }
+  scripting::SharedCatalog& catalog() { return *catalog_; }
+  scripting::ScriptEngine& engine() { return engine_; }
   /// Returns sha1_hex(body), and caches the last result. It is valid until the next call.
   const std::string& sha_of(std::string_view body);
 
   /// These take a Lua runner or an internal session from its pool, creating one if necessary. They
   /// return null if the worker already has the maximum number.
-  [[nodiscard]] ScriptRunner* take_runner();
+  [[nodiscard]] scripting::ScriptRunner* take_runner();
   [[nodiscard]] std::unique_ptr<ScriptSession> take_session();
   /// These return an object to its pool, and abort whatever it is still running.
-  void recycle(ScriptRunner* runner);
+  void recycle(scripting::ScriptRunner* runner);
   void recycle(std::unique_ptr<ScriptSession> session);
 
   /// These convert an ACL user to and from the rule text that is sent to the partition leader with
   /// a script. Malformed text yields a user without any permissions.
-  const std::string& rules_of(const std::shared_ptr<const User>& user);
-  std::shared_ptr<const User> user_with(const std::string& rules);
+  const std::string& rules_of(const std::shared_ptr<const access::User>& user);
+  std::shared_ptr<const access::User> user_with(const std::string& rules);
 
   /// Returns true if this worker has seen the script run, and in every run it accessed only its
   /// declared KEYS and published nothing. Pipelined commands on other partitions need not wait for
@@ -80,18 +83,18 @@ class WorkerScripts {
   void note_running(CommandRunner* runner) { running_.push_back(runner); }
   void note_ended(CommandRunner* runner) { std::erase(running_, runner); }
   /// Answers the cluster-wide queries about running scripts.
-  Tally answer(const PollQuery& query);
+  notifications::Tally answer(const notifications::PollQuery& query);
 
  private:
-  void answer_leader(const PollQuery& query);
+  void answer_leader(const notifications::PollQuery& query);
 
   SessionHub& hub_;
-  std::shared_ptr<SharedCatalog> catalog_;
-  ScriptEngine engine_;
-  std::vector<ScriptRunner*> free_runners_;
+  std::shared_ptr<scripting::SharedCatalog> catalog_;
+  scripting::ScriptEngine engine_;
+  std::vector<scripting::ScriptRunner*> free_runners_;
   std::vector<std::unique_ptr<ScriptSession>> free_sessions_;
-  std::map<std::shared_ptr<const User>, std::string> rules_;
-  std::map<std::string, std::shared_ptr<const User>> users_;
+  std::map<std::shared_ptr<const access::User>, std::string> rules_;
+  std::map<std::string, std::shared_ptr<const access::User>> users_;
   std::map<uint64_t, bool> confined_;
   uint64_t last_request_id_;         // Always odd, so that it is never 0.
   std::vector<uint64_t> completed_;  // A direct-mapped cache of completed request ids.
@@ -101,4 +104,4 @@ class WorkerScripts {
   std::string last_sha_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

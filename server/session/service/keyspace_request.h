@@ -6,7 +6,7 @@
 
 #include "replication/keyspace/keyspace.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// A client's request to set or delete keyspaces.
 struct KeyspaceRequest {
@@ -17,4 +17,4 @@ struct KeyspaceRequest {
   std::vector<std::string> patterns;  // The patterns to remove, for kDelete.
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -21,11 +21,14 @@
 #include "server/session/service/ring_metrics.h"
 #include "server/session/service/ring_request.h"
 
-namespace kindred {
-
-class SessionHub;
+namespace kindred::catalog {
 struct CatalogUpdate;
 struct Script;
+}  // namespace kindred::catalog
+
+namespace kindred::session {
+
+class SessionHub;
 
 /// This node's current view of a cluster member's health.
 struct MemberStatus {
@@ -35,7 +38,8 @@ struct MemberStatus {
   /// The Unix time of the last probe response, or 0 if there was none.
   int64_t pong_received_ms = 0;
   uint64_t answered_ms = 0;  // The monotonic time of the last response, or 0 if there was none.
-  SwimState word = SwimState::kUnknown;  // The member's state according to gossip.
+  membership::SwimState word =
+      membership::SwimState::kUnknown;  // The member's state according to gossip.
   uint64_t incarnation = 0;  // The SWIM incarnation number that the gossip state refers to.
   double phi = 0;            // The suspicion level from the phi accrual failure detector.
 };
@@ -106,7 +110,7 @@ class NodeService {
   virtual uint64_t last_save_s() = 0;
   /// Changes the ACL users. number_done() receives the number of affected users. Errors go to
   /// status_done().
-  virtual void change_users(ClientToken token, UserChange change) = 0;
+  virtual void change_users(ClientToken token, access::UserChange change) = 0;
   /// Implements CONFIG SET. Completes with status_done().
   virtual void config_set(ClientToken token,
                           std::vector<std::pair<std::string, std::string>> settings) = 0;
@@ -123,24 +127,24 @@ class NodeService {
   virtual void run_at_hubs(std::function<void(SessionHub&)> run) = 0;
   /// Calls SessionHub::answer() on every worker of every node. keys_done() receives the summed
   /// results, which unpack_tally() decodes.
-  virtual void poll(ClientToken token, PollQuery query) = 0;
+  virtual void poll(ClientToken token, notifications::PollQuery query) = 0;
   /// Like poll(), for a query that needs no response. See is_announcement().
-  virtual void announce(PollQuery query) = 0;
+  virtual void announce(notifications::PollQuery query) = 0;
   /// Sends this worker's keyspace events and cache invalidations to SessionHub::deliver_changes()
   /// on every worker in the cluster that needs them. The calling worker gets back only the events,
   /// because it has already sent the invalidations to its own clients.
-  virtual void publish_changes(Changes changes) = 0;
+  virtual void publish_changes(notifications::Changes changes) = 0;
   /// Saves a SCRIPT LOAD or SCRIPT FLUSH in the background, and sends it to the other nodes.
-  virtual void replicate_scripts(const CatalogUpdate& update) = 0;
+  virtual void replicate_scripts(const catalog::CatalogUpdate& update) = 0;
   /// Replicates a local change of the function libraries to the other nodes. status_done() is
   /// called once this node has persisted the change.
   virtual void replicate_libraries(ClientToken token,
-                                   std::shared_ptr<const CatalogUpdate> update) = 0;
+                                   std::shared_ptr<const catalog::CatalogUpdate> update) = 0;
   /// SHUTDOWN: starts an orderly stop of the process.
   virtual void shut_down() = 0;
 
   /// Returns the committed cluster configuration, or null if the node has not joined a cluster.
-  virtual std::shared_ptr<const ClusterConfig> cluster() = 0;
+  virtual std::shared_ptr<const membership::ClusterConfig> cluster() = 0;
   virtual NodeId self() = 0;
   virtual std::vector<MemberStatus> member_statuses() = 0;
   /// Returns, for each partition, the first of its replica nodes that is up and has a complete copy
@@ -178,4 +182,4 @@ class ServiceClient {
   virtual void wake(ClientToken token) = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

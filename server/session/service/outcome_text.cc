@@ -4,7 +4,7 @@
 #include "replication/types/collections/collection_type.h"
 #include "server/session/scripting/worker_scripts.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -100,7 +100,7 @@ std::string outcome_error(const Outcome& outcome, bool is_write, uint32_t timeou
     case OutcomeCode::kBadOffset:
       return "ERR offset is out of range";
     case OutcomeCode::kTooManyElements:
-      return "ERR the key would have more than " + std::to_string(kElementsMax) +
+      return "ERR the key would have more than " + std::to_string(types::kElementsMax) +
              " elements, nothing was applied";
     case OutcomeCode::kKeyMigrating:
       return "TRYAGAIN the key is being moved after a KEYSPACE TOGETHER change, nothing was "
@@ -142,4 +142,4 @@ std::string scan_error(const ScanPage& page, uint32_t timeout_ms) {
   return page.no_replicas ? no_replicas(outcome, false) : no_quorum(outcome, false, timeout_ms);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -7,7 +7,7 @@
 #include "replication/ports/operation.h"
 #include "replication/ports/scan.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Returns the error reply for a failed outcome, without the leading '-'. `is_write` selects
 /// whether a NOREPLICAS error names the write quorum or the read quorum.
@@ -19,4 +19,4 @@ namespace kindred {
 /// Returns the error reply for a failed scan page.
 [[nodiscard]] std::string scan_error(const ScanPage& page, uint32_t timeout_ms);
 
-}  // namespace kindred
+}  // namespace kindred::session

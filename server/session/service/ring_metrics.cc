@@ -2,7 +2,7 @@
 
 #include <algorithm>
 
-namespace kindred {
+namespace kindred::session {
 
 void RingMetrics::add(const RingMetrics& other) {
   transfers.insert(transfers.end(), other.transfers.begin(), other.transfers.end());
@@ -23,4 +23,4 @@ void RingMetrics::add(const RingMetrics& other) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -7,7 +7,7 @@
 
 #include "replication/ring/ring.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Summarises the hints (writes awaiting delivery) that this node holds for one other node, as
 /// shown by RING HINTS.
@@ -58,4 +58,4 @@ struct RingMetrics {
   void add(const RingMetrics& other);
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

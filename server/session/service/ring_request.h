@@ -3,7 +3,7 @@
 #include <cstdint>
 #include <string>
 
-namespace kindred {
+namespace kindred::session {
 
 /// A client's request to change the ring.
 struct RingRequest {
@@ -16,4 +16,4 @@ struct RingRequest {
   bool force = false;       // Whether kRemove may proceed without a majority.
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

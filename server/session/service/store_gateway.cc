@@ -2,14 +2,14 @@
 
 #include "server/session/service/token.h"
 
-namespace kindred {
+namespace kindred::session {
 
-static_assert(TokenParts{{kSessionsMax, 0}, 0, 0}.pack() == kFirstRouterToken);
+static_assert(TokenParts{{kSessionsMax, 0}, 0, 0}.pack() == colocation::kFirstRouterToken);
 
 void StoreGateway::refresh(const std::function<void()>& on_flush) {
   ready_ = service_->ready();
   now_ms_ = service_->cluster_now_ms();
-  std::shared_ptr<const ClusterConfig> cluster = service_->cluster();
+  std::shared_ptr<const membership::ClusterConfig> cluster = service_->cluster();
   if (cluster == cluster_) {
     return;
   }
@@ -33,7 +33,7 @@ const Keyspace* StoreGateway::keyspace_of(const KeyRef& key) const {
   return find_keyspace(cluster_->keyspaces, full_pattern(layout().id_of(key.database), key.key));
 }
 
-void StoreGateway::submit(ClientToken token, uint64_t client_id, const CommandSpec& spec,
+void StoreGateway::submit(ClientToken token, uint64_t client_id, const commands::CommandSpec& spec,
                           const Operation& operation) {
   if (wanted_changes() == 0 && router_.try_bypass(operation)) {
     return service_->submit(token, operation);
@@ -66,7 +66,7 @@ bool StoreGateway::overlaps_read_quorum(const Operation& write) const {
 }
 
 void StoreGateway::operation_done(ClientToken token, Outcome&& outcome) {
-  if (token >= kFirstRouterToken) {
+  if (token >= colocation::kFirstRouterToken) {
     return router_.migrator().answered(token, std::move(outcome));
   }
   router_.note_answer(token);
@@ -80,4 +80,4 @@ void StoreGateway::finish(ClientToken token, Outcome& outcome) {
   deliver_(token, outcome);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

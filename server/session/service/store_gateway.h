@@ -13,11 +13,11 @@
 #include "server/session/service/node_service.h"
 #include "server/session/settings.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Passes the key operations of one worker's sessions to the node. It maps keys according to the
 /// cluster configuration, and collects the keyspace events and cache invalidations that result.
-class StoreGateway final : private RoutePorts {
+class StoreGateway final : private colocation::RoutePorts {
  public:
   /// Passes the outcome of an operation to the session that submitted it.
   using Deliver = std::function<void(ClientToken, Outcome&)>;
@@ -34,23 +34,23 @@ class StoreGateway final : private RoutePorts {
   void refresh(const std::function<void()>& on_flush);
   /// Returns the cluster configuration as of the last refresh(), or null if the node has not joined
   /// a cluster.
-  const ClusterConfig* cluster() const { return cluster_.get(); }
+  const membership::ClusterConfig* cluster() const { return cluster_.get(); }
   /// Returns how many times refresh() has seen the cluster configuration change.
   uint64_t config_changes() const { return config_changes_; }
   bool ready() const { return ready_; }
   /// The service's cluster clock at the last refresh().
   uint64_t now_ms() const { return now_ms_; }
-  const KeyLayout& layout() const { return router_.layout(); }
-  KeyRouter& router() { return router_; }
+  const colocation::KeyLayout& layout() const { return router_.layout(); }
+  colocation::KeyRouter& router() { return router_; }
   /// Returns the keyspace settings that apply to a key, or null if no keyspace matches. The pointer
   /// is valid until the next refresh().
   const Keyspace* keyspace_of(const KeyRef& key) const;
   /// Returns the codec for causal contexts, the version tokens that DGET returns and DPUT accepts.
   /// Returns null if the node has not joined a cluster.
-  ContextCodec* contexts() { return contexts_ ? &*contexts_ : nullptr; }
+  context::ContextCodec* contexts() { return contexts_ ? &*contexts_ : nullptr; }
 
   /// Submits a command's operation. Its key must come from KeyLayout::client_key().
-  void submit(ClientToken token, uint64_t client_id, const CommandSpec& spec,
+  void submit(ClientToken token, uint64_t client_id, const commands::CommandSpec& spec,
               const Operation& operation);
   void operation_done(ClientToken token, Outcome&& outcome);
   /// Returns whether R + W > N holds for this write, so that every later quorum read will see it.
@@ -61,7 +61,7 @@ class StoreGateway final : private RoutePorts {
     return settings_.notify_events | wanted_by_cluster_.load(std::memory_order_relaxed);
   }
   /// Returns the key changes that the next SessionHub::resume() will publish.
-  Changes& gathered_changes() { return notifications_.gathered(); }
+  notifications::Changes& gathered_changes() { return notifications_.gathered(); }
 
  private:
   void send(ClientToken token, const Operation& operation) override {
@@ -81,13 +81,13 @@ class StoreGateway final : private RoutePorts {
   const std::atomic<uint32_t>& wanted_by_cluster_;
   Deliver deliver_;
   NodeService* service_ = nullptr;
-  std::shared_ptr<const ClusterConfig> cluster_;
+  std::shared_ptr<const membership::ClusterConfig> cluster_;
   uint64_t config_changes_ = 0;
   uint64_t now_ms_ = 0;
   bool ready_ = false;
-  std::optional<ContextCodec> contexts_;
-  KeyRouter router_{*this, kKeyCodec};
+  std::optional<context::ContextCodec> contexts_;
+  colocation::KeyRouter router_{*this, record::kKeyCodec};
   Notifications notifications_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -4,7 +4,7 @@
 
 #include "replication/ports/ports.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Identifies a session within a worker. The generation makes lookups fail once the session is
 /// gone.
@@ -54,4 +54,4 @@ inline constexpr uint32_t kSessionsMax = (1U << TokenParts::kIndexBits) - 1;
 inline constexpr uint32_t kSlotsMax = 1U << TokenParts::kSlotBits;
 inline constexpr uint32_t kPartsMax = 1U << TokenParts::kPartBits;
 
-}  // namespace kindred
+}  // namespace kindred::session

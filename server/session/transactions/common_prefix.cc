@@ -5,7 +5,7 @@
 
 #include "replication/keyspace/keyspace.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -46,4 +46,4 @@ std::string_view CommonPrefix::text() const {
   return std::string_view(shared_).substr(0, last == std::string::npos ? 0 : last + 1);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

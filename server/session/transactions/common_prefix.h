@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::session {
 
 /// Finds the common prefix of a transaction's key names. TogetherAdvisor uses it to suggest a key
 /// pattern whose keys should be stored in one partition.
@@ -23,4 +23,4 @@ class CommonPrefix {
   std::string shared_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

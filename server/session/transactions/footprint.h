@@ -10,7 +10,7 @@
 #include "protocol/command/introspection.h"
 #include "replication/colocation/key_layout.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Describes which partitions the keys of one or more commands belong to.
 struct Footprint {
@@ -25,7 +25,7 @@ struct Footprint {
   bool is_one_partition() const { return partitions.size() == 1; }
   bool spans_partitions() const { return partitions.size() > 1; }
 
-  void add(const KeyLayout& layout, uint8_t database, std::string_view name) {
+  void add(const colocation::KeyLayout& layout, uint8_t database, std::string_view name) {
     const KeyRef key = layout.client_key(database, name);
     ++keys;
     // Choose the home partition, which stores the transaction's commit decision. Prefer partitions
@@ -40,10 +40,10 @@ struct Footprint {
       home_keys = count;
     }
   }
-  void add(const KeyLayout& layout, uint8_t database, const CommandSpec& spec,
+  void add(const colocation::KeyLayout& layout, uint8_t database, const commands::CommandSpec& spec,
            std::span<const std::string_view> args) {
-    for_each_key(spec, args, [&](size_t index) { add(layout, database, args[index]); });
+    commands::for_each_key(spec, args, [&](size_t index) { add(layout, database, args[index]); });
   }
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

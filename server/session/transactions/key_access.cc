@@ -6,7 +6,7 @@
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -50,7 +50,8 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
     result_.status = kResend;
   }
   KeyRef full = key;
-  if (const KeyLayout& layout = hub_.gateway().layout(); key.is_routed || !layout.is_plain()) {
+  if (const colocation::KeyLayout& layout = hub_.gateway().layout();
+      key.is_routed || !layout.is_plain()) {
     const DatabaseId id = layout.id_of(key.database);
     if (layout.moves(id, key.key) &&
         !(layout.is_being_migrated(key.database) &&
@@ -59,7 +60,7 @@ std::optional<KeyRef> KeyAccess::open_full_key(const KeyRef& key) {
       return stop(kKeysMigrate);
     }
     full_key_ = layout.full_key(id, key.key);
-    full = make_key(full_key_, layout.partitions());
+    full = record::make_key(full_key_, layout.partitions());
   }
   return result_.status == kDone && keys_->open(full) ? std::optional(full) : std::nullopt;
 }
@@ -92,7 +93,8 @@ void KeyAccess::count_key(const KeyRef& key) {
   }
 }
 
-std::optional<Outcome> KeyAccess::run(const CommandSpec& spec, const Operation& operation) {
+std::optional<Outcome> KeyAccess::run(const commands::CommandSpec& spec,
+                                      const Operation& operation) {
   if (operation.kind != OpKind::kRead && !is_write(operation.kind)) {
     result_.refuse("ERR a script cannot inspect single replicas, nothing was applied");
   }
@@ -118,7 +120,7 @@ std::optional<Outcome> KeyAccess::run(const CommandSpec& spec, const Operation& 
   return outcome;
 }
 
-void KeyAccess::note_outcome(const CommandSpec& spec, const Operation& operation,
+void KeyAccess::note_outcome(const commands::CommandSpec& spec, const Operation& operation,
                              const Outcome& outcome) {
   const KeyRef& key = operation.key;
   if (outcome.code == OutcomeCode::kOk && looks_keys_up(spec)) {
@@ -127,19 +129,19 @@ void KeyAccess::note_outcome(const CommandSpec& spec, const Operation& operation
   if ((request_.wanted_changes & ~kWantChangedKeys) != 0) {
     const size_t before = notifications_.gathered().events.size();
     notifications_.note_action(request_.wanted_changes, spec, operation, outcome, now_ms_);
-    written_bytes_ +=
-        (notifications_.gathered().events.size() - before) * (sizeof(KeyEvent) + key.key.size());
+    written_bytes_ += (notifications_.gathered().events.size() - before) *
+                      (sizeof(notifications::KeyEvent) + key.key.size());
   }
   if (!outcome.dot.is_zero()) {
     last_dot_ = outcome.dot;
     last_written_.database = key.database;
     last_written_.name = key.key;
     written_bytes_ += kWriteOverheadBytes + key.key.size() + operation.value.size();
-    if ((request_.wanted_changes & kWantChangedKeys) != 0) {
+    if ((request_.wanted_changes & notifications::kWantChangedKeys) != 0) {
       changed_.insert(last_written_);
     }
   } else if (!request_.is_transaction && !request_.commands.front().script &&
-             spec.has(CommandFlag::kReadonly) && is_per_key(spec)) {
+             spec.has(commands::CommandFlag::kReadonly) && is_per_key(spec)) {
     read_bytes_ += outcome.value.size();
     for (const Sibling& sibling : outcome.state.siblings) {
       read_bytes_ += sibling.value.size();
@@ -156,4 +158,4 @@ void KeyAccess::finish() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -13,7 +13,7 @@
 #include "server/session/transactions/procedure_messages.h"
 #include "server/session/transactions/store_overlay.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class SessionHub;
 
@@ -45,7 +45,8 @@ class KeyAccess {
   [[nodiscard]] bool is_unchanged(const WatchedKey& watched);
   /// Executes one operation and returns its outcome. Returns nullopt if the operation must be
   /// retried because its key is not ready, or if execution must stop (see the result's status).
-  [[nodiscard]] std::optional<Outcome> run(const CommandSpec& spec, const Operation& operation);
+  [[nodiscard]] std::optional<Outcome> run(const commands::CommandSpec& spec,
+                                           const Operation& operation);
   /// Starts recording writes in overlay(), so that SCAN and DBSIZE can show them before they
   /// commit. Returns false if it is too late, because a key has already been written without being
   /// recorded.
@@ -70,7 +71,8 @@ class KeyAccess {
   /// is valid until the next call.
   std::optional<KeyRef> open_full_key(const KeyRef& key);
   void count_key(const KeyRef& key);
-  void note_outcome(const CommandSpec& spec, const Operation& operation, const Outcome& outcome);
+  void note_outcome(const commands::CommandSpec& spec, const Operation& operation,
+                    const Outcome& outcome);
 
   SessionHub& hub_;
   const ProcedureRequest& request_;
@@ -93,4 +95,4 @@ class KeyAccess {
   size_t read_bytes_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

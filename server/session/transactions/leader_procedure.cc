@@ -9,7 +9,7 @@
 #include "server/session/hub.h"
 #include "server/session/scripting/command_runner.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -22,12 +22,12 @@ class LeaderProcedure final : public Procedure {
     if (!decode_procedure(operation.value.bytes(), &request_, &args_)) {
       return false;
     }
-    const KeyLayout& layout = hub_.gateway().layout();
+    const colocation::KeyLayout& layout = hub_.gateway().layout();
     decoded_layout_digest_ = layout.digest();
     full_keys_.reserve(std::min<size_t>(args_.size(), 16));
     for_each_declared([&](KeyRef key) {
       if (key.is_routed) {
-        key = make_key(
+        key = record::make_key(
             full_names_.emplace_front(layout.full_key(layout.id_of(key.database), key.key)),
             layout.partitions());
       }
@@ -85,12 +85,12 @@ class LeaderProcedure final : public Procedure {
 
   template <typename Visit>
   void for_each_declared(Visit visit) const {
-    const KeyLayout& layout = hub_.gateway().layout();
+    const colocation::KeyLayout& layout = hub_.gateway().layout();
     for (const WatchedKey& key : request_.watched) {
       visit(layout.client_key(key.database, key.name));
     }
     for (const ProcedureCommand& command : request_.commands) {
-      for_each_key(*command.spec, command.args, [&](size_t index) {
+      commands::for_each_key(*command.spec, command.args, [&](size_t index) {
         visit(layout.client_key(command.database, command.args[index]));
       });
     }
@@ -164,4 +164,4 @@ std::unique_ptr<Procedure> make_leader_procedure(SessionHub& hub, const Operatio
   return procedure->decode(operation) ? std::move(procedure) : nullptr;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,7 +5,7 @@
 
 #include "replication/ports/procedure.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class SessionHub;
 
@@ -16,4 +16,4 @@ class SessionHub;
                                                                const Operation& operation,
                                                                std::function<void()> wake);
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -9,7 +9,7 @@
 #include "server/session/diagnostics/observers.h"
 #include "server/session/service/outcome_text.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -36,7 +36,8 @@ void profile_script(WorkerScripts& scripts, const ProcedureCommand& command, boo
 }
 
 bool only_reads(const ProcedureCommand& command) {
-  return command.script ? command.script->reads_only : command.spec->has(CommandFlag::kReadonly);
+  return command.script ? command.script->reads_only
+                        : command.spec->has(commands::CommandFlag::kReadonly);
 }
 
 }  // namespace
@@ -173,7 +174,7 @@ void ProcedureCall::repeat(Call& call) {
 /// first waits for each of them by reading it, because KeyRouter answers such a read only after the
 /// key has moved.
 void ProcedureCall::resend(Call& call) {
-  const KeyLayout& layout = hub_.gateway().layout();
+  const colocation::KeyLayout& layout = hub_.gateway().layout();
   ProcedureRequest& request = input_->request;
   const uint64_t now_ms = call.service().mono_ms();
   for (; !migrating_.empty(); migrating_.pop_back()) {
@@ -420,4 +421,4 @@ std::string_view ProcedureCall::abort_reason(uint64_t running_ms) {
   return is_long && hub_.is_stopping() ? "the node is stopping" : "";
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

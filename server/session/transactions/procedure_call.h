@@ -8,7 +8,7 @@
 #include "server/session/transactions/footprint.h"
 #include "server/session/transactions/procedure_effects.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Sends the command to a partition leader, which runs it atomically. This is the handler of EVAL
 /// and FCALL, and route_command() also selects it for multi-key commands.
@@ -96,4 +96,4 @@ class ProcedureCall : public ReplayTask, private ScriptCaller {
   std::unique_ptr<CommandRunner> local_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -7,7 +7,7 @@
 #include "protocol/command/errors.h"
 #include "server/session/diagnostics/observers.h"
 
-namespace kindred {
+namespace kindred::session {
 
 void stamp_request(Call& call, ProcedureRequest* request) {
   SessionHub& hub = call.hub();
@@ -34,7 +34,7 @@ bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_o
   if (!decode_procedure_result(outcome, result) ||
       (result->status == ProcedureResult::Status::kDone &&
        result->commands.size() != request.commands.size())) {
-    call.error(error_text::kUnreadableAnswer);
+    call.error(commands::error_text::kUnreadableAnswer);
     return false;
   }
   if (result->status != ProcedureResult::Status::kDone) {
@@ -43,7 +43,7 @@ bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_o
   SessionHub& hub = call.hub();
   hub.stats().keyspace_hits += result->hits;
   hub.stats().keyspace_misses += result->misses;
-  Changes& changes = hub.gateway().gathered_changes();
+  notifications::Changes& changes = hub.gateway().gathered_changes();
   std::ranges::move(result->events, std::back_inserter(changes.events));
   if (!result->is_trace_complete && call.session().tracker() != nullptr) {
     hub.tracking().invalidate_all();
@@ -52,8 +52,8 @@ bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_o
     return true;
   }
   call.session().last_write().note_finished(write_order, result->keys.back(), outcome.dot);
-  if ((hub.gateway().wanted_changes() & kWantChangedKeys) != 0) {
-    changes.all_keys |= (request.wanted_changes & kWantChangedKeys) == 0;
+  if ((hub.gateway().wanted_changes() & notifications::kWantChangedKeys) != 0) {
+    changes.all_keys |= (request.wanted_changes & notifications::kWantChangedKeys) == 0;
     for (KeyName& key : result->keys) {
       const bool is_settled = hub.gateway().overlaps_read_quorum(
           procedure_operation(hub.gateway().layout().client_key(key.database, key.name), {}));
@@ -64,14 +64,14 @@ bool accept_result(Call& call, const ProcedureRequest& request, uint64_t write_o
 }
 
 Value encode_error(std::string_view text) {
-  ReplyWriter writer;
+  resp::ReplyWriter writer;
   writer.error(text);
   return Value::copied(writer.view());
 }
 
 namespace {
 
-void write_with_bulks(ReplyWriter& writer, const CommandResult& result) {
+void write_with_bulks(resp::ReplyWriter& writer, const CommandResult& result) {
   const std::string_view reply = result.reply.bytes();
   size_t written = 0;
   for (const DetachedBulk& bulk : result.bulks) {
@@ -90,7 +90,8 @@ void forward_reply(Call& call, const CommandResult& result) {
                          : write_with_bulks(call.reply(), result);
 }
 
-void count_nested_call(SessionStats& stats, const CommandSpec& spec, std::string_view reply) {
+void count_nested_call(SessionStats& stats, const commands::CommandSpec& spec,
+                       std::string_view reply) {
   ++stats.commands_processed;
   ++stats.of(spec.id).calls;
   if (reply.starts_with('-')) {
@@ -121,8 +122,9 @@ void ReplayTask::replay(Call& call, std::vector<CommandResult> results, bool as_
       const std::vector<std::string_view> args(traced.args.begin(), traced.args.end());
       note_script_call(call.session(), *traced.spec, args, traced.database, traced.is_denied);
       if (publishes(*traced.spec) && !traced.is_denied) {
-        PollQuery message{
-            PollQuery::Kind::kPublish, traced.spec->id == CommandId::kSpublish, {traced.args[1]}};
+        notifications::PollQuery message{notifications::PollQuery::Kind::kPublish,
+                                         traced.spec->id == commands::CommandId::kSpublish,
+                                         {traced.args[1]}};
         message.add_message(args[2]);
         ++unpublished_;
         publishers_.push_back(static_cast<size_t>(&result - results_.data()));
@@ -140,8 +142,8 @@ void ReplayTask::keys_done(Call& call, std::vector<std::string>& tally) {
   // next entry of `publishers_`. If that command has no reply yet, it is a queued PUBLISH, and its
   // reply is the number of receivers.
   if (Value& reply = results_[publishers_[published_++]].reply; reply.size() == 0) {
-    ReplyWriter count;
-    count.integer(static_cast<int64_t>(unpack_tally(tally)[""]));
+    resp::ReplyWriter count;
+    count.integer(static_cast<int64_t>(notifications::unpack_tally(tally)[""]));
     reply = Value::copied(count.view());
   }
   reply_if_published(call);
@@ -160,4 +162,4 @@ void ReplayTask::reply_if_published(Call& call) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,7 +5,7 @@
 #include "server/session/call.h"
 #include "server/session/transactions/procedure_messages.h"
 
-namespace kindred {
+namespace kindred::session {
 
 // Helpers for the node that a client is connected to. They prepare a script, transaction or
 // multi-key command for the partition leader, and carry out its side effects, such as PUBLISH and
@@ -27,7 +27,8 @@ void stamp_request(Call& call, ProcedureRequest* request);
 /// counted in the error statistics.
 void forward_reply(Call& call, const CommandResult& result);
 /// Adds a command that ran inside a script or transaction to INFO commandstats and errorstats.
-void count_nested_call(SessionStats& stats, const CommandSpec& spec, std::string_view reply);
+void count_nested_call(SessionStats& stats, const commands::CommandSpec& spec,
+                       std::string_view reply);
 
 /// Carries out the side effects of commands that have committed at the partition leader. It
 /// publishes their pub/sub messages and reports their scripts' calls to MONITOR, CLIENT TRACKING
@@ -58,4 +59,4 @@ class ReplayTask : public Task {
   bool as_array_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -6,7 +6,7 @@
 #include "server/session/command_traits.h"
 #include "server/session/transactions/transaction.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -14,7 +14,7 @@ namespace {
 /// repeating the request if the leader does not have the script.
 constexpr size_t kInlineScriptBytesMax = 256;
 
-uint8_t read_database_number(ByteReader& reader) {
+uint8_t read_database_number(record::ByteReader& reader) {
   const uint8_t database = reader.u8();
   if (database >= kDatabases) {
     reader.fail();
@@ -22,7 +22,7 @@ uint8_t read_database_number(ByteReader& reader) {
   return database;
 }
 
-void write_key_names(ByteWriter& writer, const std::vector<KeyName>& keys) {
+void write_key_names(record::ByteWriter& writer, const std::vector<KeyName>& keys) {
   writer.varint(keys.size());
   for (const KeyName& key : keys) {
     writer.u8(key.database);
@@ -30,19 +30,20 @@ void write_key_names(ByteWriter& writer, const std::vector<KeyName>& keys) {
   }
 }
 
-void read_key_names(ByteReader& reader, std::vector<KeyName>* keys) {
+void read_key_names(record::ByteReader& reader, std::vector<KeyName>* keys) {
   for (size_t left = reader.count(2); left > 0 && reader.ok(); --left) {
     keys->push_back({read_database_number(reader), std::string(reader.sized())});
   }
 }
 
-const CommandSpec* find_runnable(std::span<const std::string_view> args) {
-  const CommandSpec* const spec = find_requested(args);
+const commands::CommandSpec* find_runnable(std::span<const std::string_view> args) {
+  const commands::CommandSpec* const spec = commands::find_requested(args);
   return spec != nullptr && spec->run != nullptr && spec->accepts_arg_count(args.size()) ? spec
                                                                                          : nullptr;
 }
 
-void write_procedure_command(ByteWriter& writer, const ProcedureCommand& command, bool with_texts) {
+void write_procedure_command(record::ByteWriter& writer, const ProcedureCommand& command,
+                             bool with_texts) {
   const std::optional<ScriptRequest>& script = command.script;
   writer.varint(command.args.size());
   for (size_t i = 0; i < command.args.size(); ++i) {
@@ -50,11 +51,11 @@ void write_procedure_command(ByteWriter& writer, const ProcedureCommand& command
     writer.sized(names_script ? std::string_view() : command.args[i]);
   }
   writer.u8(command.database);
-  writer.boolean(command.version == RespVersion::kResp3);
+  writer.boolean(command.version == resp::RespVersion::kResp3);
   if (script) {
     writer.sized(script->sha);
-    const bool came_with_text =
-        command.spec->id == CommandId::kEval || command.spec->id == CommandId::kEvalRo;
+    const bool came_with_text = command.spec->id == commands::CommandId::kEval ||
+                                command.spec->id == commands::CommandId::kEvalRo;
     writer.sized(with_texts || came_with_text || script->body.size() <= kInlineScriptBytesMax
                      ? script->body
                      : std::string_view());
@@ -66,16 +67,18 @@ void write_procedure_command(ByteWriter& writer, const ProcedureCommand& command
 
 /// Decodes one command. `space` is preallocated space for the arguments of all commands. This
 /// command uses the first entries, and `space` is advanced past them.
-ProcedureCommand read_procedure_command(ByteReader& reader, std::span<std::string_view>* space) {
+ProcedureCommand read_procedure_command(record::ByteReader& reader,
+                                        std::span<std::string_view>* space) {
   const std::span<std::string_view> args = space->first(reader.count(1, space->size()));
   *space = space->subspan(args.size());
   for (std::string_view& arg : args) {
     arg = reader.sized();
   }
-  ProcedureCommand command{find_runnable(args), args, read_database_number(reader),
-                           reader.boolean() ? RespVersion::kResp3 : RespVersion::kResp2};
+  ProcedureCommand command{
+      find_runnable(args), args, read_database_number(reader),
+      reader.boolean() ? resp::RespVersion::kResp3 : resp::RespVersion::kResp2};
   if (command.spec == nullptr || !(is_on_keys(*command.spec) || reads_whole_store(*command.spec)) ||
-      command.spec->id == CommandId::kWatch) {
+      command.spec->id == commands::CommandId::kWatch) {
     reader.fail();
   } else if (is_script_call(*command.spec)) {
     command.script = ScriptRequest{reader.sized(), reader.sized(), reader.sized(), reader.varint(),
@@ -87,7 +90,7 @@ ProcedureCommand read_procedure_command(ByteReader& reader, std::span<std::strin
   return command;
 }
 
-void write_trace(ByteWriter& writer, const std::vector<TracedCommand>& trace) {
+void write_trace(record::ByteWriter& writer, const std::vector<TracedCommand>& trace) {
   writer.varint(trace.size());
   for (const TracedCommand& traced : trace) {
     writer.varint(traced.args.size());
@@ -99,7 +102,7 @@ void write_trace(ByteWriter& writer, const std::vector<TracedCommand>& trace) {
   }
 }
 
-std::vector<TracedCommand> read_trace(ByteReader& reader) {
+std::vector<TracedCommand> read_trace(record::ByteReader& reader) {
   std::vector<TracedCommand> trace;
   for (size_t left = reader.count(3); left > 0 && reader.ok(); --left) {
     std::vector<std::string_view> args(reader.count(1));
@@ -117,7 +120,7 @@ std::vector<TracedCommand> read_trace(ByteReader& reader) {
   return trace;
 }
 
-void write_call_counts(ByteWriter& writer, const std::vector<CallCount>& calls) {
+void write_call_counts(record::ByteWriter& writer, const std::vector<CallCount>& calls) {
   writer.varint(calls.size());
   for (const CallCount& call : calls) {
     writer.varint(static_cast<uint64_t>(call.command));
@@ -126,17 +129,18 @@ void write_call_counts(ByteWriter& writer, const std::vector<CallCount>& calls) 
   }
 }
 
-void read_call_counts(ByteReader& reader, std::vector<CallCount>* calls) {
+void read_call_counts(record::ByteReader& reader, std::vector<CallCount>* calls) {
   for (size_t left = reader.count(3); left > 0 && reader.ok(); --left) {
     const uint64_t id = reader.varint();
-    if (id >= kCommandIdsMax) {
+    if (id >= commands::kCommandIdsMax) {
       return reader.fail();
     }
-    calls->push_back({static_cast<CommandId>(id), reader.varint(), std::string(reader.sized())});
+    calls->push_back(
+        {static_cast<commands::CommandId>(id), reader.varint(), std::string(reader.sized())});
   }
 }
 
-void write_bulks(ByteWriter& writer, const std::vector<DetachedBulk>& bulks, State* state) {
+void write_bulks(record::ByteWriter& writer, const std::vector<DetachedBulk>& bulks, State* state) {
   writer.varint(bulks.size());
   for (const DetachedBulk& bulk : bulks) {
     writer.varint(bulk.offset);
@@ -148,7 +152,8 @@ void write_bulks(ByteWriter& writer, const std::vector<DetachedBulk>& bulks, Sta
 
 /// Decodes where large strings belong in the command's reply, and pairs each offset with the next
 /// entry of `values`. Advances `values` past the entries used.
-void read_bulks(ByteReader& reader, std::span<const Sibling>* values, CommandResult* command) {
+void read_bulks(record::ByteReader& reader, std::span<const Sibling>* values,
+                CommandResult* command) {
   const std::string_view reply = command->reply.bytes();
   size_t end = 0;
   for (size_t left = reader.count(1, values->size()); left > 0; --left) {
@@ -174,7 +179,7 @@ std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
   }
   std::string bytes;
   bytes.reserve(estimate);
-  ByteWriter writer(&bytes);
+  record::ByteWriter writer(&bytes);
   writer.u64(request.id);
   writer.u64(request.predecessor);
   writer.u64(request.layout_digest);
@@ -203,7 +208,7 @@ std::string encode_procedure(const ProcedureRequest& request, bool with_texts) {
 
 bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
                       std::vector<std::string_view>* args) {
-  ByteReader reader(bytes);
+  record::ByteReader reader(bytes);
   request->id = reader.u64();
   request->predecessor = reader.u64();
   request->layout_digest = reader.u64();
@@ -230,7 +235,7 @@ bool decode_procedure(std::string_view bytes, ProcedureRequest* request,
 
 void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {
   std::string bytes;
-  ByteWriter writer(&bytes);
+  record::ByteWriter writer(&bytes);
   writer.u8(static_cast<uint8_t>(result.status));
   writer.varint(result.hits);
   writer.varint(result.misses);
@@ -241,15 +246,15 @@ void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {
   write_call_counts(writer, result.calls);
   write_key_names(writer, result.keys);
   writer.varint(result.events.size());
-  for (const KeyEvent& event : result.events) {
+  for (const notifications::KeyEvent& event : result.events) {
     writer.u8(event.database);
     writer.sized(event.key);
     writer.sized(event.name);
     writer.u32(event.event_class);
   }
-  size_t estimate = bytes.size() + kVarintBytesMax;
+  size_t estimate = bytes.size() + record::kVarintBytesMax;
   for (const CommandResult& command : result.commands) {
-    estimate += command.reply.size() + kVarintBytesMax;
+    estimate += command.reply.size() + record::kVarintBytesMax;
   }
   bytes.reserve(estimate);
   writer.varint(result.commands.size());
@@ -265,7 +270,7 @@ void encode_procedure_result(const ProcedureResult& result, Outcome* outcome) {
 bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result) {
   const Value& bytes = outcome.value;
   std::span<const Sibling> bulks(outcome.state.siblings.data(), outcome.state.siblings.size());
-  ByteReader reader(bytes.bytes());
+  record::ByteReader reader(bytes.bytes());
   result->status = static_cast<ProcedureResult::Status>(reader.u8());
   result->hits = reader.varint();
   result->misses = reader.varint();
@@ -290,4 +295,4 @@ bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result) {
          (result->status != ProcedureResult::Status::kAborted || !result->commands.empty());
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

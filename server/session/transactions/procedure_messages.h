@@ -13,7 +13,7 @@
 #include "server/session/scripting/script_request.h"
 #include "server/session/transactions/watches.h"
 
-namespace kindred {
+namespace kindred::session {
 
 // The messages for running a procedure (a script, transaction or multi-key command): the request
 // from the client's node to a partition leader, and the leader's result. They identify keys by the
@@ -28,10 +28,10 @@ struct KeyName {
 };
 
 struct ProcedureCommand {
-  const CommandSpec* spec = nullptr;
+  const commands::CommandSpec* spec = nullptr;
   std::span<const std::string_view> args;
   uint8_t database = 0;
-  RespVersion version = RespVersion::kResp2;
+  resp::RespVersion version = resp::RespVersion::kResp2;
   std::optional<ScriptRequest> script = {};
 };
 
@@ -68,7 +68,7 @@ struct ProcedureRequest {
 /// publishes the message of a PUBLISH, and passes the command to MONITOR, CLIENT TRACKING or ACL
 /// LOG.
 struct TracedCommand {
-  const CommandSpec* spec = nullptr;
+  const commands::CommandSpec* spec = nullptr;
   uint8_t database = 0;
   bool is_denied = false;  // Whether the user's ACL rules denied the command.
   std::vector<std::string> args;
@@ -91,7 +91,7 @@ struct CommandResult {
 /// How many times scripts called one command and either succeeded or got one kind of error, for
 /// INFO commandstats and errorstats.
 struct CallCount {
-  CommandId command{};
+  commands::CommandId command{};
   uint64_t count = 0;
   std::string error_prefix;  // Empty for the calls that succeeded.
 };
@@ -119,7 +119,7 @@ struct ProcedureResult {
   /// If the status is kDone, the keys that were written. The last entry is the key written last,
   /// which WAIT needs. The others are included only if the request set kWantChangedKeys.
   std::vector<KeyName> keys;
-  std::vector<KeyEvent> events;
+  std::vector<notifications::KeyEvent> events;
   uint64_t hits = 0;
   uint64_t misses = 0;
   /// Whether the commands accessed only the keys named in their arguments, and published nothing.
@@ -154,4 +154,4 @@ void encode_procedure_result(const ProcedureResult& result, Outcome* outcome);
 /// decoded replies share memory with `outcome.value`.
 [[nodiscard]] bool decode_procedure_result(const Outcome& outcome, ProcedureResult* result);
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -4,7 +4,7 @@
 #include "server/session/command_traits.h"
 #include "server/session/hub.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -42,7 +42,7 @@ class SegmentPlanner {
 
  private:
   void add_on_keys(size_t position, const ProcedureCommand& command) {
-    const CommandSpec& spec = *command.spec;
+    const commands::CommandSpec& spec = *command.spec;
     plan_.footprint.add(layout_, database_, spec, command.args);
     plan_.commands.emplace_back(position, command);
     if (has_effect(spec)) {
@@ -55,27 +55,29 @@ class SegmentPlanner {
   }
 
   void add_other(size_t position, const ProcedureCommand& command) {
-    const CommandSpec& spec = *command.spec;
-    const int64_t number = command.args.size() > 1 ? parse_int64(command.args[1]).value_or(-1) : -1;
+    const commands::CommandSpec& spec = *command.spec;
+    const int64_t number =
+        command.args.size() > 1 ? resp::parse_int64(command.args[1]).value_or(-1) : -1;
     plan_.has_other_effects |= has_effect(spec);
-    plan_.changes_tracking |= spec.id == CommandId::kClientTracking;
+    plan_.changes_tracking |= spec.id == commands::CommandId::kClientTracking;
     if (changes_whole_store(spec)) {
       plan_.uses_whole_store = is_ended_ = true;
     } else if (reads_whole_store(spec)) {
       plan_.uses_whole_store = true;
       plan_.commands.emplace_back(position, command);
-    } else if (spec.id == CommandId::kSelect && number >= 0 && number < kDatabases) {
+    } else if (spec.id == commands::CommandId::kSelect && number >= 0 && number < kDatabases) {
       database_ = static_cast<uint8_t>(number);
-    } else if (spec.id == CommandId::kHello && (number == 2 || number == 3)) {
-      version_ = static_cast<RespVersion>(number);
+    } else if (spec.id == commands::CommandId::kHello && (number == 2 || number == 3)) {
+      version_ = static_cast<resp::RespVersion>(number);
       // A HELLO with AUTH or SETNAME may fail, so the user and protocol version of the following
       // commands are unknown until it has run.
       if (command.args.size() > 2) {
         affects_replies_ = version_ != command.version ? &spec : affects_replies_;
         add_prerequisite(spec);
       }
-    } else if (spec.id == CommandId::kAuth || spec.id == CommandId::kScriptFlush ||
-               spec.has(CommandFlag::kWrite)) {
+    } else if (spec.id == commands::CommandId::kAuth ||
+               spec.id == commands::CommandId::kScriptFlush ||
+               spec.has(commands::CommandFlag::kWrite)) {
       add_prerequisite(spec);  // The only writes that reach this point are FUNCTION subcommands.
     }
   }
@@ -83,19 +85,19 @@ class SegmentPlanner {
   /// Records a command that later scripts depend on but that the leader cannot run, such as AUTH or
   /// FUNCTION LOAD. If no key has been used or watched so far, the segment ends here, so that the
   /// command runs before those scripts. Otherwise a later script makes EXEC fail.
-  void add_prerequisite(const CommandSpec& spec) {
+  void add_prerequisite(const commands::CommandSpec& spec) {
     affects_scripts_ = &spec;
     is_ended_ = plan_.footprint.keys == 0 && writes_end_ == 0;
   }
 
-  const KeyLayout& layout_;
+  const colocation::KeyLayout& layout_;
   const Transaction& queue_;
   uint8_t database_;
-  RespVersion version_;
+  resp::RespVersion version_;
   QueuePlan plan_;
   size_t writes_end_ = 0;
-  const CommandSpec* affects_scripts_ = nullptr;
-  const CommandSpec* affects_replies_ = nullptr;
+  const commands::CommandSpec* affects_scripts_ = nullptr;
+  const commands::CommandSpec* affects_replies_ = nullptr;
   bool is_ended_ = false;
 };
 
@@ -105,4 +107,4 @@ QueuePlan plan_segment(Session& session, size_t start) {
   return SegmentPlanner(session, start).plan();
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

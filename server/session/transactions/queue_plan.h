@@ -6,7 +6,7 @@
 #include "server/session/transactions/footprint.h"
 #include "server/session/transactions/procedure_messages.h"
 
-namespace kindred {
+namespace kindred::session {
 
 class Session;
 
@@ -21,7 +21,7 @@ struct QueuePlan {
   size_t end = 0;  // The queue position at which the next segment starts.
   /// A command that makes atomic execution impossible, or null. An example is an AUTH between a
   /// write and a script: it could run only after the commit, but the script depends on it.
-  const CommandSpec* obstacle = nullptr;
+  const commands::CommandSpec* obstacle = nullptr;
   bool uses_whole_store = false;
   bool needs_overlay = false;
   bool has_other_effects = false;  // Whether a keyless command such as PUBLISH has visible effects.
@@ -32,4 +32,4 @@ struct QueuePlan {
 /// MULTI queue. The plan points into the queue, which must outlive it.
 QueuePlan plan_segment(Session& session, size_t start);
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -5,7 +5,7 @@
 
 #include "replication/types/mutation.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -19,7 +19,7 @@ bool read_key_type(ProcedureKeys& keys, const KeyRef& key, std::optional<uint8_t
     return false;
   }
   const Outcome outcome = keys.run(read);
-  if (const Sibling* const found = winner(outcome.state, keys.now_ms())) {
+  if (const Sibling* const found = types::winner(outcome.state, keys.now_ms())) {
     *type = found->type;
   } else if (outcome.code == OutcomeCode::kConflict) {
     *type = kTypeString;
@@ -80,4 +80,4 @@ uint64_t StoreOverlay::corrected_count(DatabaseId database, uint64_t committed) 
       std::max<int64_t>(static_cast<int64_t>(committed) + added_[database], 0));
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -11,7 +11,7 @@
 #include "replication/ports/procedure.h"
 #include "replication/ports/scan.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// The keys that a running script or transaction has written but not yet committed. SCAN, KEYS,
 /// RANDOMKEY and DBSIZE read only committed data, and use this class to include those writes in
@@ -50,4 +50,4 @@ inline uint64_t scan_position_of(uint16_t slot, uint64_t hash) {
   return uint64_t{slot} << ScanRequest::kHashBits | hash >> (64 - ScanRequest::kHashBits);
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -6,7 +6,7 @@
 
 #include "replication/keyspace/keyspace_parser.h"
 
-namespace kindred {
+namespace kindred::session {
 
 namespace {
 
@@ -115,4 +115,4 @@ std::string TogetherAdvisor::widest_in_use(std::string pattern) const {
   return pattern;
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -12,7 +12,7 @@
 #include "replication/keyspace/keyspace.h"
 #include "server/session/transactions/common_prefix.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// Suggests to the operator which keys to store in one partition. It counts, by key prefix, the
 /// cross-partition transactions that competed for locks. When a prefix becomes frequent, it logs
@@ -49,4 +49,4 @@ class TogetherAdvisor {
   std::vector<std::string> advised_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

@@ -1,9 +1,8 @@
 #include "server/session/transactions/transaction.h"
 
 #include <algorithm>
-#include <utility>
 
-namespace kindred {
+namespace kindred::session {
 
 size_t Transaction::bytes_of(std::span<const std::string_view> args) {
   size_t bytes = sizeof(Queued);
@@ -21,7 +20,7 @@ void Transaction::discard_and_fail() {
 
 /// Builds a queue entry that owns its arguments. Small arguments are copied into one allocation.
 /// Large ones keep a reference to their receive buffer if possible, which avoids a copy.
-Transaction::Queued Transaction::make_queued(const CommandSpec& spec,
+Transaction::Queued Transaction::make_queued(const commands::CommandSpec& spec,
                                              std::span<const std::string_view> args) {
   Queued queued;
   queued.spec = &spec;
@@ -45,7 +44,7 @@ Transaction::Queued Transaction::make_queued(const CommandSpec& spec,
   return queued;
 }
 
-void Transaction::queue(const CommandSpec& spec, std::span<const std::string_view> args) {
+void Transaction::queue(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
   if (broken_) {
     return;
   }
@@ -60,7 +59,7 @@ void Transaction::clear() {
   *this = Transaction();
 }
 
-void Transaction::check_access(const User& user) {
+void Transaction::check_access(const access::User& user) {
   if (user.may_do_everything()) {
     return;
   }
@@ -71,9 +70,9 @@ void Transaction::check_access(const User& user) {
 
 bool Transaction::is_self_contained() const {
   return std::ranges::all_of(commands_, [](const Queued& queued) {
-    return (is_on_keys(*queued.spec) || queued.spec->id == CommandId::kPublish) &&
-           !is_on_versions(*queued.spec) && queued.refusal.denial == Denial::kNone;
+    return (is_on_keys(*queued.spec) || queued.spec->id == commands::CommandId::kPublish) &&
+           !is_on_versions(*queued.spec) && queued.refusal.denial == access::Denial::kNone;
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::session

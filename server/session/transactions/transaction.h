@@ -8,12 +8,11 @@
 #include <vector>
 
 #include "protocol/command/command_spec.h"
-#include "replication/ports/operation.h"
 #include "server/access/user.h"
 #include "server/session/command_traits.h"
 #include "server/session/transactions/procedure_messages.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// A connection's MULTI queue. During EXEC, the session steps through it one command at a time.
 class Transaction {
@@ -34,7 +33,7 @@ class Transaction {
   /// Returns how much queue() would add to queued_bytes().
   static size_t bytes_of(std::span<const std::string_view> args);
   /// Appends a command and retains its arguments. Does nothing if the transaction is broken.
-  void queue(const CommandSpec& spec, std::span<const std::string_view> args);
+  void queue(const commands::CommandSpec& spec, std::span<const std::string_view> args);
   /// Starts execution. `silent` suppresses the replies, for CLIENT REPLY.
   void run(bool silent) {
     state_ = State::kRunning;
@@ -51,7 +50,7 @@ class Transaction {
   }
 
   /// Checks each queued command against the user's ACL rules. This is done when EXEC begins.
-  void check_access(const User& user);
+  void check_access(const access::User& user);
 
   /// Returns whether EXEC can be answered without the session stepping through the queue. That
   /// requires every command to be permitted by the ACL rules, and to be either PUBLISH or an
@@ -61,30 +60,32 @@ class Transaction {
   /// command has not run yet.
   CommandResult& result_of(size_t command) { return commands_[command].result; }
   CommandResult& next_result() { return result_of(next_); }
-  const CommandSpec& spec_of(size_t command) const { return *commands_[command].spec; }
+  const commands::CommandSpec& spec_of(size_t command) const { return *commands_[command].spec; }
   std::span<const std::string_view> args_of(size_t command) const {
     return commands_[command].args;
   }
   bool is_refused(size_t command) const {
-    return commands_[command].refusal.denial != Denial::kNone;
+    return commands_[command].refusal.denial != access::Denial::kNone;
   }
 
   /// Sets where the next segment starts. Commands such as FLUSHDB split the queue into segments,
   /// each of which runs atomically. When EXEC reaches index `position`, the session calls
   /// `handler`, which runs that segment and stores its results in the queue.
-  void set_next_segment(size_t position, CommandHandler handler) {
+  void set_next_segment(size_t position, commands::CommandHandler handler) {
     segment_start_ = position;
     segment_handler_ = handler;
   }
   bool is_at_segment() const { return segment_handler_ != nullptr && next_ == segment_start_; }
-  CommandHandler take_segment_handler() { return std::exchange(segment_handler_, nullptr); }
+  commands::CommandHandler take_segment_handler() {
+    return std::exchange(segment_handler_, nullptr);
+  }
   size_t position() const { return next_; }
 
   /// Returns whether any remaining command has effects that other connections see.
   bool has_effects_left() const { return next_ < effects_end_; }
   bool at_end() const { return next_ == commands_.size(); }
-  const CommandSpec& next_spec() const { return *commands_[next_].spec; }
-  const Refusal& next_refusal() const { return commands_[next_].refusal; }
+  const commands::CommandSpec& next_spec() const { return *commands_[next_].spec; }
+  const access::Refusal& next_refusal() const { return commands_[next_].refusal; }
   /// Returns the next command's arguments, which are valid until advance(), queue() or clear().
   std::span<const std::string_view> next_args() const { return commands_[next_].args; }
   void advance() { ++next_; }
@@ -92,14 +93,15 @@ class Transaction {
  private:
   enum class State : uint8_t { kNone, kQueueing, kRunning };
   struct Queued {
-    const CommandSpec* spec = nullptr;
+    const commands::CommandSpec* spec = nullptr;
     std::vector<std::string_view> args;
     std::vector<Value> kept;  // Owns the memory that `args` points into.
-    Refusal refusal;
+    access::Refusal refusal;
     CommandResult result;
   };
 
-  static Queued make_queued(const CommandSpec& spec, std::span<const std::string_view> args);
+  static Queued make_queued(const commands::CommandSpec& spec,
+                            std::span<const std::string_view> args);
 
   State state_ = State::kNone;
   bool broken_ = false;
@@ -109,7 +111,7 @@ class Transaction {
   size_t effects_end_ = 0;  // The position after the last command with visible effects.
   size_t queued_bytes_ = 0;
   size_t segment_start_ = 0;
-  CommandHandler segment_handler_ = nullptr;
+  commands::CommandHandler segment_handler_ = nullptr;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

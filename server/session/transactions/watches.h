@@ -8,7 +8,7 @@
 
 #include "replication/ports/operation.h"
 
-namespace kindred {
+namespace kindred::session {
 
 /// A watched key and its version fingerprint at the time of WATCH.
 struct WatchedKey {
@@ -40,4 +40,4 @@ class Watches {
   std::set<std::pair<uint8_t, std::string>> names_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::session

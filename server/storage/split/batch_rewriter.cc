@@ -4,7 +4,7 @@
 
 #include "protocol/record/record.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 namespace {
 
@@ -24,8 +24,8 @@ constexpr size_t kDifferingMax = 32'768;
 constexpr size_t kKeyBytesMax = 400;
 
 bool has_many_elements(std::string_view key, std::string_view record) {
-  return has_kind(key, StoredKind::kRecord) && key.size() <= kKeyBytesMax &&
-         sibling_count(record) >= kManyElements;
+  return record::has_kind(key, record::StoredKind::kRecord) && key.size() <= kKeyBytesMax &&
+         record::sibling_count(record) >= kManyElements;
 }
 
 /// Returns true if the record is a collection that is large enough to be stored as one record per
@@ -38,17 +38,18 @@ bool is_large_collection(std::string_view key, std::string_view record) {
 }  // namespace
 
 bool needs_splitting(std::string_view key, std::string_view value) {
-  return has_kind(key, StoredKind::kChange) || is_large_collection(key, value);
+  return record::has_kind(key, record::StoredKind::kChange) || is_large_collection(key, value);
 }
 
 BatchRewriter::BatchRewriter(plugins::Engine& engine, SplitIndex& index, const WriteBatch& batch)
     : engine_(engine), index_(index), batch_(batch) {
   size_t position = 0;
   for (const WriteBatch::Operation operation : batch) {
-    if (State state; operation.kind == WriteBatch::Kind::kPut &&
-                     is_large_collection(operation.key, operation.value) &&
-                     decode_record(key_with_hash(operation.key), operation.value, &state) &&
-                     state.round == 0) {
+    if (State state;
+        operation.kind == WriteBatch::Kind::kPut &&
+        is_large_collection(operation.key, operation.value) &&
+        record::decode_record(record::key_with_hash(operation.key), operation.value, &state) &&
+        state.round == 0) {
       collections_.emplace(position, std::move(state));
     }
     ++position;
@@ -87,8 +88,9 @@ Status BatchRewriter::write_new_elements() {
 }
 
 Status BatchRewriter::add(const WriteBatch::Operation& operation, State collection) {
-  const bool is_change = has_kind(operation.key, StoredKind::kChange);
-  const std::string key = is_change ? record_key_of(operation.key) : std::string(operation.key);
+  const bool is_change = record::has_kind(operation.key, record::StoredKind::kChange);
+  const std::string key =
+      is_change ? record::record_key_of(operation.key) : std::string(operation.key);
   if (index_.uncertain.contains(key) && !staged_.contains(key)) {
     if (Status status = resolve_uncertain(key); !status.ok()) {
       return status;
@@ -113,19 +115,20 @@ Status BatchRewriter::add(const WriteBatch::Operation& operation, State collecti
 /// schedules the elements that are no longer in use for removal.
 Status BatchRewriter::resolve_uncertain(const std::string& record_key) {
   std::string record;
-  CollectionHead head;
+  record::CollectionHead head;
   Status status = engine_.get(record_key, &record);
   if (!status.ok() && !status.not_found()) {
     return status;
   }
-  const bool is_split = status.ok() && decode_collection_head(hash_in(record_key), record, &head);
+  const bool is_split =
+      status.ok() && record::decode_collection_head(record::hash_in(record_key), record, &head);
   if (is_split) {
     index_.splits[record_key] = {head.generation, head.change, head.count, head.sum};
   }
   const auto entry = index_.uncertain.extract(record_key);
   for (const uint32_t generation : entry.mapped()) {
     if (!is_split || generation != head.generation) {
-      index_.garbage.push_back({record_key, elements_range(record_key, generation)});
+      index_.garbage.push_back({record_key, record::elements_range(record_key, generation)});
     }
   }
   return Status();
@@ -156,7 +159,7 @@ void BatchRewriter::finish() {
     }
   }
   for (auto& [key, generation] : retired_generations_) {
-    index_.garbage.push_back({key, elements_range(key, generation)});
+    index_.garbage.push_back({key, record::elements_range(key, generation)});
   }
 }
 
@@ -189,22 +192,22 @@ void BatchRewriter::retire_generation(const std::string& key) {
 }
 
 void BatchRewriter::put_head(const std::string& key, const Split& split, const State& state) {
-  CollectionHead head;
+  record::CollectionHead head;
   head.generation = split.generation;
   head.change = split.change;
   head.count = split.count;
   head.sum = split.sum;
   head.state.context = state.context;
   head.state.floor = state.floor;
-  encode_collection_head(hash_in(key), head, &bytes_);
+  record::encode_collection_head(record::hash_in(key), head, &bytes_);
   out_.put(key, bytes_);
   staged_[key] = split;
 }
 
 void BatchRewriter::put_element(const std::string& key, const Sibling& sibling, Split* split,
                                 WriteBatch* to) {
-  encode_element_key(key, split->generation, sibling.dot, &element_key_);
-  encode_element(sibling, &bytes_);
+  record::encode_element_key(key, split->generation, sibling.dot, &element_key_);
+  record::encode_element(sibling, &bytes_);
   to->put(element_key_, bytes_);
   ++split->count;
   split->sum += digest_of(sibling.dot);
@@ -212,7 +215,7 @@ void BatchRewriter::put_element(const std::string& key, const Sibling& sibling, 
 
 void BatchRewriter::remove_element(const std::string& key, const Dot& dot, bool is_read,
                                    Split* split) {
-  encode_element_key(key, split->generation, dot, &element_key_);
+  record::encode_element_key(key, split->generation, dot, &element_key_);
   if (is_read) {
     keep_for_readers(key, split->change);
   }
@@ -251,10 +254,10 @@ Status BatchRewriter::put_collection(const std::string& key, State state) {
 
 Status BatchRewriter::find_elements(const std::string& key, uint32_t generation,
                                     std::vector<Dot>* dots) {
-  const StoredKeyRange range = elements_range(key, generation);
+  const record::StoredKeyRange range = record::elements_range(key, generation);
   return engine_.scan(range.begin, range.end, [&](std::string_view stored, std::string_view) {
     uint32_t element_generation = 0;
-    if (!decode_element_key(stored, &bytes_, &element_generation, &dots->emplace_back())) {
+    if (!record::decode_element_key(stored, &bytes_, &element_generation, &dots->emplace_back())) {
       dots->pop_back();
     }
     return true;
@@ -285,7 +288,7 @@ void BatchRewriter::put_difference(const std::string& key, Split split,
 Status BatchRewriter::change(const std::string& key, std::string_view bytes) {
   std::vector<Dot> removed;
   State state;
-  if (!decode_collection_change(hash_in(key), bytes, &removed, &state)) {
+  if (!record::decode_collection_change(record::hash_in(key), bytes, &removed, &state)) {
     return Status(StatusCode::kInvalidArgument, "could not decode a collection update");
   }
   std::optional<Split> split = find(key);
@@ -323,7 +326,7 @@ Status BatchRewriter::change_unsplit(const std::string& key, const std::vector<D
   std::string record;
   State state;
   const Status found = get_unsplit(key, &record);
-  if (!found.ok() || !decode_record(key_with_hash(key), record, &state)) {
+  if (!found.ok() || !record::decode_record(record::key_with_hash(key), record, &state)) {
     return found.ok() || found.not_found()
                ? Status(StatusCode::kInvalidArgument,
                         "the collection to update is missing or corrupt")
@@ -338,7 +341,7 @@ Status BatchRewriter::change_unsplit(const std::string& key, const std::vector<D
   head.floor = change.floor;
   CollectionChange{head, removed, added}.apply_to(&state);
   std::string full_record;
-  encode_record(key_with_hash(key), state, &full_record);
+  record::encode_record(record::key_with_hash(key), state, &full_record);
   if (is_large_collection(key, full_record)) {
     state.own();
     return put_collection(key, std::move(state));
@@ -360,4 +363,4 @@ void BatchRewriter::keep_for_readers(const std::string& key, uint64_t change) {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -11,7 +11,7 @@
 
 #include "server/storage/split/split_index.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// Returns true if the write holds a large collection or an incremental update to one. Such a write
 /// must be expanded into one engine record per element.
@@ -94,4 +94,4 @@ class BatchRewriter {
   std::string element_key_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -9,7 +9,7 @@
 #include "plugins/api/engine.h"
 #include "protocol/record/collection_record.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// Tracks the collections that are stored as one record per element. The keys of a collection's
 /// elements contain a generation number, which changes whenever it is rewritten entirely. This
@@ -36,7 +36,7 @@ struct SplitIndex {
   /// The leftover elements of a collection that was deleted or rewritten.
   struct Garbage {
     std::string record_key;
-    StoredKeyRange range;  // The engine keys of the elements that still have to be removed.
+    record::StoredKeyRange range;  // The engine keys of the elements that still have to be removed.
   };
 
   bool is_known(std::string_view key) const {
@@ -54,4 +54,4 @@ struct SplitIndex {
   std::deque<Garbage> garbage;
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -8,7 +8,7 @@
 #include "replication/ports/messages.h"
 #include "server/storage/split/batch_rewriter.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 namespace {
 
@@ -21,14 +21,15 @@ constexpr size_t kSweptAtOnceMax = 8192;
 constexpr size_t kSweptBytesMax = size_t{1} << 20;
 
 bool is_head_of(std::string_view key, std::string_view value) {
-  return is_collection_head(value) && has_kind(key, StoredKind::kRecord);
+  return record::is_collection_head(value) && record::has_kind(key, record::StoredKind::kRecord);
 }
 
 /// Returns the element count if `value` is the metadata record of a collection with at least
 /// kHugeElements elements, otherwise 0.
 uint64_t huge_elements_of(std::string_view key, std::string_view value) {
-  CollectionHead head;
-  const bool is_head = is_head_of(key, value) && decode_collection_head(hash_in(key), value, &head);
+  record::CollectionHead head;
+  const bool is_head =
+      is_head_of(key, value) && record::decode_collection_head(record::hash_in(key), value, &head);
   return is_head && head.count >= kHugeElements ? head.count : 0;
 }
 
@@ -69,7 +70,7 @@ plugins::OpenedEngine SplitRecords::open(std::unique_ptr<plugins::Engine> engine
 }
 
 Status SplitRecords::find_splits() {
-  StoredKeyRange left = all_elements_range();
+  record::StoredKeyRange left = record::all_elements_range();
   while (true) {
     std::string first;
     Status status =
@@ -84,20 +85,20 @@ Status SplitRecords::find_splits() {
     std::string key;
     uint32_t generation = 0;
     Dot dot;
-    if (!decode_element_key(first, &key, &generation, &dot)) {
+    if (!record::decode_element_key(first, &key, &generation, &dot)) {
       left.begin = first + '\0';  // Skip the corrupt key, which belongs to no collection.
       continue;
     }
     index_.last_generation = std::max(index_.last_generation, generation);
     std::string record;
-    CollectionHead head;
+    record::CollectionHead head;
     status = engine_->get(key, &record);
     if (!status.ok() && !status.not_found()) {
       return status;
     }
-    StoredKeyRange elements = elements_range(key, generation);
+    record::StoredKeyRange elements = record::elements_range(key, generation);
     left.begin = elements.end;
-    if (status.ok() && decode_collection_head(hash_in(key), record, &head) &&
+    if (status.ok() && record::decode_collection_head(record::hash_in(key), record, &head) &&
         head.generation == generation) {
       index_.splits[key] = {head.generation, head.change, head.count, head.sum};
     } else {
@@ -200,7 +201,7 @@ Status SplitRecords::rewrite(const WriteBatch& batch, plugins::Durability durabi
 }
 
 size_t SplitRecords::sweep(size_t count_max) {
-  StoredKeyRange range;
+  record::StoredKeyRange range;
   {
     const std::lock_guard lock(mutex_);
     if (index_.garbage.empty() || is_sweeping_ ||
@@ -279,7 +280,7 @@ Status SplitRecords::assemble(std::string_view key, std::string* value) {
   State state;
   Status status = get_state(key, value, &state);
   if (!state.never_written()) {
-    encode_record(key_with_hash(key), state, value);
+    record::encode_record(record::key_with_hash(key), state, value);
   }
   return status;
 }
@@ -315,9 +316,9 @@ Status SplitRecords::get_state(std::string_view key, std::string* value, State* 
 Status SplitRecords::assemble_with(SplitIndex::Reader& reader, std::string_view key,
                                    std::string* value, State* state) {
   Status status = engine_->get(key, value);
-  CollectionHead head;
+  record::CollectionHead head;
   if (!status.ok() || !is_head_of(key, *value) ||
-      !decode_collection_head(hash_in(key), *value, &head)) {
+      !record::decode_collection_head(record::hash_in(key), *value, &head)) {
     return status;
   }
   Siblings siblings;
@@ -328,15 +329,15 @@ Status SplitRecords::assemble_with(SplitIndex::Reader& reader, std::string_view 
     uint32_t generation = 0;
     Dot dot;
     Sibling sibling;
-    if (decode_element_key(element_key, &record_key, &generation, &dot) &&
+    if (record::decode_element_key(element_key, &record_key, &generation, &dot) &&
         generation == head.generation && head.state.context.covers(dot) &&
-        decode_element(dot, bytes, &sibling)) {
+        record::decode_element(dot, bytes, &sibling)) {
       sibling.value = blocks.keep(sibling.value.bytes());
       siblings.push_back(std::move(sibling));
     }
     return true;
   };
-  const StoredKeyRange range = elements_range(key, head.generation);
+  const record::StoredKeyRange range = record::elements_range(key, head.generation);
   status = engine_->scan(range.begin, range.end, take);
   if (!status.ok()) {
     return status;
@@ -414,7 +415,7 @@ Status SplitRecords::erase(std::string_view begin, std::string_view end) {
   for (auto entry = index_.uncertain.lower_bound(begin);
        status.ok() && entry != index_.uncertain.end() && (end.empty() || entry->first < end);) {
     for (const uint32_t generation : entry->second) {
-      index_.garbage.push_back({entry->first, elements_range(entry->first, generation)});
+      index_.garbage.push_back({entry->first, record::elements_range(entry->first, generation)});
     }
     entry = index_.uncertain.erase(entry);
   }
@@ -422,4 +423,4 @@ Status SplitRecords::erase(std::string_view begin, std::string_view end) {
   return status;
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

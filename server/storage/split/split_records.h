@@ -11,11 +11,10 @@
 #include <utility>
 
 #include "plugins/api/engine.h"
-#include "protocol/record/collection_record.h"
 #include "replication/causal/state.h"
 #include "server/storage/split/split_index.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// An engine wrapper that splits each large collection into a head record, which holds its
 /// metadata, and one record per element. Readers still get a single consistent record. Writing to
@@ -103,4 +102,4 @@ class SplitRecords final : public plugins::Engine {
   bool is_sweeping_ = false;  // True while a thread is removing leftover elements.
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

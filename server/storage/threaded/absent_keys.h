@@ -5,7 +5,7 @@
 #include <string>
 #include <string_view>
 
-namespace kindred {
+namespace kindred::storage {
 
 /// A small cache of keys that are known to be absent from the engine. Looking up a missing key is
 /// the engine's most expensive kind of read, and without this cache a read-modify-write of a new
@@ -38,4 +38,4 @@ class AbsentKeys {
   std::array<std::string, kCapacity> keys_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -6,7 +6,7 @@
 
 #include "replication/base/assert.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 namespace {
 
@@ -112,4 +112,4 @@ std::list<LargeWrites::Entry> LargeWrites::take(const GroupedWrite* write) {
   return taken;
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -10,7 +10,7 @@
 #include "replication/ports/large_ports.h"
 #include "server/storage/threaded/write_group.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// A worker's pending large writes. They bypass group commit so that they do not delay other
 /// writes. To preserve ordering, later writes to the same keys and later range reads also wait in
@@ -57,4 +57,4 @@ class LargeWrites {
   std::list<Entry> entries_;  // Ordered oldest first.
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

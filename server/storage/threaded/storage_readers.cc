@@ -5,7 +5,7 @@
 
 #include "replication/types/collections/collection.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 namespace {
 
@@ -129,7 +129,7 @@ std::optional<StorageResult> StorageReaders::read(StorageRead& request) {
   KeyRef key;
   key.hash = request.key_hash;
   if (result.found && result.record.size() >= kLargeValueBytes &&
-      verify_large_record(key, result.record)) {
+      record::verify_large_record(key, result.record)) {
     result.checked = {key.hash, Value::adopted(std::exchange(result.record, {}))};
   }
   return result;
@@ -145,11 +145,11 @@ void StorageReaders::read_huge(uint64_t elements, StorageResult* result) {
   results_.publish(std::move(notice));
   State state;
   result->status = split_->get_state(result->stored_key, &result->record, &state);
-  if (Collection::should_index(state, kManyElements)) {
-    result->huge = std::make_shared<const Collection>(state);
+  if (types::Collection::should_index(state, kManyElements)) {
+    result->huge = std::make_shared<const types::Collection>(state);
   } else if (!state.never_written()) {
-    encode_record(key_with_hash(result->stored_key), state, &result->record);
+    record::encode_record(record::key_with_hash(result->stored_key), state, &result->record);
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

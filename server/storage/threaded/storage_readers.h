@@ -9,7 +9,7 @@
 #include "server/storage/split/split_records.h"
 #include "server/storage/threaded/storage_results.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// A point read or range read that a worker submits to its storage threads.
 struct StorageRead {
@@ -55,4 +55,4 @@ class StorageReaders {
   std::vector<std::thread> readers_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -9,7 +9,7 @@
 
 #include "server/storage/threaded/write_group.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// The record that the engine holds for a key after rejecting a write to it.
 struct CurrentRecord {
@@ -32,9 +32,9 @@ struct StorageResult {
   std::string stored_key;  // The engine key, for kLoad and kLongLoad.
   std::string record;      // The record that was read.
   /// Used instead of `record` for a large record whose checksum has been verified.
-  CheckedRecord checked;
+  record::CheckedRecord checked;
   /// Used instead of `record` for a collection with at least kHugeElements elements.
-  std::shared_ptr<const Collection> huge;
+  std::shared_ptr<const types::Collection> huge;
   /// The element count if the key is a huge collection, otherwise 0. It is set both in the
   /// kLongLoad result that announces the slow load and in the final kLoad result.
   uint64_t elements = 0;
@@ -68,4 +68,4 @@ class StorageResults {
   std::vector<StorageResult> results_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -1,12 +1,11 @@
 #include "server/storage/threaded/storage_writer.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "protocol/record/collection_record.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 namespace {
 
@@ -230,7 +229,8 @@ void StorageWriter::apply(WriteGroup* group) {
 void StorageWriter::write_large(const GroupedWrite& write) {
   plugins::Status status = held_ != nullptr ? held_->try_release() : plugins::Status();
   if (status.ok()) {
-    const std::string changed = write.is_change ? change_key(write.stored_key) : std::string();
+    const std::string changed =
+        write.is_change ? record::change_key(write.stored_key) : std::string();
     status = engine_.put(write.is_change ? changed : write.stored_key, write.encoded().bytes(),
                          engine_durability(write.durability));
   }
@@ -262,7 +262,7 @@ void StorageWriter::build_batch(const WriteGroup& group) {
       continue;
     }
     if (write.is_change) {
-      batch_.put(change_key(write.stored_key), write.record.bytes());
+      batch_.put(record::change_key(write.stored_key), write.record.bytes());
       continue;
     }
     if (write.record.size() > 0) {
@@ -285,4 +285,4 @@ CurrentRecord StorageWriter::look_up(std::string_view stored_key) {
   return current;
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -16,7 +16,7 @@
 #include "server/storage/threaded/storage_readers.h"
 #include "server/storage/threaded/write_group.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// Performs blocking engine writes for one worker. One thread applies each group of writes as a
 /// batch and then passes the group's range reads to the readers. Another writes large records.
@@ -92,7 +92,7 @@ class StorageWriter {
   Clock::time_point recovered_at_;
   std::chrono::milliseconds backoff_{0};
   std::thread writer_;
-  std::optional<BackgroundThread> large_writer_;  // Started by the first large record.
+  std::optional<io::BackgroundThread> large_writer_;  // Started by the first large record.
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

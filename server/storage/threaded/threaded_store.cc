@@ -8,13 +8,13 @@
 #include "replication/core/op_table.h"
 #include "replication/types/collections/collection.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 namespace {
 
 // Decodes a record. An empty record decodes as a key that was never written.
 LoadStatus read_record(const KeyRef& key, std::string_view record, State* state) {
-  return decode_record(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
+  return record::decode_record(key, record, state) ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
 }
 
 StorageFault fault_of(plugins::StatusCode code) {
@@ -31,8 +31,9 @@ StorageFault fault_of(plugins::StatusCode code) {
 }
 
 bool is_deferrable(const KeyRef& key, const GroupedWrite& write) {
-  return key.hint_for == kLogRecords ? write.record.size() == 0 && write.unencoded == nullptr
-                                     : TableId::kind_of(write.token) == IdKind::kLogApply;
+  return key.hint_for == kLogRecords
+             ? write.record.size() == 0 && write.unencoded == nullptr
+             : core::TableId::kind_of(write.token) == core::IdKind::kLogApply;
 }
 
 }  // namespace
@@ -46,7 +47,7 @@ ThreadedStore::ThreadedStore(plugins::Engine& engine, unsigned readers, std::fun
       writer_(engine, readers_, result_queue_, probes, held) {}
 
 LoadStatus ThreadedStore::try_load(const KeyRef& key, State* state) {
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   if (const GroupedWrite* write = find_pending_write(stored_key_); write != nullptr) {
     return write->blocks_loads ? LoadStatus::kPending : read_pending_write(key, *write, state);
   }
@@ -82,7 +83,7 @@ LoadStatus ThreadedStore::decode_trusted(const KeyRef& key, const Value& record,
   if (record.size() < kLargeValueBytes || !record.is_owned()) [[likely]] {
     return read_record(key, record.bytes(), state);
   }
-  large_records_.add(CheckedRecord{key.hash, record});
+  large_records_.add(record::CheckedRecord{key.hash, record});
   return large_records_.decode(key, record.bytes(), state) ? LoadStatus::kLoaded
                                                            : LoadStatus::kCorrupt;
 }
@@ -122,12 +123,12 @@ const GroupedWrite* ThreadedStore::find_pending_write(std::string_view stored_ke
 }
 
 bool ThreadedStore::is_storing(const KeyRef& key) {
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   return find_pending_write(stored_key_) != nullptr;
 }
 
 void ThreadedStore::load(const KeyRef& key, StoreToken token) {
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   Loading& loading = loading_[stored_key_];
   loading.tokens.push_back(token);
   if (loading.tokens.size() > 1) {
@@ -159,10 +160,11 @@ StoreStatus ThreadedStore::store_unencoded(const KeyRef& key, const State& state
   return add_unencoded(key, {KeyRef(), state}, durability, token);
 }
 
-StoreStatus ThreadedStore::store_collection(const KeyRef& key,
-                                            const std::shared_ptr<const Collection>& collection,
-                                            Durability durability, StoreToken token) {
-  return add_unencoded(key, {KeyRef(), State(), std::make_shared<const Collection>(*collection)},
+StoreStatus ThreadedStore::store_collection(
+    const KeyRef& key, const std::shared_ptr<const types::Collection>& collection,
+    Durability durability, StoreToken token) {
+  return add_unencoded(key,
+                       {KeyRef(), State(), std::make_shared<const types::Collection>(*collection)},
                        durability, token);
 }
 
@@ -187,7 +189,7 @@ StoreStatus ThreadedStore::amend(const KeyRef& key, std::string_view change, Dur
 
 StoreStatus ThreadedStore::enqueue_write(const KeyRef& key, GroupedWrite* write,
                                          Durability durability, StoreToken token) {
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   absent_.forget(key.hash);
   write->stored_key = stored_key_;
   write->durability = durability;
@@ -199,7 +201,7 @@ StoreStatus ThreadedStore::enqueue_write(const KeyRef& key, GroupedWrite* write,
 }
 
 void ThreadedStore::quarantine(const KeyRef& key) {
-  encode_stored_key(key, &stored_key_);
+  record::encode_stored_key(key, &stored_key_);
   GroupedWrite write;
   write.stored_key = stored_key_;
   write.durability = Durability::kLogged;
@@ -370,7 +372,7 @@ void ThreadedStore::report_lost_write(const GroupedWrite& write, bool is_last,
     }
   }
   KeyRef key;
-  if (!decode_stored_key(write.stored_key, partitions_, &key)) {
+  if (!record::decode_stored_key(write.stored_key, partitions_, &key)) {
     return;
   }
   if (write.is_change) {
@@ -382,7 +384,7 @@ void ThreadedStore::report_lost_write(const GroupedWrite& write, bool is_last,
     static_cast<void>(read_pending_write(key, write, &lost));
   }
   const bool is_current_known =
-      is_last && current.known && decode_record(key, current_record, &current_state);
+      is_last && current.known && record::decode_record(key, current_record, &current_state);
   if (is_current_known || !write.needs_ack) {
     client.lost(key, !write.needs_ack, lost, is_current_known ? &current_state : nullptr);
   }
@@ -403,7 +405,7 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
   key.key = loading.key;
   key.hash = loading.hash;
   KeyRef decoded_key;
-  const bool is_key_valid = decode_stored_key(result.stored_key, partitions_, &decoded_key);
+  const bool is_key_valid = record::decode_stored_key(result.stored_key, partitions_, &decoded_key);
   const bool is_dead = result.huge != nullptr && is_key_valid && !loading.is_superseded &&
                        find_pending_write(result.stored_key) == nullptr &&
                        !client.loaded_collection(decoded_key, result.huge);
@@ -440,7 +442,7 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
 void ThreadedStore::load_again(const std::string& stored_key, StoreClient& client) {
   const auto node = loading_.extract(stored_key);
   KeyRef key;
-  const bool is_key_valid = decode_stored_key(stored_key, partitions_, &key);
+  const bool is_key_valid = record::decode_stored_key(stored_key, partitions_, &key);
   for (const StoreToken token : node.mapped().tokens) {
     if (!is_key_valid) {
       client.loaded(token, LoadStatus::kFailed, State());
@@ -497,4 +499,4 @@ void ThreadedStore::stop() {
   pinned_.reset();  // Release any pinned cache block before the engine is closed.
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -14,7 +14,7 @@
 #include "server/storage/threaded/storage_writer.h"
 #include "server/storage/threaded/write_group.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// A StateStore for engines that may block, with all blocking calls on storage threads. Pending
 /// writes stay in memory and are visible to loads. It uses group commit: writes that arrive while
@@ -35,9 +35,9 @@ class ThreadedStore final : public StateStore {
                                         StoreToken token) override;
   [[nodiscard]] StoreStatus store_unencoded(const KeyRef& key, const State& state,
                                             Durability durability, StoreToken token) override;
-  [[nodiscard]] StoreStatus store_collection(const KeyRef& key,
-                                             const std::shared_ptr<const Collection>& collection,
-                                             Durability durability, StoreToken token) override;
+  [[nodiscard]] StoreStatus store_collection(
+      const KeyRef& key, const std::shared_ptr<const types::Collection>& collection,
+      Durability durability, StoreToken token) override;
   [[nodiscard]] StoreStatus amend(const KeyRef& key, std::string_view change, Durability durability,
                                   StoreToken token) override;
   [[nodiscard]] bool is_storing(const KeyRef& key) override;
@@ -120,4 +120,4 @@ class ThreadedStore final : public StateStore {
   StorageWriter writer_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

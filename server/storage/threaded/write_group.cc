@@ -6,7 +6,7 @@
 #include "replication/base/assert.h"
 #include "replication/types/collections/collection.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 namespace {
 
@@ -15,7 +15,7 @@ constexpr size_t kFirstBuckets = 64;
 constexpr size_t kRetainedWrites = 4096;  // clear() frees the index of a group larger than this.
 
 uint32_t hash_of(std::string_view stored_key) {
-  return static_cast<uint32_t>(seeded_hash64(stored_key));
+  return static_cast<uint32_t>(record::seeded_hash64(stored_key));
 }
 
 }  // namespace
@@ -25,7 +25,7 @@ Value GroupedWrite::encoded() const {
     return record;
   }
   const auto& [key, state, collection] = *unencoded;
-  return encode_large_record(key, collection != nullptr ? collection->full_state() : state);
+  return record::encode_large_record(key, collection != nullptr ? collection->full_state() : state);
 }
 
 WriteGroup::WriteGroup()
@@ -115,4 +115,4 @@ void WriteGroup::clear() {
   has_changes_ = false;
 }
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -12,14 +12,14 @@
 #include "replication/ports/ports.h"
 #include "server/storage/range_scan.h"
 
-namespace kindred {
+namespace kindred::storage {
 
 /// A key's state that the writing thread will encode into a record.
 struct UnencodedRecord {
   KeyRef key;  // Only the hash is set.
   State state;
   /// If this is set, the collection is encoded instead of `state`.
-  std::shared_ptr<const Collection> collection = nullptr;
+  std::shared_ptr<const types::Collection> collection = nullptr;
 };
 
 /// A pending write to the engine.
@@ -96,4 +96,4 @@ class WriteGroup {
   bool has_changes_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::storage

@@ -8,7 +8,7 @@
 #include "replication/core/op_table.h"
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Tracks the requests with large records that this node is working on. They can take longer than
 /// the request timeout, so the requesting node is sent regular progress reports, which extend its
@@ -47,9 +47,9 @@ class LargeRequests {
   /// delay the log's later entries.
   bool any_urgent(NodeId waiter, size_t bytes) const {
     return std::ranges::any_of(works_, [&](const Work& work) {
-      const IdKind kind = TableId::kind_of(work.id);
+      const core::IdKind kind = core::TableId::kind_of(work.id);
       return work.waiter == waiter &&
-             (work.bytes < bytes || kind == IdKind::kLog || kind == IdKind::kLogApply);
+             (work.bytes < bytes || kind == core::IdKind::kLog || kind == core::IdKind::kLogApply);
     });
   }
   /// Stops tracking work that has exceeded its time allowance.
@@ -76,4 +76,4 @@ class LargeRequests {
   std::vector<Work> works_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -4,7 +4,7 @@
 
 #include "protocol/record/record.h"
 
-namespace kindred {
+namespace kindred::worker {
 namespace {
 
 // The prefix of this class's storage tokens. It cannot clash with shard tokens, whose top byte
@@ -70,7 +70,7 @@ void LocalScans::range_read(StoreToken token, bool ok, std::span<const RangeEntr
       break;
     }
     if (database_of(entry.key.key) == shard_.cluster().database_numbered(0) &&
-        decode_record(entry.key, entry.record, &state) && state.has_live_sibling(now_ms)) {
+        record::decode_record(entry.key, entry.record, &state) && state.has_live_sibling(now_ms)) {
       listing.keys.emplace_back(key_name(entry.key.key));
     }
   }
@@ -92,7 +92,7 @@ void LocalScans::range_read(StoreToken token, bool ok, std::span<const RangeEntr
 }
 
 bool LocalScans::is_held(uint32_t partition) {
-  return shard_.replicas().at(static_cast<uint16_t>(partition)).state != ReplicaState::kNone;
+  return shard_.replicas().at(static_cast<uint16_t>(partition)).state != core::ReplicaState::kNone;
 }
 
 /// Moves the listing to the next local partition that covers the same slot, or returns false if
@@ -113,4 +113,4 @@ bool LocalScans::go_to_next_layer(SlotListing& listing) {
   return false;
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -9,14 +9,14 @@
 #include "replication/shard/shard.h"
 #include "server/storage/state_store.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Runs the range reads that the node itself, rather than the shard, starts on a worker's store.
 class LocalScans {
  public:
   using KeysAnswer = std::function<void(std::vector<std::string>&&)>;
 
-  LocalScans(StateStore& store, Shard& shard, const Now& now)
+  LocalScans(storage::StateStore& store, shard::Shard& shard, const Now& now)
       : store_(store), shard_(shard), now_(now) {}
 
   /// Calls `answer` once, with up to `limit` of the slot's live keys that this node stores.
@@ -40,12 +40,12 @@ class LocalScans {
   bool is_held(uint32_t partition);
   bool go_to_next_layer(SlotListing& listing);
 
-  StateStore& store_;
-  Shard& shard_;
+  storage::StateStore& store_;
+  shard::Shard& shard_;
   const Now& now_;
   std::map<StoreToken, SlotListing> listings_;
   std::map<StoreToken, std::function<void()>> barriers_;
   StoreToken last_listing_ = 0;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

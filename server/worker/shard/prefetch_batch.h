@@ -6,7 +6,7 @@
 
 #include "replication/ports/messages.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Buffers single-key messages from a frame so that their keys can be prefetched together. The
 /// frame must outlive the buffered messages. This class is not thread-safe.
@@ -43,4 +43,4 @@ class PrefetchBatch {
   std::array<KeyRef, kMessagesMax> keys_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

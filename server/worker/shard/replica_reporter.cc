@@ -4,10 +4,11 @@
 
 #include "server/worker/shard/shard_driver.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 void ReplicaReporter::update_bootstrap_count() {
-  const uint32_t count = state_.driver->shard().replicas().count(ReplicaState::kBootstrapping);
+  const uint32_t count =
+      state_.driver->shard().replicas().count(core::ReplicaState::kBootstrapping);
   const uint32_t before = bootstrapping_.exchange(count, std::memory_order_relaxed);
   if ((before == 0) != (count == 0)) {
     mail_.post_to_main([&events = state_.node.replicas] { events.replicas_changed(); });
@@ -30,11 +31,11 @@ void ReplicaReporter::report_transfer_progress() {
   if (!state_.is_startup_scan_done) {
     return;
   }
-  MemberProgress progress;
+  membership::MemberProgress progress;
   progress.epoch = state_.view->cluster_config->epoch;
   progress.is_handing_off = !state_.driver->shard().is_ready_to_leave();
-  for (const Transfer& transfer : state_.driver->shard().transfers()) {
-    if (transfer.state != ReplicaState::kHandingOff) {
+  for (const shard::Transfer& transfer : state_.driver->shard().transfers()) {
+    if (transfer.state != core::ReplicaState::kHandingOff) {
       progress.not_bootstrapped.push_back(transfer.partition);
     }
   }
@@ -52,4 +53,4 @@ void ReplicaReporter::check_rebuilt_trees() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -5,7 +5,7 @@
 #include "server/worker/worker_mail.h"
 #include "server/worker/worker_state.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Keeps the node informed about the state of one worker's replicas.
 class ReplicaReporter {
@@ -35,4 +35,4 @@ class ReplicaReporter {
   bool is_progress_due_ = false;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -11,7 +11,7 @@
 #include "server/io/random_number.h"
 #include "server/storage/threaded/large_writes.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 namespace {
 
@@ -21,20 +21,21 @@ constexpr size_t kReportedFrameBytes = size_t{4} << 20;
 /// Returns whether a message may need a large frame. The most common kinds take a fast path.
 bool may_be_large(const Message& message) {
   if (const auto* write = std::get_if<Replicate>(&message); write != nullptr) {
-    return write->record.size() > kPartBytes;
+    return write->record.size() > peer::kPartBytes;
   }
   if (const auto* reply = std::get_if<FetchReply>(&message); reply != nullptr) {
-    return reply->record.size() > kPartBytes;
+    return reply->record.size() > peer::kPartBytes;
   }
   return !std::holds_alternative<ReplicateAck>(message) &&
-         !std::holds_alternative<Fetch>(message) && message_bytes_max(message) > kPartBytes;
+         !std::holds_alternative<Fetch>(message) &&
+         peer::message_bytes_max(message) > peer::kPartBytes;
 }
 
 }  // namespace
 
-ShardDriver::ShardDriver(const ShardConfig& config, const WorkerState& worker, StateStore& store,
-                         const plugins::ResolverRegistry& resolvers, ShardRequests& requests,
-                         ShardOutlet& outlet)
+ShardDriver::ShardDriver(const core::ShardConfig& config, const WorkerState& worker,
+                         storage::StateStore& store, const plugins::ResolverRegistry& resolvers,
+                         ShardRequests& requests, ShardOutlet& outlet)
     : worker_(worker),
       self_(worker.view->self),
       store_(store),
@@ -44,8 +45,8 @@ ShardDriver::ShardDriver(const ShardConfig& config, const WorkerState& worker, S
       large_records_(store.large_records()),
       shard_(config, self_, *this, this) {}
 
-void ShardDriver::set_cluster(const std::shared_ptr<const ClusterConfig>& cluster,
-                              ReplicaState initial_replica_state) {
+void ShardDriver::set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster,
+                              core::ReplicaState initial_replica_state) {
   origin_ = {cluster->cluster_id, cluster->generation};
   messages_.set_partitions(cluster->partitions());
   store_.set_partitions(cluster->partitions());
@@ -54,9 +55,9 @@ void ShardDriver::set_cluster(const std::shared_ptr<const ClusterConfig>& cluste
 
 // Handling messages one by one would incur a cache miss per key, so single-key messages are batched
 // and their keys are prefetched together.
-void ShardDriver::receive_frame(NodeId from, const Frame& frame) {
+void ShardDriver::receive_frame(NodeId from, const peer::Frame& frame) {
   const Now now = worker_.now;
-  const bool is_large = frame.payload.size() > kPartBytes;
+  const bool is_large = frame.payload.size() > peer::kPartBytes;
   messages_.start(frame);
   while (const Message* message = messages_.next()) {
     if (is_large) [[unlikely]] {
@@ -113,7 +114,7 @@ void ShardDriver::finish_frame(PeerOutput& output) {
   output.builder.clear();
 }
 
-FrameBuilder& ShardDriver::builder_for(NodeId to) {
+peer::FrameBuilder& ShardDriver::builder_for(NodeId to) {
   for (PeerOutput& output : outputs_) {
     if (output.node == to) {
       return output.builder;
@@ -124,28 +125,28 @@ FrameBuilder& ShardDriver::builder_for(NodeId to) {
 }
 
 std::string_view ShardDriver::encode(const KeyRef& key, const State& state) {
-  if (has_large_value(state)) [[unlikely]] {
+  if (record::has_large_value(state)) [[unlikely]] {
     large_key_hash_ = key.hash;
     return large_records_.encode(key, state);
   }
-  return encode_record_in(key, state, &record_);
+  return record::encode_record_in(key, state, &record_);
 }
 
 bool ShardDriver::decode(const KeyRef& key, std::string_view record, State* state) {
-  return record.size() < kLargeValueBytes ? decode_record(key, record, state)
+  return record.size() < kLargeValueBytes ? record::decode_record(key, record, state)
                                           : large_records_.decode(key, record, state);
 }
 
 StoreStatus ShardDriver::store(const KeyRef& key, std::string_view record, Durability durability,
                                StoreToken token) {
-  return record.size() <= kPartBytes ? store_.store(key, record, durability, token)
-                                     : store_large(key, record, durability, token);
+  return record.size() <= peer::kPartBytes ? store_.store(key, record, durability, token)
+                                           : store_large(key, record, durability, token);
 }
 
 StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Durability durability,
                                      StoreToken token) {
-  const size_t bytes = state_bytes_max(state);
-  if (bytes <= kLargeRecordBytes || !has_large_value(state) ||
+  const size_t bytes = record::state_bytes_max(state);
+  if (bytes <= kLargeRecordBytes || !record::has_large_value(state) ||
       !large_records_.find(key, state).empty() ||
       (key.hint_for == 0 && !is_slow_to_encode(key, state))) {
     return store(key, encode(key, state), durability, token);
@@ -158,10 +159,10 @@ StoreStatus ShardDriver::store_state(const KeyRef& key, const State& state, Dura
 
 StoreStatus ShardDriver::amend(const KeyRef& key, const CollectionChange& change,
                                Durability durability, StoreToken token) {
-  encode_collection_change(key, change, &change_);
+  record::encode_collection_change(key, change, &change_);
   const size_t size = change_.size();
   const StoreStatus status = store_.amend(key, change_, durability, token);
-  if (size <= kPartBytes) {
+  if (size <= peer::kPartBytes) {
     return status;
   }
   std::string().swap(change_);
@@ -169,7 +170,7 @@ StoreStatus ShardDriver::amend(const KeyRef& key, const CollectionChange& change
 }
 
 void ShardDriver::read_range(const FetchRange& range, StoreToken token) {
-  if (TableId::kind_of(range.id) == IdKind::kScan && !large_work_.empty()) {
+  if (core::TableId::kind_of(range.id) == core::IdKind::kScan && !large_work_.empty()) {
     // The scan has to wait for the pending large writes. Remember it, so that those writes are not
     // throttled meanwhile.
     waiting_scans_.push_back(token);
@@ -219,7 +220,7 @@ bool ShardDriver::resolve(std::string_view resolver, const KeyRef& key,
 }
 
 uint64_t ShardDriver::random() {
-  return random_number();
+  return io::random_number();
 }
 
 void ShardDriver::lost(const KeyRef& key, bool was_promised, const State& lost,
@@ -251,10 +252,10 @@ void ShardDriver::storage_changed(StorageFault storage_fault, std::string_view t
 
 std::vector<ActorId> ShardDriver::own_actors(const std::vector<ActorId>& actors) {
   std::vector<ActorId> own;
-  const LocalReplicas& replicas = shard_.replicas();
+  const core::LocalReplicas& replicas = shard_.replicas();
   for (uint32_t partition = 0; partition < replicas.size(); ++partition) {
-    const LocalReplica& replica = replicas.at(static_cast<uint16_t>(partition));
-    if (replica.state != ReplicaState::kNone &&
+    const core::LocalReplica& replica = replicas.at(static_cast<uint16_t>(partition));
+    if (replica.state != core::ReplicaState::kNone &&
         std::find(actors.begin(), actors.end(), replica.actor) != actors.end()) {
       own.push_back(replica.actor);
     }
@@ -275,7 +276,7 @@ uint64_t ShardDriver::count_live_keys(DatabaseId database,
 
 // Large records (docs/design/large-values.md).
 
-void ShardDriver::receive_large(NodeId from, const Frame& frame,
+void ShardDriver::receive_large(NodeId from, const peer::Frame& frame,
                                 const boost::intrusive_ptr<ByteBlock>& assembled) {
   if (frame.header.message_count != 1) {
     return receive_frame(from, frame);
@@ -297,7 +298,7 @@ void ShardDriver::receive_large(NodeId from, const Frame& frame,
     receive(from, request);
   } else if (const auto* result = std::get_if<ForwardReply>(message); result && result->outcome) {
     Outcome outcome = *result->outcome;
-    share_strings(&outcome.state);
+    record::share_strings(&outcome.state);
     ForwardReply reply = *result;
     reply.outcome = &outcome;
     receive(from, reply);
@@ -319,9 +320,10 @@ StoreStatus ShardDriver::store_large(const KeyRef& key, std::string_view record,
 StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status, StoreToken token,
                                           size_t bytes) {
   if (status == StoreStatus::kPending) {
-    worker_.shared.transfers.record(token, Loop::mono_us());
-    large_work_.begin(self_, token, bytes, worker_.now.mono_us,
-                      key.hint_for == kLogRecords ? log_progress_id(key.partition) : key.hash);
+    worker_.shared.transfers.record(token, io::Loop::mono_us());
+    large_work_.begin(
+        self_, token, bytes, worker_.now.mono_us,
+        key.hint_for == kLogRecords ? atomic::log_progress_id(key.partition) : key.hash);
   }
   return status;
 }
@@ -330,7 +332,7 @@ StoreStatus ShardDriver::note_large_store(const KeyRef& key, StoreStatus status,
 /// reports to the sender so that its request does not time out.
 void ShardDriver::note_large(NodeId from, const Message& message) {
   const auto begin = [&](MessageId id, size_t bytes) {
-    if (bytes > kPartBytes && id != 0) {
+    if (bytes > peer::kPartBytes && id != 0) {
       large_work_.begin(from, id, bytes, worker_.now.mono_us);
     }
   };
@@ -351,39 +353,40 @@ void ShardDriver::end_large_work(NodeId to, const Message& answer) {
 
 void ShardDriver::send_large(NodeId to, const Message& message) {
   const auto* write = std::get_if<Replicate>(&message);
-  const bool fits = write != nullptr ? write->record.size() <= kRecordBytesMax
-                                     : message_bytes_max(message) <= kFramePayloadBytesMax;
-  if (!fits || !can_be_sent(message)) {
+  const bool fits = write != nullptr
+                        ? write->record.size() <= kRecordBytesMax
+                        : peer::message_bytes_max(message) <= peer::kFramePayloadBytesMax;
+  if (!fits || !peer::can_be_sent(message)) {
     return;  // Drop the message. Its sender times out.
   }
   if (write != nullptr) {
-    worker_.shared.transfers.record(write->id, Loop::mono_us());
+    worker_.shared.transfers.record(write->id, io::Loop::mono_us());
   } else {
     send_buffered(to);
   }
-  LargeFrame frame = large_frame_of(message, origin_);
+  peer::LargeFrame frame = peer::large_frame_of(message, origin_);
   frame.key_hash = frame.size() >= kReportedFrameBytes ? large_key_hash_ : 0;
   if (const auto* leader = std::get_if<LeaderMessage>(&message);
-      leader != nullptr && frame.size() > kPartBytes) {
-    worker_.shared.transfers.record(leader->id, Loop::mono_us());
+      leader != nullptr && frame.size() > peer::kPartBytes) {
+    worker_.shared.transfers.record(leader->id, io::Loop::mono_us());
     if (frame.size() >= kReportedFrameBytes) {
-      frame.key_hash = log_progress_id(partitions().first_layer(leader->partition));
+      frame.key_hash = atomic::log_progress_id(partitions().first_layer(leader->partition));
     }
   }
   worker_.node.peers.note_key_progress(frame.key_hash);
-  if (frame.size() <= kPartBytes) {
+  if (frame.size() <= peer::kPartBytes) {
     // The frame turned out to be small, so send it in order with the other small frames.
-    FrameHeader header;
-    static_cast<void>(read_frame_header(frame.begin, kFramePayloadBytesMax, &header));
-    seal_frame(header, frame.begin.data());
+    peer::FrameHeader header;
+    static_cast<void>(peer::read_frame_header(frame.begin, peer::kFramePayloadBytesMax, &header));
+    peer::seal_frame(header, frame.begin.data());
     return outlet_.deliver_frame(to, frame.begin);
   }
   outlet_.deliver_large(to, std::move(frame));
 }
 
 bool ShardDriver::is_slow_to_encode(const KeyRef& key, const State& state) {
-  return state_bytes_max(state) >= kBackgroundBytesMin && !can_encode_in_place(state) &&
-         large_records_.find(key, state).empty();
+  return record::state_bytes_max(state) >= kBackgroundBytesMin &&
+         !record::can_encode_in_place(state) && large_records_.find(key, state).empty();
 }
 
 bool ShardDriver::has_space_for(size_t bytes) {
@@ -407,7 +410,7 @@ void ShardDriver::run_in_background(BackgroundComputation&& work) {
         compute([](uint64_t hash, const State& state) {
           KeyRef key;
           key.hash = hash;
-          return encode_large_record(key, state);
+          return record::encode_large_record(key, state);
         });
       },
       [this, key_hash, done = std::move(work.then)] {
@@ -418,4 +421,4 @@ void ShardDriver::run_in_background(BackgroundComputation&& work) {
       });
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -19,7 +19,7 @@
 #include "server/worker/shard/prefetch_batch.h"
 #include "server/worker/shard/shard_requests.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// The services that a ShardDriver needs from its owner.
 class ShardOutlet {
@@ -31,7 +31,7 @@ class ShardOutlet {
   /// Sends a complete frame of batched messages to a peer. `frame` is valid only during the call.
   virtual void deliver_frame(NodeId to, std::string_view frame) = 0;
   /// Sends a large frame, which holds a single message, to a peer.
-  virtual void deliver_large(NodeId to, LargeFrame frame) = 0;
+  virtual void deliver_large(NodeId to, peer::LargeFrame frame) = 0;
   /// Returns the disk space available for large records.
   virtual uint64_t spare_disk_bytes() = 0;
   /// Runs `job` on a background thread. Afterwards, the callback `done` runs from this worker's
@@ -50,24 +50,24 @@ class ShardOutlet {
 
 /// Runs a worker's shard and connects it to the clock, storage and the network. Use this class only
 /// on the worker's thread.
-class ShardDriver final : public ShardPorts, public LargeRecordPorts, private StoreClient {
+class ShardDriver final : public ShardPorts, public LargeRecordPorts, private storage::StoreClient {
  public:
   /// All arguments except `config` must outlive the driver.
-  ShardDriver(const ShardConfig& config, const WorkerState& worker, StateStore& store,
-              const plugins::ResolverRegistry& resolvers, ShardRequests& requests,
-              ShardOutlet& outlet);
+  ShardDriver(const core::ShardConfig& config, const WorkerState& worker,
+              storage::StateStore& store, const plugins::ResolverRegistry& resolvers,
+              ShardRequests& requests, ShardOutlet& outlet);
 
-  Shard& shard() { return shard_; }
+  shard::Shard& shard() { return shard_; }
   LocalScans& scans() { return scans_; }
 
-  void set_cluster(const std::shared_ptr<const ClusterConfig>& cluster,
-                   ReplicaState initial_replica_state);
+  void set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster,
+                   core::ReplicaState initial_replica_state);
   /// Processes a peer's data frame, up to the first malformed message.
-  void receive_frame(NodeId from, const Frame& frame);
+  void receive_frame(NodeId from, const peer::Frame& frame);
   void receive(NodeId from, const Message& message);
   /// Processes a data frame stored in `assembled` without copying its large values. The block may
   /// be modified, so the caller must not read it afterwards.
-  void receive_large(NodeId from, const Frame& frame,
+  void receive_large(NodeId from, const peer::Frame& frame,
                      const boost::intrusive_ptr<ByteBlock>& assembled);
   /// Passes completed storage operations to the shard. Returns true if there were any.
   bool deliver_storage();
@@ -80,7 +80,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   /// disk. The worker then suspends disk throttling.
   bool is_disk_awaited() const {
     return !waiting_scans_.empty() ||
-           large_work_.any_urgent(self_, LargeValueThrottle::kValueBytesMin);
+           large_work_.any_urgent(self_, peers::LargeValueThrottle::kValueBytesMin);
   }
 
   /// The callback of repair(), which receives the result of repairing one partition. It is called
@@ -115,7 +115,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   uint64_t progress_us(MessageId id) const override {
     return worker_.shared.transfers.progress_us(id);
   }
-  StoreStatus store_collection(const KeyRef& key, const LargeKeys::Shared& all,
+  StoreStatus store_collection(const KeyRef& key, const core::LargeKeys::Shared& all,
                                Durability durability, StoreToken token) override {
     return note_large_store(key, store_.store_collection(key, all, durability, token), token,
                             all->memory_bytes());
@@ -127,7 +127,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
   [[nodiscard]] bool has_background_threads() const override { return true; }
   void run_in_background(BackgroundComputation&& work) override;
   void adopt_encoded(uint64_t key_hash, const Value& record) override {
-    large_records_.add(CheckedRecord{key_hash, record});
+    large_records_.add(record::CheckedRecord{key_hash, record});
   }
   void reply(ClientToken token, Outcome&& outcome) override {
     requests_.deliver_outcome(token, std::move(outcome));
@@ -150,11 +150,11 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
  private:
   struct PeerOutput {
     NodeId node = 0;
-    FrameBuilder builder;
+    peer::FrameBuilder builder;
   };
 
   void receive_prefetched(NodeId from, Now now);
-  FrameBuilder& builder_for(NodeId to);
+  peer::FrameBuilder& builder_for(NodeId to);
   void end_large_work(NodeId to, const Message& answer);
   StoreStatus store_large(const KeyRef& key, std::string_view record, Durability durability,
                           StoreToken token);
@@ -174,7 +174,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
     return shard_.loaded_in_memory(token, key, worker_.now);
   }
   void loads_huge(uint64_t key_hash, uint64_t elements) override;
-  bool loaded_collection(const KeyRef& key, const LargeKeys::Shared& all) override {
+  bool loaded_collection(const KeyRef& key, const core::LargeKeys::Shared& all) override {
     return shard_.keep_large(key, all);
   }
   void range_read(StoreToken token, bool ok, std::span<const RangeEntry> entries,
@@ -184,25 +184,25 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private St
 
   const WorkerState& worker_;
   const NodeId self_;
-  StateStore& store_;
+  storage::StateStore& store_;
   const plugins::ResolverRegistry& resolvers_;
   ShardRequests& requests_;
   ShardOutlet& outlet_;
-  FrameOrigin origin_;
-  MessageReader messages_{1};
+  peer::FrameOrigin origin_;
+  peer::MessageReader messages_{1};
   PrefetchBatch prefetch_batch_;     // The messages of the current frame that await prefetching.
   std::vector<PeerOutput> outputs_;  // There are few peers, so a linear search beats hashing.
   std::string record_;
   std::string change_;
-  LargeRecords& large_records_;  // Owned by the store.
+  record::LargeRecords& large_records_;  // Owned by the store.
   /// The key hash of the last large record encoded in this event loop iteration.
   uint64_t large_key_hash_ = 0;
   LargeRequests large_work_;
   std::vector<StoreToken> waiting_scans_;
   std::map<RepairToken, RepairAnswer> repairs_;
   RepairToken last_repair_ = 0;
-  Shard shard_;
+  shard::Shard shard_;
   LocalScans scans_{store_, shard_, worker_.now};
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

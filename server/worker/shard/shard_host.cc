@@ -13,22 +13,22 @@
 #include "server/storage/saved_replicas.h"
 #include "server/worker/settings.h"
 
-namespace kindred {
+namespace kindred::worker {
 namespace {
 
 /// Returns the interval at which anti-entropy and tombstone cleanup run. Tombstone cleanup runs
 /// even if anti-entropy is disabled.
-uint64_t cycle_interval_ms(const Config& config) {
+uint64_t cycle_interval_ms(const config::Config& config) {
   const uint32_t asked_ms = config.anti_entropy_interval_ms;
   return asked_ms != 0 ? asked_ms : std::clamp<uint64_t>(config.tombstone_grace_ms, 1000, 10'000);
 }
 
 }  // namespace
 
-void ShardHost::apply_cluster(ReplicaState initial_replica_state) {
+void ShardHost::apply_cluster(core::ReplicaState initial_replica_state) {
   if (!driver_) {
-    ShardConfig config = current_config();
-    config.id_seed = random_number();
+    core::ShardConfig config = current_config();
+    config.id_seed = io::random_number();
     ShardOutlet& outlet = *this;
     state_.driver = &driver_.emplace(config, state_, store_, resolvers_, requests_, outlet);
   }
@@ -47,20 +47,20 @@ void ShardHost::apply_config() {
   schedule_cycles();
 }
 
-Inventory ShardHost::take_inventory(const std::optional<ShutdownMarker>& marker,
-                                    const std::function<void(uint64_t)>& progress) {
-  Shard& shard = driver_->shard();
+storage::Inventory ShardHost::take_inventory(const std::optional<record::ShutdownMarker>& marker,
+                                             const std::function<void(uint64_t)>& progress) {
+  shard::Shard& shard = driver_->shard();
   const Now at_start = state_.refresh_now();
-  const bool has_saved_trees = marker && fits(*marker, *state_.view->cluster_config);
+  const bool has_saved_trees = marker && storage::fits(*marker, *state_.view->cluster_config);
   std::vector<std::pair<std::string, KeyRef>> damaged;
-  InventoryVisitor visitor;
+  storage::InventoryVisitor visitor;
   visitor.wanted = [this](uint32_t partition) {
     return state_.worker_of(static_cast<uint16_t>(partition)) == state_.index;
   };
   visitor.knows = [&](uint32_t wanted) {
     const auto partition = static_cast<uint16_t>(wanted);
-    SavedReplica saved;
-    return has_saved_trees && load_saved_replica(engine_, *marker, partition, &saved) &&
+    entropy::SavedReplica saved;
+    return has_saved_trees && storage::load_saved_replica(engine_, *marker, partition, &saved) &&
            shard.restore_replica(partition, std::move(saved));
   };
   visitor.found = [&](const KeyRef& key, const State& state) {
@@ -68,8 +68,8 @@ Inventory ShardHost::take_inventory(const std::optional<ShutdownMarker>& marker,
   };
   visitor.damaged = [&](const KeyRef& key) { damaged.emplace_back(key.key, key); };
   visitor.progress = progress;
-  Inventory inventory =
-      kindred::take_inventory(engine_, state_.view->cluster_config->partitions(), visitor);
+  storage::Inventory inventory =
+      kindred::storage::take_inventory(engine_, state_.view->cluster_config->partitions(), visitor);
   if (!inventory.status.ok()) {
     // The scan failed partway, so do not report the damaged records to the shard. The shard would
     // respond by rewriting the partition's stored tombstone cleanup state, which it may not have
@@ -88,10 +88,10 @@ void ShardHost::schedule_timers() {
   if (!store_.has_deferred_writes()) {
     deferred_writes_timer_.stop();
   } else if (!deferred_writes_timer_.active()) {
-    deferred_writes_timer_.start(StateStore::kDeferMs);
+    deferred_writes_timer_.start(storage::StateStore::kDeferMs);
   }
   if (driver_ && !tick_.active() && driver_->shard().needs_tick()) {
-    tick_.start(Shard::kTickMs, Shard::kTickMs);
+    tick_.start(shard::Shard::kTickMs, shard::Shard::kTickMs);
   }
   if (driver_ && !driver_->large_work().empty() && !large_work_timer_.active()) {
     constexpr uint64_t kIntervalMs = LargeRequests::kReportIntervalUs / 1000;
@@ -106,19 +106,19 @@ void ShardHost::close_storage() {
   store_.stop();
 }
 
-std::optional<SavedReplica> ShardHost::saved_replica(uint16_t partition) {
+std::optional<entropy::SavedReplica> ShardHost::saved_replica(uint16_t partition) {
   const bool is_known = state_.is_startup_scan_done && store_.failed_writes() == 0;
   return is_known ? driver_->shard().saved_replica(partition) : std::nullopt;
 }
 
-void ShardHost::receive_frame(NodeId from, const Frame& frame) {
+void ShardHost::receive_frame(NodeId from, const peer::Frame& frame) {
   if (driver_) {
     state_.shared.large_value_throttle.note_small_request(state_.refresh_now().mono_us);
     driver_->receive_frame(from, frame);
   }
 }
 
-void ShardHost::receive_large(NodeId from, const Frame& frame,
+void ShardHost::receive_large(NodeId from, const peer::Frame& frame,
                               const boost::intrusive_ptr<ByteBlock>& assembled) {
   if (driver_) {
     state_.refresh_now();
@@ -127,15 +127,16 @@ void ShardHost::receive_large(NodeId from, const Frame& frame,
 }
 
 void ShardHost::handle(InboundFrame& inbound) {
-  Frame frame;
-  if (read_frame_header(inbound.bytes, kFramePayloadBytesMax, &frame.header) == FrameError::kNone) {
-    frame.payload = std::string_view(inbound.bytes).substr(kFrameHeaderBytes);
+  peer::Frame frame;
+  if (peer::read_frame_header(inbound.bytes, peer::kFramePayloadBytesMax, &frame.header) ==
+      peer::FrameError::kNone) {
+    frame.payload = std::string_view(inbound.bytes).substr(peer::kFrameHeaderBytes);
     receive_frame(inbound.from, frame);
   }
 }
 
 void ShardHost::handle(InboundLargeFrame& inbound) {
-  receive_large(inbound.from, frame_in(*inbound.assembled), inbound.assembled);
+  receive_large(inbound.from, peer::frame_in(*inbound.assembled), inbound.assembled);
 }
 
 void ShardHost::handle(OutboundFrame& outbound) {
@@ -159,7 +160,7 @@ void ShardHost::run_in_background(std::function<void()> job, std::function<void(
   });
 }
 
-ShardConfig ShardHost::current_config() const {
+core::ShardConfig ShardHost::current_config() const {
   return shard_config(*state_.config, engine_capabilities_, state_.index, state_.worker_count);
 }
 
@@ -200,8 +201,8 @@ void ShardHost::report_large_work() {
   }
   const LargeRequests& work = driver_->large_work();
   if (work.bytes_for(state_.view->self) + work.bytes_for(LargeRequests::kAnyNode) >=
-      LargeValueThrottle::kValueBytesMin) {
-    state_.node.peers.note_key_progress(kVeryLargeProgressId);
+      peers::LargeValueThrottle::kValueBytesMin) {
+    state_.node.peers.note_key_progress(atomic::kVeryLargeProgressId);
   }
   driver_->large_work().for_each([this, now_us](NodeId waiter, MessageId id, uint64_t key_hash) {
     state_.node.peers.note_key_progress(key_hash);
@@ -218,9 +219,9 @@ void ShardHost::report_large_work() {
 }
 
 std::unique_ptr<Procedure> ShardHost::make_procedure(const Operation& operation) {
-  return make_leader_procedure(hub_, operation, [this, partition = operation.key.partition] {
-    driver_->shard().wake_procedure(partition);
-  });
+  return session::make_leader_procedure(
+      hub_, operation,
+      [this, partition = operation.key.partition] { driver_->shard().wake_procedure(partition); });
 }
 
 void ShardHost::deliver_frame(NodeId to, std::string_view frame) {
@@ -231,7 +232,7 @@ void ShardHost::deliver_frame(NodeId to, std::string_view frame) {
   }
 }
 
-void ShardHost::deliver_large(NodeId to, LargeFrame frame) {
+void ShardHost::deliver_large(NodeId to, peer::LargeFrame frame) {
   if (state_.index == 0) {
     state_.node.peers.send_large(to, std::move(frame));
   } else {
@@ -268,4 +269,4 @@ void ShardHost::engine_damaged(std::string_view text) {
   });
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

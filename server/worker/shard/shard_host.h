@@ -14,15 +14,15 @@
 #include "server/worker/worker_message.h"
 #include "server/worker/worker_state.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Owns a worker's shard, which is its share of the node's data. It creates the shard, runs its
 /// timers, and relays its frames and reports to the main thread.
 class ShardHost final : private ShardOutlet {
  public:
-  ShardHost(WorkerState& state, WorkerMail& mail, plugins::Engine& engine, StateStore& store,
-            const plugins::ResolverRegistry& resolvers, SessionHub& hub, ShardRequests& requests,
-            ReplicaReporter& reporter)
+  ShardHost(WorkerState& state, WorkerMail& mail, plugins::Engine& engine,
+            storage::StateStore& store, const plugins::ResolverRegistry& resolvers,
+            session::SessionHub& hub, ShardRequests& requests, ReplicaReporter& reporter)
       : state_(state),
         mail_(mail),
         engine_(engine),
@@ -35,21 +35,21 @@ class ShardHost final : private ShardOutlet {
 
   /// Passes the worker's current cluster configuration to the shard. The first call creates the
   /// shard.
-  void apply_cluster(ReplicaState initial_replica_state);
+  void apply_cluster(core::ReplicaState initial_replica_state);
   /// Applies the worker's current directives.
   void apply_config();
   /// Feeds the stored records to the shard. See Worker::take_inventory().
-  Inventory take_inventory(const std::optional<ShutdownMarker>& marker,
-                           const std::function<void(uint64_t)>& progress);
+  storage::Inventory take_inventory(const std::optional<record::ShutdownMarker>& marker,
+                                    const std::function<void(uint64_t)>& progress);
   /// Starts the timers that pending work needs. Call this at the end of each event loop iteration.
   void schedule_timers();
   void close_storage();
   /// Returns a replica's Merkle tree and key counts to save for the next startup
   /// (Shard::saved_replica()). Any thread may call this after close_storage().
-  std::optional<SavedReplica> saved_replica(uint16_t partition);
+  std::optional<entropy::SavedReplica> saved_replica(uint16_t partition);
 
-  void receive_frame(NodeId from, const Frame& frame);
-  void receive_large(NodeId from, const Frame& frame,
+  void receive_frame(NodeId from, const peer::Frame& frame);
+  void receive_large(NodeId from, const peer::Frame& frame,
                      const boost::intrusive_ptr<ByteBlock>& assembled);
   void handle(InboundFrame& inbound);
   void handle(InboundLargeFrame& inbound);
@@ -59,7 +59,7 @@ class ShardHost final : private ShardOutlet {
   void run_in_background(std::function<void()> job, std::function<void()> done) override;
 
  private:
-  ShardConfig current_config() const;
+  core::ShardConfig current_config() const;
   void tick();
   void schedule_cycles();
   void start_cycle();
@@ -67,7 +67,7 @@ class ShardHost final : private ShardOutlet {
 
   std::unique_ptr<Procedure> make_procedure(const Operation& operation) override;
   void deliver_frame(NodeId to, std::string_view frame) override;
-  void deliver_large(NodeId to, LargeFrame frame) override;
+  void deliver_large(NodeId to, peer::LargeFrame frame) override;
   uint64_t spare_disk_bytes() override;
   void fetch_config_from(NodeId holder) override;
   void replicas_changed() override { reporter_.replicas_changed(); }
@@ -77,19 +77,19 @@ class ShardHost final : private ShardOutlet {
   WorkerState& state_;
   WorkerMail& mail_;
   plugins::Engine& engine_;
-  StateStore& store_;
+  storage::StateStore& store_;
   const plugins::ResolverRegistry& resolvers_;
-  SessionHub& hub_;
+  session::SessionHub& hub_;
   ShardRequests& requests_;
   ReplicaReporter& reporter_;
   const plugins::Capabilities engine_capabilities_ = engine_.capabilities();
   std::optional<ShardDriver> driver_;
-  Timer tick_{state_.loop, [this] { tick(); }};
-  Timer cycle_timer_{state_.loop, [this] { start_cycle(); }};
+  io::Timer tick_{state_.loop, [this] { tick(); }};
+  io::Timer cycle_timer_{state_.loop, [this] { start_cycle(); }};
   uint64_t cycle_interval_ms_ = 0;  // The current interval of `cycle_timer_`.
-  Timer deferred_writes_timer_{state_.loop, [this] { store_.release_deferred_writes(); }};
-  Timer large_work_timer_{state_.loop, [this] { report_large_work(); }};
-  std::optional<BackgroundThread> background_thread_;  // Started for the first job.
+  io::Timer deferred_writes_timer_{state_.loop, [this] { store_.release_deferred_writes(); }};
+  io::Timer large_work_timer_{state_.loop, [this] { report_large_work(); }};
+  std::optional<io::BackgroundThread> background_thread_;  // Started for the first job.
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

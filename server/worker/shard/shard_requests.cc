@@ -4,13 +4,13 @@
 
 #include "server/worker/shard/shard_driver.h"
 
-namespace kindred {
+namespace kindred::worker {
 namespace {
 
 /// Returns the bits of a request token that identify the client connection: its worker and its
 /// session. The token must have been tagged by with_origin().
-ConnectionId connection_of(ClientToken token) {
-  return token >> (TokenParts::kSlotBits + TokenParts::kPartBits);
+coordinator::ConnectionId connection_of(ClientToken token) {
+  return token >> (session::TokenParts::kSlotBits + session::TokenParts::kPartBits);
 }
 
 }  // namespace
@@ -31,10 +31,10 @@ void ShardRequests::submit(ClientToken token, const Operation& operation) {
 
 void ShardRequests::submit_scan(ClientToken token, const ScanRequest& request) {
   const auto slot = static_cast<SlotIndex>(request.cursor >> ScanRequest::kHashBits);
-  const uint8_t owner =
-      slot < kSlotCount && state_.view->cluster_config != nullptr
-          ? state_.worker_of(static_cast<uint16_t>(state_.view->cluster_config->ring.partition_of(slot)))
-          : state_.index;
+  const uint8_t owner = slot < kSlotCount && state_.view->cluster_config != nullptr
+                            ? state_.worker_of(static_cast<uint16_t>(
+                                  state_.view->cluster_config->ring.partition_of(slot)))
+                            : state_.index;
   if (owner != state_.index) {
     mail_.send_to(owner, ForwardedScan{with_origin(token, state_.index), request});
   } else if (state_.driver) {
@@ -147,4 +147,4 @@ void ShardRequests::deliver_early_steps() {
   }
 }
 
-}  // namespace kindred
+}  // namespace kindred::worker

@@ -7,14 +7,14 @@
 #include "server/worker/worker_message.h"
 #include "server/worker/worker_state.h"
 
-namespace kindred {
+namespace kindred::worker {
 
 /// Passes the requests of a worker's clients to the shards that own their keys, and the results of
 /// this worker's shard back to the workers of the clients. A shard is one worker's share of the
 /// data.
 class ShardRequests {
  public:
-  ShardRequests(const WorkerState& state, WorkerMail& mail, SessionHub& hub)
+  ShardRequests(const WorkerState& state, WorkerMail& mail, session::SessionHub& hub)
       : state_(state), mail_(mail), hub_(hub) {}
 
   // Requests from this worker's clients. See NodeService.
@@ -43,10 +43,10 @@ class ShardRequests {
  private:
   const WorkerState& state_;
   WorkerMail& mail_;
-  SessionHub& hub_;
+  session::SessionHub& hub_;
   /// Transaction messages from other workers that arrived during startup. They are delivered once
   /// this worker has read its partition logs from disk.
   std::vector<StepMail> early_steps_;
 };
 
-}  // namespace kindred
+}  // namespace kindred::worker

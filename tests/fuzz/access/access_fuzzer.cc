@@ -11,6 +11,9 @@
 #include "server/access/users.h"
 
 namespace kindred {
+
+using namespace access;
+
 namespace {
 
 void require(bool holds) {
@@ -32,7 +35,7 @@ std::vector<std::string_view> split(std::string_view text, char at) {
 }
 
 void check_alike(const User& a, const User& b, std::string_view word) {
-  for (const CommandSpec* spec : all_commands()) {
+  for (const commands::CommandSpec* spec : commands::all_commands()) {
     const std::vector<std::string_view> args(spec->arity < 0 ? 4 : static_cast<size_t>(spec->arity),
                                              word);
     const Refusal of_a = a.check(*spec, args);

@@ -19,16 +19,16 @@ void require(bool holds) {
 }
 
 void check(std::string_view text) {
-  Config config;
-  const std::string error = apply_config_text("file", text, &config);
+  config::Config config;
+  const std::string error = config::apply_config_text("file", text, &config);
   require(error.empty() || error.starts_with("file, line "));
-  for (const Directive& directive : directives()) {
+  for (const config::Directive& directive : config::directives()) {
     if (directive.print == nullptr || directive.repeatable() ||
         directive.argument.find(' ') != std::string_view::npos) {
       continue;
     }
     const std::string told = directive.print(config);
-    Config again;
+    config::Config again;
     if (!told.empty() && directive.set(again, std::vector<std::string>{told}).empty()) {
       require(directive.print(again) == told);
     }

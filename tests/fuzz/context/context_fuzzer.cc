@@ -12,6 +12,9 @@
 #include "protocol/record/client_context.h"
 
 namespace kindred {
+
+using namespace context;
+
 namespace {
 
 void require(bool holds) {
@@ -21,10 +24,10 @@ void require(bool holds) {
 }
 
 ContextCodec make_codec() {
-  TagKey key;
+  membership::TagKey key;
   key.id = 1;
   key.secret.fill(7);
-  return ContextCodec(/*cluster_id=*/9, std::vector<TagKey>{key});
+  return ContextCodec(/*cluster_id=*/9, std::vector<membership::TagKey>{key});
 }
 
 void check_text(ContextCodec& codec, std::string_view text) {
@@ -39,13 +42,15 @@ void check_text(ContextCodec& codec, std::string_view text) {
 }
 
 void check_fields(ContextCodec& codec, std::string_view fields) {
-  ByteReader reader(fields);
+  record::ByteReader reader(fields);
   ClientContext context;
-  if (!load_client_context(reader, kClientContextEntriesMax, &context) || !reader.complete()) {
+  if (!record::load_client_context(reader, kClientContextEntriesMax, &context) ||
+      !reader.complete()) {
     return;
   }
-  std::string again(client_context_bytes_max(context), '\0');
-  again.resize(static_cast<size_t>(store_client_context(again.data(), context) - again.data()));
+  std::string again(record::client_context_bytes_max(context), '\0');
+  again.resize(
+      static_cast<size_t>(record::store_client_context(again.data(), context) - again.data()));
   require(again == fields);
   ClientContext decoded;
   const std::string text = codec.encode(fields, context);
@@ -57,7 +62,7 @@ void check_fields(ContextCodec& codec, std::string_view fields) {
 }  // namespace kindred
 
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
-  static kindred::ContextCodec codec = kindred::make_codec();
+  static kindred::context::ContextCodec codec = kindred::make_codec();
   const std::string_view input(reinterpret_cast<const char*>(data), size);
   kindred::check_text(codec, input);
   kindred::check_fields(codec, input);

@@ -11,7 +11,7 @@
 namespace kindred {
 namespace {
 
-using Progress = HttpRequestParser::Progress;
+using Progress = admin::HttpRequestParser::Progress;
 
 void require(bool holds) {
   if (!holds) {
@@ -20,25 +20,25 @@ void require(bool holds) {
 }
 
 struct Read {
-  std::vector<HttpRequest> requests;
+  std::vector<admin::HttpRequest> requests;
   bool is_refused = false;
 };
 
 Read read(std::string_view text, size_t piece_bytes) {
   Read result;
-  HttpRequestParser parser;
+  admin::HttpRequestParser parser;
   while (!text.empty() && !result.is_refused) {
     const std::string_view piece = text.substr(0, piece_bytes);
     text.remove_prefix(piece.size());
     parser.feed(piece);
-    HttpRequest request;
+    admin::HttpRequest request;
     Progress progress = parser.next(&request);
     while (progress == Progress::kRequest) {
       result.requests.push_back(request);
       progress = parser.next(&request);
     }
     result.is_refused = progress != Progress::kMore;
-    require(result.is_refused || parser.unread_bytes() <= HttpRequestParser::kHeadBytesMax);
+    require(result.is_refused || parser.unread_bytes() <= admin::HttpRequestParser::kHeadBytesMax);
   }
   return result;
 }
@@ -49,16 +49,16 @@ void check(std::string_view text) {
   // Split input is validated only once a request's headers are complete.
   require(whole.is_refused || !parts.is_refused);
   require(whole.requests.size() == parts.requests.size());
-  const Users users;
+  const access::Users users;
   for (size_t i = 0; i < whole.requests.size(); ++i) {
-    const HttpRequest& request = whole.requests[i];
+    const admin::HttpRequest& request = whole.requests[i];
     require(request.method == parts.requests[i].method);
     require(request.path == parts.requests[i].path);
     require(request.authorization == parts.requests[i].authorization);
     require(request.has_body == parts.requests[i].has_body);
     for (const bool needs_login : {false, true}) {
-      const AdminRoute route = route_request(request, {&users, needs_login});
-      if (const auto* refusal = std::get_if<HttpResponse>(&route)) {
+      const admin::AdminRoute route = admin::route_request(request, {&users, needs_login});
+      if (const auto* refusal = std::get_if<admin::HttpResponse>(&route)) {
         require(refusal->status >= 400 && refusal->status < 500);
       }
     }

@@ -22,19 +22,19 @@ void require(bool holds) {
   }
 }
 
-void hear(const Gossip& gossip) {
-  Swim swim(kSelf, SwimConfig{}, 7);
+void hear(const membership::Gossip& gossip) {
+  membership::Swim swim(kSelf, membership::SwimConfig{}, 7);
   swim.set_members(std::vector<NodeId>{gossip.sender.node == kSelf ? 1 : gossip.sender.node,
                                        gossip.sender.node == kOther ? 1 : kOther});
-  SwimEffects effects;
+  membership::SwimEffects effects;
   swim.tick(1'000'000, &effects);
   swim.receive(gossip.sender.node, gossip.message, 1'001'000, &effects);
   swim.tick(swim.next_deadline_us(), &effects);
-  require(swim.incarnation() <= 2 + Swim::kIncarnationJumpMax);
-  require(!swim.is_up(kOther) || gossip.message.kind == SwimKind::kAck ||
+  require(swim.incarnation() <= 2 + membership::Swim::kIncarnationJumpMax);
+  require(!swim.is_up(kOther) || gossip.message.kind == membership::SwimKind::kAck ||
           !gossip.message.rumours.empty());
-  for (const SwimEffects::Send& send : effects.sends) {
-    require(send.message.rumours.size() <= Swim::rumours_max(send.message.kind));
+  for (const membership::SwimEffects::Send& send : effects.sends) {
+    require(send.message.rumours.size() <= membership::Swim::rumours_max(send.message.kind));
   }
 }
 
@@ -44,14 +44,14 @@ void hear(const Gossip& gossip) {
 extern "C" int LLVMFuzzerTestOneInput(const uint8_t* data, size_t size) {
   using namespace kindred;
   const std::string_view bytes(reinterpret_cast<const char*>(data), size);
-  const auto message = decode_membership(bytes);
+  const auto message = peer::decode_membership(bytes);
   if (!message) {
     return 0;
   }
   std::string again;
-  encode_membership(*message, &again);
+  peer::encode_membership(*message, &again);
   require(again == bytes);
-  if (const auto* gossip = std::get_if<Gossip>(&*message)) {
+  if (const auto* gossip = std::get_if<membership::Gossip>(&*message)) {
     hear(*gossip);
   }
   return 0;

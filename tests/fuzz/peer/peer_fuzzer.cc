@@ -11,13 +11,16 @@
 
 #include "protocol/peer/framing/frame_builder.h"
 #include "protocol/peer/framing/frame_reader.h"
-#include "protocol/peer/message_reader.h"
 #include "protocol/peer/framing/part_reader.h"
+#include "protocol/peer/message_reader.h"
 
 namespace kindred {
+
+using namespace peer;
+
 namespace {
 
-constexpr ClusterId kCluster = 0xabcdef;
+constexpr membership::ClusterId kCluster = 0xabcdef;
 
 void require(bool holds) {
   if (!holds) {

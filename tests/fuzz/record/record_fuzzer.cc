@@ -16,6 +16,9 @@
 #include "replication/atomic/log/log_record.h"
 
 namespace kindred {
+
+using namespace record;
+
 namespace {
 
 void require(bool holds) {
@@ -38,9 +41,9 @@ void check_state(std::string_view bytes) {
   State merged = merge(state, again);
   merged.round = state.round;  // merge() leaves the reap round to its callers.
   require(merged == state && includes(state, again) && digest(state) == digest(again));
-  if (const auto log = decode_log_record(state)) {
-    const State encoded = encode_log_record(*log);
-    require(encode_log_record(decode_log_record(encoded).value()) == encoded);
+  if (const auto log = atomic::decode_log_record(state)) {
+    const State encoded = atomic::encode_log_record(*log);
+    require(atomic::encode_log_record(atomic::decode_log_record(encoded).value()) == encoded);
   }
 }
 
@@ -70,7 +73,7 @@ void check_stored_key(std::string_view stored) {
 void check_cluster(std::string_view fields) {
   constexpr uint16_t kPresent = 5;
   constexpr uint16_t kOldestWritten = 4;
-  ClusterConfig cluster;
+  membership::ClusterConfig cluster;
   for (uint16_t version = 1; version <= kPresent; ++version) {
     std::string bytes("KINDREDC");
     ByteWriter writer(&bytes);
@@ -99,7 +102,7 @@ void check_saved_copy(std::string_view fields) {
   writer.u16(9);
   writer.raw(fields);
   writer.u64(hash64(bytes));
-  SavedReplica copy;
+  entropy::SavedReplica copy;
   if (decode_saved_replica(bytes, 7, 9, &copy)) {
     std::string again;
     encode_saved_replica(7, 9, copy, &again);

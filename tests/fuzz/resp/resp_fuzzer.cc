@@ -27,7 +27,7 @@ void check(bool holds, const char* what) {
 }
 
 struct Setup {
-  RequestLimits limits;
+  resp::RequestLimits limits;
   bool authenticated = true;
   uint8_t stride = 1;
 };
@@ -35,12 +35,12 @@ struct Setup {
 struct Parsed {
   // The arguments of all requests, with a marker before each request.
   std::vector<std::string> args;
-  ParseStatus status = ParseStatus::kNeedMore;
+  resp::ParseStatus status = resp::ParseStatus::kNeedMore;
   std::string error;
   bool operator==(const Parsed&) const = default;
 };
 
-void check_memory(const RequestParser& parser, size_t live_before, size_t args_seen) {
+void check_memory(const resp::RequestParser& parser, size_t live_before, size_t args_seen) {
   // Argument views are 16 bytes, at least 6 bytes arrive for each, and their vector doubles.
   const size_t views = std::max<size_t>(args_seen, 1024) * 2 * sizeof(std::string_view);
   const size_t room = std::max<size_t>(64 * 1024, 2 * live_before) + kReadBytes + 1024;
@@ -48,12 +48,12 @@ void check_memory(const RequestParser& parser, size_t live_before, size_t args_s
 }
 
 Parsed run(std::string_view bytes, const Setup& setup, size_t stride) {
-  RequestParser parser(setup.limits);
+  resp::RequestParser parser(setup.limits);
   parser.set_authenticated(setup.authenticated);
   Parsed outcome;
   size_t peak = 0;
   const size_t all_bytes = bytes.size();
-  while (!bytes.empty() && outcome.status == ParseStatus::kNeedMore) {
+  while (!bytes.empty() && outcome.status == resp::ParseStatus::kNeedMore) {
     const size_t want = std::min(stride, bytes.size());
     const auto room = parser.writable(std::min(want, kReadBytes));
     check(!room.empty(), "there is room");
@@ -63,8 +63,8 @@ Parsed run(std::string_view bytes, const Setup& setup, size_t stride) {
     bytes.remove_prefix(size);
     peak = std::max(peak, parser.buffered_bytes());
     check_memory(parser, peak, all_bytes / 6);
-    Request request;
-    while ((outcome.status = parser.next(request)) == ParseStatus::kRequest) {
+    resp::Request request;
+    while ((outcome.status = parser.next(request)) == resp::ParseStatus::kRequest) {
       check(!request.args.empty(), "a request has a name");
       outcome.args.emplace_back("request");
       outcome.args.insert(outcome.args.end(), request.args.begin(), request.args.end());
@@ -76,12 +76,12 @@ Parsed run(std::string_view bytes, const Setup& setup, size_t stride) {
 
 void check_replies(std::string_view bytes, size_t stride) {
   const auto count_replies = [&](size_t piece) {
-    ReplyParser parser;
+    resp::ReplyParser parser;
     size_t count = 0;
     for (size_t at = 0; at < bytes.size(); at += piece) {
       parser.feed(bytes.substr(at, piece));
-      Reply reply;
-      while (parser.next(reply) == ReplyStatus::kReply) {
+      resp::Reply reply;
+      while (parser.next(reply) == resp::ReplyStatus::kReply) {
         ++count;
       }
     }

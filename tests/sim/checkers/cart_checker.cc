@@ -22,7 +22,7 @@ bool is_after(const Call& later, const Call& earlier) {
 
 void CartChecker::found(const State& state, uint8_t type, uint64_t now_ms) {
   now_ms_ = now_ms;
-  for (const Element& element : Elements(state, type, now_ms).all()) {
+  for (const types::Element& element : types::Elements(state, type, now_ms).all()) {
     left_.emplace_back(element.name);
   }
 }

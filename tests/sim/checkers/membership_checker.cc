@@ -11,14 +11,14 @@ uint64_t MembershipChecker::epochs_since(uint64_t at_us) const {
   return static_cast<uint64_t>(newer_at_us_.end() - first);
 }
 
-void MembershipChecker::installed(Number number, const ClusterConfig* before,
-                                  const ClusterConfig& cluster_config) {
-  if (number_of(cluster_config) > newest_) {
-    newest_ = number_of(cluster_config);
+void MembershipChecker::installed(Number number, const membership::ClusterConfig* before,
+                                  const membership::ClusterConfig& cluster_config) {
+  if (membership::number_of(cluster_config) > newest_) {
+    newest_ = membership::number_of(cluster_config);
     newer_at_us_.push_back(cluster_.queue().now_us());
   }
   for (Number other = 1; before != nullptr && other <= cluster_.node_count(); ++other) {
-    const Address address = SimNode::address_of(other);
+    const membership::Address address = SimNode::address_of(other);
     const bool is_new = before->find_peer_address(address) == nullptr &&
                         cluster_config.find_peer_address(address) != nullptr;
     if (is_new && !cluster_.node(other).is_up()) {
@@ -33,9 +33,9 @@ void MembershipChecker::installed(Number number, const ClusterConfig* before,
       continue;
     }
     if (!(cluster_config == *held)) {
-      cluster_.oracle().fail("two configurations have epoch " + std::to_string(cluster_config.epoch) +
-                             ": nodes " + std::to_string(number) + " and " + std::to_string(other) +
-                             " differ");
+      cluster_.oracle().fail("two configurations have epoch " +
+                             std::to_string(cluster_config.epoch) + ": nodes " +
+                             std::to_string(number) + " and " + std::to_string(other) + " differ");
     }
   }
 }
@@ -92,22 +92,24 @@ void MembershipChecker::watch_replicas() {
 
 /// Returns true if a serving replica holds all data of the partition. Nodes that are down or use
 /// another configuration cannot be inspected, and are assumed to hold it.
-bool MembershipChecker::may_hold(const ClusterConfig& cluster_config, uint16_t partition) {
+bool MembershipChecker::may_hold(const membership::ClusterConfig& cluster_config,
+                                 uint16_t partition) {
   const auto owners = cluster_config.serving_replicas(partition);
   return std::any_of(owners.begin(), owners.end(), [&](NodeId owner) {
     for (Number number = 1; number <= cluster_.node_count(); ++number) {
       SimNode& node = cluster_.node(number);
-      if (node.id() == owner && node.is_ready() && node.cluster_config()->epoch == cluster_config.epoch) {
+      if (node.id() == owner && node.is_ready() &&
+          node.cluster_config()->epoch == cluster_config.epoch) {
         if (node.shard_of_partition(partition).config_epoch() != cluster_config.epoch) {
           return true;  // The shard has not installed this configuration yet.
         }
-        const ReplicaState state =
+        const core::ReplicaState state =
             node.shard_of_partition(partition).shard().replicas().at(partition).state;
         // A node that restarts after disk errors or during a bootstrap bootstraps all its replicas,
         // although no acknowledged write is lost. Several nodes may do so at once.
         const bool lacks_nothing =
-            !node.losses.concern(partition) && state == ReplicaState::kBootstrapping;
-        return state == ReplicaState::kBootstrapped || lacks_nothing;
+            !node.losses.concern(partition) && state == core::ReplicaState::kBootstrapping;
+        return state == core::ReplicaState::kBootstrapped || lacks_nothing;
       }
     }
     return true;

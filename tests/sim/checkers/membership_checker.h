@@ -22,7 +22,8 @@ class MembershipChecker {
 
   /// Records that a node installed a configuration. `before` is its previous one, or null after a
   /// start.
-  void installed(Number number, const ClusterConfig* before, const ClusterConfig& cluster_config);
+  void installed(Number number, const membership::ClusterConfig* before,
+                 const membership::ClusterConfig& cluster_config);
   /// Returns the number of new epochs that have been installed since `at_us`.
   uint64_t epochs_since(uint64_t at_us) const;
   /// Records a process start. A new process considers all other nodes down.
@@ -50,10 +51,10 @@ class MembershipChecker {
   };
   using Row = std::array<Pair, kNodesMax + 1>;
 
-  bool may_hold(const ClusterConfig& cluster_config, uint16_t partition);
+  bool may_hold(const membership::ClusterConfig& cluster_config, uint16_t partition);
 
   SimCluster& cluster_;
-  ConfigNumber newest_;
+  membership::ConfigNumber newest_;
   std::vector<uint64_t> newer_at_us_;
   std::array<Row, kNodesMax + 1> pairs_{};  // [observer][subject]
   std::array<std::set<NodeId>, kNodesMax + 1> believed_up_;

@@ -16,17 +16,19 @@ namespace kindred::sim {
 std::vector<std::string> jobs_in(const State& state, uint8_t type, uint64_t now_ms) {
   std::vector<std::string> jobs;
   if (type == kTypeStream) {
-    const Stream stream = read_stream(state, now_ms, StreamReader::Parts::kAll);
-    const StreamGroup* group = stream.find_group(kGroup);
-    for (const StreamEntry& entry : stream.entries) {
+    const types::Stream stream =
+        types::read_stream(state, now_ms, types::StreamReader::Parts::kAll);
+    const types::StreamGroup* group = stream.find_group(kGroup);
+    for (const types::StreamEntry& entry : stream.entries) {
       if (group == nullptr || entry.id > group->last_id) {
-        jobs.emplace_back(ItemReader(entry.fields).next().value());
+        jobs.emplace_back(types::ItemReader(entry.fields).next().value());
       }
     }
     return jobs;
   }
-  for (const Element& element : type == kTypeSortedSet ? sorted_members(state, now_ms)
-                                                       : Elements(state, type, now_ms).all()) {
+  for (const types::Element& element : type == kTypeSortedSet
+                                           ? types::sorted_members(state, now_ms)
+                                           : types::Elements(state, type, now_ms).all()) {
     jobs.emplace_back(element.name);
   }
   return jobs;

@@ -67,10 +67,10 @@ bool is_of_numbers(const Workload& workload) {
 
 /// Returns the number stored in a string or in the counter field of a hash.
 std::optional<int64_t> number_in(const State& state, uint64_t now_ms) {
-  if (const auto field = Elements(state, kTypeHash, now_ms).find(kCountedField); field) {
+  if (const auto field = types::Elements(state, kTypeHash, now_ms).find(kCountedField); field) {
     return std::stoll(std::string(field->value));
   }
-  const Sibling* newest = winner(state, now_ms);
+  const Sibling* newest = types::winner(state, now_ms);
   return newest == nullptr ? std::nullopt
                            : std::optional<int64_t>(std::stoll(std::string(newest->value.bytes())));
 }
@@ -200,12 +200,12 @@ void WorkloadChecker::counted(size_t workload, std::string_view visitor, bool is
 }
 
 void WorkloadChecker::check_counted(size_t workload, const State& state, uint64_t now_ms) {
-  HyperLogLog left;
-  const auto is_within = [](const HyperLogLog& less, const HyperLogLog& more) {
+  types::HyperLogLog left;
+  const auto is_within = [](const types::HyperLogLog& less, const types::HyperLogLog& more) {
     return std::ranges::equal(less.registers(), more.registers(), std::less_equal());
   };
   const bool is_read =
-      !has_elements(state) || left.merge(merged_hyperloglog(state, now_ms).bytes());
+      !has_elements(state) || left.merge(types::merged_hyperloglog(state, now_ms).bytes());
   if (!is_read || !is_within(histories_[workload].counted, left) ||
       !is_within(left, histories_[workload].may_be_counted)) {
     cluster_.oracle().fail("a HyperLogLog lost an element or holds one that was never added");
@@ -215,7 +215,7 @@ void WorkloadChecker::check_counted(size_t workload, const State& state, uint64_
 /// Checks that reads through the replicas' indexes returned the stored elements.
 void WorkloadChecker::check_ranked(size_t workload, const State& state, uint64_t now_ms) {
   std::vector<std::string> stored = jobs_in(state, kTypeList, now_ms);
-  for (const Element& member : sorted_members(state, now_ms)) {
+  for (const types::Element& member : types::sorted_members(state, now_ms)) {
     stored.emplace_back(member.name);
     stored.emplace_back(member.value);
   }

@@ -74,8 +74,8 @@ class WorkloadChecker {
     int64_t may_be_added = 0;
     std::vector<std::optional<int64_t>> left;  // The final value of each key.
     std::vector<std::vector<std::string>> ranked;
-    HyperLogLog counted;  // The visitors of acknowledged PFADDs.
-    HyperLogLog may_be_counted;
+    types::HyperLogLog counted;  // The visitors of acknowledged PFADDs.
+    types::HyperLogLog may_be_counted;
     CartChecker cart;
     QueueChecker queue;
     SerialChecker serial;

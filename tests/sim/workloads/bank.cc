@@ -88,7 +88,7 @@ class BankClient final : public WorkloadClient {
     const std::string entry = sign + std::to_string(checker().next_id());
     if (use.key >= kBankStrings) {
       return on_elements(workload_, use.key,
-                         {.what = ElementRequest::What::kPush, .arguments = {entry}});
+                         {.what = types::ElementRequest::What::kPush, .arguments = {entry}});
     }
     Request request = use.kind == kSet
                           ? on(workload_, use.key, OpKind::kSet, Modification::kNone)
@@ -184,7 +184,7 @@ class BankClient final : public WorkloadClient {
       Script script;
       add(script, {kAppend, written});
       add(script, {kRead, watched}).fingerprint =
-          version_fingerprint(reply.outcome.state, reply.cluster_ms);
+          types::version_fingerprint(reply.outcome.state, reply.cluster_ms);
       const uint32_t id = checker().next_id();
       send_script(script, [this, read, id](const AppendCall& exec, const Reply&) {
         if (exec.result == Result::kCommitted && exec.uses.back().seen != read.uses.back().seen) {

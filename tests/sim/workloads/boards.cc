@@ -17,18 +17,19 @@ class BoardClient final : public WorkloadClient {
  private:
   void act(size_t workload) override {
     const std::string member = std::to_string(prng_.below(16));
-    const std::string score = score_bytes(static_cast<double>(prng_.below(8)));
-    ElementRequest request{.what = ElementRequest::What::kAddScored, .arguments = {score, member}};
+    const std::string score = types::score_bytes(static_cast<double>(prng_.below(8)));
+    types::ElementRequest request{.what = types::ElementRequest::What::kAddScored,
+                                  .arguments = {score, member}};
     switch (prng_.below(6)) {
       case 0:
         return ask(workload, range_of(workload, 0), [this](const Call& call, const Reply& reply) {
           check(call, items_of(reply.outcome));
         });
       case 1:
-        request = {.what = ElementRequest::What::kRemove, .arguments = {member}};
+        request = {.what = types::ElementRequest::What::kRemove, .arguments = {member}};
         break;
       case 2:
-        request.cursor = score_flag::kIncrement;
+        request.cursor = types::score_flag::kIncrement;
         break;
       default:
         break;
@@ -40,7 +41,7 @@ class BoardClient final : public WorkloadClient {
     std::vector<std::pair<double, std::string>> ranked;
     std::set<std::string> members;
     for (size_t i = 0; i < items.size(); i += 2) {
-      ranked.emplace_back(score_of(items[i + 1]), items[i]);
+      ranked.emplace_back(types::score_of(items[i + 1]), items[i]);
       members.insert(items[i]);
     }
     if (members.size() != ranked.size() || !std::is_sorted(ranked.begin(), ranked.end())) {

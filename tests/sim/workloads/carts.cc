@@ -18,8 +18,9 @@ class CartClient final : public WorkloadClient {
  private:
   void act(size_t workload) override {
     if (prng_.one_in(4)) {
-      return used_.empty() || prng_.one_in(16) ? add(workload, ElementRequest::What::kReplace)
-                                               : look_up();
+      return used_.empty() || prng_.one_in(16)
+                 ? add(workload, types::ElementRequest::What::kReplace)
+                 : look_up();
     }
     switch (prng_.below(30)) {
       case 0:
@@ -33,13 +34,13 @@ class CartClient final : public WorkloadClient {
     }
   }
 
-  Request on_fields(size_t workload, ElementRequest::What what,
+  Request on_fields(size_t workload, types::ElementRequest::What what,
                     std::vector<std::string_view> arguments) const {
     return on_elements(workload, 0, {.what = what, .arguments = std::move(arguments)});
   }
 
   /// Adds a few new, unique fields. kReplace also removes all other fields.
-  void add(size_t workload, ElementRequest::What what = ElementRequest::What::kPut) {
+  void add(size_t workload, types::ElementRequest::What what = types::ElementRequest::What::kPut) {
     std::vector<std::string> fields(prng_.between(1, 3));
     std::vector<std::string_view> arguments;
     for (std::string& field : fields) {
@@ -54,7 +55,7 @@ class CartClient final : public WorkloadClient {
                    fields_.emplace_back(workload, field);
                    used_.emplace_back(workload, field);
                  }
-                 if (what == ElementRequest::What::kReplace) {
+                 if (what == types::ElementRequest::What::kReplace) {
                    checker_.cart(workload).removed(
                        {call, std::nullopt, true, false, stamp_unix_ms(stamp)});
                  }
@@ -68,7 +69,7 @@ class CartClient final : public WorkloadClient {
       return add(workload);
     }
     fields_.erase(fields_.begin() + static_cast<std::ptrdiff_t>(place));
-    request_on(workload, on_fields(workload, ElementRequest::What::kRemove, {field}),
+    request_on(workload, on_fields(workload, types::ElementRequest::What::kRemove, {field}),
                [this, workload, field = field](const Call& call, const Reply& reply) {
                  const bool took = !call.is_known() || reply.outcome.integer > 0;
                  checker_.cart(workload).removed(
@@ -80,15 +81,16 @@ class CartClient final : public WorkloadClient {
   void look_up() {
     const auto [workload, field] =
         used_[used_.size() - 1 - prng_.below(std::min<size_t>(used_.size(), 8))];
-    request_on(workload, on_fields(workload, ElementRequest::What::kFind, {field}),
-               [this, workload = workload, field = field](const Call& call, const Reply& reply) {
-                 if (call.is_known() && reply.outcome.strict &&
-                     cluster_.plan().is_strict(key_of(workload, 0))) {
-                   cluster_.probes().add("cart_read");
-                   checker_.cart(workload).seen(
-                       {call, field, ItemReader(reply.outcome.value.bytes()).next().has_value()});
-                 }
-               });
+    request_on(
+        workload, on_fields(workload, types::ElementRequest::What::kFind, {field}),
+        [this, workload = workload, field = field](const Call& call, const Reply& reply) {
+          if (call.is_known() && reply.outcome.strict &&
+              cluster_.plan().is_strict(key_of(workload, 0))) {
+            cluster_.probes().add("cart_read");
+            checker_.cart(workload).seen(
+                {call, field, types::ItemReader(reply.outcome.value.bytes()).next().has_value()});
+          }
+        });
   }
 
   void empty(size_t workload) {

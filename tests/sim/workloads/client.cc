@@ -428,7 +428,7 @@ void Client::next_page(uint64_t cursor) {
       return think();
     }
     for (const ScannedKey& key : page.keys) {
-      scan_.seen[cluster_.key_index(make_key(key.key, cluster_.plan().partitions))] = true;
+      scan_.seen[cluster_.key_index(record::make_key(key.key, cluster_.plan().partitions))] = true;
     }
     if (page.cursor != 0) {
       return next_page(page.cursor);

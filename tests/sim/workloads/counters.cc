@@ -33,12 +33,12 @@ class CounterClient final : public WorkloadClient {
     Request request = on(workload, 0, OpKind::kModify, Modification::kIncrement);
     request.operation.integer = 1;
     if (is_in_hash_) {
-      ElementRequest increment;
-      increment.what = ElementRequest::What::kIncrement;
+      types::ElementRequest increment;
+      increment.what = types::ElementRequest::What::kIncrement;
       increment.integer = 1;
       increment.arguments = {kCountedField};
       request.operation.modification = Modification::kElements;
-      request.operation.value = Value::copied(encode_request(increment));
+      request.operation.value = Value::copied(types::encode_request(increment));
     }
     Effect effect;
     effect.kind = Effect::Kind::kAdd;

@@ -11,7 +11,7 @@ namespace kindred::sim {
 std::vector<Outcome> step_outcomes(const Outcome& outcome) {
   std::vector<Outcome> outcomes;
   for (const std::string& item : items_of(outcome)) {
-    if (!decode_outcome(item, &outcomes.emplace_back())) {
+    if (!types::decode_outcome(item, &outcomes.emplace_back())) {
       std::abort();
     }
   }
@@ -51,7 +51,8 @@ KeyRef ProgramRun::full_key(const KeyRef& name) const {
 /// Like the server's procedures, a program rolls back unless its keys are known to have migrated.
 bool ProgramRun::is_migrating(const KeyRef& name) const {
   const KeyRef key = full_key(name);
-  const KeyLayout layout(kKeyCodec, node_.shard_of_partition(partition_).shard().cluster());
+  const colocation::KeyLayout layout(record::kKeyCodec,
+                                     node_.shard_of_partition(partition_).shard().cluster());
   return layout.moves(0, name.key) &&
          !(layout.is_being_migrated(0) &&
            (key.hash == routed_hash_ || node_.routing()->has_migrated(key)));
@@ -110,9 +111,9 @@ Procedure::Status ProgramRun::resume(ProcedureKeys& keys, Outcome* outcome) {
 }
 
 Procedure::Status ProgramRun::finish(Status status, Outcome* outcome) const {
-  ItemWriter items;
+  types::ItemWriter items;
   for (const Outcome& step : outcomes_) {
-    items.add(encode_outcome(step));
+    items.add(types::encode_outcome(step));
   }
   outcome->applied = status == Status::kCommit;
   outcome->has_value = true;

@@ -11,6 +11,8 @@
 
 namespace kindred::sim {
 
+using namespace types;
+
 namespace {
 
 class QueueClient final : public WorkloadClient {

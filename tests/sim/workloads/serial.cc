@@ -76,7 +76,7 @@ class SerialClient final : public WorkloadClient {
   }
 
   Request request_for(const Command& command) const {
-    using What = ElementRequest::What;
+    using What = types::ElementRequest::What;
     const std::string token = command.token == 0 ? "" : std::to_string(command.token);
     Request request = on(workload_, command.key, OpKind::kModify, Modification::kNone);
     Operation& operation = request.operation;
@@ -197,7 +197,7 @@ class SerialClient final : public WorkloadClient {
              const std::vector<Command> commands = {read, any_command(any_key(kSerialKeys))};
              Program program = program_for(commands);
              program.steps.front().fingerprint =
-                 version_fingerprint(reply.outcome.state, reply.cluster_ms);
+                 types::version_fingerprint(reply.outcome.state, reply.cluster_ms);
              submit(procedure(std::move(program)), commands,
                     [this, watched](const Transaction& exec, const Reply& answer) {
                       if (exec.is_known() && answer.outcome.applied &&

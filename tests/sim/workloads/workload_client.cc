@@ -43,7 +43,7 @@ ClientMaker* maker_of(Workload::Kind kind) {
 }  // namespace
 
 std::vector<std::string> items_of(const Outcome& outcome) {
-  ItemReader reader(outcome.value.bytes());
+  types::ItemReader reader(outcome.value.bytes());
   std::vector<std::string> items(reader.count());
   for (std::string& item : items) {
     item = reader.next().value_or(std::string_view());
@@ -111,20 +111,22 @@ Request WorkloadClient::on(size_t workload, uint32_t key, OpKind kind,
   return request;
 }
 
-Request WorkloadClient::on_elements(size_t workload, uint32_t key, ElementRequest request) const {
+Request WorkloadClient::on_elements(size_t workload, uint32_t key,
+                                    types::ElementRequest request) const {
   request.type = type_of(workload);
   Request asked = request.writes() ? on(workload, key, OpKind::kModify, Modification::kElements)
                                    : on(workload, key, OpKind::kRead, Modification::kNone);
   asked.operation.flags = request.writes() ? uint16_t{0} : op_flag::kWantAnswer;
-  asked.operation.value = Value::copied(encode_request(request));
+  asked.operation.value = Value::copied(types::encode_request(request));
   return asked;
 }
 
 Request WorkloadClient::range_of(size_t workload, uint32_t key) const {
-  using What = ElementRequest::What;
+  using What = types::ElementRequest::What;
   return type_of(workload) == kTypeList
              ? on_elements(workload, key, {.what = What::kListRange, .cursor = ~uint64_t{0}})
-             : on_elements(workload, key, {.what = What::kRange, .arguments = {encode_range({})}});
+             : on_elements(workload, key,
+                           {.what = What::kRange, .arguments = {types::encode_range({})}});
 }
 
 void WorkloadClient::read_final_state() {
@@ -263,7 +265,8 @@ void WorkloadClient::get(size_t workload, uint32_t key,
          }
          Shown shown;
          shown.is_newest = reply.outcome.strict && cluster_.plan().is_strict(key_of(workload, key));
-         shown.version_fingerprint = version_fingerprint(reply.outcome.state, reply.cluster_ms);
+         shown.version_fingerprint =
+             types::version_fingerprint(reply.outcome.state, reply.cluster_ms);
          // The last sibling is the newest.
          for (const Sibling& sibling : reply.outcome.state.siblings) {
            if (!sibling.expired(reply.cluster_ms)) {

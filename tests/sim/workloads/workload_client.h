@@ -34,7 +34,7 @@ class WorkloadClient {
   /// Builds a request on one key of a workload.
   Request on(size_t workload, uint32_t key, OpKind kind, Modification modification) const;
   /// Builds a request on the elements of a collection of the workload's type.
-  Request on_elements(size_t workload, uint32_t key, ElementRequest request) const;
+  Request on_elements(size_t workload, uint32_t key, types::ElementRequest request) const;
   /// Builds an LRANGE or ZRANGE of all elements.
   Request range_of(size_t workload, uint32_t key) const;
   uint8_t type_of(size_t workload) const { return cluster_.plan().workloads[workload].type; }

@@ -56,7 +56,7 @@ SimCluster::SimCluster(const Plan& plan, Trace& trace, Probes& probes)
     }
   }
   for (const std::string& name : key_names_) {
-    key_refs_.push_back(make_key(name, plan_.partitions));
+    key_refs_.push_back(record::make_key(name, plan_.partitions));
   }
 }
 
@@ -85,7 +85,7 @@ const Program& SimCluster::program_of(const Operation& operation) const {
 
 /// Starts the nodes as the plan specifies. The initial nodes list each other as seeds.
 void SimCluster::start_nodes() {
-  std::vector<Address> seeds;
+  std::vector<membership::Address> seeds;
   for (Number number = 1; number <= plan_.nodes; ++number) {
     seeds.push_back(SimNode::address_of(number));
   }
@@ -254,8 +254,8 @@ void SimCluster::check_answer_time(const Reply& reply, uint64_t asked_us, uint32
   }
 }
 
-void SimCluster::collect_probes(Shard& shard) {
-  const ShardMetrics& metrics = shard.metrics();
+void SimCluster::collect_probes(shard::Shard& shard) {
+  const core::ShardMetrics& metrics = shard.metrics();
   probes_.add("restamped", metrics.restamped_writes);
   probes_.add("leader_elections", metrics.leader_elections);
   probes_.add("leader_requests", metrics.leader_requests);
@@ -279,7 +279,7 @@ void SimCluster::collect_probes(Shard& shard) {
   probes_.add("conflict_hidden", metrics.conflicts_hidden);
   probes_.add("quorum_failed", metrics.quorum_failures);
   probes_.add("fallback_coordinated", metrics.fallback_coordinated);
-  const HintCounts& hints = shard.hints().counts();
+  const core::HintCounts& hints = shard.hints().counts();
   probes_.add("reap_round", metrics.reap_rounds);
   probes_.add("reaped_key", metrics.reaped_keys);
   probes_.add("pruned_key", metrics.pruned_keys);
@@ -297,16 +297,16 @@ void SimCluster::collect_probes(Shard& shard) {
 }
 
 bool SimCluster::has_gone(const Dot& dot) {
-  const auto is_owners = [&dot](const LocalReplica& copy) {
-    return copy.actor == dot.actor && copy.state != ReplicaState::kNone &&
-           copy.state != ReplicaState::kHandingOff;
+  const auto is_owners = [&dot](const core::LocalReplica& copy) {
+    return copy.actor == dot.actor && copy.state != core::ReplicaState::kNone &&
+           copy.state != core::ReplicaState::kHandingOff;
   };
   if (dot.is_zero()) {
     return false;
   }
   for (auto& node : nodes_) {
     for (ShardHost* host : node->shards()) {
-      const LocalReplicas& copies = host->shard().replicas();
+      const core::LocalReplicas& copies = host->shard().replicas();
       for (uint32_t p = 0; p < copies.size(); ++p) {
         if (is_owners(copies.at(static_cast<uint16_t>(p)))) {
           return false;
@@ -351,11 +351,12 @@ std::string SimCluster::describe_unsettled() {
       why += node->is_up() ? " not a member" : " down";
       continue;
     }
-    why +=
-        std::string(node->sees_all_up() ? "" : " misses members") +
-        (node->all_bootstrapped() ? "" : " bootstrapping") + (node->idle() ? "" : " busy") +
-        (node->has_vote() ? "" : " without vote") +
-        (cluster_config == nullptr || *node->cluster_config() == *cluster_config ? "" : " different configuration");
+    why += std::string(node->sees_all_up() ? "" : " misses members") +
+           (node->all_bootstrapped() ? "" : " bootstrapping") + (node->idle() ? "" : " busy") +
+           (node->has_vote() ? "" : " without vote") +
+           (cluster_config == nullptr || *node->cluster_config() == *cluster_config
+                ? ""
+                : " different configuration");
   }
   if (cluster_config != nullptr) {
     why += "; " + std::to_string(cluster_config->members.size()) + " members, " +
@@ -390,7 +391,8 @@ void SimCluster::heal() {
   }
 }
 
-PartitionIndex SimCluster::partition_of(uint32_t key, const ClusterConfig& cluster_config) const {
+PartitionIndex SimCluster::partition_of(uint32_t key,
+                                        const membership::ClusterConfig& cluster_config) const {
   return cluster_config.partitions().of(key_refs_[key].key, key_refs_[key].slot);
 }
 
@@ -400,7 +402,7 @@ void SimCluster::read_everywhere(uint32_t key) {
     Operation& operation = request.operation;
     operation.kind = OpKind::kRead;
     operation.key = key_refs_[key];
-    const ClusterConfig& cluster_config = *node->cluster_config();
+    const membership::ClusterConfig& cluster_config = *node->cluster_config();
     operation.quorum.r =
         static_cast<uint8_t>(cluster_config.ring.owners(partition_of(key, cluster_config)).size());
     operation.quorum.timeout_ms = 10'000;
@@ -450,7 +452,8 @@ void SimCluster::exchange_everywhere() {
   if (!has_settled() && !oracle_.failed()) {
     oracle_.fail("anti-entropy does not finish:" + describe_unsettled());
   }
-  if (const size_t key = different_key(*cluster_config); key != key_refs_.size() && !oracle_.failed()) {
+  if (const size_t key = different_key(*cluster_config);
+      key != key_refs_.size() && !oracle_.failed()) {
     oracle_.fail("replicas of key " + std::to_string(key) + " differ after anti-entropy");
   }
 }
@@ -494,7 +497,7 @@ void SimCluster::reap_everywhere() {
   for (SimNode* node : members()) {
     for (uint32_t key = 0; key < key_refs_.size() && !oracle_.failed(); ++key) {
       State state;
-      (void)decode_record(key_refs_[key], node->disk().at(key).visible.bytes, &state);
+      (void)record::decode_record(key_refs_[key], node->disk().at(key).visible.bytes, &state);
       apply_flush(state, cluster_config->flush_stamp);
       if (!state.never_written() && !state.has_live_sibling(node->now().cluster_ms)) {
         oracle_.fail("node " + std::to_string(node->number()) + " still has the tombstone of key " +
@@ -505,7 +508,7 @@ void SimCluster::reap_everywhere() {
 }
 
 /// Checks that a SCAN at each node returns exactly the keys that have a live version.
-void SimCluster::scan_everywhere(const ClusterConfig& cluster_config) {
+void SimCluster::scan_everywhere(const membership::ClusterConfig& cluster_config) {
   for (SimNode* node : members()) {
     std::vector<bool> seen(key_refs_.size());
     for (uint64_t cursor = 0; !oracle_.failed();) {
@@ -517,7 +520,7 @@ void SimCluster::scan_everywhere(const ClusterConfig& cluster_config) {
         }
         cursor = page.cursor;
         for (const ScannedKey& key : page.keys) {
-          seen[key_index(make_key(key.key, plan_.partitions))] = true;
+          seen[key_index(record::make_key(key.key, plan_.partitions))] = true;
         }
       });
       const uint64_t until_us = queue_.now_us() + 20'000'000;
@@ -534,7 +537,8 @@ void SimCluster::scan_everywhere(const ClusterConfig& cluster_config) {
       const NodeId owner = cluster_config.ring.owners(partition_of(key, cluster_config)).front();
       const Number holder = node->number_at(cluster_config.find_member(owner)->peer_address);
       State state;
-      (void)decode_record(key_refs_[key], this->node(holder).disk().at(key).visible.bytes, &state);
+      (void)record::decode_record(key_refs_[key], this->node(holder).disk().at(key).visible.bytes,
+                                  &state);
       apply_flush(state, cluster_config.flush_stamp);
       if (seen[key] != state.has_live_sibling(node->now().cluster_ms)) {
         oracle_.fail(std::string("a scan ") + (seen[key] ? "shows" : "misses") + " key " +
@@ -545,14 +549,14 @@ void SimCluster::scan_everywhere(const ClusterConfig& cluster_config) {
 }
 
 /// Returns the first key whose replicas differ, or the number of keys if all agree.
-size_t SimCluster::different_key(const ClusterConfig& cluster_config) {
+size_t SimCluster::different_key(const membership::ClusterConfig& cluster_config) {
   for (uint32_t key = 0; key < key_refs_.size(); ++key) {
     std::optional<State> first;
     for (const NodeId owner : cluster_config.ring.owners(partition_of(key, cluster_config))) {
       SimNode& holder =
           node(members().front()->number_at(cluster_config.find_member(owner)->peer_address));
       State state;
-      (void)decode_record(key_refs_[key], holder.disk().at(key).visible.bytes, &state);
+      (void)record::decode_record(key_refs_[key], holder.disk().at(key).visible.bytes, &state);
       apply_flush(state, cluster_config.flush_stamp);
       if (first && !(*first == state)) {
         return key;
@@ -564,16 +568,17 @@ size_t SimCluster::different_key(const ClusterConfig& cluster_config) {
   return key_refs_.size();
 }
 
-void SimCluster::check_key(uint32_t key, const ClusterConfig& cluster_config) {
+void SimCluster::check_key(uint32_t key, const membership::ClusterConfig& cluster_config) {
   bool is_first = true;
   State state;
   SeenWrites seen_writes;
   for (const NodeId owner : cluster_config.ring.owners(partition_of(key, cluster_config))) {
-    SimNode& holder = node(members().front()->number_at(cluster_config.find_member(owner)->peer_address));
+    SimNode& holder =
+        node(members().front()->number_at(cluster_config.find_member(owner)->peer_address));
     const DiskRecord& record = holder.disk().at(key).visible;
     seen_writes = join(seen_writes, record.seen_writes);
     State other;
-    if (!decode_record(key_refs_[key], record.bytes, &other)) {
+    if (!record::decode_record(key_refs_[key], record.bytes, &other)) {
       return oracle_.fail("a record can't be read");
     }
     // Flushed versions may have been erased from some engines and not yet from others.
@@ -589,7 +594,7 @@ void SimCluster::check_key(uint32_t key, const ClusterConfig& cluster_config) {
 }
 
 /// Checks that no member stores keys of a partition that it does not own.
-void SimCluster::check_unowned(const ClusterConfig& cluster_config) {
+void SimCluster::check_unowned(const membership::ClusterConfig& cluster_config) {
   for (SimNode* node : members()) {
     for (uint32_t key = 0; key < key_refs_.size(); ++key) {
       if (!cluster_config.holds(partition_of(key, cluster_config), node->id()) &&
@@ -611,7 +616,7 @@ void SimCluster::check_end() {
       oracle_.fail("node " + std::to_string(node->number()) + " has work left over");
     }
     for (ShardHost* host : node->shards()) {
-      const ShardMetrics& metrics = host->shard().metrics();
+      const core::ShardMetrics& metrics = host->shard().metrics();
       if (metrics.prepared_transactions != 0 || metrics.in_doubt_transactions != 0) {
         oracle_.fail("node " + std::to_string(node->number()) + " reports a prepared transaction");
       }
@@ -663,7 +668,7 @@ void SimCluster::check_hints() {
 }
 
 /// Checks the key counters behind DBSIZE against the stored keys.
-void SimCluster::check_counts(const ClusterConfig& cluster_config) {
+void SimCluster::check_counts(const membership::ClusterConfig& cluster_config) {
   for (SimNode* node : members()) {
     uint64_t counted = 0;
     uint64_t live = 0;
@@ -675,7 +680,7 @@ void SimCluster::check_counts(const ClusterConfig& cluster_config) {
     }
     for (uint32_t i = 0; i < key_refs_.size(); ++i) {
       State state;
-      (void)decode_record(key_refs_[i], node->disk().at(i).visible.bytes, &state);
+      (void)record::decode_record(key_refs_[i], node->disk().at(i).visible.bytes, &state);
       apply_flush(state, cluster_config.flush_stamp);
       live += state.has_live_sibling(now_ms) ? 1 : 0;
     }
@@ -687,22 +692,22 @@ void SimCluster::check_counts(const ClusterConfig& cluster_config) {
 }
 
 /// Checks the Merkle trees against the stored keys.
-void SimCluster::check_trees(const ClusterConfig& cluster_config) {
+void SimCluster::check_trees(const membership::ClusterConfig& cluster_config) {
   for (SimNode* node : members()) {
     for (uint32_t p = 0; p < cluster_config.ring.partition_count() && !oracle_.failed(); ++p) {
       const auto partition = static_cast<uint16_t>(p);
-      const LocalReplica& copy =
+      const core::LocalReplica& copy =
           node->shard_of_partition(partition).shard().replicas().at(partition);
-      if (copy.state != ReplicaState::kBootstrapped) {
+      if (copy.state != core::ReplicaState::kBootstrapped) {
         continue;
       }
-      MerkleTree held(cluster_config.ring.slots_of(p), copy.tree.tree().level());
+      entropy::MerkleTree held(cluster_config.ring.slots_of(p), copy.tree.tree().level());
       for (uint32_t i = 0; i < key_refs_.size(); ++i) {
         State state;
         if (partition_of(i, cluster_config) == p) {
-          (void)decode_record(key_refs_[i], node->disk().at(i).visible.bytes, &state);
+          (void)record::decode_record(key_refs_[i], node->disk().at(i).visible.bytes, &state);
           apply_flush(state, cluster_config.flush_stamp);
-          held.update({key_refs_[i].slot, key_refs_[i].hash}, 0, tree_digest(state));
+          held.update({key_refs_[i].slot, key_refs_[i].hash}, 0, core::tree_digest(state));
         }
       }
       if (!copy.tree.is_exact() || !(held == copy.tree.tree())) {

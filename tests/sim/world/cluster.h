@@ -84,7 +84,7 @@ class SimCluster {
   void note_cross_partition() { has_cross_partition_ = true; }
   /// Checks that a request was answered within its timeout, not counting pauses.
   void check_answer_time(const Reply& reply, uint64_t asked_us, uint32_t timeout_ms);
-  void collect_probes(Shard& shard);
+  void collect_probes(shard::Shard& shard);
   /// Returns true if all members have the same configuration and consider each other up.
   bool all_see_each_other();
 
@@ -98,16 +98,16 @@ class SimCluster {
   // The final phase of a run: faults stop, the cluster must settle, and its state is checked.
   void heal();
   void converge();
-  PartitionIndex partition_of(uint32_t key, const ClusterConfig& cluster_config) const;
+  PartitionIndex partition_of(uint32_t key, const membership::ClusterConfig& cluster_config) const;
   void read_everywhere(uint32_t key);
   void check_end();
-  void check_unowned(const ClusterConfig& cluster_config);
-  void check_key(uint32_t key, const ClusterConfig& cluster_config);
-  void scan_everywhere(const ClusterConfig& cluster_config);
-  void check_counts(const ClusterConfig& cluster_config);
+  void check_unowned(const membership::ClusterConfig& cluster_config);
+  void check_key(uint32_t key, const membership::ClusterConfig& cluster_config);
+  void scan_everywhere(const membership::ClusterConfig& cluster_config);
+  void check_counts(const membership::ClusterConfig& cluster_config);
   void exchange_everywhere();
-  size_t different_key(const ClusterConfig& cluster_config);
-  void check_trees(const ClusterConfig& cluster_config);
+  size_t different_key(const membership::ClusterConfig& cluster_config);
+  void check_trees(const membership::ClusterConfig& cluster_config);
   void check_hints();
   void check_logs();
   void reap_everywhere();

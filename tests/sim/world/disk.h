@@ -53,7 +53,7 @@ struct DiskKey {
 struct NodeFiles {
   std::string record;               // The node record, or empty if there is none.
   std::deque<std::string> pending;  // Node records that are not synced yet.
-  std::optional<BootRecord> boot;
+  std::optional<repair::BootRecord> boot;
 };
 
 /// A backup of a data directory.

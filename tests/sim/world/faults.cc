@@ -34,7 +34,7 @@ void Faults::start_nodes() {
   }
   if (plan.formation == Formation::kUnreachableSeed) {
     SimNode& node = cluster_.node(late);
-    std::vector<Address> seeds = node.seeds();
+    std::vector<membership::Address> seeds = node.seeds();
     seeds.push_back(SimNode::address_of(kMissingSeed));
     node.set_seeds(std::move(seeds));
     cluster_.queue().after(prng.between(3 * kSecondUs, 8 * kSecondUs),
@@ -64,7 +64,7 @@ void Faults::remove_unreachable_seed() {
     if (node.cluster_config() != nullptr) {
       cluster_.oracle().fail("a cluster formed although a seed node was unreachable");
     }
-    std::vector<Address> seeds = node.seeds();
+    std::vector<membership::Address> seeds = node.seeds();
     const auto dropped = std::remove(seeds.begin(), seeds.end(), SimNode::address_of(kMissingSeed));
     if (dropped == seeds.end()) {
       continue;
@@ -352,7 +352,8 @@ void Faults::restore_later(SimNode& node) {
   const Backup old = node.disk().backup();
   cluster_.queue().after(
       cluster_.prng(RandomPurpose::kFaults).between(500'000, 4'000'000), [this, &node, old] {
-        const bool is_same = node.cluster_config() != nullptr && node.disk().files.record == old.record;
+        const bool is_same =
+            node.cluster_config() != nullptr && node.disk().files.record == old.record;
         if (cluster_.is_healing() || !loss_allowed() || !is_same) {
           return;
         }

@@ -141,7 +141,7 @@ void Network::transmit(Number from, Number to, const std::shared_ptr<const SimPa
   Prng& prng = cluster_.prng(RandomPurpose::kNetwork);
   const bool without_faults = cluster_.is_healing();
   cluster_.trace().mix(cluster_.queue().now_us() << 8 | from << 4 | to);
-  cluster_.trace().mix(hash64(packet->frame));
+  cluster_.trace().mix(record::hash64(packet->frame));
   SimNode& target = cluster_.node(to);
   const bool is_dead = !target.is_up() || links_[from][to].process != target.incarnation;
   if (is_dead || cut_[from][to] || prng.chance(without_faults ? 0 : plan.drop_chance)) {

@@ -12,6 +12,10 @@
 #include "tests/sim/world/cluster.h"
 
 namespace kindred::sim {
+
+using namespace membership;
+using namespace peer;
+
 namespace {
 
 /// Returns the index of the shard that must handle a message.
@@ -30,7 +34,7 @@ size_t shard_for(const Message& message, size_t slot_partitions, size_t shards) 
                              std::is_same_v<Type, LeaderMessage>) {
           return one.partition % slot_partitions % shards;
         } else {
-          return TableId::shard_of(one.id) % shards;
+          return core::TableId::shard_of(one.id) % shards;
         }
       },
       message);
@@ -313,7 +317,8 @@ void SimNode::revert(uint32_t disk_index) {
   State lost;
   State shown;
   if (disk_.target_of(disk_index) != 0 && !disk_.is_internal(disk_index) &&
-      decode_record(key, lost_bytes, &lost) && decode_record(key, shown_bytes, &shown)) {
+      record::decode_record(key, lost_bytes, &lost) &&
+      record::decode_record(key, shown_bytes, &shown)) {
     shard_of_partition(key.partition).lost(disk_index, lost, shown);
   }
 }
@@ -378,7 +383,7 @@ KeyRef SimNode::key_at(uint32_t disk_index) const {
 }
 
 /// A replica that is being erased counts as having lost data until it is bootstrapped again.
-void SimNode::note_emptying(const LocalReplicas& copies) {
+void SimNode::note_emptying(const core::LocalReplicas& copies) {
   for (uint32_t p = 0; p < copies.size(); ++p) {
     if (copies.at(static_cast<uint16_t>(p)).missed_round != 0) {
       is_lossy = true;
@@ -459,20 +464,21 @@ NodeRecord SimNode::boot() {
     encode_node_record(record, &files.record);
   }
   const Durability durability = cluster_.plan().durability;
-  BootSituation situation;
+  repair::BootSituation situation;
   situation.has_record = files.boot.has_value();
-  situation.before = files.boot.value_or(BootRecord{});
+  situation.before = files.boot.value_or(repair::BootRecord{});
   situation.machine_boot_id = std::to_string(machine_run_);
   situation.engine = kEngine;
   situation.engine_persistent = durability != Durability::kMemory;
   situation.engine_had_data = files.boot.has_value();
   const bool has_other_copies =
       record.cluster_config != nullptr && record.cluster_config->ring.list_length() > 1;
-  if (has_other_copies && !record.replicas_bootstrapping && replicas_need_bootstrap(situation)) {
+  if (has_other_copies && !record.replicas_bootstrapping &&
+      repair::replicas_need_bootstrap(situation)) {
     record.replicas_bootstrapping = true;
     encode_node_record(record, &files.record);
   }
-  files.boot = BootRecord{false, situation.machine_boot_id, durability, kEngine};
+  files.boot = repair::BootRecord{false, situation.machine_boot_id, durability, kEngine};
   return record;
 }
 
@@ -592,17 +598,20 @@ void SimNode::installed(std::shared_ptr<const ClusterConfig> cluster_config, Nod
     peers_[member.id] = number_at(member.peer_address);
   }
   note("installs " + std::to_string(cluster_config_->generation) + "/" +
-       std::to_string(cluster_config_->epoch) + ", flush " + text(Dot{cluster_config_->flush_stamp, 0}));
+       std::to_string(cluster_config_->epoch) + ", flush " +
+       text(Dot{cluster_config_->flush_stamp, 0}));
   losses.split(cluster_config_->partitions());
   cluster_.membership_checker().installed(number_, before.get(), *cluster_config_);
   cluster_.oracle().flush_installed(cluster_config_->flush_stamp);
-  const ReplicaState fresh =
-      replicas_bootstrapping ? ReplicaState::kBootstrapping : ReplicaState::kBootstrapped;
+  const core::ReplicaState fresh = replicas_bootstrapping ? core::ReplicaState::kBootstrapping
+                                                          : core::ReplicaState::kBootstrapped;
   for (uint8_t i = 0; i < shard_count_; ++i) {
     if (i == 0) {
       install_in_shard(i, cluster_config_, fresh);
     } else {
-      post(i, [this, i, installed = cluster_config_, fresh] { install_in_shard(i, installed, fresh); });
+      post(i, [this, i, installed = cluster_config_, fresh] {
+        install_in_shard(i, installed, fresh);
+      });
     }
   }
   if (cluster_.plan().key_locations > 1) {
@@ -612,12 +621,13 @@ void SimNode::installed(std::shared_ptr<const ClusterConfig> cluster_config, Nod
   }
 }
 
-void SimNode::install_in_shard(uint8_t shard, const std::shared_ptr<const ClusterConfig>& cluster_config,
-                               ReplicaState fresh) {
+void SimNode::install_in_shard(uint8_t shard,
+                               const std::shared_ptr<const ClusterConfig>& cluster_config,
+                               core::ReplicaState fresh) {
   const bool is_first = shards_[shard] == nullptr;
   if (is_first) {
     const Plan& plan = cluster_.plan();
-    ShardConfig config;
+    core::ShardConfig config;
     // Low thresholds make small collections exercise the code for large ones.
     config.large_elements_min = plan.seed % 8 < 5 ? 2 + plan.seed % 4 : kManyElements;
     config.large_bytes_max = plan.seed % 3 == 0 ? 0 : size_t{1} << 30;
@@ -657,12 +667,12 @@ void SimNode::install_in_shard(uint8_t shard, const std::shared_ptr<const Cluste
 /// inventory, which discovers the replicas that need a handoff.
 void SimNode::report_transfer_progress(uint8_t index) {
   post(index, [this, index] {
-    const Shard& shard = shards_[index]->shard();
+    const shard::Shard& shard = shards_[index]->shard();
     MemberProgress progress;
     progress.epoch = shards_[index]->config_epoch();
     progress.is_handing_off = !shard.is_ready_to_leave();
-    for (const Transfer& transfer : shard.transfers()) {
-      if (transfer.state != ReplicaState::kHandingOff) {
+    for (const shard::Transfer& transfer : shard.transfers()) {
+      if (transfer.state != core::ReplicaState::kHandingOff) {
         progress.not_bootstrapped.push_back(transfer.partition);
       }
     }
@@ -687,7 +697,7 @@ void SimNode::report_transfer_progress(uint8_t index) {
 }
 
 void SimNode::take_inventory(uint8_t index) {
-  Shard& shard = shards_[index]->shard();
+  shard::Shard& shard = shards_[index]->shard();
   std::vector<uint32_t> key_locations(disk_.size());
   std::iota(key_locations.begin(), key_locations.end(), 0);
   std::stable_partition(key_locations.begin(), key_locations.end(), [this](uint32_t disk_index) {
@@ -703,7 +713,7 @@ void SimNode::take_inventory(uint8_t index) {
     }
     if (disk_.at(i).is_damaged) {
       shard.found_corrupt(key);
-    } else if (!decode_record(key, disk_.at(i).visible.bytes, &state)) {
+    } else if (!record::decode_record(key, disk_.at(i).visible.bytes, &state)) {
       cluster_.oracle().fail("an engine holds a record that can't be read");
     } else if (!state.never_written()) {
       shards_[index]->count_existing(i, state);
@@ -876,14 +886,15 @@ void SimNode::ask(ClientToken token, Request request, std::function<void(Reply&&
   Waiting waiting;
   waiting.key = cluster_.key_index(request.operation.key);
   waiting.kind = request.operation.kind;
-  waiting.is_of_connection = request.connection != kNoConnection;
+  waiting.is_of_connection = request.connection != coordinator::kNoConnection;
   waiting.done = std::move(done);
   has_seen_all_up_ = has_seen_all_up_ || sees_all_up();
   waiting.is_early = !has_seen_all_up_;
   waiting_.emplace(token, std::move(waiting));
   // The requests of a connection arrive in order.
-  const uint64_t delay_us =
-      request.connection == kNoConnection ? cluster_.prng(RandomPurpose::kThreads).below(200) : 50;
+  const uint64_t delay_us = request.connection == coordinator::kNoConnection
+                                ? cluster_.prng(RandomPurpose::kThreads).below(200)
+                                : 50;
   later(delay_us, [this, token, request = std::move(request)] { take(token, request); });
 }
 
@@ -929,13 +940,13 @@ bool SimNode::read_context(Request& request) {
   if (kind != OpKind::kPut && kind != OpKind::kRemove) {
     return true;
   }
-  const ContextStatus status =
+  const context::ContextStatus status =
       codec_->decode(request.operation.key.key, request.context, &request.operation.context);
-  if ((status == ContextStatus::kOk) == request.is_forged) {
+  if ((status == context::ContextStatus::kOk) == request.is_forged) {
     cluster_.oracle().fail(request.is_forged ? "a forged context was accepted"
                                              : "a context of this cluster is refused");
   }
-  return status == ContextStatus::kOk;
+  return status == context::ContextStatus::kOk;
 }
 
 /// Rejects a request because the node is not serving yet (-LOADING) or the context is invalid.
@@ -985,7 +996,7 @@ void SimNode::write_context(Reply& reply, const Waiting& waiting) {
   reply.context = codec_->encode(key, context);
   const bool is_whole =
       context.covered.vector().size() + context.covered.dots().size() <= kClientContextEntriesMax;
-  if (codec_->decode(key, reply.context, &reply.covered) != ContextStatus::kOk ||
+  if (codec_->decode(key, reply.context, &reply.covered) != context::ContextStatus::kOk ||
       (is_whole && !(reply.covered == context))) {
     cluster_.oracle().fail("a context can't be read back");
   }

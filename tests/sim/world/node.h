@@ -30,7 +30,7 @@ struct Request {
   bool is_forged = false;   // True if the context is deliberately invalid.
   bool is_by_name = false;  // True if the key may migrate, so that the router must locate it.
   uint32_t ttl_ms = 0;      // The TTL, or 0 to leave the operation's expiry time unchanged.
-  ConnectionId connection = kNoConnection;
+  coordinator::ConnectionId connection = coordinator::kNoConnection;
   /// True if the connection's next request arrives in the same event loop iteration.
   bool shares_iteration = false;
 };
@@ -59,7 +59,7 @@ enum class FlushOutcome : uint8_t { kDone, kRefused, kUnknown };
 /// A simulated node. Its shards and membership exist while its process runs, and its disk persists.
 /// As in the server, shard 0 shares a thread with membership, and the other shards receive changes
 /// through their mailboxes.
-class SimNode final : public MembershipPorts {
+class SimNode final : public membership::MembershipPorts {
  public:
   SimNode(SimCluster& cluster, Number number, uint32_t shard_count);
 
@@ -67,9 +67,9 @@ class SimNode final : public MembershipPorts {
   Number number() const { return number_; }
   /// Returns the node's id, or 0 if it has none yet.
   NodeId id() const { return membership_ ? membership_->self() : 0; }
-  static Address address_of(Number number);
+  static membership::Address address_of(Number number);
   /// Returns the number of the node with this address, or 0 if there is none.
-  Number number_at(const Address& address) const;
+  Number number_at(const membership::Address& address) const;
 
   bool is_up() const { return membership_ != nullptr; }
   /// Returns true if the node is a member and all its shards have started.
@@ -80,19 +80,21 @@ class SimNode final : public MembershipPorts {
   /// A member's number as text, for the trace.
   std::string name_of(NodeId node) const;
   KeyRef key_at(uint32_t disk_index) const;
-  void note_emptying(const LocalReplicas& copies);
+  void note_emptying(const core::LocalReplicas& copies);
   bool all_bootstrapped();
   /// Returns true if the configuration lists the node's current data directory.
   bool has_vote() const;
   bool idle();
-  LocalTime local_time() const;
+  membership::LocalTime local_time() const;
   Now now() const;
   Disk& disk() { return disk_; }
-  Membership& membership() { return *membership_; }
+  membership::Membership& membership() { return *membership_; }
   /// Returns null if the plan has no key migrations or no configuration is installed yet.
   SimRouting* routing() { return routing_.get(); }
   /// Returns the configuration that this process installed last, or null if there is none.
-  std::shared_ptr<const ClusterConfig> cluster_config() const { return cluster_config_; }
+  std::shared_ptr<const membership::ClusterConfig> cluster_config() const {
+    return cluster_config_;
+  }
   /// Returns the shard of a partition. Partitions of the same slots share a shard in all keyspace
   /// layers.
   size_t index_of_partition(uint16_t partition) const;
@@ -101,8 +103,8 @@ class SimNode final : public MembershipPorts {
   }
   /// Returns the shards that have started. Once the node is ready, that is all of them.
   std::vector<ShardHost*> shards();
-  const std::vector<Address>& seeds() const { return seeds_; }
-  void set_seeds(std::vector<Address> seeds) { seeds_ = std::move(seeds); }
+  const std::vector<membership::Address>& seeds() const { return seeds_; }
+  void set_seeds(std::vector<membership::Address> seeds) { seeds_ = std::move(seeds); }
 
   /// Starts the process from the contents of the disk.
   void start();
@@ -149,36 +151,36 @@ class SimNode final : public MembershipPorts {
   void ask_flush(std::function<void(FlushOutcome)> done);
   /// Receives the result of a configuration change, or the error "lost" if the process ends first.
   using ChangeDone = std::function<void(const std::string& error, uint64_t epoch)>;
-  void ask_change(RingChange change, ChangeDone done);
-  void ask_edit(ChangeRequests::ConfigEdit edit, ChangeDone done);
+  void ask_change(membership::RingChange change, ChangeDone done);
+  void ask_edit(membership::ChangeRequests::ConfigEdit edit, ChangeDone done);
   void ask_commit(ChangeDone done);
   void ask_clear(ChangeDone done);
   /// Reports to membership that a shard's replicas or configuration have changed.
   void report_transfer_progress(uint8_t shard);
   void send_data(NodeId to, std::string_view frame, OracleMetadata metadata, bool may_repeat);
-  FrameOrigin origin() const;
+  peer::FrameOrigin origin() const;
   /// Called when a shard learns that `holder` has a newer configuration.
   void fetch_config_from(NodeId holder);
   StoreStatus store_later(uint32_t key, uint8_t shard, StoreToken token, uint64_t delay_us);
   void report_storage_state(StorageFault storage_fault);
 
   // MembershipPorts
-  void send(const Address& to, const MembershipMessage& message) override;
-  void persist(const NodeRecord& record, PersistToken token) override;
-  void installed(std::shared_ptr<const ClusterConfig> cluster_config, NodeId self,
+  void send(const membership::Address& to, const membership::MembershipMessage& message) override;
+  void persist(const membership::NodeRecord& record, membership::PersistToken token) override;
+  void installed(std::shared_ptr<const membership::ClusterConfig> cluster_config, NodeId self,
                  bool replicas_bootstrapping) override;
   void alive_changed(NodeId member, bool is_up) override;
-  void collect_stamp(StampToken token) override;
-  void flush_done(FlushToken token, std::string_view error) override;
-  void change_done(ChangeToken token, std::string_view error, uint64_t epoch) override;
+  void collect_stamp(membership::StampToken token) override;
+  void flush_done(membership::FlushToken token, std::string_view error) override;
+  void change_done(membership::ChangeToken token, std::string_view error, uint64_t epoch) override;
   void left(std::string_view why, bool restarts_empty) override;
-  void log(LogLevel level, std::string_view text) override;
+  void log(membership::LogLevel level, std::string_view text) override;
   void fatal(std::string_view text) override;
   uint64_t random() override;
 
  private:
-  MembershipConfig membership_config() const;
-  NodeRecord boot();
+  membership::MembershipConfig membership_config() const;
+  membership::NodeRecord boot();
   template <typename Step>
   void step_membership(Step step) {
     note_clock();
@@ -190,8 +192,9 @@ class SimNode final : public MembershipPorts {
   void note_clock();
   void after_membership_step();
   void arm_timer();
-  void install_in_shard(uint8_t shard, const std::shared_ptr<const ClusterConfig>& cluster_config,
-                        ReplicaState fresh);
+  void install_in_shard(uint8_t shard,
+                        const std::shared_ptr<const membership::ClusterConfig>& cluster_config,
+                        core::ReplicaState fresh);
   void take_inventory(uint8_t shard);
   struct Waiting {
     uint32_t key = 0;
@@ -215,15 +218,15 @@ class SimNode final : public MembershipPorts {
   SimCluster& cluster_;
   const Number number_;
   const uint32_t shard_count_;
-  std::vector<Address> seeds_;
+  std::vector<membership::Address> seeds_;
   Disk disk_;
 
   // The state of the running process.
-  std::unique_ptr<Membership> membership_;
+  std::unique_ptr<membership::Membership> membership_;
   std::unique_ptr<SimRouting> routing_;
   bool in_membership_step_ = false;
   uint64_t timer_us_ = 0;
-  std::shared_ptr<const ClusterConfig> cluster_config_;
+  std::shared_ptr<const membership::ClusterConfig> cluster_config_;
   std::map<NodeId, Number> peers_;
   /// Each is null until a configuration is installed.
   std::vector<std::unique_ptr<ShardHost>> shards_;
@@ -235,15 +238,15 @@ class SimNode final : public MembershipPorts {
   std::map<ClientToken, Waiting> waiting_;
   std::map<MessageId, std::function<void()>> blocked_;
   std::map<ClientToken, std::function<void(const ScanPage&)>> scans_;
-  std::optional<ContextCodec> codec_;
-  std::map<FlushToken, std::function<void(FlushOutcome)>> flushes_;
-  FlushToken last_flush_ = 0;
-  std::map<ChangeToken, ChangeDone> changes_;
-  ChangeToken last_change_ = 0;
-  std::vector<MemberProgress> progress_;  // Indexed by shard.
+  std::optional<context::ContextCodec> codec_;
+  std::map<membership::FlushToken, std::function<void(FlushOutcome)>> flushes_;
+  membership::FlushToken last_flush_ = 0;
+  std::map<membership::ChangeToken, ChangeDone> changes_;
+  membership::ChangeToken last_change_ = 0;
+  std::vector<membership::MemberProgress> progress_;  // Indexed by shard.
   bool is_leaving_ = false;
 
-  MessageReader reader_;
+  peer::MessageReader reader_;
   uint64_t machine_run_ = 1;
   uint64_t last_store_ = 0;
   StorageFault disk_fault_ = StorageFault::kNone;

@@ -8,6 +8,8 @@
 
 namespace kindred::sim {
 
+using namespace membership;
+
 namespace {
 
 constexpr uint64_t kLookUs = 300'000;
@@ -104,7 +106,8 @@ std::shared_ptr<const ClusterConfig> Operator::newest() {
 
 bool Operator::is_member(Number number) {
   const auto cluster_config = newest();
-  return cluster_config != nullptr && cluster_config->find_peer_address(SimNode::address_of(number)) != nullptr;
+  return cluster_config != nullptr &&
+         cluster_config->find_peer_address(SimNode::address_of(number)) != nullptr;
 }
 
 bool Operator::expects_late_join() const {
@@ -149,9 +152,9 @@ SimNode* Operator::any_member() {
 bool Operator::is_steady() {
   const auto cluster_config = newest();
   const std::vector<Number> wanted = of_role(Role::kIn);
-  return cluster_config != nullptr && cluster_config->moves.empty() && cluster_config->staged.empty() &&
-         cluster_config->members.size() == wanted.size() && of_role(Role::kGoing).empty() &&
-         of_role(Role::kDead).empty() &&
+  return cluster_config != nullptr && cluster_config->moves.empty() &&
+         cluster_config->staged.empty() && cluster_config->members.size() == wanted.size() &&
+         of_role(Role::kGoing).empty() && of_role(Role::kDead).empty() &&
          std::all_of(wanted.begin(), wanted.end(), [&](Number number) {
            const Member* member = cluster_config->find_peer_address(SimNode::address_of(number));
            return member != nullptr && !member->is_leaving;
@@ -335,8 +338,8 @@ void Operator::request_next_change(Number number) {
     return;
   }
   const Number replacement = role.replacement;
-  const bool may_replace =
-      replacement != 0 && cluster_config->find_peer_address(SimNode::address_of(replacement)) == nullptr;
+  const bool may_replace = replacement != 0 && cluster_config->find_peer_address(
+                                                   SimNode::address_of(replacement)) == nullptr;
   change.kind = may_replace ? ChangeKind::kReplace : ChangeKind::kRemove;
   change.replacement = may_replace ? name_of(replacement) : "";
   ask(*at, change, number);
@@ -386,7 +389,7 @@ void Operator::check_handed_over(SimNode& node) {
       continue;
     }
     State state;
-    (void)decode_record(cluster_.keys()[key], left.bytes, &state);
+    (void)record::decode_record(cluster_.keys()[key], left.bytes, &state);
     apply_flush(state, cluster_config->flush_stamp);
     if (!state.never_written() && !is_held_elsewhere(node, key, left.seen_writes)) {
       const bool is_hint = node.disk().target_of(place) != 0;

@@ -61,20 +61,20 @@ class Operator {
   void add(Number number, bool joins_by_itself);
   void kill_permanently(Number number);
   void request_next_change(Number number);
-  void ask(SimNode& at, const RingChange& change, Number about);
+  void ask(SimNode& at, const membership::RingChange& change, Number about);
   void commit_staged(Number about);
   void clear_staged();
   void has_gone(SimNode& node);
   void check_handed_over(SimNode& node);
   bool is_held_elsewhere(const SimNode& leaver, uint32_t key, const SeenWrites& seen_writes);
-  std::shared_ptr<const ClusterConfig> newest();
+  std::shared_ptr<const membership::ClusterConfig> newest();
   SimNode* any_member();
   std::vector<Number> of_role(Role role) const;
   bool is_steady();
 
   SimCluster& cluster_;
   std::vector<NodeRole> roles_;  // Indexed by node number.
-  std::shared_ptr<const ClusterConfig> newest_;
+  std::shared_ptr<const membership::ClusterConfig> newest_;
   bool has_begun_ = false;
   bool is_clearing_ = false;
   uint64_t next_change_us_ = 0;

@@ -64,7 +64,7 @@ struct Plan {
   uint32_t replicas = 3;
   uint32_t partitions = 16;
   std::vector<uint32_t> shards;  // The number of shards of each node.
-  QuorumDefaults quorum;
+  core::QuorumDefaults quorum;
   Durability durability = Durability::kSynced;
   uint32_t request_timeout_ms = 500;
   std::vector<KeyClass> keys;

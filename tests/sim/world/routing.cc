@@ -20,17 +20,20 @@ Keyspaces keyspaces_at(uint32_t migrations) {
 }  // namespace
 
 std::string key_after_migrations(std::string_view name, uint32_t migrations) {
-  ClusterConfig cluster_config;
+  membership::ClusterConfig cluster_config;
   cluster_config.keyspaces = keyspaces_at(migrations);
-  return KeyLayout(kKeyCodec, cluster_config, KeyPartitions()).full_key(0, name);
+  return colocation::KeyLayout(record::kKeyCodec, cluster_config, KeyPartitions())
+      .full_key(0, name);
 }
 
-uint32_t migrations_begun(const ClusterConfig& cluster_config) {
-  return cluster_config.keyspaces == keyspaces_at(2) ? 2 : cluster_config.keyspaces == keyspaces_at(1) ? 1 : 0;
+uint32_t migrations_begun(const membership::ClusterConfig& cluster_config) {
+  return cluster_config.keyspaces == keyspaces_at(2)   ? 2
+         : cluster_config.keyspaces == keyspaces_at(1) ? 1
+                                                       : 0;
 }
 
 SimRouting::SimRouting(SimNode& node, NodeId self)
-    : node_(node), router_(*this, kKeyCodec), migration_driver_(self, *this), up_{self} {
+    : node_(node), router_(*this, record::kKeyCodec), migration_driver_(self, *this), up_{self} {
   schedule_migration();
 }
 
@@ -60,7 +63,7 @@ void SimRouting::keep_ticking() {
   if (migration_driver_.is_idle() || std::exchange(is_tick_due_, true)) {
     return;
   }
-  node_.later(MigrationDriver::kTickMs * 1000, [this] {
+  node_.later(colocation::MigrationDriver::kTickMs * 1000, [this] {
     is_tick_due_ = false;
     if (node_.is_serving()) {
       router_.advance(now_ms());
@@ -70,7 +73,8 @@ void SimRouting::keep_ticking() {
   });
 }
 
-void SimRouting::set_cluster(const std::shared_ptr<const ClusterConfig>& cluster_config) {
+void SimRouting::set_cluster(
+    const std::shared_ptr<const membership::ClusterConfig>& cluster_config) {
   router_.set_cluster(cluster_config);
   keep_ticking();
 }
@@ -89,7 +93,7 @@ void SimRouting::submit(ClientToken token, const Operation& operation) {
 }
 
 bool SimRouting::takes_answer(ClientToken token, Outcome& outcome) {
-  if (token >= kFirstRouterToken) {
+  if (token >= colocation::kFirstRouterToken) {
     router_.migrator().answered(token, std::move(outcome));
     return true;
   }
@@ -101,7 +105,7 @@ bool SimRouting::takes_answer(ClientToken token, Outcome& outcome) {
 
 /// Uses the mailbox, so that the shard first installs the configuration that the router used.
 void SimRouting::send(ClientToken token, const Operation& operation) {
-  if (token < kFirstRouterToken) {
+  if (token < colocation::kFirstRouterToken) {
     sent_.insert(token);
   }
   Operation kept = operation;
@@ -129,7 +133,7 @@ uint8_t SimRouting::write_quorum() {
   return node_.cluster().plan().quorum.write;
 }
 
-std::shared_ptr<const ClusterConfig> SimRouting::cluster_config() {
+std::shared_ptr<const membership::ClusterConfig> SimRouting::cluster_config() {
   return node_.cluster_config();
 }
 
@@ -141,7 +145,7 @@ NodeId SimRouting::driver_for(NodeId named) {
   return is_node_reachable(named) || lowest == up_.end() ? named : *lowest;
 }
 
-void SimRouting::add_member_state(uint64_t epoch, MembersState* state) const {
+void SimRouting::add_member_state(uint64_t epoch, colocation::MembersState* state) const {
   state->any_writes |= !router_.is_drained();
   for (ShardHost* host : node_.shards()) {
     state->any_behind |= host->config_epoch() < epoch;
@@ -151,11 +155,13 @@ void SimRouting::add_member_state(uint64_t epoch, MembersState* state) const {
 }
 
 /// Inspects each member directly at a random time, instead of using the simulated network.
-void SimRouting::ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) {
+void SimRouting::ask_members(uint64_t epoch,
+                             std::function<void(const colocation::MembersState&)> done) {
   SimCluster& cluster = node_.cluster();
   const uint64_t trip_us = cluster.plan().delay_us + cluster.plan().delay_spread_us;
-  const auto state = std::make_shared<MembersState>(MembersState{node_.sees_all_up()});
-  for (const Member& member : cluster_config()->members) {
+  const auto state =
+      std::make_shared<colocation::MembersState>(colocation::MembersState{node_.sees_all_up()});
+  for (const membership::Member& member : cluster_config()->members) {
     SimNode& asked = cluster.node(node_.number_at(member.peer_address));
     cluster.queue().after(
         cluster.prng(RandomPurpose::kThreads).below(trip_us), [&asked, epoch, state] {
@@ -184,7 +190,7 @@ void SimRouting::migrate_all(std::function<void(bool ok, uint64_t keys)> done) {
 }
 
 void SimRouting::log_notice(std::string_view text) {
-  node_.log(LogLevel::kNotice, text);
+  node_.log(membership::LogLevel::kNotice, text);
 }
 
 }  // namespace kindred::sim

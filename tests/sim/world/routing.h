@@ -15,15 +15,15 @@ class SimNode;
 /// Returns the full key of a workload key after `migrations` key migrations.
 [[nodiscard]] std::string key_after_migrations(std::string_view name, uint32_t migrations);
 /// Returns the number of key migrations that have begun to move keys.
-[[nodiscard]] uint32_t migrations_begun(const ClusterConfig& cluster_config);
+[[nodiscard]] uint32_t migrations_begun(const membership::ClusterConfig& cluster_config);
 
 /// Drives a node's key routing and key migration as the server does, and occasionally starts the
 /// next migration. It lives as long as the node's process.
-class SimRouting final : private RoutePorts, private MigrationDriverPorts {
+class SimRouting final : private colocation::RoutePorts, private colocation::MigrationDriverPorts {
  public:
   SimRouting(SimNode& node, NodeId self);
 
-  void set_cluster(const std::shared_ptr<const ClusterConfig>& cluster_config);
+  void set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster_config);
   void set_alive(NodeId member, bool is_up);
   void submit(ClientToken token, const Operation& operation);
   bool has_migrated(const KeyRef& key) {
@@ -37,7 +37,7 @@ class SimRouting final : private RoutePorts, private MigrationDriverPorts {
   void schedule_migration();
   void keep_ticking();
   uint64_t now_ms() const;
-  void add_member_state(uint64_t epoch, MembersState* state) const;
+  void add_member_state(uint64_t epoch, colocation::MembersState* state) const;
 
   void send(ClientToken token, const Operation& operation) override;
   void send_scan(ClientToken token, const ScanRequest& request) override;
@@ -48,17 +48,18 @@ class SimRouting final : private RoutePorts, private MigrationDriverPorts {
   }
   uint8_t write_quorum() override;
 
-  std::shared_ptr<const ClusterConfig> cluster_config() override;
+  std::shared_ptr<const membership::ClusterConfig> cluster_config() override;
   NodeId driver_for(NodeId named) override;
-  void ask_members(uint64_t epoch, std::function<void(const MembersState&)> done) override;
+  void ask_members(uint64_t epoch,
+                   std::function<void(const colocation::MembersState&)> done) override;
   void edit_cluster_config(Edit edit,
                            std::function<void(std::string_view, uint64_t)> done) override;
   void migrate_all(std::function<void(bool ok, uint64_t keys)> done) override;
   void log_notice(std::string_view text) override;
 
   SimNode& node_;
-  KeyRouter router_;
-  MigrationDriver migration_driver_;
+  colocation::KeyRouter router_;
+  colocation::MigrationDriver migration_driver_;
   std::set<NodeId> up_;
   std::set<ClientToken> sent_;  // The client requests that have not been answered yet.
   bool is_tick_due_ = false;

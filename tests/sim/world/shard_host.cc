@@ -12,6 +12,10 @@
 #include "tests/sim/world/message_text.h"
 
 namespace kindred::sim {
+
+using namespace core;
+using namespace record;
+
 namespace {
 
 /// How long the writes that a read has seen are remembered, for the read repair that may follow.
@@ -67,7 +71,7 @@ void ShardHost::end() {
   }
   if (!tick_due_ && shard_.needs_tick()) {
     tick_due_ = true;
-    node_.later(Shard::kTickMs * 1000, [this] { tick(); });
+    node_.later(shard::Shard::kTickMs * 1000, [this] { tick(); });
   }
   const uint32_t before = bootstrapping_replicas_;
   bootstrapping_replicas_ = shard_.replicas().count(ReplicaState::kBootstrapping);
@@ -101,7 +105,7 @@ void ShardHost::lost(uint32_t disk_index, const State& lost, const State& shown)
   end();
 }
 
-void ShardHost::set_cluster(const std::shared_ptr<const ClusterConfig>& cluster_config,
+void ShardHost::set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster_config,
                             ReplicaState fresh) {
   begin(Step{});
   shard_.set_cluster(cluster_config, fresh, node_.now());
@@ -111,7 +115,7 @@ void ShardHost::set_cluster(const std::shared_ptr<const ClusterConfig>& cluster_
 }
 
 void ShardHost::submit(ClientToken token, const Operation& operation, uint32_t write,
-                       ConnectionId connection, bool shares_iteration) {
+                       coordinator::ConnectionId connection, bool shares_iteration) {
   Step step;
   step.write = write;
   step.key = cluster_.key_index(operation.key);
@@ -417,7 +421,7 @@ StoreStatus ShardHost::store_internal(const KeyRef& key, std::string_view record
   kept = DiskRecord{std::string(record), nullptr, nullptr};
   State state;
   if (key.hint_for == kLogRecords && !record.empty() && decode(key, record, &state)) {
-    const LogRecord logged = decode_log_record(state).value();
+    const atomic::LogRecord logged = atomic::decode_log_record(state).value();
     kept.entry = logged.entry;
     kept.effects = logged.entry ? note_entry(*logged.entry) : SeenWritesByKey();
     if (cluster_.trace().on()) {
@@ -634,7 +638,7 @@ SeenWrites ShardHost::read_by_step(uint32_t key) const {
 /// Returns the write number of a running operation, or kNone.
 uint32_t ShardHost::write_of(uint64_t id) {
   const IdKind kind = TableId::kind_of(id);
-  const Origin* origin = kind == IdKind::kCoordinated ? shard_.origin_of(id) : nullptr;
+  const coordinator::Origin* origin = kind == IdKind::kCoordinated ? shard_.origin_of(id) : nullptr;
   if (origin == nullptr) {
     return kNone;
   }

@@ -23,11 +23,12 @@ class SimNode;
 /// Runs one real `Shard` on simulated ports, and tracks for the oracle which writes it has seen.
 class ShardHost final : public ShardPorts {
  public:
-  ShardHost(SimNode& node, const ShardConfig& config);
+  ShardHost(SimNode& node, const core::ShardConfig& config);
   uint8_t index() const { return index_; }
 
-  Shard& shard() { return shard_; }
-  void set_cluster(const std::shared_ptr<const ClusterConfig>& cluster_config, ReplicaState fresh);
+  shard::Shard& shard() { return shard_; }
+  void set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster_config,
+                   core::ReplicaState fresh);
   /// Returns the epoch of the shard's current configuration.
   uint64_t config_epoch() const { return config_epoch_; }
   /// Returns the number of replicas that were bootstrapping after the last step.
@@ -35,7 +36,8 @@ class ShardHost final : public ShardPorts {
 
   // Each of these methods runs one step of the shard, after recording its cause for the oracle.
   void submit(ClientToken token, const Operation& operation, uint32_t write,
-              ConnectionId connection = kNoConnection, bool shares_iteration = false);
+              coordinator::ConnectionId connection = coordinator::kNoConnection,
+              bool shares_iteration = false);
   void await(const Await& wait);
   void wake_procedure(uint16_t partition);
   void submit_scan(ClientToken token, const ScanRequest& request);
@@ -135,9 +137,9 @@ class ShardHost final : public ShardPorts {
   SimCluster& cluster_;
   uint8_t index_;
   std::string record_;
-  Shard shard_;
+  shard::Shard shard_;
   Step step_;
-  FrameBuilder builder_;
+  peer::FrameBuilder builder_;
   bool tick_due_ = false;
   bool is_storage_failing_ = false;
   uint32_t bootstrapping_replicas_ = 0;

@@ -8,6 +8,9 @@
 #include "server/access/users.h"
 
 namespace kindred {
+
+using namespace access;
+
 namespace {
 
 Users users_of(const std::vector<std::string>& lines) {
@@ -55,7 +58,7 @@ TEST(CommittedUsers, AreListedAsTheyWereMade) {
   Users users;
   const std::vector<std::string_view> rules = {"on", "nopass", "resetchannels", "&foo", "+@all"};
   ASSERT_EQ(set_user(users, "app", rules), "");
-  std::vector<CommittedUser> committed;
+  std::vector<membership::CommittedUser> committed;
   ASSERT_TRUE(commit_users(users, std::vector<std::string>{"app"}, &committed));
   EXPECT_EQ(rules_of(with_committed(Users(), committed), "app"),
             "on nopass resetchannels &foo +@all");
@@ -63,13 +66,13 @@ TEST(CommittedUsers, AreListedAsTheyWereMade) {
 
 TEST(CommittedUsers, RoundTrip) {
   const Users users = users_of({"app on >secret ~a* %R~b* &c -@all +get +config|get (~d +set)"});
-  std::vector<CommittedUser> committed = {{"aaa", "off"}, {"zzz", ""}};
+  std::vector<membership::CommittedUser> committed = {{"aaa", "off"}, {"zzz", ""}};
   const std::vector<std::string> names = {"app", "zzz", "missing"};
   ASSERT_TRUE(commit_users(users, names, &committed));
   ASSERT_EQ(committed.size(), 4U);
   EXPECT_EQ(committed[0].name, "aaa");
   EXPECT_EQ(committed[1].name, "app");
-  EXPECT_EQ(committed[2], (CommittedUser{"missing", ""}));
+  EXPECT_EQ(committed[2], (membership::CommittedUser{"missing", ""}));
   EXPECT_EQ(committed[1].rules.find("secret"), std::string::npos) << "a digest of it";
   const Users elsewhere = with_committed(Users(), committed);
   EXPECT_EQ(*elsewhere.find("app"), *users.find("app"));
@@ -79,8 +82,8 @@ TEST(CommittedUsers, OversizedCommitChangesNothing) {
   Users users;
   const std::string long_name(300, 'n');
   users.put(User(long_name));
-  std::vector<CommittedUser> committed = {{"aaa", "off"}};
-  const std::vector<CommittedUser> before = committed;
+  std::vector<membership::CommittedUser> committed = {{"aaa", "off"}};
+  const std::vector<membership::CommittedUser> before = committed;
   const std::vector<std::string> names = {"default", long_name};
   EXPECT_FALSE(commit_users(users, names, &committed));
   EXPECT_EQ(committed, before);

@@ -3,6 +3,9 @@
 #include <gtest/gtest.h>
 
 namespace kindred {
+
+using namespace admin;
+
 namespace {
 
 using Progress = HttpRequestParser::Progress;

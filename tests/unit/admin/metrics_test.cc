@@ -24,10 +24,10 @@ std::vector<std::string> lines_of(const std::string& text) {
 
 TEST(Metrics, TableHasUniqueNamesInBaseUnits) {
   std::set<std::string_view> names;
-  for (const MetricSpec& metric : metric_table()) {
+  for (const metrics::MetricSpec& metric : metrics::metric_table()) {
     EXPECT_TRUE(names.insert(metric.name).second) << metric.name;
     EXPECT_TRUE(metric.name.starts_with("kindred_")) << metric.name;
-    EXPECT_EQ(metric.kind == MetricSpec::Kind::kCounter, metric.name.ends_with("_total"))
+    EXPECT_EQ(metric.kind == metrics::MetricSpec::Kind::kCounter, metric.name.ends_with("_total"))
         << metric.name;
     EXPECT_THAT(std::string(metric.name), Not(testing::ContainsRegex("_(ms|us|kb|percent)(_|$)")));
     EXPECT_TRUE(metric.help.ends_with('.')) << metric.name;
@@ -96,11 +96,11 @@ TEST(Metrics, CoverEveryNumericInfoField) {
       "keys_with_siblings",
   };
   std::set<std::string_view> told;
-  for (const MetricSpec& metric : metric_table()) {
+  for (const metrics::MetricSpec& metric : metrics::metric_table()) {
     told.insert(metric.info);
   }
   std::set<std::string> fields;
-  for (const std::string& line : lines_of(info_text(NodeMetrics(), {}))) {
+  for (const std::string& line : lines_of(metrics::info_text(metrics::NodeMetrics(), {}))) {
     const size_t colon = line.find(':');
     const std::string value = colon == std::string::npos ? "" : line.substr(colon + 1);
     const bool is_number = !value.empty() && value.size() < 16 &&
@@ -118,11 +118,11 @@ TEST(Metrics, CoverEveryNumericInfoField) {
 }
 
 TEST(Metrics, AreOneFamilyEach) {
-  NodeMetrics metrics;
+  metrics::NodeMetrics metrics;
   metrics.version = "1.2.3";
   metrics.node_name = "a\"b\\c\nd";
   metrics.clock_offset_ms = -250;
-  auto& get = metrics.sum.sessions.of(CommandId::kGet);
+  auto& get = metrics.sum.sessions.of(commands::CommandId::kGet);
   get.calls = 3;
   get.failed = 1;
   for (const uint64_t us : {1, 5, 20'000'000}) {
@@ -130,7 +130,7 @@ TEST(Metrics, AreOneFamilyEach) {
   }
   metrics.sum.sessions.count_error("NOQUORUM read");
   metrics.sum.by_siblings = {7, 0, 0, 2, 0, 0, 0};
-  const std::string text = metrics_text(metrics);
+  const std::string text = metrics::metrics_text(metrics);
   for (const std::string_view line :
        {"kindred_node_info{version=\"1.2.3\",node=\"a\\\"b\\\\c\\nd\",engine=\"\",durability=\"\"} "
         "1",

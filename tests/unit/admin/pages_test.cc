@@ -9,6 +9,9 @@
 #include "protocol/resp/writer.h"
 
 namespace kindred {
+
+using namespace admin;
+
 namespace {
 
 using testing::HasSubstr;
@@ -21,7 +24,7 @@ class AdminRoutes : public testing::Test {
          {std::pair("default", std::vector<std::string_view>{"resetpass", ">right"}),
           std::pair("alice", std::vector<std::string_view>{"on", ">pw", "+info"}),
           std::pair("bob", std::vector<std::string_view>{"off", ">pw", "+@all"})}) {
-      EXPECT_EQ(set_user(users_, name, rules), "");
+      EXPECT_EQ(access::set_user(users_, name, rules), "");
     }
   }
 
@@ -54,7 +57,7 @@ class AdminRoutes : public testing::Test {
     return outcome(request);
   }
 
-  Users users_;
+  access::Users users_;
   bool needs_login_ = false;
   HttpResponse last_;
 };
@@ -115,7 +118,7 @@ TEST(AdminPages, ReadinessSaysWhyNot) {
 
 TEST(AdminPages, RingIsTheReplyAsJson) {
   EXPECT_EQ(ring_page("").status, 503);
-  ReplyWriter reply(RespVersion::kResp3);
+  resp::ReplyWriter reply(resp::RespVersion::kResp3);
   reply.array(1);
   reply.map(3);
   reply.bulk("epoch");

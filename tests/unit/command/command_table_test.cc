@@ -10,6 +10,9 @@
 #include "protocol/command/missing_commands.h"
 
 namespace kindred {
+
+using namespace commands;
+
 namespace {
 
 std::vector<const CommandSpec*> all_with_subcommands() {

@@ -16,7 +16,7 @@ namespace {
 const std::filesystem::path kDocs = KINDRED_DOCS;
 
 TEST(CommandsPages, AreUpToDate) {
-  for (const DocsPage& page : commands_pages()) {
+  for (const commands::DocsPage& page : commands::commands_pages()) {
     std::ifstream file(kDocs / page.path, std::ios::binary);
     ASSERT_TRUE(file) << "no docs/" << page.path << "; write it: kindred-command-docs docs";
     const std::string committed{std::istreambuf_iterator<char>(file), {}};
@@ -26,7 +26,7 @@ TEST(CommandsPages, AreUpToDate) {
 
 TEST(CommandsPages, AreTheOnlyOnesInTheirFolder) {
   std::set<std::string> known;
-  for (const DocsPage& page : commands_pages()) {
+  for (const commands::DocsPage& page : commands::commands_pages()) {
     known.insert(page.path);
   }
   for (const auto& entry : std::filesystem::directory_iterator(kDocs / "commands")) {
@@ -36,14 +36,14 @@ TEST(CommandsPages, AreTheOnlyOnesInTheirFolder) {
 
 TEST(CommandsPages, NameEveryCommand) {
   std::string text;
-  for (const DocsPage& page : commands_pages()) {
+  for (const commands::DocsPage& page : commands::commands_pages()) {
     text += page.text;
   }
-  for (const CommandSpec* spec : all_commands()) {
+  for (const commands::CommandSpec* spec : commands::all_commands()) {
     if (!spec->is_container()) {
       EXPECT_NE(text.find(spec->summary), std::string::npos) << spec->name;
     }
-    for (const CommandSpec& subcommand : spec->subcommands) {
+    for (const commands::CommandSpec& subcommand : spec->subcommands) {
       EXPECT_NE(text.find(subcommand.summary), std::string::npos) << subcommand.name;
     }
   }

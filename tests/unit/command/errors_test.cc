@@ -11,7 +11,7 @@ namespace kindred {
 namespace {
 
 std::string unknown(const std::vector<std::string_view>& args) {
-  return unknown_command_error(args);
+  return commands::unknown_command_error(args);
 }
 
 TEST(Errors, UnknownCommand) {
@@ -35,12 +35,15 @@ TEST(Errors, UnknownCommandIsTruncated) {
 }
 
 TEST(Errors, TextsThatNameTheCommand) {
-  const CommandSpec& config = *find_command("config");
-  EXPECT_EQ(unknown_subcommand_error(config, "X"), "ERR unknown subcommand 'X'. Try CONFIG HELP.");
-  EXPECT_EQ(arity_error(*find_command("GET")), "ERR wrong number of arguments for 'get' command");
-  EXPECT_EQ(arity_error(*find_subcommand(config, "GET")),
+  const commands::CommandSpec& config = *commands::find_command("config");
+  EXPECT_EQ(commands::unknown_subcommand_error(config, "X"),
+            "ERR unknown subcommand 'X'. Try CONFIG HELP.");
+  EXPECT_EQ(commands::arity_error(*commands::find_command("GET")),
+            "ERR wrong number of arguments for 'get' command");
+  EXPECT_EQ(commands::arity_error(*commands::find_subcommand(config, "GET")),
             "ERR wrong number of arguments for 'config|get' command");
-  EXPECT_EQ(invalid_expire_error(*find_command("set")), "ERR invalid expire time in 'set' command");
+  EXPECT_EQ(commands::invalid_expire_error(*commands::find_command("set")),
+            "ERR invalid expire time in 'set' command");
 }
 
 }  // namespace

@@ -10,6 +10,10 @@
 #include "protocol/resp/reply_parser.h"
 
 namespace kindred {
+
+using namespace commands;
+using namespace resp;
+
 namespace {
 
 using testing::Contains;

@@ -345,12 +345,13 @@ constexpr RedisFact kFacts[] = {
 // clang-format on
 
 template <typename Enum>
-std::string words(BitSet<Enum> members, std::string_view prefix) {
+std::string words(commands::BitSet<Enum> members, std::string_view prefix) {
   std::string text;
   for (size_t i = 0; i < static_cast<size_t>(Enum::kCount); ++i) {
     const auto value = static_cast<Enum>(i);
     if (members.has(value)) {
-      text += (text.empty() ? "" : " ") + std::string(prefix) + std::string(name_of(value));
+      text +=
+          (text.empty() ? "" : " ") + std::string(prefix) + std::string(commands::name_of(value));
     }
   }
   return text;
@@ -359,7 +360,7 @@ std::string words(BitSet<Enum> members, std::string_view prefix) {
 TEST(RedisFacts, MatchTheCommandTable) {
   for (const RedisFact& fact : kFacts) {
     SCOPED_TRACE(fact.name);
-    const CommandSpec* const spec = find_command_by_full_name(fact.name);
+    const commands::CommandSpec* const spec = commands::find_command_by_full_name(fact.name);
     ASSERT_NE(spec, nullptr);
     EXPECT_EQ(spec->name, fact.name);
     EXPECT_EQ(spec->arity, fact.arity);
@@ -370,7 +371,7 @@ TEST(RedisFacts, MatchTheCommandTable) {
     EXPECT_EQ(has_range ? spec->keys.first : 0, fact.first_key);
     EXPECT_EQ(has_range ? spec->keys.last : 0, fact.last_key);
     EXPECT_EQ(has_range ? spec->keys.stride : 0, fact.key_step);
-    EXPECT_EQ(words(acl_categories(*spec), "@"), fact.categories);
+    EXPECT_EQ(words(commands::acl_categories(*spec), "@"), fact.categories);
     EXPECT_EQ(words(spec->keys.flags, ""), fact.key_flags);
   }
 }

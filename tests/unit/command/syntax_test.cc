@@ -7,6 +7,9 @@
 #include "protocol/command/command_table.h"
 
 namespace kindred {
+
+using namespace commands;
+
 namespace {
 
 // Writes arguments back in a form that shows their structure.

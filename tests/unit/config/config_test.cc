@@ -14,6 +14,9 @@
 #include "server/config/value_text.h"
 
 namespace kindred {
+
+using namespace config;
+
 namespace {
 
 using testing::HasSubstr;

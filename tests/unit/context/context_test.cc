@@ -9,20 +9,24 @@
 #include "protocol/context/base64url.h"
 
 namespace kindred {
+
+using namespace context;
+
 namespace {
 
-constexpr ClusterId kCluster = 0xc0ffee;
+constexpr membership::ClusterId kCluster = 0xc0ffee;
 constexpr std::string_view kAlphabet =
     "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
 
-TagKey tag_key(uint8_t id) {
-  TagKey key;
+membership::TagKey tag_key(uint8_t id) {
+  membership::TagKey key;
   key.id = id;
   key.secret.fill(static_cast<uint8_t>(id * 3 + 1));
   return key;
 }
 
-ContextCodec codec_with(const std::vector<TagKey>& keys, ClusterId cluster = kCluster) {
+ContextCodec codec_with(const std::vector<membership::TagKey>& keys,
+                        membership::ClusterId cluster = kCluster) {
   return ContextCodec(cluster, keys);
 }
 
@@ -142,7 +146,7 @@ TEST(ContextTest, AContextIsBoundToKeyClusterAndTagKey) {
             ContextStatus::kForged);
   EXPECT_EQ(codec_with({tag_key(2)}).decode("key", text, &decoded), ContextStatus::kUnknownTagKey);
   EXPECT_EQ(codec_with({}).decode("key", text, &decoded), ContextStatus::kUnknownTagKey);
-  TagKey other = tag_key(1);
+  membership::TagKey other = tag_key(1);
   other.secret[31] ^= 1;
   EXPECT_EQ(codec_with({other}).decode("key", text, &decoded), ContextStatus::kForged);
 }

@@ -5,6 +5,9 @@
 #include <functional>
 
 namespace kindred {
+
+using namespace entropy;
+
 namespace {
 
 constexpr uint64_t kTickUs = 5000;

@@ -7,6 +7,9 @@
 #include "tests/unit/entropy/test_replica.h"
 
 namespace kindred {
+
+using namespace entropy;
+
 namespace {
 
 using entropy_test::kSlots;

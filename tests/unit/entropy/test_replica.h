@@ -12,10 +12,10 @@ inline constexpr SlotRange kSlots{1024, 1087};
 /// A model of a replica that holds only the digest of each key and the Merkle tree over them.
 class TestReplica {
  public:
-  explicit TestReplica(SlotRange slots = kSlots, uint8_t level = MerkleTree::kLevelMin)
+  explicit TestReplica(SlotRange slots = kSlots, uint8_t level = entropy::MerkleTree::kLevelMin)
       : tree_(slots, level) {}
 
-  void write(KeyPosition key, Digest digest) {
+  void write(entropy::KeyPosition key, Digest digest) {
     tree_.update(key, digest_of(key), digest);
     if (digest == 0) {
       digests_.erase(key);
@@ -23,31 +23,31 @@ class TestReplica {
       digests_[key] = digest;
     }
   }
-  Digest digest_of(KeyPosition key) const {
+  Digest digest_of(entropy::KeyPosition key) const {
     auto it = digests_.find(key);
     return it == digests_.end() ? 0 : it->second;
   }
   /// Brings the tree to the level that suits the keys, as a rebuild does.
-  void fit(uint8_t level_max = MerkleTree::kLevelMax) {
-    tree_ = built(MerkleTree::level_for(digests_.size(), level_max));
+  void fit(uint8_t level_max = entropy::MerkleTree::kLevelMax) {
+    tree_ = built(entropy::MerkleTree::level_for(digests_.size(), level_max));
   }
-  MerkleTree built(uint8_t level) const {
-    MerkleTree tree(tree_.slots(), level);
+  entropy::MerkleTree built(uint8_t level) const {
+    entropy::MerkleTree tree(tree_.slots(), level);
     for (const auto& [key, digest] : digests_) {
       tree.update(key, 0, digest);
     }
     return tree;
   }
-  const std::map<KeyPosition, Digest>& digests() const { return digests_; }
-  MerkleTree& tree() { return tree_; }
-  const MerkleTree& tree() const { return tree_; }
+  const std::map<entropy::KeyPosition, Digest>& digests() const { return digests_; }
+  entropy::MerkleTree& tree() { return tree_; }
+  const entropy::MerkleTree& tree() const { return tree_; }
 
  private:
-  MerkleTree tree_;
-  std::map<KeyPosition, Digest> digests_;
+  entropy::MerkleTree tree_;
+  std::map<entropy::KeyPosition, Digest> digests_;
 };
 
-inline KeyPosition random_key(std::mt19937_64& random, SlotRange slots = kSlots) {
+inline entropy::KeyPosition random_key(std::mt19937_64& random, SlotRange slots = kSlots) {
   const uint64_t width = uint64_t{slots.last} - slots.first + 1;
   return {static_cast<SlotIndex>(slots.first + random() % width), random()};
 }

@@ -14,8 +14,8 @@ using entropy_test::random_digest;
 using entropy_test::random_key;
 using entropy_test::TestReplica;
 
-void write_both(TestReplica& replica, TreeBuild& build, std::mt19937_64& random) {
-  KeyPosition key = random_key(random);
+void write_both(TestReplica& replica, entropy::TreeBuild& build, std::mt19937_64& random) {
+  entropy::KeyPosition key = random_key(random);
   if (random() % 2 == 0 && !replica.digests().empty()) {
     key =
         std::next(replica.digests().begin(), static_cast<long>(random() % replica.digests().size()))
@@ -34,9 +34,9 @@ void build_under_writes(uint64_t prng_seed) {
   for (int i = 0; i < 300; ++i) {
     replica.write(random_key(random), random_digest(random));
   }
-  TreeBuild build(kSlots, 9);
+  entropy::TreeBuild build(kSlots, 9);
   bool is_first = true;
-  KeyPosition read_to;
+  entropy::KeyPosition read_to;
   while (!build.complete()) {
     write_both(replica, build, random);
     build.begin_page();
@@ -44,7 +44,7 @@ void build_under_writes(uint64_t prng_seed) {
       write_both(replica, build, random);
     }
     auto it = is_first ? replica.digests().begin() : replica.digests().upper_bound(read_to);
-    std::vector<std::pair<KeyPosition, Digest>> page;
+    std::vector<std::pair<entropy::KeyPosition, Digest>> page;
     for (; it != replica.digests().end() && page.size() < 1 + random() % 40; ++it) {
       page.push_back(*it);
     }
@@ -70,18 +70,18 @@ void build_under_writes(uint64_t prng_seed) {
   ASSERT_EQ(build.take(), replica.built(9)) << "prng_seed " << prng_seed;
 }
 
-TEST(TreeBuild, IsExactWhileWritesContinue) {
+TEST(entropy::TreeBuild, IsExactWhileWritesContinue) {
   for (uint64_t prng_seed = 1; prng_seed <= 300; ++prng_seed) {
     build_under_writes(prng_seed);
   }
 }
 
-TEST(TreeBuild, NoKeysYieldAnEmptyTree) {
-  TreeBuild build(kSlots, 8);
+TEST(entropy::TreeBuild, NoKeysYieldAnEmptyTree) {
+  entropy::TreeBuild build(kSlots, 8);
   build.begin_page();
   build.end_last_page();
   EXPECT_TRUE(build.complete());
-  EXPECT_EQ(build.take(), MerkleTree(kSlots, 8));
+  EXPECT_EQ(build.take(), entropy::MerkleTree(kSlots, 8));
 }
 
 }  // namespace

@@ -5,6 +5,9 @@
 #include "tests/unit/entropy/test_replica.h"
 
 namespace kindred {
+
+using namespace entropy;
+
 namespace {
 
 using entropy_test::kSlots;

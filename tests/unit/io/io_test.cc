@@ -9,6 +9,9 @@
 #include "server/io/tcp.h"
 
 namespace kindred {
+
+using namespace io;
+
 namespace {
 
 constexpr uint64_t kHangGuardMs = 20'000;

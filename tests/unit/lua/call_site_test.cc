@@ -8,8 +8,8 @@ namespace kindred {
 namespace {
 
 bool ends_with_publish_statement(std::string_view source) {
-  return is_call_statement(source, static_cast<int>(std::ranges::count(source, '\n')) + 1,
-                           "publish");
+  return scripting::is_call_statement(
+      source, static_cast<int>(std::ranges::count(source, '\n')) + 1, "publish");
 }
 
 TEST(CallSite, RecognisesACallOnALineOfItsOwn) {
@@ -32,7 +32,7 @@ TEST(CallSite, RejectsEveryCallWhoseResultMayBeUsed) {
         "redis.call('publish', c, 1)\nlocal n = redis.call(ARGV[1], c, 1)"}) {
     EXPECT_FALSE(ends_with_publish_statement(source)) << source;
   }
-  EXPECT_FALSE(is_call_statement("redis.call('publish', c, 1)", -1, "publish"));
+  EXPECT_FALSE(scripting::is_call_statement("redis.call('publish', c, 1)", -1, "publish"));
 }
 
 }  // namespace

@@ -5,15 +5,18 @@
 #include <algorithm>
 #include <memory>
 #include <string>
-#include "protocol/scripts/library.h"
 #include "protocol/record/hash.h"
+#include "protocol/scripts/library.h"
 
 namespace kindred {
+
+using namespace catalog;
+
 namespace {
 
 CatalogUpdate sample_update() {
   std::string defect;
-  const std::shared_ptr<Library> library = make_library("#!lua name=lib\ncode", &defect);
+  const std::shared_ptr<Library> library = scripts::make_library("#!lua name=lib\ncode", &defect);
   LibraryFunction function;
   function.name = "f";
   function.flags.are_given = true;
@@ -33,7 +36,7 @@ CatalogUpdate sample_update() {
 TEST(CatalogBytes, RoundTrip) {
   const CatalogUpdate update = sample_update();
   CatalogUpdate read{CatalogKind::kLibraries};
-  ASSERT_TRUE(decode_catalog_file(encode_catalog_file(update), &read));
+  ASSERT_TRUE(scripts::decode_catalog_file(scripts::encode_catalog_file(update), &read));
   EXPECT_EQ(read.flushed, update.flushed);
   ASSERT_EQ(read.entries.size(), 3U);
   EXPECT_EQ(read.entries["gone"].stamp, update.entries.at("gone").stamp);
@@ -49,39 +52,39 @@ TEST(CatalogBytes, RoundTrip) {
 }
 
 TEST(CatalogBytes, ReadsScriptsFilesOfEarlierVersions) {
-  const std::string sha = sha1_hex("return 1");
+  const std::string sha = scripts::sha1_hex("return 1");
   std::string file = sha + " 8\nreturn 1";
   CatalogUpdate read;
-  ASSERT_TRUE(decode_catalog_file(file, &read));
+  ASSERT_TRUE(scripts::decode_catalog_file(file, &read));
   EXPECT_GT(read.entries.at(sha).stamp, read.flushed);
 
   std::string stamps;
-  ByteWriter writer(&stamps);
+  record::ByteWriter writer(&stamps);
   writer.u64(7);
   writer.u64(9);
-  writer.u64(hash64(stamps));
+  writer.u64(record::hash64(stamps));
   file += "stamps\n" + stamps;
-  ASSERT_TRUE(decode_catalog_file(file, &read));
+  ASSERT_TRUE(scripts::decode_catalog_file(file, &read));
   EXPECT_EQ(read.flushed.ms, 7U);
   EXPECT_EQ(read.entries.at(sha).stamp.ms, 9U);
   for (char& byte : file) {
     read = {};
     byte ^= 1;
-    EXPECT_FALSE(decode_catalog_file(file, &read));
+    EXPECT_FALSE(scripts::decode_catalog_file(file, &read));
     EXPECT_EQ(read.flushed.ms, 0U);
     byte ^= 1;
   }
 }
 
 TEST(CatalogBytes, DamagedFilesAreRejected) {
-  const std::string file = encode_catalog_file(sample_update());
+  const std::string file = scripts::encode_catalog_file(sample_update());
   CatalogUpdate read{CatalogKind::kLibraries};
-  EXPECT_TRUE(decode_catalog_file(file, &read));
+  EXPECT_TRUE(scripts::decode_catalog_file(file, &read));
   for (size_t size = 0; size < file.size(); ++size) {
-    EXPECT_FALSE(decode_catalog_file(file.substr(0, size), &read));
+    EXPECT_FALSE(scripts::decode_catalog_file(file.substr(0, size), &read));
     std::string altered = file;
     altered[size] = static_cast<char>(altered[size] ^ 1);
-    EXPECT_FALSE(decode_catalog_file(altered, &read));
+    EXPECT_FALSE(scripts::decode_catalog_file(altered, &read));
   }
 }
 

@@ -8,6 +8,9 @@
 #include <vector>
 
 namespace kindred {
+
+using namespace catalog;
+
 namespace {
 
 using Policy = Catalog::Policy;

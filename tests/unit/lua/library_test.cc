@@ -13,20 +13,20 @@
 namespace kindred {
 namespace {
 
-using Pause = ScriptRunner::Pause;
+using Pause = scripting::ScriptRunner::Pause;
 
 class LibraryTest : public testing::Test {
  protected:
-  std::shared_ptr<const Library> library(std::string_view code) {
+  std::shared_ptr<const catalog::Library> library(std::string_view code) {
     std::string error;
-    std::shared_ptr<const Library> made =
-        make_library("#!lua name=lib\n" + std::string(code), &error);
+    std::shared_ptr<const catalog::Library> made =
+        scripts::make_library("#!lua name=lib\n" + std::string(code), &error);
     EXPECT_NE(made, nullptr) << error;
     return made;
   }
 
   /// Loads the library. Returns the error, or an empty string on success.
-  std::string load(const std::shared_ptr<const Library>& library) {
+  std::string load(const std::shared_ptr<const catalog::Library>& library) {
     std::string error;
     if (!runner_->start_load(library, &error)) {
       engine_.clean(*runner_);
@@ -44,14 +44,14 @@ class LibraryTest : public testing::Test {
     return error;
   }
 
-  std::string call(const Library& library, std::string_view function) {
-    for (const LibraryFunction& known : functions_) {
+  std::string call(const catalog::Library& library, std::string_view function) {
+    for (const catalog::LibraryFunction& known : functions_) {
       if (known.name == function) {
         const std::vector<std::string_view> keys = {"k"};
         const std::vector<std::string_view> args = {"a", "b"};
         runner_->start(library, known, keys, args, 1);
         EXPECT_EQ(runner_->resume(), Pause::kEnd);
-        ReplyWriter reply;
+        resp::ReplyWriter reply;
         runner_->write_result(reply);
         engine_.clean(*runner_);
         return std::string(reply.view());
@@ -60,9 +60,9 @@ class LibraryTest : public testing::Test {
     return "there is none";
   }
 
-  ScriptEngine engine_{[](int, std::string_view) {}};
-  ScriptRunner* runner_ = engine_.make_runner();
-  std::vector<LibraryFunction> functions_;  // of the last library that was loaded
+  scripting::ScriptEngine engine_{[](int, std::string_view) {}};
+  scripting::ScriptRunner* runner_ = engine_.make_runner();
+  std::vector<catalog::LibraryFunction> functions_;  // of the last library that was loaded
 };
 
 TEST_F(LibraryTest, FunctionsShareLibraryState) {
@@ -130,8 +130,8 @@ TEST_F(LibraryTest, FunctionMetadataIsBounded) {
 TEST_F(LibraryTest, NamesAreBounded) {
   std::string error;
   const std::string longest(255, 'a');
-  EXPECT_NE(make_library("#!lua name=" + longest + "\n", &error), nullptr);
-  EXPECT_EQ(make_library("#!lua name=" + longest + "a\n", &error), nullptr);
+  EXPECT_NE(scripts::make_library("#!lua name=" + longest + "\n", &error), nullptr);
+  EXPECT_EQ(scripts::make_library("#!lua name=" + longest + "a\n", &error), nullptr);
   EXPECT_NE(error.find("255 characters"), std::string::npos) << error;
   const std::string code = "redis.register_function(('a'):rep(";
   EXPECT_EQ(load(library(code + "255), function() end)")), "");
@@ -139,10 +139,10 @@ TEST_F(LibraryTest, NamesAreBounded) {
             std::string::npos);
 }
 
-TEST(Library, ItsFirstLineNamesIt) {
+TEST(catalog::Library, ItsFirstLineNamesIt) {
   std::string error;
-  EXPECT_EQ(make_library("#!LUA name='a_1'\nx", &error)->name, "a_1");
-  EXPECT_EQ(make_library("#!lua name=a\nx", &error)->code(), "\nx");
+  EXPECT_EQ(scripts::make_library("#!LUA name='a_1'\nx", &error)->name, "a_1");
+  EXPECT_EQ(scripts::make_library("#!lua name=a\nx", &error)->code(), "\nx");
   const std::string_view bad[][2] = {
       {"return 1", "Missing library metadata"},
       {"#!lua name=a", "Invalid library metadata"},
@@ -151,9 +151,9 @@ TEST(Library, ItsFirstLineNamesIt) {
       {"#!lua name=a x=b\n", "Invalid metadata value given: x=b"},
       {"#!lua name=a name=b\n", "Invalid metadata value, name argument was given multiple times"},
       {"#! name=a\n", "Engine '' not found"},
-      {"#!lua name=a-b\n", kBadLibraryName}};
+      {"#!lua name=a-b\n", scripts::kBadLibraryName}};
   for (const auto& [body, told] : bad) {
-    EXPECT_EQ(make_library(body, &error), nullptr);
+    EXPECT_EQ(scripts::make_library(body, &error), nullptr);
     EXPECT_EQ(error, told);
   }
 }

@@ -11,15 +11,18 @@
 #include "server/scripting/runtime/engine.h"
 
 namespace kindred {
+
+using namespace catalog;
+
 namespace {
 
-using Pause = ScriptRunner::Pause;
+using Pause = scripting::ScriptRunner::Pause;
 
 class RunnerTest : public testing::Test {
  protected:
   Script compiled(std::string_view code) {
     Script script;
-    script.sha = sha1_hex(code);
+    script.sha = scripts::sha1_hex(code);
     script.body = code;
     std::string error;
     EXPECT_TRUE(engine_.compile(script, &error)) << error;
@@ -28,7 +31,7 @@ class RunnerTest : public testing::Test {
 
   /// Runs the script, recording each command that it calls and replying with `answer`.
   std::string run(std::string_view code, std::string_view answer = "+OK\r\n",
-                  RespVersion version = RespVersion::kResp2) {
+                  resp::RespVersion version = resp::RespVersion::kResp2) {
     const Script script = compiled(code);
     const std::vector<std::string_view> keys = {"k1", "k2"};
     const std::vector<std::string_view> args = {"a1"};
@@ -43,17 +46,17 @@ class RunnerTest : public testing::Test {
         runner_->answer(answer);
       }
     }
-    ReplyWriter reply(version);
+    resp::ReplyWriter reply(version);
     runner_->write_result(reply);
     engine_.clean(*runner_);
     return std::string(reply.view());
   }
 
   std::vector<std::string> logged_;
-  ScriptEngine engine_{[this](int level, std::string_view text) {
+  scripting::ScriptEngine engine_{[this](int level, std::string_view text) {
     logged_.push_back(std::to_string(level) + " " + std::string(text));
   }};
-  ScriptRunner* runner_ = engine_.make_runner();
+  scripting::ScriptRunner* runner_ = engine_.make_runner();
   std::vector<std::string> commands_;
 };
 
@@ -66,7 +69,7 @@ TEST_F(RunnerTest, ReturnsWhatTheScriptDoes) {
   EXPECT_EQ(run("return {1, 'x', {KEYS[2], ARGV[1]}, false}"),
             "*4\r\n:1\r\n$1\r\nx\r\n*2\r\n$2\r\nk2\r\n$2\r\na1\r\n$-1\r\n");
   EXPECT_EQ(run("return nil"), "$-1\r\n");
-  EXPECT_EQ(run("return {map={a=1}}", "", RespVersion::kResp3), "%1\r\n$1\r\na\r\n:1\r\n");
+  EXPECT_EQ(run("return {map={a=1}}", "", resp::RespVersion::kResp3), "%1\r\n$1\r\na\r\n:1\r\n");
 }
 
 TEST_F(RunnerTest, PausesAtCommandsAndResumesWithReplies) {
@@ -83,7 +86,7 @@ TEST_F(RunnerTest, CommandsMayStandWithinPcallAndCoroutines) {
 }
 
 TEST_F(RunnerTest, ErrorIncludesTheLineNumber) {
-  const std::string sha = sha1_hex("\nreturn nosuch");
+  const std::string sha = scripts::sha1_hex("\nreturn nosuch");
   EXPECT_EQ(run("\nreturn nosuch"),
             "-ERR user_script:2: Script attempted to access nonexistent global variable 'nosuch' "
             "script: " +
@@ -104,7 +107,7 @@ TEST_F(RunnerTest, ScriptsAreIsolated) {
 }
 
 TEST_F(RunnerTest, TwoScriptsAreUnderWayAtOnce) {
-  ScriptRunner* const other = engine_.make_runner();
+  scripting::ScriptRunner* const other = engine_.make_runner();
   const Script script =
       compiled("local key = KEYS[1] redis.call('GET', key) return key .. KEYS[1]");
   const std::vector<std::string_view> first = {"a"};
@@ -117,7 +120,7 @@ TEST_F(RunnerTest, TwoScriptsAreUnderWayAtOnce) {
   other->answer("$-1\r\n");
   ASSERT_EQ(runner_->resume(), Pause::kEnd);
   ASSERT_EQ(other->resume(), Pause::kEnd);
-  ReplyWriter reply;
+  resp::ReplyWriter reply;
   runner_->write_result(reply);
   other->write_result(reply);
   EXPECT_EQ(reply.view(), "$2\r\naa\r\n$2\r\nbb\r\n");
@@ -131,7 +134,7 @@ TEST_F(RunnerTest, EndlessScriptYieldsAndCanBeAborted) {
   }
   runner_->abort("enough");
   ASSERT_EQ(runner_->resume(), Pause::kEnd);
-  ReplyWriter reply;
+  resp::ReplyWriter reply;
   runner_->write_result(reply);
   EXPECT_TRUE(reply.view().starts_with("-ERR enough")) << reply.view();
 }
@@ -166,7 +169,7 @@ TEST_F(RunnerTest, AbortedScriptReturnsTheAbortError) {
   ASSERT_EQ(runner_->resume(), Pause::kTimeSliceOver);
   runner_->abort("enough");
   ASSERT_EQ(runner_->resume(), Pause::kEnd);
-  ReplyWriter reply;
+  resp::ReplyWriter reply;
   runner_->write_result(reply);
   EXPECT_TRUE(reply.view().starts_with("-ERR enough")) << reply.view();
 }
@@ -176,7 +179,7 @@ TEST_F(RunnerTest, RunsAfterTheCompileCacheIsCleared) {
   engine_.forget_compiled();
   runner_->start(script, {}, {}, 1);
   ASSERT_EQ(runner_->resume(), Pause::kEnd);
-  ReplyWriter reply;
+  resp::ReplyWriter reply;
   runner_->write_result(reply);
   EXPECT_EQ(reply.view(), ":7\r\n");
 }
@@ -208,7 +211,7 @@ TEST_F(RunnerTest, LibrariesStayWithinTheirBuffers) {
 }
 
 TEST_F(RunnerTest, JsonSettingsArePerScript) {
-  ScriptRunner* const other = engine_.make_runner();
+  scripting::ScriptRunner* const other = engine_.make_runner();
   const Script script = compiled("cjson.encode_number_precision(3) redis.call('GET', 'x')");
   other->start(script, {}, {}, 1);
   ASSERT_EQ(other->resume(), Pause::kCommand);
@@ -293,7 +296,7 @@ TEST_F(RunnerTest, MemoryIsBounded) {
 
 TEST_F(RunnerTest, RejectsBytecode) {
   Script script;
-  script.sha = sha1_hex("x");
+  script.sha = scripts::sha1_hex("x");
   script.body = "\033Lua";
   std::string error;
   EXPECT_FALSE(engine_.compile(script, &error));

@@ -10,36 +10,36 @@
 namespace kindred {
 namespace {
 
-std::shared_ptr<const Script> script(const std::string& body) {
-  auto script = std::make_shared<Script>();
-  script->sha = sha1_hex(body);
+std::shared_ptr<const catalog::Script> script(const std::string& body) {
+  auto script = std::make_shared<catalog::Script>();
+  script->sha = scripts::sha1_hex(body);
   script->body = body;
   return script;
 }
 
 TEST(CatalogScripts, FindsByDigestInAnyCase) {
-  SharedCatalog store;
+  scripting::SharedCatalog store;
   EXPECT_TRUE(store.cache_script(script("return 5")));
   EXPECT_EQ(store.find_script("4CA238F611C9D0AE4E9A75A5DBAC22AEDC379801")->body, "return 5");
   EXPECT_EQ(store.find_script("4ca238f6"), nullptr);
 }
 
 TEST(CatalogScripts, EvictsUnusedScriptsButKeepsLoadedOnes) {
-  SharedCatalog store;
+  scripting::SharedCatalog store;
   const std::string large(1 << 20, ' ');
   EXPECT_TRUE(store.load_script(script("loaded"), 10));
   for (int i = 0; i < 100; ++i) {
     EXPECT_TRUE(store.cache_script(script(std::to_string(i) + large)));
-    EXPECT_NE(store.find_script(sha1_hex("0" + large)), nullptr);
+    EXPECT_NE(store.find_script(scripts::sha1_hex("0" + large)), nullptr);
   }
-  EXPECT_TRUE(store.has_script(sha1_hex("loaded")));
-  EXPECT_FALSE(store.has_script(sha1_hex("1" + large)));
-  EXPECT_TRUE(store.has_script(sha1_hex("99" + large)));
+  EXPECT_TRUE(store.has_script(scripts::sha1_hex("loaded")));
+  EXPECT_FALSE(store.has_script(scripts::sha1_hex("1" + large)));
+  EXPECT_TRUE(store.has_script(scripts::sha1_hex("99" + large)));
   EXPECT_LE(store.script_count(), 64U);
 }
 
 TEST(CatalogScripts, LoadFailsWhenFull) {
-  SharedCatalog store;
+  scripting::SharedCatalog store;
   const std::string large(1 << 24, ' ');
   for (int i = 0; i < 3; ++i) {
     EXPECT_TRUE(store.load_script(script(std::to_string(i) + large), 10));
@@ -51,14 +51,15 @@ TEST(CatalogScripts, LoadFailsWhenFull) {
   EXPECT_TRUE(store.load_script(script("3" + large), 10));
 }
 
-void send_scripts(SharedCatalog& from, SharedCatalog& to) {
-  to.merge(from.with_lock(
-      [](const Catalog& catalog) { return catalog.section(CatalogKind::kScripts).contents; }));
+void send_scripts(scripting::SharedCatalog& from, scripting::SharedCatalog& to) {
+  to.merge(from.with_lock([](const catalog::Catalog& catalog) {
+    return catalog.section(catalog::CatalogKind::kScripts).contents;
+  }));
 }
 
 TEST(CatalogScripts, LoadingACachedScriptCountsItOnce) {
-  SharedCatalog store;
-  SharedCatalog other;
+  scripting::SharedCatalog store;
+  scripting::SharedCatalog other;
   EXPECT_TRUE(store.cache_script(script("both")));
   EXPECT_TRUE(other.cache_script(script("both")));
   other.merge(store.load_script(script("both"), 10).value());
@@ -67,22 +68,24 @@ TEST(CatalogScripts, LoadingACachedScriptCountsItOnce) {
 }
 
 TEST(CatalogScripts, AFlushedScriptDoesNotReturn) {
-  SharedCatalog store;
-  SharedCatalog away;
+  scripting::SharedCatalog store;
+  scripting::SharedCatalog away;
   EXPECT_TRUE(away.load_script(script("old"), 10));
   send_scripts(away, store);
   store.flush_scripts(5);  // by a slower clock
   send_scripts(away, store);
   EXPECT_EQ(store.script_count(), 0U);
-  EXPECT_NE(store.with_lock(CatalogSync::compare), away.with_lock(CatalogSync::compare));
+  EXPECT_NE(store.with_lock(catalog::CatalogSync::compare),
+            away.with_lock(catalog::CatalogSync::compare));
   send_scripts(store, away);
   EXPECT_EQ(away.script_count(), 0U);
-  EXPECT_EQ(store.with_lock(CatalogSync::compare), away.with_lock(CatalogSync::compare));
+  EXPECT_EQ(store.with_lock(catalog::CatalogSync::compare),
+            away.with_lock(catalog::CatalogSync::compare));
 }
 
 TEST(CatalogScripts, AScriptLoadedAfterAFlushStays) {
-  SharedCatalog store;
-  SharedCatalog away;
+  scripting::SharedCatalog store;
+  scripting::SharedCatalog away;
   EXPECT_TRUE(away.load_script(script("again"), 10));
   store.flush_scripts(20);
   EXPECT_TRUE(store.load_script(script("by a slower clock"), 15));
@@ -91,7 +94,8 @@ TEST(CatalogScripts, AScriptLoadedAfterAFlushStays) {
   send_scripts(store, away);
   send_scripts(away, store);
   EXPECT_EQ(away.script_count(), 3U);
-  EXPECT_EQ(store.with_lock(CatalogSync::compare), away.with_lock(CatalogSync::compare));
+  EXPECT_EQ(store.with_lock(catalog::CatalogSync::compare),
+            away.with_lock(catalog::CatalogSync::compare));
 }
 
 }  // namespace

@@ -8,6 +8,9 @@
 #include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 std::vector<ClockReading> readings(const std::vector<int64_t>& differences_ms,

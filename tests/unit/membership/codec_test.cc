@@ -10,6 +10,10 @@
 #include "tests/unit/membership/samples.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+using namespace peer;
+
 namespace {
 
 std::string bytes_of(const MembershipMessage& message) {
@@ -54,16 +58,16 @@ TEST(MembershipCodec, GoldenBytes) {
   const std::vector<MembershipMessage> messages = sample_messages();
   ASSERT_EQ(messages.size(), golden.size());
   for (std::size_t i = 0; i < golden.size(); ++i) {
-    EXPECT_EQ(hash64(bytes_of(messages[i])), golden[i])
+    EXPECT_EQ(record::hash64(bytes_of(messages[i])), golden[i])
         << "sample " << i << ", kind " << messages[i].index() + 1;
   }
-  EXPECT_EQ(hash64(bytes_of(sample_record())), 0x44b288831af8f67au);
+  EXPECT_EQ(record::hash64(bytes_of(sample_record())), 0x44b288831af8f67au);
 }
 
 TEST(MembershipCodec, GossipHasTheExpectedLayout) {
   const Gossip gossip{{1, 2, 3}, 4, {5, 6, 7, 8}, sample_ping()};
   std::string expected;
-  ByteWriter writer(&expected);
+  record::ByteWriter writer(&expected);
   writer.u8(1);  // version
   writer.u8(4);  // kind
   for (const uint64_t field : {1, 2, 3, 4}) {
@@ -199,7 +203,7 @@ TEST(NodeRecordCodec, RoundTrips) {
 
 TEST(NodeRecordCodec, ARecordFromBeforeThereWereVotesIsRead) {
   std::string bytes = "KINDREDN";
-  ByteWriter writer(&bytes);
+  record::ByteWriter writer(&bytes);
   writer.u16(1);
   writer.u64(1);
   writer.u64(1001);
@@ -212,9 +216,9 @@ TEST(NodeRecordCodec, ARecordFromBeforeThereWereVotesIsRead) {
   writer.boolean(true);
   writer.boolean(true);
   std::string cluster_config;
-  encode_cluster(*sample_config(), &cluster_config);
+  record::encode_cluster(*sample_config(), &cluster_config);
   writer.sized(cluster_config);
-  writer.u64(hash64(bytes));
+  writer.u64(record::hash64(bytes));
   NodeRecord decoded;
   ASSERT_EQ(decode_node_record(bytes, &decoded), NodeRecordBytes::kValid);
   EXPECT_EQ(decoded.name, "willow");

@@ -14,6 +14,9 @@
 #include "tests/unit/membership/samples.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 struct ComponentPorts final : MembershipPorts {

@@ -21,12 +21,14 @@ class Edits : public testing::Test {
     }
     ASSERT_TRUE(world_.run_until([&] { return world_.all_see_each_other({0, 1, 2}); }, 5'000));
   }
-  ChangeToken put(std::size_t node, const Keyspace& keyspace) {
-    return world_.request_edit(node, [keyspace](ClusterConfig* next) -> std::string {
+  membership::ChangeToken put(std::size_t node, const Keyspace& keyspace) {
+    return world_.request_edit(node, [keyspace](membership::ClusterConfig* next) -> std::string {
       return put_keyspace(next->keyspaces, keyspace) ? "" : "ERR too many";
     });
   }
-  const ClusterConfig& cluster_config(std::size_t node) { return *world_.driver(node).installed; }
+  const membership::ClusterConfig& cluster_config(std::size_t node) {
+    return *world_.driver(node).installed;
+  }
 
   World world_{77};
 };
@@ -47,18 +49,20 @@ Keyspace with_write_quorum(const std::string& pattern) {
 
 TEST_F(Edits, AreCommittedAndKnownToAll) {
   found();
-  const ChangeToken asked = put(1, with_resolver("a*"));
+  const membership::ChangeToken asked = put(1, with_resolver("a*"));
   EXPECT_EQ(world_.change_outcome(1, asked), "ok");
   EXPECT_EQ(cluster_config(1).keyspaces, Keyspaces{with_resolver("a*")});
   EXPECT_TRUE(world_.run_until(
-      [&] { return cluster_config(0).keyspaces.size() == 1 && cluster_config(2).keyspaces.size() == 1; },
+      [&] {
+        return cluster_config(0).keyspaces.size() == 1 && cluster_config(2).keyspaces.size() == 1;
+      },
       2'000));
 }
 
 TEST_F(Edits, ConcurrentEditsBothApply) {
   found();
-  const ChangeToken first = put(0, with_resolver("a*"));
-  const ChangeToken second = put(2, with_resolver("b*"));
+  const membership::ChangeToken first = put(0, with_resolver("a*"));
+  const membership::ChangeToken second = put(2, with_resolver("b*"));
   EXPECT_EQ(world_.change_outcome(0, first), "ok");
   EXPECT_EQ(world_.change_outcome(2, second), "ok");
   EXPECT_TRUE(world_.run_until([&] { return cluster_config(1).keyspaces.size() == 2; }, 2'000));
@@ -83,8 +87,8 @@ TEST_F(Edits, WithoutAMajorityNothingChanges) {
 
 TEST_F(Edits, RejectedEditReturnsItsError) {
   found();
-  const ChangeToken asked =
-      world_.request_edit(0, [](ClusterConfig*) { return std::string("ERR not this"); });
+  const membership::ChangeToken asked = world_.request_edit(
+      0, [](membership::ClusterConfig*) { return std::string("ERR not this"); });
   EXPECT_EQ(world_.change_outcome(0, asked), "ERR not this");
 }
 
@@ -92,7 +96,8 @@ TEST_F(Edits, RejectedEditReturnsItsError) {
 TEST_F(Edits, QuorumChangeAdvancesEveryPartitionEpoch) {
   found();
   EXPECT_EQ(world_.change_outcome(0, put(0, with_resolver("a*"))), "ok");
-  EXPECT_LT(cluster_config(0).epoch_of(0), cluster_config(0).epoch) << "a resolver asks nothing of replicas";
+  EXPECT_LT(cluster_config(0).epoch_of(0), cluster_config(0).epoch)
+      << "a resolver asks nothing of replicas";
   EXPECT_EQ(world_.change_outcome(0, put(0, with_write_quorum("b*"))), "ok");
   for (PartitionIndex p = 0; p < cluster_config(0).ring.partition_count(); ++p) {
     EXPECT_EQ(cluster_config(0).epoch_of(p), cluster_config(0).epoch);

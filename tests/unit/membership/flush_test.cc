@@ -20,12 +20,13 @@ class FlushOfThree : public testing::Test {
     ASSERT_TRUE(world_.run_until([&] { return world_.all_see_each_other({0, 1, 2}); }, 5'000));
     world_.run_ms(1'000);
   }
-  void request(std::size_t node, FlushToken token) {
-    world_.step(node,
-                [&](Membership& machine, LocalTime now) { machine.request_flush(token, now); });
+  void request(std::size_t node, membership::FlushToken token) {
+    world_.step(node, [&](membership::Membership& machine, membership::LocalTime now) {
+      machine.request_flush(token, now);
+    });
   }
   /// Returns the flush's error (empty on success), or "pending" if it takes longer than `ms_max`.
-  std::string outcome(std::size_t node, FlushToken token, uint64_t ms_max = 1'250) {
+  std::string outcome(std::size_t node, membership::FlushToken token, uint64_t ms_max = 1'250) {
     auto& done = world_.driver(node).flushes_done;
     world_.run_until([&] { return done.contains(token); }, ms_max);
     return done.contains(token) ? done[token] : "pending";
@@ -44,7 +45,8 @@ TEST_F(FlushOfThree, TimestampIsHighestAndDurableOnAllNodes) {
   for (std::size_t node = 0; node < 3; ++node) {
     EXPECT_GT(stamp_of(node), stamp_at_ms(now_ms + 30'000) + 7);
     EXPECT_EQ(stamp_of(node), stamp_of(0));
-    EXPECT_EQ(world_.disk(node)->cluster_config->flush_stamp, stamp_of(0)) << "answered, not synced";
+    EXPECT_EQ(world_.disk(node)->cluster_config->flush_stamp, stamp_of(0))
+        << "answered, not synced";
   }
   EXPECT_LT(stamp_of(0), stamp_at_ms(now_ms + 40'000));
 }
@@ -117,8 +119,8 @@ TEST_F(FlushOfThree, SurvivesACrashInTheSecondPhase) {
   world_.start(1);
   EXPECT_TRUE(
       world_.run_until([&] { return stamp_of(1) != 0 && stamp_of(1) == stamp_of(0); }, 2'000));
-  EXPECT_TRUE(world_.run_until([&] { return world_.disk(1)->cluster_config->flush_stamp == stamp_of(1); },
-                               1'000));
+  EXPECT_TRUE(world_.run_until(
+      [&] { return world_.disk(1)->cluster_config->flush_stamp == stamp_of(1); }, 1'000));
 }
 
 TEST_F(FlushOfThree, ClocksADayApartAreRefused) {
@@ -132,10 +134,13 @@ TEST_F(FlushOfThree, ClocksADayApartAreRefused) {
 
 TEST_F(FlushOfThree, TimestampFarAheadFromAMemberIsRejected) {
   found();
-  auto flushed = std::make_shared<ClusterConfig>(next_config(*world_.machine(0).cluster_config()));
+  auto flushed = std::make_shared<membership::ClusterConfig>(
+      membership::next_config(*world_.machine(0).cluster_config()));
   flushed->flush_stamp = UINT64_MAX - 1;
-  world_.inject(0, World::address(1),
-                Accept{world_.sender(1), number_of(*flushed), {9, world_.driver(1).self}, flushed});
+  world_.inject(
+      0, World::address(1),
+      membership::Accept{
+          world_.sender(1), membership::number_of(*flushed), {9, world_.driver(1).self}, flushed});
   world_.run_ms(1'000);
   EXPECT_EQ(stamp_of(0), 0u);
   EXPECT_EQ(world_.machine(0).metrics().rejected_messages, 1u);
@@ -149,7 +154,9 @@ TEST(Flush, WorksAloneAndNotBeforeFormation) {
   world.start(1);
   world.run_ms(100);
   for (const std::size_t node : {0, 1}) {
-    world.step(node, [](Membership& machine, LocalTime now) { machine.request_flush(9, now); });
+    world.step(node, [](membership::Membership& machine, membership::LocalTime now) {
+      machine.request_flush(9, now);
+    });
   }
   world.run_ms(100);
   EXPECT_EQ(world.driver(0).flushes_done[9], "");

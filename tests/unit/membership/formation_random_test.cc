@@ -11,8 +11,9 @@ using Nodes = std::vector<std::size_t>;
 
 /// Picks each node as a seed with probability 1/3. If `is_ring` is set, the next node is always a
 /// seed, so every node can discover all others.
-std::vector<Address> random_seeds(World& world, std::size_t node, std::size_t count, bool is_ring) {
-  std::vector<Address> seeds;
+std::vector<membership::Address> random_seeds(World& world, std::size_t node, std::size_t count,
+                                              bool is_ring) {
+  std::vector<membership::Address> seeds;
   for (std::size_t other = 0; other < count; ++other) {
     if ((is_ring && other == (node + 1) % count) || world.prng()() % 3 == 0) {
       seeds.push_back(World::address(other));
@@ -98,8 +99,9 @@ TEST(FormationRandom, ConnectedNodesFormExactlyOneCluster) {
       world.start(node);
     }
     disturb_for_a_while(world, count);
-    founded_early += std::ranges::any_of(
-        all, [&](std::size_t node) { return world.disk(node) && world.disk(node)->cluster_config; });
+    founded_early += std::ranges::any_of(all, [&](std::size_t node) {
+      return world.disk(node) && world.disk(node)->cluster_config;
+    });
     calm(world, count);
     ASSERT_TRUE(world.run_until([&] { return world.all_see_each_other(all); }, 30'000));
     ASSERT_EQ(world.violation(), "");

@@ -4,6 +4,9 @@
 #include "replication/membership/formation/formation.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 using testing::HasSubstr;

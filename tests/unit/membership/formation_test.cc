@@ -6,6 +6,9 @@
 #include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 using testing::HasSubstr;
@@ -159,7 +162,8 @@ TEST(Formation, FounderThatDiesAfterStoringHandsItOverLater) {
   const Nodes all = add_all_naming_all(world, 3);
   start_all(world, all);
   const std::size_t founder = lowest_of(world, all);
-  ASSERT_TRUE(world.run_until([&] { return world.machine(founder).cluster_config() != nullptr; }, 5'000));
+  ASSERT_TRUE(
+      world.run_until([&] { return world.machine(founder).cluster_config() != nullptr; }, 5'000));
   const ClusterId cluster = world.machine(founder).cluster_config()->cluster_id;
   world.crash(founder);
   world.set_loss(1);

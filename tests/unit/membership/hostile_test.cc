@@ -4,6 +4,9 @@
 #include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 /// One of a few values, so that random messages sometimes fit together.
@@ -14,7 +17,8 @@ uint64_t pick_id(World& world, std::size_t node) {
     case 1:
       return world.driver(0).self;
     case 2:
-      return world.machine(node).cluster_config() ? world.machine(node).cluster_config()->cluster_id : 0;
+      return world.machine(node).cluster_config() ? world.machine(node).cluster_config()->cluster_id
+                                                  : 0;
     case 3:
       return UINT64_MAX;
     default:

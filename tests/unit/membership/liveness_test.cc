@@ -4,6 +4,9 @@
 #include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 class LivenessOfThree : public testing::Test {

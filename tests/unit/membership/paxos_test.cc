@@ -9,6 +9,9 @@
 #include "tests/unit/membership/samples.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 using ConfigPointer = std::shared_ptr<const ClusterConfig>;

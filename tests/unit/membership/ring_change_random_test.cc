@@ -94,8 +94,8 @@ class Turmoil {
     if (!world_.is_running(node) || world_.driver(node).installed == nullptr) {
       return;
     }
-    RingChange change;
-    change.kind = below(3) == 0 ? ChangeKind::kRemove : ChangeKind::kLeave;
+    membership::RingChange change;
+    change.kind = below(3) == 0 ? membership::ChangeKind::kRemove : membership::ChangeKind::kLeave;
     change.node = World::text(below(count_));
     change.now = below(4) != 0;
     world_.request_change(node, change);
@@ -119,12 +119,13 @@ class Turmoil {
       }
       last_ = installed;
     }
-    return last_ != nullptr && std::ranges::none_of(last_->members, &Member::is_leaving) &&
+    return last_ != nullptr &&
+           std::ranges::none_of(last_->members, &membership::Member::is_leaving) &&
            std::ranges::all_of(last_->members,
-                               [&](const Member& member) { return is_there(member); });
+                               [&](const membership::Member& member) { return is_there(member); });
   }
 
-  bool is_there(const Member& member) {
+  bool is_there(const membership::Member& member) {
     for (std::size_t node = 0; node < count_; ++node) {
       if (World::address(node) == member.peer_address) {
         return world_.machine(node).self() == member.id && !world_.driver(node).left;
@@ -135,7 +136,7 @@ class Turmoil {
 
   World world_;
   std::size_t count_ = 0;
-  std::shared_ptr<const ClusterConfig> last_;
+  std::shared_ptr<const membership::ClusterConfig> last_;
 };
 
 TEST(RingChangeRandom, EachEpochHasOneConfigThatFollowsFromTheOneBefore) {
@@ -175,8 +176,8 @@ TEST(RingChangeRandom, ProcessesThatDieAroundTheirVotesChooseOneConfig) {
     world.set_loss(0.4);  // Often only one node learns the chosen value.
     for (int round = 0; round < 12; ++round) {
       for (std::size_t node = 0; node < 3; ++node) {
-        RingChange change;
-        change.kind = ChangeKind::kLeave;
+        membership::RingChange change;
+        change.kind = membership::ChangeKind::kLeave;
         change.node = World::text(node);
         world.prng()() % 4 != 0 ? world.request_change(node, change) : world.clear_staged(node);
       }

@@ -6,6 +6,9 @@
 #include "tests/unit/membership/world.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 using testing::HasSubstr;
@@ -118,8 +121,8 @@ TEST_F(RingChanges, NewMemberIsUpUntilItCrashes) {
     return reported != world_.driver(node).alive.end() && reported->second;
   };
   for (const std::size_t node : {0, 1, 2}) {
-    ASSERT_TRUE(
-        world_.run_until([&] { return cluster_config(node).find_member(newcomer) != nullptr; }, 5'000));
+    ASSERT_TRUE(world_.run_until(
+        [&] { return cluster_config(node).find_member(newcomer) != nullptr; }, 5'000));
     EXPECT_TRUE(world_.driver(node).alive.contains(newcomer)) << "node " << node;
     if (node == 0) {
       EXPECT_TRUE(is_reported_up(0));

@@ -11,6 +11,9 @@
 #include "tests/unit/membership/samples.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 /// Applies random ring changes to a cluster with lagging members and bootstrapping replicas.
@@ -81,7 +84,9 @@ class RandomChanges {
     return next->keyspaces != before;
   }
 
-  NodeId random_member() { return cluster_config_.members[below(cluster_config_.members.size())].id; }
+  NodeId random_member() {
+    return cluster_config_.members[below(cluster_config_.members.size())].id;
+  }
 
   Member newcomer() {
     Member member = sample_member(next_id_++);
@@ -110,7 +115,8 @@ class RandomChanges {
         continue;
       }
       MemberProgress& reported = progress[member.id];
-      reported.epoch = cluster_config_.epoch - std::min(cluster_config_.epoch - 1, below(2) * below(4));
+      reported.epoch =
+          cluster_config_.epoch - std::min(cluster_config_.epoch - 1, below(2) * below(4));
       reported.is_handing_off = below(2) == 0;
       for (PartitionIndex p = 0; p < cluster_config_.ring.partition_count(); ++p) {
         if (below(8) == 0) {
@@ -128,8 +134,9 @@ class RandomChanges {
     for (PartitionIndex p = 0; p < cluster_config_.ring.partition_count(); ++p) {
       ASSERT_FALSE(next.ring.owners(p).empty());
       ASSERT_FALSE(next.serving_replicas(p).empty());
-      const bool is_touched = !std::ranges::equal(next.ring.owners(p), cluster_config_.ring.owners(p)) ||
-                              !is_same_move(next.find_move(p), cluster_config_.find_move(p));
+      const bool is_touched =
+          !std::ranges::equal(next.ring.owners(p), cluster_config_.ring.owners(p)) ||
+          !is_same_move(next.find_move(p), cluster_config_.find_move(p));
       ASSERT_TRUE(!is_touched || next.epoch_of(p) == next.epoch) << "partition " << p;
       check_quorum_kept(next, p);
     }

@@ -10,6 +10,9 @@
 #include "tests/unit/membership/samples.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 using testing::HasSubstr;

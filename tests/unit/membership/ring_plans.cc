@@ -8,6 +8,8 @@
 
 namespace kindred::membership_test {
 
+using namespace membership;
+
 StagedChange join_of(NodeId id) {
   return {ChangeKind::kJoin, 0, sample_member(id)};
 }

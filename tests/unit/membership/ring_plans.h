@@ -8,31 +8,34 @@
 
 namespace kindred::membership_test {
 
-StagedChange join_of(NodeId id);
-StagedChange leave_of(NodeId id);
-StagedChange remove_of(NodeId id);
-StagedChange replace_of(NodeId gone, NodeId next);
+membership::StagedChange join_of(NodeId id);
+membership::StagedChange leave_of(NodeId id);
+membership::StagedChange remove_of(NodeId id);
+membership::StagedChange replace_of(NodeId gone, NodeId next);
 
 /// Returns a cluster of members 1..n with partitions assigned by the ring claim.
-ClusterConfig founded(std::size_t members, uint32_t partitions, uint32_t replicas);
+membership::ClusterConfig founded(std::size_t members, uint32_t partitions, uint32_t replicas);
 
 /// Returns the configuration after `change`. Fails the test if the change is refused.
-ClusterConfig after(const ClusterConfig& cluster_config, const StagedChange& change);
+membership::ClusterConfig after(const membership::ClusterConfig& cluster_config,
+                                const membership::StagedChange& change);
 
 /// Returns why `change` is refused. Fails the test if the configuration is modified anyway.
-std::string refusal(const ClusterConfig& cluster_config, const StagedChange& change);
+std::string refusal(const membership::ClusterConfig& cluster_config,
+                    const membership::StagedChange& change);
 
 /// Returns progress in which all members have stored the configuration and finished all transfers.
-Progress all_done(const ClusterConfig& cluster_config);
+membership::Progress all_done(const membership::ClusterConfig& cluster_config);
 
 /// Returns the configuration after all its moves have completed.
-ClusterConfig settled(ClusterConfig cluster_config);
+membership::ClusterConfig settled(membership::ClusterConfig cluster_config);
 
-std::size_t replicas_on(const ClusterConfig& cluster_config, NodeId node);
+std::size_t replicas_on(const membership::ClusterConfig& cluster_config, NodeId node);
 
 Keyspace with_replicas(std::string pattern, uint8_t copies);
 
 /// Returns the configuration after KEYSPACE SET. Fails the test if that is refused.
-ClusterConfig with_row(const ClusterConfig& cluster_config, std::string pattern, uint8_t copies);
+membership::ClusterConfig with_row(const membership::ClusterConfig& cluster_config,
+                                   std::string pattern, uint8_t copies);
 
 }  // namespace kindred::membership_test

@@ -8,8 +8,8 @@
 
 namespace kindred::membership_test {
 
-inline Member sample_member(NodeId id) {
-  Member member;
+inline membership::Member sample_member(NodeId id) {
+  membership::Member member;
   member.id = id;
   member.directory = id + 1000;
   member.name = "node-" + std::to_string(id);
@@ -19,8 +19,8 @@ inline Member sample_member(NodeId id) {
   return member;
 }
 
-inline std::shared_ptr<const ClusterConfig> sample_config() {
-  auto cluster_config = std::make_shared<ClusterConfig>();
+inline std::shared_ptr<const membership::ClusterConfig> sample_config() {
+  auto cluster_config = std::make_shared<membership::ClusterConfig>();
   cluster_config->cluster_id = 77;
   cluster_config->epoch = 1;
   std::vector<ClaimMember> claims;
@@ -34,69 +34,70 @@ inline std::shared_ptr<const ClusterConfig> sample_config() {
   return cluster_config;
 }
 
-inline Hello sample_hello() {
+inline membership::Hello sample_hello() {
   return {{1, 1001, 0},
           false,
           {"127.0.0.1", 17002},
           sample_member(1),
           {{"127.0.0.1", 17002}, {"::1", 17003}},
           {2, 1002, {"127.0.0.1", 17002}},
-          Joining::kOnRequest,
+          membership::Joining::kOnRequest,
           77};
 }
 
-inline SwimMessage sample_ping() {
-  SwimMessage message;
-  message.kind = SwimKind::kPing;
+inline membership::SwimMessage sample_ping() {
+  membership::SwimMessage message;
+  message.kind = membership::SwimKind::kPing;
   message.sequence = 5;
   message.subject = 2;
   message.incarnation = 3;
   message.flags = 1;
-  message.rumours = {{2, 4, SwimState::kSuspect, 1}, {3, 1, SwimState::kAlive, 0}};
+  message.rumours = {{2, 4, membership::SwimState::kSuspect, 1},
+                     {3, 1, membership::SwimState::kAlive, 0}};
   return message;
 }
 
-inline SwimMessage sample_digest() {
-  SwimMessage message;
-  message.kind = SwimKind::kDigest;
+inline membership::SwimMessage sample_digest() {
+  membership::SwimMessage message;
+  message.kind = membership::SwimKind::kDigest;
   message.incarnation = 3;
-  for (uint64_t bucket = 0; bucket < Swim::kBuckets; ++bucket) {
+  for (uint64_t bucket = 0; bucket < membership::Swim::kBuckets; ++bucket) {
     message.digests.push_back(bucket * 0x0101010101010101);
   }
   return message;
 }
 
-inline SwimMessage sample_exchange() {
-  SwimMessage message = sample_ping();
-  message.kind = SwimKind::kExchange;
+inline membership::SwimMessage sample_exchange() {
+  membership::SwimMessage message = sample_ping();
+  message.kind = membership::SwimKind::kExchange;
   message.buckets = 0x80000001;
   return message;
 }
 
-inline std::vector<MembershipMessage> sample_messages() {
-  const Sender sender{1, 1001, 77};
+inline std::vector<membership::MembershipMessage> sample_messages() {
+  const membership::Sender sender{1, 1001, 77};
   return {sample_hello(),
-          ConfigOffer{sender, sample_config()},
-          ConfigRequest{sender},
-          Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_ping()},
-          Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_digest()},
-          Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_exchange()},
-          StampQuery{sender, 6},
-          StampAnswer{sender, 6, 7, 8},
-          Flush{sender, 6, 9},
-          FlushAck{sender, 6},
-          Prepare{sender, {1, 2}, {3, 1}},
-          Prepared{sender, {1, 2}, {3, 1}, {}, nullptr},
-          Prepared{sender, {1, 2}, {3, 1}, {2, 4}, sample_config()},
-          Accept{sender, {1, 2}, {3, 1}, sample_config()},
-          Accepted{sender, {1, 2}, {3, 1}},
-          Refused{sender, {1, 2}, {3, 1}, {4, 2}},
-          ProgressReport{sender, {5, {0, 1, 7}, true, 2}},
-          JoinRequest{sender, 8, 77, sample_member(4), true},
-          JoinReply{sender, 8, "ERR no", 3}};
+          membership::ConfigOffer{sender, sample_config()},
+          membership::ConfigRequest{sender},
+          membership::Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_ping()},
+          membership::Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_digest()},
+          membership::Gossip{sender, 1'700'000'000'000, {1, 2, 3, 4}, sample_exchange()},
+          membership::StampQuery{sender, 6},
+          membership::StampAnswer{sender, 6, 7, 8},
+          membership::Flush{sender, 6, 9},
+          membership::FlushAck{sender, 6},
+          membership::Prepare{sender, {1, 2}, {3, 1}},
+          membership::Prepared{sender, {1, 2}, {3, 1}, {}, nullptr},
+          membership::Prepared{sender, {1, 2}, {3, 1}, {2, 4}, sample_config()},
+          membership::Accept{sender, {1, 2}, {3, 1}, sample_config()},
+          membership::Accepted{sender, {1, 2}, {3, 1}},
+          membership::Refused{sender, {1, 2}, {3, 1}, {4, 2}},
+          membership::ProgressReport{sender, {5, {0, 1, 7}, true, 2}},
+          membership::JoinRequest{sender, 8, 77, sample_member(4), true},
+          membership::JoinReply{sender, 8, "ERR no", 3}};
 }
 
-inline NodeRecord sample_record() {
+inline membership::NodeRecord sample_record() {
   return {1,
           1001,
           "willow",

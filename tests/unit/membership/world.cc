@@ -8,21 +8,24 @@
 #include "protocol/peer/membership/node_record_codec.h"
 
 namespace kindred::membership_test {
+
+using namespace membership;
+
 namespace {
 
 constexpr uint64_t kUnixMsAtZero = 1'700'000'000'000;
 
 MembershipMessage over_the_wire(const MembershipMessage& message) {
   std::string bytes;
-  encode_membership(message, &bytes);
-  auto decoded = decode_membership(bytes);
+  peer::encode_membership(message, &bytes);
+  auto decoded = peer::decode_membership(bytes);
   EXPECT_TRUE(decoded.has_value()) << "kind " << message.index();
   return decoded ? *decoded : message;
 }
 
 NodeRecord from_disk(const std::string& bytes) {
   NodeRecord record;
-  EXPECT_EQ(decode_node_record(bytes, &record), NodeRecordBytes::kValid);
+  EXPECT_EQ(peer::decode_node_record(bytes, &record), peer::NodeRecordBytes::kValid);
   return record;
 }
 
@@ -280,8 +283,8 @@ bool World::is_one_cluster(const std::vector<std::size_t>& nodes) {
 bool World::is_settled(const std::vector<std::size_t>& nodes) {
   return is_one_cluster(nodes) && std::ranges::all_of(nodes, [&](std::size_t node) {
            const ClusterConfig& cluster_config = *driver(node).installed;
-           return cluster_config == *driver(nodes.front()).installed && cluster_config.moves.empty() &&
-                  cluster_config.staged.empty();
+           return cluster_config == *driver(nodes.front()).installed &&
+                  cluster_config.moves.empty() && cluster_config.staged.empty();
          });
 }
 
@@ -304,7 +307,8 @@ void World::at(uint64_t time_us, std::function<void()> call) {
 /// Checks that a vote is sent only after it is synced or its Paxos instance is decided.
 void World::check_vote(std::size_t from, ConfigNumber instance, Ballot ballot, bool is_accepted) {
   const NodeRecord& record = *disk(from);
-  const bool is_over = record.cluster_config != nullptr && number_of(*record.cluster_config) >= instance;
+  const bool is_over =
+      record.cluster_config != nullptr && number_of(*record.cluster_config) >= instance;
   const Ballot synced = is_accepted ? record.acceptor.accepted : record.acceptor.promised;
   EXPECT_TRUE(is_over || (record.acceptor.instance == instance && synced >= ballot))
       << "voted before it was synced";
@@ -341,7 +345,7 @@ void World::send(std::size_t from, const Address& to, const MembershipMessage& m
 
 void World::sync_later(std::size_t node, const NodeRecord& record, PersistToken token) {
   Write write{token, {}};
-  encode_node_record(record, &write.bytes);
+  peer::encode_node_record(record, &write.bytes);
   Node& writing = nodes_[node];
   writing.unsynced.push_back(std::move(write));
   writing.last_sync_us =

@@ -28,12 +28,13 @@ class World {
   };
   /// Records the outputs of a node's state machine.
   struct Driver {
-    std::shared_ptr<const ClusterConfig> installed;
+    std::shared_ptr<const membership::ClusterConfig> installed;
     NodeId self = 0;
     bool is_bootstrapping = false;
     std::map<NodeId, bool> alive;
-    std::map<FlushToken, std::string> flushes_done;
-    std::map<ChangeToken, std::pair<std::string, uint64_t>> changes_done;  // error, epoch
+    std::map<membership::FlushToken, std::string> flushes_done;
+    std::map<membership::ChangeToken, std::pair<std::string, uint64_t>>
+        changes_done;  // error, epoch
     std::optional<std::string> left;
     bool restarts_empty = false;
     std::optional<std::string> fatal;
@@ -50,8 +51,8 @@ class World {
 
   /// Adds a stopped node with an empty disk and returns its index. `seeds` are node indexes.
   std::size_t add(const std::vector<std::size_t>& seeds);
-  static Address address(std::size_t index);
-  MembershipConfig& config(std::size_t node);
+  static membership::Address address(std::size_t index);
+  membership::MembershipConfig& config(std::size_t node);
 
   void start(std::size_t node);
   /// The process dies: unsynced writes may or may not reach the disk, the others' links break.
@@ -75,25 +76,29 @@ class World {
   bool run_until(const std::function<bool()>& holds, uint64_t ms_max);
 
   bool is_running(std::size_t node) const;
-  Membership& machine(std::size_t node);
+  membership::Membership& machine(std::size_t node);
   Driver& driver(std::size_t node);
-  const std::optional<NodeRecord>& disk(std::size_t node) const;
-  LocalTime local_time(std::size_t node) const;
+  const std::optional<membership::NodeRecord>& disk(std::size_t node) const;
+  membership::LocalTime local_time(std::size_t node) const;
   uint64_t now_ms() const { return now_us_ / 1000; }
   /// Hands a message over as if it came from the network.
-  void inject(std::size_t node, const Address& from, const MembershipMessage& message);
+  void inject(std::size_t node, const membership::Address& from,
+              const membership::MembershipMessage& message);
   /// Returns the sender header of the node's messages.
-  Sender sender(std::size_t node);
+  membership::Sender sender(std::size_t node);
   /// Requests a ring change. Use change_outcome() to get the result.
-  ChangeToken request_change(std::size_t node, const RingChange& change);
-  ChangeToken request_edit(std::size_t node, const ChangeRequests::ConfigEdit& edit);
-  ChangeToken commit_staged(std::size_t node);
-  ChangeToken clear_staged(std::size_t node);
+  membership::ChangeToken request_change(std::size_t node, const membership::RingChange& change);
+  membership::ChangeToken request_edit(std::size_t node,
+                                       const membership::ChangeRequests::ConfigEdit& edit);
+  membership::ChangeToken commit_staged(std::size_t node);
+  membership::ChangeToken clear_staged(std::size_t node);
   /// "ok", the error, or "pending" after `ms_max`.
-  std::string change_outcome(std::size_t node, ChangeToken token, uint64_t ms_max = 1'250);
-  static std::string text(std::size_t node) { return address_text(address(node)); }
+  std::string change_outcome(std::size_t node, membership::ChangeToken token,
+                             uint64_t ms_max = 1'250);
+  static std::string text(std::size_t node) { return membership::address_text(address(node)); }
   /// Calls a step of a node with its local time.
-  void step(std::size_t node, const std::function<void(Membership&, LocalTime)>& call);
+  void step(std::size_t node,
+            const std::function<void(membership::Membership&, membership::LocalTime)>& call);
 
   /// All of `nodes` are members of one cluster, which lists exactly them.
   bool is_one_cluster(const std::vector<std::size_t>& nodes);
@@ -112,12 +117,12 @@ class World {
  private:
   class Ports;
   struct Write {
-    PersistToken token;
+    membership::PersistToken token;
     std::string bytes;
   };
   struct Node {
-    MembershipConfig config;
-    std::optional<NodeRecord> disk;
+    membership::MembershipConfig config;
+    std::optional<membership::NodeRecord> disk;
     int64_t clock_ahead_ms = 0;
     uint64_t incarnation = 0;
     bool is_hung = false;
@@ -125,19 +130,22 @@ class World {
     uint64_t last_sync_us = 0;
     std::unique_ptr<Driver> driver;
     std::unique_ptr<Ports> ports;
-    std::unique_ptr<Membership> machine;
+    std::unique_ptr<membership::Membership> machine;
   };
 
   uint64_t below(uint64_t bound) { return prng_() % bound; }
   void at(uint64_t time_us, std::function<void()> call);
-  void check_vote(std::size_t from, ConfigNumber instance, Ballot ballot, bool is_accepted);
-  void send(std::size_t from, const Address& to, const MembershipMessage& message);
-  void sync_later(std::size_t node, const NodeRecord& record, PersistToken token);
+  void check_vote(std::size_t from, membership::ConfigNumber instance, membership::Ballot ballot,
+                  bool is_accepted);
+  void send(std::size_t from, const membership::Address& to,
+            const membership::MembershipMessage& message);
+  void sync_later(std::size_t node, const membership::NodeRecord& record,
+                  membership::PersistToken token);
   void sync_next(std::size_t node);
   void deliver_link(std::size_t to, std::size_t about, bool is_up);
   bool run_one(uint64_t end_us);
   void check_single_cluster();
-  void check_config(const ClusterConfig& cluster_config);
+  void check_config(const membership::ClusterConfig& cluster_config);
 
   Settings settings_;
   std::mt19937_64 prng_;
@@ -146,8 +154,9 @@ class World {
   std::vector<Node> nodes_;
   std::set<std::pair<std::size_t, std::size_t>> partitioned_;
   std::map<std::pair<std::size_t, std::size_t>, uint64_t> last_delivery_us_;
-  std::map<std::tuple<ClusterId, uint32_t, uint64_t>, ClusterConfig> configs_;
-  ChangeToken last_change_ = 0;
+  std::map<std::tuple<membership::ClusterId, uint32_t, uint64_t>, membership::ClusterConfig>
+      configs_;
+  membership::ChangeToken last_change_ = 0;
   std::string violation_;
   std::string config_violation_;
 };

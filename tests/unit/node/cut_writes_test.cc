@@ -6,13 +6,16 @@
 #include <utility>
 #include <vector>
 
-#include "replication/types/element_request.h"
 #include "replication/types/collections/elements.h"
+#include "replication/types/element_request.h"
 #include "replication/types/list/list_commands.h"
 #include "replication/types/zset/sorted_set.h"
 #include "tests/unit/node/node.h"
 
 namespace kindred {
+
+using namespace types;
+
 namespace {
 
 using What = ElementRequest::What;
@@ -24,11 +27,11 @@ bool goes_on(uint8_t type, What what, std::vector<std::string_view> arguments,
   request.what = what;
   request.arguments = std::move(arguments);
   request.cursor = cursor;
-  return LeaderlessWrites::may_run_leaderless(
+  return coordinator::LeaderlessWrites::may_run_leaderless(
       node_test::Node::modify(Modification::kElements, 0, encode_request(request)));
 }
 
-TEST(LeaderlessWrites, AllowUnconditionalWrites) {
+TEST(coordinator::LeaderlessWrites, AllowUnconditionalWrites) {
   const std::string score = score_bytes(1);
   EXPECT_TRUE(goes_on(kTypeHash, What::kPut, {"f", "1"}));
   EXPECT_TRUE(goes_on(kTypeHash, What::kRemove, {"f"}));
@@ -42,9 +45,9 @@ TEST(LeaderlessWrites, AllowUnconditionalWrites) {
   EXPECT_TRUE(goes_on(kTypeList, What::kPush, {"e"}, push_flag::kAtFirst));
 }
 
-TEST(LeaderlessWrites, KeepTheirOrderUnderANewEpoch) {
+TEST(coordinator::LeaderlessWrites, KeepTheirOrderUnderANewEpoch) {
   using node_test::Node;
-  ShardConfig config = Node::default_config();
+  core::ShardConfig config = Node::default_config();
   config.quorum.is_sloppy = true;
   Node node({1, 2, 3}, config);
   // These reads finish in order, so the next two requests reuse their table slots in reverse.
@@ -71,7 +74,7 @@ TEST(LeaderlessWrites, KeepTheirOrderUnderANewEpoch) {
   EXPECT_TRUE(held.siblings[0].value.bytes().ends_with("last"));
 }
 
-TEST(LeaderlessWrites, ExcludeWritesThatDependOnCurrentState) {
+TEST(coordinator::LeaderlessWrites, ExcludeWritesThatDependOnCurrentState) {
   const std::string score = score_bytes(1);
   EXPECT_FALSE(goes_on(kTypeHash, What::kPutIfAbsent, {"f", "1"}));
   EXPECT_FALSE(goes_on(kTypeHash, What::kIncrement, {"f"}));

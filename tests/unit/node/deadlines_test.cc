@@ -7,7 +7,7 @@
 namespace kindred {
 namespace {
 
-constexpr uint64_t kTickUs = Deadlines::kTickUs;
+constexpr uint64_t kTickUs = core::Deadlines::kTickUs;
 
 class DeadlinesTest : public ::testing::Test {
  protected:
@@ -16,7 +16,7 @@ class DeadlinesTest : public ::testing::Test {
     deadlines_.expire(now_us, [&](uint64_t id) { ids.push_back(id); });
     return ids;
   }
-  Deadlines deadlines_;
+  core::Deadlines deadlines_;
 };
 
 TEST_F(DeadlinesTest, FiresOnceOnTheTickAfterTheDeadline) {
@@ -35,7 +35,7 @@ TEST_F(DeadlinesTest, FiresOnceOnTheTickAfterTheDeadline) {
 TEST_F(DeadlinesTest, OverdueEntryAddedByACallbackFiresByTheNextTick) {
   for (const uint64_t ticks_ahead : {1, 3, 5000}) {
     SCOPED_TRACE(ticks_ahead);
-    Deadlines deadlines;
+    core::Deadlines deadlines;
     const uint64_t begin = 7000;
     deadlines.expire(begin * kTickUs, [](uint64_t) {});
     deadlines.add(1, begin * kTickUs);

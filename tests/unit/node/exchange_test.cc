@@ -18,7 +18,8 @@ void fill(World& world, uint64_t keys, uint64_t differing) {
     write.epoch = 1;
     write.key = world.key(world.random() % (keys + keys / 3 + 1));
     std::string record;
-    encode_record(write.key, world.state(world.random(), 1'650'000'000'000 + i, "newer"), &record);
+    record::encode_record(write.key, world.state(world.random(), 1'650'000'000'000 + i, "newer"),
+                          &record);
     write.record = record;
     Peer& one = world.peer(1 + world.random() % world.peers.size());
     one.shard().receive(9, write, world.now);
@@ -103,14 +104,14 @@ TEST(Exchange, KeepsBothConcurrentVersions) {
   EXPECT_EQ(world.repair(1).keys_repaired, 1U);
   expect_equal(world);
   State state;
-  ASSERT_TRUE(decode_record(key, world.peer(1).engine().begin()->second, &state));
+  ASSERT_TRUE(record::decode_record(key, world.peer(1).engine().begin()->second, &state));
   EXPECT_EQ(state.siblings.size(), 2U);
 }
 
-TEST(AntiEntropy, ManualRepairStartsItsOwnExchange) {
+TEST(repair::AntiEntropy, ManualRepairStartsItsOwnExchange) {
   World world(6);
   fill(world, 100, 0);
-  Shard& asking = world.peer(1).shard();
+  shard::Shard& asking = world.peer(1).shard();
   asking.repair(kPartition, 100, world.now);  // has asked for the root by now
   asking.repair(kPartition, 101, world.now);
   world.settle();
@@ -162,11 +163,11 @@ TEST(Exchange, WithADownOwnerFailsAtOnce) {
   EXPECT_EQ(report.exchanges, 1U);
 }
 
-TEST(AntiEntropy, ComparesAllRootsButLimitsConcurrentExchanges) {
+TEST(repair::AntiEntropy, ComparesAllRootsButLimitsConcurrentExchanges) {
   World world(11, 3);
   for (uint64_t i = 0; i < 400; ++i) {  // Keys span all partitions, each on one node only.
     std::string name = "any:" + std::to_string(i);
-    const KeyRef key = make_key(name, kPartitions);
+    const KeyRef key = record::make_key(name, kPartitions);
     world.peer(1 + i % 3).hold(key, world.state(1, 1'600'000'000'000 + i, "v"), world.now);
   }
   world.settle();
@@ -196,7 +197,7 @@ TEST(AntiEntropy, ComparesAllRootsButLimitsConcurrentExchanges) {
   EXPECT_FALSE(world.peer(1).shard().needs_tick());
 }
 
-TEST(AntiEntropy, CyclesMakeAllOwnersEqualAndThenRepairNothing) {
+TEST(repair::AntiEntropy, CyclesMakeAllOwnersEqualAndThenRepairNothing) {
   World world(10, 3);
   fill(world, 400, 150);
   auto cycle = [&world] {

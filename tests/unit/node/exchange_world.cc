@@ -13,25 +13,25 @@ LoadStatus Peer::try_load(const KeyRef& key, State* state) {
     return LoadStatus::kPending;
   }
   std::string stored;
-  encode_stored_key(key, &stored);
+  record::encode_stored_key(key, &stored);
   const auto place = engine_.find(stored);
-  const bool is_sound =
-      decode_record(key, place == engine_.end() ? std::string_view() : place->second, state);
+  const bool is_sound = record::decode_record(
+      key, place == engine_.end() ? std::string_view() : place->second, state);
   return is_sound ? LoadStatus::kLoaded : LoadStatus::kCorrupt;
 }
 
 void Peer::load(const KeyRef& key, StoreToken token) {
   std::string stored;
-  encode_stored_key(key, &stored);
+  record::encode_stored_key(key, &stored);
   ++world_.loads_under_way;
   world_.loads_under_way_max = std::max(world_.loads_under_way_max, world_.loads_under_way);
   world_.later([this, stored, token] {
     --world_.loads_under_way;
     KeyRef loaded;
-    ASSERT_TRUE(decode_stored_key(stored, partitions, &loaded));
+    ASSERT_TRUE(record::decode_stored_key(stored, partitions, &loaded));
     const std::string record = engine_[stored];
     State state;
-    ASSERT_TRUE(decode_record(loaded, record, &state));
+    ASSERT_TRUE(record::decode_record(loaded, record, &state));
     shard_.loaded(token, LoadStatus::kLoaded, state, world_.now);
   });
 }
@@ -47,8 +47,8 @@ void World::restart(NodeId id) {
   for (const auto& [stored, record] : peer(id).engine()) {
     KeyRef key;
     State state;
-    ASSERT_TRUE(decode_stored_key(stored, peer(id).partitions, &key));
-    ASSERT_TRUE(decode_record(key, record, &state));
+    ASSERT_TRUE(record::decode_stored_key(stored, peer(id).partitions, &key));
+    ASSERT_TRUE(record::decode_record(key, record, &state));
     ASSERT_TRUE(peer(id).shard().count_existing(key, state, now));
   }
 }
@@ -75,7 +75,7 @@ uint64_t Peer::random() {
 }
 
 void Peer::read_range(const FetchRange& range, StoreToken token) {
-  const StoredKeyRange bounds = fetch_range(range, partitions);
+  const record::StoredKeyRange bounds = record::fetch_range(range, partitions);
   world_.later([this, bounds, token, partition = range.partition, is_hints = range.hint_for != 0,
                 entries_max = range.entries_max, accepts_summaries = range.accepts_summaries] {
     std::vector<RangeEntry> entries;
@@ -83,8 +83,8 @@ void Peer::read_range(const FetchRange& range, StoreToken token) {
     for (; place != engine_.end() && place->first < bounds.end && entries.size() < entries_max;
          ++place) {
       RangeEntry entry;
-      ASSERT_TRUE(decode_stored_key(place->first, partitions, &entry.key));
-      entry.record = accepts_summaries && sibling_count(place->second) >= kManyElements
+      ASSERT_TRUE(record::decode_stored_key(place->first, partitions, &entry.key));
+      entry.record = accepts_summaries && record::sibling_count(place->second) >= kManyElements
                          ? kRecordOmitted
                          : std::string_view(place->second);
       if (!entry.record.empty() && (is_hints || entry.key.partition == partition)) {
@@ -98,8 +98,8 @@ void Peer::read_range(const FetchRange& range, StoreToken token) {
 
 namespace {
 
-ShardConfig config_of_life(uint64_t number) {
-  ShardConfig config;
+core::ShardConfig config_of_life(uint64_t number) {
+  core::ShardConfig config;
   config.id_seed = number << 20;
   return config;
 }
@@ -116,22 +116,23 @@ void Peer::send(NodeId to, const Message& message) {
   if (world_.drops && world_.drops(id_, to, message)) {
     return;
   }
-  FrameBuilder builder;
+  peer::FrameBuilder builder;
   ASSERT_TRUE(builder.append(message));
-  FrameOrigin origin;
+  peer::FrameOrigin origin;
   origin.cluster_id = 1;
   const std::string frame(builder.finish(origin));
   ++world_.messages;
-  world_.bytes += frame.size() - kFrameHeaderBytes;
+  world_.bytes += frame.size() - peer::kFrameHeaderBytes;
   world_.carry(id_, to, [this, frame, to] {
     const bool is_lost = world_.loses_answers && world_.random() % 4 == 0;
     if (is_lost || (world_.is_cut && world_.is_cut(id_, to))) {
       return;
     }
-    Frame read;
-    ASSERT_EQ(read_frame_header(frame, kFramePayloadBytesMax, &read.header), FrameError::kNone);
-    read.payload = std::string_view(frame).substr(kFrameHeaderBytes);
-    MessageReader reader(world_.peer(to).partitions);
+    peer::Frame read;
+    ASSERT_EQ(peer::read_frame_header(frame, peer::kFramePayloadBytesMax, &read.header),
+              peer::FrameError::kNone);
+    read.payload = std::string_view(frame).substr(peer::kFrameHeaderBytes);
+    peer::MessageReader reader(world_.peer(to).partitions);
     reader.start(read);
     while (const Message* received = reader.next()) {
       world_.peer(to).shard().receive(id_, *received, world_.now);

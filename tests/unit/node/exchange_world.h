@@ -40,30 +40,30 @@ class Peer final : public ShardPorts {
  public:
   Peer(World& world, NodeId id);
 
-  Shard& shard() { return shard_; }
-  const MerkleTree& tree() { return shard_.replicas().at(kPartition).tree.tree(); }
+  shard::Shard& shard() { return shard_; }
+  const entropy::MerkleTree& tree() { return shard_.replicas().at(kPartition).tree.tree(); }
   std::map<std::string, std::string>& engine() { return engine_; }
   /// Stores a key as if the node had found it in the engine at startup.
   void hold(const KeyRef& key, const State& state, Now now) {
     std::string stored;
-    encode_stored_key(key, &stored);
-    encode_record(key, state, &engine_[stored]);
+    record::encode_stored_key(key, &stored);
+    record::encode_record(key, state, &engine_[stored]);
     EXPECT_TRUE(shard_.count_existing(key, state, now));
   }
 
   std::string_view encode(const KeyRef& key, const State& state) override {
-    encode_record(key, state, &record_);
+    record::encode_record(key, state, &record_);
     return record_;
   }
   bool decode(const KeyRef& key, std::string_view record, State* state) override {
-    return decode_record(key, record, state);
+    return record::decode_record(key, record, state);
   }
   LoadStatus try_load(const KeyRef& key, State* state) override;
   void load(const KeyRef& key, StoreToken token) override;
   StoreStatus store(const KeyRef& key, std::string_view record, Durability durability,
                     StoreToken) override {
     std::string stored;
-    encode_stored_key(key, &stored);
+    record::encode_stored_key(key, &stored);
     if (refuses_stores) {
       return StoreStatus::kFailed;
     }
@@ -83,7 +83,7 @@ class Peer final : public ShardPorts {
   void read_range(const FetchRange& range, StoreToken token) override;
   void quarantine(const KeyRef& key) override {
     std::string stored;
-    encode_stored_key(key, &stored);
+    record::encode_stored_key(key, &stored);
     engine_.erase(stored);
   }
   void send(NodeId to, const Message& message) override;
@@ -122,7 +122,7 @@ class Peer final : public ShardPorts {
   const NodeId id_;
   std::map<std::string, std::string> engine_;
   std::string record_;
-  Shard shard_;
+  shard::Shard shard_;
 };
 
 /// A cluster of nodes numbered from 1 that exchange serialized messages. The first `copies` nodes
@@ -132,7 +132,7 @@ class World {
   explicit World(uint64_t prng_seed, uint32_t nodes = 2, uint32_t copies = 0) : random(prng_seed) {
     for (NodeId id = 1; id <= nodes; ++id) {
       peers.push_back(std::make_unique<Peer>(*this, id));
-      Member member;
+      membership::Member member;
       member.id = id;
       member.name = std::to_string(id);
       cluster_config.members.push_back(member);
@@ -173,7 +173,8 @@ class World {
   /// Installs the current cluster configuration on one node.
   void install_config(Peer& one) {
     one.partitions = cluster_config.partitions();
-    one.shard().set_cluster(std::make_shared<ClusterConfig>(cluster_config), initial_replica_state, now);
+    one.shard().set_cluster(std::make_shared<membership::ClusterConfig>(cluster_config),
+                            initial_replica_state, now);
   }
   /// Restarts the node from its engine's contents, assuming that no data was lost.
   void restart(NodeId id);
@@ -181,7 +182,7 @@ class World {
   Peer& peer(NodeId id) { return *peers[id - 1]; }
   void later(std::function<void()> what) { events.push_back(std::move(what)); }
   void tick() {
-    now.mono_us += Shard::kTickMs * 1000;
+    now.mono_us += shard::Shard::kTickMs * 1000;
     for (auto& one : peers) {
       one->shard().tick(now);
       one->end_turn();
@@ -230,7 +231,7 @@ class World {
     for (uint64_t i = 0;; ++i) {
       std::string& name = names[number];
       name = "k" + std::to_string(number) + (i == 0 ? "" : "-" + std::to_string(i));
-      const KeyRef made = make_key(name, kPartitions);
+      const KeyRef made = record::make_key(name, kPartitions);
       if (made.partition == partition) {
         return made;
       }
@@ -266,9 +267,10 @@ class World {
   std::function<void(NodeId from, NodeId to, std::function<void()> arrival)> carry =
       [this](NodeId, NodeId, std::function<void()> arrival) { later(std::move(arrival)); };
   bool pulls_configs = false;  // Whether requests for a newer configuration are served.
-  ReplicaState initial_replica_state = ReplicaState::kBootstrapped;  // see Shard::set_cluster()
+  core::ReplicaState initial_replica_state =
+      core::ReplicaState::kBootstrapped;  // see Shard::set_cluster()
   std::function<std::unique_ptr<Procedure>(const Operation&)> make_procedure;
-  ClusterConfig cluster_config;
+  membership::ClusterConfig cluster_config;
   uint64_t randoms = 0;
   std::function<void(NodeId from, const Message&)> observe;  // each message sent
 };

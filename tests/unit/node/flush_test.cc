@@ -15,7 +15,7 @@ TEST(Flush, HidesOldWritesAndAdvancesTheClock) {
   Node node({1});
   node.submit(Node::set("old"));
   const Stamp flush = stamp_ms_from(node.now, 300);
-  node.install(ReplicaState::kBootstrapped, flush);
+  node.install(core::ReplicaState::kBootstrapped, flush);
   EXPECT_TRUE(node.outcome(node.submit(Node::read())).state.never_written());
   EXPECT_EQ(node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms), 0U);
   EXPECT_GE(node.shard().highest_stamp(), flush);
@@ -27,7 +27,7 @@ TEST(Flush, HidesOldWritesAndAdvancesTheClock) {
 TEST(Flush, AReplicaRefusesOlderWritesAndReportsIt) {
   Node node;
   const Stamp flush = stamp_ms_from(node.now, 10);
-  node.install(ReplicaState::kBootstrapped, flush);
+  node.install(core::ReplicaState::kBootstrapped, flush);
   const std::string record =
       node.ports.records.add(register_state({stamp_ms_from(node.now, 5), 9}, "old"));
   node.shard().receive(
@@ -64,7 +64,7 @@ TEST(Flush, TheSweepErasesTheDeadAndKeepsNewerWrites) {
   const State stale = node.ports.held("k");
   const State dead = node.ports.held("dead");
   const Stamp flush = stamp_ms_from(node.now, 300);
-  node.install(ReplicaState::kBootstrapped, flush);
+  node.install(core::ReplicaState::kBootstrapped, flush);
   EXPECT_TRUE(node.shard().needs_tick());
   bool is_swept = false;
   for (int turns = 0; turns < 100 && node.shard().needs_tick(); ++turns) {
@@ -169,7 +169,7 @@ TEST(Flush, TheSweepCountsEachSurvivorOnceBesideWrites) {
   swept.survive("120", flush + 5);
   swept.survive("130", flush + 6);
   swept.survive("150", flush + 7);
-  swept.node.install(ReplicaState::kBootstrapped, flush);
+  swept.node.install(core::ReplicaState::kBootstrapped, flush);
   EXPECT_EQ(swept.live(), 0U) << "counted anew";
   swept.write("150");
   swept.write("160");
@@ -192,7 +192,7 @@ TEST(Flush, TheSweepCountsEachSurvivorOnceBesideWrites) {
 TEST(Flush, TheSweepErasesWhatIsPendingInTheEngine) {
   SweptNode swept;
   swept.write("100");
-  swept.node.install(ReplicaState::kBootstrapped, stamp_ms_from(swept.node.now, 300));
+  swept.node.install(core::ReplicaState::kBootstrapped, stamp_ms_from(swept.node.now, 300));
   swept.node.ports.load_status = LoadStatus::kPending;
   swept.sweep([](int) {});
   EXPECT_TRUE(swept.node.ports.held("100").never_written());
@@ -203,9 +203,9 @@ TEST(Flush, SweepResumesAfterARestart) {
   swept.write("100");
   swept.write("110");
   const State dead = swept.node.ports.held("100");
-  swept.node.install(ReplicaState::kBootstrapped, stamp_ms_from(swept.node.now, 300));
+  swept.node.install(core::ReplicaState::kBootstrapped, stamp_ms_from(swept.node.now, 300));
   SweptNode restarted;
-  restarted.node.install(ReplicaState::kBootstrapped, stamp_ms_from(swept.node.now, 300));
+  restarted.node.install(core::ReplicaState::kBootstrapped, stamp_ms_from(swept.node.now, 300));
   restarted.sweep([](int) {});
   restarted.write("105");
   restarted.node.ports.hold("100", dead);
@@ -220,7 +220,7 @@ TEST(Flush, SweepResumesAfterARestart) {
 TEST(Flush, AppliesToRecordsFoundAtStartup) {
   Node node({1});
   const State old = register_state({stamp_ms_from(node.now, -5), 9}, "old");
-  node.install(ReplicaState::kBootstrapped, stamp_ms_from(node.now, 0));
+  node.install(core::ReplicaState::kBootstrapped, stamp_ms_from(node.now, 0));
   EXPECT_FALSE(node.shard().count_existing(Node::key("k"), old, node.now));
 }
 

@@ -152,7 +152,7 @@ TEST(Forward, CoordinatorFailureFailsWritesAndRetriesReads) {
 /// This node holds no replica and forwards its requests. The first replica, node 2, hangs.
 class SilentPeer : public ::testing::Test {
  protected:
-  static constexpr uint64_t kTimeoutMs = UnresponsivePeers::kTimeoutUs / 1000;
+  static constexpr uint64_t kTimeoutMs = core::UnresponsivePeers::kTimeoutUs / 1000;
 
   SilentPeer() { first_ = pass(Node::operation(OpKind::kPut, "v")); }
 
@@ -170,7 +170,7 @@ class SilentPeer : public ::testing::Test {
 TEST_F(SilentPeer, IsAskedLastOnceARequestWaitsForItTooLong) {
   node_.pass_ms(kTimeoutMs / 2);
   EXPECT_EQ(pass(Node::set("w")).to, 2U) << "slow yet";
-  node_.pass_ms(kTimeoutMs / 2 + 2 * Shard::kTickMs);
+  node_.pass_ms(kTimeoutMs / 2 + 2 * shard::Shard::kTickMs);
   EXPECT_EQ(pass(Node::set("x")).to, 3U);
   EXPECT_EQ(pass(Node::read()).to, 3U);
   node_.shard().set_alive(3, false, node_.now);
@@ -180,7 +180,7 @@ TEST_F(SilentPeer, IsAskedLastOnceARequestWaitsForItTooLong) {
 }
 
 TEST_F(SilentPeer, IsAskedAsBeforeOnceItAnswersAnything) {
-  node_.pass_ms(kTimeoutMs + 2 * Shard::kTickMs);
+  node_.pass_ms(kTimeoutMs + 2 * shard::Shard::kTickMs);
   ASSERT_EQ(pass(Node::set("w")).to, 3U);
   const Outcome outcome;
   answer_forward(node_, first_, ForwardStatus::kDone, &outcome);
@@ -188,7 +188,7 @@ TEST_F(SilentPeer, IsAskedAsBeforeOnceItAnswersAnything) {
 }
 
 TEST_F(SilentPeer, IsAskedAgainAfterAWhile) {
-  node_.pass_ms(kTimeoutMs + 2 * Shard::kTickMs);
+  node_.pass_ms(kTimeoutMs + 2 * shard::Shard::kTickMs);
   ASSERT_EQ(pass(Node::set("w")).to, 3U);
   node_.pass_ms(4000);
   EXPECT_EQ(pass(Node::set("x")).to, 2U);
@@ -197,7 +197,7 @@ TEST_F(SilentPeer, IsAskedAgainAfterAWhile) {
 TEST_F(SilentPeer, OnlyReadsAreRetriedElsewhere) {
   const ClientToken write = token_;
   EXPECT_EQ(pass(Node::read()).to, 2U);
-  node_.pass_ms(kTimeoutMs + 2 * Shard::kTickMs);
+  node_.pass_ms(kTimeoutMs + 2 * shard::Shard::kTickMs);
   const std::vector<Sent> moved = node_.ports.take<Forward>();
   ASSERT_EQ(moved.size(), 1U) << "the write may be under way there";
   EXPECT_EQ(moved[0].to, 3U);
@@ -214,7 +214,7 @@ TEST_F(SilentPeer, OnlyReadsAreRetriedElsewhere) {
 
 TEST_F(SilentPeer, LateReplyCompletesARetriedRead) {
   const Sent read = pass(Node::read());
-  node_.pass_ms(kTimeoutMs + 2 * Shard::kTickMs);
+  node_.pass_ms(kTimeoutMs + 2 * shard::Shard::kTickMs);
   const std::vector<Sent> moved = node_.ports.take<Forward>();
   ASSERT_EQ(moved.size(), 1U);
   Outcome failed;
@@ -235,9 +235,9 @@ TEST_F(SilentPeer, LateReplyCompletesARetriedRead) {
 TEST(Forward, SlowRefusalDoesNotPenalizeTheNextReplica) {
   Node node({2, 3, 4});
   node.submit(Node::set("v"));
-  node.pass_ms(UnresponsivePeers::kTimeoutUs / 1000 - 2 * Shard::kTickMs);
+  node.pass_ms(core::UnresponsivePeers::kTimeoutUs / 1000 - 2 * shard::Shard::kTickMs);
   answer_forward(node, node.ports.take<Forward>()[0], ForwardStatus::kRefused, nullptr);
-  node.pass_ms(4 * Shard::kTickMs);
+  node.pass_ms(4 * shard::Shard::kTickMs);
   answer_forward(node, node.ports.take<Forward>()[0], ForwardStatus::kRefused, nullptr);
   node.ports.take<Forward>();
   for (NodeId expected : {NodeId{2}, NodeId{3}}) {
@@ -272,7 +272,7 @@ TEST(Drain, RefusesNewRequestsAndEndsRunningOnes) {
 }
 
 TEST(Overload, IsRefusedPromptly) {
-  ShardConfig config = Node::default_config();
+  core::ShardConfig config = Node::default_config();
   config.operations_max = 2;
   Node node({1, 2, 3}, config);
   node.submit(Node::set("a"));
@@ -284,7 +284,7 @@ TEST(Overload, IsRefusedPromptly) {
 
 // Without the cluster time, the node would compute expiry times from its own clock.
 TEST(Forward, IsRefusedUntilTheClockIsSynchronized) {
-  ShardConfig sloppy = Node::default_config();
+  core::ShardConfig sloppy = Node::default_config();
   sloppy.quorum.is_sloppy = true;
   Node node({1, 2, 3}, sloppy);
   node.shard().set_knows_time(false);

@@ -8,8 +8,8 @@ class HandoffTest : public ::testing::Test {
  protected:
   HandoffTest() { node_.shard().set_alive(2, false, node_.now); }
 
-  static ShardConfig config() {
-    ShardConfig config = Node::default_config();
+  static core::ShardConfig config() {
+    core::ShardConfig config = Node::default_config();
     config.hint_ttl_ms = 60'000;
     return config;
   }
@@ -51,10 +51,10 @@ class HandoffTest : public ::testing::Test {
     node_.shard().range_read(read.token, true, entries, done, node_.now);
   }
   std::vector<Sent> delivered() { return node_.ports.take<Replicate>(); }
-  const HintCounts& counts() { return node_.shard().hints().counts(); }
+  const core::HintCounts& counts() { return node_.shard().hints().counts(); }
   uint64_t pending() { return node_.shard().hints().pending_count(); }
   void expect_conserved() {
-    const HintCounts& all = counts();
+    const core::HintCounts& all = counts();
     EXPECT_EQ(all.stored, all.delivered + all.superseded + all.expired + pending());
   }
 
@@ -260,7 +260,7 @@ TEST_F(HandoffTest, AnOldHintStaysWhenNoQuorumHoldsIt) {
 }
 
 TEST_F(HandoffTest, AFullStoreRefusesAndDropsNothing) {
-  ShardConfig small = config();
+  core::ShardConfig small = config();
   small.hint_bytes_max = 200;
   node_.shard().set_config(small);
   keep("k", state("v"));
@@ -304,7 +304,7 @@ TEST_F(HandoffTest, AStoreThatFailsLateLeavesTheCountsRight) {
 }
 
 TEST_F(HandoffTest, TheBudgetHoldsPagesBack) {
-  ShardConfig slow = config();
+  core::ShardConfig slow = config();
   slow.hint_bytes_per_s = 5120;  // ten hints a second
   node_.shard().set_config(slow);
   for (const char* name : {"a", "b", "c", "d", "e"}) {

@@ -202,7 +202,7 @@ TEST(Keyspaces, DelWithoutRegistersRemovesWhatItRead) {
 
 // With W=1 a write may exist on only one replica, so bootstrap must read from all the others.
 TEST(Keyspaces, AReplicaIsBootstrappedForTheLowestW) {
-  ShardConfig config = Node::default_config();
+  core::ShardConfig config = Node::default_config();
   config.quorum.write = 3;
   Keyspace keyspace = keyspace_of_k();
   Node node({1, 2, 3, 4}, config);
@@ -213,11 +213,11 @@ TEST(Keyspaces, AReplicaIsBootstrappedForTheLowestW) {
   for (int source = 0; source < 2; ++source) {
     answer_range(node, range_requests(node).at(0), {}, true);
     node.pass_ms(200);
-    EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
+    EXPECT_EQ(node.copy_state(), core::ReplicaState::kBootstrapping);
   }
   answer_range(node, range_requests(node).at(0), {}, true);
   node.pass_ms(200);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
+  EXPECT_EQ(node.copy_state(), core::ReplicaState::kBootstrapped);
 }
 
 }  // namespace

@@ -3,8 +3,8 @@
 #include <string>
 #include <vector>
 
-#include "replication/types/element_request.h"
 #include "replication/types/collections/elements.h"
+#include "replication/types/element_request.h"
 #include "tests/unit/node/node.h"
 
 // Tests how large collections are loaded, cached and written during a network partition.
@@ -20,7 +20,7 @@ constexpr size_t kElements = 300;
 State many_elements(const Node& node) {
   State state;
   for (size_t i = 0; i < kElements; ++i) {
-    Sibling element = new_element(kTypeSet, {"e" + std::to_string(i), {}});
+    Sibling element = types::new_element(kTypeSet, {"e" + std::to_string(i), {}});
     element.dot = {stamp_ms_from(node.now, -1000) + i, kWriter};
     state.siblings.push_back(element);
   }
@@ -29,19 +29,19 @@ State many_elements(const Node& node) {
 }
 
 Operation put(const std::string& name, std::string* bytes) {
-  ElementRequest request;
+  types::ElementRequest request;
   request.type = kTypeSet;
-  request.what = ElementRequest::What::kPut;
+  request.what = types::ElementRequest::What::kPut;
   request.arguments = {name};
-  *bytes = encode_request(request);
+  *bytes = types::encode_request(request);
   return Node::modify(Modification::kElements, 0, *bytes);
 }
 
 Operation count_members() {
-  ElementRequest request;
+  types::ElementRequest request;
   request.type = kTypeSet;
-  request.what = ElementRequest::What::kCount;
-  Operation operation = Node::operation(OpKind::kRead, encode_request(request));
+  request.what = types::ElementRequest::What::kCount;
+  Operation operation = Node::operation(OpKind::kRead, types::encode_request(request));
   operation.flags = op_flag::kWantAnswer;
   return operation;
 }
@@ -119,8 +119,8 @@ class LargeCollectionInACut : public ::testing::Test {
     }
   }
 
-  static ShardConfig sloppy() {
-    ShardConfig config = Node::default_config();
+  static core::ShardConfig sloppy() {
+    core::ShardConfig config = Node::default_config();
     config.quorum.is_sloppy = true;
     return config;
   }
@@ -134,7 +134,7 @@ class LargeCollectionInACut : public ::testing::Test {
     for (const Sent& hint : node_.ports.take<Replicate>()) {
       node_.ack(hint, status);
     }
-    node_.pass_ms(Shard::kTickMs);
+    node_.pass_ms(shard::Shard::kTickMs);
   }
 
   Node node_{{1, 2, 3}, sloppy()};

@@ -42,7 +42,7 @@ TEST(Modify, AQueueThatFailsAtOnceNeedsNoDeepStack) {
   EXPECT_EQ(node.shard().operations_in_flight(), static_cast<size_t>(kQueued));
   node.shard().set_alive(2, false, node.now);
   node.shard().set_alive(3, false, node.now);
-  node.pass_ms(Shard::kTickMs);
+  node.pass_ms(shard::Shard::kTickMs);
   for (ClientToken token : tokens) {
     ASSERT_TRUE(node.replied(token));
     ASSERT_NE(node.outcome(token).code, OutcomeCode::kOk);

@@ -73,7 +73,7 @@ TEST(Moves, ReadsGoToTheOldOwnersThenToTheNewOnes) {
   node.move(move_to({1, 4}), kMoved);
   node.submit(Node::read(3));
   EXPECT_EQ(targets(node.ports.take<Fetch>()), (std::vector<NodeId>{2, 3}));
-  node.move(move_to({1, 4}, MovePhase::kReadNew), kMoved + 1);
+  node.move(move_to({1, 4}, membership::MovePhase::kReadNew), kMoved + 1);
   EXPECT_EQ(targets(node.ports.take<Fetch>()), (std::vector<NodeId>{})) << "R=3 of two: refused";
   node.submit(Node::read());
   EXPECT_EQ(targets(node.ports.take<Fetch>()), (std::vector<NodeId>{4}));
@@ -103,7 +103,7 @@ TEST(Moves, ACoordinatorThatLostThePartitionStillGathersTheNewOwners) {
   node.ports.take<Replicate>();
   const size_t stores = node.ports.stores.size();
   node.reown({2, 3, 4}, kMoved);
-  EXPECT_EQ(node.copy_state(), ReplicaState::kHandingOff);
+  EXPECT_EQ(node.copy_state(), core::ReplicaState::kHandingOff);
   const std::vector<Sent> writes = node.ports.take<Replicate>();
   EXPECT_EQ(targets(writes), (std::vector<NodeId>{2, 3, 4}));
   EXPECT_EQ(node.ports.stores.size(), stores);
@@ -164,8 +164,7 @@ TEST(Moves, ReplicaRejectsOtherEpochs) {
                          node.now);
     EXPECT_EQ(node.ports.take<ReplicateAck>()[0].as<ReplicateAck>()->status,
               is_older ? AckStatus::kStale : AckStatus::kBehind);
-    EXPECT_EQ(node.ports.configs_wanted,
-              is_older ? std::vector<NodeId>{} : std::vector<NodeId>{2});
+    EXPECT_EQ(node.ports.configs_wanted, is_older ? std::vector<NodeId>{} : std::vector<NodeId>{2});
     node.shard().receive(2, Fetch{8, epoch, key, true}, node.now);
     EXPECT_EQ(node.ports.take<FetchReply>()[0].as<FetchReply>()->status,
               is_older ? FetchStatus::kStale : FetchStatus::kBehind);
@@ -349,7 +348,7 @@ TEST(Moves, ScanRestartsInTheNewEpoch) {
   node.shard().submit_scan(77, request, node.now);
   std::vector<Sent> asked = node.ports.take<FetchRange>();
   ASSERT_EQ(asked.size(), 1U);
-  node.move(move_to({1, 4}, MovePhase::kReadNew), kMoved);
+  node.move(move_to({1, 4}, membership::MovePhase::kReadNew), kMoved);
   asked = node.ports.take<FetchRange>();
   EXPECT_EQ(targets(asked), (std::vector<NodeId>{4}));
   FetchRangeReply reply;

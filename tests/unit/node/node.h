@@ -22,29 +22,30 @@ inline constexpr uint16_t kPartition = 3;  // The default partition of test keys
 class Node {
  public:
   explicit Node(const std::vector<NodeId>& owners = {1, 2, 3},
-                ShardConfig config = default_config(), bool knows_time = true)
+                core::ShardConfig config = default_config(), bool knows_time = true)
       : owners_(owners), others_(owners), config_(config), shard_(config, kSelf, ports, &ports) {
     shard_.set_knows_time(knows_time);
-    install(ReplicaState::kBootstrapped);
+    install(core::ReplicaState::kBootstrapped);
     for (NodeId node = 2; node <= 4; ++node) {
       shard_.set_alive(node, true, now);
     }
     tell_rounds();
   }
 
-  static ShardConfig default_config() {
-    ShardConfig config;
+  static core::ShardConfig default_config() {
+    core::ShardConfig config;
     config.durability = Durability::kLogged;
     return config;
   }
 
   /// Starts moving kPartition to new owners at `epoch`.
-  void move(const Move& move, Epoch epoch) {
+  void move(const membership::Move& move, Epoch epoch) {
     moves_ = {move};
     owners_epoch_ = epoch;
-    install(ReplicaState::kBootstrapping);
+    install(core::ReplicaState::kBootstrapping);
   }
-  void reown_and_move(const std::vector<NodeId>& owners, const Move& move_then, Epoch epoch) {
+  void reown_and_move(const std::vector<NodeId>& owners, const membership::Move& move_then,
+                      Epoch epoch) {
     owners_ = owners;
     move(move_then, epoch);
   }
@@ -54,28 +55,28 @@ class Node {
     owners_ = owners;
     moves_.clear();
     owners_epoch_ = epoch;
-    install(ReplicaState::kBootstrapping);
+    install(core::ReplicaState::kBootstrapping);
   }
 
   /// Marks this node as leaving the cluster.
   void leave() {
     is_leaving_ = true;
-    install(ReplicaState::kBootstrapping);
+    install(core::ReplicaState::kBootstrapping);
   }
 
   void set_keyspaces(Keyspaces keyspaces) {
     keyspaces_ = std::move(keyspaces);
-    install(ReplicaState::kBootstrapped);
+    install(core::ReplicaState::kBootstrapped);
   }
 
   /// Gives the keys that match `pattern` their own partitions, with the default owners.
   void add_layer(std::string pattern) {
     layers_.push_back({std::move(pattern), 3});
-    install(ReplicaState::kBootstrapped);
+    install(core::ReplicaState::kBootstrapped);
   }
 
-  void install(ReplicaState initial_replica_state, Stamp flush_stamp = 0) {
-    auto cluster_config = std::make_shared<ClusterConfig>();
+  void install(core::ReplicaState initial_replica_state, Stamp flush_stamp = 0) {
+    auto cluster_config = std::make_shared<membership::ClusterConfig>();
     cluster_config->epoch = ++epoch_;
     cluster_config->replicas = static_cast<uint32_t>(std::max<size_t>(3, others_.size()));
     cluster_config->flush_stamp = flush_stamp;
@@ -86,7 +87,7 @@ class Node {
     cluster_config->epochs.assign(size_t{kPartitions} * layers, kEpoch);
     cluster_config->epochs[kPartition] = owners_epoch_;
     for (NodeId node = 1; node <= std::max<size_t>(4, others_.size()); ++node) {
-      Member member;
+      membership::Member member;
       member.id = node;
       member.name = std::to_string(node);
       member.is_leaving = is_leaving_ && node == kSelf;
@@ -100,8 +101,8 @@ class Node {
       flat.insert(flat.end(), list.begin(), list.end());
     }
     cluster_config->ring = Ring::make(kPartitions * layers, cluster_config->replicas,
-                                static_cast<uint32_t>(copies), flat, layers)
-                         .value();
+                                      static_cast<uint32_t>(copies), flat, layers)
+                               .value();
     shard_.set_cluster(std::move(cluster_config), initial_replica_state, now);
     if (tells_rounds) {
       tell_rounds();
@@ -147,7 +148,8 @@ class Node {
   }
 
   /// Submits an operation and returns the token that identifies its reply.
-  ClientToken submit(const Operation& asked, ConnectionId connection = kNoConnection) {
+  ClientToken submit(const Operation& asked,
+                     coordinator::ConnectionId connection = coordinator::kNoConnection) {
     shard_.submit(++tokens_, asked, now, connection);
     run_leaders();
     return tokens_;
@@ -185,8 +187,8 @@ class Node {
   /// Lets time pass, ticking as a driver would.
   void pass_ms(uint64_t ms) {
     for (uint64_t end_us = now.mono_us + ms * 1000; now.mono_us < end_us;) {
-      now.mono_us += Shard::kTickMs * 1000;
-      now.cluster_ms += Shard::kTickMs;
+      now.mono_us += shard::Shard::kTickMs * 1000;
+      now.cluster_ms += shard::Shard::kTickMs;
       shard_.tick(now);
       run_leaders();
     }
@@ -194,8 +196,8 @@ class Node {
   bool replied(ClientToken token) const { return ports.replied(token); }
   const Outcome& outcome(ClientToken token) const { return ports.outcome(token); }
   ActorId actor() { return shard_.replicas().at(kPartition).actor; }
-  ReplicaState copy_state() { return shard_.replicas().at(kPartition).state; }
-  Shard& shard() { return shard_; }
+  core::ReplicaState copy_state() { return shard_.replicas().at(kPartition).state; }
+  shard::Shard& shard() { return shard_; }
 
   RecordingPorts ports;
   Now now{1'000'000, 1'700'000'000'000};
@@ -204,13 +206,13 @@ class Node {
  private:
   std::vector<NodeId> owners_;  // The owners of kPartition.
   std::vector<NodeId> others_;  // The owners of all other partitions.
-  std::vector<Move> moves_;
+  std::vector<membership::Move> moves_;
   Keyspaces keyspaces_;
-  std::vector<Layer> layers_;
+  std::vector<membership::Layer> layers_;
   Epoch owners_epoch_ = kEpoch;
   bool is_leaving_ = false;
-  ShardConfig config_;
-  Shard shard_;
+  core::ShardConfig config_;
+  shard::Shard shard_;
   ClientToken tokens_ = 0;
   uint64_t epoch_ = 0;
 };
@@ -245,8 +247,9 @@ inline Stamp stamp_ms_from(const Now& now, int64_t ms) {
 }
 
 /// Returns a move of kPartition to `owners`.
-inline Move move_to(std::vector<NodeId> owners, MovePhase phase = MovePhase::kReadOld) {
-  Move move;
+inline membership::Move move_to(std::vector<NodeId> owners,
+                                membership::MovePhase phase = membership::MovePhase::kReadOld) {
+  membership::Move move;
   move.partition = kPartition;
   move.phase = phase;
   move.new_replicas = std::move(owners);

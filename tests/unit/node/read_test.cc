@@ -154,7 +154,7 @@ TEST(Read, ManyReadsOfOneKeyRepairItOnce) {
 }
 
 TEST(Read, RepairsOnlyAsMuchAsTheBudgetAllows) {
-  ShardConfig config = Node::default_config();
+  core::ShardConfig config = Node::default_config();
   config.background_bytes_per_s = 10'000;
   Node node({1, 2, 3}, config);
   size_t answered = 0;
@@ -264,7 +264,7 @@ TEST(Read, UnresponsiveReplicaIsAlwaysHedgedAndThenTriedLast) {
   }
   const std::vector<Sent> asked = node.ports.take<Fetch>();
   ASSERT_EQ(asked.size(), tokens.size());
-  node.pass_ms(UnresponsivePeers::kTimeoutUs / 1000 + 2 * Shard::kTickMs);
+  node.pass_ms(core::UnresponsivePeers::kTimeoutUs / 1000 + 2 * shard::Shard::kTickMs);
   const std::vector<Sent> hedges = node.ports.take<Fetch>();
   ASSERT_EQ(hedges.size(), tokens.size()) << "all of them";
   for (size_t i = 0; i < hedges.size(); ++i) {

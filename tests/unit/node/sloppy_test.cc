@@ -3,8 +3,8 @@
 namespace kindred::node_test {
 namespace {
 
-ShardConfig sloppy_config(uint8_t read = 2, uint8_t write = 2) {
-  ShardConfig config = Node::default_config();
+core::ShardConfig sloppy_config(uint8_t read = 2, uint8_t write = 2) {
+  core::ShardConfig config = Node::default_config();
   config.quorum.is_sloppy = true;
   config.quorum.read = read;
   config.quorum.write = write;
@@ -283,7 +283,7 @@ TEST_F(Fallback, KeepsAHintApartAndMergesTheNext) {
   keep(2, two);
   EXPECT_EQ(node_.ports.held("2<k"), merge(one, two));
   EXPECT_TRUE(node_.ports.held("k").never_written());
-  const HintTracker& hints = node_.shard().hints();
+  const core::HintTracker& hints = node_.shard().hints();
   EXPECT_EQ(hints.counts().stored, 2U);
   EXPECT_EQ(hints.counts().superseded, 1U);
   EXPECT_EQ(hints.pending_count(), 1U);
@@ -434,7 +434,7 @@ TEST_F(Fallback, FailsAtOnceWhenPrimariesCanNoLongerMeetPW) {
 
 TEST(Forwards, ToTheFirstHealthyFallbackWhenAllPrimariesRefuse) {
   Node node(kOwners, sloppy_config());
-  node.install(ReplicaState::kBootstrapped);
+  node.install(core::ReplicaState::kBootstrapped);
   node.shard().found_corrupt(Node::key("x"));  // The replica is now bootstrapping.
   for (NodeId peer : {2, 3}) {
     node.shard().set_alive(peer, false, node.now);

@@ -13,7 +13,7 @@ class TopologyTest : public testing::Test {
   TopologyTest() {
     std::vector<ClaimMember> claims;
     for (NodeId node = 1; node <= 4; ++node) {
-      Member& member = cluster_.members.emplace_back();
+      membership::Member& member = cluster_.members.emplace_back();
       member.id = node;
       claims.push_back({node, member.weight, member.zone});
     }
@@ -21,11 +21,11 @@ class TopologyTest : public testing::Test {
     cluster_.epochs.assign(16, 1);
     install();
   }
-  void install() { topology_.set_cluster(std::make_shared<ClusterConfig>(cluster_)); }
+  void install() { topology_.set_cluster(std::make_shared<membership::ClusterConfig>(cluster_)); }
 
-  ShardConfig config_;
-  ClusterConfig cluster_;
-  Topology topology_{1, config_};
+  core::ShardConfig config_;
+  membership::ClusterConfig cluster_;
+  core::Topology topology_{1, config_};
 };
 
 TEST_F(TopologyTest, CountsLiveReplicasAndFallbacksSeparately) {

@@ -5,6 +5,9 @@
 #include "tests/unit/node/node.h"
 
 namespace kindred {
+
+using namespace core;
+
 namespace {
 
 using namespace node_test;
@@ -98,7 +101,7 @@ TEST(ArrivalUntold, IsEmptiedWhenAFlushLeftItsTreeInDoubt) {
 
 TEST_F(Arrival, IsBootstrappedAfterMergingFromEnoughOldOwners) {
   node.pass_ms(5);
-  const std::vector<Transfer> transfers = node.shard().transfers();
+  const std::vector<shard::Transfer> transfers = node.shard().transfers();
   ASSERT_EQ(transfers.size(), 1U);
   EXPECT_EQ(transfers[0].partition, kPartition);
   EXPECT_EQ(transfers[0].state, ReplicaState::kArriving);
@@ -114,7 +117,7 @@ TEST_F(Arrival, IsBootstrappedAfterMergingFromEnoughOldOwners) {
   EXPECT_EQ(node.ports.held("k"), some_state(node));
   node.submit(Node::read());
   EXPECT_EQ(node.ports.take<Forward>().size(), 1U) << "whole, but the old owners serve";
-  node.move(move_to({1, 3, 4}, MovePhase::kReadNew), kTransferEpoch + 1);
+  node.move(move_to({1, 3, 4}, membership::MovePhase::kReadNew), kTransferEpoch + 1);
   node.submit(Node::read());
   EXPECT_EQ(node.ports.take<Fetch>().size(), 1U);
 }
@@ -213,7 +216,7 @@ TEST_F(Arrival, IsBootstrappingOnceItLosesWhatItAcked) {
 }
 
 TEST_F(Arrival, KeepsBootstrappingIfThePhaseAdvancesEarly) {
-  node.move(move_to({1, 3, 4}, MovePhase::kReadNew), kTransferEpoch + 1);
+  node.move(move_to({1, 3, 4}, membership::MovePhase::kReadNew), kTransferEpoch + 1);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
 }
 

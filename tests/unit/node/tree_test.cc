@@ -17,17 +17,17 @@ using node_test::stamp_ms_from;
 
 const std::vector<std::string> kKeys = {"a", "b", "c", "d"};
 
-const ReplicaTree& tree_of(Node& node) {
+const core::ReplicaTree& tree_of(Node& node) {
   return node.shard().replicas().at(kPartition).tree;
 }
 
-MerkleTree expected(Node& node, uint8_t level, Stamp flush_stamp = 0) {
-  MerkleTree tree(slot_range(kPartition, kPartitions), level);
+entropy::MerkleTree expected(Node& node, uint8_t level, Stamp flush_stamp = 0) {
+  entropy::MerkleTree tree(slot_range(kPartition, kPartitions), level);
   for (const std::string& name : kKeys) {
     const KeyRef key = Node::key(name);
     State state = node.ports.held(name);
     apply_flush(state, flush_stamp);
-    tree.update({key.slot, key.hash}, 0, tree_digest(state));
+    tree.update({key.slot, key.hash}, 0, core::tree_digest(state));
   }
   return tree;
 }
@@ -83,7 +83,7 @@ void answer_reads(Node& node) {
   answer_reads(node, [] {});
 }
 
-TEST(ReplicaTree, FollowsWritesOfClientsAndPeers) {
+TEST(core::ReplicaTree, FollowsWritesOfClientsAndPeers) {
   Node node;
   node.submit(set("a", "1"));
   node.submit(set("b", "2"));
@@ -103,7 +103,7 @@ TEST(ReplicaTree, FollowsWritesOfClientsAndPeers) {
   EXPECT_EQ(tree_of(node).tree().keys(), 3U);
 }
 
-TEST(ReplicaTree, IsUnchangedByAFailedStore) {
+TEST(core::ReplicaTree, IsUnchangedByAFailedStore) {
   Node node;
   node.submit(set("a", "1"));
   node.ports.store_status = StoreStatus::kFailed;
@@ -111,7 +111,7 @@ TEST(ReplicaTree, IsUnchangedByAFailedStore) {
   expect_exact(node);
 }
 
-TEST(ReplicaTree, MatchesStorageAfterALostWrite) {
+TEST(core::ReplicaTree, MatchesStorageAfterALostWrite) {
   Node node;
   node.submit(set("a", "1"));
   const State shown = node.ports.held("a");
@@ -122,7 +122,7 @@ TEST(ReplicaTree, MatchesStorageAfterALostWrite) {
   expect_exact(node);
 }
 
-TEST(ReplicaTree, IsBuiltAgainAfterAQuarantineWhileWritesContinue) {
+TEST(core::ReplicaTree, IsBuiltAgainAfterAQuarantineWhileWritesContinue) {
   Node node;
   for (const std::string& name : kKeys) {
     node.submit(set(name, "1"));
@@ -145,35 +145,35 @@ TEST(ReplicaTree, IsBuiltAgainAfterAQuarantineWhileWritesContinue) {
   expect_exact(node);
 }
 
-TEST(ReplicaTree, ContainsOnlySurvivorsAfterAFlush) {
+TEST(core::ReplicaTree, ContainsOnlySurvivorsAfterAFlush) {
   Node node({1});
   node.submit(set("a", "old"));
   const Stamp flush = stamp_ms_from(node.now, 300);
   node.ports.hold("b", register_state({stamp_ms_from(node.now, 400), 9}, "newer"));
-  node.install(ReplicaState::kBootstrapped, flush);
+  node.install(core::ReplicaState::kBootstrapped, flush);
   EXPECT_FALSE(tree_of(node).is_exact());
   answer_reads(node);
   expect_exact(node, flush);
   EXPECT_EQ(tree_of(node).tree().keys(), 1U);
 }
 
-TEST(ReplicaTree, IsExactForAReplicaAssignedAfterAFlush) {
+TEST(core::ReplicaTree, IsExactForAReplicaAssignedAfterAFlush) {
   Node node({2, 3, 4});
-  node.install(ReplicaState::kBootstrapped, stamp_ms_from(node.now, 300));
+  node.install(core::ReplicaState::kBootstrapped, stamp_ms_from(node.now, 300));
   answer_reads(node);
   node.reown({1, 2, 3}, 2);
   answer_reads(node);
   EXPECT_TRUE(tree_of(node).is_exact());
 }
 
-TEST(ReplicaTree, IsBuiltAtStartupAndShrunkToFit) {
+TEST(core::ReplicaTree, IsBuiltAtStartupAndShrunkToFit) {
   Node node;
   const State held = register_state({stamp_ms_from(node.now, -5), 9}, "old");
   node.ports.hold("a", held);
   EXPECT_TRUE(node.shard().count_existing(Node::key("a"), held, node.now));
-  EXPECT_GT(tree_of(node).tree().level(), MerkleTree::kLevelMin);
+  EXPECT_GT(tree_of(node).tree().level(), entropy::MerkleTree::kLevelMin);
   node.pass_ms(5);
-  EXPECT_EQ(tree_of(node).tree().level(), MerkleTree::kLevelMin);
+  EXPECT_EQ(tree_of(node).tree().level(), entropy::MerkleTree::kLevelMin);
   expect_exact(node);
 }
 

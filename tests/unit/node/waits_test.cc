@@ -34,7 +34,7 @@ class WaitsTest : public ::testing::Test {
     State state;
     for (int i = 0; i < count; ++i) {
       const std::string name = std::to_string(i);
-      Sibling member = new_element(kTypeSortedSet, {name, score_bytes(1)});
+      Sibling member = types::new_element(kTypeSortedSet, {name, types::score_bytes(1)});
       member.dot = {stamp_ms_from(node_.now, i - 10), 77};
       member.value.own();
       state.context.raise(77, member.dot.stamp);
@@ -87,7 +87,7 @@ TEST_F(WaitsTest, ExistingDataWakesAClientImmediately) {
 TEST_F(WaitsTest, AnotherTypeWakesNobody) {
   node_.shard().await(wait(kOwnClient), node_.now);
   State state;
-  Sibling member = new_element(kTypeSet, {"a", {}});
+  Sibling member = types::new_element(kTypeSet, {"a", {}});
   member.dot = {stamp_ms_from(node_.now, -1), 77};
   state.context.raise(77, member.dot.stamp);
   state.siblings.push_back(member);
@@ -115,7 +115,7 @@ TEST_F(WaitsTest, WakesTheNextClientIfTheFirstTimesOut) {
   replicate(members(1));
   EXPECT_EQ(woken(), Clients{kOwnClient});
   EXPECT_TRUE(node_.shard().needs_tick());
-  node_.now.mono_us += WaitQueue::kTimeoutUs;
+  node_.now.mono_us += core::WaitQueue::kTimeoutUs;
   node_.shard().tick(node_.now);
   EXPECT_EQ(woken(), Clients{kOthersClient});
 }
@@ -124,9 +124,9 @@ TEST_F(WaitsTest, NewClientCannotOvertakeBlockedClients) {
   node_.reown({1}, kEpoch + 1);
   node_.ports.hold("k", members(1));
   Operation pop = Node::operation(
-      OpKind::kModify,
-      encode_request(
-          {.what = ElementRequest::What::kRemove, .type = kTypeSortedSet, .arguments = {"0"}}));
+      OpKind::kModify, types::encode_request({.what = types::ElementRequest::What::kRemove,
+                                              .type = kTypeSortedSet,
+                                              .arguments = {"0"}}));
   pop.modification = Modification::kElements;
   pop.flags = op_flag::kBehindOthers;
   node_.shard().receive(2, wait(kOthersClient), node_.now);
@@ -181,13 +181,13 @@ TEST_F(WokenAtOnce, LaterClientProceedsIfTheFirstCancels) {
 
 TEST_F(WokenAtOnce, LaterClientProceedsAfterATimeout) {
   EXPECT_TRUE(node_.shard().needs_tick());
-  node_.now.mono_us += WokenRetries::kTimeoutUs;
+  node_.now.mono_us += core::WokenRetries::kTimeoutUs;
   EXPECT_TRUE(has_begun());
 }
 
-TEST(WokenRetries, RunInOrderPerKey) {
+TEST(core::WokenRetries, RunInOrderPerKey) {
   using Requests = std::vector<uint64_t>;
-  WokenRetries tries;
+  core::WokenRetries tries;
   for (const uint64_t turn : {1, 2, 2, 3}) {
     tries.expect(7, turn, 0);
   }

@@ -117,7 +117,7 @@ TEST(Write, RejectsImpossibleQuorums) {
 }
 
 TEST(Write, NeedsAnEngineThatSyncsForDw) {
-  ShardConfig config = Node::default_config();
+  core::ShardConfig config = Node::default_config();
   config.engine_can_sync = false;
   Node node({1}, config);
   Operation set = Node::set("v");
@@ -220,7 +220,7 @@ TEST(Write, PutKeepsItsTimestamp) {
 }
 
 TEST(Write, RefusesMoreSiblingsThanAllowed) {
-  ShardConfig config = Node::default_config();
+  core::ShardConfig config = Node::default_config();
   config.siblings_max = 2;
   Node node({1}, config);
   node.submit(Node::operation(OpKind::kPut, "a"));
@@ -393,7 +393,7 @@ TEST(Wait, CountsOnlyReplicasOfTheWriteItWaitsFor) {
 }
 
 TEST(Write, IgnoresAcksFromBeforeARestart) {
-  ShardConfig config = Node::default_config();
+  core::ShardConfig config = Node::default_config();
   config.id_seed = 71;
   Node before({1, 2, 3}, config);
   before.ports.store_status = StoreStatus::kPending;
@@ -410,7 +410,7 @@ TEST(Write, IgnoresAcksFromBeforeARestart) {
 }
 
 TEST(Write, AKeyOverTheSiblingLimitCanBeBroughtDown) {
-  ShardConfig config = Node::default_config();
+  core::ShardConfig config = Node::default_config();
   config.siblings_max = 2;
   Node node({1, 2, 3}, config);
   State crowded;

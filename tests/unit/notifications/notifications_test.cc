@@ -13,6 +13,8 @@
 
 namespace kindred {
 
+using namespace notifications;
+
 namespace {
 
 constexpr uint32_t kStringEvents = event_class::kKeyevent | event_class::kString;
@@ -25,7 +27,7 @@ class NotificationsBetweenNodes : public testing::Test {
     TestNode(NotificationsBetweenNodes& of, NodeId self) : test(of), id(self) {}
     void send(std::span<const NodeId> nodes, const NotificationMessage& message) override {
       for (const NodeId to : nodes) {
-        send_bytes(to, encode_notifications(message));
+        send_bytes(to, peer::encode_notifications(message));
       }
     }
     void send_bytes(NodeId to, std::string_view message) {
@@ -36,7 +38,7 @@ class NotificationsBetweenNodes : public testing::Test {
       }
     }
     void receive(NodeId from, const std::string& bytes) {
-      const NotificationMessage message = decode_notifications(bytes).value();
+      const NotificationMessage message = peer::decode_notifications(bytes).value();
       if (const auto* report = std::get_if<ChangeReport>(&message)) {
         feed->receive(from, *report, test.now_);
       } else if (const auto* ask = std::get_if<PollRequest>(&message)) {
@@ -215,15 +217,15 @@ TEST(NotificationsMessages, RoundTripAndRejectTruncation) {
       PollRequest{7, {PollQuery::Kind::kPublish, true, {"channel", "text"}, 8}},
       PollReply{7, {{"a", 1}, {"b", 2}}}};
   for (const NotificationMessage& message : messages) {
-    const std::string bytes = encode_notifications(message);
-    EXPECT_TRUE(decode_notifications(bytes) == message);
+    const std::string bytes = peer::encode_notifications(message);
+    EXPECT_TRUE(peer::decode_notifications(bytes) == message);
     for (size_t size = 0; size < bytes.size(); ++size) {
-      EXPECT_FALSE(decode_notifications(bytes.substr(0, size)).has_value());
+      EXPECT_FALSE(peer::decode_notifications(bytes.substr(0, size)).has_value());
     }
   }
-  EXPECT_FALSE(
-      decode_notifications(encode_notifications(PollRequest{7, {PollQuery::Kind::kPublish}}))
-          .has_value());
+  EXPECT_FALSE(peer::decode_notifications(
+                   peer::encode_notifications(PollRequest{7, {PollQuery::Kind::kPublish}}))
+                   .has_value());
 }
 
 }  // namespace

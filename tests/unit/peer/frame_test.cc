@@ -15,6 +15,9 @@
 #include "tests/unit/peer/hex.h"
 
 namespace kindred {
+
+using namespace peer;
+
 namespace {
 
 constexpr FrameOrigin kOrigin{0xabcdef, 3};
@@ -32,7 +35,7 @@ void feed(FrameReader& reader, std::string_view bytes) {
 }
 
 void renew_header_check(std::string* frame) {
-  store_le(frame->data() + 32, hash64(frame->substr(16, 16)) | (uint64_t{1} << 63));
+  record::store_le(frame->data() + 32, record::hash64(frame->substr(16, 16)) | (uint64_t{1} << 63));
 }
 
 FrameError error_of(std::string_view bytes, uint32_t payload_bytes_max = 1000) {

@@ -21,7 +21,7 @@ class LeaderMessageTest : public testing::Test {
   }
   static ExecuteRequest execute(std::string_view key) {
     Operation operation;
-    operation.key = make_key(key, kSamplePartitions);
+    operation.key = record::make_key(key, kSamplePartitions);
     operation.value = Value::borrowed("value");
     return {1, 2, 3, {4, 5}, 6,        ExecuteRequest::Purpose::kRepeatSet,        true,
             7, 8, 9, 10,     {11, 12}, std::make_shared<OwnedOperation>(operation)};
@@ -74,8 +74,8 @@ class LeaderMessageTest : public testing::Test {
     return decode(bytes_of(wrap(body))) != nullptr;
   }
 
-  uint16_t partition_ = make_key("k", kSamplePartitions).partition;
-  MessageReader reader_{kSamplePartitions};
+  uint16_t partition_ = record::make_key("k", kSamplePartitions).partition;
+  peer::MessageReader reader_{kSamplePartitions};
 };
 
 // If this hash changes, kProtocolVersion has to change too.
@@ -84,7 +84,7 @@ TEST_F(LeaderMessageTest, GoldenHash) {
   for (const LeaderMessageBody& body : samples()) {
     all += bytes_of(wrap(body));
   }
-  EXPECT_EQ(hash64(all), 8214258560477429448U);
+  EXPECT_EQ(record::hash64(all), 8214258560477429448U);
 }
 
 TEST_F(LeaderMessageTest, DecodedBodiesOwnTheirBytes) {
@@ -100,7 +100,7 @@ TEST_F(LeaderMessageTest, DecodedBodiesOwnTheirBytes) {
 TEST_F(LeaderMessageTest, AFlippedBitIsRefusedOrEncodedAgain) {
   for (const LeaderMessageBody& body : samples()) {
     const std::string bytes = bytes_of(wrap(body));
-    for (size_t bit = kMessageHeaderBytes * 8; bit < bytes.size() * 8; ++bit) {
+    for (size_t bit = peer::kMessageHeaderBytes * 8; bit < bytes.size() * 8; ++bit) {
       std::string flipped = bytes;
       flipped[bit / 8] = static_cast<char>(flipped[bit / 8] ^ (1 << (bit % 8)));
       const Message* decoded = decode(flipped);
@@ -142,16 +142,16 @@ TEST_F(LeaderMessageTest, ARunStepMustHaveAnOperation) {
 }
 
 TEST_F(LeaderMessageTest, LargeEffectsOfAStepAreNotCopied) {
-  trace_large_blocks();
+  record::trace_large_blocks();
   const KeyEffect change = sample_effect("k", std::string(kLargeValueBytes, 'x'));
   const LeaderMessageBody body = step(TransactionStep::Kind::kPrepare, change);
-  EXPECT_GT(message_bytes_max(wrap(body)), kLargeValueBytes);
-  EXPECT_TRUE(large_frame_of(wrap(body), {}).rest.at(0).shares_block_with(change.record));
+  EXPECT_GT(peer::message_bytes_max(wrap(body)), kLargeValueBytes);
+  EXPECT_TRUE(peer::large_frame_of(wrap(body), {}).rest.at(0).shares_block_with(change.record));
 }
 
 TEST_F(LeaderMessageTest, AFetchKeepsItsLeaderlessFlag) {
   Fetch fetch;
-  fetch.key = make_key("k", kSamplePartitions);
+  fetch.key = record::make_key("k", kSamplePartitions);
   fetch.is_leaderless = true;
   const std::string bytes = bytes_of(Message(fetch));
   const Message* decoded = decode(bytes);
@@ -172,10 +172,10 @@ TEST_F(LeaderMessageTest, AFinishedRequestMustHaveAnOutcome) {
 }
 
 TEST_F(LeaderMessageTest, OnlyLargeValuesShareMemoryWithFrames) {
-  trace_large_blocks();
+  record::trace_large_blocks();
   const auto entry = sample_entry(std::string(kLargeValueBytes, 'x'));
   const LeaderMessageBody body = append({entry});
-  const LargeFrame sent = large_frame_of(wrap(body), {});
+  const peer::LargeFrame sent = peer::large_frame_of(wrap(body), {});
   EXPECT_EQ(sent.id, 77U);
   EXPECT_TRUE(sent.rest.at(0).shares_block_with(entry->effects[0].record));
 

@@ -7,6 +7,9 @@
 #include "protocol/peer/framing/frame_reader.h"
 
 namespace kindred {
+
+using namespace peer;
+
 namespace {
 
 constexpr char kSecret[] = "a secret of the cluster";

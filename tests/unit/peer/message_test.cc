@@ -36,7 +36,7 @@ Operation some_operation() {
   operation.kind = OpKind::kModify;
   operation.modification = Modification::kSetRange;
   operation.flags = op_flag::kReturnOld | op_flag::kWantState;
-  operation.key = make_key("passed on", kPartitions);
+  operation.key = record::make_key("passed on", kPartitions);
   operation.value = Value::copied("patch");
   operation.expire_at_ms = 99;
   operation.integer = -7;
@@ -77,9 +77,9 @@ Outcome some_outcome() {
 class MessageTest : public ::testing::Test {
  protected:
   MessageTest() : operation_(some_operation()), outcome_(some_outcome()) {
-    encode_record(key_, some_state(), &record_);
-    entries_.push_back({make_key("a", kPartitions), record_});
-    entries_.push_back({make_key("", kPartitions), "damaged"});
+    record::encode_record(key_, some_state(), &record_);
+    entries_.push_back({record::make_key("a", kPartitions), record_});
+    entries_.push_back({record::make_key("", kPartitions), "damaged"});
     messages_.emplace_back(Replicate{1, 300, {500, 600}, key_, record_, Durability::kSynced, true});
     messages_.emplace_back(
         ReplicateAck{2, AckStatus::kBootstrapping, Durability::kLogged, {5, 6}, 0, 9, true});
@@ -93,11 +93,11 @@ class MessageTest : public ::testing::Test {
     messages_.emplace_back(FetchRange{9, 9, 255, 16383, 10, "after", 11, 12, false, 0, 16380, 13});
     messages_.emplace_back(FetchRangeReply{13, {}, FetchStatus::kOk, 3, true, entries_, {7, 8}});
     messages_.emplace_back(FetchRangeReply{14, {}, FetchStatus::kOverloaded, 3, false, {}});
-    KeyRef hint = make_key("k", kPartitions);
+    KeyRef hint = record::make_key("k", kPartitions);
     hint.hint_for = 0x0102;
     messages_.emplace_back(Replicate{15, 1, {}, hint, "r", Durability::kLogged, false});
-    digests_.push_back({make_key("a", kPartitions), 0xd16e57});
-    digests_.push_back({make_key("", kPartitions), 0});
+    digests_.push_back({record::make_key("a", kPartitions), 0xd16e57});
+    digests_.push_back({record::make_key("", kPartitions), 0});
     messages_.emplace_back(TreeFetch{16, 300, 255, 77, 22, nodes_});
     messages_.emplace_back(TreeReply{17, FetchStatus::kOk, 14, 1000, hashes_});
     messages_.emplace_back(KeyDigestsFetch{18, 1, 255, 77, 16383, 10, 16383, 11, 12, "after"});
@@ -127,7 +127,7 @@ class MessageTest : public ::testing::Test {
     return std::get<T>(*message);
   }
 
-  KeyRef key_ = make_key("{tag}key", kPartitions);
+  KeyRef key_ = record::make_key("{tag}key", kPartitions);
   std::string record_;
   Operation operation_;
   Outcome outcome_;
@@ -135,13 +135,13 @@ class MessageTest : public ::testing::Test {
   std::vector<uint32_t> nodes_ = {0, 1, 5, (1U << 22) - 1};
   std::vector<uint64_t> hashes_ = {0, 1, ~uint64_t{0}};
   std::vector<StateDigest> digests_;
-  KeyRef round_key_ = make_key("{tag}key", kPartitions);
+  KeyRef round_key_ = record::make_key("{tag}key", kPartitions);
   std::vector<ActorId> actors_ = {7, 8};
   std::vector<ReapItem> items_;
   std::vector<Message> messages_;
   std::string payload_;
   std::string bytes_;
-  MessageReader reader_{kPartitions};
+  peer::MessageReader reader_{kPartitions};
 };
 
 void expect_same_key(const KeyRef& a, const KeyRef& b) {
@@ -374,9 +374,9 @@ TEST_F(MessageTest, Differences) {
       DifferenceFetch{25, 300, key, DifferenceStep::kInvite, 7, 90, "known", "question"},
       DifferenceReply{25, {3, 4}, FetchStatus::kBootstrapping, 7, kTypeSet, 99, "ab", "record"}};
   const auto fetch = passed<DifferenceFetch>(0);
-  EXPECT_EQ(std::tuple(fetch.key.key, fetch.part, fetch.page, fetch.dead_up_to, fetch.known,
-                       fetch.query),
-            std::tuple(key.key, DifferenceStep::kInvite, 7U, 90U, "known", "question"));
+  EXPECT_EQ(
+      std::tuple(fetch.key.key, fetch.part, fetch.page, fetch.dead_up_to, fetch.known, fetch.query),
+      std::tuple(key.key, DifferenceStep::kInvite, 7U, 90U, "known", "question"));
   const auto reply = passed<DifferenceReply>(1);
   EXPECT_EQ(std::tuple(reply.rounds.clean, reply.page, reply.type, reply.digest, reply.verdicts,
                        reply.record),
@@ -388,7 +388,7 @@ TEST_F(MessageTest, TreeRequestsMustNameValidNodes) {
   const auto asks = [this](std::string_view nodes) {
     std::string body(8, 'i');
     body += std::string("\1\0\0", 3) + std::string(8, 'f') + '\2' + std::string(nodes);
-    std::string bytes(1, static_cast<char>(MessageKind::kTreeFetch));
+    std::string bytes(1, static_cast<char>(peer::MessageKind::kTreeFetch));
     const auto size = static_cast<uint32_t>(body.size());
     bytes.append(reinterpret_cast<const char*>(&size), sizeof size);
     bytes += body;
@@ -403,7 +403,8 @@ TEST_F(MessageTest, TreeRequestsMustNameValidNodes) {
 }
 
 // Decodes a payload and re-encodes its messages into `again`. Returns false if it is malformed.
-bool read_all(MessageReader& reader, std::string_view payload, uint32_t count, std::string* again) {
+bool read_all(peer::MessageReader& reader, std::string_view payload, uint32_t count,
+              std::string* again) {
   reader.start(data_frame(payload, count));
   again->clear();
   while (const Message* message = reader.next()) {
@@ -452,15 +453,15 @@ TEST_F(MessageTest, UnknownKindsAreRefused) {
 
 TEST_F(MessageTest, PartitionsOutsideTheRingAreRefused) {
   std::string again;
-  MessageReader small_ring(4);
+  peer::MessageReader small_ring(4);
   EXPECT_FALSE(read_all(small_ring, bytes_of(messages_[8]), 1, &again));
   EXPECT_TRUE(read_all(small_ring, bytes_of(messages_[9]), 1, &again));
 }
 
 TEST_F(MessageTest, MoreReportsThanTheFormatAllowsAreNotSent) {
-  FrameBuilder builder;
+  peer::FrameBuilder builder;
   EXPECT_TRUE(builder.append(messages_[6]));
-  outcome_.replicas.resize(kReplicaReportsMax + 1);
+  outcome_.replicas.resize(peer::kReplicaReportsMax + 1);
   EXPECT_FALSE(builder.append(messages_[6]));
   EXPECT_EQ(builder.message_count(), 1U);
 }

@@ -13,6 +13,9 @@
 #include "replication/causal/write.h"
 
 namespace kindred {
+
+using namespace peer;
+
 namespace {
 
 constexpr FrameOrigin kOrigin{7, 1};
@@ -23,7 +26,8 @@ std::string bytes_of(const LargeFrame& frame) {
   while (bytes.size() < frame.size()) {
     bytes += frame.from(bytes.size());
   }
-  store_frame_checksum(hash64(std::string_view(bytes).substr(kFrameSummedFrom)), bytes.data());
+  store_frame_checksum(record::hash64(std::string_view(bytes).substr(kFrameSummedFrom)),
+                       bytes.data());
   return bytes;
 }
 
@@ -31,7 +35,7 @@ Replicate write_of(std::string_view record) {
   Replicate write;
   write.id = 0x1234;
   write.epoch = 5;
-  write.key = make_key("a large one", 256);
+  write.key = record::make_key("a large one", 256);
   write.key.hint_for = 99;
   write.record = record;
   write.durability = Durability::kSynced;
@@ -71,7 +75,7 @@ TEST(LargeFrameTest, MatchesTheBuilderForWrites) {
 }
 
 TEST(LargeFrameTest, MatchesTheBuilderForEveryPayloadKind) {
-  trace_large_blocks();
+  record::trace_large_blocks();
   const Value block = Value::copied(std::string(kPartBytes + 1, 'l'));
   const std::string_view load = block.bytes();
   FetchReply fetched;
@@ -80,7 +84,7 @@ TEST(LargeFrameTest, MatchesTheBuilderForEveryPayloadKind) {
   fetched.record = load;
   Operation set;
   set.kind = OpKind::kSet;
-  set.key = make_key("a large one", 256);
+  set.key = record::make_key("a large one", 256);
   set.value = Value::borrowed(load);
   Forward request;
   request.id = 7;

@@ -12,7 +12,7 @@ inline constexpr uint32_t kSamplePartitions = 256;
 
 inline KeyEffect sample_effect(std::string_view key, std::string_view record) {
   KeyEffect result{{}, Value::copied(record), {11, 12}, {13, 14}, 15};
-  result.key.assign(make_key(key, kSamplePartitions));
+  result.key.assign(record::make_key(key, kSamplePartitions));
   return result;
 }
 

@@ -6,6 +6,9 @@
 #include <vector>
 
 namespace kindred {
+
+using namespace core;
+
 namespace {
 
 Ack ack_of(NodeId node, bool is_primary = true, Durability durability = Durability::kMemory) {

@@ -47,7 +47,7 @@ Read read(const std::string& file, uint64_t payload_bytes_max = 1 << 20, size_t 
 
 std::string ended(std::string file) {
   file += "\xff";
-  ByteWriter(&file).u64(crc64(0, file));
+  record::ByteWriter(&file).u64(crc64(0, file));
   return file;
 }
 

@@ -16,6 +16,9 @@
 #include "tests/unit/rdb/samples.h"
 
 namespace kindred::rdb {
+
+using namespace types;
+
 namespace {
 
 /// Returns the items of a decoded value, with scores as text.
@@ -28,7 +31,7 @@ Items items_of(const Contents& contents) {
   for (size_t left = reader.count(); left > 0; --left) {
     const std::string item(reader.next().value_or("missing"));
     const bool is_score = contents.type == kTypeSortedSet && items.size() % 2 == 1;
-    items.push_back(is_score ? format_double(score_of(item)) : item);
+    items.push_back(is_score ? resp::format_double(score_of(item)) : item);
   }
   return items;
 }
@@ -224,7 +227,7 @@ TEST(NativeDump, IsUsedForATypeThatRedisLacks) {
   const std::string dumped = encode_payload(kNewType, "items");
   uint8_t type = 0;
   std::string_view value;
-  ASSERT_TRUE(decode_native_dump(dumped, &type, &value));
+  ASSERT_TRUE(record::decode_native_dump(dumped, &type, &value));
   EXPECT_EQ(type, kNewType);
   EXPECT_EQ(value, "items");
 }

@@ -8,6 +8,9 @@
 #include "protocol/record/hash.h"
 
 namespace kindred {
+
+using namespace record;
+
 namespace {
 
 TEST(BytesTest, RoundTrips) {

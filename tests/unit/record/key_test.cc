@@ -11,6 +11,9 @@
 #include "tests/unit/record/random_state.h"
 
 namespace kindred {
+
+using namespace record;
+
 namespace {
 
 /// The bytes that an engine key adds to a name of up to 254 bytes.

@@ -28,16 +28,16 @@ class LargeRecordsTest : public testing::Test {
   }
   static std::string copied_record(const KeyRef& key, const State& state) {
     std::string record;
-    encode_record(key, state, &record);
+    record::encode_record(key, state, &record);
     return record;
   }
   static const char* place_of_value(const State& state) {
     return state.siblings.back().value.bytes().data();
   }
 
-  const KeyRef key_ = make_key("large", 16);
-  const KeyRef other_key_ = make_key("other", 16);
-  LargeRecords records_;
+  const KeyRef key_ = record::make_key("large", 16);
+  const KeyRef other_key_ = record::make_key("other", 16);
+  record::LargeRecords records_;
 };
 
 TEST_F(LargeRecordsTest, AValueBecomesItsRecordAndIsReadFromThere) {
@@ -85,12 +85,12 @@ TEST_F(LargeRecordsTest, RejectsCorruptOrForeignRecords) {
 
 TEST_F(LargeRecordsTest, AHintIsDeliveredFromItsLoadedRecord) {
   State hint = written(arrived('v'), 64);
-  EXPECT_EQ(record_without_round(key_, copied_record(key_, hint)).size(), 0U);
+  EXPECT_EQ(record::record_without_round(key_, copied_record(key_, hint)).size(), 0U);
   hint.round = 32;
   const Value stored = Value::adopted(copied_record(key_, hint));
-  const Value delivered = record_without_round(key_, stored.bytes());
-  records_.add(CheckedRecord{key_.hash, stored});
-  records_.add(CheckedRecord{key_.hash, delivered, stored.bytes().data() + stored.size()});
+  const Value delivered = record::record_without_round(key_, stored.bytes());
+  records_.add(record::CheckedRecord{key_.hash, stored});
+  records_.add(record::CheckedRecord{key_.hash, delivered, stored.bytes().data() + stored.size()});
   State read;
   ASSERT_TRUE(records_.decode(key_, stored.bytes(), &read));
   EXPECT_EQ(read.round, 32U);
@@ -102,7 +102,7 @@ TEST_F(LargeRecordsTest, AHintIsDeliveredFromItsLoadedRecord) {
 TEST_F(LargeRecordsTest, SharedDataOutlivesTheLoopIteration) {
   const Value kept = Value::kept(records_.encode(key_, written(arrived('v'), 64)));
   records_.clear();
-  EXPECT_TRUE(has_valid_checksum(key_, kept.bytes()));
+  EXPECT_TRUE(record::has_valid_checksum(key_, kept.bytes()));
   EXPECT_EQ(Value::kept(kept.bytes()).bytes().data(), kept.bytes().data());
 }
 

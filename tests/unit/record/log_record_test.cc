@@ -10,6 +10,9 @@
 #include "tests/unit/peer/sample_entry.h"
 
 namespace kindred {
+
+using namespace atomic;
+
 namespace {
 
 State log_state(SharedEntry entry) {
@@ -19,8 +22,8 @@ State log_state(SharedEntry entry) {
 // Nodes have these bytes on their disks, so a change needs a new format number.
 TEST(LogRecord, GoldenHash) {
   std::string bytes;
-  encode_record(KeyRef{}, log_state(sample_entry()), &bytes);
-  EXPECT_EQ(hash64(bytes), 16989816599877491521U);
+  record::encode_record(KeyRef{}, log_state(sample_entry()), &bytes);
+  EXPECT_EQ(record::hash64(bytes), 16989816599877491521U);
 }
 
 TEST(LogRecord, ReadsFormat3) {
@@ -34,8 +37,8 @@ TEST(LogRecord, ReadsFormat3) {
   State state = log_state(nullptr);
   state.siblings[0].value = Value::borrowed(bytes);
   std::string stored;
-  encode_record(KeyRef{}, state, &stored);
-  ASSERT_EQ(hash64(stored), 5382228633897238281U) << "the golden hash of format 3";
+  record::encode_record(KeyRef{}, state, &stored);
+  ASSERT_EQ(record::hash64(stored), 5382228633897238281U) << "the golden hash of format 3";
   const auto record = decode_log_record(state);
   ASSERT_TRUE(record);
 
@@ -51,9 +54,9 @@ TEST(LogRecord, SurvivesStorageAndOwnsItsValues) {
   for (const State& state :
        {log_state(nullptr), log_state(sample_entry()), log_state(sample_entry(large))}) {
     std::string bytes;
-    encode_record(KeyRef{}, state, &bytes);
+    record::encode_record(KeyRef{}, state, &bytes);
     State loaded;
-    ASSERT_TRUE(decode_record(KeyRef{}, bytes, &loaded));
+    ASSERT_TRUE(record::decode_record(KeyRef{}, bytes, &loaded));
     const auto record = decode_log_record(loaded);
     ASSERT_TRUE(record);
     bytes.assign(bytes.size(), 'x');

@@ -9,6 +9,10 @@
 #include "tests/unit/record/random_state.h"
 
 namespace kindred {
+
+using namespace membership;
+using namespace record;
+
 namespace {
 
 ClusterConfig small_cluster() {
@@ -117,10 +121,10 @@ TEST(NodeFileTest, AClusterWrittenBeforeThereWereLayersIsRead) {
 TEST(NodeFileTest, LayersOfTheRingRoundTrip) {
   ClusterConfig cluster = small_cluster();
   cluster.layers = {{"a*", 5, 2}};
-  cluster.ring =
-      *Ring::make(cluster.ring.partition_count(), cluster.ring.replicas(), cluster.ring.list_length(),
-                  {cluster.ring.flat_replicas().begin(), cluster.ring.flat_replicas().end()},
-                  /*layers=*/2);
+  cluster.ring = *Ring::make(
+      cluster.ring.partition_count(), cluster.ring.replicas(), cluster.ring.list_length(),
+      {cluster.ring.flat_replicas().begin(), cluster.ring.flat_replicas().end()},
+      /*layers=*/2);
   ClusterConfig decoded;
   ASSERT_EQ(decode_cluster(encode(cluster), &decoded), ClusterBytes::kValid);
   EXPECT_EQ(decoded, cluster);

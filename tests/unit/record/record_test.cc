@@ -12,6 +12,9 @@
 #include "tests/unit/record/random_state.h"
 
 namespace kindred {
+
+using namespace record;
+
 namespace {
 
 using testing_record::hex;

@@ -7,6 +7,10 @@
 #include "tests/unit/record/random_state.h"
 
 namespace kindred {
+
+using namespace entropy;
+using namespace record;
+
 namespace {
 
 using testing_record::hex;

@@ -53,15 +53,15 @@ TEST(Glob, MatchesAsKeysDoes) {
       {"a**", "a", true},
   };
   for (const Case& c : cases) {
-    EXPECT_EQ(glob_match(c.pattern, c.text), c.matches) << c.pattern << " on " << c.text;
+    EXPECT_EQ(resp::glob_match(c.pattern, c.text), c.matches) << c.pattern << " on " << c.text;
   }
 }
 
 TEST(Glob, CanIgnoreCase) {
-  EXPECT_TRUE(glob_match("HeL*", "hElLo", GlobCase::kInsensitive));
-  EXPECT_TRUE(glob_match("[A-C]", "b", GlobCase::kInsensitive));
-  EXPECT_TRUE(glob_match("[a-c]", "B", GlobCase::kInsensitive));
-  EXPECT_FALSE(glob_match("[A-C]", "b"));
+  EXPECT_TRUE(resp::glob_match("HeL*", "hElLo", resp::GlobCase::kInsensitive));
+  EXPECT_TRUE(resp::glob_match("[A-C]", "b", resp::GlobCase::kInsensitive));
+  EXPECT_TRUE(resp::glob_match("[a-c]", "B", resp::GlobCase::kInsensitive));
+  EXPECT_FALSE(resp::glob_match("[A-C]", "b"));
 }
 
 TEST(Glob, ManyStarsTakeNoExponentialTime) {
@@ -69,8 +69,8 @@ TEST(Glob, ManyStarsTakeNoExponentialTime) {
   for (int i = 0; i < 1000; ++i) {
     pattern += "*a";
   }
-  EXPECT_FALSE(glob_match(pattern + "b", std::string(10000, 'a')));
-  EXPECT_TRUE(glob_match(pattern, std::string(10000, 'a')));
+  EXPECT_FALSE(resp::glob_match(pattern + "b", std::string(10000, 'a')));
+  EXPECT_TRUE(resp::glob_match(pattern, std::string(10000, 'a')));
 }
 
 }  // namespace

@@ -7,6 +7,9 @@
 #include <string>
 
 namespace kindred {
+
+using namespace resp;
+
 namespace {
 
 TEST(Number, ReadsCanonicalIntegersOnly) {

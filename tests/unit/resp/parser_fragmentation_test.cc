@@ -38,8 +38,8 @@ std::vector<std::string> pipelines() {
 }
 
 Parsed parse_with(std::string_view bytes, const std::vector<size_t>& cuts,
-                  const RequestLimits& limits, bool authenticated = true) {
-  RequestParser parser(limits);
+                  const resp::RequestLimits& limits, bool authenticated = true) {
+  resp::RequestParser parser(limits);
   parser.set_authenticated(authenticated);
   return parse_cut(parser, bytes, cuts);
 }
@@ -53,7 +53,7 @@ std::vector<size_t> every_byte(size_t size) {
 }
 
 TEST(RequestParserFragmentation, EveryPairOfSplitPoints) {
-  const RequestLimits limits;
+  const resp::RequestLimits limits;
   for (const std::string& bytes : pipelines()) {
     const Parsed whole = parse_with(bytes, {}, limits);
     EXPECT_EQ(parse_with(bytes, every_byte(bytes.size()), limits), whole);
@@ -76,7 +76,7 @@ TEST(RequestParserFragmentation, RandomSplitsOfLongRequests) {
              std::string(size, static_cast<char>('a' + size % 26)) + "\r\n";
   }
   bytes += "ECHO " + std::string(60000, 'i') + "\r\n";
-  const RequestLimits limits;
+  const resp::RequestLimits limits;
   const Parsed whole = parse_with(bytes, {}, limits);
   ASSERT_EQ(whole.requests.size(), 6U);
   for (int round = 0; round < 200; ++round) {
@@ -92,7 +92,7 @@ TEST(RequestParserFragmentation, RandomSplitsOfLongRequests) {
 // Combines small query buffer limits and the pre-AUTH limits with each sample pipeline.
 TEST(RequestParserFragmentation, LimitsIgnoreFragmentation) {
   for (size_t limit = 1; limit < 40; ++limit) {
-    RequestLimits limits;
+    resp::RequestLimits limits;
     limits.query_buffer_limit = limit;
     for (const std::string& bytes : pipelines()) {
       for (const bool authenticated : {true, false}) {

@@ -13,13 +13,13 @@ namespace kindred {
 // The requests that a parser returned, in order, and its final status.
 struct Parsed {
   std::vector<std::vector<std::string>> requests;
-  ParseStatus status = ParseStatus::kNeedMore;
+  resp::ParseStatus status = resp::ParseStatus::kNeedMore;
   std::string error;
 
   bool operator==(const Parsed&) const = default;
 };
 
-inline void receive(RequestParser& parser, std::string_view bytes) {
+inline void receive(resp::RequestParser& parser, std::string_view bytes) {
   while (!bytes.empty()) {
     const auto room = parser.writable(bytes.size());
     const size_t size = std::min(room.size(), bytes.size());
@@ -29,16 +29,16 @@ inline void receive(RequestParser& parser, std::string_view bytes) {
   }
 }
 
-inline void drain(RequestParser& parser, Parsed& outcome) {
-  Request request;
-  while ((outcome.status = parser.next(request)) == ParseStatus::kRequest) {
+inline void drain(resp::RequestParser& parser, Parsed& outcome) {
+  resp::Request request;
+  while ((outcome.status = parser.next(request)) == resp::ParseStatus::kRequest) {
     outcome.requests.emplace_back(request.args.begin(), request.args.end());
   }
   outcome.error = parser.error_text();
 }
 
 // Feeds `bytes` to the parser, split at the ascending offsets in `cuts`.
-inline Parsed parse_cut(RequestParser& parser, std::string_view bytes,
+inline Parsed parse_cut(resp::RequestParser& parser, std::string_view bytes,
                         const std::vector<size_t>& cuts) {
   Parsed outcome;
   size_t start = 0;
@@ -56,9 +56,9 @@ inline Parsed parse_cut(RequestParser& parser, std::string_view bytes,
   return outcome;
 }
 
-inline Parsed parse(std::string_view bytes, const RequestLimits& limits = {},
+inline Parsed parse(std::string_view bytes, const resp::RequestLimits& limits = {},
                     bool authenticated = true) {
-  RequestParser parser(limits);
+  resp::RequestParser parser(limits);
   parser.set_authenticated(authenticated);
   return parse_cut(parser, bytes, {});
 }

@@ -10,6 +10,9 @@
 #include "protocol/record/block_tracing.h"
 
 namespace kindred {
+
+using namespace resp;
+
 namespace {
 
 using testing::ElementsAre;
@@ -265,7 +268,7 @@ TEST(RequestParser, LargeArgumentsSurviveAnyFragmentation) {
 }
 
 TEST(RequestParser, ALargeArgumentIsSharedAndOutlivesItsRequest) {
-  trace_large_blocks();
+  record::trace_large_blocks();
   const RequestLimits limits;
   RequestParser parser(limits);
   Request request;

@@ -5,6 +5,9 @@
 #include <string>
 
 namespace kindred {
+
+using namespace resp;
+
 namespace {
 
 using namespace std::string_literals;

@@ -8,6 +8,9 @@
 #include <utility>
 
 namespace kindred {
+
+using namespace resp;
+
 namespace {
 
 template <typename Write>

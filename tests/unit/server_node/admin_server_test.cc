@@ -10,6 +10,9 @@
 #include <thread>
 
 namespace kindred {
+
+using namespace admin;
+
 namespace {
 
 using testing::HasSubstr;
@@ -60,10 +63,10 @@ class AdminServerTest : public testing::Test {
     return said;
   }
 
-  Loop loop_;
-  Timer guard_;
-  Wakeup stop_;
-  Users users_;
+  io::Loop loop_;
+  io::Timer guard_;
+  io::Wakeup stop_;
+  access::Users users_;
   AdminServer::Setup setup_;
   bool needs_login_ = false;
   bool is_stranger_ = false;
@@ -80,12 +83,14 @@ TEST_F(AdminServerTest, AnswersTwoRequestsInOnePiece) {
 
 TEST_F(AdminServerTest, WrongPasswordsTakeTime) {
   needs_login_ = true;
-  ASSERT_EQ(set_user(users_, "default", std::vector<std::string_view>{"resetpass", ">right"}), "");
-  const uint64_t begun_us = Loop::mono_us();
+  ASSERT_EQ(
+      access::set_user(users_, "default", std::vector<std::string_view>{"resetpass", ">right"}),
+      "");
+  const uint64_t begun_us = io::Loop::mono_us();
   const std::string wrong =
       exchange("GET /metrics HTTP/1.1\r\nAuthorization: Basic ZGVmYXVsdDp3cm9uZw==\r\n\r\n");
   EXPECT_THAT(wrong, StartsWith("HTTP/1.1 401 "));
-  EXPECT_GE(Loop::mono_us() - begun_us, AdminServer::kWrongPasswordDelayMs * 1000);
+  EXPECT_GE(io::Loop::mono_us() - begun_us, AdminServer::kWrongPasswordDelayMs * 1000);
   EXPECT_THAT(
       exchange("GET /metrics HTTP/1.0\r\nAuthorization: Basic ZGVmYXVsdDpyaWdodA==\r\n\r\n"),
       StartsWith("HTTP/1.1 200 "));

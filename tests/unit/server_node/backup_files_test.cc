@@ -9,6 +9,9 @@
 #include "protocol/peer/membership/node_record_codec.h"
 
 namespace kindred {
+
+using namespace node;
+
 namespace {
 
 namespace fs = std::filesystem;
@@ -41,12 +44,12 @@ std::string content(const std::string& path) {
 }
 
 std::string some_record() {
-  NodeRecord record;
+  membership::NodeRecord record;
   record.node_id = 7;
   record.directory_id = 8;
   record.name = "node-7";
   std::string bytes;
-  encode_node_record(record, &bytes);
+  peer::encode_node_record(record, &bytes);
   return bytes;
 }
 

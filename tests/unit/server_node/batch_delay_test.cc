@@ -20,11 +20,11 @@ class BatchDelayTest : public testing::Test {
   void period_with_busy(size_t clients) {
     turn(clients);
     turn(0);
-    now_us_ += BatchDelay::kPeriodUs;
+    now_us_ += worker::BatchDelay::kPeriodUs;
   }
 
-  BatchDelay delay_;
-  std::array<BatchDelay::Client, 100> clients_{};
+  worker::BatchDelay delay_;
+  std::array<worker::BatchDelay::Client, 100> clients_{};
   uint64_t now_us_ = 0;
 };
 
@@ -47,13 +47,13 @@ TEST_F(BatchDelayTest, EndsWithoutNewInputOrAtTheDeadline) {
 }
 
 TEST_F(BatchDelayTest, FewClientsNeverWait) {
-  period_with_busy(BatchDelay::kBusyClientsMin - 1);
+  period_with_busy(worker::BatchDelay::kBusyClientsMin - 1);
   EXPECT_FALSE(turn(1));
 }
 
 TEST_F(BatchDelayTest, SequentialClientsNeverWait) {
-  for (BatchDelay::Client& client : clients_) {
-    delay_.note_read(client, now_us_ += BatchDelay::kPeriodUs / 40);
+  for (worker::BatchDelay::Client& client : clients_) {
+    delay_.note_read(client, now_us_ += worker::BatchDelay::kPeriodUs / 40);
     EXPECT_FALSE(delay_.waits_for_more(now_us_, 500));
     delay_.note_answered(client);
   }

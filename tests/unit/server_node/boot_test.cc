@@ -5,6 +5,9 @@
 #include "server/worker/settings.h"
 
 namespace kindred {
+
+using namespace repair;
+
 namespace {
 
 BootSituation situation(bool clean, std::string machine_before, Durability durability) {
@@ -70,9 +73,9 @@ TEST(Boot, DurabilityIsLimitedByTheEngine) {
   using enum DurabilityDirective;
   for (const auto& [directive, level] :
        {std::pair(kNone, kMemory), std::pair(kAsync, kLogged), std::pair(kGroup, kSynced)}) {
-    EXPECT_EQ(effective_durability(directive, memory), kMemory);
-    EXPECT_EQ(effective_durability(directive, remote), std::min(level, kLogged));
-    EXPECT_EQ(effective_durability(directive, disk), level);
+    EXPECT_EQ(worker::effective_durability(directive, memory), kMemory);
+    EXPECT_EQ(worker::effective_durability(directive, remote), std::min(level, kLogged));
+    EXPECT_EQ(worker::effective_durability(directive, disk), level);
   }
 }
 

@@ -5,8 +5,8 @@
 namespace kindred {
 namespace {
 
-TEST(GossipCount, ReportsTotalsAndTheLastIntervalsRate) {
-  GossipCount count;
+TEST(metrics::GossipCount, ReportsTotalsAndTheLastIntervalsRate) {
+  metrics::GossipCount count;
   uint64_t now_us = 1'000'000;
   count.sample(now_us);
   for (int i = 0; i < 50; ++i) {
@@ -14,12 +14,12 @@ TEST(GossipCount, ReportsTotalsAndTheLastIntervalsRate) {
     count.received(30);
   }
   EXPECT_EQ(count.sent_per_second().messages, 0u);
-  now_us += GossipCount::kSpanUs;
+  now_us += metrics::GossipCount::kSpanUs;
   count.sample(now_us);
   EXPECT_EQ(count.sent_per_second().messages, 10u);
   EXPECT_EQ(count.sent_per_second().bytes, 1'000u);
   count.sent(100);
-  count.sample(now_us + GossipCount::kSpanUs / 2);
+  count.sample(now_us + metrics::GossipCount::kSpanUs / 2);
   EXPECT_EQ(count.sent_per_second().messages, 10u);
   EXPECT_EQ(count.all_sent().messages, 51u);
   EXPECT_EQ(count.all_sent().bytes, 5'100u);

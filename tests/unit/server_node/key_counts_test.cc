@@ -13,7 +13,7 @@ namespace {
 constexpr uint32_t kTimeoutMs = 1000;
 constexpr uint64_t kTimeoutUs = 500'000;
 
-class Ports final : public KeyCountPorts {
+class Ports final : public node::KeyCountPorts {
  public:
   struct Asked {
     NodeId holder = 0;
@@ -35,8 +35,8 @@ class Ports final : public KeyCountPorts {
                  std::vector<uint16_t> partitions) override {
     asked.push_back({holder, query_id, std::move(partitions)});
   }
-  void counted(Requester, uint64_t keys) override { total = keys; }
-  void count_failed(Requester, std::string_view text) override { error = text; }
+  void counted(worker::Requester, uint64_t keys) override { total = keys; }
+  void count_failed(worker::Requester, std::string_view text) override { error = text; }
 
   std::map<uint16_t, std::vector<NodeId>> owners;
   std::set<NodeId> down;
@@ -52,7 +52,7 @@ class KeyCountsTest : public testing::Test {
   void begin() { counts_.begin({0, 7}, 0, 3, kTimeoutMs, 0); }
 
   Ports ports_;
-  KeyCounts counts_{ports_};
+  node::KeyCounts counts_{ports_};
 };
 
 TEST_F(KeyCountsTest, EachPartitionIsAskedForOnceAtItsFirstReplica) {

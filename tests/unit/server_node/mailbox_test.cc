@@ -12,9 +12,9 @@
 namespace kindred {
 namespace {
 
-TEST(Mailbox, WakeUpsAreCoalesced) {
+TEST(io::Mailbox, WakeUpsAreCoalesced) {
   int wakes = 0;
-  Mailbox<std::string> box([&] { ++wakes; });
+  io::Mailbox<std::string> box([&] { ++wakes; });
   std::vector<std::string> batch;
   box.post(&batch);
   EXPECT_EQ(wakes, 0);
@@ -32,28 +32,28 @@ TEST(Mailbox, WakeUpsAreCoalesced) {
   EXPECT_EQ(wakes, 2);
 }
 
-TEST(WorkerMail, HoldsMessagesUntilFlushed) {
-  Loop loop;
-  std::vector<WorkerMail*> all;
-  WorkerMail sender(loop, 2, all, [] {});
-  WorkerMail receiver(loop, 2, all, [] {});
-  std::vector<WorkerMessage> arrived;
-  sender.send_to(1, WokenClient{7});
+TEST(worker::WorkerMail, HoldsMessagesUntilFlushed) {
+  io::Loop loop;
+  std::vector<worker::WorkerMail*> all;
+  worker::WorkerMail sender(loop, 2, all, [] {});
+  worker::WorkerMail receiver(loop, 2, all, [] {});
+  std::vector<worker::WorkerMessage> arrived;
+  sender.send_to(1, worker::WokenClient{7});
   receiver.take(&arrived);
   EXPECT_TRUE(arrived.empty());
   sender.flush();
   receiver.take(&arrived);
   ASSERT_EQ(arrived.size(), 1U);
-  EXPECT_EQ(std::get<WokenClient>(arrived.front()).token, 7U);
+  EXPECT_EQ(std::get<worker::WokenClient>(arrived.front()).token, 7U);
 }
 
-TEST(Mailbox, KeepsTheOrderOfEachSender) {
+TEST(io::Mailbox, KeepsTheOrderOfEachSender) {
   constexpr int kSenders = 3;
   constexpr int kMessages = 20'000;
   std::mutex mutex;
   std::condition_variable changed;
   uint64_t wakes = 0;
-  Mailbox<std::pair<int, int>> box([&] {
+  io::Mailbox<std::pair<int, int>> box([&] {
     const std::lock_guard lock(mutex);
     ++wakes;
     changed.notify_one();

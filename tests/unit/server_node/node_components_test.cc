@@ -12,40 +12,44 @@
 #include "server/node/user_directory.h"
 
 namespace kindred {
+
+using namespace node;
+
 namespace {
 
 /// Acts as node 1 of a two-node cluster. Tasks run immediately, and frames are only counted.
 struct FakeComponentHost final : ControlChannel, TaskRunner, UserDirectoryPorts {
   FakeComponentHost() {
     for (NodeId id = 1; id <= 2; ++id) {
-      Member& member = cluster->members.emplace_back();
+      membership::Member& member = cluster->members.emplace_back();
       member.id = id;
       member.name = std::to_string(id);
-      MemberStatus& status = statuses.emplace_back();
+      session::MemberStatus& status = statuses.emplace_back();
       status.id = id;
       status.up = true;
     }
   }
   NodeId self_id() const override { return 1; }
-  std::shared_ptr<const ClusterConfig> cluster_config() override { return cluster; }
-  std::vector<MemberStatus> member_statuses() const override { return statuses; }
+  std::shared_ptr<const membership::ClusterConfig> cluster_config() override { return cluster; }
+  std::vector<session::MemberStatus> member_statuses() const override { return statuses; }
   bool is_node_reachable(NodeId) override { return true; }
-  const Address* peer_address_of(NodeId) const override { return nullptr; }
-  FrameOrigin origin() const override { return {}; }
+  const membership::Address* peer_address_of(NodeId) const override { return nullptr; }
+  peer::FrameOrigin origin() const override { return {}; }
   void send_frame(NodeId, std::string_view) override { ++frames; }
-  void send_to(const Address&, std::string_view) override { ++frames; }
+  void send_to(const membership::Address&, std::string_view) override { ++frames; }
   bool has_background_thread() const override { return true; }
   void run_in_background(std::function<void()> task) override { task(); }
   void run_on_main(std::function<void()> task) override { task(); }
-  void edit_cluster_config(std::function<std::string(ClusterConfig*)> edit,
+  void edit_cluster_config(std::function<std::string(membership::ClusterConfig*)> edit,
                            std::function<void(std::string_view, uint64_t)> done) override {
     done(edit(cluster.get()), 1);
   }
-  void publish_users(std::shared_ptr<const Users>, bool) override {}
+  void publish_users(std::shared_ptr<const access::Users>, bool) override {}
   void after_all_workers(const std::function<void()>& done) override { done(); }
 
-  std::shared_ptr<ClusterConfig> cluster = std::make_shared<ClusterConfig>();
-  std::vector<MemberStatus> statuses;
+  std::shared_ptr<membership::ClusterConfig> cluster =
+      std::make_shared<membership::ClusterConfig>();
+  std::vector<session::MemberStatus> statuses;
   int frames = 0;
 };
 
@@ -56,21 +60,21 @@ class NodeComponentsTest : public testing::Test {
     std::string error;
     directory_ = NodeDirectory::open(base_ + "/node", &error);
     ASSERT_NE(directory_, nullptr) << error;
-    log_ = Log::open(LogVerbosity::kWarning, base_ + "/log", &error);
+    log_ = logging::Log::open(config::LogVerbosity::kWarning, base_ + "/log", &error);
     ASSERT_NE(log_, nullptr) << error;
   }
   void TearDown() override { std::filesystem::remove_all(base_); }
 
   std::string base_ = testing::TempDir() + "kindred-components-XXXXXX";
-  std::shared_ptr<const Config> config_ = std::make_shared<Config>();
+  std::shared_ptr<const config::Config> config_ = std::make_shared<config::Config>();
   std::unique_ptr<NodeDirectory> directory_;
-  std::unique_ptr<Log> log_;
+  std::unique_ptr<logging::Log> log_;
   plugins::Registry registry_;
   FakeComponentHost host_;
 };
 
 TEST_F(NodeComponentsTest, NodeRecordWriterRetriesAFailedWriteBeforeTheNextOne) {
-  Loop loop;
+  io::Loop loop;
   std::string attempts;
   NodeRecordWriter writer(loop, host_, *log_, [&](const std::string& bytes) {
     attempts += bytes;
@@ -100,20 +104,25 @@ TEST_F(NodeComponentsTest, ActorNamesReturnsPartialResultsAtTheDeadline) {
 TEST_F(NodeComponentsTest, CatalogServiceAppliesARemoteFlushOnceAndSavesIt) {
   int flushes = 0;
   CatalogService scripts(*directory_, host_, host_, *log_, [&] { ++flushes; });
-  EXPECT_TRUE(scripts.receive(LinkHello(), CatalogUpdate{CatalogKind::kScripts, {50}}));
-  EXPECT_TRUE(scripts.receive(LinkHello(), CatalogUpdate{CatalogKind::kScripts, {50}}));
+  EXPECT_TRUE(scripts.receive(peer::LinkHello(),
+                              catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {50}}));
+  EXPECT_TRUE(scripts.receive(peer::LinkHello(),
+                              catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {50}}));
   EXPECT_EQ(flushes, 1);
   CatalogService restarted(*directory_, host_, host_, *log_, [] {});
   restarted.load();
-  EXPECT_EQ(restarted.file_contents(CatalogKind::kScripts),
-            scripts.file_contents(CatalogKind::kScripts));
+  EXPECT_EQ(restarted.file_contents(catalog::CatalogKind::kScripts),
+            scripts.file_contents(catalog::CatalogKind::kScripts));
 }
 
 TEST_F(NodeComponentsTest, CatalogServiceRepliesOnlyToADifferentDigest) {
   CatalogService libraries(*directory_, host_, host_, *log_, [] {});
-  EXPECT_TRUE(libraries.receive(LinkHello(), catalog_digest(Catalog(), CatalogKind::kLibraries)));
+  EXPECT_TRUE(libraries.receive(
+      peer::LinkHello(),
+      catalog::catalog_digest(catalog::Catalog(), catalog::CatalogKind::kLibraries)));
   EXPECT_EQ(host_.frames, 0);
-  EXPECT_TRUE(libraries.receive(LinkHello(), CatalogDigest{CatalogKind::kLibraries, 1}));
+  EXPECT_TRUE(libraries.receive(peer::LinkHello(),
+                                catalog::CatalogDigest{catalog::CatalogKind::kLibraries, 1}));
   EXPECT_EQ(host_.frames, 1);
 }
 
@@ -122,7 +131,7 @@ TEST_F(NodeComponentsTest, UserDirectoryStoresUsersInTheClusterConfiguration) {
   ASSERT_EQ(users.load(), "");
   users.start(nullptr);
   std::string result = "no reply";
-  users.execute({UserChange::Kind::kSet, "alice", {"on"}},
+  users.execute({access::UserChange::Kind::kSet, "alice", {"on"}},
                 [&](const std::string& error, uint64_t) { result = error; });
   EXPECT_EQ(result, "");
   EXPECT_EQ(users.current()->find("alice"), nullptr);
@@ -145,8 +154,9 @@ TEST_F(NodeComponentsTest, BackupsReportsInvalidNamesAndUnresponsivePeers) {
   std::atomic<uint64_t> last_save_s{0};
   Checkpoints checkpoints(storage, Checkpoints::Sources(), last_save_s, host_, *log_);
   Backups backups(*directory_, checkpoints, host_);
-  RingMetrics result;
-  backups.begin(7, {"../outside", true}, [&](RingMetrics&& all) { result = std::move(all); });
+  session::RingMetrics result;
+  backups.begin(7, {"../outside", true},
+                [&](session::RingMetrics&& all) { result = std::move(all); });
   EXPECT_FALSE(backups.idle());
   backups.expire(UINT64_MAX);
   ASSERT_EQ(result.backups.size(), 2U);

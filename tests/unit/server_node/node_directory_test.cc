@@ -22,7 +22,7 @@ class NodeDirectoryTest : public testing::Test {
 
 TEST_F(NodeDirectoryTest, FilesAreReplacedAtomically) {
   std::string error;
-  const auto directory = NodeDirectory::open(base_ + "/d", &error);
+  const auto directory = node::NodeDirectory::open(base_ + "/d", &error);
   ASSERT_NE(directory, nullptr) << error;
   EXPECT_FALSE(directory->read("file", &error).has_value());
   EXPECT_EQ(error, "");
@@ -34,17 +34,17 @@ TEST_F(NodeDirectoryTest, FilesAreReplacedAtomically) {
 
 TEST_F(NodeDirectoryTest, OneProcessPerDirectory) {
   std::string error;
-  auto first = NodeDirectory::open(base_ + "/d", &error);
+  auto first = node::NodeDirectory::open(base_ + "/d", &error);
   ASSERT_NE(first, nullptr) << error;
-  EXPECT_EQ(NodeDirectory::open(base_ + "/d", &error), nullptr);
+  EXPECT_EQ(node::NodeDirectory::open(base_ + "/d", &error), nullptr);
   EXPECT_EQ(error, "the directory '" + base_ + "/d' is in use by another kindred-server");
   first.reset();
-  EXPECT_NE(NodeDirectory::open(base_ + "/d", &error), nullptr);
+  EXPECT_NE(node::NodeDirectory::open(base_ + "/d", &error), nullptr);
 }
 
 TEST_F(NodeDirectoryTest, AMissingParentIsAnError) {
   std::string error;
-  EXPECT_EQ(NodeDirectory::open(base_ + "/no/d", &error), nullptr);
+  EXPECT_EQ(node::NodeDirectory::open(base_ + "/no/d", &error), nullptr);
   EXPECT_EQ(error, "can't create the directory '" + base_ + "/no/d': No such file or directory");
 }
 

@@ -10,6 +10,9 @@
 #include "tests/unit/membership/samples.h"
 
 namespace kindred {
+
+using namespace node;
+
 namespace {
 
 class NodeFilesTest : public testing::Test {
@@ -21,8 +24,8 @@ class NodeFilesTest : public testing::Test {
     std::string error;
     directory_ = NodeDirectory::open(base_ + "/node", &error);
     ASSERT_NE(directory_, nullptr) << error;
-    encode_node_record(membership_test::sample_record(), &record_);
-    boot_ = encode_boot_record({true, "d7-43", Durability::kSynced, "rocksdb"});
+    peer::encode_node_record(membership_test::sample_record(), &record_);
+    boot_ = repair::encode_boot_record({true, "d7-43", Durability::kSynced, "rocksdb"});
     ASSERT_EQ(directory_->write(kNodeRecordFile, record_), "");
     ASSERT_EQ(directory_->write(kBootFile, boot_), "");
   }
@@ -66,18 +69,18 @@ TEST_F(NodeFilesTest, ACorruptRecordIsReportedWithAdvice) {
 TEST_F(NodeFilesTest, ADamagedBootFileNeverSkipsBootstrap) {
   for (const bool is_clean : {true, false}) {
     for (const auto durability : {Durability::kMemory, Durability::kLogged, Durability::kSynced}) {
-      const BootRecord sound{is_clean, "d7-43", durability, "rocksdb"};
-      const std::string bytes = encode_boot_record(sound);
-      BootSituation situation{true, sound, "d7-43", "rocksdb", true, true};
-      const bool needed = replicas_need_bootstrap(situation);
+      const repair::BootRecord sound{is_clean, "d7-43", durability, "rocksdb"};
+      const std::string bytes = repair::encode_boot_record(sound);
+      repair::BootSituation situation{true, sound, "d7-43", "rocksdb", true, true};
+      const bool needed = repair::replicas_need_bootstrap(situation);
       for (size_t place = 0; place < bytes.size(); ++place) {
         ASSERT_EQ(directory_->write(kBootFile, flipped(bytes, place)), "");
         NodeFiles files;
         ASSERT_EQ(read_node_files(*directory_, &files), "") << place;
         EXPECT_EQ(files.warning.empty(), files.boot.has_value());
         situation.has_record = files.boot.has_value();
-        situation.before = files.boot.value_or(BootRecord{});
-        EXPECT_TRUE(replicas_need_bootstrap(situation) || !needed) << place;
+        situation.before = files.boot.value_or(repair::BootRecord{});
+        EXPECT_TRUE(repair::replicas_need_bootstrap(situation) || !needed) << place;
       }
     }
   }

@@ -12,6 +12,9 @@
 #include "server/worker/shard/large_requests.h"
 
 namespace kindred {
+
+using namespace peer;
+
 namespace {
 
 LargeFrame frame_of(MessageId id, size_t size) {
@@ -27,7 +30,7 @@ std::string bytes_of(const LargeFrame& frame) {
   return frame.begin + std::string(frame.rest.front().bytes());
 }
 
-std::string next_part(PartQueue& queue) {
+std::string next_part(peers::PartQueue& queue) {
   while (!queue.is_ready()) {
   }
   std::string part;
@@ -36,7 +39,7 @@ std::string next_part(PartQueue& queue) {
 }
 
 /// Takes up to `parts` parts from the queue and returns the reassembled bytes.
-std::string joined(PartQueue& queue, size_t parts) {
+std::string joined(peers::PartQueue& queue, size_t parts) {
   FrameReader reader;
   std::string joined;
   for (; parts > 0 && !queue.empty(); --parts) {
@@ -54,7 +57,7 @@ std::string joined(PartQueue& queue, size_t parts) {
 }
 
 TEST(PartQueueTest, PartsReassembleIntoFramesInOrder) {
-  PartQueue queue;
+  peers::PartQueue queue;
   const LargeFrame first = frame_of(1, 3 * kPartBytes);
   const LargeFrame second = frame_of(2, kPartBytes);
   queue.push(first);
@@ -71,7 +74,7 @@ TEST(PartQueueTest, PartsReassembleIntoFramesInOrder) {
 }
 
 TEST(PartQueueTest, AFrameWhosePartsWereLostBeginsAgainOnce) {
-  PartQueue queue;
+  peers::PartQueue queue;
   const LargeFrame first = frame_of(1, 3 * kPartBytes);
   const LargeFrame second = frame_of(2, kPartBytes);
   queue.push(first);
@@ -89,7 +92,7 @@ TEST(PartQueueTest, AFrameWhosePartsWereLostBeginsAgainOnce) {
 }
 
 TEST(TransferProgressTest, ReportTheTimeOfLastProgress) {
-  TransferProgress transfers;
+  peers::TransferProgress transfers;
   EXPECT_EQ(transfers.progress_us(7), 0U);
   transfers.record(7, 100);
   transfers.record(8, 150);
@@ -119,7 +122,7 @@ class ResumedFrameTest : public ::testing::Test {
     return large_frame_of(write, {1, 1});
   }
   /// Delivers up to `parts` parts to the reader, and relays its resume offers to the queue.
-  FrameStatus pass(PartQueue& queue, PartReader& reader, size_t parts) {
+  FrameStatus pass(peers::PartQueue& queue, PartReader& reader, size_t parts) {
     FrameStatus status = FrameStatus::kNeedMore;
     for (; parts > 0 && status == FrameStatus::kNeedMore; --parts) {
       const std::string part = next_part(queue);
@@ -136,7 +139,7 @@ class ResumedFrameTest : public ::testing::Test {
     return status;
   }
   void interrupt_after(size_t parts, const LargeFrame& frame) {
-    PartQueue queue;
+    peers::PartQueue queue;
     PartReader reader;
     reader.set_cluster(1);
     queue.push(frame);
@@ -144,7 +147,7 @@ class ResumedFrameTest : public ::testing::Test {
     kept_ = reader.interrupt();
   }
   FrameStatus finish(const LargeFrame& frame) {
-    PartQueue queue;
+    peers::PartQueue queue;
     queue.push(frame);
     passed_bytes_ = 0;
     reader_.set_cluster(1);
@@ -168,7 +171,8 @@ TEST_F(ResumedFrameTest, ResumesAfterEveryInterruption) {
   EXPECT_LT(passed_bytes_, 3 * kPartBytes + 1000);
   const auto assembled = reader_.take();
   std::string sealed = bytes_of(last);
-  store_frame_checksum(hash64(std::string_view(sealed).substr(kFrameSummedFrom)), sealed.data());
+  store_frame_checksum(record::hash64(std::string_view(sealed).substr(kFrameSummedFrom)),
+                       sealed.data());
   EXPECT_TRUE(std::string_view(assembled->data() + kHeadRoomBytes, last.size()) == sealed);
 }
 
@@ -186,7 +190,7 @@ TEST_F(ResumedFrameTest, AMismatchedResumeIsRejected) {
 }
 
 TEST(LargeRequestsTest, IsReportedUntilItEndsOrTakesTooLong) {
-  LargeRequests work;
+  worker::LargeRequests work;
   const auto told = [&work](uint64_t now_us) {
     std::vector<std::pair<NodeId, MessageId>> all;
     work.expire(now_us);
@@ -194,8 +198,8 @@ TEST(LargeRequestsTest, IsReportedUntilItEndsOrTakesTooLong) {
     return all;
   };
   using Told = std::vector<std::pair<NodeId, MessageId>>;
-  work.begin(1, 7, LargeRequests::kSlowestBytesPerS, 0);
-  work.begin(2, 7, 10 * LargeRequests::kSlowestBytesPerS, 0);
+  work.begin(1, 7, worker::LargeRequests::kSlowestBytesPerS, 0);
+  work.begin(2, 7, 10 * worker::LargeRequests::kSlowestBytesPerS, 0);
   EXPECT_EQ(told(500'000), (Told{{1, 7}, {2, 7}}));
   EXPECT_EQ(told(1'500'000), (Told{{2, 7}}));
   work.end(1, 7);

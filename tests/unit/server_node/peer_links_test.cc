@@ -5,14 +5,18 @@
 #include <optional>
 
 namespace kindred {
+
+using namespace io;
+using namespace peer;
+
 namespace {
 
 constexpr uint64_t kHangGuardMs = 60'000;
 constexpr uint64_t kStuckUsMax = 60'000'000;  // This allows for stalls on a busy machine.
-constexpr ClusterId kCluster = 77;
+constexpr membership::ClusterId kCluster = 77;
 
 /// One node's peer links, listening on a free port. Records all events.
-class Peer final : public PeerLinkEvents {
+class Peer final : public peers::PeerLinkEvents {
  public:
   Peer(Loop& loop, NodeId id, std::function<void()> on_change)
       : loop_(loop), on_change_(std::move(on_change)) {
@@ -30,18 +34,18 @@ class Peer final : public PeerLinkEvents {
     address = {"127.0.0.1", listener->port()};
   }
 
-  void send(const Peer& to, std::string_view payload, ClusterId cluster = kCluster,
+  void send(const Peer& to, std::string_view payload, membership::ClusterId cluster = kCluster,
             FrameKind kind = FrameKind::kControl) {
     std::string frame;
     encode_frame(kind, {cluster, 1}, payload, &frame);
     links->send(to.address, frame);
   }
 
-  void link_up(const Address&) override {
+  void link_up(const membership::Address&) override {
     ++ups;
     on_change_();
   }
-  void link_down(const Address&) override {
+  void link_down(const membership::Address&) override {
     ++downs;
     on_change_();
   }
@@ -55,9 +59,9 @@ class Peer final : public PeerLinkEvents {
     on_change_();
   }
 
-  std::optional<PeerLinks> links;
+  std::optional<peers::PeerLinks> links;
   std::unique_ptr<TcpListener> listener;
-  Address address;
+  membership::Address address;
   int ups = 0;
   int downs = 0;
   std::vector<std::pair<NodeId, std::string>> frames;
@@ -227,7 +231,7 @@ TEST_F(PeerLinksTest, ALinkReconnectsUntilThePeerIsUp) {
 }
 
 TEST_F(PeerLinksTest, APeerThatStopsReadingIsDisconnected) {
-  PeerLinks impatient(loop_, "127.0.0.1", a_, 0);
+  peers::PeerLinks impatient(loop_, "127.0.0.1", a_, 0);
   impatient.set_hello({3, a_.address});
   std::string frame;
   encode_frame(FrameKind::kData, {kCluster, 1}, std::string(kPartBytes / 2, 'x'), &frame);

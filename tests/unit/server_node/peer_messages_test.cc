@@ -3,6 +3,9 @@
 #include <gtest/gtest.h>
 
 namespace kindred {
+
+using namespace peer;
+
 namespace {
 
 TEST(PeerMessages, RoundTrip) {
@@ -11,18 +14,19 @@ TEST(PeerMessages, RoundTrip) {
   ASSERT_TRUE(decode_hello(encode_hello(hello), &read_hello));
   EXPECT_EQ(read_hello, hello);
 
-  const ControlMessage messages[] = {CountKeys{7, {0, 3, 16383}},
-                                     CountKeys{8, {}},
-                                     CountKeysReply{9, 1ULL << 40},
-                                     ActorsRequest{10, {1, ~0ULL}},
-                                     ActorsReply{11, {}},
-                                     DrainNotice{},
-                                     MakeBackup{12, "monday"},
-                                     BackupReply{13, "no", "d"},
-                                     ProgressNotice{14},
-                                     CatalogDigest{CatalogKind::kLibraries, 15},
-                                     CatalogInventory{true, 16, {}},
-                                     CatalogUpdate{CatalogKind::kScripts, {17, 18}}};
+  const ControlMessage messages[] = {
+      CountKeys{7, {0, 3, 16383}},
+      CountKeys{8, {}},
+      CountKeysReply{9, 1ULL << 40},
+      ActorsRequest{10, {1, ~0ULL}},
+      ActorsReply{11, {}},
+      DrainNotice{},
+      MakeBackup{12, "monday"},
+      BackupReply{13, "no", "d"},
+      ProgressNotice{14},
+      catalog::CatalogDigest{catalog::CatalogKind::kLibraries, 15},
+      catalog::CatalogInventory{true, 16, {}},
+      catalog::CatalogUpdate{catalog::CatalogKind::kScripts, {17, 18}}};
   for (const ControlMessage& message : messages) {
     ControlMessage read;
     ASSERT_TRUE(decode_control(encode_control(message), &read));

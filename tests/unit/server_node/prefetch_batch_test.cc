@@ -5,8 +5,8 @@
 namespace kindred {
 namespace {
 
-TEST(PrefetchBatch, KeepsReadsAndWritesInOrder) {
-  PrefetchBatch ahead;
+TEST(worker::PrefetchBatch, KeepsReadsAndWritesInOrder) {
+  worker::PrefetchBatch ahead;
   Fetch fetch;
   Replicate write;
   for (uint64_t hash = 0; !ahead.is_full(); ++hash) {
@@ -20,8 +20,8 @@ TEST(PrefetchBatch, KeepsReadsAndWritesInOrder) {
   }
 }
 
-TEST(PrefetchBatch, DoesNotKeepMessagesThatPointIntoTheReader) {
-  PrefetchBatch ahead;
+TEST(worker::PrefetchBatch, DoesNotKeepMessagesThatPointIntoTheReader) {
+  worker::PrefetchBatch ahead;
   EXPECT_FALSE(ahead.take(LeaderMessage{}));
   EXPECT_FALSE(ahead.take(Forward{}));
   EXPECT_TRUE(ahead.messages().empty());

@@ -10,6 +10,9 @@
 // Tests users and permissions. Replies are compared with redis-server if it is installed.
 
 namespace kindred {
+
+using namespace session;
+
 namespace {
 
 using testing::HasSubstr;
@@ -272,7 +275,7 @@ TEST_F(AclTest, TheLogRecordsDenials) {
   say(bob, "SET a 2");
   say(bob, "MULTI");
   say(bob, "GET b");
-  const Reply log = parsed(say(session_, "ACL LOG"));
+  const resp::Reply log = parsed(say(session_, "ACL LOG"));
   ASSERT_EQ(log.elements.size(), 3U);
   const auto texts = [&](size_t entry) {
     std::string joined;
@@ -316,7 +319,7 @@ TEST_F(AclTest, DeletingOnesOwnUserStillReplies) {
 TEST_F(AclTest, TheLogIsBounded) {
   say(session_, "ACL SETUSER bob on nopass +acl +get");
   say(session_, "AUTH bob x");
-  AccessLog& log = worker_.hub().access_log();
+  access::AccessLog& log = worker_.hub().access_log();
   for (const std::string_view key : {"a", "b", "c"}) {
     say(session_, "GET " + std::string(key));
   }
@@ -390,12 +393,12 @@ TEST_F(AclTest, LimitsAreReportedAndKept) {
               HasSubstr("A limit must be a number from 0 to 1000000000000"));
   EXPECT_THAT(say(session_, "ACL SETUSER bob bytelimit:-1"), StartsWith("-ERR"));
   say(session_, "ACL SETUSER bob ratelimit:5 bytelimit:6");
-  const Reply bob = parsed(say(session_, "ACL GETUSER bob"));
+  const resp::Reply bob = parsed(say(session_, "ACL GETUSER bob"));
   ASSERT_EQ(bob.elements.size(), 14U);
   EXPECT_EQ(bob.elements[13].text, "ratelimit:5 bytelimit:6");
-  Users users;
-  ASSERT_EQ(load_users(file_text(worker_.hub().users()), "f", &users), "");
-  EXPECT_EQ(users.find("bob")->limits(), (RateLimits{5, 6}));
+  access::Users users;
+  ASSERT_EQ(access::load_users(access::file_text(worker_.hub().users()), "f", &users), "");
+  EXPECT_EQ(users.find("bob")->limits(), (access::RateLimits{5, 6}));
   say(session_, "ACL SETUSER bob reset");
   EXPECT_TRUE(worker_.hub().users().find("bob")->limits().none());
 }

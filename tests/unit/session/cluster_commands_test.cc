@@ -29,10 +29,10 @@ TEST_F(ClusterCommandsTest, NodesPrintsOneLinePerNode) {
 }
 
 TEST_F(ClusterCommandsTest, ShardsHaveRedisFields) {
-  const Reply reply = parsed(say(session_, "CLUSTER SHARDS"));
-  const Reply& shard = reply.elements.at(0);
+  const resp::Reply reply = parsed(say(session_, "CLUSTER SHARDS"));
+  const resp::Reply& shard = reply.elements.at(0);
   EXPECT_EQ(shard.find("slots")->elements.at(1).integer, 16383);
-  const Reply& node = shard.find("nodes")->elements.at(0);
+  const resp::Reply& node = shard.find("nodes")->elements.at(0);
   EXPECT_EQ(node.find("id")->text, kNodeName);
   EXPECT_EQ(node.find("role")->text, "master");
   EXPECT_EQ(node.find("health")->text, "online");
@@ -71,7 +71,7 @@ TEST_F(ClusterCommandsTest, OtherAnswers) {
 
 TEST(HeldRangesTest, MergesAdjacentRangesAndOmitsDeadNodes) {
   const Ring ring = *Ring::make(4, 1, 1, {1, 1, 2, 1});
-  const std::vector<HeldRange> ranges = held_ranges(ring, {1, 1, 0, 1});
+  const std::vector<session::HeldRange> ranges = session::held_ranges(ring, {1, 1, 0, 1});
   ASSERT_EQ(ranges.size(), 2U);
   EXPECT_EQ(ranges[0].first, 0);
   EXPECT_EQ(ranges[0].last, 8191);

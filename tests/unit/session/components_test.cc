@@ -16,9 +16,11 @@
 
 namespace kindred::components_test {
 
+using namespace session;
+
 TEST(RequestReaderTest, QueuesInputWhileStalled) {
-  const RequestLimits limits{};
-  const KeyLayout layout(kKeyCodec);
+  const resp::RequestLimits limits{};
+  const colocation::KeyLayout layout(record::kKeyCodec);
   RequestReader reader(limits);
   const std::string_view input = "*1\r\n$4\r\nPING\r\n";
   std::ranges::copy(input, reader.writable(input.size(), true).begin());
@@ -131,10 +133,10 @@ TEST(BlockedClientsTest, FiresOnlyTimersThatAreDue) {
 
 TEST(CommandMetricsTest, DividesTheTimeOfABatchEvenly) {
   CommandMetrics metrics;
-  metrics.count_call(CommandId::kGet);
-  metrics.count_call(CommandId::kSet);
+  metrics.count_call(commands::CommandId::kGet);
+  metrics.count_call(commands::CommandId::kSet);
   metrics.distribute_time(100);
-  EXPECT_EQ(metrics.stats().of(CommandId::kGet).nanoseconds, 50U);
+  EXPECT_EQ(metrics.stats().of(commands::CommandId::kGet).nanoseconds, 50U);
 }
 
 }  // namespace kindred::components_test

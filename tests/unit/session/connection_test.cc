@@ -53,17 +53,17 @@ TEST_F(ConnectionTest, RepliesStayOffUntilReplyOn) {
 
 TEST_F(ConnectionTest, OnlyLoginCommandsRunBeforeAuth) {
   worker_.set_password("secret");
-  Session& session = worker_.connect();
+  session::Session& session = worker_.connect();
   EXPECT_EQ(talk(session, line("GET k") + line("AUTH secre") + line("AUTH secret") + line("PING")),
             "-NOAUTH Authentication required.\r\n"
             "-WRONGPASS invalid username-password pair or user is disabled.\r\n+OK\r\n+PONG\r\n");
-  Session& other = worker_.connect();
+  session::Session& other = worker_.connect();
   EXPECT_THAT(say(other, "HELLO 3 AUTH default secret"), StartsWith("%7\r\n"));
 }
 
 TEST_F(ConnectionTest, BeforeAuthRequestsAreSmall) {
   worker_.set_password("secret");
-  Session& session = worker_.connect();
+  session::Session& session = worker_.connect();
   EXPECT_EQ(talk(session, "*11\r\n"), "-ERR Protocol error: unauthenticated multibulk length\r\n");
   EXPECT_TRUE(session.wants_close());
 }
@@ -84,7 +84,7 @@ TEST_F(ConnectionTest, TheListNamesEveryConnectionWithRedisFields) {
 }
 
 TEST_F(ConnectionTest, KillEndsOthersAtOnceAndItselfAfterTheReply) {
-  Session& other = worker_.connect();
+  session::Session& other = worker_.connect();
   EXPECT_EQ(say(session_, "CLIENT KILL ID 2"), ":1\r\n");
   EXPECT_TRUE(other.wants_close());
   EXPECT_FALSE(session_.wants_close());

@@ -52,7 +52,7 @@ TEST_F(LikeRedisDiagnosisTest, RepliesMatchRedis) {
 }
 
 TEST(RecentRateTest, ReportsTheLastInterval) {
-  RecentRate rate;
+  session::RecentRate rate;
   rate.sample(100, 5'000);
   EXPECT_EQ(rate.per_s(), 0U) << "nothing to compare with";
   rate.sample(600, 5'500);
@@ -69,7 +69,7 @@ TEST(RecentRateTest, ReportsTheLastInterval) {
 
 TEST(SaveTest, AnswersAsRedisDoes) {
   Worker<ScriptedService> worker;
-  Session& session = worker.connect();
+  session::Session& session = worker.connect();
   receive(session, line("SAVE") + line("BGSAVE") + line("BGSAVE SCHEDULE") + line("LASTSAVE"));
   std::vector<std::pair<ClientToken, bool>>& saves = worker.service().saves();
   for (size_t i = 0; i < 3; ++i) {
@@ -91,11 +91,11 @@ class SlowlogTest : public testing::Test {
     worker_.service().set_now_ms(now_ms_);
     worker_.service().answer_value(worker_.service().asked().size() - 1, "v");
   }
-  const std::deque<SlowCommand>& slow() { return worker_.hub().slow_log().commands(); }
+  const std::deque<session::SlowCommand>& slow() { return worker_.hub().slow_log().commands(); }
 
   uint64_t now_ms_ = 1'700'000'000'000;
   Worker<ScriptedService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
 };
 
 TEST_F(SlowlogTest, RecordsOnlySlowCommands) {
@@ -155,7 +155,7 @@ class OkDiagnosisTest : public OkTest {};
 TEST_F(OkDiagnosisTest, SlowlogShowsItsEntries) {
   worker_.settings().slow_log_us = 0;
   say(session_, "SET k v");
-  const Reply log = parsed(say(session_, "SLOWLOG GET 1"));
+  const resp::Reply log = parsed(say(session_, "SLOWLOG GET 1"));
   ASSERT_EQ(log.elements.size(), 1U);
   ASSERT_EQ(log.elements[0].elements.size(), 6U);
   EXPECT_EQ(log.elements[0].elements[3].elements[0].text, "SET");
@@ -174,8 +174,8 @@ TEST_F(OkDiagnosisTest, HistogramCountsCalls) {
       "%1\r\n$3\r\nset\r\n%2\r\n$5\r\ncalls\r\n:2\r\n$14\r\nhistogram_usec\r\n%1\r\n:1\r\n:2\r\n");
 }
 
-TEST(LatencyHistogram, CountsUpToBounds) {
-  LatencyHistogram histogram;
+TEST(session::LatencyHistogram, CountsUpToBounds) {
+  session::LatencyHistogram histogram;
   EXPECT_EQ(histogram.bound_of(500), 0U);
   for (const uint64_t us : {0, 1, 2, 3, 4, 1000}) {
     histogram.note(us);
@@ -218,9 +218,9 @@ TEST_F(OkDiagnosisTest, HitsAndMissesAreCounted) {
                                                        {"PING", 0, 0},
                                                        {"GETDEL k", 1, 0},
                                                        {"GETDEL k", 0, 1}}) {
-    const SessionStats before = worker_.hub().stats();
+    const session::SessionStats before = worker_.hub().stats();
     say(session_, asked.command);
-    const SessionStats& now = worker_.hub().stats();
+    const session::SessionStats& now = worker_.hub().stats();
     EXPECT_EQ(now.keyspace_hits - before.keyspace_hits, asked.hits) << asked.command;
     EXPECT_EQ(now.keyspace_misses - before.keyspace_misses, asked.misses) << asked.command;
   }
@@ -232,7 +232,7 @@ TEST_F(OkDiagnosisTest, RewritingTheLogAnswersAsInRedis) {
 
 class PauseTest : public OkTest {
  protected:
-  Session& other_ = worker_.connect();
+  session::Session& other_ = worker_.connect();
 };
 
 TEST_F(PauseTest, HoldsEverythingBackUntilItEnds) {

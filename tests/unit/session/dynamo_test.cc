@@ -6,6 +6,9 @@
 // Tests the contexts, siblings and options of versioned commands such as DGET and DPUT.
 
 namespace kindred {
+
+using namespace resp;
+
 namespace {
 
 using testing::HasSubstr;
@@ -155,7 +158,7 @@ TEST_F(DynamoTest, OptionsAreCheckedBeforeAnythingIsDone) {
 
 TEST(DynamoOptionsTest, QuorumsReachTheNode) {
   Worker<ScriptedService> worker;
-  Session& session = worker.connect();
+  session::Session& session = worker.connect();
   receive(session,
           line("DPUT k \"\" v W 1 DW 0 PW 1 TIMEOUT 77 PX 10") + line("DGET k R 1 PR 0 LOCAL"));
   ASSERT_EQ(worker.service().asked().size(), 2U);

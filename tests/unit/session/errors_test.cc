@@ -29,7 +29,7 @@ class ErrorsTest : public testing::Test {
   }
 
   Worker<ScriptedService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
 };
 
 TEST_F(ErrorsTest, AnUnmetPartOfAQuorumIsNamed) {
@@ -66,7 +66,7 @@ TEST_F(ErrorsTest, QuorumErrorsSayHowManyOfWhichWereNeededAndSeen) {
 TEST_F(ErrorsTest, EveryCodeHasAnErrorOfOneLineWithAPrefix) {
   for (int code = 1; code <= static_cast<int>(OutcomeCode::kConflict); ++code) {
     const std::string text =
-        outcome_error(failure(static_cast<OutcomeCode>(code), 3, 1), true, 1000);
+        session::outcome_error(failure(static_cast<OutcomeCode>(code), 3, 1), true, 1000);
     EXPECT_THAT(text, testing::MatchesRegex("[A-Z]+ [^\r\n]+")) << code;
     EXPECT_NE(text, "ERR internal error") << code;
   }
@@ -117,13 +117,13 @@ TEST_F(ErrorsTest, AValueOfAnotherTypeIsNoString) {
 TEST_F(ErrorsTest, ErrorsAndCallsAreCounted) {
   reply_to("SET k v", failure(OutcomeCode::kNoReplicas, 2, 1));
   receive(session_, line("NOSUCH") + line("GET") + line("PING"));
-  const SessionStats& stats = worker_.hub().stats();
-  const auto of = [&](CommandId id) { return stats.commands[static_cast<size_t>(id)]; };
-  EXPECT_EQ(of(CommandId::kSet).calls, 1U);
-  EXPECT_EQ(of(CommandId::kSet).failed, 1U);
-  EXPECT_EQ(of(CommandId::kGet).calls, 0U);
-  EXPECT_EQ(of(CommandId::kGet).rejected, 1U);
-  EXPECT_EQ(of(CommandId::kPing).calls, 1U);
+  const session::SessionStats& stats = worker_.hub().stats();
+  const auto of = [&](commands::CommandId id) { return stats.commands[static_cast<size_t>(id)]; };
+  EXPECT_EQ(of(commands::CommandId::kSet).calls, 1U);
+  EXPECT_EQ(of(commands::CommandId::kSet).failed, 1U);
+  EXPECT_EQ(of(commands::CommandId::kGet).calls, 0U);
+  EXPECT_EQ(of(commands::CommandId::kGet).rejected, 1U);
+  EXPECT_EQ(of(commands::CommandId::kPing).calls, 1U);
   ASSERT_EQ(stats.errors.size(), 2U);
   EXPECT_EQ(stats.errors[0].prefix, "NOREPLICAS");
   EXPECT_EQ(stats.errors[0].count, 1U);

@@ -7,6 +7,9 @@
 // How commands of a connection overlap, wait, and are answered in order.
 
 namespace kindred {
+
+using namespace session;
+
 namespace {
 
 using testing::HasSubstr;
@@ -195,7 +198,7 @@ TEST_F(FlowTest, ManyKeysGoInRoundsAndHoldTheirArguments) {
   }
   resume();
   EXPECT_TRUE(session_.wants_read());
-  const Reply reply = parsed(sent(session_));
+  const resp::Reply reply = parsed(sent(session_));
   ASSERT_EQ(reply.elements.size(), keys);
   EXPECT_EQ(reply.elements[keys - 1].text, std::to_string(keys - 1));
 }

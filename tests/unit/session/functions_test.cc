@@ -49,7 +49,7 @@ TEST_F(FunctionsTest, LongRunningFunctionsAreReportedAndKilled) {
   load("redis.register_function('endless', function() while true do end end)");
   worker_.settings().busy_script_ms = 0;
   receive(session_, line("FCALL endless 0"));
-  Session& other = worker_.connect();
+  session::Session& other = worker_.connect();
   EXPECT_EQ(say(other, "SCRIPT KILL"),
             "-BUSY Redis is busy running a script. You can only call FUNCTION KILL or SHUTDOWN "
             "NOSAVE.\r\n");

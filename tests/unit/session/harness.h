@@ -41,30 +41,30 @@ class Worker {
  public:
   Worker() : hub_(settings_, counters_, 1), service_(hub_) { hub_.attach(service_); }
 
-  SessionHub& hub() { return hub_; }
+  session::SessionHub& hub() { return hub_; }
   Service& service() { return service_; }
-  SessionSettings& settings() { return settings_; }
+  session::SessionSettings& settings() { return settings_; }
 
   /// Sets the default user's password, as requirepass does.
   void set_password(std::string_view password) {
-    auto users = std::make_shared<Users>(hub_.users());
-    User user = users->default_user();
+    auto users = std::make_shared<access::Users>(hub_.users());
+    access::User user = users->default_user();
     user.set_only_password(password);
     users->put(std::move(user));
     hub_.set_users(std::move(users));
   }
 
-  Session& connect() { return *hub_.open("127.0.0.1:50000", "127.0.0.1:6379", 9); }
+  session::Session& connect() { return *hub_.open("127.0.0.1:50000", "127.0.0.1:6379", 9); }
 
  private:
-  SessionSettings settings_;
-  SharedCounters counters_;
-  SessionHub hub_;
+  session::SessionSettings settings_;
+  session::SharedCounters counters_;
+  session::SessionHub hub_;
   Service service_;
 };
 
 /// Feeds `bytes` to the session. Fails the test if the session stops reading.
-inline void receive(Session& session, std::string_view bytes) {
+inline void receive(session::Session& session, std::string_view bytes) {
   while (!bytes.empty()) {
     ASSERT_TRUE(session.wants_read());
     const std::span<char> room = session.writable(64);
@@ -77,7 +77,7 @@ inline void receive(Session& session, std::string_view bytes) {
 }
 
 /// Drains and returns the session's output.
-inline std::string sent(Session& session) {
+inline std::string sent(session::Session& session) {
   std::string bytes;
   do {
     bytes += session.output();
@@ -87,7 +87,7 @@ inline std::string sent(Session& session) {
 }
 
 /// Feeds `bytes` to the session and returns its output. The service must answer synchronously.
-inline std::string talk(Session& session, std::string_view bytes) {
+inline std::string talk(session::Session& session, std::string_view bytes) {
   receive(session, bytes);
   // Time slices use the real clock, so even a short procedure may take several loop iterations.
   while (!session.order().empty() && session.hub().any_yields()) {
@@ -98,16 +98,16 @@ inline std::string talk(Session& session, std::string_view bytes) {
 }
 
 /// Sends a command given as space-separated arguments and returns the reply.
-inline std::string say(Session& session, std::string_view text) {
+inline std::string say(session::Session& session, std::string_view text) {
   return talk(session, line(text));
 }
 
 /// Parses the single reply in `bytes`.
-inline Reply parsed(std::string_view bytes) {
-  ReplyParser parser;
+inline resp::Reply parsed(std::string_view bytes) {
+  resp::ReplyParser parser;
   parser.feed(bytes);
-  Reply reply;
-  EXPECT_EQ(parser.next(reply), ReplyStatus::kReply) << bytes;
+  resp::Reply reply;
+  EXPECT_EQ(parser.next(reply), resp::ReplyStatus::kReply) << bytes;
   return reply;
 }
 
@@ -115,7 +115,7 @@ inline Reply parsed(std::string_view bytes) {
 class OkTest : public testing::Test {
  protected:
   Worker<OkService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
 };
 
 }  // namespace kindred

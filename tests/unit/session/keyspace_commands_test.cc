@@ -13,13 +13,13 @@ class KeyspaceCommandsTest : public testing::Test {
   auto& requests() { return worker_.service().keyspace_requests(); }
 
   Worker<ScriptedService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
 };
 
 TEST_F(KeyspaceCommandsTest, SetAsksForARowAndAnswersOk) {
   receive(session_, line("KEYSPACE SET cart:* r 1 RESOLVER Union REGISTERS off TTL 60000"));
   ASSERT_EQ(requests().size(), 1U);
-  EXPECT_EQ(requests()[0].second.kind, KeyspaceRequest::kSet);
+  EXPECT_EQ(requests()[0].second.kind, session::KeyspaceRequest::kSet);
   EXPECT_EQ(requests()[0].second.keyspace, (Keyspace{"cart:*", 0, 1, 0, false, "union", 60'000}));
   worker_.service().client().number_done(requests()[0].first, 1);
   EXPECT_EQ(sent(session_), "+OK\r\n");
@@ -28,7 +28,7 @@ TEST_F(KeyspaceCommandsTest, SetAsksForARowAndAnswersOk) {
 TEST_F(KeyspaceCommandsTest, DelAnswersHowManyThereWere) {
   receive(session_, line("KEYSPACE DEL a* b"));
   ASSERT_EQ(requests().size(), 1U);
-  EXPECT_EQ(requests()[0].second.kind, KeyspaceRequest::kDelete);
+  EXPECT_EQ(requests()[0].second.kind, session::KeyspaceRequest::kDelete);
   EXPECT_EQ(requests()[0].second.patterns, (std::vector<std::string>{"a*", "b"}));
   worker_.service().client().number_done(requests()[0].first, 1);
   EXPECT_EQ(sent(session_), ":1\r\n");

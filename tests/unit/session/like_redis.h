@@ -52,11 +52,11 @@ class LikeRedisTest : public testing::Test {
   }
 
   static size_t count_replies(std::string_view bytes) {
-    ReplyParser parser;
+    resp::ReplyParser parser;
     parser.feed(bytes);
-    Reply reply;
+    resp::Reply reply;
     size_t count = 0;
-    while (parser.next(reply) == ReplyStatus::kReply) {
+    while (parser.next(reply) == resp::ReplyStatus::kReply) {
       ++count;
     }
     return count;
@@ -73,7 +73,7 @@ class LikeRedisTest : public testing::Test {
   static inline std::unique_ptr<RedisProcess> redis_;
   int connection_ = -1;
   Worker<OkService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
 };
 
 }  // namespace kindred

@@ -441,7 +441,7 @@ TEST_F(LikeRedisTest, PasswordGate) {
   const int other = redis_->connect();
   ASSERT_GE(other, 0);
   worker_.set_password("secret");
-  Session& session = worker_.connect();
+  session::Session& session = worker_.connect();
   for (const std::string_view text :
        {"GET k", "FOO", "GET", "CLIENT bogus", "HELLO 2", "HELLO 4", "HELLO 2 AUTH default bad",
         "AUTH bad", "AUTH nobody secret", "MULTI", "QUITE", "RESET"}) {

@@ -7,6 +7,9 @@
 // Tests client input and output limits, memory accounting and disconnection.
 
 namespace kindred {
+
+using namespace session;
+
 namespace {
 
 using testing::HasSubstr;

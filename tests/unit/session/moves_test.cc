@@ -23,15 +23,15 @@ class MovesTest : public testing::Test {
   }
   /// Answers the latest procedure with the reply of its command.
   void answer_procedure(std::string_view reply) {
-    ProcedureResult result;
+    session::ProcedureResult result;
     result.commands.push_back({Value::copied(reply)});
     Outcome outcome;
-    encode_procedure_result(result, &outcome);
+    session::encode_procedure_result(result, &outcome);
     worker_.service().answer(asked().size() - 1, std::move(outcome));
   }
 
   Worker<ScriptedService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
 };
 
 TEST_F(MovesTest, MsetOfAKeyThatIsNamedTwiceWritesItsLastValueAlone) {
@@ -63,7 +63,8 @@ TEST_F(MovesTest, AMultiKeyWriteIsOneProcedureAndNeverRunsKeyByKey) {
 
 TEST_F(MovesTest, ABlockedMoveOutlastsFailuresThatApplyNothing) {
   const auto wake = [this] {
-    session_.notify_waiter([](Waiter& waiter, Call& call) { waiter.woken(call, 0); });
+    session_.notify_waiter(
+        [](session::Waiter& waiter, session::Call& call) { waiter.woken(call, 0); });
   };
   ask("BRPOPLPUSH a b 0");
   answer_procedure("$-1\r\n");
@@ -90,7 +91,7 @@ TEST_F(OkMovesTest, MsetnxSetsAllKeysOrNone) {
 
 TEST_F(OkMovesTest, DumpAndRestoreRoundTrip) {
   say(session_, "SET a some-value");
-  const Reply dump = parsed(say(session_, "DUMP a"));
+  const resp::Reply dump = parsed(say(session_, "DUMP a"));
   EXPECT_EQ(talk(session_, request({"RESTORE", "b", "0", dump.text})), "+OK\r\n");
   EXPECT_EQ(say(session_, "GET b"), "$10\r\nsome-value\r\n");
   EXPECT_EQ(talk(session_, request({"RESTORE", "b", "0", dump.text})),
@@ -102,11 +103,11 @@ TEST_F(OkMovesTest, DumpAndRestoreRoundTrip) {
 /// Builds a DUMP payload in Kindred's legacy format.
 std::string old_payload(uint8_t type, std::string_view contents) {
   std::string payload = "KDmp";
-  ByteWriter writer(&payload);
+  record::ByteWriter writer(&payload);
   writer.u8(1);
   writer.u8(type);
   writer.raw(contents);
-  writer.u64(hash64(payload));
+  writer.u64(record::hash64(payload));
   return payload;
 }
 
@@ -114,7 +115,7 @@ TEST_F(OkMovesTest, RestoreTakesPayloadsOfEarlierVersions) {
   EXPECT_EQ(talk(session_, request({"RESTORE", "a", "0", old_payload(kTypeString, "value")})),
             "+OK\r\n");
   EXPECT_EQ(say(session_, "GET a"), "$5\r\nvalue\r\n");
-  ItemWriter fields;
+  types::ItemWriter fields;
   fields.add("name");
   fields.add("Ann");
   EXPECT_EQ(talk(session_, request({"RESTORE", "h", "0", old_payload(kTypeHash, fields.bytes())})),

@@ -8,6 +8,9 @@
 #include "tests/unit/session/like_redis.h"
 
 namespace kindred {
+
+using namespace commands;
+
 namespace {
 
 constexpr std::string_view kChanges = R"(
@@ -60,7 +63,7 @@ class LikeRedisNotificationsTest : public LikeRedisTest {};
 TEST_F(LikeRedisNotificationsTest, EventsMatchRedis) {
   redis_->talk(connection_, line("CONFIG SET notify-keyspace-events KEA"));
   worker_.settings().notify_events = *parse_event_classes("KEA");
-  Session& listener = worker_.connect();
+  session::Session& listener = worker_.connect();
   const int their_listener = redis_->connect();
   redis_->talk(their_listener, line("PSUBSCRIBE __key*__:*"));
   say(listener, "PSUBSCRIBE __key*__:*");
@@ -88,15 +91,15 @@ class NotificationsTest : public OkTest {
   std::string heard() {
     worker_.hub().resume();
     std::string text;
-    ReplyParser parser;
+    resp::ReplyParser parser;
     parser.feed(sent(listener_));
-    for (Reply reply; parser.next(reply) == ReplyStatus::kReply;) {
+    for (resp::Reply reply; parser.next(reply) == resp::ReplyStatus::kReply;) {
       text += reply.elements[2].text + " " + reply.elements[3].text + "\n";
     }
     return text;
   }
 
-  Session& listener_ = worker_.connect();
+  session::Session& listener_ = worker_.connect();
 };
 
 TEST_F(NotificationsTest, AreOffByDefault) {
@@ -135,18 +138,19 @@ TEST_F(NotificationsTest, StepsOfAWatchedTransactionAreReported) {
 }
 
 TEST(NotificationsOfUnknownOutcomesTest, AreNotPublished) {
-  Notifications notifications;
+  session::Notifications notifications;
   Outcome unknown;
   unknown.code = OutcomeCode::kNoQuorumWrite;
   unknown.dot = {1, 1};
   Operation operation;
   operation.kind = OpKind::kSet;
-  const uint32_t wanted = *parse_event_classes("KEA") | kWantChangedKeys;
+  const uint32_t wanted = *parse_event_classes("KEA") | notifications::kWantChangedKeys;
   operation.key.key = "k";
   notifications.note_submitted(wanted, 7, *find_command("set"), operation, {}, 0);
   notifications.note_outcome(wanted, 7, unknown);
   EXPECT_FALSE(notifications.any_in_flight());
-  EXPECT_TRUE(notifications.gathered() == (Changes{{}, {}, {{"k", 0, /*is_settled=*/false}}}))
+  EXPECT_TRUE(notifications.gathered() ==
+              (notifications::Changes{{}, {}, {{"k", 0, /*is_settled=*/false}}}))
       << "caches drop it all the same";
   notifications.note_outcome(wanted, 8, unknown);
   EXPECT_TRUE(notifications.gathered().all_keys) << "of a write from before anybody tracked";

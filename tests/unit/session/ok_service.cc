@@ -17,19 +17,19 @@ constexpr NodeId kSelf = 0x6b696e6472656401;
 constexpr ActorId kActor = 0xac70;
 constexpr uint32_t kPartitions = 16;
 
-std::shared_ptr<ClusterConfig> make_cluster() {
-  auto cluster = std::make_shared<ClusterConfig>();
+std::shared_ptr<membership::ClusterConfig> make_cluster() {
+  auto cluster = std::make_shared<membership::ClusterConfig>();
   cluster->cluster_id = 1;
   cluster->epoch = 1;
   cluster->replicas = 1;
-  Member member;
+  membership::Member member;
   member.id = kSelf;
   member.name = "ok";
   member.client_address = {"127.0.0.1", 6379};
   member.peer_address = {"127.0.0.1", 16379};
   cluster->members.push_back(std::move(member));
   cluster->ring = *Ring::make(kPartitions, 1, 1, std::vector<NodeId>(kPartitions, kSelf));
-  TagKey tag_key;
+  membership::TagKey tag_key;
   tag_key.secret.fill(7);
   cluster->tag_keys.push_back(tag_key);
   return cluster;
@@ -54,7 +54,7 @@ class OkService::Snapshot final : public ProcedureKeys {
   uint64_t fingerprint(const KeyRef& key) override { return at(key).fingerprint(now_ms_); }
   uint64_t now_ms() const override { return now_ms_; }
 
-  StagedKey& at(const KeyRef& key) {
+  types::StagedKey& at(const KeyRef& key) {
     const auto [entry, is_new] =
         records_.try_emplace(std::string(key.key), Record{key.slot, key.hash, {}});
     if (const auto stored = service_.records_.find(entry->first);
@@ -83,11 +83,12 @@ struct OkService::Queued {
   std::unique_ptr<Procedure> procedure;
 };
 
-OkService::OkService(SessionHub& hub) : hub_(hub), client_(hub), cluster_(make_cluster()) {}
+OkService::OkService(session::SessionHub& hub)
+    : hub_(hub), client_(hub), cluster_(make_cluster()) {}
 OkService::~OkService() = default;
 
 void OkService::set_address(std::string host, uint16_t port) {
-  auto cluster = std::make_shared<ClusterConfig>(*cluster_);
+  auto cluster = std::make_shared<membership::ClusterConfig>(*cluster_);
   cluster->members[0].client_address = {std::move(host), port};
   cluster_ = std::move(cluster);
 }
@@ -112,7 +113,7 @@ void OkService::run_queue() {
     Queued& next = *queue_.front();
     if (next.operation.modification == Modification::kProcedure && !next.keys) {
       next.keys.emplace(*this);
-      next.procedure = make_leader_procedure(
+      next.procedure = session::make_leader_procedure(
           hub_, next.operation, [this] { hub_.run_next_iteration([this] { run_queue(); }); });
     }
     Outcome outcome = next.keys ? failure(OutcomeCode::kStorageFailed) : execute(next.operation);
@@ -137,8 +138,8 @@ void OkService::run_queue() {
   }
 }
 
-StagingContext OkService::context() {
-  StagingContext context;
+types::StagingContext OkService::context() {
+  types::StagingContext context;
   context.time = now_ms_;
   context.resolve = &resolve_;
   context.actor = kActor;
@@ -164,7 +165,7 @@ Outcome OkService::execute(const Operation& operation) {
   return outcome;
 }
 
-void OkService::announce(PollQuery query) {
+void OkService::announce(notifications::PollQuery query) {
   hub_.answer(query);
 }
 
@@ -177,9 +178,9 @@ void OkService::submit_scan(ClientToken token, const ScanRequest& request) {
   std::vector<Position> positions;
   for (const auto& [key, record] : records_) {
     const State state = record.key.full_state();
-    const auto collection = collection_of(state, now_ms_);
-    const Sibling* found = collection ? &*collection : winner(state, now_ms_);
-    const uint64_t cursor = scan_position_of(record.slot, record.hash);
+    const auto collection = types::collection_of(state, now_ms_);
+    const Sibling* found = collection ? &*collection : types::winner(state, now_ms_);
+    const uint64_t cursor = session::scan_position_of(record.slot, record.hash);
     if (found != nullptr && cursor >= request.cursor) {
       positions.push_back({cursor, &key, found->type});
     }
@@ -226,18 +227,18 @@ void OkService::flush(ClientToken token, DatabaseSet databases) {
 }
 
 void OkService::swap_databases(ClientToken token, uint8_t one, uint8_t other) {
-  auto next = std::make_shared<ClusterConfig>(*cluster_);
-  std::string error = kindred::swap_databases(one, other, *cluster_, next.get());
+  auto next = std::make_shared<membership::ClusterConfig>(*cluster_);
+  std::string error = kindred::membership::swap_databases(one, other, *cluster_, next.get());
   cluster_ = std::move(next);
   hub_.refresh();
   client_.status_done(token, std::move(error));
 }
 
-void OkService::poll(ClientToken token, PollQuery query) {
-  client_.keys_done(token, pack_tally(hub_.answer(query)));
+void OkService::poll(ClientToken token, notifications::PollQuery query) {
+  client_.keys_done(token, notifications::pack_tally(hub_.answer(query)));
 }
 
-void OkService::publish_changes(Changes changes) {
+void OkService::publish_changes(notifications::Changes changes) {
   hub_.deliver_changes(changes, /*with_keys=*/false);
 }
 
@@ -249,13 +250,13 @@ void OkService::info(ClientToken token, std::vector<std::string> sections) {
   client_.text_done(token, std::move(text));
 }
 
-void OkService::change_users(ClientToken token, UserChange change) {
-  auto users = std::make_shared<Users>(hub_.users());
+void OkService::change_users(ClientToken token, access::UserChange change) {
+  auto users = std::make_shared<access::Users>(hub_.users());
   uint64_t count = 0;
-  const bool has_file =
-      change.kind == UserChange::Kind::kLoad || change.kind == UserChange::Kind::kSave;
+  const bool has_file = change.kind == access::UserChange::Kind::kLoad ||
+                        change.kind == access::UserChange::Kind::kSave;
   const std::string error =
-      has_file ? std::string(kNoAclFile) : apply_change(change, *users, &count);
+      has_file ? std::string(access::kNoAclFile) : access::apply_change(change, *users, &count);
   if (!error.empty()) {
     client_.status_done(token, std::string(error));
     return;
@@ -286,7 +287,7 @@ std::vector<std::pair<std::string, std::string>> OkService::config_get(
   for (const auto& directive : directives_) {
     const bool matches =
         std::any_of(patterns.begin(), patterns.end(), [&](const std::string& pattern) {
-          return glob_match(pattern, directive.first, GlobCase::kInsensitive);
+          return resp::glob_match(pattern, directive.first, resp::GlobCase::kInsensitive);
         });
     if (matches) {
       found.push_back(directive);
@@ -303,8 +304,8 @@ NodeId OkService::self() {
   return kSelf;
 }
 
-std::vector<MemberStatus> OkService::member_statuses() {
-  return {{.id = kSelf, .up = true, .word = SwimState::kAlive, .incarnation = 1}};
+std::vector<session::MemberStatus> OkService::member_statuses() {
+  return {{.id = kSelf, .up = true, .word = membership::SwimState::kAlive, .incarnation = 1}};
 }
 
 std::vector<NodeId> OkService::first_live_holders() {

@@ -16,10 +16,10 @@ namespace kindred {
 
 /// A single in-memory node that responds immediately, without quorums, durability or peers. It
 /// lets tests run sessions without a server. Not thread-safe.
-class OkService final : public NodeService {
+class OkService final : public session::NodeService {
  public:
   /// `hub` outlives the service.
-  explicit OkService(SessionHub& hub);
+  explicit OkService(session::SessionHub& hub);
   ~OkService() override;
 
   void set_now_ms(uint64_t now_ms) { now_ms_ = now_ms; }
@@ -47,21 +47,23 @@ class OkService final : public NodeService {
   void info(ClientToken token, std::vector<std::string> sections) override;
   void drain(ClientToken token) override { client_.status_done(token, ""); }
   void clear_gossip(ClientToken token) override { client_.status_done(token, ""); }
-  void change_ring(ClientToken token, RingRequest) override {
+  void change_ring(ClientToken token, session::RingRequest) override {
     client_.status_done(token, "ERR this standalone test server does not support ring changes");
   }
   void ring_metrics(ClientToken token) override { client_.ring_metrics_done(token, {}); }
   void repair(ClientToken token, std::optional<PartitionIndex>) override {
     client_.ring_metrics_done(token, {});
   }
-  void backup(ClientToken token, BackupRequest) override { client_.ring_metrics_done(token, {}); }
+  void backup(ClientToken token, session::BackupRequest) override {
+    client_.ring_metrics_done(token, {});
+  }
   void save(ClientToken token, bool) override {
     last_save_s_ = now_ms_ / 1000;
     client_.status_done(token, "");
   }
   uint64_t last_save_s() override { return last_save_s_; }
-  void change_users(ClientToken token, UserChange change) override;
-  void change_keyspaces(ClientToken token, KeyspaceRequest) override {
+  void change_users(ClientToken token, access::UserChange change) override;
+  void change_keyspaces(ClientToken token, session::KeyspaceRequest) override {
     client_.status_done(token, "ERR this standalone test server does not support keyspaces");
   }
   void config_set(ClientToken token,
@@ -72,19 +74,20 @@ class OkService final : public NodeService {
   std::vector<std::pair<std::string, std::string>> config_get(
       const std::vector<std::string>& patterns) override;
   void visit_hubs(ClientToken token, HubVisit visit) override;
-  void run_at_hubs(std::function<void(SessionHub&)> run) override { run(hub_); }
-  void poll(ClientToken token, PollQuery query) override;
-  void announce(PollQuery query) override;
-  void publish_changes(Changes changes) override;
-  void replicate_scripts(const CatalogUpdate&) override {}
-  void replicate_libraries(ClientToken token, std::shared_ptr<const CatalogUpdate>) override {
+  void run_at_hubs(std::function<void(session::SessionHub&)> run) override { run(hub_); }
+  void poll(ClientToken token, notifications::PollQuery query) override;
+  void announce(notifications::PollQuery query) override;
+  void publish_changes(notifications::Changes changes) override;
+  void replicate_scripts(const catalog::CatalogUpdate&) override {}
+  void replicate_libraries(ClientToken token,
+                           std::shared_ptr<const catalog::CatalogUpdate>) override {
     client_.status_done(token, "");
   }
   void shut_down() override { stopped_ = true; }
 
-  std::shared_ptr<const ClusterConfig> cluster() override { return cluster_; }
+  std::shared_ptr<const membership::ClusterConfig> cluster() override { return cluster_; }
   NodeId self() override;
-  std::vector<MemberStatus> member_statuses() override;
+  std::vector<session::MemberStatus> member_statuses() override;
   std::vector<NodeId> first_live_holders() override;
   uint64_t cluster_now_ms() override { return now_ms_; }
   uint64_t mono_us() override { return now_ms_ * 1000; }
@@ -97,29 +100,29 @@ class OkService final : public NodeService {
   struct Record {
     uint16_t slot = 0;
     uint64_t hash = 0;
-    StagedKey key;
+    types::StagedKey key;
   };
   class Snapshot;
   struct Queued;
 
-  StagingContext context();
+  types::StagingContext context();
   Outcome execute(const Operation& operation);
   void run_queue();
 
-  SessionHub& hub_;
-  ServiceClient& client_;  // The same object as `hub_`.
+  session::SessionHub& hub_;
+  session::ServiceClient& client_;  // The same object as `hub_`.
   std::unordered_map<std::string, Record> records_;
   /// The script or transaction that is running, followed by the operations that wait for it to
   /// finish.
   std::list<std::unique_ptr<Queued>> queue_;
-  Resolve resolve_ = [](auto&&...) { return false; };
+  types::Resolve resolve_ = [](auto&&...) { return false; };
   Stamp last_stamp_ = 0;
   uint64_t now_ms_ = 1'700'000'000'000;
   uint64_t pause_ends_ms_ = 0;
   uint64_t last_save_s_ = now_ms_ / 1000;
   bool ready_ = true;
   bool stopped_ = false;
-  std::shared_ptr<const ClusterConfig> cluster_;
+  std::shared_ptr<const membership::ClusterConfig> cluster_;
   std::vector<std::pair<std::string, std::string>> directives_;
 };
 

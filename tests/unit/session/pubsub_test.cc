@@ -94,7 +94,7 @@ TEST_F(LikeRedisPubsubTest, Resp3) {
 
 class PubsubTest : public OkTest {
  protected:
-  Session& other_ = worker_.connect();
+  session::Session& other_ = worker_.connect();
 };
 
 TEST_F(PubsubTest, MessagesReachChannelsAndPatternsThatMatch) {
@@ -166,7 +166,7 @@ TEST_F(PubsubTest, ASlowSubscriberIsDisconnected) {
 
 TEST_F(PubsubTest, ChannelsOfSeveralClientsAreReportedOnce) {
   say(session_, "SUBSCRIBE a b");
-  Session& third = worker_.connect();
+  session::Session& third = worker_.connect();
   say(third, "SUBSCRIBE b");
   EXPECT_EQ(say(other_, "PUBSUB CHANNELS"), "*2\r\n$1\r\na\r\n$1\r\nb\r\n");
   EXPECT_EQ(say(other_, "PUBSUB NUMSUB b none"), "*4\r\n$1\r\nb\r\n:2\r\n$4\r\nnone\r\n:0\r\n");
@@ -181,7 +181,7 @@ TEST_F(PubsubTest, SubscribersShowInClientList) {
 
 TEST(PubsubSpread, EachMessageGoesToTheOtherNodesOnce) {
   Worker<ScriptedService> worker;
-  Session& session = worker.connect();
+  session::Session& session = worker.connect();
   receive(session, line("PUBLISH news hi") + line("SPUBLISH news ho"));
   EXPECT_EQ(worker.service().spread_messages(), (std::vector<std::string>{"hi", "ho"}));
 }

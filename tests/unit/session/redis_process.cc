@@ -106,8 +106,8 @@ std::string RedisProcess::talk(int connection, std::string_view request, size_t 
   }
   std::string said;
   std::array<char, 65536> room;
-  ReplyParser parser;
-  Reply reply;
+  resp::ReplyParser parser;
+  resp::Reply reply;
   while (replies > 0) {
     const ssize_t size = read(connection, room.data(), room.size());
     if (size <= 0) {
@@ -115,7 +115,7 @@ std::string RedisProcess::talk(int connection, std::string_view request, size_t 
     }
     said.append(room.data(), static_cast<size_t>(size));
     parser.feed({room.data(), static_cast<size_t>(size)});
-    while (replies > 0 && parser.next(reply) == ReplyStatus::kReply) {
+    while (replies > 0 && parser.next(reply) == resp::ReplyStatus::kReply) {
       --replies;
     }
   }

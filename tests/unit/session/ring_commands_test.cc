@@ -7,6 +7,9 @@
 // Tests the replies of RING. The membership tests cover the ring changes themselves.
 
 namespace kindred {
+
+using namespace session;
+
 namespace {
 
 using testing::ElementsAre;
@@ -14,16 +17,16 @@ using testing::ElementsAre;
 class RingCommandsTest : public OkTest {};
 
 TEST_F(RingCommandsTest, StatusIsOneMapWithTheMembersInIt) {
-  const Reply reply = parsed(say(session_, "RING STATUS"));
+  const resp::Reply reply = parsed(say(session_, "RING STATUS"));
   ASSERT_EQ(reply.elements.size(), 1U);
-  const Reply& status = reply.elements[0];
+  const resp::Reply& status = reply.elements[0];
   EXPECT_EQ(status.find("epoch")->integer, 1);
   EXPECT_EQ(status.find("partitions")->integer, 16);
   EXPECT_EQ(status.find("strategy")->integer, 3);
   EXPECT_EQ(status.find("replicas")->integer, 1);
   EXPECT_EQ(status.find("pending_transfers")->integer, 0);
   EXPECT_EQ(status.find("hints")->integer, 0);
-  const Reply& member = status.find("members")->elements.at(0);
+  const resp::Reply& member = status.find("members")->elements.at(0);
   EXPECT_EQ(member.find("node")->text, "ok");
   EXPECT_EQ(member.find("state")->text, "up");
   EXPECT_EQ(member.find("partitions")->integer, 16);
@@ -35,11 +38,11 @@ TEST_F(RingCommandsTest, StatusIsOneMapWithTheMembersInIt) {
 }
 
 TEST_F(RingCommandsTest, TheSameFieldsInResp3) {
-  const Reply old = parsed(say(session_, "RING MEMBERS"));
+  const resp::Reply old = parsed(say(session_, "RING MEMBERS"));
   say(session_, "HELLO 3");
   const std::string bytes = say(session_, "RING MEMBERS");
   EXPECT_TRUE(bytes.starts_with("*1\r\n%15\r\n")) << bytes;
-  const Reply fresh = parsed(bytes);
+  const resp::Reply fresh = parsed(bytes);
   ASSERT_EQ(old.elements[0].elements.size(), fresh.elements[0].elements.size());
   for (size_t i = 0; i < old.elements[0].elements.size(); ++i) {
     EXPECT_EQ(old.elements[0].elements[i].text, fresh.elements[0].elements[i].text);
@@ -47,9 +50,9 @@ TEST_F(RingCommandsTest, TheSameFieldsInResp3) {
 }
 
 TEST_F(RingCommandsTest, ReplicasAreListedForEachPartition) {
-  const Reply reply = parsed(say(session_, "RING OWNERS"));
+  const resp::Reply reply = parsed(say(session_, "RING OWNERS"));
   ASSERT_EQ(reply.elements.size(), 16U);
-  const Reply& last = reply.elements[15];
+  const resp::Reply& last = reply.elements[15];
   EXPECT_EQ(last.find("partition")->integer, 15);
   EXPECT_EQ(last.find("first_slot")->integer, 15360);
   EXPECT_EQ(last.find("last_slot")->integer, 16383);
@@ -85,7 +88,7 @@ TEST_F(RingRepairTest, ReportsEachPartitionInOrder) {
   receive(session_, line("RING REPAIR"));
   EXPECT_EQ(worker_.service().repairs().back().second, std::nullopt);
   answer({{9, false, 1, 20, 3, 700}, {4, true, 2, 0, 0, 128}});
-  const Reply reply = parsed(sent(session_));
+  const resp::Reply reply = parsed(sent(session_));
   ASSERT_EQ(reply.elements.size(), 2U);
   EXPECT_EQ(reply.elements[0].find("partition")->integer, 4);
   EXPECT_EQ(reply.elements[0].find("result")->text, "complete");
@@ -123,7 +126,7 @@ TEST_F(RingBackupTest, ReportsEachMembersResult) {
   RingMetrics metrics_snapshot;
   metrics_snapshot.backups = {{"a", "", "/a/backups/monday"}, {"b", "it is down", ""}};
   worker_.service().client().ring_metrics_done(token, std::move(metrics_snapshot));
-  const Reply reply = parsed(sent(session_));
+  const resp::Reply reply = parsed(sent(session_));
   ASSERT_EQ(reply.elements.size(), 2U);
   EXPECT_EQ(reply.elements[0].find("node")->text, "a");
   EXPECT_EQ(reply.elements[0].find("result")->text, "complete");
@@ -212,21 +215,21 @@ TEST_F(RingCommandsTest, NothingStagedIsAnEmptyPlan) {
 }
 
 TEST(PreferenceList, ShowsIncomingAndOutgoingReplicas) {
-  ClusterConfig cluster;
+  membership::ClusterConfig cluster;
   for (NodeId id = 1; id <= 5; ++id) {
-    Member member;
+    membership::Member member;
     member.id = id;
     member.name = "node-" + std::to_string(id);
     cluster.members.push_back(member);
   }
   cluster.ring = Ring::make(1, 3, 3, {1, 2, 3}).value();
-  cluster.moves = {{0, MovePhase::kReadOld, {1, 2, 4}}};
+  cluster.moves = {{0, membership::MovePhase::kReadOld, {1, 2, 4}}};
   RingView view{&cluster, 1, {{.id = 2, .up = true}}};
   const auto roles = [&] {
-    ReplyWriter writer;
+    resp::ReplyWriter writer;
     write_preference_list(writer, view, 0);
     std::vector<std::string> result;
-    for (const Reply& entry : parsed(writer.view()).elements) {
+    for (const resp::Reply& entry : parsed(writer.view()).elements) {
       result.push_back(entry.find("node")->text + " " + entry.find("state")->text + " " +
                        entry.find("role")->text);
     }
@@ -234,7 +237,7 @@ TEST(PreferenceList, ShowsIncomingAndOutgoingReplicas) {
   };
   EXPECT_THAT(roles(), ElementsAre("node-1 up primary", "node-2 up primary", "node-3 down primary",
                                    "node-4 down arriving", "node-5 down fallback"));
-  cluster.moves[0].phase = MovePhase::kReadNew;
+  cluster.moves[0].phase = membership::MovePhase::kReadNew;
   EXPECT_THAT(roles(), ElementsAre("node-1 up primary", "node-2 up primary", "node-4 down primary",
                                    "node-3 down departing", "node-5 down fallback"));
 }

@@ -25,10 +25,10 @@ TEST_F(ScanTest, EveryKeyComesOnceHoweverSmallTheSteps) {
   std::string cursor = "0";
   size_t steps = 0;
   do {
-    const Reply reply = parsed(talk(session_, request({"SCAN", cursor, "COUNT", "7"})));
+    const resp::Reply reply = parsed(talk(session_, request({"SCAN", cursor, "COUNT", "7"})));
     cursor = reply.elements[0].text;
     EXPECT_LT(std::stoull(cursor), uint64_t{1} << 53);
-    for (const Reply& key : reply.elements[1].elements) {
+    for (const resp::Reply& key : reply.elements[1].elements) {
       EXPECT_TRUE(seen.insert(key.text).second) << key.text;
     }
     ASSERT_LT(++steps, 500U);
@@ -38,7 +38,7 @@ TEST_F(ScanTest, EveryKeyComesOnceHoweverSmallTheSteps) {
 
 TEST_F(ScanTest, PatternsAndTypesFilterWhatWasSeen) {
   fill(120);
-  const Reply matched = parsed(say(session_, "SCAN 0 COUNT 1000 MATCH key:1?"));
+  const resp::Reply matched = parsed(say(session_, "SCAN 0 COUNT 1000 MATCH key:1?"));
   EXPECT_EQ(matched.elements[1].elements.size(), 10U);
   EXPECT_EQ(parsed(say(session_, "SCAN 0 COUNT 1000 TYPE hash")).elements[1].elements.size(), 0U);
   EXPECT_EQ(parsed(say(session_, "SCAN 0 COUNT 1000 TYPE STRING")).elements[1].elements.size(),
@@ -60,7 +60,7 @@ TEST_F(ScanTest, ACursorBeyondTheEndIsTheEnd) {
 
 TEST(ScanPagesTest, PagesAreAskedForUntilCountIsReached) {
   Worker<ScriptedService> worker;
-  Session& session = worker.connect();
+  session::Session& session = worker.connect();
   receive(session, line("SCAN 0 COUNT 3"));
   const auto page = [](uint64_t cursor, std::vector<std::string> keys) {
     ScanPage result;
@@ -84,7 +84,7 @@ TEST(ScanPagesTest, PagesAreAskedForUntilCountIsReached) {
 
 TEST(ScanPagesTest, APageThatFailsIsTheReply) {
   Worker<ScriptedService> worker;
-  Session& session = worker.connect();
+  session::Session& session = worker.connect();
   receive(session, line("KEYS *"));
   ScanPage failed;
   failed.no_replicas = true;
@@ -111,7 +111,7 @@ class SlowScanTest : public testing::Test {
   size_t asked() { return worker_.service().scans().size(); }
 
   Worker<ScriptedService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
   uint64_t now_ms_ = kStartMs;
 };
 

@@ -11,7 +11,7 @@
 namespace kindred {
 
 /// A fake node that records operations, so that a test can complete them in any order.
-class ScriptedService final : public NodeService {
+class ScriptedService final : public session::NodeService {
  public:
   struct Asked {
     ClientToken token = 0;
@@ -20,7 +20,7 @@ class ScriptedService final : public NodeService {
     std::string value;
   };
 
-  explicit ScriptedService(SessionHub& hub) : client_(hub), inner_(hub) {}
+  explicit ScriptedService(session::SessionHub& hub) : client_(hub), inner_(hub) {}
 
   std::vector<Asked>& asked() { return asked_; }
   void set_now_ms(uint64_t now_ms) { now_ms_ = now_ms; }
@@ -62,7 +62,7 @@ class ScriptedService final : public NodeService {
     scans_.emplace_back(token, request);
   }
   std::vector<std::pair<ClientToken, ScanRequest>>& scans() { return scans_; }
-  ServiceClient& client() { return client_; }
+  session::ServiceClient& client() { return client_; }
 
   void await(ClientToken token, const Await& wait) override {
     awaits_.emplace_back(token, wait);
@@ -77,11 +77,13 @@ class ScriptedService final : public NodeService {
   void name_actors(ClientToken token, std::vector<ActorId>) override {
     other_tokens_.push_back(token);
   }
-  void change_users(ClientToken token, UserChange) override { other_tokens_.push_back(token); }
-  void change_keyspaces(ClientToken token, KeyspaceRequest request) override {
+  void change_users(ClientToken token, access::UserChange) override {
+    other_tokens_.push_back(token);
+  }
+  void change_keyspaces(ClientToken token, session::KeyspaceRequest request) override {
     keyspace_requests_.emplace_back(token, std::move(request));
   }
-  std::vector<std::pair<ClientToken, KeyspaceRequest>>& keyspace_requests() {
+  std::vector<std::pair<ClientToken, session::KeyspaceRequest>>& keyspace_requests() {
     return keyspace_requests_;
   }
   void swap_databases(ClientToken token, uint8_t, uint8_t) override {
@@ -94,19 +96,21 @@ class ScriptedService final : public NodeService {
   }
   void drain(ClientToken token) override { other_tokens_.push_back(token); }
   void clear_gossip(ClientToken token) override { other_tokens_.push_back(token); }
-  void change_ring(ClientToken token, RingRequest request) override {
+  void change_ring(ClientToken token, session::RingRequest request) override {
     ring_requests_.emplace_back(token, std::move(request));
   }
-  std::vector<std::pair<ClientToken, RingRequest>>& ring_requests() { return ring_requests_; }
+  std::vector<std::pair<ClientToken, session::RingRequest>>& ring_requests() {
+    return ring_requests_;
+  }
   void ring_metrics(ClientToken token) override { other_tokens_.push_back(token); }
   void repair(ClientToken token, std::optional<PartitionIndex> partition) override {
     repairs_.emplace_back(token, partition);
   }
   std::vector<std::pair<ClientToken, std::optional<PartitionIndex>>>& repairs() { return repairs_; }
-  void backup(ClientToken token, BackupRequest request) override {
+  void backup(ClientToken token, session::BackupRequest request) override {
     backups_.emplace_back(token, std::move(request));
   }
-  std::vector<std::pair<ClientToken, BackupRequest>>& backups() { return backups_; }
+  std::vector<std::pair<ClientToken, session::BackupRequest>>& backups() { return backups_; }
   void save(ClientToken token, bool in_background) override {
     saves_.emplace_back(token, in_background);
   }
@@ -122,32 +126,37 @@ class ScriptedService final : public NodeService {
     return {};
   }
   void visit_hubs(ClientToken token, HubVisit) override { other_tokens_.push_back(token); }
-  void run_at_hubs(std::function<void(SessionHub&)>) override {}
-  void replicate_scripts(const CatalogUpdate&) override {}
-  void replicate_libraries(ClientToken token, std::shared_ptr<const CatalogUpdate>) override {
+  void run_at_hubs(std::function<void(session::SessionHub&)>) override {}
+  void replicate_scripts(const catalog::CatalogUpdate&) override {}
+  void replicate_libraries(ClientToken token,
+                           std::shared_ptr<const catalog::CatalogUpdate>) override {
     other_tokens_.push_back(token);
   }
-  void announce(PollQuery question) override { inner_.announce(std::move(question)); }
-  void poll(ClientToken token, PollQuery question) override {
+  void announce(notifications::PollQuery question) override {
+    inner_.announce(std::move(question));
+  }
+  void poll(ClientToken token, notifications::PollQuery question) override {
     if (question.is_about_scripts()) {
       return inner_.poll(token, std::move(question));
     }
-    if (question.kind == PollQuery::Kind::kPublish) {
+    if (question.kind == notifications::PollQuery::Kind::kPublish) {
       spread_.push_back(question.words.back());
     }
     other_tokens_.push_back(token);
   }
-  void publish_changes(Changes changes) override { changes_.push_back(std::move(changes)); }
-  const std::vector<Changes>& changes() const { return changes_; }
+  void publish_changes(notifications::Changes changes) override {
+    changes_.push_back(std::move(changes));
+  }
+  const std::vector<notifications::Changes>& changes() const { return changes_; }
   const std::vector<std::string>& spread_messages() const { return spread_; }
   void shut_down() override {}
-  std::shared_ptr<const ClusterConfig> cluster() override {
+  std::shared_ptr<const membership::ClusterConfig> cluster() override {
     return renewed_ != nullptr ? renewed_ : inner_.cluster();
   }
   /// Replaces the cluster configuration with an equal copy.
-  void renew_config() { renewed_ = std::make_shared<ClusterConfig>(*cluster()); }
+  void renew_config() { renewed_ = std::make_shared<membership::ClusterConfig>(*cluster()); }
   NodeId self() override { return inner_.self(); }
-  std::vector<MemberStatus> member_statuses() override { return inner_.member_statuses(); }
+  std::vector<session::MemberStatus> member_statuses() override { return inner_.member_statuses(); }
   std::vector<NodeId> first_live_holders() override { return inner_.first_live_holders(); }
   uint64_t cluster_now_ms() override { return now_ms_; }
   void pass_ms(uint64_t ms) { now_ms_ += ms; }
@@ -161,20 +170,20 @@ class ScriptedService final : public NodeService {
   }
 
  private:
-  ServiceClient& client_;
-  std::shared_ptr<const ClusterConfig> renewed_;
+  session::ServiceClient& client_;
+  std::shared_ptr<const membership::ClusterConfig> renewed_;
   OkService inner_;
   std::vector<Asked> asked_;
   std::vector<std::pair<ClientToken, ScanRequest>> scans_;
   std::vector<std::pair<ClientToken, Await>> awaits_;
-  std::vector<std::pair<ClientToken, RingRequest>> ring_requests_;
-  std::vector<std::pair<ClientToken, BackupRequest>> backups_;
+  std::vector<std::pair<ClientToken, session::RingRequest>> ring_requests_;
+  std::vector<std::pair<ClientToken, session::BackupRequest>> backups_;
   std::vector<std::pair<ClientToken, bool>> saves_;
   std::vector<std::pair<ClientToken, std::optional<PartitionIndex>>> repairs_;
-  std::vector<std::pair<ClientToken, KeyspaceRequest>> keyspace_requests_;
+  std::vector<std::pair<ClientToken, session::KeyspaceRequest>> keyspace_requests_;
   std::vector<ClientToken> other_tokens_;
   std::vector<std::string> spread_;
-  std::vector<Changes> changes_;
+  std::vector<notifications::Changes> changes_;
   uint64_t now_ms_ = 1'700'000'000'000;
   size_t prefetches_ = 0;
 };

@@ -54,7 +54,7 @@ class ScriptsTest : public testing::Test {
   void fail_next(OutcomeCode code) { worker_.service().answer(served_++, failure(code)); }
 
   Worker<ScriptedService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
   size_t served_ = 0;
 };
 
@@ -85,7 +85,7 @@ TEST_F(ScriptsTest, LaterCommandsDoNotPassAScriptThatIsRolledBack) {
                         line("INCR a") + incr_script("a") + line("GET b"));
   std::swap(asked()[0], asked()[1]);  // the script arrives before the SET of its computed key
   EXPECT_EQ(serve_all(), "+OK\r\n:2\r\n:3\r\n:4\r\n$1\r\n2\r\n");
-  EXPECT_EQ(worker_.hub().stats().of(CommandId::kIncr).calls, 5U);
+  EXPECT_EQ(worker_.hub().stats().of(commands::CommandId::kIncr).calls, 5U);
   EXPECT_EQ(worker_.hub().stats().error_replies, 0U);
 }
 
@@ -158,8 +158,8 @@ TEST_F(ScriptsTest, ASegmentThatFailsReturnsItsErrorForEachCommand) {
 }
 
 TEST_F(ScriptsTest, AScriptWaitsForAFreeRunner) {
-  ScriptRunner* last = nullptr;
-  while (ScriptRunner* const runner = worker_.hub().scripts().take_runner()) {
+  scripting::ScriptRunner* last = nullptr;
+  while (scripting::ScriptRunner* const runner = worker_.hub().scripts().take_runner()) {
     last = runner;
   }
   receive(session_, incr_script("a"));
@@ -172,7 +172,7 @@ TEST_F(ScriptsTest, AScriptWaitsForAFreeRunner) {
 TEST_F(ScriptsTest, ALongTextIsSentOnlyIfTheLeaderLacksIt) {
   const std::string text = "return redis.call('INCR', KEYS[1])" + std::string(1000, ' ');
   run(request({"SCRIPT", "LOAD", text}));
-  receive(session_, request({"EVALSHA", sha1_hex(text), "1", "a"}) + line("INCR a"));
+  receive(session_, request({"EVALSHA", scripts::sha1_hex(text), "1", "a"}) + line("INCR a"));
   EXPECT_LT(asked()[0].value.size(), 200U);
   worker_.hub().scripts().catalog().flush_scripts(1);
   EXPECT_EQ(serve_all(), ":1\r\n:2\r\n");
@@ -261,7 +261,7 @@ TEST_F(ScriptsTest, AKilledScriptIsRolledBack) {
 }
 
 TEST_F(ScriptsTest, AShortScriptOutlivesItsClientAndAnEndlessOneDoesNot) {
-  Session& gone = worker_.connect();
+  session::Session& gone = worker_.connect();
   receive(gone, incr_script("a") + incr_script("a", "while true do end"));
   worker_.hub().close(gone.id());
   worker_.service().serve(served_++);
@@ -278,8 +278,9 @@ TEST_F(ScriptsTest, DamagedRequestsDoNotCrashTheLeader) {
   run(line("MULTI") + line("MSET {t}a 1 {t}b 2") + incr_script("{t}a") + line("EXEC"));
   const std::string bytes = asked()[0].value;
   const auto decodes = [&](std::string_view damaged) {
-    return make_leader_procedure(
-               worker_.hub(), procedure_operation(session_.key("{t}a"), Value::borrowed(damaged)),
+    return session::make_leader_procedure(
+               worker_.hub(),
+               session::procedure_operation(session_.key("{t}a"), Value::borrowed(damaged)),
                {}) != nullptr;
   };
   EXPECT_TRUE(decodes(bytes));

@@ -10,15 +10,15 @@ using testing::EndsWith;
 using testing::HasSubstr;
 using Names = std::vector<std::string>;
 
-CommonPrefix prefix_of(const Names& names, uint8_t database = 0) {
-  CommonPrefix prefix;
+session::CommonPrefix prefix_of(const Names& names, uint8_t database = 0) {
+  session::CommonPrefix prefix;
   for (const std::string& name : names) {
     prefix.add(database, name);
   }
   return prefix;
 }
 
-TEST(CommonPrefix, EndsAtAColonOrAWord) {
+TEST(session::CommonPrefix, EndsAtAColonOrAWord) {
   EXPECT_EQ(prefix_of({"bull:mail:wait", "", "bull:mail:17", "bull:mail:"}).text(), "bull:mail:");
   EXPECT_EQ(prefix_of({"rq:queue:default", "rq:queues"}).text(), "rq:");
   EXPECT_EQ(prefix_of({"account:17", "account:12"}).text(), "account:");
@@ -29,10 +29,10 @@ TEST(CommonPrefix, EndsAtAColonOrAWord) {
   EXPECT_EQ(prefix_of({"{a}x", "{b}x"}).text(), "");
 }
 
-TEST(CommonPrefix, FormsAValidPatternOfOneDatabase) {
+TEST(session::CommonPrefix, FormsAValidPatternOfOneDatabase) {
   EXPECT_EQ(prefix_of({"a:*:1", "a:*:2"}).text(), "a:");
   const std::string name(1000, ':');
-  CommonPrefix prefix = prefix_of({name, name});
+  session::CommonPrefix prefix = prefix_of({name, name});
   EXPECT_EQ(pattern_error(full_pattern(1, std::string(prefix.text()) + '*')), "");
   prefix.add(1, name);
   EXPECT_EQ(prefix.text(), "");
@@ -40,7 +40,7 @@ TEST(CommonPrefix, FormsAValidPatternOfOneDatabase) {
 
 class TogetherAdvisorTest : public testing::Test {
  protected:
-  static constexpr uint32_t kThreshold = TogetherAdvisor::kThreshold;
+  static constexpr uint32_t kThreshold = session::TogetherAdvisor::kThreshold;
 
   TogetherAdvisorTest() {
     advisor_.set_log([this](std::string_view line) { lines_.emplace_back(line); });
@@ -52,14 +52,14 @@ class TogetherAdvisorTest : public testing::Test {
     }
   }
 
-  TogetherAdvisor advisor_;
+  session::TogetherAdvisor advisor_;
   Keyspaces keyspaces_;
   uint64_t now_ms_ = 0;
   Names lines_;
 };
 
 TEST_F(TogetherAdvisorTest, LogsAFrequentPrefixOnce) {
-  for (int window = 0; window < 2; ++window, now_ms_ += TogetherAdvisor::kWindowMs) {
+  for (int window = 0; window < 2; ++window, now_ms_ += session::TogetherAdvisor::kWindowMs) {
     record("rare:", kThreshold - 1);
     record("a:", 2 * kThreshold);
     record("a:narrower:");
@@ -84,11 +84,11 @@ TEST_F(TogetherAdvisorTest, FindsAFrequentPrefixAmongManyRareOnes) {
 }
 
 TEST_F(TogetherAdvisorTest, LimitsTheNumberOfMessages) {
-  for (size_t i = 0; i < 2 * TogetherAdvisor::kPatternsMax; ++i) {
-    now_ms_ += TogetherAdvisor::kWindowMs;
+  for (size_t i = 0; i < 2 * session::TogetherAdvisor::kPatternsMax; ++i) {
+    now_ms_ += session::TogetherAdvisor::kWindowMs;
     record(std::to_string(i) + ":");
   }
-  EXPECT_EQ(lines_.size(), TogetherAdvisor::kPatternsMax);
+  EXPECT_EQ(lines_.size(), session::TogetherAdvisor::kPatternsMax);
 }
 
 TEST_F(TogetherAdvisorTest, PreservesTheSettingsOfTheKeys) {

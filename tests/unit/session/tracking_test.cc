@@ -28,7 +28,7 @@ class TrackingTest : public testing::Test {
   }
 
   Worker<ScriptedService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
 };
 
 TEST_F(TrackingTest, InvalidationFollowsAPossiblyStaleReply) {

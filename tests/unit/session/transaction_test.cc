@@ -12,10 +12,10 @@ class TransactionTest : public testing::Test {
   /// Rolls back the transaction's atomic attempt, so that its commands run one by one.
   void roll_back() {
     ASSERT_EQ(asked(), 1U);
-    ProcedureResult result;
-    result.status = ProcedureResult::Status::kFlushes;
+    session::ProcedureResult result;
+    result.status = session::ProcedureResult::Status::kFlushes;
     Outcome outcome;
-    encode_procedure_result(result, &outcome);
+    session::encode_procedure_result(result, &outcome);
     worker_.service().answer(0, outcome);
     worker_.service().asked().clear();
     worker_.hub().begin_iteration();
@@ -32,7 +32,7 @@ class TransactionTest : public testing::Test {
   }
 
   Worker<ScriptedService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
 };
 
 TEST_F(TransactionTest, AQueueThatFallsBackIsSentLikeAPipeline) {
@@ -140,7 +140,7 @@ class LongTransactionTest : public TransactionTest {
 TEST_F(LongTransactionTest, RunsToItsEndWhenItsClientIsGone) {
   begin(sets(10) + line("PUBLISH news v") + line("SUBSCRIBE news") + line("GET k0") +
         line("SET last v") + line("GET k0") + line("PING"));
-  const SessionId id = session_.id();
+  const session::SessionId id = session_.id();
   worker_.hub().close(id);
   EXPECT_EQ(worker_.hub().sessions().find(id), nullptr);
   EXPECT_TRUE(worker_.hub().sessions().any_unfinished());
@@ -153,7 +153,7 @@ TEST_F(LongTransactionTest, RunsToItsEndWhenItsClientIsGone) {
   EXPECT_EQ(worker_.service().asked().back().key, "last");
   EXPECT_EQ(worker_.service().spread_messages().size(), 1U);
   EXPECT_FALSE(worker_.hub().sessions().any_unfinished());
-  Session& next = worker_.connect();
+  session::Session& next = worker_.connect();
   EXPECT_EQ(next.id().index, id.index) << "nothing is left of it";
   EXPECT_NE(next.id().generation, id.generation);
 }
@@ -202,7 +202,7 @@ TEST_F(LongTransactionTest, RepliesOfAClientOverItsLimitAreDropped) {
 }
 
 TEST_F(LongTransactionTest, RunsToItsEndWhileTheNodeStops) {
-  Session& other = worker_.connect();
+  session::Session& other = worker_.connect();
   receive(other, line("MULTI") + line("SET other v"));
   static_cast<void>(sent(other));
   begin(sets(10) + line("WAIT 1 0"));
@@ -260,9 +260,9 @@ TEST_F(TransactionTest, AUserWhoseRulesChangeMeanwhileFinishesWhatHasBegun) {
   worker_.settings().in_flight_max = 1;
   receive(session_, line("MULTI") + line("SET a 1") + line("SET b 1") + line("EXEC"));
   roll_back();
-  auto users = std::make_shared<Users>(worker_.hub().users());
-  User user = users->default_user();
-  ASSERT_EQ(user.apply("-set"), RuleDefect::kNone);
+  auto users = std::make_shared<access::Users>(worker_.hub().users());
+  access::User user = users->default_user();
+  ASSERT_EQ(user.apply("-set"), access::RuleDefect::kNone);
   users->put(std::move(user));
   worker_.hub().set_users(users);
   answer(0);

@@ -307,7 +307,7 @@ TEST_F(LikeRedisWatchTest, WatchedQueuesOfOnePartition) {
 }
 
 TEST_F(LikeRedisWatchTest, Watched) {
-  Session& other = worker_.connect();
+  session::Session& other = worker_.connect();
   const int their_other = redis_->connect();
   for (size_t begin = 0; begin < kWatched.size();) {
     const size_t end = std::min(kWatched.find('\n', begin), kWatched.size());
@@ -348,7 +348,7 @@ class WatchTest : public testing::Test {
   void answer(Outcome outcome) { worker_.service().answer(asked().size() - 1, std::move(outcome)); }
 
   Worker<ScriptedService> worker_;
-  Session& session_ = worker_.connect();
+  session::Session& session_ = worker_.connect();
   size_t answered_ = 0;
 };
 
@@ -387,9 +387,9 @@ TEST_F(WatchTest, KeysOfOnePartitionAreOneOperation) {
           line("MULTI") + line("SET {t}c 1") + line("INCR {t}b") + line("GET {t}a") + line("EXEC"));
   ASSERT_EQ(asked().size(), 3U);
   EXPECT_EQ(asked()[2].operation.modification, Modification::kProcedure);
-  ProcedureRequest procedure;
+  session::ProcedureRequest procedure;
   std::vector<std::string_view> args;
-  ASSERT_TRUE(decode_procedure(asked()[2].value, &procedure, &args));
+  ASSERT_TRUE(session::decode_procedure(asked()[2].value, &procedure, &args));
   EXPECT_EQ(procedure.watched.size(), 2U);
   EXPECT_EQ(procedure.commands.size(), 3U);
 }
@@ -418,9 +418,9 @@ TEST_F(WatchTest, AQueueThatCannotRunAtomicallyIsRefused) {
 
 TEST_F(WatchTest, AQueueThatTheLeaderRefusesDoesNotRunKeyByKey) {
   Outcome refused;
-  ProcedureResult result;
+  session::ProcedureResult result;
   result.refuse("ERR too large");
-  encode_procedure_result(result, &refused);
+  session::encode_procedure_result(result, &refused);
   receive(session_, line("MULTI") + line("SET a 1") + line("SET b 1") + line("EXEC"));
   answer(refused);
   EXPECT_TRUE(sent(session_).ends_with("-ERR too large\r\n"));
@@ -429,24 +429,24 @@ TEST_F(WatchTest, AQueueThatTheLeaderRefusesDoesNotRunKeyByKey) {
 
 TEST_F(WatchTest, ForbiddenCommandsAreExcluded) {
   receive(session_, line("MULTI") + line("SET {t}a 1") + line("GET {t}a") + line("APPEND {t}a 2"));
-  auto users = std::make_shared<Users>(worker_.hub().users());
-  User user = users->default_user();
-  ASSERT_EQ(user.apply("-get"), RuleDefect::kNone);
+  auto users = std::make_shared<access::Users>(worker_.hub().users());
+  access::User user = users->default_user();
+  ASSERT_EQ(user.apply("-get"), access::RuleDefect::kNone);
   users->put(std::move(user));
   worker_.hub().set_users(std::move(users));
   receive(session_, line("EXEC"));
   ASSERT_EQ(asked().size(), 1U);
-  ProcedureRequest procedure;
+  session::ProcedureRequest procedure;
   std::vector<std::string_view> args;
-  ASSERT_TRUE(decode_procedure(asked()[0].value, &procedure, &args));
+  ASSERT_TRUE(session::decode_procedure(asked()[0].value, &procedure, &args));
   ASSERT_EQ(procedure.commands.size(), 2U);
-  EXPECT_EQ(procedure.commands[1].spec->id, CommandId::kAppend);
+  EXPECT_EQ(procedure.commands[1].spec->id, commands::CommandId::kAppend);
 }
 
 TEST_F(WatchTest, OneRequestMayUseManyKeysButNotAnyNumber) {
   watch("WATCH {t}0");
   std::string command = "DEL";
-  for (size_t i = 0; i < KeyAccess::kKeysMax; ++i) {
+  for (size_t i = 0; i < session::KeyAccess::kKeysMax; ++i) {
     command += " k";
   }
   receive(session_, line("MULTI") + line(command) + line("EXEC"));

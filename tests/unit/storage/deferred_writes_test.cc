@@ -11,8 +11,8 @@ namespace {
 /// Starts with an applied effect and an erased log record that flush() has held back.
 class DeferredWritesTest : public testing::Test {
  protected:
-  static constexpr StoreToken kApply = first_id(0, IdKind::kLogApply);
-  static constexpr StoreToken kLog = first_id(0, IdKind::kLog);
+  static constexpr StoreToken kApply = core::first_id(0, core::IdKind::kLogApply);
+  static constexpr StoreToken kLog = core::first_id(0, core::IdKind::kLog);
 
   DeferredWritesTest() {
     store_.set_partitions(kTestPartitions);
@@ -33,12 +33,12 @@ class DeferredWritesTest : public testing::Test {
     EXPECT_EQ(engine_.applied().size(), 1U);
   }
 
-  const KeyRef key_ = make_key("key", kTestPartitions);
+  const KeyRef key_ = record::make_key("key", kTestPartitions);
   const KeyRef log_key_ = KeyRef::log_record(key_.partition, kTestPartitions, 0);
   SlowEngine engine_;
   WakeCounter wakes_;
   RecordingClient client_;
-  ThreadedStore store_{engine_, 1, [this] { wakes_.wake(); }};
+  storage::ThreadedStore store_{engine_, 1, [this] { wakes_.wake(); }};
 };
 
 TEST_F(DeferredWritesTest, ShareTheSyncOfTheNextLogRecord) {

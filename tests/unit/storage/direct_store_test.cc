@@ -10,6 +10,9 @@
 #include "tests/unit/storage/store_fixture.h"
 
 namespace kindred {
+
+using namespace storage;
+
 namespace {
 
 class DirectStoreTest : public testing::Test {
@@ -23,11 +26,11 @@ class DirectStoreTest : public testing::Test {
 
   std::string load(std::string_view name) {
     State state;
-    const LoadStatus status = store_->try_load(make_key(name, kTestPartitions), &state);
+    const LoadStatus status = store_->try_load(record::make_key(name, kTestPartitions), &state);
     return status == LoadStatus::kLoaded ? value_in(state) : "(status)";
   }
   StoreStatus store(std::string_view name, std::string_view value, Stamp stamp) {
-    const KeyRef key = make_key(name, kTestPartitions);
+    const KeyRef key = record::make_key(name, kTestPartitions);
     return store_->store(key, record_of(key, value, stamp), Durability::kMemory, 1);
   }
 
@@ -54,7 +57,7 @@ TEST_F(DirectStoreTest, ReportsARefusedWrite) {
 }
 
 TEST_F(DirectStoreTest, QuarantinesACorruptRecord) {
-  const KeyRef key = make_key("k", kTestPartitions);
+  const KeyRef key = record::make_key("k", kTestPartitions);
   std::string record = record_of(key, "one", 1);
   record.back() ^= 1;
   ASSERT_EQ(store_->store(key, record, Durability::kMemory, 1), StoreStatus::kDone);
@@ -63,7 +66,7 @@ TEST_F(DirectStoreTest, QuarantinesACorruptRecord) {
   store_->quarantine(key);
   EXPECT_EQ(load("k"), "(none)");
   std::string stored_key;
-  encode_stored_key(key, &stored_key);
+  record::encode_stored_key(key, &stored_key);
   std::string aside;
   EXPECT_TRUE(engine_->get(quarantine_key(stored_key), &aside).ok());
   EXPECT_EQ(aside, record);
@@ -73,7 +76,7 @@ TEST_F(DirectStoreTest, ReadsAPartitionPageByPage) {
   for (int i = 0; i < 20; ++i) {
     ASSERT_EQ(store("{t}" + std::to_string(i), "v" + std::to_string(i), 1), StoreStatus::kDone);
   }
-  const KeyRef any = make_key("{t}", kTestPartitions);
+  const KeyRef any = record::make_key("{t}", kTestPartitions);
   FetchRange range;
   range.partition = any.partition;
   range.from_slot = static_cast<uint16_t>(slot_range(any.partition, kTestPartitions).first);
@@ -96,7 +99,7 @@ TEST_F(DirectStoreTest, ReadsAPartitionPageByPage) {
       break;
     }
     after = page.keys.back();
-    const KeyRef last = make_key(after, kTestPartitions);
+    const KeyRef last = record::make_key(after, kTestPartitions);
     range.from_slot = last.slot;
     range.from_hash = last.hash;
     range.after_key = after;
@@ -120,7 +123,7 @@ TEST_F(DirectStoreTest, ASparseLayerIsReadInSeveralIterations) {
     ASSERT_EQ(store(*few.rbegin(), "v", 1), StoreStatus::kDone);
   }
   FetchRange range;
-  range.partition = make_key("few:{t}", partitions).partition;
+  range.partition = record::make_key("few:{t}", partitions).partition;
   EXPECT_GE(range.partition, kTestPartitions);
   range.entries_max = 100;
   range.bytes_max = 1 << 20;
@@ -141,7 +144,7 @@ TEST_F(DirectStoreTest, ASparseLayerIsReadInSeveralIterations) {
 
 TEST_F(DirectStoreTest, LeavesValuesOutIfAsked) {
   ASSERT_EQ(store("k", "long value", 1), StoreStatus::kDone);
-  const KeyRef key = make_key("k", kTestPartitions);
+  const KeyRef key = record::make_key("k", kTestPartitions);
   FetchRange range;
   range.partition = key.partition;
   range.from_slot = key.slot;
@@ -157,7 +160,7 @@ TEST_F(DirectStoreTest, LeavesValuesOutIfAsked) {
 }
 
 TEST_F(DirectStoreTest, AHintAndTheReplicaAreTwoKeys) {
-  KeyRef hint = make_key("k", kTestPartitions);
+  KeyRef hint = record::make_key("k", kTestPartitions);
   hint.hint_for = 9;
   ASSERT_EQ(store("k", "copy", 1), StoreStatus::kDone);
   ASSERT_EQ(store_->store(hint, record_of(hint, "hint", 2), Durability::kMemory, 1),
@@ -214,7 +217,7 @@ TEST_F(DirectStoreTest, InventoryFindsTheLogOfASavedReplica) {
 
 TEST_F(DirectStoreTest, InventoryFindsSoundAndDamagedRecords) {
   ASSERT_EQ(store("good", "v", 1), StoreStatus::kDone);
-  const KeyRef bad = make_key("bad", kTestPartitions);
+  const KeyRef bad = record::make_key("bad", kTestPartitions);
   ASSERT_EQ(store_->store(bad, "nonsense", Durability::kMemory, 1), StoreStatus::kDone);
   std::vector<std::string> found;
   std::vector<std::string> damaged;

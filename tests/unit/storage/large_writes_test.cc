@@ -18,7 +18,7 @@ class LargeWritesTest : public testing::Test {
   /// Offers a write to `LargeWrites`, as a store does. A write that is not accepted bypasses it.
   void write(const std::string& key, size_t bytes) {
     const std::string record(bytes, 'r');
-    GroupedWrite write;
+    storage::GroupedWrite write;
     write.stored_key = key;
     write.record = Value::borrowed(record);
     if (writes_.must_queue(write)) {
@@ -30,7 +30,7 @@ class LargeWritesTest : public testing::Test {
   /// Returns the keys of the large writes that are ready to go to the engine.
   Keys advance() {
     Keys keys;
-    for (const GroupedWrite* large : writes_.advance(
+    for (const storage::GroupedWrite* large : writes_.advance(
              [this](std::string_view key) { return grouped_.contains(std::string(key)); },
              &group_)) {
       keys.emplace_back(large->stored_key);
@@ -51,11 +51,11 @@ class LargeWritesTest : public testing::Test {
     return keys;
   }
 
-  LargeWrites writes_;
-  WriteGroup group_;
+  storage::LargeWrites writes_;
+  storage::WriteGroup group_;
   size_t seen_ = 0;
   std::set<std::string> grouped_;
-  std::vector<const GroupedWrite*> under_way_;
+  std::vector<const storage::GroupedWrite*> under_way_;
 };
 
 TEST_F(LargeWritesTest, ALargeWriteBlocksOnlyItsKey) {
@@ -86,7 +86,7 @@ TEST_F(LargeWritesTest, ReturnsTheLatestWritePerKey) {
 
 TEST_F(LargeWritesTest, ARangeReadWaitsOnlyForEarlierWrites) {
   write("a", kLargeBytes);
-  writes_.add(PendingRangeRead{7, RangeRead(FetchRange())});
+  writes_.add(storage::PendingRangeRead{7, storage::RangeRead(FetchRange())});
   write("b", kLargeBytes);
   EXPECT_EQ(advance(), (Keys{"a", "b"}));
   EXPECT_TRUE(group_.ranges.empty());

@@ -35,14 +35,14 @@ class SalvageTest : public testing::Test {
 
 std::string stored_name(const KeyRef& key) {
   std::string stored;
-  encode_stored_key(key, &stored);
+  record::encode_stored_key(key, &stored);
   return stored;
 }
 
 // Salvage must keep every kind of record. A replica without its reaping round mark would look
 // stale, and its salvaged data would be erased.
 TEST_F(SalvageTest, RecordsHintsRoundMarksAndLogsAreKept) {
-  const KeyRef record = make_key("key", kPartitions);
+  const KeyRef record = record::make_key("key", kPartitions);
   KeyRef hint = record;
   hint.hint_for = 7;
   const KeyRef mark = KeyRef::round_mark(record.partition, kPartitions);
@@ -59,12 +59,12 @@ TEST_F(SalvageTest, RecordsHintsRoundMarksAndLogsAreKept) {
     ASSERT_TRUE(opened.engine->apply(batch, plugins::Durability::kGroup).ok());
     ASSERT_TRUE(opened.engine->close().ok());
   }
-  const Salvage salvage = salvage_engine(registry_, "rocksdb", options_);
+  const storage::Salvage salvage = storage::salvage_engine(registry_, "rocksdb", options_);
   ASSERT_EQ(salvage.error, "");
   EXPECT_EQ(salvage.records, names.size());
   EXPECT_EQ(salvage.ranges_lost, 0U);
   EXPECT_TRUE(std::filesystem::exists(salvage.quarantine_dir));
-  const Salvage again = salvage_engine(registry_, "rocksdb", options_);
+  const storage::Salvage again = storage::salvage_engine(registry_, "rocksdb", options_);
   ASSERT_EQ(again.error, "") << "within the same second";
   EXPECT_NE(again.quarantine_dir, salvage.quarantine_dir);
   plugins::OpenedEngine opened = registry_.open("rocksdb", options_);

@@ -36,27 +36,28 @@ class SavedCopiesTest : public testing::Test {
   /// Saves the replicas of even partitions. Each has an expired key count equal to its partition
   /// number.
   void save(uint64_t id) {
-    const plugins::Status status = save_replicas(
-        *engine_, {id, kSavedPartitions, 3}, [](uint16_t partition) -> std::optional<SavedReplica> {
-          if (partition % 2 != 0) {
-            return std::nullopt;
-          }
-          SavedReplica copy;
-          copy.keys = partition;
-          copy.leaves.resize(partition == 0 ? 0 : 64);
-          copy.count.written = partition;
-          copy.count.by_siblings[1] = partition;
-          copy.count.by_clock[1] = partition;
-          return copy;
-        });
+    const plugins::Status status =
+        storage::save_replicas(*engine_, {id, kSavedPartitions, 3},
+                               [](uint16_t partition) -> std::optional<entropy::SavedReplica> {
+                                 if (partition % 2 != 0) {
+                                   return std::nullopt;
+                                 }
+                                 entropy::SavedReplica copy;
+                                 copy.keys = partition;
+                                 copy.leaves.resize(partition == 0 ? 0 : 64);
+                                 copy.count.written = partition;
+                                 copy.count.by_siblings[1] = partition;
+                                 copy.count.by_clock[1] = partition;
+                                 return copy;
+                               });
     EXPECT_TRUE(status.ok()) << status.text();
   }
-  bool has_copy(const ShutdownMarker& mark, uint16_t partition) {
-    SavedReplica copy;
-    return load_saved_replica(*engine_, mark, partition, &copy) && copy.keys == partition;
+  bool has_copy(const record::ShutdownMarker& mark, uint16_t partition) {
+    entropy::SavedReplica copy;
+    return storage::load_saved_replica(*engine_, mark, partition, &copy) && copy.keys == partition;
   }
-  std::optional<ShutdownMarker> take() {
-    const TakenShutdownMarker taken = take_shutdown_marker(*engine_);
+  std::optional<record::ShutdownMarker> take() {
+    const storage::TakenShutdownMarker taken = storage::take_shutdown_marker(*engine_);
     EXPECT_TRUE(taken.status.ok()) << taken.status.text();
     return taken.mark;
   }
@@ -68,13 +69,13 @@ class SavedCopiesTest : public testing::Test {
 TEST_F(SavedCopiesTest, SavedDataRemainsUntilDropped) {
   EXPECT_FALSE(take());
   save(7);
-  const std::optional<ShutdownMarker> mark = take();
+  const std::optional<record::ShutdownMarker> mark = take();
   ASSERT_TRUE(mark);
-  EXPECT_EQ(*mark, (ShutdownMarker{7, kSavedPartitions, 3}));
+  EXPECT_EQ(*mark, (record::ShutdownMarker{7, kSavedPartitions, 3}));
   for (uint16_t partition = 0; partition < kSavedPartitions; ++partition) {
     EXPECT_EQ(has_copy(*mark, partition), partition % 2 == 0) << partition;
   }
-  ASSERT_TRUE(drop_saved_replicas(*engine_).ok());
+  ASSERT_TRUE(storage::drop_saved_replicas(*engine_).ok());
   EXPECT_FALSE(has_copy(*mark, 2));
 }
 
@@ -89,9 +90,9 @@ TEST_F(SavedCopiesTest, AMarkIsValidForOneStartup) {
 // Replica summaries from an earlier save are ignored under a later save's mark.
 TEST_F(SavedCopiesTest, ReplicasOfAnotherSaveAreNotTaken) {
   save(7);
-  const std::optional<ShutdownMarker> mark = take();
+  const std::optional<record::ShutdownMarker> mark = take();
   ASSERT_TRUE(mark);
-  ShutdownMarker other = *mark;
+  record::ShutdownMarker other = *mark;
   other.id = 8;
   EXPECT_TRUE(has_copy(*mark, 4));
   EXPECT_FALSE(has_copy(other, 4));
@@ -100,33 +101,33 @@ TEST_F(SavedCopiesTest, ReplicasOfAnotherSaveAreNotTaken) {
 TEST_F(SavedCopiesTest, ACorruptMarkIsDiscarded) {
   save(7);
   std::string bytes;
-  ASSERT_TRUE(engine_->get(shutdown_marker_key(), &bytes).ok());
+  ASSERT_TRUE(engine_->get(record::shutdown_marker_key(), &bytes).ok());
   bytes[3] = static_cast<char>(bytes[3] ^ 1);
   plugins::WriteBatch batch;
-  batch.put(shutdown_marker_key(), bytes);
+  batch.put(record::shutdown_marker_key(), bytes);
   ASSERT_TRUE(engine_->apply(batch, plugins::Durability::kAsync).ok());
   EXPECT_FALSE(take());
-  EXPECT_TRUE(engine_->get(shutdown_marker_key(), &bytes).not_found());
+  EXPECT_TRUE(engine_->get(record::shutdown_marker_key(), &bytes).not_found());
 }
 
 TEST_F(SavedCopiesTest, OnlyUnderTheSameRingSizeAndFlush) {
-  ClusterConfig cluster_config;
+  membership::ClusterConfig cluster_config;
   cluster_config.flush_stamp = 3;
   cluster_config.ring = Ring::make(2, 1, 1, {1, 1}).value();
-  EXPECT_TRUE(fits({1, 2, 3}, cluster_config));
-  EXPECT_FALSE(fits({1, 2, 4}, cluster_config));
-  EXPECT_FALSE(fits({1, 4, 3}, cluster_config));
+  EXPECT_TRUE(storage::fits({1, 2, 3}, cluster_config));
+  EXPECT_FALSE(storage::fits({1, 2, 4}, cluster_config));
+  EXPECT_FALSE(storage::fits({1, 4, 3}, cluster_config));
 }
 
 // Saving requires an engine that has no other writers and whose deletions are durable.
 TEST_F(SavedCopiesTest, RequiresAnExclusiveEngineThatSyncs) {
-  EXPECT_TRUE(can_save_replicas(engine_->capabilities()));
+  EXPECT_TRUE(storage::can_save_replicas(engine_->capabilities()));
   plugins::Capabilities capabilities = engine_->capabilities();
   capabilities.can_sync = false;  // This resembles the redis engine, which others can write to.
-  EXPECT_FALSE(can_save_replicas(capabilities));
+  EXPECT_FALSE(storage::can_save_replicas(capabilities));
   capabilities = engine_->capabilities();
   capabilities.thread_bound = true;
-  EXPECT_FALSE(can_save_replicas(capabilities));
+  EXPECT_FALSE(storage::can_save_replicas(capabilities));
 }
 
 }  // namespace

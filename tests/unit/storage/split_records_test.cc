@@ -19,6 +19,9 @@
 #include "tests/unit/storage/store_fixture.h"
 
 namespace kindred {
+
+using namespace record;
+
 namespace {
 
 using plugins::WriteBatch;
@@ -75,7 +78,7 @@ class SharedEngine final : public plugins::Engine {
 };
 
 Sibling element(Stamp stamp, std::string_view name) {
-  Sibling sibling = new_element(kTypeSet, {name, {}});
+  Sibling sibling = types::new_element(kTypeSet, {name, {}});
   sibling.dot = {stamp, kActor};
   return sibling;
 }
@@ -85,9 +88,9 @@ class SplitRecordsTest : public testing::Test {
   SplitRecordsTest() : engine_(plugins::memory::memory_engine_factory().open({}).engine) { open(); }
 
   void open() {
-    auto opened = SplitRecords::open(std::make_unique<SharedEngine>(engine_));
+    auto opened = storage::SplitRecords::open(std::make_unique<SharedEngine>(engine_));
     ASSERT_TRUE(opened.status.ok());
-    records_.reset(static_cast<SplitRecords*>(opened.engine.release()));
+    records_.reset(static_cast<storage::SplitRecords*>(opened.engine.release()));
   }
 
   static KeyRef key(std::string_view name) { return make_key(name, kTestPartitions); }
@@ -173,7 +176,7 @@ class SplitRecordsTest : public testing::Test {
   }
 
   std::shared_ptr<plugins::Engine> engine_;
-  std::unique_ptr<SplitRecords> records_;
+  std::unique_ptr<storage::SplitRecords> records_;
 };
 
 TEST_F(SplitRecordsTest, SmallCollectionsAreNotSplit) {
@@ -326,9 +329,9 @@ TEST_F(SplitRecordsTest, ReadsAreConsistentSnapshots) {
 
 TEST_F(SplitRecordsTest, StaysAsItWasIfTheEngineRefuses) {
   const auto plan = std::make_shared<plugins::FaultPlan>();
-  auto opened = SplitRecords::open(
+  auto opened = storage::SplitRecords::open(
       std::make_unique<plugins::FaultEngine>(std::make_unique<SharedEngine>(engine_), plan));
-  records_.reset(static_cast<SplitRecords*>(opened.engine.release()));
+  records_.reset(static_cast<storage::SplitRecords*>(opened.engine.release()));
   State state = many(300);
   put("k", state);
   plan->fail_next(plugins::EngineCall::kApply, 1,
@@ -341,9 +344,9 @@ TEST_F(SplitRecordsTest, StaysAsItWasIfTheEngineRefuses) {
 
 TEST_F(SplitRecordsTest, ResolvesAWriteWithUnknownOutcome) {
   const auto plan = std::make_shared<plugins::FaultPlan>();
-  auto opened = SplitRecords::open(
+  auto opened = storage::SplitRecords::open(
       std::make_unique<plugins::FaultEngine>(std::make_unique<SharedEngine>(engine_), plan));
-  records_.reset(static_cast<SplitRecords*>(opened.engine.release()));
+  records_.reset(static_cast<storage::SplitRecords*>(opened.engine.release()));
   for (const bool came_through : {true, false}) {
     const plugins::Fault fault{plugins::Status(plugins::StatusCode::kIoError), came_through};
     State state = many(300);
@@ -378,9 +381,9 @@ TEST_F(SplitRecordsTest, ResolvesAWriteWithUnknownOutcome) {
 }
 
 TEST_F(SplitRecordsTest, CanFreeSpaceWhenFull) {
-  auto opened = SplitRecords::open(
+  auto opened = storage::SplitRecords::open(
       plugins::memory::open_memory_engine({.settings = {{"memory-bytes-max", "700000"}}}).engine);
-  records_.reset(static_cast<SplitRecords*>(opened.engine.release()));
+  records_.reset(static_cast<storage::SplitRecords*>(opened.engine.release()));
   put("k", many(3000));
   std::string record;
   encode_record(key("text"), state_of(std::string(500'000, 'x'), 5), &record);
@@ -393,9 +396,9 @@ TEST_F(SplitRecordsTest, AHugeCollectionIsMadeAndReadByOtherThreads) {
   const State state = many(kHugeElements);
   WakeCounter wakes;
   RecordingClient client;
-  ThreadedStore store(*records_, 1, [&wakes] { wakes.wake(); });
+  storage::ThreadedStore store(*records_, 1, [&wakes] { wakes.wake(); });
   store.set_partitions(KeyPartitions(kTestPartitions));
-  const auto all = std::make_shared<Collection>(state);
+  const auto all = std::make_shared<types::Collection>(state);
   EXPECT_EQ(store.store_collection(key("k"), all, Durability::kLogged, 1), StoreStatus::kPending);
   all->remove(all->by_dot().last());  // This must not affect the earlier write.
   store.load(key("k"), 2);
@@ -413,9 +416,9 @@ TEST_F(SplitRecordsTest, AHugeCollectionIsMadeAndReadByOtherThreads) {
 TEST_F(SplitRecordsTest, AnInMemoryCollectionUsesNoSpaceInTheEngine) {
   put("k", many(300));
   RecordingClient client;
-  DirectStore store(*records_, [] {});
+  storage::DirectStore store(*records_, [] {});
   store.keep_collections();
-  EXPECT_EQ(store.store_collection(key("k"), std::make_shared<Collection>(many(301)),
+  EXPECT_EQ(store.store_collection(key("k"), std::make_shared<types::Collection>(many(301)),
                                    Durability::kMemory, 1),
             StoreStatus::kDone);
   store.flush();

@@ -25,7 +25,7 @@ inline State state_of(std::string_view value, Stamp stamp) {
 
 inline std::string record_of(const KeyRef& key, std::string_view value, Stamp stamp) {
   std::string record;
-  encode_record(key, state_of(value, stamp), &record);
+  record::encode_record(key, state_of(value, stamp), &record);
   return record;
 }
 
@@ -34,7 +34,7 @@ inline std::string value_in(const State& state) {
 }
 
 /// Records the callbacks that a store makes.
-class RecordingClient final : public StoreClient {
+class RecordingClient final : public storage::StoreClient {
  public:
   struct Stored {
     StoreToken token;
@@ -85,18 +85,19 @@ class RecordingClient final : public StoreClient {
     for (const RangeEntry& entry : entries) {
       State state;
       range.keys.emplace_back(entry.key.key);
-      range.values.push_back(decode_record(entry.key, entry.record, &state) ? value_in(state)
-                                                                            : "(damaged)");
+      range.values.push_back(
+          record::decode_record(entry.key, entry.record, &state) ? value_in(state) : "(damaged)");
     }
     ranges.push_back(range);
   }
 
-  bool loaded_collection(const KeyRef&, const std::shared_ptr<const Collection>& all) override {
+  bool loaded_collection(const KeyRef&,
+                         const std::shared_ptr<const types::Collection>& all) override {
     collection = all;
     return true;
   }
 
-  std::shared_ptr<const Collection> collection;
+  std::shared_ptr<const types::Collection> collection;
   std::function<void(StoreToken)> on_loaded;
   std::vector<Loss> losses;
   std::vector<StorageFault> troubles;
@@ -117,7 +118,7 @@ class WakeCounter {
   }
   /// Runs worker loop iterations until `done()` is true, waiting for a wake-up between them.
   template <typename Done>
-  void deliver_until(StateStore& store, StoreClient& client, Done done) {
+  void deliver_until(storage::StateStore& store, storage::StoreClient& client, Done done) {
     uint64_t seen = 0;
     while (true) {
       store.deliver(client);

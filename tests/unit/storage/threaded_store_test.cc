@@ -23,7 +23,7 @@ class ThreadedStoreTest : public testing::Test {
     auto slow = std::make_unique<SlowEngine>();
     slow_ = slow.get();
     engine_ = std::make_unique<plugins::FaultEngine>(std::move(slow), plan_);
-    store_ = std::make_unique<ThreadedStore>(*engine_, 1, [this] { wakes_.wake(); });
+    store_ = std::make_unique<storage::ThreadedStore>(*engine_, 1, [this] { wakes_.wake(); });
     store_->set_partitions(kTestPartitions);
   }
   ~ThreadedStoreTest() override {
@@ -31,7 +31,7 @@ class ThreadedStoreTest : public testing::Test {
     store_->stop();
   }
 
-  KeyRef key(std::string_view name) { return make_key(name, kTestPartitions); }
+  KeyRef key(std::string_view name) { return record::make_key(name, kTestPartitions); }
   StoreStatus store(std::string_view name, std::string_view value, Durability durability,
                     StoreToken token) {
     return store_->store(key(name), record_of(key(name), value, token), durability, token);
@@ -58,7 +58,7 @@ class ThreadedStoreTest : public testing::Test {
   std::unique_ptr<plugins::Engine> engine_;
   WakeCounter wakes_;
   RecordingClient client_;
-  std::unique_ptr<ThreadedStore> store_;
+  std::unique_ptr<storage::ThreadedStore> store_;
 };
 
 TEST_F(ThreadedStoreTest, LoadsSeePendingWrites) {
@@ -209,10 +209,10 @@ TEST_F(ThreadedStoreTest, AStopWritesALargeStateThatWaitsBehindAnother) {
               StoreStatus::kPending);
   }
   store_->stop();
-  store_ = std::make_unique<ThreadedStore>(*engine_, 1, [this] { wakes_.wake(); });
+  store_ = std::make_unique<storage::ThreadedStore>(*engine_, 1, [this] { wakes_.wake(); });
   std::string stored_key;
   std::string record;
-  encode_stored_key(key("k"), &stored_key);
+  record::encode_stored_key(key("k"), &stored_key);
   ASSERT_TRUE(engine_->get(stored_key, &record).ok());
   EXPECT_TRUE(record == record_of(key("k"), large, 2));
 }
@@ -221,7 +221,7 @@ TEST_F(ThreadedStoreTest, ALargeRecordThatIsDamagedIsDetected) {
   std::string record = record_of(key("k"), std::string(kLargeValueBytes, 'l'), 1);
   record.back() = 'x';
   std::string stored_key;
-  encode_stored_key(key("k"), &stored_key);
+  record::encode_stored_key(key("k"), &stored_key);
   ASSERT_TRUE(engine_->put(stored_key, record, plugins::Durability::kNone).ok());
   store_->load(key("k"), 2);
   deliver_loads(1);
@@ -324,7 +324,7 @@ TEST_F(ThreadedStoreTest, AnEmptyRecordErases) {
   EXPECT_EQ(store_->store(key("k"), "", Durability::kSynced, 2), StoreStatus::kPending);
   deliver_stores(2);
   std::string stored_key;
-  encode_stored_key(key("k"), &stored_key);
+  record::encode_stored_key(key("k"), &stored_key);
   std::string record;
   EXPECT_TRUE(slow_->get(stored_key, &record).not_found());
 }
@@ -376,13 +376,13 @@ TEST_F(ThreadedStoreTest, ASparseLayerIsReadToItsEnd) {
   const std::vector<std::string> layers = {"few:*"};
   const KeyPartitions partitions(kTestPartitions, layers);
   store_->set_partitions(partitions);
-  constexpr size_t kOthers = 2 * RangeRead::kOthersAtOnceMax + 100;
+  constexpr size_t kOthers = 2 * storage::RangeRead::kOthersAtOnceMax + 100;
   for (size_t i = 0; i < kOthers; ++i) {
     EXPECT_EQ(store("{t}" + std::to_string(i), "v", Durability::kMemory, 1), StoreStatus::kDone);
   }
   EXPECT_EQ(store("few:{t}", "v", Durability::kMemory, 1), StoreStatus::kDone);
   FetchRange range;
-  range.partition = make_key("few:{t}", partitions).partition;
+  range.partition = record::make_key("few:{t}", partitions).partition;
   range.entries_max = 100;
   range.bytes_max = 1 << 20;
   store_->read_range(range, 8);
@@ -425,12 +425,12 @@ TEST_F(ThreadedStoreTest, AnEngineThatRefusesIsProbedUntilItTakesWrites) {
 TEST_F(ThreadedStoreTest, HeldWritesWaitForTheBootRecord) {
   std::atomic<int> tries = 0;
   std::atomic<bool> is_writable = false;
-  HeldWrites held([&] {
+  storage::HeldWrites held([&] {
     ++tries;
     return is_writable ? plugins::Status() : plugins::Status(plugins::StatusCode::kReadOnly);
   });
   store_->stop();
-  store_ = std::make_unique<ThreadedStore>(
+  store_ = std::make_unique<storage::ThreadedStore>(
       *engine_, 1, [this] { wakes_.wake(); }, false, &held);
   store_->set_partitions(kTestPartitions);
   wakes_.deliver_until(*store_, client_, [&] { return !client_.troubles.empty(); });
@@ -482,9 +482,9 @@ class AmendedStoreTest : public ThreadedStoreTest {
  protected:
   AmendedStoreTest() {
     store_->stop();
-    auto opened = SplitRecords::open(std::move(engine_));
+    auto opened = storage::SplitRecords::open(std::move(engine_));
     engine_ = std::move(opened.engine);
-    store_ = std::make_unique<ThreadedStore>(*engine_, 1, [this] { wakes_.wake(); });
+    store_ = std::make_unique<storage::ThreadedStore>(*engine_, 1, [this] { wakes_.wake(); });
     store_->set_partitions(kTestPartitions);
     for (Stamp stamp = 1; stamp <= 300; ++stamp) {
       Sibling element;
@@ -499,7 +499,7 @@ class AmendedStoreTest : public ThreadedStoreTest {
 
   void store_whole(StoreToken token) {
     std::string record;
-    encode_record(key("k"), state_, &record);
+    record::encode_record(key("k"), state_, &record);
     EXPECT_EQ(store_->store(key("k"), record, Durability::kSynced, token), StoreStatus::kPending);
   }
   void take_first(StoreToken token) {
@@ -510,7 +510,7 @@ class AmendedStoreTest : public ThreadedStoreTest {
     const CollectionChange change{head, removed, {}};
     change.apply_to(&state_);
     std::string bytes;
-    encode_collection_change(key("k"), change, &bytes);
+    record::encode_collection_change(key("k"), change, &bytes);
     EXPECT_EQ(store_->amend(key("k"), bytes, Durability::kSynced, token), StoreStatus::kPending);
   }
   std::string loaded(StoreToken token) {

@@ -13,18 +13,18 @@ std::string key_of(size_t number) {
   return "key " + std::to_string(number % kKeys);
 }
 
-void add(WriteGroup& group, size_t number) {
+void add(storage::WriteGroup& group, size_t number) {
   const std::string key = key_of(number);
   const std::string record = std::to_string(number);
-  GroupedWrite write;
+  storage::GroupedWrite write;
   write.stored_key = key;
   write.record = Value::borrowed(record);
   write.token = number;
   group.add(write);
 }
 
-TEST(WriteGroup, ShowsTheLastWriteOfEachKeyThatIsNotSettled) {
-  WriteGroup group;
+TEST(storage::WriteGroup, ShowsTheLastWriteOfEachKeyThatIsNotSettled) {
+  storage::WriteGroup group;
   for (int round = 0; round < 2; ++round) {
     EXPECT_TRUE(group.empty());
     EXPECT_EQ(group.find(key_of(0)), nullptr);
@@ -34,7 +34,7 @@ TEST(WriteGroup, ShowsTheLastWriteOfEachKeyThatIsNotSettled) {
     for (size_t settled = 0; settled <= 2 * kKeys; settled += 50) {
       group.settle(settled);
       for (size_t i = kKeys; i < 2 * kKeys; ++i) {
-        const GroupedWrite* write = group.find(key_of(i));
+        const storage::GroupedWrite* write = group.find(key_of(i));
         ASSERT_EQ(write != nullptr, i >= settled);
         if (write != nullptr) {
           ASSERT_EQ(write->token, i);
@@ -46,8 +46,8 @@ TEST(WriteGroup, ShowsTheLastWriteOfEachKeyThatIsNotSettled) {
   }
 }
 
-TEST(WriteGroup, ReturnedBytesStayValidWhileWritesAreAdded) {
-  WriteGroup group;
+TEST(storage::WriteGroup, ReturnedBytesStayValidWhileWritesAreAdded) {
+  storage::WriteGroup group;
   add(group, 0);
   const std::string_view shown = group.find(key_of(0))->record.bytes();
   for (size_t i = 1; i < 100 * kKeys; ++i) {
@@ -56,9 +56,9 @@ TEST(WriteGroup, ReturnedBytesStayValidWhileWritesAreAdded) {
   EXPECT_EQ(shown, "0");
 }
 
-TEST(WriteGroup, CopiesNoRecordThatIsOwned) {
-  WriteGroup group;
-  GroupedWrite write;
+TEST(storage::WriteGroup, CopiesNoRecordThatIsOwned) {
+  storage::WriteGroup group;
+  storage::GroupedWrite write;
   write.stored_key = "k";
   write.record = Value::copied("large");
   group.add(write);

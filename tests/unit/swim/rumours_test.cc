@@ -6,6 +6,9 @@
 #include <vector>
 
 namespace kindred {
+
+using namespace membership;
+
 namespace {
 
 using testing::ElementsAre;

@@ -34,8 +34,8 @@ class SwimCluster : public testing::TestWithParam<uint64_t> {
   bool all_have_the_same_gossip() {
     for (uint32_t about = 0; about < world_.size(); ++about) {
       for (uint32_t node = 0; node < world_.size(); ++node) {
-        const Rumour own{world_.id(about), world_.machine(about).incarnation(), SwimState::kAlive,
-                         0};
+        const membership::Rumour own{world_.id(about), world_.machine(about).incarnation(),
+                                     membership::SwimState::kAlive, 0};
         if (node != about && world_.machine(node).find(world_.id(about))->gossip != own) {
           return false;
         }
@@ -44,7 +44,7 @@ class SwimCluster : public testing::TestWithParam<uint64_t> {
     return true;
   }
 
-  GossipWorld world_{5, SwimConfig{}, GetParam()};
+  GossipWorld world_{5, membership::SwimConfig{}, GetParam()};
 };
 INSTANTIATE_TEST_SUITE_P(Seeds, SwimCluster, testing::Range<uint64_t>(1, 21));
 
@@ -93,7 +93,7 @@ TEST_P(SwimCluster, ABrokenLinkAffectsOnlyItsTwoNodes) {
   EXPECT_FALSE(world_.sees(0, 1));
   EXPECT_FALSE(world_.sees(1, 0));
   world_.run_ms(30'000);
-  EXPECT_EQ(world_.machine(2).find(world_.id(0))->gossip.state, SwimState::kAlive);
+  EXPECT_EQ(world_.machine(2).find(world_.id(0))->gossip.state, membership::SwimState::kAlive);
   EXPECT_EQ(world_.machine(0).metrics().suspicions, 0u);
   world_.set_loss({});
   EXPECT_LE(world_.run_until([&] { return world_.all_running_see_each_other(); }, 10'000), 1'500u);
@@ -126,9 +126,10 @@ TEST_P(SwimCluster, ConvergesAfterANetworkPartition) {
 }
 
 TEST_P(SwimCluster, ALieIsRefutedAndBelievedByNobody) {
-  SwimMessage lie;
+  membership::SwimMessage lie;
   lie.incarnation = world_.machine(0).incarnation();
-  lie.rumours.push_back({world_.id(3), world_.machine(3).incarnation(), SwimState::kDead, 0});
+  lie.rumours.push_back(
+      {world_.id(3), world_.machine(3).incarnation(), membership::SwimState::kDead, 0});
   const uint64_t incarnation = world_.machine(3).incarnation();
   world_.deliver(0, 1, lie);
   EXPECT_LE(
@@ -149,7 +150,7 @@ TEST_P(SwimCluster, GossipClearedEverywhereRoundTrips) {
 
 // Members that a node has not probed recently are marked down and up by gossip.
 TEST(SwimOfSixty, AHangIsKnownToAllWithinThreeSeconds) {
-  GossipWorld world(60, SwimConfig{}, 11);
+  GossipWorld world(60, membership::SwimConfig{}, 11);
   ASSERT_LE(world.run_until([&] { return world.all_running_see_each_other(); }, 20'000), 10'000u);
   world.run_ms(60'000);
   world.forget_changes();
@@ -169,7 +170,7 @@ TEST(SwimOfSixty, AHangIsKnownToAllWithinThreeSeconds) {
 }
 
 TEST(SwimOfSixty, TwoPartitionedNodesReconnectQuickly) {
-  GossipWorld world(60, SwimConfig{}, 13);
+  GossipWorld world(60, membership::SwimConfig{}, 13);
   world.run_ms(60'000);
   world.set_loss([](uint32_t from, uint32_t to) { return from + to == 1; });
   world.run_ms(20'000);  // This is longer than one round of probes.
@@ -180,7 +181,7 @@ TEST(SwimOfSixty, TwoPartitionedNodesReconnectQuickly) {
 }
 
 TEST(SwimOfSixty, ConvergesAfterANetworkPartition) {
-  GossipWorld world(60, SwimConfig{}, 12);
+  GossipWorld world(60, membership::SwimConfig{}, 12);
   ASSERT_LE(world.run_until([&] { return world.all_running_see_each_other(); }, 20'000), 10'000u);
   world.run_ms(60'000);
   world.forget_changes();

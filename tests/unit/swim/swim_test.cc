@@ -12,6 +12,9 @@
 #include <vector>
 
 namespace kindred {
+
+using namespace membership;
+
 namespace {
 
 using testing::Contains;

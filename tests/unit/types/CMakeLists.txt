@@ -1,1 +1,1 @@
-kindred_test(types_test DEPENDS kindred_types)
+kindred_test(types_test NO_UNITY staged_key_test.cc DEPENDS kindred_types)

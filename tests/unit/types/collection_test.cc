@@ -17,6 +17,9 @@
 // A large `Collection` must behave like a `State` with the same contents.
 
 namespace kindred::elements_test {
+
+using namespace types;
+
 namespace {
 
 /// The same key as a state and as a collection, written by the same requests.

@@ -10,6 +10,9 @@
 // Checks the rules of the DataType interface for every type in the table, including new ones.
 
 namespace kindred {
+
+using namespace types;
+
 namespace {
 
 TEST(DataTypes, AreFoundByTag) {

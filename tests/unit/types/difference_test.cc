@@ -7,6 +7,9 @@
 #include <thread>
 
 namespace kindred::difference_test {
+
+using namespace types;
+
 namespace {
 
 /// Adds and removes members as `actor`. All actors start from the same timestamp.

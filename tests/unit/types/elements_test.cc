@@ -14,6 +14,9 @@
 #include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
+
+using namespace types;
+
 namespace {
 
 TEST(Elements, AddsSurviveANetworkPartition) {

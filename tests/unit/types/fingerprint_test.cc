@@ -5,6 +5,9 @@
 #include "tests/unit/types/keys.h"
 
 namespace kindred::mutation_test {
+
+using namespace types;
+
 namespace {
 
 TEST(Witness, ChangesWithEveryWriteThatIsSeen) {

@@ -8,6 +8,9 @@
 #include "replication/types/zset/sorted_set.h"
 
 namespace kindred {
+
+using namespace types;
+
 namespace {
 
 constexpr GeoPoint kPalermo{13.361389, 38.115556};

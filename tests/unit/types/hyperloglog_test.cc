@@ -8,6 +8,9 @@
 #include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
+
+using namespace types;
+
 namespace {
 
 HyperLogLog of(int first, int last) {

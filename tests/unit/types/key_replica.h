@@ -15,19 +15,19 @@
 
 namespace kindred::elements_test {
 
-using What = ElementRequest::What;
+using What = types::ElementRequest::What;
 
 inline constexpr uint64_t kNowMs = 1'700'000'000'000;
 
 inline std::string bytes_of(uint8_t type, What what, std::vector<std::string_view> arguments,
                             int64_t integer = 0, uint64_t cursor = 0) {
-  ElementRequest request;
+  types::ElementRequest request;
   request.type = type;
   request.what = what;
   request.arguments = std::move(arguments);
   request.integer = integer;
   request.cursor = cursor;
-  return encode_request(request);
+  return types::encode_request(request);
 }
 
 /// One replica of a key, which coordinates its own writes.
@@ -36,24 +36,24 @@ class KeyReplica {
   explicit KeyReplica(ActorId actor) : actor_(actor) {}
 
   Outcome run(Operation operation, uint64_t now_ms = kNowMs,
-              ReadCoverage coverage = ReadCoverage::kQuorum) {
+              types::ReadCoverage coverage = types::ReadCoverage::kQuorum) {
     operation.kind = OpKind::kModify;
-    const std::optional<Sibling> collection = collection_of(state, now_ms);
-    Workspace workspace(state, collection ? nullptr : winner(state, now_ms), now_ms, 0, coverage,
-                        omitted);
-    Outcome outcome = workspace.run(operation, MutationLimits{});
-    Mutation result = workspace.result();
+    const std::optional<Sibling> collection = types::collection_of(state, now_ms);
+    types::Workspace workspace(state, collection ? nullptr : types::winner(state, now_ms), now_ms,
+                               0, coverage, omitted);
+    Outcome outcome = workspace.run(operation, types::MutationLimits{});
+    types::Mutation result = workspace.result();
     const Stamp above =
         std::max({stamp_at_ms(now_ms), state.highest_stamp(), lowest_stamp(result.elements)});
     const Dot dot{above + stamps_of(result.elements) + 1, actor_};
     keep_expiry_after_write(result.elements, dot.stamp, now_ms);
     switch (result.effect) {
-      case Mutation::Effect::kNothing:
+      case types::Mutation::Effect::kNothing:
         break;
-      case Mutation::Effect::kElements:
+      case types::Mutation::Effect::kElements:
         apply_elements(state, dot, std::move(result.elements));
         break;
-      case Mutation::Effect::kDelete:
+      case types::Mutation::Effect::kDelete:
         apply_register(state, dot, nullptr);
         break;
       default: {
@@ -88,7 +88,7 @@ class KeyReplica {
   /// Returns the elements sorted by name, such as "a=1 b=2".
   std::string shown(uint64_t now_ms = kNowMs, uint8_t type = kTypeHash) const {
     std::map<std::string, std::string> all;
-    for (const Element& element : Elements(state, type, now_ms).all()) {
+    for (const types::Element& element : types::Elements(state, type, now_ms).all()) {
       all.emplace(element.name, element.value);
     }
     std::string text;
@@ -99,7 +99,7 @@ class KeyReplica {
   }
 
   State state;
-  OmittedElements omitted;
+  types::OmittedElements omitted;
 
  private:
   ActorId actor_;

@@ -55,9 +55,10 @@ inline Operation modification(Modification what, std::string_view value = {}, in
   return operation;
 }
 
-inline Mutation run(const Operation& operation, const State& state,
-                    uint64_t value_bytes_max = 512ULL << 20) {
-  return mutate(operation, state, winner(state, kNowMs), kNowMs, MutationLimits{value_bytes_max});
+inline types::Mutation run(const Operation& operation, const State& state,
+                           uint64_t value_bytes_max = 512ULL << 20) {
+  return types::mutate(operation, state, types::winner(state, kNowMs), kNowMs,
+                       types::MutationLimits{value_bytes_max});
 }
 
 }  // namespace kindred::mutation_test

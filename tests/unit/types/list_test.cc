@@ -9,6 +9,9 @@
 #include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
+
+using namespace types;
+
 namespace {
 
 constexpr auto kFirst = static_cast<uint64_t>(ListEnd::kFirst);

@@ -10,6 +10,9 @@
 #include "tests/unit/types/keys.h"
 
 namespace kindred {
+
+using namespace types;
+
 namespace {
 
 using namespace mutation_test;

@@ -7,7 +7,7 @@ namespace kindred {
 namespace {
 
 using namespace mutation_test;
-using Effect = Mutation::Effect;
+using Effect = types::Mutation::Effect;
 
 struct FloatCase {
   const char* before;
@@ -39,7 +39,7 @@ TEST(IncrementByFloat, WritesNumbersAsRedisDoes) {
        "9620606179267611627097410650567187386105690089424915104006144"},
   };
   for (const FloatCase& one : cases) {
-    const Mutation result =
+    const types::Mutation result =
         run(modification(Modification::kIncrementByFloat, one.by), live(one.before, kExpiresMs));
     EXPECT_EQ(result.effect, Effect::kRegister) << one.before;
     EXPECT_EQ(result.value.bytes(), one.after) << one.before << " + " << one.by;
@@ -58,7 +58,7 @@ TEST(IncrementByFloat, RefusesWhatRedisRefuses) {
                                  {"1", "", ""},    {"1", "nan", ""},    {"1", "1e5000", ""},
                                  {"abc", "1", ""}, {"1", "1e-5000", ""}};
   for (const FloatCase& one : no_floats) {
-    const Mutation result =
+    const types::Mutation result =
         run(modification(Modification::kIncrementByFloat, one.by), live(one.before));
     EXPECT_EQ(result.outcome.code, OutcomeCode::kNotAFloat) << one.before << " + " << one.by;
     EXPECT_EQ(result.effect, Effect::kNothing);
@@ -90,7 +90,7 @@ TEST(Increment, AddsToDecimalIntegers) {
                         {"-9223372036854775808", 1, -9223372036854775807},
                         {"9223372036854775806", 1, 9223372036854775807}};
   for (const Case& one : cases) {
-    const Mutation result =
+    const types::Mutation result =
         run(modification(Modification::kIncrement, "", one.by), live(one.before, kExpiresMs));
     EXPECT_EQ(result.effect, Effect::kRegister);
     EXPECT_EQ(result.outcome.integer, one.after);
@@ -106,7 +106,7 @@ TEST(Increment, AddsToDecimalIntegers) {
 TEST(Increment, RefusesWhatRedisRefuses) {
   for (const char* before : {"-0", "00", "01", "+1", " 1", "1 ", "", "9223372036854775808",
                              "-9223372036854775809", "1.0", "abc", "0x1", "-"}) {
-    const Mutation result = run(modification(Modification::kIncrement, "", 1), live(before));
+    const types::Mutation result = run(modification(Modification::kIncrement, "", 1), live(before));
     EXPECT_EQ(result.outcome.code, OutcomeCode::kNotAnInteger) << "'" << before << "'";
     EXPECT_EQ(result.effect, Effect::kNothing);
   }

@@ -33,7 +33,7 @@ Outcome with_every_field() {
 TEST(OutcomeBytes, EveryFieldSurvives) {
   Outcome decoded;
   for (const Outcome& outcome : {with_every_field(), Outcome{}}) {
-    ASSERT_TRUE(decode_outcome(encode_outcome(outcome), &decoded));
+    ASSERT_TRUE(types::decode_outcome(types::encode_outcome(outcome), &decoded));
     EXPECT_TRUE(fields(decoded) == fields(outcome));
   }
 }
@@ -42,18 +42,18 @@ TEST(OutcomeBytes, IntegerReplyHasAStableCompactFormat) {
   Outcome outcome;
   outcome.applied = true;
   outcome.integer = -2;
-  EXPECT_EQ(encode_outcome(outcome), "\x04\x02\xfe\xff");
+  EXPECT_EQ(types::encode_outcome(outcome), "\x04\x02\xfe\xff");
 }
 
 TEST(OutcomeBytes, MalformedInputIsRejected) {
-  std::string bytes = encode_outcome(with_every_field());
+  std::string bytes = types::encode_outcome(with_every_field());
   Outcome decoded;
   for (size_t size = 0; size < bytes.size(); ++size) {
-    EXPECT_FALSE(decode_outcome(bytes.substr(0, size), &decoded)) << size;
+    EXPECT_FALSE(types::decode_outcome(bytes.substr(0, size), &decoded)) << size;
   }
-  EXPECT_FALSE(decode_outcome(bytes + "x", &decoded));
+  EXPECT_FALSE(types::decode_outcome(bytes + "x", &decoded));
   bytes[2] = '\xff';  // Corrupt the outcome code.
-  EXPECT_FALSE(decode_outcome(bytes, &decoded));
+  EXPECT_FALSE(types::decode_outcome(bytes, &decoded));
 }
 
 }  // namespace

@@ -23,7 +23,7 @@ inline Operation write_of(const std::string& request) {
 
 inline Operation action_of(const std::string& bytes) {
   Operation operation = write_of(bytes);
-  if (ElementRequest request; decode_request(bytes, &request) && !request.writes()) {
+  if (types::ElementRequest request; types::decode_request(bytes, &request) && !request.writes()) {
     operation.kind = OpKind::kRead;
     operation.modification = Modification::kNone;
     operation.flags = op_flag::kWantAnswer;
@@ -36,7 +36,7 @@ inline State with_elements(uint8_t type, size_t count) {
   std::vector<std::string> words;
   for (size_t i = 0; i < count; ++i) {
     if (type == kTypeSortedSet) {
-      words.push_back(score_bytes(static_cast<double>(i % 40)));
+      words.push_back(types::score_bytes(static_cast<double>(i % 40)));
     }
     words.push_back("e" + std::to_string(i));
     if (type == kTypeHash) {
@@ -45,9 +45,9 @@ inline State with_elements(uint8_t type, size_t count) {
   }
   if (type == kTypeStream) {
     for (size_t i = 0; i < count; ++i) {
-      const StreamId id{i / 3 + 1, i % 3 + 1};
-      const std::string trim = encode(StreamTrim{});
-      copy.write(type, What::kAddEntry, {kindred::bytes_of(id), trim, "fields"});
+      const types::StreamId id{i / 3 + 1, i % 3 + 1};
+      const std::string trim = types::encode(types::StreamTrim{});
+      copy.write(type, What::kAddEntry, {kindred::types::bytes_of(id), trim, "fields"});
     }
     return copy.state;
   }
@@ -66,7 +66,7 @@ class RandomRequests {
     const std::string name = this->name();
     const std::string other = this->name();
     const std::string number = std::to_string(below(100));
-    const std::string score = score_bytes(static_cast<double>(below(60)) - 10);
+    const std::string score = types::score_bytes(static_cast<double>(below(60)) - 10);
     if (type_ == kTypeList) {
       switch (below(4)) {
         case 1:
@@ -79,21 +79,21 @@ class RandomRequests {
       }
     }
     if (type_ == kTypeStream) {
-      StreamTrim trim;
-      trim.by = static_cast<StreamTrim::By>(below(3));
+      types::StreamTrim trim;
+      trim.by = static_cast<types::StreamTrim::By>(below(3));
       trim.is_approximate = below(2) == 0;
       trim.length = 370 + below(60);
       trim.id = {below(60), below(3)};
-      const StreamId id{1000 + writes_++, 0};
-      const StreamId old{below(400) / 3, below(4)};
-      const std::string trimming = encode(trim);
+      const types::StreamId id{1000 + writes_++, 0};
+      const types::StreamId old{below(400) / 3, below(4)};
+      const std::string trimming = types::encode(trim);
       switch (below(4)) {
         case 0:
           return bytes_of(type_, What::kTrimEntries, {trimming});
         case 1:
-          return bytes_of(type_, What::kRemoveEntries, {kindred::bytes_of(old)});
+          return bytes_of(type_, What::kRemoveEntries, {kindred::types::bytes_of(old)});
         default:
-          return bytes_of(type_, What::kAddEntry, {kindred::bytes_of(id), trimming, "more"});
+          return bytes_of(type_, What::kAddEntry, {kindred::types::bytes_of(id), trimming, "more"});
       }
     }
     if (type_ == kTypeSortedSet) {
@@ -101,17 +101,17 @@ class RandomRequests {
         case 0:
         case 1:
           return bytes_of(type_, What::kAddScored, {score, name}, 0,
-                          below(2) * score_flag::kIfGreater);
+                          below(2) * types::score_flag::kIfGreater);
         case 2:
-          return bytes_of(type_, What::kAddScored, {score, name}, 0, score_flag::kIncrement);
+          return bytes_of(type_, What::kAddScored, {score, name}, 0, types::score_flag::kIncrement);
         case 3:
           return bytes_of(type_, What::kTakeRange, {range(2)});
         case 4: {
-          SortedRange lowest;
+          types::SortedRange lowest;
           lowest.first = below(2) == 0 ? 0 : static_cast<int64_t>(below(200)) - 100;
           lowest.last = lowest.first + static_cast<int64_t>(below(3));
           lowest.is_reversed = below(2) == 0;
-          return bytes_of(type_, What::kTakeRange, {encode_range(lowest)});
+          return bytes_of(type_, What::kTakeRange, {types::encode_range(lowest)});
         }
         default:
           return bytes_of(type_, What::kRemove, {name, other});
@@ -134,7 +134,7 @@ class RandomRequests {
   }
 
   /// Returns a random request, including queue operations and reads used in transactions.
-  std::string action(const Collection& all) {
+  std::string action(const types::Collection& all) {
     if (below(8) == 0) {
       return bytes_of(type_, type_ == kTypeList && below(2) == 0 ? What::kListEnd : What::kCount,
                       {}, 0, below(2));
@@ -159,12 +159,14 @@ class RandomRequests {
                             static_cast<uint64_t>(first + static_cast<int64_t>(below(40))));
     }
     if (type_ == kTypeStream) {
-      const StreamId from{below(1200), below(3)};
-      const StreamId to{from.ms + below(50), below(3)};
+      const types::StreamId from{below(1200), below(3)};
+      const types::StreamId to{from.ms + below(50), below(3)};
       return below(4) == 0
                  ? bytes_of(type_, What::kCount, {})
-                 : bytes_of(type_, What::kEntries, {kindred::bytes_of(from), kindred::bytes_of(to)},
-                            static_cast<int64_t>(below(9)), below(2) * stream_flag::kReversed);
+                 : bytes_of(type_, What::kEntries,
+                            {kindred::types::bytes_of(from), kindred::types::bytes_of(to)},
+                            static_cast<int64_t>(below(9)),
+                            below(2) * types::stream_flag::kReversed);
     }
     switch (below(type_ == kTypeSortedSet ? 7 : 3)) {
       case 0:
@@ -186,7 +188,7 @@ class RandomRequests {
  private:
   uint64_t below(uint64_t limit) { return random_() % limit; }
   std::string name() { return "e" + std::to_string(below(700)); }
-  std::string of_list(const Collection& all) {
+  std::string of_list(const types::Collection& all) {
     const auto size = static_cast<int64_t>(all.count());
     switch (below(5)) {
       case 0: {
@@ -200,23 +202,25 @@ class RandomRequests {
   }
   std::string of_group() {
     const std::string group = "g" + std::to_string(below(2));
-    const StreamId id{below(2) == 0 ? below(140) : 1000 + writes_ - below(3), below(4)};
+    const types::StreamId id{below(2) == 0 ? below(140) : 1000 + writes_ - below(3), below(4)};
     switch (below(32)) {
       case 0:
-        return bytes_of(type_, What::kCreateGroup, {"k", group, kindred::bytes_of(StreamId{})}, -1);
+        return bytes_of(type_, What::kCreateGroup,
+                        {"k", group, kindred::types::bytes_of(types::StreamId{})}, -1);
       case 1:
-        return bytes_of(type_, What::kSetGroupId, {"k", group, kindred::bytes_of(id)}, -1);
+        return bytes_of(type_, What::kSetGroupId, {"k", group, kindred::types::bytes_of(id)}, -1);
       default:
         return below(3) == 0
-                   ? bytes_of(type_, What::kAcknowledge, {"k", group, kindred::bytes_of(id)})
+                   ? bytes_of(type_, What::kAcknowledge, {"k", group, kindred::types::bytes_of(id)})
                    : bytes_of(type_, What::kReadGroup, {"k", group, "c" + std::to_string(below(3))},
                               static_cast<int64_t>(below(30) == 0 ? 0 : 1 + below(3)));
     }
   }
   std::string range(uint64_t width) {
-    SortedRange range;
+    types::SortedRange range;
     range.is_reversed = below(2) == 0;
-    range.by = below(3) == 0 && width > 10 ? SortedRange::By::kRank : SortedRange::By::kScore;
+    range.by = below(3) == 0 && width > 10 ? types::SortedRange::By::kRank
+                                           : types::SortedRange::By::kScore;
     range.first = static_cast<int64_t>(below(500)) - 100;
     range.last = range.first + static_cast<int64_t>(below(width));
     range.low = static_cast<double>(below(50));
@@ -227,7 +231,7 @@ class RandomRequests {
       range.skipped = static_cast<int64_t>(below(5));
       range.count = static_cast<int64_t>(below(20)) - 3;
     }
-    return encode_range(range);
+    return types::encode_range(range);
   }
 
   uint8_t type_;

@@ -12,6 +12,9 @@
 #include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
+
+using namespace types;
+
 namespace {
 
 constexpr double kInfinity = std::numeric_limits<double>::infinity();

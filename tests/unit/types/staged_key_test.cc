@@ -8,6 +8,9 @@
 #include "tests/unit/types/random_requests.h"
 
 namespace kindred::staged_key_test {
+
+using namespace types;
+
 namespace {
 
 using namespace elements_test;
@@ -332,13 +335,13 @@ TEST(CollectionSubset, JobQueueCommandsTouchFewElements) {
 
   KeyReplica copy(kActor);
   copy.state = with_elements(kTypeStream, 400);
-  copy.write(kTypeStream, What::kCreateGroup, {"k", "g", kindred::bytes_of(StreamId{})}, -1);
+  copy.write(kTypeStream, What::kCreateGroup, {"k", "g", kindred::types::bytes_of(StreamId{})}, -1);
   const Collection stream(copy.state);
   StreamTrim trim;
   trim.by = StreamTrim::By::kLength;
   trim.is_approximate = true;
   trim.length = 310;
-  const std::string id(kindred::bytes_of(StreamId{5000, 0}));
+  const std::string id(kindred::types::bytes_of(StreamId{5000, 0}));
   expect_small_subset(stream, What::kAddEntry, {id, encode(trim), "fields"});
   expect_small_subset(stream, What::kTrimEntries, {encode(trim)});
   expect_small_subset(stream, What::kReadGroup, {"k", "g", "c"}, 1);

@@ -9,6 +9,9 @@
 #include "tests/unit/types/key_replica.h"
 
 namespace kindred::elements_test {
+
+using namespace types;
+
 namespace {
 
 class StreamReplica : public KeyReplica {
@@ -30,8 +33,9 @@ class StreamReplica : public KeyReplica {
     ItemWriter fields;
     fields.add("name");
     fields.add("value");
-    const Outcome outcome = ask(
-        What::kAddEntry, {kindred::bytes_of(id), encode(trim), fields.bytes()}, 0, flags, now_ms);
+    const Outcome outcome =
+        ask(What::kAddEntry, {kindred::types::bytes_of(id), encode(trim), fields.bytes()}, 0, flags,
+            now_ms);
     return outcome.has_value ? text_of(*id_from(outcome.value.bytes()))
                              : std::to_string(outcome.integer);
   }
@@ -40,7 +44,7 @@ class StreamReplica : public KeyReplica {
   }
   Outcome create_group() {
     const StreamId first;
-    return ask(What::kCreateGroup, {"key", "group", kindred::bytes_of(first)},
+    return ask(What::kCreateGroup, {"key", "group", kindred::types::bytes_of(first)},
                StreamGroup::kUnknown, stream_flag::kMakesStream);
   }
 
@@ -76,7 +80,7 @@ TEST(Stream, IdsFollowTheClockMonotonically) {
   EXPECT_EQ(a.add({kNowMs, 0}, stream_flag::kAnySequence), text_of({kNowMs, 2}));
   EXPECT_EQ(a.add({kNowMs, 2}), defect(StreamError::kIdTooLow));
   const StreamId last{kNowMs, 2};
-  EXPECT_EQ(a.ask(What::kRemoveEntries, {kindred::bytes_of(last)}).integer, 1);
+  EXPECT_EQ(a.ask(What::kRemoveEntries, {kindred::types::bytes_of(last)}).integer, 1);
   EXPECT_EQ(a.add(last), defect(StreamError::kIdTooLow));
   EXPECT_EQ(a.add(kHighestStreamId), text_of(kHighestStreamId));
   EXPECT_EQ(a.add({}, stream_flag::kAnyId), defect(StreamError::kNoIdLeft));
@@ -86,7 +90,7 @@ TEST(Stream, AnEmptyStreamExists) {
   StreamReplica a(1);
   a.add({1, 1});
   const StreamId first{1, 1};
-  a.ask(What::kRemoveEntries, {kindred::bytes_of(first)});
+  a.ask(What::kRemoveEntries, {kindred::types::bytes_of(first)});
   EXPECT_TRUE(collection_of(a.state, kNowMs).has_value());
   EXPECT_EQ(a.stream().length, 0U);
   EXPECT_EQ(a.stream().metadata.entries_added, 1U);
@@ -153,8 +157,10 @@ TEST(StreamGroup, HandsAnEntryToOneConsumer) {
   EXPECT_EQ(group->pending.front().consumer, "x");
   EXPECT_EQ(group->consumers.size(), 1U);
   const StreamId first{1, 1};
-  EXPECT_EQ(a.ask(What::kAcknowledge, {"key", "group", kindred::bytes_of(first)}).integer, 1);
-  EXPECT_EQ(a.ask(What::kAcknowledge, {"key", "group", kindred::bytes_of(first)}).integer, 0);
+  EXPECT_EQ(a.ask(What::kAcknowledge, {"key", "group", kindred::types::bytes_of(first)}).integer,
+            1);
+  EXPECT_EQ(a.ask(What::kAcknowledge, {"key", "group", kindred::types::bytes_of(first)}).integer,
+            0);
 }
 
 TEST(StreamGroup, ARecreatedGroupIgnoresLateWrites) {

@@ -11,26 +11,30 @@ constexpr uint64_t kSecondUs = 1'000'000;
 
 class WaitQueueTest : public ::testing::Test {
  protected:
-  static WaitQueue::Waiter client(uint64_t since) { return {since, since % 3 + 1, 100 + since}; }
+  static core::WaitQueue::Waiter client(uint64_t since) {
+    return {since, since % 3 + 1, 100 + since};
+  }
 
   /// Reports that the key has `elements` elements. Returns the arrival numbers of the woken
   /// clients.
-  std::vector<uint64_t> wake(size_t elements, WaitQueue& queue) {
+  std::vector<uint64_t> wake(size_t elements, core::WaitQueue& queue) {
     std::vector<Stamp> living;
     for (Stamp stamp = 1; stamp <= elements; ++stamp) {
       living.push_back(stamp);
     }
     std::vector<uint64_t> woken;
-    for (const WaitQueue::Waiter& waiter : queue.wake(living, writes_, now_us_)) {
+    for (const core::WaitQueue::Waiter& waiter : queue.wake(living, writes_, now_us_)) {
       woken.push_back(waiter.since);
     }
     return woken;
   }
   std::vector<uint64_t> wake(size_t elements) { return wake(elements, queue_); }
-  bool add_or_renew(uint64_t since) { return queue_.add_or_renew(client(since), 0, writes_, now_us_); }
+  bool add_or_renew(uint64_t since) {
+    return queue_.add_or_renew(client(since), 0, writes_, now_us_);
+  }
 
   using Woken = std::vector<uint64_t>;
-  WaitQueue queue_{true};
+  core::WaitQueue queue_{true};
   uint64_t writes_ = 0;
   uint64_t now_us_ = 10 * kSecondUs;
 };
@@ -100,7 +104,7 @@ TEST_F(WaitQueueTest, AnUnresponsiveClientIsSkipped) {
 }
 
 TEST_F(WaitQueueTest, NewEntriesWakeAllReaders) {
-  WaitQueue readers(false);
+  core::WaitQueue readers(false);
   EXPECT_TRUE(readers.add_or_renew(client(1), 1, writes_, now_us_));
   EXPECT_TRUE(readers.add_or_renew(client(2), 2, writes_, now_us_));
   EXPECT_TRUE(readers.add_or_renew(client(3), 1, writes_, now_us_));
@@ -119,7 +123,7 @@ TEST_F(WaitQueueTest, ClientsOfLostNodesAreDropped) {
   EXPECT_EQ(queue_.size(), 2U);
   now_us_ += kSecondUs;
   EXPECT_TRUE(add_or_renew(2));
-  now_us_ += WaitQueue::kRenewalTimeoutUs - kSecondUs;
+  now_us_ += core::WaitQueue::kRenewalTimeoutUs - kSecondUs;
   queue_.drop_unresponsive(now_us_);
   EXPECT_EQ(wake(5), Woken{2});
 }
