@@ -22,19 +22,19 @@ constexpr size_t kHashAt = 1 + sizeof(uint16_t);
 constexpr unsigned kElementIsRegister = 1;
 constexpr unsigned kElementHasExpiry = 2;
 
-uint32_t checksum(uint64_t seed, std::string_view bytes) {
+uint32_t row_checksum(uint64_t seed, std::string_view bytes) {
   const uint64_t sum = hash64(bytes) ^ seed;
   return static_cast<uint32_t>(sum ^ (sum >> 32));
 }
 
 /// Writes the checksum into the space reserved at the start of `bytes`.
 void seal(uint64_t seed, std::string* bytes) {
-  store_le(bytes->data(), checksum(seed, std::string_view(*bytes).substr(kChecksumBytes)));
+  store_le(bytes->data(), row_checksum(seed, std::string_view(*bytes).substr(kChecksumBytes)));
 }
 
 bool has_seeded_checksum(uint64_t seed, std::string_view bytes) {
   return bytes.size() > kChecksumBytes &&
-         load_le<uint32_t>(bytes.data()) == checksum(seed, bytes.substr(kChecksumBytes));
+         load_le<uint32_t>(bytes.data()) == row_checksum(seed, bytes.substr(kChecksumBytes));
 }
 
 std::string with_kind(std::string_view stored_key, StoredKind kind) {

@@ -6,7 +6,6 @@
 #include "protocol/record/hash.h"
 #include "protocol/resp/number.h"
 #include "protocol/scripts/library.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::scripts {
 
@@ -66,9 +65,6 @@ void write_source(record::ByteWriter& writer, catalog::CatalogKind kind,
   writer.sized(entry.source->body);
   if (kind == catalog::CatalogKind::kScripts) {
     return;
-  }
-  if (KINDRED_BUG(functions_not_told)) {
-    return writer.varint(0);
   }
   const std::shared_ptr<const catalog::Library> library = entry.library();
   writer.varint(library->functions.size());

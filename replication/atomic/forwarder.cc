@@ -26,8 +26,7 @@ constexpr uint64_t kBusyGraceUs = 4'500'000;
 
 bool Forwarder::Request::is_in_doubt() const {
   return (message.is_in_doubt || sent_by) && message.step == nullptr &&
-         message.purpose != ExecuteRequest::Purpose::kConfirmWrite &&
-         !KINDRED_BUG(doubtful_request_falls_back);
+         message.purpose != ExecuteRequest::Purpose::kConfirmWrite;
 }
 
 void Forwarder::Request::abandon_attempt() {

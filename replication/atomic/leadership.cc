@@ -381,7 +381,7 @@ core::PartitionLogs::Pending Leadership::find_pending(uint16_t partition, const 
   }
   Pending found;
   for_each_layer(partition, [&](const LogReplica& replica) {
-    if (!found && !KINDRED_BUG(get_ignores_pending)) {
+    if (!found) {
       found = replica.pending(key);
     }
   });
@@ -430,9 +430,6 @@ bool Leadership::may_apply(const KeyRef& key) const {
 }
 
 bool Leadership::bootstrap_position(uint16_t partition, LogPosition* position, Now now) {
-  if (KINDRED_BUG(bootstrap_ignores_log)) {
-    return true;
-  }
   if (const LogReplica* replica = find(partition); replica != nullptr) {
     if (!replica->is_settled()) {
       locator_.verify(partition, now);

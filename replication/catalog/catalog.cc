@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::catalog {
 
@@ -88,8 +87,7 @@ bool Catalog::merge_entry(Section& target, const std::string& name, const Catalo
   target.highest_ms = std::max(target.highest_ms, entry.stamp.ms);
   const bool is_valid =
       entry.is_deleted ? kind == CatalogKind::kLibraries : entry.source != nullptr;
-  const bool is_flushed =
-      entry.stamp <= target.contents.flushed && !KINDRED_BUG(flushed_script_returns);
+  const bool is_flushed = entry.stamp <= target.contents.flushed;
   const CatalogEntry* own = find(kind, name);
   if (!is_valid || is_flushed || (own != nullptr && !entry.overrides(*own))) {
     return false;
@@ -101,9 +99,6 @@ bool Catalog::merge_entry(Section& target, const std::string& name, const Catalo
   }
   target.bytes = target.bytes - old_bytes + new_bytes;
   target.contents.entries.insert_or_assign(name, entry);
-  if (KINDRED_BUG(deleted_library_forgotten) && entry.is_deleted) {
-    target.contents.entries.erase(name);
-  }
   return true;
 }
 
@@ -121,7 +116,7 @@ std::vector<std::string> Catalog::rebuild_table(Section& libraries) {
   std::vector<std::string> superseded;
   for (const CatalogEntry* entry : newest_first) {
     const std::shared_ptr<const Library> library = entry->library();
-    if (rebuilt->conflict_with(*library).empty() || KINDRED_BUG(function_of_two_libraries)) {
+    if (rebuilt->conflict_with(*library).empty()) {
       rebuilt->add(library);
     } else {
       // The tombstone keeps the library's timestamp, so that a later load overrides it.
@@ -147,9 +142,7 @@ std::optional<CatalogUpdate> Catalog::load_script(const std::shared_ptr<const Sc
   } else if (catalog_bytes(*script) > free_bytes(CatalogKind::kScripts)) {
     return std::nullopt;
   }
-  const uint64_t lowest_ms = KINDRED_BUG(loaded_below_a_flush)
-                                 ? 1
-                                 : section(CatalogKind::kScripts).contents.flushed.ms + 1;
+  const uint64_t lowest_ms = section(CatalogKind::kScripts).contents.flushed.ms + 1;
   CatalogUpdate update{CatalogKind::kScripts};
   update.entries[script->sha] = {{std::max(now_ms, lowest_ms)}, false, script};
   return apply(std::move(update));

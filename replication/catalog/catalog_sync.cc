@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::catalog {
 
 namespace {
@@ -59,7 +57,7 @@ CatalogDigest catalog_digest(const Catalog& catalog, CatalogKind kind) {
   add_stamp(contents.flushed);
   for (const auto& [name, entry] : contents.entries) {
     add(name);
-    if (kind == CatalogKind::kLibraries && !KINDRED_BUG(libraries_compared_by_name)) {
+    if (kind == CatalogKind::kLibraries) {
       add(entry.is_deleted ? "-" : "+");
       add_stamp(entry.stamp);
     }

@@ -3,15 +3,9 @@
 #include <algorithm>
 #include <limits>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred {
 
 Stamp HybridClock::next(uint64_t now_ms, Stamp above) {
-  if (KINDRED_BUG(stamp_not_above_state)) {
-    last_ = std::max(last_ + 1, stamp_at_ms(now_ms));
-    return last_;
-  }
   if (above == std::numeric_limits<Stamp>::max()) {
     return 0;
   }

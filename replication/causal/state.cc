@@ -3,8 +3,6 @@
 #include <cstring>
 #include <utility>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred {
 
 namespace {
@@ -23,10 +21,6 @@ uint64_t absorb(uint64_t sum, uint64_t first, uint64_t second) {
 }
 
 bool dropped_by_floor(const Sibling& sibling, const Dot& floor) {
-  if (KINDRED_BUG(merge_without_floor) ||
-      (KINDRED_BUG(set_spares_elements) && sibling.type != kTypeString)) {
-    return false;
-  }
   return sibling.is_register && sibling.dot < floor;
 }
 
@@ -80,7 +74,7 @@ uint64_t ExpiryTimes::element_expiry_time_ms(const Sibling& sibling) const {
     return 0;  // The current command is adding this element, so it cannot have expired.
   }
   for (const Marker& end : markers_) {
-    if (stamp_unix_ms(sibling.dot.stamp) < end.at_ms || KINDRED_BUG(end_takes_later_elements)) {
+    if (stamp_unix_ms(sibling.dot.stamp) < end.at_ms) {
       return end.at_ms;
     }
   }

@@ -3,8 +3,6 @@
 #include <algorithm>
 #include <limits>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred {
 
 namespace {
@@ -74,7 +72,7 @@ ClientContext context_of_put(const ClientContext& given, const State& written, c
   std::vector<Dot> singles;
   const auto& dots = given.covered.dots();
   for (auto single = dots.rbegin(); single != dots.rend() && entries_left > 0; ++single) {
-    if (!written.context.vector_covers(*single) && !KINDRED_BUG(vector_only_put_context)) {
+    if (!written.context.vector_covers(*single)) {
       singles.push_back(*single);
       --entries_left;
     }
@@ -84,10 +82,6 @@ ClientContext context_of_put(const ClientContext& given, const State& written, c
       result.covered.raise(entry.actor, entry.stamp);
       --entries_left;
     }
-  }
-  if (KINDRED_BUG(vector_only_put_context)) {
-    result.covered.raise(dot.actor, dot.stamp);
-    return result;
   }
   for (const Dot& single : singles) {
     result.covered.add_dot(single);
@@ -100,9 +94,7 @@ void apply_put(State& state, const ClientContext& context, const Dot& dot,
                const NewVersion* version) {
   erase_siblings(
       state, [&context](const Sibling& sibling) { return context.covered.covers(sibling.dot); });
-  if (!KINDRED_BUG(put_context_not_stored)) {
-    state.context.join(context.covered);
-  }
+  state.context.join(context.covered);
   state.context.raise(dot.actor, dot.stamp);
   state.floor = std::max(state.floor, context.floor);
   if (version != nullptr) {
@@ -112,9 +104,7 @@ void apply_put(State& state, const ClientContext& context, const Dot& dot,
 }
 
 void apply_register(State& state, const Dot& dot, const NewVersion* version) {
-  if (!KINDRED_BUG(set_covers_nothing)) {
-    state.siblings.clear();
-  }
+  state.siblings.clear();
   state.context.raise(dot.actor, dot.stamp);
   state.floor = std::max(state.floor, dot);
   if (version != nullptr) {
@@ -149,8 +139,7 @@ void keep_expiry_after_write(ElementsWrite& write, Stamp stamp, uint64_t now_ms)
   const uint64_t at_ms = stamp_unix_ms(stamp);
   for (Sibling& sibling : write.left) {
     if (sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms &&
-        sibling.expire_at_ms <= at_ms && stamps_of(write) > 0 &&
-        !KINDRED_BUG(end_below_its_stamp)) {
+        sibling.expire_at_ms <= at_ms && stamps_of(write) > 0) {
       sibling.dot = Dot{};
       sibling.expire_at_ms = at_ms + 1;
     }
@@ -177,8 +166,7 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
   }
   // Expired elements may still arrive from other replicas. Merges drop elements older than `floor`,
   // so raise it to the expiry time.
-  if (write.is_expiry_confirmed && write.last_expiry_ms != 0 &&
-      !KINDRED_BUG(ended_elements_return)) {
+  if (write.is_expiry_confirmed && write.last_expiry_ms != 0) {
     // No real write has this timestamp, so use a dummy writer id.
     constexpr ActorId kNobody = std::numeric_limits<ActorId>::max();
     state.floor = std::max(state.floor, Dot{stamp_at_ms(write.last_expiry_ms) - 1, kNobody});
@@ -186,7 +174,7 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
   for (; fresh != state.siblings.end(); ++fresh) {
     ++next.stamp;
     fresh->dot = next;
-    if (fresh->type == kTypeExpiryMarker && !KINDRED_BUG(end_below_its_stamp)) {
+    if (fresh->type == kTypeExpiryMarker) {
       // An expiry removes only elements written before it. If the clock runs fast, postpone the
       // expiry so that it still applies to this write's elements.
       fresh->expire_at_ms = std::max(fresh->expire_at_ms, stamp_unix_ms(dot.stamp) + 1);

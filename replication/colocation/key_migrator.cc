@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/core/quorum.h"
 
 namespace kindred::colocation {
@@ -58,7 +57,7 @@ QuorumSpec KeyMigrator::quorum_for(const KeyRef& key, OpKind kind) {
                            static_cast<uint8_t>(cluster_->serving_replicas(key.partition).size()));
   QuorumSpec spec;
   if (kind == OpKind::kRead) {
-    spec.r = spec.pr = KINDRED_BUG(carried_from_one_copy) ? 1 : quorum.overlapping_read;
+    spec.r = spec.pr = quorum.overlapping_read;
   } else {
     spec.w = spec.pw = quorum.write.needed;
   }

@@ -2,8 +2,6 @@
 
 #include <utility>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::colocation {
 
 void KeyRouter::set_cluster(const std::shared_ptr<const membership::ClusterConfig>& cluster) {
@@ -31,8 +29,7 @@ std::optional<std::string> KeyRouter::awaited_by(const Operation& operation) con
 
 void KeyRouter::submit(ClientToken token, const Operation& operation, uint64_t deadline_ms) {
   std::optional<std::string> awaited = awaited_by(operation);
-  if (!awaited || (KINDRED_BUG(key_not_carried_first) &&
-                   phase_ == membership::KeyMigration::Phase::kMigrating)) {
+  if (!awaited) {
     return send(token, operation);
   }
   Delayed& delayed = delayed_.emplace_back(

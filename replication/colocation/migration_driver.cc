@@ -2,7 +2,6 @@
 
 #include <utility>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/membership/changes/key_edits.h"
 
 namespace kindred::colocation {
@@ -97,7 +96,7 @@ void MigrationDriver::start_when_quiet() {
 }
 
 void MigrationDriver::close(const membership::KeyMigration& key_migration) {
-  if (quiet_passes_ >= kQuietPasses || KINDRED_BUG(closing_not_awaited)) {
+  if (quiet_passes_ >= kQuietPasses) {
     return enter_phase(membership::begin_migrating_keys, key_migration.since_epoch);
   }
   if (now_ms_ >= closes_until_ms_) {

@@ -163,9 +163,9 @@ struct WriteOrder {
   Dot dot;  // The write's final version id, valid in the phase kOrdered.
 
   void add(const ReplicateAck& ack) {
-    has_mixed_terms |= has_acks && ack.term != term && !KINDRED_BUG(set_acks_of_any_term);
+    has_mixed_terms |= has_acks && ack.term != term;
     has_acks = true;
-    has_leader |= ack.is_leader || KINDRED_BUG(set_without_leader);
+    has_leader |= ack.is_leader;
     term = std::max(term, ack.term);
   }
   /// Returns true if all acknowledgements report the same election term and one of them comes from

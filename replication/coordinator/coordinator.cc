@@ -4,7 +4,6 @@
 
 #include "replication/atomic/progress_ids.h"
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::coordinator {
 
@@ -178,10 +177,6 @@ void Coordinator::begin_set(CoordinatedOp& op, const Operation& operation, Now n
   }
   op.keep(operation);
   op.write.covers_read = true;
-  if (KINDRED_BUG(covering_set_without_read)) {
-    op.read.merged.clear();
-    return write_over_read(op, now);
-  }
   reads_.begin(op, now);
 }
 

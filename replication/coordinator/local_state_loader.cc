@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::coordinator {
 
 LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, State* state) {
@@ -68,8 +66,7 @@ types::Collection* LocalStateLoader::lone_collection(const CoordinatedOp& op) co
 }
 
 bool LocalStateLoader::is_lost(const CoordinatedOp& op) const {
-  return op.fallback_for == 0 && !core_.replicas.serves(op.key.partition()) &&
-         !KINDRED_BUG(filling_copy_coordinates);
+  return op.fallback_for == 0 && !core_.replicas.serves(op.key.partition());
 }
 
 bool LocalStateLoader::is_lost_by(const CoordinatedOp& op, Round committed) {

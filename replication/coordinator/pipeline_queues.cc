@@ -1,7 +1,6 @@
 #include "replication/coordinator/pipeline_queues.h"
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::coordinator {
 
@@ -13,15 +12,14 @@ bool may_follow_in_pipeline(const CoordinatedOp& before, const CoordinatedOp& op
   if (node == PipelinePosition::kLeader || before.pipeline.runs_at == PipelinePosition::kLeader) {
     return before.pipeline.runs_at == node && before.key.partition() == op.key.partition();
   }
-  if (!before.pipeline.is_under_way() || (before.kind != op.kind && !KINDRED_BUG(kinds_overlap))) {
+  if (!before.pipeline.is_under_way() || before.kind != op.kind) {
     return false;
   }
   if (is_read(op.kind)) {
     return true;
   }
   return (may_overlap && before.pipeline.runs_at == node &&
-          before.pipeline.dispatched_us == now.mono_us) ||
-         KINDRED_BUG(follower_goes_its_own_way);
+          before.pipeline.dispatched_us == now.mono_us);
 }
 
 /// Decides whether a write that came back unexecuted may be retried. A retry preserves the
@@ -29,7 +27,7 @@ bool may_follow_in_pipeline(const CoordinatedOp& before, const CoordinatedOp& op
 PipelineQueues::Admission admit_retry(const CoordinatedOp& op) {
   for (const CoordinatedOp* one = &op; one != nullptr && one->pipeline.dispatched_us != 0;
        one = one->pipeline.behind) {
-    if (one->pipeline.is_overtaken && !KINDRED_BUG(overtaken_write_runs)) {
+    if (one->pipeline.is_overtaken) {
       return PipelineQueues::Admission::kNever;
     }
     if (one->pipeline.is_under_way()) {

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::coordinator {
 
@@ -41,10 +40,7 @@ bool RequestRouter::runs_here(const CoordinatedOp& op) const {
     return false;
   }
   const uint16_t partition = op.key.partition();
-  const core::ReplicaState mine = core_.replicas.at(partition).state;
-  const bool able =
-      core_.replicas.serves(partition) ||
-      (mine == core::ReplicaState::kBootstrapping && KINDRED_BUG(filling_copy_coordinates));
+  const bool able = core_.replicas.serves(partition);
   if (!able && op.kind != OpKind::kReadLocal) {
     return false;
   }
@@ -266,11 +262,6 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
   message.operation = &op.operation;
   message.as_fallback = as_fallback;
   core_.ports.send(to, message);
-  if (KINDRED_BUG(coordinated_twice)) {
-    if (const NodeId second = next_candidate(op); second != 0) {
-      core_.ports.send(second, message);
-    }
-  }
 }
 
 void RequestRouter::start_peer_timer(CoordinatedOp& op, Now now) {
@@ -289,13 +280,13 @@ void RequestRouter::on_peer_slow(CoordinatedOp& op, Now now) {
     return start_peer_timer(op, now);  // The peer is still working on a large record for this key.
   }
   core_.unresponsive.add(op.tried.back(), now);
-  if (op.fence != 0 && !KINDRED_BUG(silent_peer_loses_writes)) {
+  if (op.fence != 0) {
     return leader_.watch(op.tried.back()) || !leader_.is_available(op, now)
                ? requests_.wake_at(op, now.mono_us + 1)
                : on_lost(op, now);
   }
   // A read can be retried elsewhere. A write cannot, because the slow node may still execute it.
-  const bool may_move = is_read(op.kind) || KINDRED_BUG(silent_peer_loses_writes);
+  const bool may_move = is_read(op.kind);
   const NodeId next = may_move ? next_candidate(op) : 0;
   if (next != 0 && !core_.unresponsive.contains(next)) {
     forward(op, op.operation, next, /*as_fallback=*/false, now);
@@ -335,8 +326,8 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
   // succeed when all replicas are slow.
   const bool is_late_read = is_read(op->kind) && reply.status == ForwardStatus::kDone &&
                             reply.outcome != nullptr && reply.outcome->code == OutcomeCode::kOk &&
-                            has_tried(*op, from) && !KINDRED_BUG(late_reads_dropped);
-  if (op->tried.back() != from && !is_late_read && !KINDRED_BUG(coordinated_twice)) {
+                            has_tried(*op, from);
+  if (op->tried.back() != from && !is_late_read) {
     return;
   }
   switch (reply.status) {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <utility>
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::coordinator {
 
@@ -23,8 +22,7 @@ void Requests::renew(CoordinatedOp& op) {
 }
 
 Origin Requests::claim_reply(CoordinatedOp& op) {
-  KINDRED_ASSERT(!op.has_replied || KINDRED_BUG(late_load_answers),
-                 "A request gets only one reply.");
+  KINDRED_ASSERT(!op.has_replied, "A request gets only one reply.");
   op.has_replied = true;
   return op.origin;
 }

@@ -1,13 +1,11 @@
 #include "replication/core/dead_records.h"
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::core {
 
 DeadRecords::DeadRecords(const membership::ClusterConfig& cluster)
     // If `databases` is empty, one flush timestamp applies to all keys. No key migration can have
     // left records behind, because a migration keeps that list non-empty until the next FLUSHALL.
-    : are_all_alike_(cluster.databases.empty() || KINDRED_BUG(flush_takes_all_databases)),
+    : are_all_alike_(cluster.databases.empty()),
       groups_(cluster.keyspaces),
       other_groups_(cluster.key_migration.is_under_way() ? cluster.key_migration.other
                                                          : cluster.keyspaces) {
@@ -22,7 +20,7 @@ Stamp DeadRecords::of_key(const KeyRef& key) const {
   const bool is_in_place = (groups_.empty() && !has_key_prefix(key.key)) ||
                            key.slot == groups_.slot_of(database, name) ||
                            key.slot == other_groups_.slot_of(database, name);
-  return is_in_place || KINDRED_BUG(old_place_lives_on) ? stamps_[database] : ~Stamp{0};
+  return is_in_place ? stamps_[database] : ~Stamp{0};
 }
 
 DatabaseSet DeadRecords::changed_since(const DeadRecords& before) const {

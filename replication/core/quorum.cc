@@ -30,7 +30,7 @@ Counted count(const AckSet& acks, const QuorumRule& rule) {
   }
   // A fallback node without a hint knows nothing about earlier writes, so it counts only alongside
   // a real replica.
-  if (counted.primary > 0 || KINDRED_BUG(empty_fallback_counts)) {
+  if (counted.primary > 0) {
     counted.nodes += counted.empty;
     counted.empty = 0;
   }
@@ -88,9 +88,6 @@ Verdict evaluate_joint_quorum(const AckSet& acks, const QuorumRule& of_old,
     }
   }
   const Verdict by_old = evaluate_quorum(old_acks, of_old, outstanding.of_old);
-  if (KINDRED_BUG(write_quorum_of_old_only)) {
-    return by_old;
-  }
   const Verdict by_new = evaluate_quorum(new_acks, of_new, outstanding.of_new);
   if (by_old == Verdict::kImpossible || by_new == Verdict::kImpossible) {
     return Verdict::kImpossible;
@@ -146,21 +143,12 @@ ResolvedQuorum resolve_quorum(const QuorumSpec& spec, const QuorumDefaults& defa
   const uint8_t earlier = std::min(result.write.needed, std::max<uint8_t>(1, defaults.write));
   result.overlapping_read =
       std::max(result.read.needed, overlap_size(replicas, earlier, list_length));
-  if (KINDRED_BUG(write_quorum_one_short)) {
-    result.write.needed = std::max<uint8_t>(1, result.write.needed - 1);
-  }
-  if (KINDRED_BUG(read_quorum_one_short)) {
-    result.read.needed = std::max<uint8_t>(1, result.read.needed - 1);
-  }
   return result;
 }
 
 uint8_t bootstrap_sources_needed(const QuorumDefaults& defaults, uint8_t replicas,
                                  uint8_t list_length, bool is_member) {
   const auto sources = static_cast<uint8_t>(list_length - (is_member ? 1 : 0));
-  if (KINDRED_BUG(fill_from_one)) {
-    return std::min<uint8_t>(1, sources);
-  }
   // Cap W at a majority, because writes through the leader's log commit on a majority even if W is
   // larger.
   const auto majority = static_cast<uint8_t>(replicas / 2 + 1);

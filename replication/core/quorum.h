@@ -5,7 +5,6 @@
 #include <cstdint>
 #include <span>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/ports/messages.h"
 #include "replication/ring/ring.h"
 
@@ -32,7 +31,7 @@ class AckSet {
  public:
   /// Adds an acknowledgement. Returns false if the node has already sent one.
   bool add(const Ack& ack) {
-    if (contains(ack.node) && !KINDRED_BUG(duplicate_ack_counts)) {
+    if (contains(ack.node)) {
       return false;
     }
     acks_.push_back(ack);

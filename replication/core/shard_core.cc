@@ -2,7 +2,6 @@
 
 #include <utility>
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::core {
 
@@ -52,7 +51,7 @@ void ShardCore::set_config(const ShardConfig& fresh) {
 Stamp ShardCore::stamp(Now now, uint16_t partition, const State& state, Stamp above) {
   const Stamp floor = std::max({above, state.highest_stamp(), round_marks.stamp_floor(partition)});
   const Stamp next = clock.next(now.cluster_ms, floor);
-  KINDRED_ASSERT(next == 0 || next > floor || KINDRED_BUG(stamp_not_above_state),
+  KINDRED_ASSERT(next == 0 || next > floor,
                  "A new version is newer than the key's other versions and the last flush.");
   return next;
 }

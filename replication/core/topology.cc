@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <utility>
-#include "replication/causal/bug_bank.h"
 #include "replication/ring/walk.h"
 
 namespace kindred::core {
@@ -29,8 +28,7 @@ void Topology::set_cluster(std::shared_ptr<const membership::ClusterConfig> clus
   is_leaving_ = own != nullptr && own->is_leaving;
   for (const membership::Member& member : cluster_->members) {
     // A node that has just joined counts as up until the failure detector reports otherwise.
-    const bool is_new = before != nullptr && before->find_member(member.id) == nullptr &&
-                        !KINDRED_BUG(newcomer_is_down);
+    const bool is_new = before != nullptr && before->find_member(member.id) == nullptr;
     bool& up = peers_[member.id];
     up = up || is_new || member.id == self_;
   }
@@ -58,12 +56,7 @@ KeyRef Topology::with_partition(const KeyRef& key) const {
 void Topology::refresh_quorum() {
   quorum_of_any_ = config_.quorum;
   quorum_of_any_.write = write_range(cluster_->keyspaces, config_.quorum.write).least;
-  if (!KINDRED_BUG(walk_forgets_the_old_quorum)) {
-    quorum_of_any_.write = write_range(cluster_->key_migration.other, quorum_of_any_.write).least;
-  }
-  if (KINDRED_BUG(keyspace_write_quorum_forgotten)) {
-    quorum_of_any_.write = config_.quorum.write;
-  }
+  quorum_of_any_.write = write_range(cluster_->key_migration.other, quorum_of_any_.write).least;
 }
 
 QuorumDefaults Topology::quorum_of(const Keyspace* keyspace) const {

@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::entropy {
 
@@ -53,9 +52,6 @@ uint64_t MerkleTree::node(uint8_t level, uint32_t index) const {
   }
   const size_t width = size_t{1} << (level_ - level);
   const uint64_t* begin = leaves_.data() + index * width;
-  if (KINDRED_BUG(tree_not_folded)) {
-    return *begin;
-  }
   return xor_of(begin, begin + width);
 }
 

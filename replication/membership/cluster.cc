@@ -4,7 +4,6 @@
 #include <charconv>
 #include <unordered_set>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/ring/claim.h"
 
 namespace kindred::membership {
@@ -116,9 +115,6 @@ uint32_t ClusterConfig::replicas_for_quorum(PartitionIndex partition) const {
   }
   const uint32_t wanted = replicas_of_layer(layer);
   const auto& [pattern, most, reducing_to] = layers[layer - 1];
-  if (KINDRED_BUG(n_falls_at_once)) {
-    return wanted;
-  }
   if (reducing_to != wanted) {
     return most;
   }

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 #include "replication/core/op_table.h"
 
 namespace kindred::repair {
@@ -108,8 +107,7 @@ bool ReplicaBootstrap::is_complete(uint16_t partition, const PartitionBootstrap&
     for (const NodeId node : sources.owners) {
       const bool is_merged = bootstrap.merged.contains(node);
       const bool is_merged_incomplete = bootstrap.merged_bootstrapping.contains(node);
-      complete_sources +=
-          is_merged || (is_merged_incomplete && KINDRED_BUG(filling_source_vouches)) ? 1 : 0;
+      complete_sources += is_merged ? 1 : 0;
       are_all = are_all && (node == core_.self || is_merged || is_merged_incomplete);
     }
     return complete_sources >= sources.needed || are_all;
@@ -376,8 +374,7 @@ void ReplicaBootstrap::merge_into(PartitionBootstrap& bootstrap, const KeyRef& k
   core_.clock.observe(now.cluster_ms, incoming.highest_stamp());
   // Skip the key if nothing is new, unless the local state comes from a pending write, which may
   // still fail. Storing it again makes the bootstrap wait until it is durable.
-  if (includes(local, incoming) &&
-      (!core_.ports.is_storing(key) || KINDRED_BUG(fill_trusts_unstored))) {
+  if (includes(local, incoming) && !core_.ports.is_storing(key)) {
     return;
   }
   const State merged = merge(local, incoming);

@@ -4,7 +4,6 @@
 #include <tuple>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::repair {
 
@@ -326,7 +325,7 @@ bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry, Now now) {
     }
     ++exchange.compared;
   }
-  if (digest == 0 && mine != 0 && !KINDRED_BUG(exchange_sends_nothing)) {
+  if (digest == 0 && mine != 0) {
     push(exchange, entry, now);
   }
   return true;
@@ -469,16 +468,13 @@ void Exchanges::merge_in(ExchangedKey& key, Exchange& exchange, const State& loc
   }
   const State merged = merge(local, incoming);
   const bool local_needs_update = !includes(local, incoming);
-  const bool peer_needs_update = !includes(incoming, local) && !KINDRED_BUG(exchange_sends_nothing);
+  const bool peer_needs_update = !includes(incoming, local);
   // If the merged state is slow to encode, send the local state and let the peer merge it.
   const bool is_slow = core_.store.is_slow_to_encode(ref, merged);
   const std::string_view bytes = core_.ports.encode(ref, is_slow ? local : merged);
   if (local_needs_update) {
     const core::KeyStats before = core::key_stats(local);
     core::KeyStats after = core::key_stats(merged);
-    if (KINDRED_BUG(tree_not_updated_by_exchange)) {
-      after.digest = before.digest;
-    }
     const StoreStatus status =
         is_slow
             ? core_.store.commit_state(ref, before, merged, core_.config.durability, key.id, now)
@@ -610,8 +606,7 @@ void Exchanges::finish(Exchange& exchange, bool ok) {
   deep_ -= exchange.is_deep ? 1 : 0;
   const bool is_fruitless =
       ok && exchange.result.keys_compared > 0 && exchange.result.keys_repaired == 0;
-  if (is_fruitless && !KINDRED_BUG(wrong_tree_is_kept) &&
-      core_.replicas.at(exchange.result.partition).tree.note_fruitless_exchange()) {
+  if (is_fruitless && core_.replicas.at(exchange.result.partition).tree.note_fruitless_exchange()) {
     core_.replicas.may_need_tree_rebuild = true;
   }
   ended_.push_back(exchange.result);

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 #include "replication/core/deadlines.h"
 
 namespace kindred::repair {
@@ -288,7 +287,6 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   message.durability = core_.config.durability;
   message.is_repair = true;
   item.waiting.assign(nodes.begin(), nodes.end());
-  const uint64_t id = item.id;
   for (const NodeId node : nodes) {
     if (node != core_.self) {
       core_.ports.send(node, message);
@@ -296,9 +294,6 @@ void HintedHandoff::deliver(Target& target, const RangeEntry& entry, Now now) {
   }
   if (std::ranges::find(nodes, core_.self) != nodes.end()) {
     on_ack(core_.self, store_here(message, now), now);
-  }
-  if (Item* left = items_.find(id); left != nullptr && KINDRED_BUG(hint_dropped_unstored)) {
-    core_.hint_store.erase(entry.key, mark, core::HintRemoval::kDelivered);
   }
 }
 
@@ -383,8 +378,7 @@ void HintedHandoff::verified(Item& item, const State& state, Now now) {
   KINDRED_ASSERT(
       item.acks_missing == 0 || item.rejected_round != 0,
       "A hint is deleted only after its recipients have stored it or rejected it as outdated.");
-  if (item.rejected_round != 0 && state.is_newer_than(item.rejected_round) &&
-      !KINDRED_BUG(newer_hint_dropped)) {
+  if (item.rejected_round != 0 && state.is_newer_than(item.rejected_round)) {
     return relabel(item, state, now);
   }
   // Delete the hint if it is unchanged. This includes a hint that was rejected for predating a

@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::repair {
 
@@ -103,9 +102,6 @@ void OwnershipHandoff::resume(uint16_t partition, Handoff& handoff, Now now) {
   // replicas to be complete.
   if (!handoff.erases && core_.replicas.at(partition).missed_round != 0) {
     rewind(partition, handoff);
-    handoff.erases = true;
-  }
-  if (!handoff.erases && KINDRED_BUG(old_copy_erased_early)) {
     handoff.erases = true;
   }
   const bool may_continue =

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 #include "replication/types/data_type.h"
 
 namespace kindred::replica {
@@ -24,8 +23,7 @@ constexpr uint32_t kFewPages = 8;
 void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback then) {
   const auto [found, is_new] = runs_.try_emplace({std::string(key.key), peer, kind});
   Run& run = found->second;
-  std::vector<Callback>& list =
-      is_new || KINDRED_BUG(catch_up_joined_late) ? run.waiting : run.next;
+  std::vector<Callback>& list = is_new ? run.waiting : run.next;
   if (then || list.empty()) {
     list.push_back(std::move(then));
   }
@@ -66,7 +64,7 @@ CatchUps::Run* CatchUps::find(uint64_t id) {
 
 CatchUps::Preconditions CatchUps::preconditions_of(const KeyRef& key) const {
   return {core_.replicas.at(key.partition).actor, core_.round_marks.required_round(key),
-          KINDRED_BUG(catch_up_outlives_flush) ? 0 : core_.topology.dead().up_to(key)};
+          core_.topology.dead().up_to(key)};
 }
 
 bool CatchUps::may_merge(const Run& run) const {
@@ -181,8 +179,7 @@ void CatchUps::on_reply(NodeId from, const DifferenceReply& reply, Now now) {
     return reply.status == FetchStatus::kOk ? end(*run, /*ok=*/true, now) : void();
   }
   core_.round_marks.observe_commit(key_of(*run).partition, reply.rounds.committed);
-  const bool is_same_snapshot =
-      run->page == 0 || reply.digest == run->digest || KINDRED_BUG(difference_of_two_moments);
+  const bool is_same_snapshot = run->page == 0 || reply.digest == run->digest;
   if (!is_same_snapshot || !may_merge(*run) || reply.rounds.clean < run->preconditions.round) {
     return pause(*run, now);
   }
@@ -260,7 +257,7 @@ StoreStatus CatchUps::store_merged(Run& run, core::LocalKeyState& held, Now now)
   };
   types::Collection merged = run.walk->merged();
   if (held.large != nullptr && held.large->type() == merged.type()) {
-    if (before != run.walk->own().digest() && !KINDRED_BUG(catch_up_hides_writes)) {
+    if (before != run.walk->own().digest()) {
       types::merge_into(&merged, *held.large);
     }
     return is_needed(merged.digest())

@@ -2,8 +2,6 @@
 
 #include <string>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::replica {
 
 namespace {
@@ -42,7 +40,7 @@ FetchStatus DifferenceResponder::check(NodeId from, const DifferenceFetch& messa
 
 void DifferenceResponder::on_fetch(NodeId from, const DifferenceFetch& message, Now now) {
   const Requester requester(from, message.id);
-  if (message.part == DifferenceStep::kEnd || KINDRED_BUG(difference_of_two_moments)) {
+  if (message.part == DifferenceStep::kEnd) {
     served_.erase(requester);
   }
   if (message.part == DifferenceStep::kEnd) {

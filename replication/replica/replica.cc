@@ -5,7 +5,6 @@
 #include <vector>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::replica {
 
@@ -37,7 +36,7 @@ AckStatus Replica::stored_status(uint16_t partition) const {
 /// configuration. The check is made when a request arrives and again after it has waited.
 Replica::Agreement Replica::agreement(NodeId from, uint16_t partition, Epoch theirs) const {
   const Epoch mine = core_.topology.epoch(partition);
-  if (mine != theirs && !KINDRED_BUG(step_not_checked)) {
+  if (mine != theirs) {
     if (theirs > mine) {
       core_.ports.request_cluster_config(from);
     }
@@ -66,8 +65,7 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
     // This node may be joining and about to receive the cluster configuration.
     return refuse(from, message, is_hint ? AckStatus::kNotOwner : AckStatus::kBehind);
   }
-  if (is_hint && from != core_.self && core_.topology.is_leaving() &&
-      !KINDRED_BUG(leaver_takes_hints)) {
+  if (is_hint && from != core_.self && core_.topology.is_leaving()) {
     // A leaving node refuses new hints. It may already have reported that it holds no more data, so
     // it could be removed before delivering them.
     return refuse(from, message, AckStatus::kNotOwner);
@@ -94,7 +92,7 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
   if (refuse_unclean(from, message)) {
     return;
   }
-  if (!core_.storage.accepts_writes() && !KINDRED_BUG(full_disk_acks)) {
+  if (!core_.storage.accepts_writes()) {
     return refuse(from, message, AckStatus::kFailed);
   }
   if (table_.size() >= kTasksMax) {
@@ -131,8 +129,7 @@ void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
 /// Refuses a state that predates the latest tombstone cleanup round, because it could bring deleted
 /// data back. Returns true if the state was refused. The sender then reloads the key and retries.
 bool Replica::refuse_unclean(NodeId from, const Replicate& message) {
-  if (message.rounds.clean >= core_.round_marks.required_round(message.key) ||
-      KINDRED_BUG(old_round_merges)) {
+  if (message.rounds.clean >= core_.round_marks.required_round(message.key)) {
     return false;
   }
   ReplicateAck ack;
@@ -181,8 +178,7 @@ AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* in
 /// last flush, the refusal includes the flush's timestamp, so that the coordinator can repeat a SET
 /// with a higher one.
 bool Replica::decode_or_refuse(NodeId from, const Replicate& message, Incoming* incoming, Now now) {
-  KINDRED_ASSERT(message.rounds.clean >= core_.round_marks.required_round(message.key) ||
-                     KINDRED_BUG(old_round_merges),
+  KINDRED_ASSERT(message.rounds.clean >= core_.round_marks.required_round(message.key),
                  "A state that could bring deleted data back is never merged.");
   ReplicateAck ack;
   ack.id = message.id;
@@ -230,9 +226,8 @@ StoreStatus Replica::merge_in(const KeyRef& key, core::LocalKeyState& held,
 }
 
 void Replica::apply(NodeId from, const Replicate& message, core::LocalKeyState& held, Now now) {
-  KINDRED_ASSERT(
-      message.epoch == core_.topology.epoch(message.key.partition) || KINDRED_BUG(step_not_checked),
-      "A replica accepts a write only if it has the sender's list of replicas.");
+  KINDRED_ASSERT(message.epoch == core_.topology.epoch(message.key.partition),
+                 "A replica accepts a write only if it has the sender's list of replicas.");
   Incoming incoming;
   if (!decode_or_refuse(from, message, &incoming, now)) {
     return;
@@ -240,10 +235,6 @@ void Replica::apply(NodeId from, const Replicate& message, core::LocalKeyState& 
   ReplicateAck ack = ack_of(message, held.highest_dot());
   ack.status = stored_status(message.key.partition);
   core_.logs->annotate(message.key, incoming.state.highest_stamp(), &ack);
-  if (KINDRED_BUG(ack_before_store)) {
-    acknowledge(from, ack);
-    ack.id = 0;
-  }
   if (message.id == 0 && held.large == nullptr && includes(held.state, incoming.state)) {
     return;  // The state has nothing new, and the sender wants no acknowledgement.
   }
@@ -273,10 +264,6 @@ void Replica::apply_hint(NodeId from, const Replicate& message, const State& hel
   State current = held;
   core_.topology.drop_flushed(message.key, current);
   ReplicateAck ack = ack_of(message, current.highest_dot());
-  if (KINDRED_BUG(hint_acked_before_store)) {
-    acknowledge(from, ack);
-    ack.id = 0;
-  }
   Round clean = message.rounds.clean;
   if (!current.never_written()) {
     clean = std::min(clean, current.round);
@@ -287,14 +274,6 @@ void Replica::apply_hint(NodeId from, const Replicate& message, const State& hel
   task.kind = Task::Kind::kStoring;
   task.from = from;
   task.key.assign(message.key);
-  if (KINDRED_BUG(hint_in_the_partition)) {
-    KeyRef replica = message.key;
-    replica.hint_for = 0;
-    merged.round = 0;
-    const StoreStatus wrong = core_.ports.store(replica, core_.ports.encode(replica, merged),
-                                                durability_of(message.durability), task.id);
-    return end_store(task, wrong, ack);
-  }
   const StoreStatus status =
       core_.hint_store.commit(message.key, core::hint_mark(message.key, held), merged,
                               /*record=*/{}, durability_of(message.durability), task.id);
@@ -309,7 +288,7 @@ void Replica::end_store(Task& task, StoreStatus status, const ReplicateAck& ack)
   }
   const NodeId from = task.from;
   ReplicateAck result = ack;
-  if (status == StoreStatus::kFailed && !KINDRED_BUG(full_disk_acks)) {
+  if (status == StoreStatus::kFailed) {
     result.status = AckStatus::kFailed;
   }
   table_.free(task);
@@ -419,8 +398,7 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
   reply.status = !ok               ? FetchStatus::kFailed
                  : is_bootstrapped ? FetchStatus::kOk
                                    : FetchStatus::kBootstrapping;
-  if (core_.round_marks.rounds(task->range.partition).committed != task->rounds.committed &&
-      !KINDRED_BUG(page_read_behind_a_commit)) {
+  if (core_.round_marks.rounds(task->range.partition).committed != task->rounds.committed) {
     // Tombstones were removed during the read, so the page may mix data from before and after that
     // cleanup round.
     reply.status = FetchStatus::kFailed;
@@ -527,7 +505,7 @@ FetchReply Replica::begin_reply(const Fetch& message) const {
   reply.is_undecided = message.is_undecided;
   const bool is_bootstrapping =
       core_.replicas.at(message.key.partition).state != core::ReplicaState::kBootstrapped;
-  if (is_bootstrapping && !KINDRED_BUG(filling_copy_reads)) {
+  if (is_bootstrapping) {
     reply.status = FetchStatus::kBootstrapping;
   }
   return reply;

@@ -5,7 +5,6 @@
 #include <variant>
 
 #include "replication/atomic/commit/participant.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::shard {
 namespace {
@@ -407,7 +406,7 @@ bool Shard::has_late_writes() const {
 }
 
 bool Shard::is_ready_to_leave() const {
-  const bool has_hints = core_.hints.pending_count() != 0 && !KINDRED_BUG(hints_left_behind);
+  const bool has_hints = core_.hints.pending_count() != 0;
   return core_.topology.is_leaving() && !has_hints &&
          core_.replicas.count(core::ReplicaState::kHandingOff) == 0;
 }
@@ -681,9 +680,7 @@ void Shard::fill_in_summary(StoreToken token, std::span<const RangeEntry> entrie
 
 void Shard::seal() {
   core_.draining = true;
-  if (!KINDRED_BUG(write_after_the_save)) {
-    core_.storage.fault = StorageFault::kFailing;
-  }
+  core_.storage.fault = StorageFault::kFailing;
 }
 
 std::optional<entropy::SavedReplica> Shard::saved_replica(uint16_t partition) {

@@ -2,7 +2,6 @@
 
 #include <algorithm>
 
-#include "replication/causal/bug_bank.h"
 #include "server/session/command_traits.h"
 #include "server/session/diagnostics/observers.h"
 #include "server/session/hub.h"
@@ -67,10 +66,9 @@ commands::CommandHandler route_command(Session& session, const commands::Command
   if (is_on_keys(spec)) {
     footprint.add(session.hub().gateway().layout(), session.database(), spec, args);
   }
-  const bool is_chained = !KINDRED_BUG(command_passes_procedure) &&
-                          std::ranges::any_of(footprint.partitions, [&](const auto& used) {
-                            return session.order().has_chain(used.first);
-                          });
+  const bool is_chained = std::ranges::any_of(footprint.partitions, [&](const auto& used) {
+    return session.order().has_chain(used.first);
+  });
   const bool has_stages =
       footprint.keys > 1 || computes_keys(spec) ||
       (spec.waits_for_all && spec.has(commands::CommandFlag::kWrite) && !spec.keys.are_streams);

@@ -2,8 +2,6 @@
 
 #include <string>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::storage {
 
 namespace {
@@ -49,11 +47,9 @@ TakenShutdownMarker take_shutdown_marker(plugins::Engine& engine) {
   }
   // Remove the marker even if reading it failed. Otherwise a later start might read it
   // successfully, and trust Merkle trees that have become stale.
-  if (!KINDRED_BUG(save_mark_kept)) {
-    plugins::WriteBatch batch;
-    batch.remove(record::shutdown_marker_key());
-    taken.status = engine.apply(batch, plugins::Durability::kGroup);
-  }
+  plugins::WriteBatch batch;
+  batch.remove(record::shutdown_marker_key());
+  taken.status = engine.apply(batch, plugins::Durability::kGroup);
   record::ShutdownMarker mark;
   if (taken.status.ok() && found.ok() && record::decode_shutdown_marker(bytes, &mark)) {
     taken.mark = mark;

@@ -11,7 +11,7 @@
 #include <string>
 #include <vector>
 
-#include "replication/causal/bug_bank.h"
+#include "tests/mutations/bug_bank.h"
 #include "tests/sim/progress.h"
 #include "tests/sim/world/cluster.h"
 
@@ -64,10 +64,12 @@ constexpr BugName kBugs[] = {
 #undef KINDRED_BUG_NAME
 };
 
+/// This constant is true only in the copy that tests/mutations/instrument.py makes.
+constexpr bool kHasPlantedBugs = false;
+
 /// Enables one planted bug, or disables all if `name` is empty. Returns false if the bug is unknown
 /// or not compiled in.
-bool activate([[maybe_unused]] const std::string& name) {
-#ifdef KINDRED_BUG_BANK
+bool activate(const std::string& name) {
   bug_bank::active = bug_bank::Bug::none;
   if (name.empty()) {
     return true;
@@ -75,15 +77,12 @@ bool activate([[maybe_unused]] const std::string& name) {
   int number = 0;
   for (const BugName& bug : kBugs) {
     ++number;
-    if (name == bug.name) {
+    if (kHasPlantedBugs && name == bug.name) {
       bug_bank::active = static_cast<bug_bank::Bug>(number);
       return true;
     }
   }
   return false;
-#else
-  return name.empty();
-#endif
 }
 
 /// Set by --ring-changes, which changes the ring in every seed instead of every fourth.

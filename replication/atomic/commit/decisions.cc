@@ -37,8 +37,7 @@ void Decisions::add(DecisionRecord record, const ExecuteRequest& request) {
 void Decisions::run(LogIndex relog_through, Now now) {
   for (auto& [id, decision] : decisions_) {
     const bool is_durable = decision.logged_in <= term_.log.entries().committed().index;
-    if ((is_durable || KINDRED_BUG(commit_before_decision)) &&
-        now.mono_us >= decision.retry_at_us) {
+    if (is_durable && now.mono_us >= decision.retry_at_us) {
       for (const uint16_t participant : std::exchange(decision.unsent, {})) {
         send_commit(decision, participant);
       }
@@ -74,7 +73,7 @@ void Decisions::on_reply(const TransactionId& id, uint16_t participant, const Ex
   }
   Decision& decision = found->second;
   std::vector<uint16_t>& remaining = decision.record.participants;
-  const bool has_committed = reply.step != nullptr || KINDRED_BUG(decision_forgotten_early);
+  const bool has_committed = reply.step != nullptr;
   if (reply.step == nullptr || reply.outcome->code != OutcomeCode::kOk) {
     unconfirmed_ = std::max(unconfirmed_, decision.record.request.sequence);
   }

@@ -62,9 +62,7 @@ Participant::Participant(TermState& term, const TransactionRecords::Logged<Prepa
       logged_in_(logged.index()),
       must_sync_(logged.entry->must_sync) {
   ++term_.core.metrics.prepared_transactions;
-  if (!KINDRED_BUG(prepared_locks_not_restored)) {
-    hold_prepared_keys();
-  }
+  hold_prepared_keys();
 }
 
 Participant::~Participant() {
@@ -203,8 +201,7 @@ std::optional<StepResult> Participant::prepare(const ExecuteRequest& request, No
   set_error_for_waiters(OutcomeCode::kOk);
   hold_prepared_keys();
   log_record();
-  return KINDRED_BUG(vote_before_commit) ? StepResult::immediate(StepReply::Status::kOk)
-                                         : StepResult::confirmed(StepReply::Status::kOk);
+  return StepResult::confirmed(StepReply::Status::kOk);
 }
 
 /// Returns true if every written key is locked, occurs only once and is not about to be migrated.
@@ -271,7 +268,7 @@ void Participant::resolve(bool commits) {
 
 void Participant::run(LogIndex relog_through, Now now) {
   if (phase_ == Phase::kCommitting) {
-    if (term_.log.applied() >= logged_in_ || KINDRED_BUG(unlocked_before_applied)) {
+    if (term_.log.applied() >= logged_in_) {
       for (WorkingKey* key : prepared_keys_) {
         term_.working_set.unload(*key);
       }
@@ -313,7 +310,7 @@ void Participant::on_inquiry_reply(const ExecuteReply& reply, Now now) {
   if (phase_ == Phase::kCommitting) {
     return;
   }
-  if (reply.step == nullptr && (phase_ == Phase::kActive || KINDRED_BUG(prepared_aborted_alone))) {
+  if (reply.step == nullptr && phase_ == Phase::kActive) {
     commits_ = false;
   } else if (reply.step == nullptr) {
     set_error_for_waiters(OutcomeCode::kKeyInDoubt);

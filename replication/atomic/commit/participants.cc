@@ -26,10 +26,8 @@ std::optional<StepResult> Participants::try_step(const ExecuteRequest& request, 
     // A commit for an unknown transaction is normally a duplicate. Acknowledge it only after a
     // majority confirms that this node still leads, because a newer leader might hold the prepared
     // transaction.
-    const bool is_vote = kind == Kind::kPrepare || kind == Kind::kValidate;
-    return kind == Kind::kCommit || (is_vote && KINDRED_BUG(lost_locks_ignored))
-               ? StepResult::confirmed(StepReply::Status::kOk)
-               : StepResult::immediate(StepReply::Status::kAborted);
+    return kind == Kind::kCommit ? StepResult::confirmed(StepReply::Status::kOk)
+                                 : StepResult::immediate(StepReply::Status::kAborted);
   }
   std::optional<StepResult> result = found->second.try_step(request, now);
   if (found->second.has_ended()) {

@@ -107,7 +107,7 @@ void RemoteKeys::prepare(bool commits, std::vector<KeyEffect> effects_on_copies)
     auto& [partition, participant] = *next;
     TransactionStep& step = steps[partition];
     const bool writes = commits && (participant.is_written || !step.effects.empty());
-    if (!participant.is_used || (!writes && KINDRED_BUG(reader_not_prepared))) {
+    if (!participant.is_used) {
       send_abort(partition);
       next = participants_.erase(next);
     } else {

@@ -91,8 +91,7 @@ void Executor::admit(NodeId from, MessageId transfer, const ExecuteRequest& mess
   }
   const RequestId predecessor{message.id.source, message.after};
   const bool is_early = message.after != 0 && !requests_.contains(predecessor) &&
-                        earlier_outcome(predecessor) == nullptr &&
-                        !KINDRED_BUG(predecessor_ignored);
+                        earlier_outcome(predecessor) == nullptr;
   if (is_early || requests_.size() >= core.config.operations_max) {
     return reply(arrived, ExecuteReply::Status::kOutOfOrder);
   }
@@ -207,8 +206,7 @@ bool Executor::try_execute(Request& request, Now now) {
 bool Executor::answer_from_history(Request& request) {
   const RequestId& id = request.message.id;
   request.is_new = true;
-  if (KINDRED_BUG(request_ids_ignored) ||
-      request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
+  if (request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
     return false;
   }
   if (const Value* earlier = earlier_outcome(id); earlier != nullptr) {
@@ -216,9 +214,8 @@ bool Executor::answer_from_history(Request& request) {
     const bool is_kept = earlier->size() != 0 && types::decode_outcome(earlier->bytes(), &outcome);
     return complete(request, is_kept ? std::optional(std::move(outcome)) : std::nullopt);
   }
-  const bool may_be_forgotten = request.message.is_in_doubt &&
-                                id.sequence <= term_.log.history().horizon().requests &&
-                                !KINDRED_BUG(forgotten_request_repeated);
+  const bool may_be_forgotten =
+      request.message.is_in_doubt && id.sequence <= term_.log.history().horizon().requests;
   const bool is_finished = term_.log.history().is_finished(id) || unlogged_.is_finished(id) ||
                            being_logged_.is_finished(id);
   return (may_be_forgotten || is_finished) && complete(request, std::nullopt);
@@ -261,7 +258,7 @@ bool Executor::is_checked(Request& request, Now now) {
 /// queues for the lock. A read waits only if the lock holder may already have committed in another
 /// partition, or may extend the TTL of a key that the read would report as expired.
 bool Executor::awaits_lock(Request& request, WorkingKey& key, Now now) {
-  if (key.lock.holder == nullptr || (key.prepared && KINDRED_BUG(write_ignores_lock))) {
+  if (key.lock.holder == nullptr) {
     return false;
   }
   if (request.operation().kind == OpKind::kRead && request.lock == nullptr) {
@@ -329,7 +326,7 @@ std::optional<Outcome> Executor::order_plain_write(const Request& request, Worki
   const Dot& dot = request.message.dot;
   Outcome outcome;
   outcome.dot = dot;
-  outcome.applied = term_.working_set.has_observed(dot) && !KINDRED_BUG(observed_set_repeated);
+  outcome.applied = term_.working_set.has_observed(dot);
   if (request.message.purpose == ExecuteRequest::Purpose::kConfirmWrite) {
     outcome.applied = outcome.applied || key.current.highest_dot() <= dot;
     return outcome;
@@ -430,8 +427,7 @@ StepResult Executor::answer_inquiry(const TransactionStep& step) {
       return StepResult::immediate(Status::kOk, failure(attempt->locks().error_for_waiters()));
     }
   }
-  return KINDRED_BUG(abort_unconfirmed) ? StepResult::immediate(Status::kAborted)
-                                        : StepResult::confirmed(Status::kAborted);
+  return StepResult::confirmed(Status::kAborted);
 }
 
 bool Executor::complete(Request& request, std::optional<Outcome> outcome) {

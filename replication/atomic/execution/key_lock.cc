@@ -27,7 +27,7 @@ bool LockOwner::acquire(KeyLock& lock) {
   awaited_ = &lock;
   has_waited_ = true;
   lock.waiters.insert(std::ranges::upper_bound(lock.waiters, age_, {}, &LockOwner::age_), this);
-  if (age_ < lock.holder->age_ && !KINDRED_BUG(holder_not_wounded)) {
+  if (age_ < lock.holder->age_) {
     lock.holder->wound();
   }
   return false;

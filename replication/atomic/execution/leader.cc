@@ -105,7 +105,7 @@ void Leader::commit(Now now) {
 LogIndex Leader::first_needed_record() const {
   LogIndex first = UINT64_MAX;
   for (const auto& [id, logged] : log_.transactions().prepared()) {
-    first = KINDRED_BUG(prepare_truncated) ? first : std::min(first, logged.index());
+    first = std::min(first, logged.index());
   }
   const Decisions* open = executor_ ? executor_->decisions() : nullptr;
   for (const auto& [id, logged] : log_.transactions().decisions()) {
@@ -131,8 +131,7 @@ LogIndex Leader::relog_limit() const {
 
 void Leader::truncate() {
   const LogIndex applied = std::min(log_.durably_applied(), log_.entries().committed().index);
-  while (settled_ < applied &&
-         (followers_.is_durably_applied(settled_ + 1) || KINDRED_BUG(truncated_before_applied))) {
+  while (settled_ < applied && followers_.is_durably_applied(settled_ + 1)) {
     ++settled_;
   }
   // Keep the entries of unanswered batches. A follower that never received a truncated entry still
@@ -164,7 +163,7 @@ void Leader::seal(Now now) {
       }
     }
     log_.append(std::move(batch.entry));
-  } else if (!KINDRED_BUG(read_only_unconfirmed)) {
+  } else {
     probe_ = followers_.request_confirmation();
   }
   batches_.push_back({std::move(batch.requests), log_.entries().last().index, probe_, now.mono_us});
@@ -179,9 +178,8 @@ void Leader::answer(Now now) {
     if (batch.index > log_.applied() || !followers_.is_confirmed(batch.probe)) {
       break;
     }
-    KINDRED_ASSERT(
-        batch.index <= log_.entries().committed().index || KINDRED_BUG(applied_before_commit),
-        "A request is answered only after its commit.");
+    KINDRED_ASSERT(batch.index <= log_.entries().committed().index,
+                   "A request is answered only after its commit.");
     std::erase_if(batch.requests, [&](const RequestId& id) { return try_answer(batch, id, now); });
   }
   std::erase_if(batches_, [](const SealedBatch& batch) { return batch.requests.empty(); });

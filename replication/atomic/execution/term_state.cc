@@ -24,7 +24,7 @@ types::MutationTime TermState::advance_time(Now now, uint64_t at_least_ms) {
   // Clients use SET NX with a TTL as a lock. Subtract the maximum clock skew, so that SET NX
   // succeeds only after the key has also expired on the lock holder's node.
   const uint64_t skew_ms = std::min<uint64_t>(now.cluster_ms, 2ULL * core.clock_error_ms());
-  return {time_ms_, KINDRED_BUG(lock_free_by_own_clock) ? time_ms_ : now.cluster_ms - skew_ms};
+  return {time_ms_, now.cluster_ms - skew_ms};
 }
 
 types::StagingContext TermState::staging_for(const KeyRef& key,

@@ -32,11 +32,7 @@ WorkingSet::WorkingSet(LogContext& context, PartitionLog& log, KeyChecks::IsElig
       actor_(core::log_actor_of(context.core.replicas.at(log.partition()).actor)),
       merges_missing_(Majority(context.core, log.partition())
                           .size_for(context.core.topology.replica_count_of(log.partition())) -
-                      1) {
-  if (KINDRED_BUG(leader_skips_quorum_read)) {
-    merges_missing_ = 0;
-  }
-}
+                      1) {}
 
 const WorkingKey* WorkingSet::find(const KeyRef& key) const {
   for (auto [one, end] = keys_.equal_range(key.hash); one != end; ++one) {
@@ -142,7 +138,7 @@ void WorkingSet::take_loaded(WorkingKey& key, core::LocalKeyState& held) const {
   // reconciled again even then, because only writes made without a leader can have changed it, and
   // those have no atomicity guarantee.
   const bool is_at_majority = key.is_checked && (!has_changed || held.large != nullptr);
-  key.is_unsure = is_foreign && !is_at_majority && !KINDRED_BUG(unsure_reads_not_carried);
+  key.is_unsure = is_foreign && !is_at_majority;
   key.unobserved_set = is_foreign && held.state.floor.actor != actor_ ? held.state.floor : Dot{};
   held.state.own();
   key.current = held.large != nullptr ? types::StagedKey(*held.large)
@@ -151,7 +147,7 @@ void WorkingSet::take_loaded(WorkingKey& key, core::LocalKeyState& held) const {
 }
 
 void WorkingSet::on_key_changed(const KeyRef& name) {
-  if (WorkingKey* key = find_mutable(name); key != nullptr && !KINDRED_BUG(stale_working_key)) {
+  if (WorkingKey* key = find_mutable(name); key != nullptr) {
     key->is_stale = true;
   }
 }

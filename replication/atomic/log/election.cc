@@ -183,7 +183,7 @@ void Election::adopt_votes(Now now) {
     log_.history().forget(vote.horizon);
     const LogPosition last =
         vote.entries.empty() ? vote.base.position : vote.entries.back()->position;
-    if (last > log_.entries().last() && !KINDRED_BUG(latest_log_ignored)) {
+    if (last > log_.entries().last()) {
       log_.follow(
           {term_, 0, vote.base, last, vote.base.position, vote.committed.index, vote.entries}, now);
     }

@@ -91,8 +91,7 @@ StoreStatus LogApplier::store_effect(const KeyEffect& effect, const KeyRef& key,
   }
   const Dot& through = effect.through;
   const bool lacks_base = held.state.context.stamp_of(through.actor) < effect.after &&
-                          effect.after > core.topology.dead().up_to(key) &&
-                          !KINDRED_BUG(change_without_its_basis);
+                          effect.after > core.topology.dead().up_to(key);
   if (through.is_zero() || lacks_base) {
     // Use an ordinary merge for a full state, or for a delta whose preceding writes are missing
     // here. The version vector then does not claim the missing writes, which are fetched from the

@@ -79,11 +79,6 @@ void LogReplica::on_find_leader(NodeId from, const FindLeader& request, Now now)
   if (std::ranges::count(leader_requesters_, from) == 0) {
     leader_requesters_.push_back(from);
   }
-  if (KINDRED_BUG(leader_survives_restart) && !leader_ && !election_ && backoff_until_us_ == 0 &&
-      log_.promise().leader == context_.core.self && log_.is_promise_durable()) {
-    backoff_until_us_ = 1;
-    leader_ = std::make_unique<Leader>(context_, log_, 0, now);
-  }
   if (leader_) {
     leader_->followers().contact(from);
     return answer_leader_requesters(own_leadership());
@@ -197,7 +192,7 @@ void LogReplica::on_vote_reply(NodeId from, const VoteReply& reply, Now now) {
 }
 
 void LogReplica::on_append(NodeId from, const AppendRequest& request, Now now) {
-  if (request.term < log_.promise().term && !KINDRED_BUG(older_term_accepted)) {
+  if (request.term < log_.promise().term) {
     return context_.network.send(
         from, log_.partition(), AppendReply{log_.promise().term, AppendReply::Status::kSuperseded});
   }
@@ -354,14 +349,10 @@ core::PartitionLogs::Pending LogReplica::pending(const KeyRef* key) const {
   log_.for_each_prepared([&](const PrepareRecord& record) {
     is_prepared = is_prepared || key == nullptr || find_effect(record.effects, *key) != nullptr;
   });
-  return {log_.partition(), through, is_prepared && !KINDRED_BUG(get_ignores_prepared),
-          key != nullptr ? key->hash : 0};
+  return {log_.partition(), through, is_prepared, key != nullptr ? key->hash : 0};
 }
 
 bool LogReplica::acks_as_leader() const {
-  if (KINDRED_BUG(set_acked_by_new_leader)) {
-    return log_.promise().leader == context_.core.self;
-  }
   return leader_ && leader_->executor() != nullptr && leader_->is_established();
 }
 
@@ -370,9 +361,6 @@ void LogReplica::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
   if (key.partition == log_.partition()) {
     ack->term = log_.promise().term;
     ack->is_leader = acks_as_leader();
-  }
-  if (KINDRED_BUG(set_below_pending)) {
-    return;
   }
   const auto raise = [&](const auto& logged) {
     if (const KeyEffect* effect = find_effect(logged.effects, key); effect != nullptr) {
@@ -384,7 +372,7 @@ void LogReplica::annotate(const KeyRef& key, Stamp written, ReplicateAck* ack) c
   if (const WorkingKey* used = running != nullptr ? running->working_set().find(key) : nullptr) {
     ack->highest =
         std::max({ack->highest, used->current.highest_dot(), used->prepared.value_or(Dot{})});
-    if (used->is_open && !KINDRED_BUG(set_during_script_acked)) {
+    if (used->is_open) {
       // A running script or transaction has not seen this write and may overwrite it. Report a
       // higher version, so that the coordinator sends the write through the leader.
       ack->highest = std::max(ack->highest, Dot{written, ~ActorId{0}});

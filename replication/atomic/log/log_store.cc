@@ -91,11 +91,8 @@ bool LogStore::write(uint32_t slot, const LogRecord& record) {
   const Durability durability =
       record.entry != nullptr ? context_.durability_of(*record.entry) : core.config.durability;
   const StoreStatus status =
-      KINDRED_BUG(promise_not_stored) && record.entry == nullptr &&
-              record.promise != durable_.promise
-          ? StoreStatus::kDone
-          : core.ports.store_state(key_of(slot), encode_log_record(record), durability, token);
-  if (status == StoreStatus::kPending && !KINDRED_BUG(entry_acked_before_store)) {
+      core.ports.store_state(key_of(slot), encode_log_record(record), durability, token);
+  if (status == StoreStatus::kPending) {
     writes_.emplace(token, record);
   } else {
     complete(record, status != StoreStatus::kFailed);

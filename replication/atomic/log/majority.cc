@@ -5,7 +5,7 @@ namespace kindred::atomic {
 Majority::Majority(const core::ShardCore& core, uint16_t partition)
     : old_(core.topology.cluster().ring.owners(partition)),
       replicas_(core.topology.cluster().replicas_for_quorum(partition)) {
-  if (core.topology.is_moving(partition) && !KINDRED_BUG(commit_without_new_replicas)) {
+  if (core.topology.is_moving(partition)) {
     const auto& arriving = core.topology.cluster().find_move(partition)->new_replicas;
     new_ = {arriving.data(), arriving.size()};
   }

@@ -19,8 +19,7 @@ inline Support support_of(bool agrees, bool is_recovering = false) {
   if (!agrees) {
     return Support::kNo;
   }
-  return is_recovering && !KINDRED_BUG(recovering_replica_votes) ? Support::kRecovering
-                                                                 : Support::kYes;
+  return is_recovering ? Support::kRecovering : Support::kYes;
 }
 
 /// Decides whether a set of replicas is a majority for a partition's log. It points into the

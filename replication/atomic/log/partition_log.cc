@@ -64,17 +64,13 @@ void PartitionLog::restore(uint32_t slot, LogRecord record) {
 }
 
 void PartitionLog::make_promise(Term term, NodeId leader) {
-  KINDRED_ASSERT(term >= promise_.term || KINDRED_BUG(older_term_accepted),
-                 "A replica never returns to an earlier term.");
+  KINDRED_ASSERT(term >= promise_.term, "A replica never returns to an earlier term.");
   promise_ = {term, leader, context_.core.topology.epoch(partition_)};
 }
 
 void PartitionLog::append(SharedEntry entry) {
   KINDRED_ASSERT(entry->position.term <= promise_.term,
                  "No log entry is newer than the term that the replica has accepted.");
-  if (KINDRED_BUG(applied_before_commit)) {
-    applier_.push(entry);
-  }
   entries_.append(std::move(entry));
 }
 

@@ -12,7 +12,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::coordinator {
 
@@ -142,8 +141,7 @@ bool Reads::has_just_expired(const Op& op, Now now) const {
 }
 
 bool Reads::is_recent_expiry(const Op& op, uint64_t at_ms, Now now) const {
-  if (at_ms > std::max(now.cluster_ms, op.read.forwarded_ms) ||
-      KINDRED_BUG(expired_read_skips_leader)) {
+  if (at_ms > std::max(now.cluster_ms, op.read.forwarded_ms)) {
     return false;
   }
   const bool may_have_entry = parts_.own.log_ack(op, 0).term != 0;
@@ -333,7 +331,7 @@ void Reads::on_reply(NodeId from, const FetchReply& reply, Now now) {
     accept(*op, *asked);
   } else if (reply.has_record) {
     take_state(*op, *asked, reply);
-  } else if (reply.digest == read.local_digest || KINDRED_BUG(digest_ignores_siblings)) {
+  } else if (reply.digest == read.local_digest) {
     asked->digest = read.local_digest;
     accept(*op, *asked);
   } else if (read.answer != nullptr && is_unchanged_since_answer(*op) &&
@@ -362,8 +360,7 @@ void Reads::take_state(Op& op, Responder& asked, const FetchReply& reply) {
       reply.status == FetchStatus::kOk ? Responder::Status::kDone : Responder::Status::kFailed;
   if (op.kind == OpKind::kRead && op.fallback_for == 0 &&
       asked.status == Responder::Status::kDone &&
-      is_ahead_by(parts_.own.actor(op), state, op.read.merged) &&
-      !KINDRED_BUG(reads_show_later_writes)) {
+      is_ahead_by(parts_.own.actor(op), state, op.read.merged)) {
     // The peer differs only by writes that this node made after the read began. Ignore them, so
     // that a pipelined read does not see the writes that follow it.
     asked.digest = op.read.local_digest;

@@ -4,7 +4,6 @@
 #include <limits>
 #include <utility>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/data_type.h"
@@ -25,13 +24,6 @@ types::LeaderlessMode leaderless_mode_of(const Operation& operation) {
 /// Returns true for inserts that do not depend on the current value, such as HSET, SADD or LPUSH.
 bool adds(const Operation& operation) {
   return leaderless_mode_of(operation) == types::LeaderlessMode::kAdds;
-}
-
-/// Used only by deliberately injected test bugs, which run INCR or SET NX without a leader. Returns
-/// false in normal builds.
-bool computes_leaderless(const Operation& operation) {
-  return (operation.modification == Modification::kIncrement && KINDRED_BUG(counted_in_a_cut)) ||
-         (operation.modification == Modification::kSet && KINDRED_BUG(locked_in_a_cut));
 }
 
 /// Returns true if the request can be combined with others into a single write. It must use the
@@ -59,10 +51,9 @@ bool LeaderlessWrites::may_run_leaderless(const Operation& operation) {
     case Modification::kPersist:
       return true;
     case Modification::kElements:
-      return leaderless_mode_of(operation) != types::LeaderlessMode::kRefused &&
-             !KINDRED_BUG(elements_refused_in_a_cut);
+      return leaderless_mode_of(operation) != types::LeaderlessMode::kRefused;
     default:
-      return computes_leaderless(operation);
+      return false;
   }
 }
 
@@ -200,8 +191,7 @@ bool LeaderlessWrites::apply_to_lone(CoordinatedOp& op, Now now) {
   const State change = types::change_of(types::all_dots({}, std::move(read)), part, dot);
   all.join(change);
   all.raise(dot.actor, dot.stamp);
-  parts_.writes.store_change(op, *held, std::move(all),
-                             KINDRED_BUG(hinted_change_covers_all) ? part : change, now);
+  parts_.writes.store_change(op, *held, std::move(all), change, now);
   return true;
 }
 
@@ -256,10 +246,6 @@ bool LeaderlessWrites::assign_dot(CoordinatedOp& op, types::Mutation mutation, S
     apply_elements(state, write.dot, std::move(mutation.elements));
     write.outcome.dot = write.dot;
     types::set_field_reply_context(op.operation, &write.outcome);
-  } else if (computes_leaderless(op.operation)) {
-    write.is_register = false;
-    write.outcome.dot = write.dot = Dot{stamp, actor};
-    static_cast<void>(types::apply_mutation(write.dot, keyspace, mutation, now.cluster_ms, &state));
   } else {
     write.dot = Dot{stamp, actor};
     write.is_register = keyspace == nullptr || keyspace->has_registers;

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::coordinator {
 
@@ -113,9 +112,6 @@ void WriteHints::send(CoordinatedOp& op, std::string_view record, Now now) {
   for (const NodeId target : own) {
     hint.key.hint_for = target;
     replica_.on_replicate(core_.self, hint, now);
-    if (KINDRED_BUG(own_hint_counts)) {
-      write.acks.add(own_.hint_ack(op, target, target, hint.durability));
-    }
   }
 }
 

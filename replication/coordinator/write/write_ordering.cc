@@ -35,8 +35,7 @@ WriteOrdering::Next WriteOrdering::decide(CoordinatedOp& op, bool is_overtaken, 
     case Phase::kOvertaken:
       break;
   }
-  if (op.is_leaderless || !asks_for_majority(core_, op) ||
-      (is_overtaken && KINDRED_BUG(overtaken_set_restamped))) {
+  if (op.is_leaderless || !asks_for_majority(core_, op)) {
     return Next::kUnordered;
   }
   // If a later SET on this node has succeeded, this one counts as having happened just before it.

@@ -7,25 +7,8 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::coordinator {
-
-namespace {
-
-/// Builds a deliberately wrong state for the injected test bug `bare_write_shipped`. It has the
-/// full causal context but only the new version.
-State bare_write(const State& state, const Dot& dot) {
-  State bare;
-  bare.context = state.context;
-  bare.floor = state.floor;
-  if (const Sibling* sibling = state.find(dot); sibling != nullptr) {
-    bare.siblings.push_back(*sibling);
-  }
-  return bare;
-}
-
-}  // namespace
 
 Writes::Writes(core::ShardCore& core, const Parts& parts)
     : core_(core),
@@ -127,7 +110,7 @@ void Writes::apply(Op& op, const Operation& operation, const core::KeyStats& bef
     return fail(op, OutcomeCode::kStorageFailed, 0, 0, now);
   }
   write.dot = Dot{stamp, parts_.own.actor_to_write(op)};
-  KINDRED_ASSERT(!state.context.covers(write.dot) || KINDRED_BUG(stamp_not_above_state),
+  KINDRED_ASSERT(!state.context.covers(write.dot),
                  "No two writes of a key have the same version id (dot).");
   write.order.add(logged);
   if (add_version(op, operation, context, state, now)) {
@@ -211,11 +194,7 @@ void Writes::store(Op& op, const core::KeyStats& before, const State& state, Now
     write.hint_record = Value::kept(record);
     write.hint_clean = state.round;
   }
-  if (KINDRED_BUG(bare_write_shipped)) {
-    send(op, std::string(core_.ports.encode(op.key.ref(), bare_write(state, write.dot))), now);
-  } else {
-    send(op, record, now);
-  }
+  send(op, record, now);
   evaluate_quorum(op, now);
 }
 
@@ -305,8 +284,7 @@ void Writes::on_stored(uint64_t id, bool ok, Now now) {
   if (!ok) {
     // The request has ended or has a new id, but the local replica has still lost the write.
     ++core_.metrics.storage_failures;
-    return KINDRED_BUG(actor_survives_late_failure) ? void()
-                                                    : core_.replicas.retire_actor(storing.mapped());
+    return core_.replicas.retire_actor(storing.mapped());
   }
 }
 
@@ -336,7 +314,7 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
   }
   WriteState& write = op->write;
   const bool was_asked = remove_node(write.waiting, from) || remove_node(write.refused, from);
-  if (!was_asked && !KINDRED_BUG(duplicate_ack_counts)) {
+  if (!was_asked) {
     return;
   }
   if (write.phase == Phase::kSettling && ack.status == AckStatus::kStored && write.hints.empty()) {
@@ -385,16 +363,14 @@ void Writes::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
 void Writes::note_answer(Op& op, NodeId from, const ReplicateAck& ack, Now now) {
   WriteState& write = op.write;
   WriteState::HintAssignment* assignment = write.hint_assignment(from);
-  const bool is_held = ack.status == AckStatus::kStored ||
-                       (ack.status == AckStatus::kBootstrapping && KINDRED_BUG(filling_copy_acks));
+  const bool is_held = ack.status == AckStatus::kStored;
   // A replica and this node's hint for that replica count as one acknowledgement, whichever arrives
   // first.
   const bool is_own_hint = from == core_.self && op.fallback_for != 0;
   if (is_held && from == op.fallback_for) {
     write.acks.remove(core_.self);
   }
-  if (is_held && !(is_own_hint && write.acks.contains(op.fallback_for) &&
-                   !KINDRED_BUG(late_own_hint_counts))) {
+  if (is_held && !(is_own_hint && write.acks.contains(op.fallback_for))) {
     write.acks.add(assignment != nullptr
                        ? parts_.own.hint_ack(op, from, assignment->target, ack.durability)
                    : is_own_hint ? parts_.own.ack(op, ack.durability, /*is_empty=*/false)
@@ -467,7 +443,7 @@ void Writes::evaluate_quorum(Op& op, Now now) {
     }
     return;
   }
-  const bool is_hidden = write.is_register && write.highest > write.dot && !KINDRED_BUG(no_restamp);
+  const bool is_hidden = write.is_register && write.highest > write.dot;
   using Next = WriteOrdering::Next;
   const Next next =
       found == core::Verdict::kPending ? Next::kWait
@@ -493,7 +469,7 @@ void Writes::evaluate_quorum(Op& op, Now now) {
     return finish(op, std::move(overtaken), now);
   }
   if (next == Next::kUnordered && is_hidden) {
-    write.had_quorum = found == core::Verdict::kMet || KINDRED_BUG(replaced_set_needs_no_quorum);
+    write.had_quorum = found == core::Verdict::kMet;
     return restamp(op, now);
   }
   if (next == Next::kFail) {
@@ -544,7 +520,7 @@ void Writes::restamp(Op& op, Now now) {
                   [this, first_acks](Op& loaded, LoadStatus status, State& state, Now later) {
                     // If a later write of the key has already succeeded, this one is not repeated.
                     // Its result depends on the first attempt's acknowledgements.
-                    if (loaded.write.is_replaced || KINDRED_BUG(restamp_counts_old_acks)) {
+                    if (loaded.write.is_replaced) {
                       loaded.write.acks = first_acks;
                     }
                     return status == LoadStatus::kLoaded ? apply_again(loaded, state, later)
@@ -554,7 +530,7 @@ void Writes::restamp(Op& op, Now now) {
 
 void Writes::apply_again(Op& op, State& state, Now now) {
   WriteState& write = op.write;
-  if (write.is_replaced && !KINDRED_BUG(restamp_passes_answered)) {
+  if (write.is_replaced) {
     return write.had_quorum ? complete(op, now) : fail_unknown(op, now);
   }
   const ActorId actor = parts_.own.actor(op);
@@ -567,13 +543,10 @@ void Writes::apply_again(Op& op, State& state, Now now) {
   if (stamp == 0) {
     return fail_unknown(op, now);
   }
-  KINDRED_ASSERT(stamp > write.dot.stamp || KINDRED_BUG(stamp_not_above_state),
-                 "A repeated write is newer than its previous attempt.");
+  KINDRED_ASSERT(stamp > write.dot.stamp, "A repeated write is newer than its previous attempt.");
   write.dot = Dot{stamp, actor};
   write.version.dot = write.dot;
-  if (!KINDRED_BUG(restamp_passes_followers)) {
-    pending_registers_.push_followers(op);
-  }
+  pending_registers_.push_followers(op);
   apply_restamp(state, write.first_cover, write.dot, write.has_version ? &write.version : nullptr);
   store(op, before, state, now);
 }
@@ -798,9 +771,7 @@ void Writes::on_wait(Op& op, Now now) {
   parts_.own.load(op, &held, now,
                   [this](Op& loaded, LoadStatus status, const State& state, Now later) {
                     if (loaded.write.phase != Phase::kSent) {
-                      return status != LoadStatus::kLoaded && KINDRED_BUG(late_load_answers)
-                                 ? fail(loaded, OutcomeCode::kStorageFailed, 0, 0, later)
-                                 : void();
+                      return;
                     }
                     if (status == LoadStatus::kLoaded) {
                       send_to_refused(loaded, core_.ports.encode(loaded.key.ref(), state));

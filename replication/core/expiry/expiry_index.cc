@@ -2,8 +2,6 @@
 
 #include <iterator>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::core {
 
 namespace {
@@ -34,7 +32,7 @@ void ExpiryIndex::change(const KeyRef& key, const KeyStats& before, const KeySta
       Entry entry = take(at);
       // A deleted key is not reported as expired. It still existed when the deletion ran, even if
       // the deletion arrives here late.
-      if (entry.expiry_time_ms <= now_ms && (after.live || KINDRED_BUG(deleted_key_expires_too))) {
+      if (entry.expiry_time_ms <= now_ms && after.live) {
         replaced_.push_back(std::move(entry));
       }
     }

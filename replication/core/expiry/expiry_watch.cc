@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/keyspace/key_groups.h"
 
 namespace kindred::core {
@@ -70,7 +69,7 @@ void ExpiryWatch::poll(Now now) {
   if (!partitions_.empty() &&
       now.cluster_ms > std::max(from_.first, reported_lag_ms_) + kBehindMsMax) {
     reported_lag_ms_ = now.cluster_ms;
-    core_.notifications.misses_expired = !KINDRED_BUG(slow_expiry_search_untold);
+    core_.notifications.misses_expired = true;
   }
   read(now);
 }
@@ -143,10 +142,7 @@ void ExpiryWatch::report(std::vector<ExpiryIndex::Entry> dead) {
         QuorumSpec{}, core_.topology.quorum_of(core_.topology.keyspace_of(entry.key)),
         static_cast<uint8_t>(cluster.replicas_for_quorum(partition)),
         core_.topology.replica_count_of(partition));
-    const uint8_t needed =
-        KINDRED_BUG(one_copy_tells_an_expiry)
-            ? 1
-            : std::min(quorum.overlapping_read, core_.topology.replicas_up(partition));
+    const uint8_t needed = std::min(quorum.overlapping_read, core_.topology.replicas_up(partition));
     core_.notifications.expired.push_back({std::move(entry.key), entry.expiry_time_ms, needed});
   }
 }

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::core {
 
 namespace {
@@ -60,9 +58,7 @@ void HintTracker::stored(const KeyRef& hint, const HintMark& before, const HintM
 }
 
 void HintTracker::ended(const KeyRef& hint, const HintMark& before, HintRemoval why) {
-  if (!KINDRED_BUG(fallback_actor_kept)) {
-    end_actor(hint);
-  }
+  end_actor(hint);
   if (!before.exists) {
     return;
   }

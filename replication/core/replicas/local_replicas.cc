@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <string_view>
 #include <tuple>
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::core {
 
@@ -75,8 +74,7 @@ bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_
       // The replica may have missed writes, even if it was fully bootstrapped in an earlier epoch.
       const bool has_lost = is_first && initial_replica_state == ReplicaState::kBootstrapping;
       replica.state = has_lost ? ReplicaState::kBootstrapping : ReplicaState::kArriving;
-      replica.state =
-          KINDRED_BUG(arriving_copy_serves) ? ReplicaState::kBootstrapped : replica.state;
+      replica.state = replica.state;
     } else if (!was_held) {
       replica.state = initial_replica_state;
     } else if (!arrives && before == ReplicaState::kArriving) {
@@ -84,18 +82,15 @@ bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_
       replica.state = ReplicaState::kBootstrapping;
     }
     if (is_new_epoch &&
-        cluster.key_migration.phase == membership::KeyMigration::Phase::kMigrating &&
-        !KINDRED_BUG(actor_kept_for_carried_keys)) {
+        cluster.key_migration.phase == membership::KeyMigration::Phase::kMigrating) {
       // A migrated key may contain versions that were written under this replica's actor (writer
       // id). Switch to a new actor, or a new write would appear to supersede such versions without
       // having seen them.
       replica.actor = successor_of(replica.actor);
     }
     const bool is_kept = was_held && !(arrives && is_new_epoch);
-    if (!is_kept && !(replica.actor != 0 && KINDRED_BUG(actor_kept_on_regain))) {
-      replica.actor = KINDRED_BUG(actor_reused_after_restart)
-                          ? topology_.self() ^ (uint64_t{partition} + 1)
-                          : ports_.random();
+    if (!is_kept) {
+      replica.actor = ports_.random();
     }
   }
   note_round_known(replica, is_first, before);
@@ -156,9 +151,7 @@ void LocalReplicas::retire_actor(uint16_t partition) {
 void LocalReplicas::split(uint16_t partition, uint16_t around) {
   const LocalReplica& parent = at(around);
   LocalReplica& part = at(partition);
-  part.state = parent.is_assigned() && KINDRED_BUG(split_copy_is_whole)
-                   ? ReplicaState::kBootstrapped
-                   : parent.state;
+  part.state = parent.state;
   part.catches_up = parent.catches_up;
   part.lacks_records = parent.lacks_records;
   part.actor = parent.actor;

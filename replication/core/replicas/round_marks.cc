@@ -66,11 +66,10 @@ void RoundMarks::observe_commit(uint16_t partition, Round agreed) {
       replica.state == ReplicaState::kNone) {
     return;
   }
-  if (replica.state == ReplicaState::kArriving && !replica.knows_round &&
-      !KINDRED_BUG(arriving_copy_falls_behind)) {
+  if (replica.state == ReplicaState::kArriving && !replica.knows_round) {
     return;  // A new replica has accepted no data yet, so it cannot have missed a cleanup round.
   }
-  if (agreed > replica.mark.clean && !KINDRED_BUG(behind_copy_kept)) {
+  if (agreed > replica.mark.clean) {
     return start_emptying(partition, agreed);
   }
   replica.mark.round = agreed;
@@ -137,7 +136,7 @@ StoreStatus RoundMarks::persist(uint16_t partition, StoreToken token) {
       state.context.raise(layer * kPerLayer + kLacksRecords, 1);
     }
   }
-  if (parts_.config.durability == Durability::kMemory && !KINDRED_BUG(unsynced_mark_believed)) {
+  if (parts_.config.durability == Durability::kMemory) {
     state.context.raise(kMarkIsUnsynced, 1);
   }
   const KeyRef key = KeyRef::round_mark(partition, parts_.topology.partitions());
@@ -183,8 +182,7 @@ void RoundMarks::install(uint16_t partition, const RoundMark& mark, bool is_unsy
 }
 
 void RoundMarks::reset_after_loss(uint16_t partition) {
-  if (parts_.replicas.at(partition).missed_round == 0 &&
-      !KINDRED_BUG(refused_tombstone_vouched_for)) {
+  if (parts_.replicas.at(partition).missed_round == 0) {
     forget(partition);
   }
 }
@@ -222,10 +220,8 @@ void RoundMarks::forget(uint16_t partition) {
 
 Stamp RoundMarks::stamp_floor(uint16_t partition) const {
   const RoundMark& mark = parts_.replicas.at(partition).mark;
-  return KINDRED_BUG(stamped_below_a_round)
-             ? parts_.topology.cluster().flush_stamp
-             : std::max({parts_.topology.cluster().flush_stamp, mark.round, mark.clean,
-                         mark.hint_round_min, mark.new_hint_round});
+  return std::max({parts_.topology.cluster().flush_stamp, mark.round, mark.clean,
+                   mark.hint_round_min, mark.new_hint_round});
 }
 
 }  // namespace kindred::core

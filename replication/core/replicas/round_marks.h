@@ -1,7 +1,6 @@
 #pragma once
 
 #include <algorithm>
-#include "replication/causal/bug_bank.h"
 #include "replication/causal/clock.h"
 #include "replication/core/replicas/local_replicas.h"
 #include "replication/core/shard_metrics.h"
@@ -56,8 +55,7 @@ class RoundMarks {
   /// Returns false for a tombstone cleanup round whose timestamp is far in the future. Healthy
   /// replicas that accepted it would conclude that they had missed a round and erase their data.
   bool is_credible(Round round) const {
-    return KINDRED_BUG(any_round_believed) ||
-           stamp_unix_ms(round) <= parts_.now_ms + HybridClock::kJumpMsMax;
+    return stamp_unix_ms(round) <= parts_.now_ms + HybridClock::kJumpMsMax;
   }
   /// Resets the partition's tombstone cleanup progress, so that a future replica on this node does
   /// not inherit it.

@@ -1,6 +1,5 @@
 #include "replication/core/store/key_store.h"
 
-#include "replication/causal/bug_bank.h"
 #include "replication/core/op_table.h"
 
 namespace kindred::core {
@@ -121,9 +120,6 @@ StoreStatus KeyStore::commit_by(const KeyRef& requested, const KeyStats& before,
                                 Store store) {
   // The key's partition may have changed while the request waited.
   KeyRef key = parts_.topology.has_layers() ? parts_.topology.with_partition(requested) : requested;
-  if (KINDRED_BUG(layer_counted_with_the_first)) {
-    key.partition = static_cast<uint16_t>(parts_.topology.partitions().first_layer(key.partition));
-  }
   if (!parts_.storage.accepts_writes() ||
       (bytes >= kLargeValueBytes && !parts_.large.has_space_for(bytes))) {
     // Nothing was written or lost, so the replica keeps its writer id (actor).
@@ -190,17 +186,11 @@ void KeyStore::quarantine(const KeyRef& key) {
     parts_.ports.quarantine(key);
     return parts_.hints.damaged(key);
   }
-  if (!KINDRED_BUG(quarantine_keeps_its_vote)) {
-    parts_.round_marks.withdraw_vote(key.partition);
-  }
-  if (KINDRED_BUG(quarantine_keeps_the_copy)) {
-    parts_.replicas.retire_actor(key.partition);
-  } else if (!KINDRED_BUG(lost_record_keeps_the_actor)) {
-    parts_.replicas.lose_writes(key.partition);
-  }
+  parts_.round_marks.withdraw_vote(key.partition);
+  parts_.replicas.lose_writes(key.partition);
   // If the loss cannot be persisted, leave the corrupt record in place so that it is detected
   // again.
-  if (KINDRED_BUG(quarantine_not_stored) || parts_.round_marks.store_loss(key.partition)) {
+  if (parts_.round_marks.store_loss(key.partition)) {
     parts_.ports.quarantine(key);
   }
 }

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::core {
 
 namespace {
@@ -56,8 +54,7 @@ State merge_scanned(const State& a, const State& b) {
            sibling.dot >= merged.floor;
   };
   for (const auto& [outline, other] : {std::pair(&a, &b), std::pair(&b, &a)}) {
-    if (outline->round == kRoundOfSummaries && !KINDRED_BUG(outline_hides_elements) &&
-        std::ranges::none_of(merged.siblings, is_element)) {
+    if (outline->round == kRoundOfSummaries && std::ranges::none_of(merged.siblings, is_element)) {
       std::ranges::copy_if(other->siblings, std::back_inserter(merged.siblings), is_element);
       std::sort(merged.siblings.begin(), merged.siblings.end(), types::DotOrder::sorts_before);
     }

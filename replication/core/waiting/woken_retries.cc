@@ -2,14 +2,10 @@
 
 #include <algorithm>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::core {
 
 void WokenRetries::expect(uint64_t key_hash, uint64_t blocked_since, uint64_t now_us) {
-  if (!KINDRED_BUG(woken_clients_race)) {
-    retries_.insert({{key_hash, blocked_since}, {.until_us = now_us + kTimeoutUs}});
-  }
+  retries_.insert({{key_hash, blocked_since}, {.until_us = now_us + kTimeoutUs}});
 }
 
 /// Only one entry is removed, because clients on different nodes may have blocked at the same time.

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 #include "replication/membership/changes/move_progress.h"
 #include "replication/membership/changes/ring_editor.h"
 #include "replication/membership/changes/ring_plan.h"
@@ -44,7 +43,7 @@ bool old_replicas_cannot_serve(std::span<const NodeId> owners, uint64_t epoch, u
     const bool has_quorum = report != progress.end() && report->second.read_quorum != 0;
     least = std::min(least, has_quorum ? report->second.read_quorum : read_quorum);
   }
-  return behind < std::max<uint32_t>(1, least) || KINDRED_BUG(old_owners_read_on);
+  return behind < std::max<uint32_t>(1, least);
 }
 
 bool all_bootstrapped(std::span<const NodeId> list, PartitionIndex partition, uint64_t epoch,

@@ -4,7 +4,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::membership::ring_plan_detail {
 
@@ -54,10 +53,6 @@ void RingEditor::add_layer(uint32_t parent_layer) {
     new_.push_back(new_[split]);
     if (new_.back()) {
       new_.back()->partition = added;
-    }
-    if (KINDRED_BUG(layer_split_without_a_step)) {
-      config_->epochs.push_back(config_->epochs[split]);
-      continue;
     }
     config_->epochs.push_back(config_->epoch);
     config_->epochs[split] = config_->epoch;

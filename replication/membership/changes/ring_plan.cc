@@ -7,7 +7,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 #include "replication/membership/changes/ring_editor.h"
 #include "replication/ring/claim.h"
 #include "replication/ring/walk.h"
@@ -293,8 +292,7 @@ bool may_follow(const ClusterConfig& before, const ClusterConfig& config) {
   for (PartitionIndex partition = 0; partition < config.ring.partition_count(); ++partition) {
     const uint64_t own_epoch = config.epoch_of(partition);
     const bool is_known = partition < before.ring.partition_count();
-    if (own_epoch != config.epoch && (!is_known || own_epoch != before.epoch_of(partition)) &&
-        !KINDRED_BUG(layer_split_without_a_step)) {
+    if (own_epoch != config.epoch && (!is_known || own_epoch != before.epoch_of(partition))) {
       return false;
     }
     if (is_known && config.ring.owners(partition).empty() &&

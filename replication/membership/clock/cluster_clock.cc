@@ -2,8 +2,6 @@
 
 #include <vector>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::membership {
 namespace {
 
@@ -82,7 +80,7 @@ bool ClusterClock::move_offset(std::span<const ClockReading> readings, std::size
 }
 
 int64_t ClusterClock::follow(LocalTime now, std::size_t member_count) {
-  if (!is_set_ || member_count < kClocksMin || KINDRED_BUG(clock_follows_a_step)) {
+  if (!is_set_ || member_count < kClocksMin) {
     setting_.base_ms = 0;
     return 0;
   }

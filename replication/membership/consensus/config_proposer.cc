@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::membership {
 namespace {
@@ -125,9 +124,8 @@ bool ConfigProposer::config_installed(LocalTime now) {
 void ConfigProposer::schedule_recovery(LocalTime now) {
   const bool is_open =
       acceptor_.cluster_config != nullptr && acceptor_.instance == number_after(self_.config());
-  recover_at_us_ = is_open && !KINDRED_BUG(accepted_left_open)
-                       ? now.mono_us + kRecoveryUs + ports_.random() % kRecoveryUs
-                       : Liveness::kNever;
+  recover_at_us_ =
+      is_open ? now.mono_us + kRecoveryUs + ports_.random() % kRecoveryUs : Liveness::kNever;
 }
 
 void ConfigProposer::send_proposal() {

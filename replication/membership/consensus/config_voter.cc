@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 #include "replication/membership/flush/flushes.h"
 
 namespace kindred::membership {
@@ -34,9 +33,6 @@ void ConfigVoter::vote(const Address& to, MembershipMessage answer) {
       self_.is_voter() &&
           store_.record().acceptor.instance == number_after(*store_.record().cluster_config),
       "Only a listed voter votes, and only on the successor of its newest configuration.");
-  if (KINDRED_BUG(promise_not_synced)) {
-    ports_.send(to, answer);
-  }
   store_.persist([this, to, answer = std::move(answer)](LocalTime) { ports_.send(to, answer); });
 }
 

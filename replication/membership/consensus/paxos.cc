@@ -3,7 +3,6 @@
 #include <utility>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::membership {
 
@@ -65,8 +64,7 @@ bool Proposer::prepared(Voter voter, Ballot ballot, Ballot accepted,
     return false;
   }
   // Adopt the accepted proposal with the highest ballot, because it may already have been chosen.
-  if (cluster_config != nullptr && accepted > highest_accepted_ &&
-      !KINDRED_BUG(accepted_config_ignored)) {
+  if (cluster_config != nullptr && accepted > highest_accepted_) {
     highest_accepted_ = accepted;
     cluster_config_ = cluster_config;
   }

@@ -6,7 +6,6 @@
 #include <utility>
 
 #include <iterator>
-#include "replication/causal/bug_bank.h"
 #include "replication/ring/mix.h"
 
 namespace kindred::membership {
@@ -178,8 +177,7 @@ uint64_t Swim::awake_time_us(uint64_t now_us) {
     next_exchange_us_ = awake_us + random() % config_.exchange_us;
     return awake_us;
   }
-  if (deadline_us_ != kNever && awake_us > deadline_us_ + kOwnPauseUs &&
-      !KINDRED_BUG(own_pause_blamed)) {
+  if (deadline_us_ != kNever && awake_us > deadline_us_ + kOwnPauseUs) {
     const uint64_t resumed_us = std::max(deadline_us_, now_us_);
     paused_us_ += awake_us - resumed_us;
     return resumed_us;
@@ -591,9 +589,6 @@ void Swim::on_ping_request(SwimPeer& from, const SwimMessage& message) {
 
 void Swim::begin_exchange() {
   next_exchange_us_ = now_us_ + config_.exchange_us / 2 + random() % config_.exchange_us;
-  if (KINDRED_BUG(gossip_not_exchanged)) {
-    return;
-  }
   const std::size_t start = random() % peers_.size();
   for (std::size_t hop = 0; hop < peers_.size(); ++hop) {
     const SwimPeer& peer = peers_[(start + hop) % peers_.size()];
@@ -682,8 +677,7 @@ bool Swim::hear(const Rumour& rumour, Source source) {
     return true;
   }
   const bool is_first = source == Source::kItself && peer->gossip.state == SwimState::kUnknown;
-  if (!is_first && rumour.incarnation > peer->gossip.incarnation + kIncarnationJumpMax &&
-      !KINDRED_BUG(incarnation_unbounded)) {
+  if (!is_first && rumour.incarnation > peer->gossip.incarnation + kIncarnationJumpMax) {
     ++metrics_.rejected;
     return true;
   }
@@ -695,14 +689,13 @@ bool Swim::hear(const Rumour& rumour, Source source) {
 }
 
 void Swim::hear_of_self(const Rumour& rumour) {
-  if (rumour.incarnation > self_.incarnation + kIncarnationJumpMax &&
-      !KINDRED_BUG(incarnation_unbounded)) {
+  if (rumour.incarnation > self_.incarnation + kIncarnationJumpMax) {
     ++metrics_.rejected;
     return;
   }
   // If the rumour says that this node has failed, or dates from before a restart, override it by
   // announcing a higher incarnation number.
-  if (rumour.overrides(self_) && !(rumour.is_accusation() && KINDRED_BUG(accusation_not_refuted))) {
+  if (rumour.overrides(self_)) {
     self_.incarnation = rumour.incarnation + 1;
     metrics_.refutations += rumour.is_accusation() ? 1 : 0;
     rumours_.add(self_);

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 #include "replication/core/deadlines.h"
 #include "replication/core/store/local_key_state.h"
 
@@ -273,9 +272,6 @@ void Reaper::prepare(Now now) {
     return give_up(core_.self);
   }
   auto owners = core_.topology.owners(active_round_.partition);
-  if (KINDRED_BUG(reap_without_one_owner) && owners.size() > 1) {
-    owners = owners.first(owners.size() - 1);
-  }
   call(Phase::kPreparing, owners, now);
 }
 

@@ -2,8 +2,6 @@
 
 #include <algorithm>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::repair {
 namespace {
 
@@ -76,7 +74,7 @@ void RoundLookup::on_current_round(uint16_t partition, const RoundReply& reply) 
   // Each hint is labelled with the number of a tombstone cleanup, and replicas reject labels below
   // the last committed one. Use the highest number that the peer voted for, because that cleanup
   // may have committed without the peer knowing yet.
-  mark.new_hint_round = KINDRED_BUG(hints_begin_below_a_vote) ? 0 : reply.rounds.clean;
+  mark.new_hint_round = reply.rounds.clean;
   replica.mark.new_hint_round = std::max(replica.mark.new_hint_round, mark.new_hint_round);
   // A replica with keys may have missed deletions, so only an empty one can simply count as up to
   // date with the latest tombstone cleanup. After a flush or a storage error, the Merkle tree's key

@@ -3,7 +3,6 @@
 #include <algorithm>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 #include "replication/core/store/local_key_state.h"
 
 namespace kindred::repair {
@@ -159,12 +158,10 @@ void RoundVoter::block_old_hints(NodeId from, const RoundCall& call, Now now) {
   }
   const bool has_hints = !core_.hints.targets_in(call.partition).empty();
   const bool has_old_replica = !is_owner && replica.state != core::ReplicaState::kNone;
-  if ((has_hints || has_old_replica) && !KINDRED_BUG(reap_without_hints_report)) {
+  if ((has_hints || has_old_replica)) {
     return answer(from, call.id, RoundStatus::kHints, call.partition);
   }
-  if (!KINDRED_BUG(reap_without_hints_report)) {
-    replica.mark.hint_round_min = call.round;
-  }
+  replica.mark.hint_round_min = call.round;
   this->mark(make_task(from, call), replica.mark, now);
 }
 
@@ -273,17 +270,15 @@ void RoundVoter::take_items(Task& call, Now now) {
 void RoundVoter::take_item(Task& call, size_t index, const State& state, Now now) {
   const Item& item = call.items[index];
   const bool is_vote = call.part == RoundStep::kPrepare;
-  const bool is_ignored = (is_vote && KINDRED_BUG(reap_ignores_digests)) ||
-                          (!is_vote && KINDRED_BUG(reap_changed_copy));
   const types::Collection* large = core_.large_keys.find(item.key.ref());
   const core::KeyStats mark = large != nullptr ? core::key_stats(*large) : core::key_stats(state);
-  const bool is_same = mark.digest == item.digest || is_ignored;
+  const bool is_same = mark.digest == item.digest;
   if (!is_same || (is_vote && item.is_drop && state.has_live_sibling(now.cluster_ms))) {
     return;
   }
   // Skip a key that still has log entries. Applying one after the tombstone is gone could bring
   // deleted versions back.
-  if (core_.logs->may_apply(item.key.ref()) && !KINDRED_BUG(logged_key_reaped)) {
+  if (core_.logs->may_apply(item.key.ref())) {
     return;
   }
   if (is_vote) {

@@ -1,7 +1,6 @@
 #include "replication/repair/reaping/stale_replica_eraser.h"
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::repair {
 namespace {
@@ -64,7 +63,7 @@ void StaleReplicaEraser::on_range_read(bool ok, std::span<const RangeEntry> entr
     is_scan_done_ = true;
     return;
   }
-  if (!ok || !(KINDRED_BUG(emptying_not_stored) || core_.round_marks.store_loss(partition))) {
+  if (!ok || !core_.round_marks.store_loss(partition)) {
     return;  // The next tick retries the read.
   }
   for (const RangeEntry& entry : entries) {
@@ -73,7 +72,7 @@ void StaleReplicaEraser::on_range_read(bool ok, std::span<const RangeEntry> entr
       return core_.store.quarantine(entry.key);
     }
     core_.topology.drop_flushed(entry.key, state);
-    if (state.is_newer_than(replica.missed_round) && !KINDRED_BUG(behind_copy_loses_new_writes)) {
+    if (state.is_newer_than(replica.missed_round)) {
       cursor_.seek_after(entry.key);
       continue;
     }

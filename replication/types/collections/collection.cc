@@ -4,7 +4,6 @@
 #include <iterator>
 
 #include "replication/base/assert.h"
-#include "replication/causal/bug_bank.h"
 
 namespace kindred::types {
 
@@ -139,8 +138,7 @@ bool Collection::can_merge(const State& state) const {
 }
 
 bool Collection::is_replaced_by(const State& state) const {
-  const bool knows_all =
-      includes_context(state.context, head_.context) || KINDRED_BUG(large_replaced_unseen);
+  const bool knows_all = includes_context(state.context, head_.context);
   return (knows_all || state.floor > highest_dot()) &&
          std::ranges::none_of(state.siblings,
                               [this](const Sibling& one) { return find(one.dot) != nullptr; });

@@ -4,7 +4,6 @@
 #include <span>
 #include <vector>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/types/packing.h"
 
 namespace kindred::types {
@@ -82,9 +81,7 @@ void merge_range(Collection* into, const StampRange& range, const State& head,
       ++theirs;
     }
     const bool is_dead = head.context.covers(own.dot) || own.dot < head.floor;
-    if ((theirs == listed.end() || theirs->dot != own.dot) &&
-        (is_dead || KINDRED_BUG(difference_drops_unseen)) &&
-        !KINDRED_BUG(difference_keeps_removed)) {
+    if ((theirs == listed.end() || theirs->dot != own.dot) && is_dead) {
       gone.push_back(&own);
     }
     return true;

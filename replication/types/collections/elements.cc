@@ -4,7 +4,6 @@
 #include <string>
 #include <utility>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/types/data_type.h"
 
 namespace kindred::types {
@@ -107,9 +106,7 @@ std::optional<Sibling> collection_of(const State& state, uint64_t now_ms) {
         (may_be_dead && !expiry.is_alive(sibling, now_ms))) {
       continue;
     }
-    shown.type = KINDRED_BUG(higher_type_shows) && shown.type != kTypeExpiryMarker
-                     ? std::max(shown.type, sibling.type)
-                     : std::min(shown.type, sibling.type);
+    shown.type = std::min(shown.type, sibling.type);
     shown.dot = std::max(shown.dot, sibling.dot);
   }
   shown.expire_at_ms = expiry.next_expiry_ms(now_ms);

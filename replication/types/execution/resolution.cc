@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <vector>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/mutation.h"
 
@@ -59,9 +58,6 @@ void Resolution::resolve(const State& state, const Keyspace& keyspace, const Key
   // The merged value has the latest expiry time of the versions that it was built from.
   computed_.expire_at_ms = expire_at_ms;
   computed_.value = Value::copied(resolved);
-  if (KINDRED_BUG(resolver_ignored)) {
-    return;
-  }
   shown_ = &computed_;
 }
 

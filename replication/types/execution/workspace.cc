@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <utility>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/collection_type.h"
 #include "replication/types/collections/elements.h"
@@ -185,10 +184,9 @@ Outcome Workspace::run_elements(const Operation& action, const MutationLimits& l
   const bool is_left = has_collection();
   if (request.what == ElementRequest::What::kRemove) {
     outcome.has_value = !is_left;
-    replaces_ = replaces_ || (!is_left && KINDRED_BUG(removal_by_stamp));
   }
   const uint64_t given_ms = ttl_ms_ == 0 ? 0 : time_.now_ms + ttl_ms_;
-  if (!is_left && !KINDRED_BUG(end_outlives_elements)) {
+  if (!is_left) {
     // The collection is now empty, so remove its TTL. Otherwise the TTL would apply to elements
     // added later.
     update_expiry(0);
@@ -213,9 +211,7 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
     return;
   }
   has_changed_ = true;
-  is_collection_update_ =
-      is_collection && mutation.effect != Effect::kRegister &&
-      !(mutation.effect == Effect::kDelete && KINDRED_BUG(collection_deleted_by_stamp));
+  is_collection_update_ = is_collection && mutation.effect != Effect::kRegister;
   replaces_ = replaces_ || (!is_collection_update_ && mutation.effect != Effect::kKeepSiblings);
   switch (mutation.effect) {
     case Effect::kNothing:
@@ -278,8 +274,7 @@ Mutation Workspace::result() {
     result.elements.read_outside_subset = std::move(read_outside_subset_);
     result.elements.replaces = replaces_;
     result.elements.last_expiry_ms = last_expiry_ms_;
-    result.elements.is_expiry_confirmed =
-        coverage_ == ReadCoverage::kQuorum || KINDRED_BUG(one_copy_ends_elements);
+    result.elements.is_expiry_confirmed = coverage_ == ReadCoverage::kQuorum;
     result.elements.drops_unread = drops_omitted_;
     return result;
   }

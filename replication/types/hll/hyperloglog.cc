@@ -7,7 +7,6 @@
 #include <limits>
 #include <numbers>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/causal/write.h"
 
 namespace kindred::types {
@@ -283,8 +282,7 @@ Value merged_hyperloglog(const State& state, uint64_t now_ms) {
   if (first == state.siblings.rend()) {
     return {};
   }
-  if (KINDRED_BUG(newest_hyperloglog_counts) ||
-      std::find_if(std::next(first), state.siblings.rend(), is_counted) == state.siblings.rend()) {
+  if (std::find_if(std::next(first), state.siblings.rend(), is_counted) == state.siblings.rend()) {
     return first->value;
   }
   HyperLogLog all;

@@ -7,8 +7,6 @@
 #include <set>
 #include <utility>
 
-#include "replication/causal/bug_bank.h"
-
 namespace kindred::types {
 
 namespace {
@@ -180,11 +178,6 @@ std::vector<uint32_t> list_order(const State& state, uint64_t now_ms) {
     } else {
       (kind == kPushedFirst ? pushed : last).push_back(i);
     }
-  }
-  if (KINDRED_BUG(list_ordered_by_node)) {
-    std::stable_sort(last.begin(), last.end(), [&state](uint32_t a, uint32_t b) {
-      return state.siblings[a].dot.actor < state.siblings[b].dot.actor;
-    });
   }
   if (pushed.empty()) {
     pushed = std::move(last);

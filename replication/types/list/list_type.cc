@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <cstring>
 
-#include "replication/causal/bug_bank.h"
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/collection_type.h"
 #include "replication/types/integers.h"
@@ -93,9 +92,6 @@ class ListType final : public CollectionType {
   LeaderlessMode leaderless_mode(const ElementWriteHead& request) const override {
     if (request.what == What::kPush && (request.cursor & push_flag::kIfListExists) == 0) {
       return LeaderlessMode::kAdds;
-    }
-    if (request.what == What::kPop && KINDRED_BUG(list_popped_in_a_cut)) {
-      return LeaderlessMode::kRemoves;
     }
     return CollectionType::leaderless_mode(request);
   }

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "protocol/command/command_table.h"
-#include "replication/causal/bug_bank.h"
 #include "server/scripting/runtime/call_site.h"
 #include "server/scripting/runtime/runner.h"
 #include "server/session/call.h"
@@ -343,9 +342,7 @@ void CommandRunner::start_call(const commands::CommandSpec& spec) {
     }
   } else if (publishes(spec)) {
     result_.is_confined = false;
-    if (!KINDRED_BUG(published_before_the_write)) {
-      handler = ignores_receivers(*command().script, *lua_) ? skip_counting : CountReceivers::run;
-    }
+    handler = ignores_receivers(*command().script, *lua_) ? skip_counting : CountReceivers::run;
   } else if (!is_on_keys(spec) && spec.needs_cluster) {
     return start_cluster_call(spec);
   }

@@ -5,7 +5,6 @@
 #include <utility>
 
 #include "protocol/command/introspection.h"
-#include "replication/causal/bug_bank.h"
 #include "server/session/hub.h"
 #include "server/session/scripting/command_runner.h"
 
@@ -98,9 +97,8 @@ class LeaderProcedure final : public Procedure {
 
   bool may_start() {
     WorkerScripts& scripts = hub_.scripts();
-    const bool is_in_order = request_.predecessor == 0 ||
-                             scripts.has_completed(request_.predecessor) ||
-                             KINDRED_BUG(procedure_passes_rollback);
+    const bool is_in_order =
+        request_.predecessor == 0 || scripts.has_completed(request_.predecessor);
     return is_in_order && std::ranges::all_of(request_.commands, [&](ProcedureCommand& command) {
              return !command.script || find_script_code(scripts, &*command.script);
            });

@@ -1,8 +1,11 @@
 #pragma once
 
-/// Planted bugs, which prove that the simulator and the tests detect broken safety rules. They are
-/// compiled in only with KINDRED_BUG_BANK and are enabled one at a time. In a normal build,
-/// KINDRED_BUG(name) is the constant false. Each entry gives a name and the faulty behaviour.
+#include <cstdlib>
+#include <string_view>
+
+/// The planted bugs, which show that the tests detect broken safety rules. Each entry gives a name
+/// and the faulty behaviour. instrument.py adds them to a copy of the product, in which at most one
+/// is enabled at a time.
 #define KINDRED_BUGS(X)                                                                         \
   X(merge_without_floor, "a merge keeps overwritten SET versions")                              \
   X(vector_only_put_context, "DPUT returns its own dot as a vector entry")                      \
@@ -184,10 +187,6 @@
   X(loaded_below_a_flush, "a script's timestamp can be older than the last flush")              \
   X(leader_shares_actor, "log entries use the actor of the leader's plain writes")
 
-#ifdef KINDRED_BUG_BANK
-#include <cstdlib>
-#include <string_view>
-
 namespace kindred::bug_bank {
 enum class Bug {
   none,
@@ -211,6 +210,3 @@ inline Bug named_by_environment() {
 inline Bug active = named_by_environment();
 }  // namespace kindred::bug_bank
 #define KINDRED_BUG(name) (::kindred::bug_bank::active == ::kindred::bug_bank::Bug::name)
-#else
-#define KINDRED_BUG(name) false
-#endif
