@@ -8,7 +8,7 @@ kindred_module(buffer kindred_api Threads::Threads)
 kindred_module(large kindred_api Threads::Threads)
 kindred_module(lmdb kindred_api PkgConfig::LMDB)
 kindred_module(memory kindred_api Boost::headers)
-kindred_module(redis kindred_api PkgConfig::HIREDIS Threads::Threads)
+kindred_module(redis kindred_api PkgConfig::HIREDIS PkgConfig::LIBUV Threads::Threads)
 kindred_module(resolvers kindred_api Boost::headers nlohmann_json::nlohmann_json)
 kindred_module(rocksdb kindred_api ${KINDRED_ROCKSDB})
 

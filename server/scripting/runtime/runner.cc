@@ -81,7 +81,7 @@ ScriptRunner::~ScriptRunner() {
 }
 
 void ScriptRunner::reset_hook() {
-  lua_sethook(lua_, kindred::check_time_slice, LUA_MASKCOUNT, kInstructionsPerCheck);
+  lua_sethook(lua_, scripting::check_time_slice, LUA_MASKCOUNT, kInstructionsPerCheck);
 }
 
 void ScriptRunner::begin(std::string_view name, int32_t seed) {
@@ -210,7 +210,7 @@ void ScriptRunner::check_time_slice(lua_State* lua) {
 /// pcall(), so the hook is set to raise it again at every instruction.
 void ScriptRunner::end_if_aborted(lua_State* lua) {
   if (!abort_text_.empty()) {
-    lua_sethook(lua, kindred::check_time_slice, LUA_MASKCOUNT, 1);
+    lua_sethook(lua, scripting::check_time_slice, LUA_MASKCOUNT, 1);
     push_error(lua, abort_text_);
     lua_error(lua);
   }

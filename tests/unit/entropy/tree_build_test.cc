@@ -70,13 +70,13 @@ void build_under_writes(uint64_t prng_seed) {
   ASSERT_EQ(build.take(), replica.built(9)) << "prng_seed " << prng_seed;
 }
 
-TEST(entropy::TreeBuild, IsExactWhileWritesContinue) {
+TEST(TreeBuild, IsExactWhileWritesContinue) {
   for (uint64_t prng_seed = 1; prng_seed <= 300; ++prng_seed) {
     build_under_writes(prng_seed);
   }
 }
 
-TEST(entropy::TreeBuild, NoKeysYieldAnEmptyTree) {
+TEST(TreeBuild, NoKeysYieldAnEmptyTree) {
   entropy::TreeBuild build(kSlots, 8);
   build.begin_page();
   build.end_last_page();

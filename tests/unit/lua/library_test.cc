@@ -139,7 +139,7 @@ TEST_F(LibraryTest, NamesAreBounded) {
             std::string::npos);
 }
 
-TEST(catalog::Library, ItsFirstLineNamesIt) {
+TEST(Library, ItsFirstLineNamesIt) {
   std::string error;
   EXPECT_EQ(scripts::make_library("#!LUA name='a_1'\nx", &error)->name, "a_1");
   EXPECT_EQ(scripts::make_library("#!lua name=a\nx", &error)->code(), "\nx");

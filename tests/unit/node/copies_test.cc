@@ -21,7 +21,7 @@ ReplicateAck replicate(Node& node, const State& state, MessageId id = 55) {
   return acks.empty() ? ReplicateAck{} : *acks[0].as<ReplicateAck>();
 }
 
-TEST(replica::Replica, MergesStoresAndReportsItsPreviousDot) {
+TEST(Replica, MergesStoresAndReportsItsPreviousDot) {
   Node node;
   const State mine = put_state({stamp_ms_from(node.now, -9), 8}, "mine");
   node.ports.hold("k", mine);
@@ -33,7 +33,7 @@ TEST(replica::Replica, MergesStoresAndReportsItsPreviousDot) {
   EXPECT_EQ(node.ports.held("k"), merge(mine, some_state(node)));
 }
 
-TEST(replica::Replica, AcksOnlyWhenTheStoreIsDone) {
+TEST(Replica, AcksOnlyWhenTheStoreIsDone) {
   Node node;
   node.ports.store_status = StoreStatus::kPending;
   EXPECT_EQ(replicate(node, some_state(node)).id, 0U);
@@ -46,7 +46,7 @@ TEST(replica::Replica, AcksOnlyWhenTheStoreIsDone) {
   EXPECT_NE(node.actor(), before);
 }
 
-TEST(replica::Replica, RefusesWhatItCannotReadOrDoesNotOwn) {
+TEST(Replica, RefusesWhatItCannotReadOrDoesNotOwn) {
   Node node;
   node.shard().receive(
       2, Replicate{7, kEpoch, {}, Node::key("k"), "damaged", Durability::kLogged, false}, node.now);
@@ -57,7 +57,7 @@ TEST(replica::Replica, RefusesWhatItCannotReadOrDoesNotOwn) {
   EXPECT_TRUE(stranger.ports.stores.empty());
 }
 
-TEST(replica::Replica, ServesDigestsAndStates) {
+TEST(Replica, ServesDigestsAndStates) {
   Node node;
   node.ports.hold("k", some_state(node));
   node.shard().receive(2, Fetch{8, kEpoch, Node::key("k"), false}, node.now);
@@ -298,7 +298,7 @@ TEST(LocalReplicas, LostUnacknowledgedWriteOnlyChangesTheCount) {
   EXPECT_EQ(node.shard().replicas().at(kPartition).count.live(node.now.cluster_ms), 0U);
 }
 
-TEST(replica::Replica, DurabilityRespectsLocalConfigAndEngine) {
+TEST(Replica, DurabilityRespectsLocalConfigAndEngine) {
   ShardConfig config = Node::default_config();
   config.durability = Durability::kMemory;
   config.engine_can_sync = false;

@@ -31,7 +31,7 @@ bool goes_on(uint8_t type, What what, std::vector<std::string_view> arguments,
       node_test::Node::modify(Modification::kElements, 0, encode_request(request)));
 }
 
-TEST(coordinator::LeaderlessWrites, AllowUnconditionalWrites) {
+TEST(LeaderlessWrites, AllowUnconditionalWrites) {
   const std::string score = score_bytes(1);
   EXPECT_TRUE(goes_on(kTypeHash, What::kPut, {"f", "1"}));
   EXPECT_TRUE(goes_on(kTypeHash, What::kRemove, {"f"}));
@@ -45,7 +45,7 @@ TEST(coordinator::LeaderlessWrites, AllowUnconditionalWrites) {
   EXPECT_TRUE(goes_on(kTypeList, What::kPush, {"e"}, push_flag::kAtFirst));
 }
 
-TEST(coordinator::LeaderlessWrites, KeepTheirOrderUnderANewEpoch) {
+TEST(LeaderlessWrites, KeepTheirOrderUnderANewEpoch) {
   using node_test::Node;
   core::ShardConfig config = Node::default_config();
   config.quorum.is_sloppy = true;
@@ -74,7 +74,7 @@ TEST(coordinator::LeaderlessWrites, KeepTheirOrderUnderANewEpoch) {
   EXPECT_TRUE(held.siblings[0].value.bytes().ends_with("last"));
 }
 
-TEST(coordinator::LeaderlessWrites, ExcludeWritesThatDependOnCurrentState) {
+TEST(LeaderlessWrites, ExcludeWritesThatDependOnCurrentState) {
   const std::string score = score_bytes(1);
   EXPECT_FALSE(goes_on(kTypeHash, What::kPutIfAbsent, {"f", "1"}));
   EXPECT_FALSE(goes_on(kTypeHash, What::kIncrement, {"f"}));

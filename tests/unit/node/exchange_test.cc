@@ -108,7 +108,7 @@ TEST(Exchange, KeepsBothConcurrentVersions) {
   EXPECT_EQ(state.siblings.size(), 2U);
 }
 
-TEST(repair::AntiEntropy, ManualRepairStartsItsOwnExchange) {
+TEST(AntiEntropy, ManualRepairStartsItsOwnExchange) {
   World world(6);
   fill(world, 100, 0);
   shard::Shard& asking = world.peer(1).shard();
@@ -163,7 +163,7 @@ TEST(Exchange, WithADownOwnerFailsAtOnce) {
   EXPECT_EQ(report.exchanges, 1U);
 }
 
-TEST(repair::AntiEntropy, ComparesAllRootsButLimitsConcurrentExchanges) {
+TEST(AntiEntropy, ComparesAllRootsButLimitsConcurrentExchanges) {
   World world(11, 3);
   for (uint64_t i = 0; i < 400; ++i) {  // Keys span all partitions, each on one node only.
     std::string name = "any:" + std::to_string(i);
@@ -197,7 +197,7 @@ TEST(repair::AntiEntropy, ComparesAllRootsButLimitsConcurrentExchanges) {
   EXPECT_FALSE(world.peer(1).shard().needs_tick());
 }
 
-TEST(repair::AntiEntropy, CyclesMakeAllOwnersEqualAndThenRepairNothing) {
+TEST(AntiEntropy, CyclesMakeAllOwnersEqualAndThenRepairNothing) {
   World world(10, 3);
   fill(world, 400, 150);
   auto cycle = [&world] {

@@ -83,7 +83,7 @@ void answer_reads(Node& node) {
   answer_reads(node, [] {});
 }
 
-TEST(core::ReplicaTree, FollowsWritesOfClientsAndPeers) {
+TEST(ReplicaTree, FollowsWritesOfClientsAndPeers) {
   Node node;
   node.submit(set("a", "1"));
   node.submit(set("b", "2"));
@@ -103,7 +103,7 @@ TEST(core::ReplicaTree, FollowsWritesOfClientsAndPeers) {
   EXPECT_EQ(tree_of(node).tree().keys(), 3U);
 }
 
-TEST(core::ReplicaTree, IsUnchangedByAFailedStore) {
+TEST(ReplicaTree, IsUnchangedByAFailedStore) {
   Node node;
   node.submit(set("a", "1"));
   node.ports.store_status = StoreStatus::kFailed;
@@ -111,7 +111,7 @@ TEST(core::ReplicaTree, IsUnchangedByAFailedStore) {
   expect_exact(node);
 }
 
-TEST(core::ReplicaTree, MatchesStorageAfterALostWrite) {
+TEST(ReplicaTree, MatchesStorageAfterALostWrite) {
   Node node;
   node.submit(set("a", "1"));
   const State shown = node.ports.held("a");
@@ -122,7 +122,7 @@ TEST(core::ReplicaTree, MatchesStorageAfterALostWrite) {
   expect_exact(node);
 }
 
-TEST(core::ReplicaTree, IsBuiltAgainAfterAQuarantineWhileWritesContinue) {
+TEST(ReplicaTree, IsBuiltAgainAfterAQuarantineWhileWritesContinue) {
   Node node;
   for (const std::string& name : kKeys) {
     node.submit(set(name, "1"));
@@ -145,7 +145,7 @@ TEST(core::ReplicaTree, IsBuiltAgainAfterAQuarantineWhileWritesContinue) {
   expect_exact(node);
 }
 
-TEST(core::ReplicaTree, ContainsOnlySurvivorsAfterAFlush) {
+TEST(ReplicaTree, ContainsOnlySurvivorsAfterAFlush) {
   Node node({1});
   node.submit(set("a", "old"));
   const Stamp flush = stamp_ms_from(node.now, 300);
@@ -157,7 +157,7 @@ TEST(core::ReplicaTree, ContainsOnlySurvivorsAfterAFlush) {
   EXPECT_EQ(tree_of(node).tree().keys(), 1U);
 }
 
-TEST(core::ReplicaTree, IsExactForAReplicaAssignedAfterAFlush) {
+TEST(ReplicaTree, IsExactForAReplicaAssignedAfterAFlush) {
   Node node({2, 3, 4});
   node.install(core::ReplicaState::kBootstrapped, stamp_ms_from(node.now, 300));
   answer_reads(node);
@@ -166,7 +166,7 @@ TEST(core::ReplicaTree, IsExactForAReplicaAssignedAfterAFlush) {
   EXPECT_TRUE(tree_of(node).is_exact());
 }
 
-TEST(core::ReplicaTree, IsBuiltAtStartupAndShrunkToFit) {
+TEST(ReplicaTree, IsBuiltAtStartupAndShrunkToFit) {
   Node node;
   const State held = register_state({stamp_ms_from(node.now, -5), 9}, "old");
   node.ports.hold("a", held);

@@ -185,7 +185,7 @@ TEST_F(WokenAtOnce, LaterClientProceedsAfterATimeout) {
   EXPECT_TRUE(has_begun());
 }
 
-TEST(core::WokenRetries, RunInOrderPerKey) {
+TEST(WokenRetries, RunInOrderPerKey) {
   using Requests = std::vector<uint64_t>;
   core::WokenRetries tries;
   for (const uint64_t turn : {1, 2, 2, 3}) {

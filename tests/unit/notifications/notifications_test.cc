@@ -147,7 +147,7 @@ TEST_F(NotificationsBetweenNodes, SendsNothingWithoutSubscribers) {
 TEST_F(NotificationsBetweenNodes, NodesReceiveOnlySubscribedEvents) {
   at(2).feed->set_classes(kStringEvents, false, now_);
   track(3);
-  EXPECT_EQ(at(1).wanted, kStringEvents | kWantChangedKeys);
+  EXPECT_EQ(at(1).wanted, kStringEvents | notifications::kWantChangedKeys);
   write(1);
   EXPECT_EQ(delivered_within(2, 100'000), Texts{"set k"});
   EXPECT_EQ(delivered_within(3, 0), Texts{"drop k"});

@@ -5,7 +5,7 @@
 namespace kindred {
 namespace {
 
-TEST(metrics::GossipCount, ReportsTotalsAndTheLastIntervalsRate) {
+TEST(GossipCount, ReportsTotalsAndTheLastIntervalsRate) {
   metrics::GossipCount count;
   uint64_t now_us = 1'000'000;
   count.sample(now_us);

@@ -12,7 +12,7 @@
 namespace kindred {
 namespace {
 
-TEST(io::Mailbox, WakeUpsAreCoalesced) {
+TEST(Mailbox, WakeUpsAreCoalesced) {
   int wakes = 0;
   io::Mailbox<std::string> box([&] { ++wakes; });
   std::vector<std::string> batch;
@@ -32,7 +32,7 @@ TEST(io::Mailbox, WakeUpsAreCoalesced) {
   EXPECT_EQ(wakes, 2);
 }
 
-TEST(worker::WorkerMail, HoldsMessagesUntilFlushed) {
+TEST(WorkerMail, HoldsMessagesUntilFlushed) {
   io::Loop loop;
   std::vector<worker::WorkerMail*> all;
   worker::WorkerMail sender(loop, 2, all, [] {});
@@ -47,7 +47,7 @@ TEST(worker::WorkerMail, HoldsMessagesUntilFlushed) {
   EXPECT_EQ(std::get<worker::WokenClient>(arrived.front()).token, 7U);
 }
 
-TEST(io::Mailbox, KeepsTheOrderOfEachSender) {
+TEST(Mailbox, KeepsTheOrderOfEachSender) {
   constexpr int kSenders = 3;
   constexpr int kMessages = 20'000;
   std::mutex mutex;

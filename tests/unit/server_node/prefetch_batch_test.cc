@@ -5,7 +5,7 @@
 namespace kindred {
 namespace {
 
-TEST(worker::PrefetchBatch, KeepsReadsAndWritesInOrder) {
+TEST(PrefetchBatch, KeepsReadsAndWritesInOrder) {
   worker::PrefetchBatch ahead;
   Fetch fetch;
   Replicate write;
@@ -20,7 +20,7 @@ TEST(worker::PrefetchBatch, KeepsReadsAndWritesInOrder) {
   }
 }
 
-TEST(worker::PrefetchBatch, DoesNotKeepMessagesThatPointIntoTheReader) {
+TEST(PrefetchBatch, DoesNotKeepMessagesThatPointIntoTheReader) {
   worker::PrefetchBatch ahead;
   EXPECT_FALSE(ahead.take(LeaderMessage{}));
   EXPECT_FALSE(ahead.take(Forward{}));

@@ -174,7 +174,7 @@ TEST_F(OkDiagnosisTest, HistogramCountsCalls) {
       "%1\r\n$3\r\nset\r\n%2\r\n$5\r\ncalls\r\n:2\r\n$14\r\nhistogram_usec\r\n%1\r\n:1\r\n:2\r\n");
 }
 
-TEST(session::LatencyHistogram, CountsUpToBounds) {
+TEST(LatencyHistogram, CountsUpToBounds) {
   session::LatencyHistogram histogram;
   EXPECT_EQ(histogram.bound_of(500), 0U);
   for (const uint64_t us : {0, 1, 2, 3, 4, 1000}) {

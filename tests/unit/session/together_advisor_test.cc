@@ -18,7 +18,7 @@ session::CommonPrefix prefix_of(const Names& names, uint8_t database = 0) {
   return prefix;
 }
 
-TEST(session::CommonPrefix, EndsAtAColonOrAWord) {
+TEST(CommonPrefix, EndsAtAColonOrAWord) {
   EXPECT_EQ(prefix_of({"bull:mail:wait", "", "bull:mail:17", "bull:mail:"}).text(), "bull:mail:");
   EXPECT_EQ(prefix_of({"rq:queue:default", "rq:queues"}).text(), "rq:");
   EXPECT_EQ(prefix_of({"account:17", "account:12"}).text(), "account:");
@@ -29,7 +29,7 @@ TEST(session::CommonPrefix, EndsAtAColonOrAWord) {
   EXPECT_EQ(prefix_of({"{a}x", "{b}x"}).text(), "");
 }
 
-TEST(session::CommonPrefix, FormsAValidPatternOfOneDatabase) {
+TEST(CommonPrefix, FormsAValidPatternOfOneDatabase) {
   EXPECT_EQ(prefix_of({"a:*:1", "a:*:2"}).text(), "a:");
   const std::string name(1000, ':');
   session::CommonPrefix prefix = prefix_of({name, name});

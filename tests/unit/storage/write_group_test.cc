@@ -23,7 +23,7 @@ void add(storage::WriteGroup& group, size_t number) {
   group.add(write);
 }
 
-TEST(storage::WriteGroup, ShowsTheLastWriteOfEachKeyThatIsNotSettled) {
+TEST(WriteGroup, ShowsTheLastWriteOfEachKeyThatIsNotSettled) {
   storage::WriteGroup group;
   for (int round = 0; round < 2; ++round) {
     EXPECT_TRUE(group.empty());
@@ -46,7 +46,7 @@ TEST(storage::WriteGroup, ShowsTheLastWriteOfEachKeyThatIsNotSettled) {
   }
 }
 
-TEST(storage::WriteGroup, ReturnedBytesStayValidWhileWritesAreAdded) {
+TEST(WriteGroup, ReturnedBytesStayValidWhileWritesAreAdded) {
   storage::WriteGroup group;
   add(group, 0);
   const std::string_view shown = group.find(key_of(0))->record.bytes();
@@ -56,7 +56,7 @@ TEST(storage::WriteGroup, ReturnedBytesStayValidWhileWritesAreAdded) {
   EXPECT_EQ(shown, "0");
 }
 
-TEST(storage::WriteGroup, CopiesNoRecordThatIsOwned) {
+TEST(WriteGroup, CopiesNoRecordThatIsOwned) {
   storage::WriteGroup group;
   storage::GroupedWrite write;
   write.stored_key = "k";
