@@ -48,7 +48,7 @@ nav:
           - commands/keyspaces.md
           - commands/lists.md
           - commands/messages.md
-          - commands/places.md
+          - commands/geo.md
           - commands/ring.md
           - commands/scripts.md
           - commands/server.md

@@ -120,14 +120,13 @@ class Engine {
   // Like get(), but never blocks and avoids copying if possible. PinnedValue describes how long the
   // result is valid. `value` must not be null. Engines without the try_get capability always return
   // kWouldBlock.
-  virtual TryGet try_get(std::string_view key, PinnedValue* value) {
-    static_cast<void>(key);
+  virtual TryGet try_get(std::string_view /*key*/, PinnedValue* value) {
     value->reset();
     return TryGet::kWouldBlock;
   }
 
   // Advises the engine that `key` will be read soon. Never blocks or fails.
-  virtual void prefetch(std::string_view key) { static_cast<void>(key); }
+  virtual void prefetch(std::string_view /*key*/) {}
 
   // Prefetches several keys, such as those of a pipeline, so that their loads can overlap.
   virtual void prefetch_all(std::span<const std::string_view> keys) {
@@ -172,8 +171,7 @@ class Engine {
   // Writes a consistent, synced snapshot into `dir`, which must not exist yet. Its parent must
   // exist. The snapshot can be opened by this engine and contains every apply() that returned
   // before the call.
-  virtual Status checkpoint(const std::string& dir) {
-    static_cast<void>(dir);
+  virtual Status checkpoint(const std::string& /*dir*/) {
     return Status(StatusCode::kNotSupported, "this engine has no checkpoints");
   }
 

@@ -16,7 +16,6 @@
 #include <cstring>
 #include <exception>
 #include <memory>
-#include <span>
 #include <string>
 #include <string_view>
 #include <utility>
@@ -75,9 +74,7 @@ class ExportedEngine {
 
   static std::int32_t report(StatusCode code, std::string_view message, kindred_error* error) {
     if (error != nullptr && code != StatusCode::kOk) {
-      const std::size_t capacity = sizeof(error->message) - 1;
-      const std::size_t size = message.size() < capacity ? message.size() : capacity;
-      std::memcpy(error->message, message.data(), size);
+      const std::size_t size = message.copy(error->message, sizeof(error->message) - 1);
       error->message[size] = '\0';
     }
     return static_cast<std::int32_t>(code);
@@ -186,8 +183,7 @@ class ExportedEngine {
     return outcome == TryGet::kFound ? KINDRED_OK : KINDRED_NOT_FOUND;
   }
 
-  static void release_pin(kindred_engine* engine, void* pin) {
-    static_cast<void>(engine);
+  static void release_pin(kindred_engine* /*engine*/, void* pin) {
     delete static_cast<PinnedValue*>(pin);
   }
 

@@ -52,7 +52,7 @@ Status malformed(const std::string& path) {
 }
 
 // Returns true if `dir` is empty, ignoring the temporary file of an interrupted write_identity().
-bool holds_nothing(const std::string& dir, std::error_code* error) {
+bool is_empty_directory(const std::string& dir, std::error_code* error) {
   for (fs::directory_iterator it(dir, *error), end; !*error && it != end; it.increment(*error)) {
     if (it->path().filename() != std::string(kIdentityFile) + ".new") {
       return false;
@@ -83,13 +83,10 @@ Status read_identity(const std::string& dir, Identity* identity) {
   std::getline(lines, first_line);
   lines >> engine_word >> identity->engine >> format_word >> identity->engine_format >>
       layout_word >> identity->host_layout;
-  if (!lines || first_line != kFirstLine || engine_word != "engine" ||
-      format_word != "engine-format" || layout_word != "host-layout") {
-    return malformed(path);
-  }
   const std::string text = text_of(*identity);
+  // Comparing the file with the re-encoded identity also validates the header and field names.
   // Also accept a file without a checksum line, because the first release did not write one.
-  if (content != text + checksum_line(text) && content != text) {
+  if (!lines || (content != text + checksum_line(text) && content != text)) {
     return malformed(path);
   }
   return Status();
@@ -118,7 +115,7 @@ Status claim_directory(const std::string& dir, const Identity& expected) {
   Identity found;
   Status status = read_identity(dir, &found);
   if (status.not_found()) {
-    const bool empty = holds_nothing(dir, &error);
+    const bool empty = is_empty_directory(dir, &error);
     if (error) {
       return io_error("can't list", dir, error.value());
     }

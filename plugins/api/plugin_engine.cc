@@ -54,11 +54,11 @@ struct PluginPin {
   }
 };
 
-class PluginEngine : public Engine {
+class PluginEngine final : public Engine {
  public:
   PluginEngine(PluginTable plugin, kindred_engine* engine, std::string dir)
       : plugin_(std::move(plugin)), engine_(engine), dir_(std::move(dir)) {}
-  ~PluginEngine() override { static_cast<void>(close_once()); }
+  ~PluginEngine() override { static_cast<void>(close()); }
 
   Capabilities capabilities() const override {
     return capabilities_from_bits(plugin_->capabilities);
@@ -171,12 +171,7 @@ class PluginEngine : public Engine {
   EngineStats stats() override {
     EngineStats stats;
     if (plugin_->stats != nullptr) {
-      plugin_->stats(
-          engine_,
-          [](void* context, const char* name, std::uint64_t value) {
-            take_stat(name, value, static_cast<EngineStats*>(context));
-          },
-          &stats);
+      plugin_->stats(engine_, take_stat, &stats);
     }
     return stats;
   }
@@ -190,10 +185,18 @@ class PluginEngine : public Engine {
     return status.ok() ? copy_identity(dir_, dir) : status;
   }
 
-  Status close() override { return close_once(); }
+  Status close() override {
+    if (engine_ == nullptr) {
+      return Status();
+    }
+    ErrorBuffer buffer;
+    return buffer.status(plugin_->close(std::exchange(engine_, nullptr), &buffer.error));
+  }
 
  private:
-  static void take_stat(std::string_view name, std::uint64_t value, EngineStats* stats) {
+  static void take_stat(void* context, const char* c_name, std::uint64_t value) {
+    auto* const stats = static_cast<EngineStats*>(context);
+    const std::string_view name = c_name;
     if (name == "records") {
       stats->records = value;
     } else if (name == "data_bytes") {
@@ -205,14 +208,6 @@ class PluginEngine : public Engine {
     } else {
       stats->others.emplace_back(name, value);
     }
-  }
-
-  Status close_once() {
-    if (engine_ == nullptr) {
-      return Status();
-    }
-    ErrorBuffer buffer;
-    return buffer.status(plugin_->close(std::exchange(engine_, nullptr), &buffer.error));
   }
 
   PluginTable plugin_;

@@ -2,9 +2,6 @@
 #pragma once
 
 #include <memory>
-#include <span>
-#include <string>
-#include <string_view>
 
 #include "plugins/api/abi.h"
 #include "plugins/api/engine.h"

@@ -29,7 +29,7 @@ const Resolver* ResolverRegistry::find(std::string_view name) const {
 }
 
 bool ResolverRegistry::knows(std::string_view name) const {
-  return resolvers_.find(name) != resolvers_.end();
+  return resolvers_.contains(name);
 }
 
 std::vector<std::string> ResolverRegistry::names() const {

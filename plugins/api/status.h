@@ -62,12 +62,7 @@ struct [[nodiscard]] Status {
   bool not_found() const { return code == StatusCode::kNotFound; }
 
   std::string text() const {
-    std::string out(status_code_name(code));
-    if (!message.empty()) {
-      out += ": ";
-      out += message;
-    }
-    return out;
+    return std::string(status_code_name(code)) + (message.empty() ? "" : ": " + message);
   }
 };
 

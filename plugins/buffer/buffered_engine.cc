@@ -264,13 +264,10 @@ class BufferedEngine final : public Engine {
   // Adds a value that was read from the engine to the read cache.
   void cache_read(std::string_view key, std::string_view value, std::uint64_t epoch) {
     if (cache_.add(key, value, epoch)) {
-      wake_flush_thread();
+      // Wake the flush thread so that it frees the tables that the cache has evicted.
+      { const std::lock_guard lock(mutex_); }  // Taking the lock prevents a lost wakeup.
+      changed_.notify_all();
     }
-  }
-  // Wakes the flush thread so that it frees the tables evicted from the read cache.
-  void wake_flush_thread() {
-    { const std::lock_guard lock(mutex_); }  // Taking the lock prevents a lost wakeup.
-    changed_.notify_all();
   }
 
   // The following methods require write_mutex_ to be held.
@@ -575,8 +572,7 @@ Status BufferedEngine::scan(std::string_view begin, std::string_view end, ScanVi
 }  // namespace
 
 EngineFactory with_buffer(EngineFactory factory) {
-  auto open = std::move(factory.open);
-  factory.open = [open = std::move(open)](const OpenOptions& options) -> OpenedEngine {
+  factory.open = [open = std::move(factory.open)](const OpenOptions& options) -> OpenedEngine {
     SettingsReader reader(options.settings);
     const std::uint64_t bytes = reader.number(kBufferSetting, kBufferBytes, 0, kBufferBytesMax);
     const std::uint64_t cache_bytes = reader.number(kCacheSetting, kCacheBytes, 0, kBufferBytesMax);

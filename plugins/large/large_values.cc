@@ -173,9 +173,7 @@ class LargeValuesEngine final : public Engine {
         erased.insert(next->first);
       }
     }
-    if (!erased.empty()) {
-      schedule_cleanup(erased);
-    }
+    schedule_cleanup(erased);
     return status;
   }
 
@@ -275,9 +273,7 @@ class LargeValuesEngine final : public Engine {
     } else if (status.code != StatusCode::kIoError) {
       remove_files(stored);
     }  // After kIoError the batch may have been applied, so its files stay until the next start.
-    if (!written.empty()) {
-      schedule_cleanup(written);
-    }
+    schedule_cleanup(written);
     return status;
   }
 
@@ -307,6 +303,9 @@ class LargeValuesEngine final : public Engine {
 
   // Schedules a background check for orphaned files of these recently written keys.
   void schedule_cleanup(const std::set<std::string>& keys) {
+    if (keys.empty()) {
+      return;
+    }
     {
       const std::lock_guard lock(mutex_);
       cleanup_keys_.insert(keys.begin(), keys.end());
@@ -360,9 +359,7 @@ void LargeValuesEngine::index_files(const std::vector<std::uint64_t>& found) {
       keys.insert(std::move(stored.key));
     }
   }
-  if (!keys.empty()) {
-    schedule_cleanup(keys);
-  }
+  schedule_cleanup(keys);
 }
 
 void LargeValuesEngine::remove_loop() {
@@ -435,8 +432,7 @@ void LargeValuesEngine::forget(const Stored& removed) {
 }  // namespace
 
 EngineFactory with_large_values(EngineFactory factory) {
-  auto open = std::move(factory.open);
-  factory.open = [open = std::move(open)](const OpenOptions& options) -> OpenedEngine {
+  factory.open = [open = std::move(factory.open)](const OpenOptions& options) -> OpenedEngine {
     SettingsReader reader(options.settings);
     const std::uint64_t bytes = reader.number(kSetting, kFileValueBytes, 1, kFileValueBytesMax);
     OpenOptions inner = options;

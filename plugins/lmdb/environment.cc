@@ -110,11 +110,10 @@ Status Environment::open_map() {
   if (error == MDB_SUCCESS) {
     error = ::mdb_env_open(env_, dir_.c_str(), flags, kFileMode);
   }
-  if (error != MDB_SUCCESS) {
-    return status_of(error, dir_);
+  MDB_envinfo info{};
+  if (error == MDB_SUCCESS) {
+    error = ::mdb_env_info(env_, &info);
   }
-  MDB_envinfo info;
-  error = ::mdb_env_info(env_, &info);
   if (error != MDB_SUCCESS) {
     return status_of(error, dir_);
   }

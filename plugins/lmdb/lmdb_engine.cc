@@ -113,10 +113,7 @@ int apply_operation(MDB_txn* txn, MDB_dbi records, const WriteBatch::Operation& 
              : drop(txn, records, operation.key);
 }
 
-struct CursorCloser {
-  void operator()(MDB_cursor* cursor) const { ::mdb_cursor_close(cursor); }
-};
-using Cursor = std::unique_ptr<MDB_cursor, CursorCloser>;
+using Cursor = std::unique_ptr<MDB_cursor, decltype(&::mdb_cursor_close)>;
 
 // A batch of scan results in key order. They are copies, so they outlive the LMDB transaction.
 class Page {
@@ -190,7 +187,7 @@ bool read_bucket(const Range& range, std::string_view head, const std::vector<Lo
 int read_page(MDB_txn* txn, MDB_dbi records, const Range& range, Page* page) {
   MDB_cursor* raw = nullptr;
   int error = ::mdb_cursor_open(txn, records, &raw);
-  const Cursor cursor(raw);
+  const Cursor cursor(raw, ::mdb_cursor_close);
   if (error != MDB_SUCCESS) {
     return error;
   }

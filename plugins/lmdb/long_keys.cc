@@ -1,4 +1,5 @@
 #include "plugins/lmdb/long_keys.h"
+#include "plugins/api/files.h"
 
 #include <algorithm>
 
@@ -6,20 +7,6 @@ namespace kindred::plugins::lmdb {
 namespace {
 
 constexpr std::size_t kSizeBytes = 4;
-
-void append_size(std::size_t size, std::string* out) {
-  for (std::size_t i = 0; i < kSizeBytes; ++i) {
-    out->push_back(static_cast<char>(size >> (8 * i) & 0xff));
-  }
-}
-
-std::size_t read_size(std::string_view bytes) {
-  std::size_t size = 0;
-  for (std::size_t i = 0; i < kSizeBytes; ++i) {
-    size |= std::size_t{static_cast<unsigned char>(bytes[i])} << (8 * i);
-  }
-  return size;
-}
 
 }  // namespace
 
@@ -37,8 +24,8 @@ bool decode_bucket(std::string_view bytes, std::vector<LongRecord>* records) {
     if (bytes.size() < 2 * kSizeBytes) {
       return false;
     }
-    const std::size_t tail_size = read_size(bytes);
-    const std::size_t value_size = read_size(bytes.substr(kSizeBytes));
+    const std::size_t tail_size = read_native<std::uint32_t>(bytes.data());
+    const std::size_t value_size = read_native<std::uint32_t>(&bytes[kSizeBytes]);
     bytes.remove_prefix(2 * kSizeBytes);
     if (tail_size == 0 || bytes.size() < tail_size + value_size) {
       return false;
@@ -57,8 +44,8 @@ std::string encode_bucket(const std::vector<LongRecord>& records) {
   }
   bytes.reserve(total);
   for (const LongRecord& record : records) {
-    append_size(record.tail.size(), &bytes);
-    append_size(record.value.size(), &bytes);
+    append_native(&bytes, static_cast<std::uint32_t>(record.tail.size()));
+    append_native(&bytes, static_cast<std::uint32_t>(record.value.size()));
     bytes.append(record.tail).append(record.value);
   }
   return bytes;
@@ -66,9 +53,7 @@ std::string encode_bucket(const std::vector<LongRecord>& records) {
 
 std::vector<LongRecord>::iterator find_tail(std::vector<LongRecord>& records,
                                             std::string_view tail) {
-  return std::lower_bound(
-      records.begin(), records.end(), tail,
-      [](const LongRecord& record, std::string_view wanted) { return record.tail < wanted; });
+  return std::ranges::lower_bound(records, tail, {}, &LongRecord::tail);
 }
 
 }  // namespace kindred::plugins::lmdb

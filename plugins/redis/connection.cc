@@ -197,7 +197,6 @@ void Connection::connected(bool ok, const std::string& error) {
     handshake(auth_commands());
     return;
   }
-  context_ = nullptr;
   lost(error);
 }
 
@@ -222,8 +221,7 @@ void Connection::handshake(std::vector<Command> commands) {
 }
 
 void Connection::continue_handshake(const Pending& step) {
-  const auto error = std::find_if(step.replies.begin(), step.replies.end(),
-                                  [](const Reply& reply) { return reply.is_error(); });
+  const auto error = std::ranges::find_if(step.replies, &Reply::is_error);
   if (error != step.replies.end()) {
     drop(error->text);
     return;
@@ -271,10 +269,6 @@ void Connection::lost(const std::string& reason) {
   if (is_unreachable()) {
     fail_waiting(unreachable_status());
   }
-  attempt_later();
-}
-
-void Connection::attempt_later() {
   backoff_ms_ = backoff_ms_ == 0 ? kBackoffFirstMs : std::min(backoff_ms_ * 2, kBackoffMaxMs);
   ::uv_timer_start(
       &loop_->retry, [](uv_timer_t* timer) { Loop::connection(timer).connect(); }, backoff_ms_, 0);
@@ -365,9 +359,7 @@ void Connection::finish(const PendingPtr& pending) {
 }
 
 void Connection::fail_waiting(const Status& status) {
-  std::deque<PendingPtr> failed;
-  failed.swap(waiting_);
-  for (const PendingPtr& pending : failed) {
+  for (const PendingPtr& pending : std::exchange(waiting_, {})) {
     pending->outcome.set_value(status);
   }
 }

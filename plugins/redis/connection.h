@@ -83,7 +83,6 @@ class Connection {
   void continue_handshake(const Pending& step);
   void lost(const std::string& reason);
   void drop(const std::string& reason);
-  void attempt_later();
   void send_waiting();
   void send(PendingPtr pending);
   void replied(Pending* pending, const redisReply* reply);

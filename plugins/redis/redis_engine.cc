@@ -466,9 +466,8 @@ Status RedisEngine::erase_index(std::string_view index, std::string_view begin,
 
 EngineStats RedisEngine::stats() {
   Request request = metrics_request();
-  EngineStats metrics;
   const std::lock_guard lock(mutex_);
-  metrics = metrics_;
+  EngineStats metrics = metrics_;
   metrics.others.emplace_back("connections-lost", connection_->losses());
   if (!metrics_refresh_.valid() ||
       metrics_refresh_.wait_for(std::chrono::seconds(0)) == std::future_status::ready) {

@@ -1,6 +1,5 @@
 #include "plugins/resolvers/extreme.h"
 
-#include <algorithm>
 #include <charconv>
 #include <cmath>
 #include <optional>

@@ -1,6 +1,6 @@
 #include "plugins/resolvers/json_array.h"
 
-#include <algorithm>
+#include <boost/algorithm/string/join.hpp>
 #include <cstddef>
 #include <cstdint>
 #include <map>
@@ -49,11 +49,7 @@ class ArrayReader {
       open_.clear();
       return true;
     }
-    std::string text = "[";
-    for (const std::string& element : open_.back().elements) {
-      text.append(text.size() > 1 ? "," : "").append(element);
-    }
-    return close(text + "]");
+    return close(std::string("[").append(boost::algorithm::join(open_.back().elements, ",")) + "]");
   }
 
   bool parse_error(std::size_t /*position*/, const std::string& /*token*/,

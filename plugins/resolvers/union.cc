@@ -55,9 +55,7 @@ class UnionResolver final : public Resolver {
  public:
   Status resolve(std::string_view /*key*/, std::span<const std::string_view> values,
                  std::string* resolved) const override {
-    const bool has_any = std::any_of(values.begin(), values.end(),
-                                     [](std::string_view one) { return !one.empty(); });
-    if (!has_any) {
+    if (std::ranges::all_of(values, [](std::string_view value) { return value.empty(); })) {
       resolved->clear();
     } else if (!union_of_arrays(values, resolved)) {
       union_of_lines(values, resolved);

@@ -29,10 +29,7 @@ std::string_view to_view(const rocksdb::Slice& slice) {
   return {slice.data(), slice.size()};
 }
 
-StatusCode code_of(const rocksdb::Status& status) {
-  if (status.ok()) {
-    return StatusCode::kOk;
-  }
+StatusCode error_code_of(const rocksdb::Status& status) {
   if (status.IsNotFound()) {
     return StatusCode::kNotFound;
   }
@@ -62,7 +59,7 @@ Status to_status(const rocksdb::Status& status) {
   if (status.ok()) {
     return Status();
   }
-  const StatusCode code = code_of(status);
+  const StatusCode code = error_code_of(status);
   return code == StatusCode::kNotFound ? Status(code)
                                        : Status(code, "rocksdb: " + status.ToString());
 }

@@ -47,6 +47,9 @@ AclCategories acl_categories(const CommandSpec& spec) {
     categories.add(AclCategory::kAdmin);
     categories.add(AclCategory::kDangerous);
   }
+  if (spec.has(CommandFlag::kPubsub)) {
+    categories.add(AclCategory::kPubsub);
+  }
   if (spec.has(CommandFlag::kBlocking)) {
     categories.add(AclCategory::kBlocking);
   }

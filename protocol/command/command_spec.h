@@ -58,13 +58,14 @@ enum class CommandFlag : uint8_t {
   kNoMandatoryKeys,
   kNoAsyncLoading,
   kNoMulti,
-  kMovablekeys,
+  kMovablekeys,  // Set automatically if the positions of the keys depend on the arguments.
   kAllowBusy,
   kCount,
 };
 
 // ACL categories, in the order that COMMAND INFO lists them. acl_categories() derives @read,
-// @write, @admin, @blocking, @fast and @slow from the flags, and adds @dangerous to admin commands.
+// @write, @admin, @pubsub, @blocking, @fast and @slow from the flags, and adds @dangerous to admin
+// commands.
 enum class AclCategory : uint8_t {
   kKeyspace,
   kRead,
@@ -138,6 +139,16 @@ constexpr KeyPositions single_key(KeyFlags flags, int index = 1) {
   return {.first = index, .last = index, .stride = 1, .flags = flags};
 }
 
+// Describes a command whose keys are all the arguments from index `first` to index `last`.
+constexpr KeyPositions key_range(int first, int last, KeyFlags flags, KeyFlags rest = {}) {
+  return {.first = first, .last = last, .stride = 1, .flags = flags, .rest = rest};
+}
+
+// Describes a command whose keys follow a numkeys argument at index `count_at`, as in EVAL.
+constexpr KeyPositions counted_keys(KeyFlags flags, int count_at) {
+  return {.first = count_at + 1, .last = -1, .stride = 1, .flags = flags, .count_at = count_at};
+}
+
 // The argument indexes of a command's pub/sub channels. If `first` is 0, there are no channels.
 struct ChannelPositions {
   size_t first = 0;
@@ -160,10 +171,12 @@ struct CommandSpec {
   /// The number of arguments, including the command and subcommand names. -n means at least n.
   int arity;
   CommandFlags flags = {};
-  AclCategories categories = {};  // The ACL categories that are not implied by the flags.
+  /// The ACL categories that the flags do not imply. The default depends on `group`, for example
+  /// @hash for "hash".
+  AclCategories categories = {};
   KeyPositions keys = {};
   ChannelPositions channels = {};
-  std::string_view group = {};  // Selects the reference page. Subcommands inherit it.
+  std::string_view group = {};  // Selects the reference page. families.cc has the default.
   std::string_view since = {};
   std::string_view complexity = {};
   std::string_view summary = {};

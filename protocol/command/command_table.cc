@@ -57,12 +57,49 @@ uint64_t name_hash_of(const NameKey& key) {
   return key.head * kHeadFactor + key.tail * kTailFactor;
 }
 
+// The ACL category that the commands of each group have unless their row lists others.
+constexpr std::pair<std::string_view, AclCategory> kGroupCategories[] = {
+    {"bitmap", AclCategory::kBitmap},
+    {"connection", AclCategory::kConnection},
+    {"generic", AclCategory::kKeyspace},
+    {"geo", AclCategory::kGeo},
+    {"hash", AclCategory::kHash},
+    {"hyperloglog", AclCategory::kHyperloglog},
+    {"list", AclCategory::kList},
+    {"scripting", AclCategory::kScripting},
+    {"set", AclCategory::kSet},
+    {"sorted-set", AclCategory::kSortedset},
+    {"stream", AclCategory::kStream},
+    {"string", AclCategory::kString},
+    {"transactions", AclCategory::kTransaction},
+};
+
+void fill_defaults(CommandSpec& spec, std::string_view default_group) {
+  if (spec.group.empty()) {
+    spec.group = default_group;
+  }
+  if (spec.run == nullptr) {
+    spec.complexity = "Depends on the subcommand";
+    return;
+  }
+  for (const auto& [group, category] : kGroupCategories) {
+    if (group == spec.group && spec.categories.empty()) {
+      spec.categories = {category};
+    }
+  }
+  const KeyPositions& keys = spec.keys;
+  spec.needs_cluster |= keys.first != 0 && !keys.flags.has(KeyFlag::kNotKey);
+  if (keys.count_at != 0 || keys.store_from != 0 || keys.are_streams) {
+    spec.flags.add(CommandFlag::kMovablekeys);
+  }
+}
+
 // An open-addressing hash table of commands, with a load factor of at most 1/8.
 class CommandIndex {
  public:
   CommandIndex() {
-    for (const auto family : command_families()) {
-      for (const CommandSpec& spec : add_rows(family, nullptr)) {
+    for (const auto& [group, rows] : command_families()) {
+      for (const CommandSpec& spec : add_rows(rows, group)) {
         commands_.push_back(&spec);
       }
     }
@@ -101,20 +138,16 @@ class CommandIndex {
   };
 
   // Stores a copy of the rows and their subcommands, and fills in the fields that a row may omit.
-  std::span<const CommandSpec> add_rows(std::span<const CommandSpec> rows,
-                                        const CommandSpec* parent) {
+  std::span<const CommandSpec> add_rows(std::span<const CommandSpec> rows, std::string_view group) {
     std::vector<CommandSpec>& specs = tables_.emplace_back(rows.begin(), rows.end());
     for (CommandSpec& spec : specs) {
       if (spec.id == CommandId::kAutomatic) {
         KINDRED_ASSERT(next_id_ < kCommandIdsMax, "kCommandIdsMax must cover all commands.");
         spec.id = static_cast<CommandId>(next_id_++);
       }
-      spec.needs_cluster |= spec.keys.first != 0 && !spec.keys.flags.has(KeyFlag::kNotKey);
-      if (parent != nullptr) {
-        spec.group = parent->group;
-      }
+      fill_defaults(spec, group);
       if (spec.is_container()) {
-        spec.subcommands = add_rows(spec.subcommands, &spec);
+        spec.subcommands = add_rows(spec.subcommands, spec.group);
       }
     }
     return specs;

@@ -2,6 +2,7 @@
 
 #include <span>
 #include <string_view>
+#include <utility>
 
 #include "protocol/command/command_spec.h"
 
@@ -9,9 +10,12 @@
 
 namespace kindred::commands {
 
-// Returns the rows that the table is built from, with one span per source file. This function is
+// The default CommandSpec::group of one source file's commands, and their table rows.
+using CommandFamily = std::pair<std::string_view, std::span<const CommandSpec>>;
+
+// Returns the rows that the table is built from, with one entry per source file. This function is
 // defined next to the handlers in server/commands, so users of the table must link that module.
-std::span<const std::span<const CommandSpec>> command_families();
+std::span<const CommandFamily> command_families();
 
 // Returns all top-level commands, grouped by family.
 std::span<const CommandSpec* const> all_commands();

@@ -59,7 +59,7 @@ constexpr Family kFamilies[] = {
      "During a network partition, only the side with a majority of a stream's replicas can add "
      "entries.\n"
      "See [data types](../types.md#streams)."},
-    {"geo", "places", "Geospatial indexes",
+    {"geo", "geo", "Geospatial indexes",
      "A geospatial index is a sorted set whose scores encode the members' coordinates."},
     {"hyperloglog", "hyperloglogs", "HyperLogLogs",
      "Elements added on both sides of a network partition are merged when it heals.\n"

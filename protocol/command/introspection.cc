@@ -44,6 +44,11 @@ void write_pair(std::string_view field, std::string_view value, resp::ReplyWrite
   writer.bulk(value);
 }
 
+void write_pair(std::string_view field, int value, resp::ReplyWriter& writer) {
+  writer.bulk(field);
+  writer.integer(value);
+}
+
 void write_keyword_search(std::string_view keyword, int start, resp::ReplyWriter& writer) {
   writer.bulk("begin_search");
   writer.map(2);
@@ -51,8 +56,7 @@ void write_keyword_search(std::string_view keyword, int start, resp::ReplyWriter
   writer.bulk("spec");
   writer.map(2);
   write_pair("keyword", keyword, writer);
-  writer.bulk("startfrom");
-  writer.integer(start);
+  write_pair("startfrom", start, writer);
 }
 
 void write_index_search(int index, resp::ReplyWriter& writer) {
@@ -61,8 +65,7 @@ void write_index_search(int index, resp::ReplyWriter& writer) {
   write_pair("type", "index", writer);
   writer.bulk("spec");
   writer.map(1);
-  writer.bulk("index");
-  writer.integer(index);
+  write_pair("index", index, writer);
 }
 
 // Writes a find_keys range. `last` is relative to the first key. A `limit` of 2 means that only
@@ -73,12 +76,9 @@ void write_key_range(int last, int stride, int limit, resp::ReplyWriter& writer)
   write_pair("type", "range", writer);
   writer.bulk("spec");
   writer.map(3);
-  writer.bulk("lastkey");
-  writer.integer(last);
-  writer.bulk("keystep");
-  writer.integer(stride);
-  writer.bulk("limit");
-  writer.integer(limit);
+  write_pair("lastkey", last, writer);
+  write_pair("keystep", stride, writer);
+  write_pair("limit", limit, writer);
 }
 
 void write_key_spec(int first, int last, int stride, KeyFlags flags, resp::ReplyWriter& writer) {
@@ -110,12 +110,9 @@ void write_counted_key_spec(const KeyPositions& keys, KeyFlags flags, resp::Repl
   write_pair("type", "keynum", writer);
   writer.bulk("spec");
   writer.map(3);
-  writer.bulk("keynumidx");
-  writer.integer(0);
-  writer.bulk("firstkey");
-  writer.integer(1);
-  writer.bulk("keystep");
-  writer.integer(keys.stride);
+  write_pair("keynumidx", 0, writer);
+  write_pair("firstkey", 1, writer);
+  write_pair("keystep", keys.stride, writer);
 }
 
 // Writes the key spec for the keys that follow STREAMS.
@@ -196,8 +193,7 @@ void write_argument(const SyntaxArgument& argument, resp::ReplyWriter& writer) {
   write_pair("name", argument.name, writer);
   write_pair("type", name_of(argument.type), writer);
   if (is_key) {
-    writer.bulk("key_spec_index");
-    writer.integer(0);
+    write_pair("key_spec_index", 0, writer);
   }
   if (!argument.token.empty()) {
     write_pair("token", argument.token, writer);
@@ -255,37 +251,37 @@ void write_docs(const CommandSpec& spec, resp::ReplyWriter& writer) {
   }
 }
 
-enum class Filter { kNone, kModule, kCategory, kPattern };
+enum class ListFilter { kNone, kModule, kCategory, kPattern };
 
-bool passes(const CommandSpec& spec, Filter filter, std::string_view value) {
+bool passes(const CommandSpec& spec, ListFilter filter, std::string_view value) {
   switch (filter) {
-    case Filter::kNone:
+    case ListFilter::kNone:
       return true;
-    case Filter::kModule:
+    case ListFilter::kModule:
       return false;
-    case Filter::kPattern:
+    case ListFilter::kPattern:
       return resp::glob_match(value, spec.name, resp::GlobCase::kInsensitive);
-    case Filter::kCategory:
+    case ListFilter::kCategory:
       break;
   }
   const auto category = find_category(value);
   return category && acl_categories(spec).has(*category);
 }
 
-bool read_filter(std::span<const std::string_view> args, Filter& filter) {
+bool read_filter(std::span<const std::string_view> args, ListFilter& filter) {
   if (args.empty()) {
-    filter = Filter::kNone;
+    filter = ListFilter::kNone;
     return true;
   }
   if (args.size() != 3 || !resp::equals_ignoring_case(args[0], "FILTERBY")) {
     return false;
   }
   const std::string kind = resp::upper_case(args[1]);
-  filter = kind == "MODULE"    ? Filter::kModule
-           : kind == "ACLCAT"  ? Filter::kCategory
-           : kind == "PATTERN" ? Filter::kPattern
-                               : Filter::kNone;
-  return filter != Filter::kNone;
+  filter = kind == "MODULE"    ? ListFilter::kModule
+           : kind == "ACLCAT"  ? ListFilter::kCategory
+           : kind == "PATTERN" ? ListFilter::kPattern
+                               : ListFilter::kNone;
+  return filter != ListFilter::kNone;
 }
 
 }  // namespace
@@ -335,12 +331,12 @@ void write_command_docs(std::span<const std::string_view> names, resp::ReplyWrit
 }
 
 void write_command_list(std::span<const std::string_view> args, resp::ReplyWriter& writer) {
-  Filter filter = Filter::kNone;
+  ListFilter filter = ListFilter::kNone;
   if (!read_filter(args, filter)) {
     writer.error(error_text::kSyntax);
     return;
   }
-  const std::string_view value = filter == Filter::kNone ? std::string_view() : args[2];
+  const std::string_view value = filter == ListFilter::kNone ? std::string_view() : args[2];
   std::vector<std::string_view> names;
   for (const CommandSpec* spec : all_commands()) {
     if (passes(*spec, filter, value)) {

@@ -78,8 +78,7 @@ class ContextCodec::Crypto {
 
   /// Computes the authentication tag. Returns false if no current signing key has this id.
   bool tag(uint8_t key_id, std::string_view bytes, Tag* tag) {
-    const auto signer = std::find_if(signers_.begin(), signers_.end(),
-                                     [key_id](const Signer& s) { return s.key_id == key_id; });
+    const auto signer = std::ranges::find(signers_, key_id, &Signer::key_id);
     if (signer == signers_.end()) {
       return false;
     }

@@ -26,10 +26,6 @@ void require_hmac(bool done) {
   }
 }
 
-struct ReleaseMac {
-  void operator()(EVP_MAC* mac) const { EVP_MAC_free(mac); }
-};
-
 }  // namespace
 
 void Hmac::Release::operator()(evp_mac_ctx_st* context) const {
@@ -37,7 +33,8 @@ void Hmac::Release::operator()(evp_mac_ctx_st* context) const {
 }
 
 Hmac::Hmac(std::string_view key) {
-  const std::unique_ptr<EVP_MAC, ReleaseMac> mac(EVP_MAC_fetch(nullptr, "HMAC", nullptr));
+  const std::unique_ptr<EVP_MAC, decltype(&EVP_MAC_free)> mac(
+      EVP_MAC_fetch(nullptr, "HMAC", nullptr), EVP_MAC_free);
   require_hmac(mac != nullptr);
   context_.reset(EVP_MAC_CTX_new(mac.get()));
   char name[] = "SHA256";
@@ -46,10 +43,6 @@ Hmac::Hmac(std::string_view key) {
   require_hmac(context_ != nullptr &&
                EVP_MAC_init(context_.get(), as_unsigned(key), key.size(), parameters) == 1);
 }
-
-Hmac::~Hmac() = default;
-Hmac::Hmac(Hmac&&) noexcept = default;
-Hmac& Hmac::operator=(Hmac&&) noexcept = default;
 
 Hmac::Digest Hmac::digest(std::initializer_list<std::string_view> parts) {
   EVP_MAC_CTX* const mac = context_.get();

@@ -16,9 +16,6 @@ class Hmac {
   using Digest = std::array<uint8_t, 32>;
 
   explicit Hmac(std::string_view key);
-  ~Hmac();
-  Hmac(Hmac&&) noexcept;
-  Hmac& operator=(Hmac&&) noexcept;
 
   /// Returns the HMAC of the concatenated parts.
   Digest digest(std::initializer_list<std::string_view> parts);

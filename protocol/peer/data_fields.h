@@ -1,10 +1,9 @@
 #pragma once
 
 #include <algorithm>
-#include <concepts>
-#include <type_traits>
 
 #include "protocol/peer/message_bytes.h"
+#include "protocol/peer/message_fields.h"
 #include "replication/entropy/tree.h"
 #include "replication/ring/slot.h"
 
@@ -49,9 +48,6 @@ struct ListShape {
   size_t count_max = 0;
   size_t element_bytes_min = 1;  // The encoded size of an element whose strings are empty.
 };
-
-template <typename T, typename Plain>
-concept MaybeConst = std::same_as<std::remove_const_t<T>, Plain>;
 
 void data_fields(auto& io, MaybeConst<Replicate> auto& message) {
   io.fixed(message.id);

@@ -1,5 +1,7 @@
 #pragma once
 
+#include <concepts>
+#include <type_traits>
 #include "protocol/record/bytes.h"
 #include "protocol/record/zero_copy_scope.h"
 #include "replication/ports/messages.h"
@@ -7,6 +9,10 @@
 // Codecs for fields that many peer messages share. Malformed input marks the ByteReader as failed.
 
 namespace kindred::peer {
+
+/// Lets one field list serve both the encoder, which passes a const object, and the decoder.
+template <typename T, typename Plain>
+concept MaybeConst = std::same_as<std::remove_const_t<T>, Plain>;
 
 template <typename Enum>
 char* store_enum(char* to, Enum value) {

@@ -3,6 +3,7 @@
 #include <liblzf/lzf.h>
 
 #include <algorithm>
+#include <boost/endian/conversion.hpp>
 #include <limits>
 
 namespace kindred::rdb {
@@ -14,15 +15,6 @@ constexpr uint8_t kEightBytesMark = 0x81;
 
 /// The maximum LZF expansion ratio: three input bytes produce at most 264 output bytes.
 constexpr uint64_t kUnpackedOfPackedMax = 88;
-
-template <typename T>
-T swapped(T value) {
-  if constexpr (sizeof value == sizeof(uint32_t)) {
-    return __builtin_bswap32(value);
-  } else {
-    return __builtin_bswap64(value);
-  }
-}
 
 }  // namespace
 
@@ -46,9 +38,9 @@ uint64_t FieldReader::length() {
     case LengthHead::Form::kTwoBytes:
       return uint64_t{head.low_bits} << 8 | reader_.u8();
     case LengthHead::Form::kFourBytes:
-      return swapped(reader_.u32());
+      return boost::endian::endian_reverse(reader_.u32());
     case LengthHead::Form::kEightBytes:
-      return swapped(reader_.u64());
+      return boost::endian::endian_reverse(reader_.u64());
     default:
       reader_.fail();
       return 0;
@@ -123,10 +115,10 @@ void FieldWriter::length(uint64_t length) {
     bytes_.u8(static_cast<uint8_t>(length));
   } else if (length <= std::numeric_limits<uint32_t>::max()) {
     bytes_.u8(kFourBytesMark);
-    bytes_.u32(swapped(static_cast<uint32_t>(length)));
+    bytes_.u32(boost::endian::endian_reverse(static_cast<uint32_t>(length)));
   } else {
     bytes_.u8(kEightBytesMark);
-    bytes_.u64(swapped(length));
+    bytes_.u64(boost::endian::endian_reverse(length));
   }
 }
 

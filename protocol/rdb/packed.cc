@@ -28,8 +28,7 @@ constexpr IntegerForm kZiplistIntegers[] = {{0xc0, 2}, {0xd0, 4}, {0xe0, 8}, {0x
 
 template <size_t kCount>
 size_t integer_bytes(const IntegerForm (&forms)[kCount], uint8_t mark) {
-  const auto* found = std::find_if(std::begin(forms), std::end(forms),
-                                   [mark](const IntegerForm& form) { return form.mark == mark; });
+  const auto* found = std::ranges::find(forms, mark, &IntegerForm::mark);
   return found == std::end(forms) ? 0 : found->bytes;
 }
 
@@ -38,9 +37,7 @@ size_t integer_bytes(const IntegerForm (&forms)[kCount], uint8_t mark) {
 /// two.
 size_t length_bytes(size_t item_bytes) {
   constexpr size_t kBounds[] = {128, 16'383, 2'097'151, 268'435'455};
-  return 1 +
-         static_cast<size_t>(std::upper_bound(std::begin(kBounds), std::end(kBounds), item_bytes) -
-                             std::begin(kBounds));
+  return 1 + static_cast<size_t>(std::ranges::upper_bound(kBounds, item_bytes) - kBounds);
 }
 
 }  // namespace

@@ -83,8 +83,6 @@ class ListpackWriter {
   ListpackWriter();
   void add(std::string_view text);
   void add(int64_t number);
-  /// Returns the encoded size so far, excluding the terminator.
-  size_t size() const { return bytes_.size(); }
   /// Returns the encoded listpack. The writer must not be used afterwards.
   [[nodiscard]] std::string finish();
 

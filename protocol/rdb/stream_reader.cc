@@ -37,18 +37,12 @@ class StreamDecoder {
 
   /// Decodes a 16-byte big-endian stream id.
   types::StreamId id_of(std::string_view bytes) {
-    const auto number = [bytes](size_t from) {
-      uint64_t value = 0;
-      for (const char byte : bytes.substr(from, sizeof value)) {
-        value = value << 8 | static_cast<uint8_t>(byte);
-      }
-      return value;
-    };
     if (bytes.size() != sizeof(types::StreamId)) {
       fields_.fail(DecodeError::kMalformed);
       return {};
     }
-    return {number(0), number(sizeof(uint64_t))};
+    record::ByteReader reader(bytes);
+    return {__builtin_bswap64(reader.u64()), __builtin_bswap64(reader.u64())};
   }
   types::StreamId raw_id() { return id_of(fields_.bytes().raw(sizeof(types::StreamId))); }
   types::StreamId id() {

@@ -176,9 +176,7 @@ void read_value(ValueType type, FieldReader& fields, Budget budget, Contents* co
   if (is_stream(type)) {
     return read_stream(type, fields, budget, contents);
   }
-  const auto* form =
-      std::find_if(std::begin(kCollectionForms), std::end(kCollectionForms),
-                   [type](const CollectionForm& known) { return known.form == type; });
+  const auto* form = std::ranges::find(kCollectionForms, type, &CollectionForm::form);
   if (form == std::end(kCollectionForms)) {
     return fields.fail(DecodeError::kUnknownType);
   }

@@ -9,7 +9,6 @@ namespace {
 
 constexpr std::string_view kDumpMagic = "KDmp";
 constexpr uint8_t kDumpVersion = 1;
-constexpr size_t kDumpChecksumBytes = sizeof(uint64_t);
 
 }  // namespace
 
@@ -24,15 +23,14 @@ std::string encode_native_dump(uint8_t type, std::string_view value) {
 }
 
 bool decode_native_dump(std::string_view dump, uint8_t* type, std::string_view* value) {
-  if (dump.size() < kDumpMagic.size() + 2 + kDumpChecksumBytes) {
+  if (!dump.starts_with(kDumpMagic) || !strip_checksum(&dump)) {
     return false;
   }
-  const std::string_view body = dump.substr(0, dump.size() - kDumpChecksumBytes);
   ByteReader reader(dump);
   const bool is_known = reader.raw(kDumpMagic.size()) == kDumpMagic && reader.u8() == kDumpVersion;
   *type = reader.u8();
-  *value = reader.raw(reader.remaining() - kDumpChecksumBytes);
-  return is_known && reader.u64() == hash64(body) && reader.complete();
+  *value = reader.rest();
+  return is_known && reader.complete();
 }
 
 }  // namespace kindred::record

@@ -2,6 +2,7 @@
 
 #include <random>
 
+#include "protocol/record/bytes.h"
 #include "protocol/record/hash_avx2.h"
 #include "protocol/record/hash_stream.h"
 
@@ -33,6 +34,14 @@ uint64_t hash64(std::string_view bytes) {
 uint64_t seeded_hash64(std::string_view bytes) {
   static const uint64_t seed = std::random_device()();
   return XXH3_64bits_withSeed(bytes.data(), bytes.size(), seed);
+}
+
+bool strip_checksum(std::string_view* bytes) {
+  if (bytes->size() < sizeof(uint64_t)) {
+    return false;
+  }
+  bytes->remove_suffix(sizeof(uint64_t));
+  return load_le<uint64_t>(bytes->data() + bytes->size()) == hash64(*bytes);
 }
 
 struct HashStream::State {

@@ -13,4 +13,7 @@ namespace kindred::record {
 /// in-memory tables.
 [[nodiscard]] uint64_t seeded_hash64(std::string_view bytes);
 
+/// Removes the last eight bytes, and returns true if they were the hash64() of the rest.
+[[nodiscard]] bool strip_checksum(std::string_view* bytes);
+
 }  // namespace kindred::record

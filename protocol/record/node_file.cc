@@ -20,7 +20,6 @@ constexpr uint16_t kVersionWithoutDatabases = 4;
 constexpr uint16_t kVersionWithoutLayers = 3;
 constexpr uint16_t kVersionWithoutKeyspaces = 2;
 constexpr uint16_t kVersionWithoutMoves = 1;
-constexpr size_t kNodeFileChecksumBytes = 8;
 // The smallest encoded member has two ids, four empty strings, two ports and a weight.
 constexpr size_t kMemberBytesMin = 2 * 8 + 4 + 2 * 2 + 4;
 constexpr uint8_t kMemberIsLeaving = 1;  // A bit in a member's flag byte.
@@ -187,7 +186,7 @@ membership::Member read_member(ByteReader& reader) {
 struct RingFields {
   uint32_t partition_count = 0;
   uint32_t replicas = 0;
-  uint32_t copies = 0;
+  uint32_t list_length = 0;
   std::vector<NodeId> owners;
 };
 
@@ -195,8 +194,8 @@ RingFields read_ring(ByteReader& reader) {
   RingFields ring;
   ring.partition_count = reader.u32();
   ring.replicas = reader.u32();
-  ring.copies = reader.u32();
-  const uint64_t owner_count = uint64_t{ring.partition_count} * ring.copies;
+  ring.list_length = reader.u32();
+  const uint64_t owner_count = uint64_t{ring.partition_count} * ring.list_length;
   if (owner_count > reader.remaining() / sizeof(NodeId)) {
     reader.fail();
     return {};
@@ -209,10 +208,10 @@ RingFields read_ring(ByteReader& reader) {
 }
 
 Ring make_ring(ByteReader& reader, RingFields fields, size_t layers) {
-  if (fields.partition_count == 0 && fields.replicas == 0 && fields.copies == 0) {
+  if (fields.partition_count == 0 && fields.replicas == 0 && fields.list_length == 0) {
     return {};
   }
-  std::optional<Ring> ring = Ring::make(fields.partition_count, fields.replicas, fields.copies,
+  std::optional<Ring> ring = Ring::make(fields.partition_count, fields.replicas, fields.list_length,
                                         std::move(fields.owners), static_cast<uint32_t>(layers));
   if (!ring.has_value()) {
     reader.fail();
@@ -437,14 +436,10 @@ ClusterBytes decode_cluster(std::string_view bytes, membership::ClusterConfig* c
   if (!bytes.starts_with(kNodeFileMagic)) {
     return ClusterBytes::kForeign;
   }
-  if (bytes.size() < kNodeFileMagic.size() + sizeof kNodeFileVersion + kNodeFileChecksumBytes) {
+  if (!strip_checksum(&bytes) || bytes.size() < kNodeFileMagic.size()) {
     return ClusterBytes::kDamaged;
   }
-  const std::string_view summed = bytes.substr(0, bytes.size() - kNodeFileChecksumBytes);
-  if (load_le<uint64_t>(summed.data() + summed.size()) != hash64(summed)) {
-    return ClusterBytes::kDamaged;
-  }
-  ByteReader reader(summed.substr(kNodeFileMagic.size()));
+  ByteReader reader(bytes.substr(kNodeFileMagic.size()));
   const uint16_t version = reader.u16();
   if (version > kNodeFileVersion) {
     return ClusterBytes::kVersionNewer;

@@ -15,7 +15,6 @@ namespace {
 // changes, because that makes saved trees invalid.
 constexpr uint8_t kSaveVersion = 2;
 constexpr char kSaveKind = static_cast<char>(StoredKind::kSave);
-constexpr size_t kSaveChecksumBytes = 8;
 constexpr uint8_t kSaveLevelMax = 22;
 
 using Histogram = std::array<uint64_t, 7>;
@@ -26,12 +25,7 @@ void add_save_checksum(std::string* out) {
 
 /// Returns the bytes without their trailing checksum, or an empty view if the checksum is wrong.
 std::string_view checked_content(std::string_view bytes) {
-  if (bytes.size() < kSaveChecksumBytes) {
-    return {};
-  }
-  const std::string_view content = bytes.substr(0, bytes.size() - kSaveChecksumBytes);
-  return load_le<uint64_t>(bytes.data() + content.size()) == hash64(content) ? content
-                                                                             : std::string_view();
+  return strip_checksum(&bytes) ? bytes : std::string_view();
 }
 
 void write_histogram(ByteWriter& writer, const Histogram& histogram) {

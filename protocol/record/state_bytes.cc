@@ -71,11 +71,11 @@ bool find_reference(const CausalContext& context, const Dot& dot, Reference* ref
     }
   }
   const auto dots = context.dots();
-  const auto place = std::lower_bound(dots.begin(), dots.end(), dot);
-  if (place == dots.end() || *place != dot) {
+  const auto found = std::lower_bound(dots.begin(), dots.end(), dot);
+  if (found == dots.end() || *found != dot) {
     return false;
   }
-  *reference = {vector.size() + static_cast<size_t>(place - dots.begin()), false};
+  *reference = {vector.size() + static_cast<size_t>(found - dots.begin()), false};
   return true;
 }
 
@@ -110,11 +110,12 @@ FloorEncoding choose_floor_encoding(const State& state, Reference* reference) {
                                                                : FloorEncoding::kExplicit;
 }
 
-char* store_floor(char* to, const State& state, FloorEncoding place, const Reference& reference) {
-  if (place == FloorEncoding::kExplicit) {
+char* store_floor(char* to, const State& state, FloorEncoding encoding,
+                  const Reference& reference) {
+  if (encoding == FloorEncoding::kExplicit) {
     return store_dot(to, state.floor);
   }
-  if (place == FloorEncoding::kReference) {
+  if (encoding == FloorEncoding::kReference) {
     to = store_varint(to, (reference.index << 1) | (reference.is_older ? 1 : 0));
     return reference.is_older ? store_le(to, state.floor.stamp) : to;
   }

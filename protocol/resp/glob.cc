@@ -1,4 +1,5 @@
 #include "protocol/resp/glob.h"
+#include "protocol/resp/ascii.h"
 
 #include <cstddef>
 #include <utility>
@@ -8,9 +9,7 @@ namespace kindred::resp {
 namespace {
 
 unsigned char fold(char c, GlobCase letter_case) {
-  const auto byte = static_cast<unsigned char>(c);
-  const bool lower = letter_case == GlobCase::kInsensitive && byte >= 'A' && byte <= 'Z';
-  return lower ? static_cast<unsigned char>(byte + ('a' - 'A')) : byte;
+  return static_cast<unsigned char>(letter_case == GlobCase::kInsensitive ? ascii_lower(c) : c);
 }
 
 // Matches one byte against the class that opens at pattern[at]; moves `at` past the class.

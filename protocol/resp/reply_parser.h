@@ -41,7 +41,7 @@ struct Reply {
 
 enum class ReplyStatus : uint8_t { kReply, kNeedMore, kError };
 
-// An incremental parser of RESP2 and RESP3 replies, for tests and tools. It limits nesting to 64
+// An incremental parser of RESP2 and RESP3 replies, for trusted input. It limits nesting to 64
 // levels but does not limit reply size. Not thread-safe.
 class ReplyParser {
  public:

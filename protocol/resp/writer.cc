@@ -96,12 +96,6 @@ size_t ReplyWriter::bulk_around(size_t size) {
   return at;
 }
 
-void ReplyWriter::bulk_integer(int64_t value) {
-  char digits[20];
-  char* const end = std::to_chars(digits, digits + sizeof(digits), value).ptr;
-  bulk({digits, static_cast<size_t>(end - digits)});
-}
-
 void ReplyWriter::null() {
   // Two separate calls keep each length a compile-time constant.
   is_resp3() ? buffer_.append("_\r\n") : buffer_.append("$-1\r\n");

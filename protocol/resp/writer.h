@@ -90,8 +90,6 @@ class ReplyWriter {
   // Writes only the framing of a bulk string whose `size` bytes the caller sends separately.
   // Returns the buffer offset at which they belong.
   size_t bulk_around(size_t size);
-  // Writes an integer as a bulk string.
-  void bulk_integer(int64_t value);
   void null();
   // Writes a null array, which is *-1 in RESP2.
   void null_array();

@@ -123,15 +123,6 @@ catalog::CatalogUpdate read_entries(record::ByteReader& reader, catalog::Catalog
   return update;
 }
 
-/// Removes the checksum from the end of `bytes`, and returns whether it was correct.
-bool strip_checksum(std::string_view* bytes) {
-  if (bytes->size() < sizeof(uint64_t)) {
-    return false;
-  }
-  bytes->remove_suffix(sizeof(uint64_t));
-  return record::load_le<uint64_t>(bytes->data() + bytes->size()) == record::hash64(*bytes);
-}
-
 /// Consumes the next script from a file in the old format. Returns null if no valid script follows.
 std::shared_ptr<const catalog::Script> next_script(std::string_view* file) {
   const size_t line = file->find('\n');
@@ -169,7 +160,8 @@ bool decode_old_scripts_file(std::string_view file, catalog::CatalogUpdate* cont
     return file.empty() && !in_file_order.empty();
   }
   file.remove_prefix(kStampsLine.size());
-  if (!strip_checksum(&file) || file.size() != (1 + in_file_order.size()) * sizeof(uint64_t)) {
+  if (!record::strip_checksum(&file) ||
+      file.size() != (1 + in_file_order.size()) * sizeof(uint64_t)) {
     return false;
   }
   record::ByteReader reader(file);
@@ -234,7 +226,7 @@ bool decode_catalog_file(std::string_view file, catalog::CatalogUpdate* contents
     return contents->kind == catalog::CatalogKind::kScripts &&
            decode_old_scripts_file(file, contents);
   }
-  if (!strip_checksum(&file) || file.empty()) {
+  if (!record::strip_checksum(&file) || file.empty()) {
     return false;
   }
   record::ByteReader reader(file.substr(1));

@@ -3,7 +3,6 @@
 #include <algorithm>
 #include <set>
 #include <utility>
-#include <vector>
 
 #include "replication/atomic/log/majority.h"
 #include "replication/atomic/progress_ids.h"

@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <memory>
 
 #include "replication/atomic/leader_locator.h"
 #include "replication/atomic/leader_network.h"

@@ -2,20 +2,12 @@
 
 namespace kindred {
 
-namespace {
-
-bool by_actor(const CausalContext::Entry& entry, ActorId actor) {
-  return entry.actor < actor;
-}
-
-}  // namespace
-
 bool CausalContext::covers(const Dot& dot) const {
-  return vector_covers(dot) || std::binary_search(dots_.begin(), dots_.end(), dot);
+  return vector_covers(dot) || std::ranges::binary_search(dots_, dot);
 }
 
 void CausalContext::raise(ActorId actor, Stamp stamp) {
-  auto position = std::lower_bound(vector_.begin(), vector_.end(), actor, by_actor);
+  auto position = std::ranges::lower_bound(vector_, actor, {}, &Entry::actor);
   if (position == vector_.end()) {
     vector_.push_back(Entry{actor, stamp});
   } else if (position->actor != actor) {
@@ -37,7 +29,7 @@ void CausalContext::add_dot(const Dot& dot) {
 
 void CausalContext::join(const CausalContext& other) {
   for (const Entry& entry : other.vector_) {
-    auto position = std::lower_bound(vector_.begin(), vector_.end(), entry.actor, by_actor);
+    auto position = std::ranges::lower_bound(vector_, entry.actor, {}, &Entry::actor);
     if (position == vector_.end() || position->actor != entry.actor) {
       vector_.insert(position, entry);
     } else {

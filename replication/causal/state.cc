@@ -7,11 +7,7 @@ namespace kindred {
 
 namespace {
 
-bool by_dot(const Sibling& sibling, const Dot& dot) {
-  return sibling.dot < dot;
-}
-
-__extension__ typedef unsigned __int128 Wide;  // NOLINT(modernize-use-using): not of an extension
+__extension__ using Wide = unsigned __int128;
 
 /// Mixes two words into a hash by XORing the halves of their product, as wyhash does (Wang Yi,
 /// 2019). Speed matters because every write hashes its key's state twice.
@@ -27,14 +23,14 @@ bool dropped_by_floor(const Sibling& sibling, const Dot& floor) {
 }  // namespace
 
 const Sibling* State::find(const Dot& dot) const {
-  auto position = std::lower_bound(siblings.begin(), siblings.end(), dot, by_dot);
+  auto position = std::ranges::lower_bound(siblings, dot, {}, &Sibling::dot);
   return position != siblings.end() && position->dot == dot ? &*position : nullptr;
 }
 
 bool State::has_live_sibling(uint64_t now_ms) const {
   const ExpiryTimes expiry(*this);
-  return std::any_of(siblings.begin(), siblings.end(),
-                     [&](const Sibling& sibling) { return expiry.is_alive(sibling, now_ms); });
+  return std::ranges::any_of(
+      siblings, [&](const Sibling& sibling) { return expiry.is_alive(sibling, now_ms); });
 }
 
 void ExpiryTimes::find_expiry_markers(const State& state) {
@@ -49,7 +45,7 @@ void ExpiryTimes::find_expiry_markers(const State& state) {
     markers_.erase(std::remove_if(markers_.begin(), markers_.end(),
                                   [&](const Marker& older) { return set_ms < older.at_ms; }),
                    markers_.end());
-    markers_.push_back({set_ms, sibling.expire_at_ms});
+    markers_.push_back({sibling.expire_at_ms});
   }
 }
 
@@ -159,17 +155,6 @@ bool includes_context(const CausalContext& held, const CausalContext& incoming) 
 
 namespace {
 
-bool includes_versions(const State& held, const State& incoming) {
-  if (!includes_context(held.context, incoming.context)) {
-    return false;
-  }
-  // If `incoming` has seen a version but no longer holds it, the version was overwritten. A merge
-  // would then remove it and so change `held`.
-  return std::all_of(held.siblings.begin(), held.siblings.end(), [&](const Sibling& sibling) {
-    return !incoming.context.covers(sibling.dot) || incoming.find(sibling.dot) != nullptr;
-  });
-}
-
 Digest digest_of_head(const CausalContext& context, const Dot& floor) {
   uint64_t sum = 0xd1b54a32d192ed03ULL + context.vector().size();
   for (const CausalContext::Entry& entry : context.vector()) {
@@ -184,8 +169,15 @@ Digest digest_of_head(const CausalContext& context, const Dot& floor) {
 }  // namespace
 
 bool includes(const State& held, const State& incoming) {
-  return incoming.floor <= held.floor &&
-         (incoming.never_written() || includes_versions(held, incoming));
+  if (incoming.floor > held.floor || !includes_context(held.context, incoming.context)) {
+    return false;
+  }
+  // If `incoming` has seen a version but no longer holds it, the version was overwritten. A merge
+  // would then remove it and so change `held`.
+  return incoming.never_written() ||
+         std::ranges::all_of(held.siblings, [&](const Sibling& sibling) {
+           return !incoming.context.covers(sibling.dot) || incoming.find(sibling.dot) != nullptr;
+         });
 }
 
 Digest digest(const State& state) {
@@ -213,26 +205,23 @@ Digest digest_of_many(const CausalContext& context, const Dot& floor, uint64_t s
 
 bool prune(State& state, std::span<const ActorId> in_use) {
   const auto is_kept = [&](ActorId actor) {
-    return std::binary_search(in_use.begin(), in_use.end(), actor) ||
-           std::any_of(state.siblings.begin(), state.siblings.end(),
-                       [actor](const Sibling& sibling) { return sibling.dot.actor == actor; });
+    return std::ranges::binary_search(in_use, actor) ||
+           std::ranges::any_of(state.siblings, [actor](const Sibling& sibling) {
+             return sibling.dot.actor == actor;
+           });
   };
   CausalContext kept;
-  bool changed = false;
   for (const CausalContext::Entry& entry : state.context.vector()) {
-    const bool keeps = is_kept(entry.actor);
-    changed = changed || !keeps;
-    if (keeps) {
+    if (is_kept(entry.actor)) {
       kept.raise(entry.actor, entry.stamp);
     }
   }
   for (const Dot& dot : state.context.dots()) {
-    const bool keeps = is_kept(dot.actor);
-    changed = changed || !keeps;
-    if (keeps) {
+    if (is_kept(dot.actor)) {
       kept.add_dot(dot);
     }
   }
+  const bool changed = kept != state.context;
   if (changed) {
     state.context = std::move(kept);
   }
@@ -247,11 +236,9 @@ bool apply_flush(State& state, Stamp flush_stamp) {
     state = State{};
     return true;
   }
-  auto flushed = [flush_stamp](const Sibling& sibling) { return sibling.dot.stamp <= flush_stamp; };
-  auto kept = std::remove_if(state.siblings.begin(), state.siblings.end(), flushed);
-  bool changed = kept != state.siblings.end();
-  state.siblings.erase(kept, state.siblings.end());
-  return changed;
+  const size_t before = state.siblings.size();
+  erase_siblings(state, [&](const Sibling& sibling) { return sibling.dot.stamp <= flush_stamp; });
+  return state.siblings.size() != before;
 }
 
 }  // namespace kindred

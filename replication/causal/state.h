@@ -134,7 +134,6 @@ class ExpiryTimes {
 
  private:
   struct Marker {
-    uint64_t set_ms = 0;  // The time at which the expiry marker was written.
     uint64_t at_ms = 0;
   };
 

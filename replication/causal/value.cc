@@ -1,5 +1,7 @@
 #include "replication/causal/value.h"
 
+#include <memory>
+
 #include "replication/causal/block_index.h"
 
 namespace kindred {

@@ -17,9 +17,7 @@ void drop_registers_under_floor(State& state) {
 }
 
 void insert_sibling(State& state, const NewVersion& version, bool is_register) {
-  const auto position =
-      std::lower_bound(state.siblings.begin(), state.siblings.end(), version.dot,
-                       [](const Sibling& other, const Dot& dot) { return other.dot < dot; });
+  const auto position = std::ranges::lower_bound(state.siblings, version.dot, {}, &Sibling::dot);
   Sibling& sibling = position == state.siblings.end() ? state.siblings.emplace_back()
                                                       : *state.siblings.emplace(position);
   sibling.dot = version.dot;
@@ -27,6 +25,16 @@ void insert_sibling(State& state, const NewVersion& version, bool is_register) {
   sibling.value = version.value;
   sibling.type = version.type;
   sibling.is_register = is_register;
+}
+
+void record_write(State& state, const Dot& dot, const Dot& floor, const NewVersion* version,
+                  bool is_register) {
+  state.context.raise(dot.actor, dot.stamp);
+  state.floor = std::max(state.floor, floor);
+  if (version != nullptr) {
+    insert_sibling(state, *version, is_register);
+  }
+  drop_registers_under_floor(state);
 }
 
 }  // namespace
@@ -95,39 +103,24 @@ void apply_put(State& state, const ClientContext& context, const Dot& dot,
   erase_siblings(
       state, [&context](const Sibling& sibling) { return context.covered.covers(sibling.dot); });
   state.context.join(context.covered);
-  state.context.raise(dot.actor, dot.stamp);
-  state.floor = std::max(state.floor, context.floor);
-  if (version != nullptr) {
-    insert_sibling(state, *version, /*is_register=*/false);
-  }
-  drop_registers_under_floor(state);
+  record_write(state, dot, context.floor, version, /*is_register=*/false);
 }
 
 void apply_register(State& state, const Dot& dot, const NewVersion* version) {
   state.siblings.clear();
-  state.context.raise(dot.actor, dot.stamp);
-  state.floor = std::max(state.floor, dot);
-  if (version != nullptr) {
-    insert_sibling(state, *version, /*is_register=*/true);
-  }
-  drop_registers_under_floor(state);
+  record_write(state, dot, /*floor=*/dot, version, /*is_register=*/true);
 }
 
 void apply_restamp(State& state, const CausalContext& first_try, const Dot& dot,
                    const NewVersion* version) {
   erase_siblings(state,
                  [&first_try](const Sibling& sibling) { return first_try.covers(sibling.dot); });
-  state.context.raise(dot.actor, dot.stamp);
-  state.floor = std::max(state.floor, dot);
-  if (version != nullptr) {
-    insert_sibling(state, *version, /*is_register=*/true);
-  }
-  drop_registers_under_floor(state);
+  record_write(state, dot, /*floor=*/dot, version, /*is_register=*/true);
 }
 
 Stamp stamps_of(const ElementsWrite& write) {
-  const auto fresh = std::count_if(write.left.begin(), write.left.end(),
-                                   [](const Sibling& sibling) { return sibling.dot.is_zero(); });
+  const auto fresh = std::ranges::count_if(
+      write.left, [](const Sibling& sibling) { return sibling.dot.is_zero(); });
   return static_cast<Stamp>(fresh) + (write.replaces ? 1 : 0);
 }
 
@@ -185,14 +178,12 @@ void apply_elements(State& state, const Dot& dot, ElementsWrite write) {
 }
 
 size_t strings_in(const State& state) {
-  return static_cast<size_t>(
-      std::count_if(state.siblings.begin(), state.siblings.end(),
-                    [](const Sibling& sibling) { return sibling.type == kTypeString; }));
+  return static_cast<size_t>(std::ranges::count(state.siblings, kTypeString, &Sibling::type));
 }
 
 size_t living_strings(const State& state, uint64_t now_ms) {
   return static_cast<size_t>(
-      std::count_if(state.siblings.begin(), state.siblings.end(), [now_ms](const Sibling& sibling) {
+      std::ranges::count_if(state.siblings, [now_ms](const Sibling& sibling) {
         return sibling.type == kTypeString && !sibling.expired(now_ms);
       }));
 }

@@ -34,8 +34,8 @@ class KeyLayout {
     for (const DatabaseId id : ids_) {
       order = order * kDatabases + id;
     }
-    /// Flip the lowest bit during a migration. The result cannot equal the fingerprint of another
-    /// database order, because it would contain one database ID twice.
+    // Flip the lowest bit during a migration. The result cannot equal the fingerprint of another
+    // database order, because it would contain one database ID twice.
     return order ^ (moving_ != 0 ? 1 : 0);
   }
   /// Returns true if keys in database 0 are stored under their own names in their usual hash slots,

@@ -9,7 +9,6 @@
 #include <unordered_map>
 #include <unordered_set>
 #include <utility>
-#include <vector>
 
 #include "replication/colocation/key_layout.h"
 #include "replication/colocation/route_ports.h"

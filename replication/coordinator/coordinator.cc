@@ -15,7 +15,7 @@ constexpr uint64_t kLargeTimeoutFactor = 2;
 /// Work on a large record can extend a request's deadline by up to kKeyWorkUsMax. For a forwarded
 /// request the limit is multiplied by this factor, because the other node also has to transfer the
 /// record.
-constexpr uint64_t kKeyWorksOfRequest = 5;
+constexpr uint64_t kForwardedWorkFactor = 5;
 
 }  // namespace
 
@@ -113,14 +113,14 @@ void Coordinator::wait_for_log(CoordinatedOp& op, const core::PartitionLogs::Pen
     op.needs_leader = true;
     return request_router_.route_again(op, arrival);
   }
-  op.stage = CoordinatedOp::Stage::kBehindLog;
+  op.stage = Stage::kBehindLog;
   core_.logs->wait(entries, [this, id = op.id](bool is_decided, Now now) {
     CoordinatedOp* waiting = requests_.find(id);
     if (waiting == nullptr) {
       return;
     }
     if (!is_decided && !fall_back(core_, *waiting)) {
-      waiting->stage = CoordinatedOp::Stage::kDelayed;
+      waiting->stage = Stage::kDelayed;
       return request_router_.on_due(*waiting, now);
     }
     begin(*waiting, waiting->operation, now);
@@ -131,7 +131,7 @@ void Coordinator::wait_for_log(CoordinatedOp& op, const core::PartitionLogs::Pen
 /// have changed in the meantime.
 void Coordinator::route_returned(CoordinatedOp& op, Now now) {
   requests_.renew(op);
-  op.stage = CoordinatedOp::Stage::kDelayed;
+  op.stage = Stage::kDelayed;
   adopt_epoch(op, now);
 }
 
@@ -157,7 +157,13 @@ void Coordinator::begin(CoordinatedOp& op, const Operation& operation, Now now) 
   ++core_.metrics.coordinated_writes;
   switch (operation.kind) {
     case OpKind::kModify:
-      return begin_modify(op, operation, now);
+      KINDRED_ASSERT(op.may_run_leaderless,
+                     "Only commands whose effects can be merged run without a leader.");
+      if (!fall_back(core_, op)) {
+        return requests_.fail(op, OutcomeCode::kNoReplicas, op.quorum.write.needed, 0, now);
+      }
+      op.keep(operation);
+      return leaderless_writes_.begin(op, now);
     case OpKind::kSet:
       return begin_set(op, operation, now);
     default:
@@ -185,29 +191,11 @@ void Coordinator::write_over_read(CoordinatedOp& op, Now now) {
                                     : writes_.begin_over_read(op, now);
 }
 
-/// Starts an atomic command without a leader. Only commands whose effects can be merged get here.
-void Coordinator::begin_modify(CoordinatedOp& op, const Operation& operation, Now now) {
-  KINDRED_ASSERT(op.may_run_leaderless,
-                 "Only commands whose effects can be merged run without a leader.");
-  if (!fall_back(core_, op)) {
-    return requests_.fail(op, OutcomeCode::kNoReplicas, op.quorum.write.needed, 0, now);
-  }
-  op.keep(operation);
-  leaderless_writes_.begin(op, now);
-}
-
-bool Coordinator::begin_woken(Now now) {
-  const bool any_held = requests_.pipelines().has_woken();
-  request_router_.route_woken(now);
-  return any_held;
-}
-
 void Coordinator::on_new_partitions() {
   for (const uint64_t id : requests_.ids()) {
-    if (CoordinatedOp* op = requests_.find(id); op != nullptr) {
-      op->key.set_partition(core_.topology.with_partition(op->key.ref()).partition);
-      op->operation.key.partition = op->key.partition();
-    }
+    CoordinatedOp& op = *requests_.find(id);
+    op.key.set_partition(core_.topology.with_partition(op.key.ref()).partition);
+    op.operation.key.partition = op.key.partition();
   }
 }
 
@@ -224,7 +212,6 @@ void Coordinator::on_new_cluster(Now now) {
 /// Continues the request under the partition's current configuration (epoch). Responses from the
 /// previous epoch are discarded, because the set of replicas may have changed.
 void Coordinator::adopt_epoch(CoordinatedOp& op, Now now) {
-  using Stage = CoordinatedOp::Stage;
   op.epoch = core_.topology.epoch(op.key.partition());
   const bool was_answered =
       (op.stage == Stage::kReading && op.read.phase == ReadState::Phase::kAnswered) ||
@@ -270,7 +257,7 @@ void Coordinator::adopt_epoch(CoordinatedOp& op, Now now) {
 }
 
 void Coordinator::fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen, Now now) {
-  if (op.stage == CoordinatedOp::Stage::kWriting) {
+  if (op.stage == Stage::kWriting) {
     return writes_.fail(op, code, needed, seen, now);
   }
   requests_.fail(op, code, needed, seen, now);
@@ -279,7 +266,7 @@ void Coordinator::fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_
 void Coordinator::on_long_load(Now now) {
   for (const uint64_t id : requests_.ids_by_arrival()) {
     CoordinatedOp* op = requests_.find(id);
-    if (op != nullptr && op->kind == OpKind::kRead && op->stage == CoordinatedOp::Stage::kReading &&
+    if (op != nullptr && op->kind == OpKind::kRead && op->stage == Stage::kReading &&
         op->read.phase == ReadState::Phase::kLoading && op->fallback_for == 0 &&
         core_.large_work.defers_while_loading(op->key.ref())) {
       request_router_.leave(*op, now);
@@ -288,7 +275,6 @@ void Coordinator::on_long_load(Now now) {
 }
 
 void Coordinator::on_peer_down(NodeId peer, Now now) {
-  using Stage = CoordinatedOp::Stage;
   for (const uint64_t id : requests_.ids_by_arrival()) {
     CoordinatedOp* op = requests_.find(id);
     if (op == nullptr) {
@@ -311,7 +297,6 @@ void Coordinator::tick(Now now) {
 }
 
 void Coordinator::on_due(uint64_t id, Now now) {
-  using Stage = CoordinatedOp::Stage;
   CoordinatedOp* op = requests_.find(id);
   if (op == nullptr) {
     return;
@@ -320,8 +305,9 @@ void Coordinator::on_due(uint64_t id, Now now) {
     return on_wait(*op, now);
   }
   const bool waits_for_coordinator = op->stage == Stage::kForwarded;
-  const uint64_t key_until_us = op->started_us + (waits_for_coordinator ? kKeyWorksOfRequest : 1) *
-                                                     core::LargeWork::kKeyWorkUsMax;
+  const uint64_t key_until_us =
+      op->started_us +
+      (waits_for_coordinator ? kForwardedWorkFactor : 1) * core::LargeWork::kKeyWorkUsMax;
   // Extend the deadline while large data is still being transferred or stored. Progress on the
   // partition's log counts too, because replicas delay a request until pending log entries for its
   // key are applied.
@@ -359,7 +345,6 @@ void Coordinator::on_due(uint64_t id, Now now) {
 
 /// Handles a timer that fires before the request's deadline.
 void Coordinator::on_wait(CoordinatedOp& op, Now now) {
-  using Stage = CoordinatedOp::Stage;
   switch (op.stage) {
     case Stage::kForwarded:
       return request_router_.on_peer_slow(op, now);
@@ -390,7 +375,7 @@ bool Coordinator::is_writing(uint16_t partition) const {
 
 bool Coordinator::any_modified_key(const std::function<bool(const KeyRef&)>& holds) const {
   return requests_.any_of([&holds](const CoordinatedOp& op) {
-    return op.stage == CoordinatedOp::Stage::kAtLeader && holds(op.key.ref());
+    return op.stage == Stage::kAtLeader && holds(op.key.ref());
   });
 }
 

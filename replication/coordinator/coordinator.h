@@ -49,7 +49,7 @@ class Coordinator : private RequestRunner {
   void on_new_partitions();
   /// Starts the pipelined requests that no longer need to wait for others. Returns true if there
   /// were any.
-  bool begin_woken(Now now);
+  bool begin_woken(Now now) { return request_router_.route_woken(now); }
   void tick(Now now);
   bool idle() const { return requests_.size() == 0 && leaderless_writes_.idle(); }
   size_t in_flight() const { return requests_.size(); }
@@ -63,6 +63,8 @@ class Coordinator : private RequestRunner {
   bool any_modified_key(const std::function<bool(const KeyRef&)>& holds) const;
 
  private:
+  using Stage = CoordinatedOp::Stage;
+
   void run(CoordinatedOp& op, const Operation& operation, Now now) override;
   void write_over_read(CoordinatedOp& op, Now now) override;
   void refuse(const Origin& origin, OutcomeCode code, uint8_t needed = 0, uint8_t seen = 0);
@@ -70,7 +72,6 @@ class Coordinator : private RequestRunner {
   void begin(CoordinatedOp& op, const Operation& operation, Now now);
   void route_returned(CoordinatedOp& op, Now now);
   void begin_set(CoordinatedOp& op, const Operation& operation, Now now);
-  void begin_modify(CoordinatedOp& op, const Operation& operation, Now now);
   void adopt_epoch(CoordinatedOp& op, Now now);
   void fail(CoordinatedOp& op, OutcomeCode code, size_t needed, size_t seen, Now now);
   void on_due(uint64_t id, Now now);

@@ -5,10 +5,9 @@
 namespace kindred::coordinator {
 
 LoadStatus LocalStateLoader::try_load(CoordinatedOp& op, State* state) {
-  return op.fallback_for == 0 ? core_.store.load(op.key.ref(), state) : try_load_hints(op, state);
-}
-
-LoadStatus LocalStateLoader::try_load_hints(CoordinatedOp& op, State* state) {
+  if (op.fallback_for == 0) {
+    return core_.store.load(op.key.ref(), state);
+  }
   core::HintsOfKey hints;
   const LoadStatus status = core_.hint_reader.try_read(op.key.ref(), &hints);
   if (status != LoadStatus::kLoaded) {

@@ -28,22 +28,6 @@ class LocalStateLoader {
     }
     wait(op, std::move(then));
   }
-  /// Like load(), but also preserves the operation and calls `then(op, operation, status, state,
-  /// now)`.
-  template <typename Callback>
-  void load_for(CoordinatedOp& op, const Operation& operation, Now now, Callback then) {
-    State state;
-    const LoadStatus status = try_load(op, &state);
-    if (status != LoadStatus::kPending) {
-      return then(op, operation, status, state, now);
-    }
-    op.keep(operation);
-    wait(op,
-         [then](CoordinatedOp& loaded, LoadStatus later_status, State& loaded_state, Now later) {
-           then(loaded, loaded.operation, later_status, loaded_state, later);
-         });
-  }
-
   /// Loads the key without blocking. If the result is kPending, call wait().
   [[nodiscard]] LoadStatus try_load(CoordinatedOp& op, State* state);
   /// wait() loads the key asynchronously and calls this function, unless the request has ended or
@@ -107,7 +91,6 @@ class LocalStateLoader {
                      Durability durability) const;
 
  private:
-  LoadStatus try_load_hints(CoordinatedOp& op, State* state);
   LoadStatus take_hints(CoordinatedOp& op, core::HintsOfKey& hints) const;
 
   core::ShardCore& core_;

@@ -83,16 +83,6 @@ const core::ResolvedQuorum& Quorums::compute(const QuorumSpec& spec, const KeyRe
   return special_;
 }
 
-/// Ends a request for which too few nodes are up. A forwarded request that has written nothing is
-/// returned to its sender, which may be able to reach more nodes than this one.
-void Quorums::fail_unavailable(CoordinatedOp& op, size_t needed, size_t nodes, Now now) {
-  if (!op.origin.forwarded() || op.written) {
-    return requests_.fail(op, OutcomeCode::kNoReplicas, needed, nodes, now);
-  }
-  ++core_.metrics.quorum_failures;
-  requests_.refuse(op);
-}
-
 /// Checks that enough nodes are up for the quorum `rule`, and ends the request if not. The
 /// partition has `owners` replicas, of which `primaries` are up. Unless the rule is strict, a
 /// fallback node may replace each replica that is down.
@@ -103,15 +93,18 @@ bool Quorums::are_up(CoordinatedOp& op, const core::QuorumRule& rule, size_t pri
   if (nodes < needed && !rule.is_strict) {
     nodes = std::min<size_t>(owners, primaries + core_.topology.fallbacks_up(op.key.partition()));
   }
-  if (nodes < needed) {
-    fail_unavailable(op, needed, nodes, now);
-    return false;
+  if (nodes >= needed && primaries >= rule.primary) {
+    return true;
   }
-  if (primaries < rule.primary) {
-    fail_unavailable(op, rule.primary, nodes, now);
-    return false;
+  if (op.origin.forwarded() && !op.written) {
+    // Return the request to its sender, which may be able to reach more nodes than this one.
+    ++core_.metrics.quorum_failures;
+    requests_.refuse(op);
+  } else {
+    requests_.fail(op, OutcomeCode::kNoReplicas, nodes < needed ? needed : rule.primary, nodes,
+                   now);
   }
-  return true;
+  return false;
 }
 
 bool Quorums::readers_are_up(CoordinatedOp& op, Now now) {

@@ -31,7 +31,6 @@ class Quorums {
                                size_t length) const;
   [[nodiscard]] bool are_up(CoordinatedOp& op, const core::QuorumRule& rule, size_t primaries,
                             size_t owners, Now now);
-  void fail_unavailable(CoordinatedOp& op, size_t needed, size_t nodes, Now now);
 
   core::ShardCore& core_;
   Requests& requests_;

@@ -137,7 +137,7 @@ bool RequestRouter::admit(CoordinatedOp& op, const Operation& operation, NodeId 
     op.keep(operation);
     op.stage = CoordinatedOp::Stage::kHeld;
     op.held_us = now.mono_us;
-    // Unblock LeaderlessQueues, which may hold the requests that this one waits for.
+    // Let the key's next queued write start. This request may be waiting for that very write.
     op.batch.reset();
   } else if (decision == PipelineQueues::Admission::kNever) {
     requests_.fail(op, OutcomeCode::kOverloaded, 0, 0, now);
@@ -145,7 +145,8 @@ bool RequestRouter::admit(CoordinatedOp& op, const Operation& operation, NodeId 
   return decision == PipelineQueues::Admission::kNow;
 }
 
-void RequestRouter::route_woken(Now now) {
+bool RequestRouter::route_woken(Now now) {
+  const bool any_woken = requests_.pipelines().has_woken();
   while (requests_.pipelines().has_woken()) {
     CoordinatedOp* op = requests_.find(requests_.pipelines().take_woken());
     if (op == nullptr || op->stage != CoordinatedOp::Stage::kHeld) {
@@ -157,6 +158,7 @@ void RequestRouter::route_woken(Now now) {
     requests_.renew(*op);
     route(*op, op->operation, now);
   }
+  return any_woken;
 }
 
 void RequestRouter::route_elsewhere(CoordinatedOp& op, const Operation& operation, Now now) {
@@ -256,11 +258,10 @@ void RequestRouter::forward(CoordinatedOp& op, const Operation& operation, NodeI
   }
   op.tried.push_back(to);
   start_peer_timer(op, now);
-  Forward message;
-  message.id = op.id;
-  message.epoch = core_.topology.epoch(op.key.partition());
-  message.operation = &op.operation;
-  message.as_fallback = as_fallback;
+  const Forward message{.id = op.id,
+                        .epoch = core_.topology.epoch(op.key.partition()),
+                        .operation = &op.operation,
+                        .as_fallback = as_fallback};
   core_.ports.send(to, message);
 }
 
@@ -332,7 +333,6 @@ void RequestRouter::on_reply(NodeId from, const ForwardReply& reply, Now now) {
   }
   switch (reply.status) {
     case ForwardStatus::kStale:
-      op->was_refused_by_epoch = true;
       core_.ports.request_cluster_config(from);
       return delay(*op, now);
     case ForwardStatus::kBehind:

@@ -41,7 +41,8 @@ class RequestRouter {
   /// Schedules the request to be routed again shortly. CoordinatedOp::keep() must have been called.
   void delay(CoordinatedOp& op, Now now);
   /// Routes the pipelined requests that no longer need to wait for others (see PipelineQueues).
-  void route_woken(Now now);
+  /// Returns true if there were any.
+  bool route_woken(Now now);
 
   void on_reply(NodeId from, const ForwardReply& reply, Now now);
   /// Retries or fails a request that was forwarded to a node that has gone down.

@@ -32,10 +32,8 @@ void Requests::answer(const Origin& origin, Outcome&& outcome) {
   if (!origin.forwarded()) {
     return core_.ports.reply(origin.client, std::move(outcome));
   }
-  ForwardReply reply;
-  reply.id = origin.forwarded_id;
-  reply.outcome = &outcome;
-  core_.ports.send(origin.forwarding_node, reply);
+  core_.ports.send(origin.forwarding_node,
+                   ForwardReply{.id = origin.forwarded_id, .outcome = &outcome});
 }
 
 void Requests::answer(const Origin& origin, LeaderlessBatch* batch, Outcome&& outcome) {
@@ -51,10 +49,8 @@ void Requests::answer(const Origin& origin, LeaderlessBatch* batch, Outcome&& ou
 }
 
 void Requests::refuse(const Origin& origin) {
-  ForwardReply refusal;
-  refusal.id = origin.forwarded_id;
-  refusal.status = ForwardStatus::kRefused;
-  core_.ports.send(origin.forwarding_node, refusal);
+  core_.ports.send(origin.forwarding_node,
+                   ForwardReply{.id = origin.forwarded_id, .status = ForwardStatus::kRefused});
 }
 
 void Requests::refuse(CoordinatedOp& op) {

@@ -28,8 +28,7 @@ class Deadlines {
   void expire(uint64_t now_us, Due due) {
     const uint64_t now_tick = now_us / kTickUs;
     if (size_ == 0 || now_tick >= next_tick_ + kBuckets) {
-      skip_to(now_tick, due);
-      return;
+      return skip_to(now_tick, due);
     }
     while (next_tick_ <= now_tick) {
       take(buckets_[next_tick_++ % kBuckets], now_tick, due);

@@ -62,8 +62,9 @@ constexpr uint64_t counted_id(uint8_t shard, IdKind kind, uint64_t counter) {
 }
 
 /// A pool of entries with stable addresses and constant-time lookup by id. Entries are reused
-/// without being destroyed, so their buffers keep their capacity. T::reset() is called on reuse.
-/// The optional T::release_buffers() is called when an entry is freed, to release large buffers.
+/// without being destroyed, so their buffers keep their capacity. T::reset(), if any, runs on
+/// reuse. The optional T::release_buffers() is called when an entry is freed, to release large
+/// buffers.
 template <typename T>
 class OpTable {
  public:
@@ -79,7 +80,9 @@ class OpTable {
     }
     Entry& entry = *std::exchange(first_free_, first_free_->next_free);
     entry.used = true;
-    entry.value.reset();
+    if constexpr (requires { entry.value.reset(); }) {
+      entry.value.reset();
+    }
     entry.value.id = entry.id;
     ++size_;
     return entry.value;

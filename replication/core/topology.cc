@@ -1,6 +1,7 @@
 #include "replication/core/topology.h"
 
 #include <algorithm>
+#include <iterator>
 #include <utility>
 #include "replication/ring/walk.h"
 
@@ -70,6 +71,7 @@ QuorumDefaults Topology::quorum_of(const Keyspace* keyspace) const {
 
 void Topology::refresh_reachability() {
   const Ring& ring = cluster_->ring;
+  const auto is_live_peer = [this](NodeId node) { return node != self_ && is_up(node); };
   reach_.assign(ring.partition_count(), Reachability{});
   for (uint32_t partition = 0; partition < ring.partition_count(); ++partition) {
     Reachability& reach = reach_[partition];
@@ -81,31 +83,20 @@ void Topology::refresh_reachability() {
     reach.up = count_up(owners);
     reach.old_up = reach.up;
     reach.new_up = reach.up;
-    for (NodeId node : owners) {
-      if (node != self_ && is_up(node)) {
-        reach.others.push_back(node);
-      }
-    }
+    std::ranges::copy_if(owners, std::back_inserter(reach.others), is_live_peer);
   }
   for (const membership::Move& move : cluster_->moves) {
-    refresh_moving(reach_[move.partition], move);
-  }
-}
-
-void Topology::refresh_moving(Reachability& reach, const membership::Move& move) const {
-  reach.is_moving = true;
-  reach.old_up = count_up(cluster_->ring.owners(move.partition));
-  reach.new_up = count_up(move.new_replicas);
-  for (NodeId node : holders(move.partition)) {
-    if (node != self_ && is_up(node)) {
-      reach.written.push_back(node);
-    }
+    Reachability& reach = reach_[move.partition];
+    reach.is_moving = true;
+    reach.old_up = count_up(ring.owners(move.partition));
+    reach.new_up = count_up(move.new_replicas);
+    std::ranges::copy_if(holders(move.partition), std::back_inserter(reach.written), is_live_peer);
   }
 }
 
 uint8_t Topology::count_up(std::span<const NodeId> nodes) const {
-  return static_cast<uint8_t>(
-      std::ranges::count_if(nodes, [this](NodeId node) { return is_up(node); }));
+  const auto up = std::ranges::count_if(nodes, [this](NodeId node) { return is_up(node); });
+  return static_cast<uint8_t>(std::min<ptrdiff_t>(up, UINT8_MAX));
 }
 
 std::vector<NodeId> Topology::holders(uint16_t partition) const {
@@ -161,13 +152,6 @@ std::span<const NodeId> Topology::fallbacks(uint16_t partition) {
     }
   }
   return found->second;
-}
-
-uint8_t Topology::fallbacks_up(uint16_t partition) {
-  const auto nodes = fallbacks(partition);
-  return static_cast<uint8_t>(
-      std::min<size_t>(UINT8_MAX, static_cast<size_t>(std::ranges::count_if(
-                                      nodes, [this](NodeId node) { return is_up(node); }))));
 }
 
 uint64_t Topology::cluster_config_version() const {

@@ -96,7 +96,7 @@ class Topology {
   /// Returns the partition's fallback nodes in preference order, including those that are down. The
   /// result is valid until the cluster configuration changes.
   std::span<const NodeId> fallbacks(uint16_t partition);
-  uint8_t fallbacks_up(uint16_t partition);
+  uint8_t fallbacks_up(uint16_t partition) { return count_up(fallbacks(partition)); }
   /// Removes the versions that a flush or key migration has made obsolete. Returns true if the
   /// state changed.
   bool drop_flushed(const KeyRef& key, State& state) const {
@@ -129,7 +129,6 @@ class Topology {
 
   void refresh_reachability();
   void refresh_quorum();
-  void refresh_moving(Reachability& reach, const membership::Move& move) const;
   uint8_t count_up(std::span<const NodeId> nodes) const;
 
   const NodeId self_;

@@ -36,8 +36,8 @@ void BudgetMetrics::add(const BudgetMetrics& other) {
   }
 }
 
-BackgroundBudget::BackgroundBudget(const BudgetLimits& limits) : limits_(limits) {
-  metrics_.bytes_per_s_max = limits.bytes_per_s_max;
+BackgroundBudget::BackgroundBudget(const BudgetLimits& limits) {
+  set_limits(limits);
   set_rate(limits.bytes_per_s_max / kInitialRateDivisor);
   tokens_.fill(1);
 }
@@ -90,9 +90,9 @@ void BackgroundBudget::evaluate_window() {
     baseline_p99_us_ = std::max(sample, 1.0);
   } else if (is_quiet || sample < baseline_p99_us_) {
     const bool may_be_own = spent_in_window_ > 0 && sample > baseline_p99_us_;
-    const double shown = std::min(sample, kSampleRatioMax * baseline_p99_us_);
+    const double capped = std::min(sample, kSampleRatioMax * baseline_p99_us_);
     baseline_p99_us_ +=
-        (may_be_own ? kSampleWeightAtFloor : kSampleWeight) * (shown - baseline_p99_us_);
+        (may_be_own ? kSampleWeightAtFloor : kSampleWeight) * (capped - baseline_p99_us_);
   }
   metrics_.p99_us = p99_us;
   metrics_.target_us = limits_.p99_target_us;

@@ -55,7 +55,6 @@ const TreeNodesQuery* MerkleDescent::next(const MerkleTree& mine) {
   if (asked_.nodes.empty()) {
     return nullptr;
   }
-  nodes_asked_ += asked_.nodes.size();
   is_asking_ = true;
   return &asked_;
 }

@@ -47,7 +47,6 @@ class MerkleDescent {
   bool knows_root() const { return has_root_; }
   /// Whether the descent is finished and all differing ranges have been taken.
   bool is_over() const { return has_root_ && !is_asking_ && open_.empty() && runs_.empty(); }
-  uint64_t nodes_asked() const { return nodes_asked_; }
   /// Whether so many leaves differed that the remaining subtrees were assumed to differ.
   bool assumed_all_differ() const { return assumes_all_differ_; }
 
@@ -74,7 +73,6 @@ class MerkleDescent {
   bool has_sample_ = false;
   uint8_t their_level_ = 0;
   uint64_t their_keys_ = 0;
-  uint64_t nodes_asked_ = 0;
   std::vector<Node> open_;  // A stack of differing nodes to expand, with the lowest keys on top.
   std::deque<Run> runs_;
 };

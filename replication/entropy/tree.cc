@@ -25,12 +25,6 @@ MerkleTree::MerkleTree(SlotRange slots, uint8_t level)
       level_(std::clamp(level, kLevelMin, kLevelMax)),
       leaves_(size_t{1} << level_) {}
 
-void MerkleTree::reset() {
-  keys_ = 0;
-  root_ = 0;
-  std::ranges::fill(leaves_, 0);
-}
-
 void MerkleTree::fold(uint8_t level) {
   level = std::max(level, kLevelMin);
   if (level >= level_) {

@@ -17,7 +17,7 @@ struct KeyPosition {
   friend auto operator<=>(const KeyPosition&, const KeyPosition&) = default;
 };
 
-/// Keys from `first` to `last`, both included.
+/// An inclusive range of positions in a partition's storage order.
 struct KeySpan {
   KeyPosition first;
   KeyPosition last;
@@ -53,8 +53,6 @@ class MerkleTree {
   }
   /// Prefetches the leaf that update() will modify for this key.
   void prefetch(KeyPosition key) const { __builtin_prefetch(leaves_.data() + leaf_of(key), 1); }
-  /// Forgets all keys.
-  void reset();
   /// Shrinks the tree to 2^level leaves, but not below kLevelMin. It never grows the tree.
   void fold(uint8_t level);
 

@@ -5,7 +5,7 @@
 namespace kindred::entropy {
 
 void TreeBuild::note(KeyPosition key, Digest before, Digest after) {
-  if (complete_ || (has_read_ && key <= read_to_)) {
+  if (read_to_ && key <= *read_to_) {
     tree_.update(key, before, after);
   } else {
     written_[key] = after;
@@ -26,13 +26,11 @@ void TreeBuild::end_page(KeyPosition last) {
   for (auto it = written_.begin(); it != written_.end() && it->first <= last; ++it) {
     tree_.update(it->first, 0, it->second);
   }
-  has_read_ = true;
   read_to_ = last;
 }
 
 void TreeBuild::end_last_page() {
   end_page(KeyPosition{std::numeric_limits<SlotIndex>::max(), ~uint64_t{0}});
-  complete_ = true;
 }
 
 }  // namespace kindred::entropy

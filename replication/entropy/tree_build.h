@@ -27,15 +27,12 @@ class TreeBuild {
   /// Ends the final batch of records and completes the tree.
   void end_last_page();
 
-  bool complete() const { return complete_; }
-  /// Returns the new tree. Requires complete().
+  /// Returns the new tree. Call this after end_last_page().
   MerkleTree take() { return std::move(tree_); }
 
  private:
   MerkleTree tree_;
-  bool has_read_ = false;  // Whether `read_to_` is valid.
-  bool complete_ = false;
-  KeyPosition read_to_;
+  std::optional<KeyPosition> read_to_;  // The last position scanned so far.
   /// Writes to keys after `read_to_` since the current batch of records was requested.
   std::map<KeyPosition, Digest> written_;
 };

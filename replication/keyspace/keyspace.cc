@@ -15,10 +15,6 @@ bool is_valid_keyspace(const Keyspace& keyspace) {
          keyspace.replicas <= kReplicasMax && keyspace.together.value_or(0) <= kTogetherPartsMax;
 }
 
-auto keyspace_position(Keyspaces& keyspaces, std::string_view pattern) {
-  return std::ranges::lower_bound(keyspaces, pattern, {}, &Keyspace::pattern);
-}
-
 QuorumRange range_of(const Keyspaces& keyspaces, uint8_t Keyspace::*number, uint8_t configured) {
   QuorumRange range{configured, configured};
   for (const Keyspace& keyspace : keyspaces) {
@@ -63,12 +59,10 @@ std::string_view pattern_error(std::string_view pattern) {
 }
 
 bool is_valid(const Keyspaces& keyspaces) {
-  const auto disordered = [](const Keyspace& a, const Keyspace& b) {
-    return a.pattern >= b.pattern;
-  };
   return keyspaces.size() <= kKeyspacesMax &&
-         std::ranges::adjacent_find(keyspaces, disordered) == keyspaces.end() &&
-         std::ranges::all_of(keyspaces, [](const Keyspace& one) { return is_valid_keyspace(one); });
+         std::ranges::adjacent_find(keyspaces, std::greater_equal(), &Keyspace::pattern) ==
+             keyspaces.end() &&
+         std::ranges::all_of(keyspaces, is_valid_keyspace);
 }
 
 const Keyspace* find_keyspace(const Keyspaces& keyspaces, std::string_view key) {
@@ -107,7 +101,7 @@ uint32_t replication_factor_for(const Keyspaces& keyspaces, std::string_view pat
 }
 
 bool put_keyspace(Keyspaces& keyspaces, Keyspace keyspace) {
-  const auto it = keyspace_position(keyspaces, keyspace.pattern);
+  const auto it = std::ranges::lower_bound(keyspaces, keyspace.pattern, {}, &Keyspace::pattern);
   if (it != keyspaces.end() && it->pattern == keyspace.pattern) {
     *it = std::move(keyspace);
     return true;
@@ -120,12 +114,11 @@ bool put_keyspace(Keyspaces& keyspaces, Keyspace keyspace) {
 }
 
 bool remove_keyspace(Keyspaces& keyspaces, std::string_view pattern) {
-  const auto it = keyspace_position(keyspaces, pattern);
-  if (it == keyspaces.end() || it->pattern != pattern) {
-    return false;
+  const Keyspace* found = find_pattern(keyspaces, pattern);
+  if (found != nullptr) {
+    keyspaces.erase(keyspaces.begin() + (found - keyspaces.data()));
   }
-  keyspaces.erase(it);
-  return true;
+  return found != nullptr;
 }
 
 QuorumRange read_range(const Keyspaces& keyspaces, uint8_t configured) {

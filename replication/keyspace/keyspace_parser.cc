@@ -37,15 +37,6 @@ std::string must_be(std::string_view option, const std::string& what, std::strin
   return std::string(option) + " must be " + what + ", not '" + std::string(value) + "'";
 }
 
-std::string set_count(std::string_view option, std::string_view value, uint8_t* count) {
-  const auto given = number(value, kReplicasMax);
-  if (!given) {
-    return must_be(option, "a number from 1 to " + std::to_string(kReplicasMax), value);
-  }
-  *count = static_cast<uint8_t>(*given);
-  return {};
-}
-
 std::string check_quorums(const Keyspace& keyspace, uint32_t replicas) {
   const uint32_t factor = keyspace.replicas != 0 ? keyspace.replicas : replicas;
   for (const auto& [name, quorum] : {std::pair("r", keyspace.read), {"w", keyspace.write}}) {
@@ -59,10 +50,13 @@ std::string check_quorums(const Keyspace& keyspace, uint32_t replicas) {
 
 std::string set_option(const std::string& option, std::string_view value, Keyspace* keyspace) {
   if (option == "n" || option == "r" || option == "w") {
-    return set_count(option, value,
-                     option == "n"   ? &keyspace->replicas
-                     : option == "r" ? &keyspace->read
-                                     : &keyspace->write);
+    const auto given = number(value, kReplicasMax);
+    uint8_t& count = option == "n"   ? keyspace->replicas
+                     : option == "r" ? keyspace->read
+                                     : keyspace->write;
+    count = static_cast<uint8_t>(given.value_or(0));
+    return given ? ""
+                 : must_be(option, "a number from 1 to " + std::to_string(kReplicasMax), value);
   }
   if (option == "registers") {
     const std::string word = lower(value);
@@ -110,14 +104,13 @@ std::string parse_keyspace(std::span<const std::string_view> words, uint32_t rep
     if (std::ranges::find(given, option) != given.end()) {
       return "'" + option + "' is given twice";
     }
-    std::string wrong = set_option(option, words[i + 1], &parsed);
-    if (!wrong.empty()) {
-      return wrong;
+    if (std::string error = set_option(option, words[i + 1], &parsed); !error.empty()) {
+      return error;
     }
     given.push_back(option);
   }
-  if (std::string wrong = check_quorums(parsed, replicas); !wrong.empty()) {
-    return wrong;
+  if (std::string error = check_quorums(parsed, replicas); !error.empty()) {
+    return error;
   }
   *keyspace = std::move(parsed);
   return {};

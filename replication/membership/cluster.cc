@@ -13,12 +13,6 @@ bool is_valid_address(const Address& address) {
   return !address.host.empty() && address.host.size() <= kNameBytesMax && address.port != 0;
 }
 
-bool ring_lists_only_members(const Ring& ring, const std::unordered_set<NodeId>& members) {
-  return std::ranges::all_of(ring.flat_replicas(), [&](NodeId owner) {
-    return owner == 0 || members.contains(owner);  // Short preference lists are padded with zeros.
-  });
-}
-
 bool is_valid_move(const Move& move, const Ring& ring, const std::unordered_set<NodeId>& members) {
   const auto& owners = move.new_replicas;
   if (move.partition >= ring.partition_count() || owners.size() > kReplicasMax ||
@@ -32,18 +26,15 @@ bool is_valid_move(const Move& move, const Ring& ring, const std::unordered_set<
 
 bool are_valid(const std::vector<Move>& moves, const Ring& ring,
                const std::unordered_set<NodeId>& members) {
-  const auto disordered = [](const Move& a, const Move& b) { return a.partition >= b.partition; };
-  return std::ranges::adjacent_find(moves, disordered) == moves.end() &&
+  return std::ranges::adjacent_find(moves, std::greater_equal(), &Move::partition) == moves.end() &&
          std::ranges::all_of(moves,
                              [&](const Move& move) { return is_valid_move(move, ring, members); });
 }
 
 bool are_valid(const std::vector<CommittedUser>& users) {
-  const auto disordered = [](const CommittedUser& a, const CommittedUser& b) {
-    return a.name >= b.name;
-  };
   return users.size() <= kUsersMax &&
-         std::ranges::adjacent_find(users, disordered) == users.end() &&
+         std::ranges::adjacent_find(users, std::greater_equal(), &CommittedUser::name) ==
+             users.end() &&
          std::ranges::all_of(users, [](const CommittedUser& user) {
            return !user.name.empty() && user.name.size() <= kNameBytesMax &&
                   user.rules.size() <= kUserRulesBytesMax;
@@ -202,13 +193,15 @@ bool is_valid(const ClusterConfig& config) {
       return false;
     }
   }
-  return ring_lists_only_members(config.ring, ids) && are_valid(config.moves, config.ring, ids) &&
-         config.staged.size() <= kStagedMax && config.ancestors.size() <= kAncestorsMax &&
-         kindred::is_valid(config.keyspaces) && are_valid(config.layers, config.ring) &&
-         are_valid(config.users) && are_valid(config.databases, config.flush_stamp) &&
+  // Short replica lists are padded with zeros.
+  const auto is_member_or_padding = [&](NodeId node) { return node == 0 || ids.contains(node); };
+  return std::ranges::all_of(config.ring.flat_replicas(), is_member_or_padding) &&
+         are_valid(config.moves, config.ring, ids) && config.staged.size() <= kStagedMax &&
+         config.ancestors.size() <= kAncestorsMax && kindred::is_valid(config.keyspaces) &&
+         are_valid(config.layers, config.ring) && are_valid(config.users) &&
+         are_valid(config.databases, config.flush_stamp) &&
          kindred::is_valid(config.key_migration.other) &&
-         std::ranges::all_of(config.staged,
-                             [](const auto& each) { return is_valid_change(each); }) &&
+         std::ranges::all_of(config.staged, is_valid_change) &&
          (config.epochs.empty() || config.epochs.size() == config.ring.partition_count());
 }
 

@@ -131,9 +131,7 @@ void Membership::receive(const Address& from, const MembershipMessage& message, 
 void Membership::link_up(const Address& address, LocalTime now) {
   if (discovery_.is_forming()) {
     discovery_.link_up(address, now);
-    return;
-  }
-  if (is_running_member()) {
+  } else if (is_running_member()) {
     if (const Member* member = self_.config().find_peer_address(address)) {
       SwimEffects effects;
       liveness_.probe_unless_up(member->id, now, &effects);
@@ -145,9 +143,7 @@ void Membership::link_up(const Address& address, LocalTime now) {
 void Membership::link_down(const Address& address, LocalTime now) {
   if (discovery_.is_forming()) {
     discovery_.link_down(address);
-    return;
-  }
-  if (is_running_member()) {
+  } else if (is_running_member()) {
     if (const Member* member = self_.config().find_peer_address(address)) {
       SwimEffects effects;
       liveness_.link_lost(member->id, now, &effects);
@@ -300,7 +296,13 @@ void Membership::install(std::shared_ptr<const ClusterConfig> config, LocalTime 
   const auto before = store_.install(std::move(config));
   const ClusterConfig& current = self_.config();
   version_ = {current.generation, current.epoch, current.flush_stamp, ring_hash(current.ring)};
-  forget_former_members();
+  for (const MemberView& member : liveness_.views()) {
+    if (member.is_up && current.find_member(member.id) == nullptr) {
+      ports_.alive_changed(member.id, false);
+    }
+  }
+  moves_.forget_former_members();
+  admissions_.forget_admitted();
   liveness_.set_members(self_.config(), self_.id(), ports_.random() >> 1);
   ports_.installed(store_.installed(), self_.id(), store_.record().replicas_bootstrapping);
   proposer_.schedule(moves_.needs_advance() ? now.mono_us + kAdvancesGatherUs : Liveness::kNever);
@@ -321,16 +323,6 @@ void Membership::install(std::shared_ptr<const ClusterConfig> config, LocalTime 
   }
   moves_.config_installed(now);
   proposer_.propose(now);
-}
-
-void Membership::forget_former_members() {
-  for (const MemberView& member : liveness_.views()) {
-    if (member.is_up && self_.config().find_member(member.id) == nullptr) {
-      ports_.alive_changed(member.id, false);
-    }
-  }
-  moves_.forget_former_members();
-  admissions_.forget_admitted();
 }
 
 void Membership::fetch_config_from(NodeId from, LocalTime now) {

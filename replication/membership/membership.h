@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdint>
-#include <functional>
 #include <memory>
 #include <span>
 #include <string>
@@ -119,7 +118,7 @@ class Membership {
  private:
   bool is_running_member() const { return store_.is_running() && self_.is_member(); }
 
-  /// Passes a message to the component that handles it. The overloads involve several components.
+  /// Passes a message to its component. Messages that concern several components have an overload.
   template <typename Message>
   void on(const Address& from, const Message& message, LocalTime now);
   void on(const Address& from, const Hello& hello, LocalTime now);
@@ -131,7 +130,6 @@ class Membership {
 
   void become_member(std::shared_ptr<const ClusterConfig> config, LocalTime now);
   void install(std::shared_ptr<const ClusterConfig> config, LocalTime now);
-  void forget_former_members();
   void member_heartbeat(LocalTime now);
 
   /// Sends the failure detector's messages and handles its status changes. A non-empty `why_down`

@@ -71,7 +71,6 @@ struct ConfigOffer {
 
 struct ConfigRequest {
   Sender sender;
-  friend bool operator==(const ConfigRequest&, const ConfigRequest&) = default;
 };
 
 /// A SWIM failure detection message, with the sender's clock and configuration version attached.
@@ -87,7 +86,6 @@ struct Gossip {
 struct StampQuery {
   Sender sender;
   uint64_t flush_id = 0;
-  friend bool operator==(const StampQuery&, const StampQuery&) = default;
 };
 
 struct StampAnswer {
@@ -95,7 +93,6 @@ struct StampAnswer {
   uint64_t flush_id = 0;
   Stamp highest = 0;
   uint64_t cluster_ms = 0;
-  friend bool operator==(const StampAnswer&, const StampAnswer&) = default;
 };
 
 /// The second phase of FLUSHALL or FLUSHDB, which asks a member to reply once it has applied the
@@ -104,7 +101,6 @@ struct Flush {
   Sender sender;
   uint64_t flush_id = 0;
   Stamp flush_stamp = 0;
-  friend bool operator==(const Flush&, const Flush&) = default;
 };
 
 /// Confirms that the sender has applied a FLUSHALL or FLUSHDB. Its shards now give new writes
@@ -112,7 +108,6 @@ struct Flush {
 struct FlushAck {
   Sender sender;
   uint64_t flush_id = 0;
-  friend bool operator==(const FlushAck&, const FlushAck&) = default;
 };
 
 /// Paxos, first phase: asks a voter to accept nothing below the ballot.
@@ -120,7 +115,6 @@ struct Prepare {
   Sender sender;
   ConfigNumber instance;
   Ballot ballot;
-  friend bool operator==(const Prepare&, const Prepare&) = default;
 };
 
 /// The reply to a Paxos Prepare. The sender has recorded on disk its promise to reject lower
@@ -146,7 +140,6 @@ struct Accepted {
   Sender sender;
   ConfigNumber instance;
   Ballot ballot;
-  friend bool operator==(const Accepted&, const Accepted&) = default;
 };
 
 /// Rejects a Paxos Prepare or Accept, because the sender has already promised a higher ballot.
@@ -155,7 +148,6 @@ struct Refused {
   ConfigNumber instance;
   Ballot ballot;
   Ballot promised;
-  friend bool operator==(const Refused&, const Refused&) = default;
 };
 
 /// Reports the sender's progress to the member that drives partition moves. It is sent while
@@ -163,7 +155,6 @@ struct Refused {
 struct ProgressReport {
   Sender sender;
   MemberProgress progress;
-  friend bool operator==(const ProgressReport&, const ProgressReport&) = default;
 };
 
 /// Asks a member to admit the sender. It is sent when RING JOIN runs on a waiting node.
@@ -173,7 +164,6 @@ struct JoinRequest {
   ClusterId cluster = 0;  // The cluster that the sender wants to join.
   Member member;
   bool now = false;  // Whether to commit the join immediately instead of staging it.
-  friend bool operator==(const JoinRequest&, const JoinRequest&) = default;
 };
 
 struct JoinReply {
@@ -181,7 +171,6 @@ struct JoinReply {
   uint64_t request_id = 0;
   std::string error;  // The error reply, or empty on success.
   uint64_t epoch = 0;
-  friend bool operator==(const JoinReply&, const JoinReply&) = default;
 };
 
 using MembershipMessage = std::variant<Hello, ConfigOffer, ConfigRequest, Gossip, StampQuery,

@@ -42,7 +42,7 @@ class RecordStore {
 
   /// Writes the record to disk and then calls `synced`, unless the node has stopped by then.
   void persist(Synced synced = {});
-  /// Takes the completion of MembershipPorts::persist().
+  /// Call this when the disk write that MembershipPorts::persist() started has been synced.
   void persisted(PersistToken token, LocalTime now);
 
   /// Ends this node's membership. `replacement` is synced to disk before MembershipPorts::left() is

@@ -25,14 +25,11 @@ uint64_t ms_of(Now now) {
 
 void ChangeFeed::set_peers(const std::vector<NotificationPeer>& peers, Now now) {
   bool any_gone = false;
-  for (auto next = peers_.begin(); next != peers_.end();) {
-    const auto at = next++;
-    const auto listed = std::ranges::find(peers, at->first, &NotificationPeer::id);
-    any_gone = any_gone || (at->second.member.is_up && (listed == peers.end() || !listed->is_up));
-    if (listed == peers.end()) {
-      peers_.erase(at);
-    }
-  }
+  std::erase_if(peers_, [&](const auto& entry) {
+    const auto listed = std::ranges::find(peers, entry.first, &NotificationPeer::id);
+    any_gone = any_gone || (entry.second.member.is_up && (listed == peers.end() || !listed->is_up));
+    return listed == peers.end();
+  });
   for (const NotificationPeer& member : peers) {
     Peer& peer = peers_[member.id];
     // A peer that has just started does not know this node's subscription, so send it a report.

@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <deque>
 #include <map>
-#include <string_view>
 #include <vector>
 
 #include "replication/causal/clock.h"

@@ -4,7 +4,6 @@
 #include <functional>
 #include <map>
 #include <set>
-#include <string_view>
 #include <vector>
 
 #include "replication/notifications/notification_ports.h"

@@ -10,6 +10,9 @@ namespace kindred {
 /// An owning copy of a KeyRef. Short keys need no allocation.
 class KeyHolder {
  public:
+  KeyHolder() = default;
+  explicit KeyHolder(const KeyRef& key) { assign(key); }
+
   void assign(const KeyRef& key) {
     bytes_.assign(key.key.begin(), key.key.end());
     derived_ = key;

@@ -105,8 +105,7 @@ struct AppendReply {
 
 /// An operation together with the bytes of its key and value.
 struct OwnedOperation {
-  explicit OwnedOperation(const Operation& borrowed) : operation(borrowed) {
-    key.assign(borrowed.key);
+  explicit OwnedOperation(const Operation& borrowed) : key(borrowed.key), operation(borrowed) {
     operation.key = key.ref();
     operation.value.own();
   }

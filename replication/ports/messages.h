@@ -68,8 +68,8 @@ enum class AckStatus : uint8_t {
   kFailed,    // The storage engine refused the write.
   kRefused,   // The record is corrupt, or the write is older than the last flush.
   kOverloaded,
-  kStale,   // The write was refused because the sender's epoch is older than the receiver's.
-  kBehind,  // The write was refused because the receiver's epoch is older than the sender's.
+  kStale,   // The write was refused because the sender's cluster configuration is outdated.
+  kBehind,  // The write was refused because the receiver's cluster configuration is outdated.
   /// The write was refused because it may contain deleted data whose tombstones have since been
   /// removed.
   kUnclean,
@@ -114,8 +114,8 @@ enum class FetchStatus : uint8_t {
   kNotOwner,
   kFailed,
   kOverloaded,
-  kStale,   // The sender's epoch is older than the receiver's.
-  kBehind,  // The receiver's epoch is older than the sender's.
+  kStale,   // The sender has an older cluster configuration than the receiver.
+  kBehind,  // The receiver has an older cluster configuration than the sender.
   kNoHint,  // The fallback node has no hint for the key.
 };
 
@@ -165,8 +165,8 @@ enum class ForwardStatus : uint8_t {
   kDone = 0,  // The request ran, and the reply holds its outcome.
   kRefused,   // The receiver cannot coordinate the request, so the sender should try another node.
   kOverloaded,  // The request did not run because the receiver is overloaded.
-  kStale,       // The request did not run because the sender's epoch is older.
-  kBehind,      // The request did not run because the receiver's epoch is older.
+  kStale,       // The request did not run because the sender's configuration is older.
+  kBehind,      // The request did not run because the receiver's configuration is older.
 };
 
 struct ForwardReply {
@@ -201,11 +201,11 @@ struct FetchRange {
 
 struct FetchRangeReply {
   MessageId id = 0;
-  Rounds rounds;
+  Rounds rounds = {};
   FetchStatus status = FetchStatus::kOk;
   uint16_t partition = 0;
   bool done = false;  // True if the partition has no keys after the last entry.
-  std::span<const RangeEntry> entries;
+  std::span<const RangeEntry> entries = {};
   /// The last committed entry in the sender's log. A bootstrapping replica may rely on this page
   /// only once its own log has caught up to that entry.
   LogPosition log = {};

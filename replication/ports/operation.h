@@ -190,7 +190,7 @@ struct Operation {
 
   /// Returns how many other replicas a WAIT operation waits for.
   int64_t replicas_wanted() const { return integer; }
-  void set_replicas_wanted(int64_t copies) { integer = copies; }
+  void set_replicas_wanted(int64_t replicas) { integer = replicas; }
 
   /// Returns the cluster time at which a read was forwarded, or 0 if it was not. The value is
   /// stored in `expire_at_ms`, which reads do not otherwise use.

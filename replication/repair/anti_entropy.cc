@@ -29,7 +29,7 @@ void AntiEntropy::start_cycle(Now now) {
     return;
   }
   is_cycle_ = true;
-  has_missed_ = false;
+  has_cycle_failed_ = false;
   cycle_began_us_ = now.mono_us;
   ++cycles_;
   for (uint32_t p = 0; p < core_.replicas.size(); ++p) {
@@ -55,8 +55,7 @@ void AntiEntropy::repair(uint16_t partition, RepairToken token, Now now) {
   asked.report.ok = core_.topology.has_cluster() && partition < core_.replicas.size() &&
                     core_.topology.is_mine(partition) && core_.replicas.serves(partition);
   if (asked.report.ok) {
-    const auto owners = core_.topology.owners(partition);
-    for (const NodeId peer : owners) {
+    for (const NodeId peer : core_.topology.owners(partition)) {
       if (peer != core_.self) {
         asked.pairs.push_back({partition, peer});
         waiting_.push_front({partition, peer});
@@ -95,58 +94,50 @@ void AntiEntropy::on_peer_down(NodeId peer, Now now) {
 void AntiEntropy::resume(Now now) {
   for (bool again = true; again;) {
     for (const ExchangeResult& result : exchanges_.take_ended()) {
-      record_result(result);
+      ++(result.ok ? core_.metrics.exchanges : core_.metrics.failed_exchanges);
+      core_.metrics.exchanged_keys += result.keys_compared;
+      core_.metrics.exchange_repairs += result.keys_repaired;
+      core_.metrics.exchanged_bytes += result.bytes;
+      end_pair(result);
     }
     exchanges_.resume(now);
     again = exchanges_.has_ended();
-    for (auto pair = waiting_.begin(); pair != waiting_.end() && running_.size() < kExchangesMax;) {
-      if (find_running(*pair) != running_.end()) {
-        ++pair;  // Exchanges of the same pair run one at a time.
-        continue;
-      }
+    if (running_.size() >= kExchangesMax) {
+      continue;
+    }
+    // Only one exchange at a time may run for the same partition and peer.
+    const auto pair =
+        std::ranges::find_if(waiting_, [this](const Pair& one) { return !running_.contains(one); });
+    if (pair != waiting_.end()) {
       const Pair next = *pair;
       waiting_.erase(pair);
-      running_.push_back({next, ++begun_});
+      running_.emplace(next, ++begun_);
       if (!exchanges_.start(next.partition, next.peer, now)) {
         end_pair(ExchangeResult{next.partition, next.peer, false, 0, 0, 0});
       }
       again = true;
-      break;
     }
   }
   if (is_cycle_ && waiting_.empty() && running_.empty()) {
     is_cycle_ = false;
-    if (!has_missed_) {
+    if (!has_cycle_failed_) {
       core_.metrics.last_full_cycle_ms = (now.mono_us - cycle_began_us_) / 1000;
     }
   }
 }
 
-void AntiEntropy::record_result(const ExchangeResult& result) {
-  core::ShardMetrics& metrics = core_.metrics;
-  ++(result.ok ? metrics.exchanges : metrics.failed_exchanges);
-  metrics.exchanged_keys += result.keys_compared;
-  metrics.exchange_repairs += result.keys_repaired;
-  metrics.exchanged_bytes += result.bytes;
-  end_pair(result);
-}
-
 void AntiEntropy::end_pair(const ExchangeResult& result) {
   const Pair pair{result.partition, result.peer};
-  const auto ended = find_running(pair);
-  KINDRED_ASSERT(ended != running_.end(), "Only a running exchange can finish.");
-  const uint64_t number = ended->number;
-  running_.erase(ended);
-  has_missed_ = has_missed_ || !result.ok;
+  const auto ended = running_.extract(pair);
+  KINDRED_ASSERT(!ended.empty(), "Only a running exchange can finish.");
+  has_cycle_failed_ = has_cycle_failed_ || !result.ok;
   const auto [first, behind] = repairs_.equal_range(pair.partition);
   for (auto asked = first; asked != behind;) {
     Repair& repair = asked->second;
-    const auto it = std::ranges::find(repair.pairs, pair);
-    if (it == repair.pairs.end() || number <= repair.begun_before) {
+    if (ended.mapped() <= repair.begun_before || std::erase(repair.pairs, pair) == 0) {
       ++asked;
       continue;
     }
-    repair.pairs.erase(it);
     repair.report.ok = repair.report.ok && result.ok;
     repair.report.exchanges += result.ok ? 1 : 0;
     repair.report.keys_compared += result.keys_compared;

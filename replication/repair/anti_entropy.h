@@ -1,6 +1,5 @@
 #pragma once
 
-#include <algorithm>
 #include <cstdint>
 #include <deque>
 #include <functional>
@@ -45,10 +44,6 @@ class AntiEntropy {
     NodeId peer = 0;
     friend auto operator<=>(const Pair&, const Pair&) = default;
   };
-  struct Running {
-    Pair pair;
-    uint64_t number = 0;  // The sequence number of the exchange.
-  };
   struct Repair {
     std::function<void(const RepairReport&)> done;
     /// Exchanges up to this sequence number started before the request and do not count.
@@ -59,20 +54,16 @@ class AntiEntropy {
 
   bool is_initiator(uint16_t partition, NodeId peer) const;
   void resume(Now now);
-  void record_result(const ExchangeResult& result);
   void end_pair(const ExchangeResult& result);
-  auto find_running(const Pair& pair) {
-    return std::ranges::find_if(running_, [&pair](const Running& one) { return one.pair == pair; });
-  }
 
   core::ShardCore& core_;
   Exchanges exchanges_;
   std::deque<Pair> waiting_;
-  std::vector<Running> running_;
+  std::map<Pair, uint64_t> running_;  // The sequence number of each running exchange.
   uint64_t begun_ = 0;
   std::multimap<uint16_t, Repair> repairs_;  // Keyed by partition.
   bool is_cycle_ = false;
-  bool has_missed_ = false;  // Whether an exchange in this cycle failed.
+  bool has_cycle_failed_ = false;  // Whether an exchange in this cycle failed.
   uint64_t cycle_began_us_ = 0;
   uint64_t cycles_ = 0;
 };

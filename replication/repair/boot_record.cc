@@ -4,19 +4,6 @@ namespace kindred::repair {
 
 namespace {
 
-constexpr std::string_view kBootHeader = "kindred-boot 1\n";
-constexpr std::string_view kClean = "stop clean\n";
-constexpr std::string_view kUnclean = "stop none\n";
-
-// Consumes `line`, including its line break, if `text` starts with it.
-bool consume(std::string_view line, std::string_view* text) {
-  if (!text->starts_with(line)) {
-    return false;
-  }
-  text->remove_prefix(line.size());
-  return true;
-}
-
 // Consumes a line that starts with `word` and stores the remainder of the line in `*rest`.
 bool consume_line(std::string_view word, std::string_view* text, std::string* rest) {
   const size_t end = text->find('\n');
@@ -64,8 +51,8 @@ bool replicas_need_bootstrap(const BootSituation& situation) {
 }
 
 std::string encode_boot_record(const BootRecord& record) {
-  std::string text(kBootHeader);
-  text += record.clean_stop ? kClean : kUnclean;
+  std::string text = "kindred-boot 1\n";
+  text += record.clean_stop ? "stop clean\n" : "stop none\n";
   text += "machine " + record.machine_boot_id + "\n";
   text += "engine " + record.engine + "\n";
   text += "durability " + std::string(durability_word(record.durability)) + "\n";
@@ -73,15 +60,15 @@ std::string encode_boot_record(const BootRecord& record) {
 }
 
 bool decode_boot_record(std::string_view text, BootRecord* record) {
-  if (!consume(kBootHeader, &text)) {
-    return false;
-  }
-  record->clean_stop = text.starts_with(kClean);
-  if (!consume(record->clean_stop ? kClean : kUnclean, &text) ||
+  std::string version;
+  std::string stop;
+  if (!consume_line("kindred-boot ", &text, &version) || version != "1" ||
+      !consume_line("stop ", &text, &stop) || (stop != "clean" && stop != "none") ||
       !consume_line("machine ", &text, &record->machine_boot_id) ||
       !consume_line("engine ", &text, &record->engine)) {
     return false;
   }
+  record->clean_stop = stop == "clean";
   for (const Durability durability :
        {Durability::kMemory, Durability::kLogged, Durability::kSynced}) {
     if (text == "durability " + std::string(durability_word(durability)) + "\n") {

@@ -46,17 +46,13 @@ bool ReplicaBootstrap::needs_bootstrap(uint16_t partition) const {
 
 void ReplicaBootstrap::on_new_cluster() {
   pending_scan_ = true;
-  for (auto bootstrap = bootstraps_.begin(); bootstrap != bootstraps_.end();) {
-    if (!needs_bootstrap(bootstrap->first)) {
-      bootstrap = bootstraps_.erase(bootstrap);
-      continue;
+  std::erase_if(bootstraps_, [this](const auto& entry) { return !needs_bootstrap(entry.first); });
+  for (auto& [partition, bootstrap] : bootstraps_) {
+    if (bootstrap.epoch != core_.topology.epoch(partition)) {
+      forget_merged(bootstrap);  // The partition may have different replicas now.
+      bootstrap.epoch = core_.topology.epoch(partition);
+      rewind(bootstrap);
     }
-    if (bootstrap->second.epoch != core_.topology.epoch(bootstrap->first)) {
-      forget_merged(bootstrap->second);  // The partition may have different replicas now.
-      bootstrap->second.epoch = core_.topology.epoch(bootstrap->first);
-      rewind(bootstrap->second);
-    }
-    ++bootstrap;
   }
 }
 
@@ -100,8 +96,7 @@ void ReplicaBootstrap::forget_merged(PartitionBootstrap& bootstrap) {
 /// Returns whether enough sources have been merged. A bootstrapping source may have lost
 /// acknowledged writes, so it counts only if all other replicas have been merged too.
 bool ReplicaBootstrap::is_complete(uint16_t partition, const PartitionBootstrap& bootstrap) const {
-  const std::vector<SourceSet> wanted = source_sets(partition);
-  return std::ranges::all_of(wanted, [&](const SourceSet& sources) {
+  return std::ranges::all_of(source_sets(partition), [&](const SourceSet& sources) {
     size_t complete_sources = 0;
     bool are_all = true;
     for (const NodeId node : sources.owners) {
@@ -179,19 +174,14 @@ void ReplicaBootstrap::start_pending_bootstraps() {
       continue;
     }
     if (bootstraps_.size() < kBootstrapsMax) {
-      start(partition);
+      PartitionBootstrap& bootstrap = bootstraps_[partition];
+      bootstrap.number = ++bootstraps_started_;
+      bootstrap.actor = core_.replicas.at(partition).actor;
+      bootstrap.epoch = core_.topology.epoch(partition);
     } else {
       pending_scan_ = true;
     }
   }
-}
-
-void ReplicaBootstrap::start(uint16_t partition) {
-  PartitionBootstrap bootstrap;
-  bootstrap.number = ++bootstraps_started_;
-  bootstrap.actor = core_.replicas.at(partition).actor;
-  bootstrap.epoch = core_.topology.epoch(partition);
-  bootstraps_.emplace(partition, std::move(bootstrap));
 }
 
 void ReplicaBootstrap::rewind(PartitionBootstrap& bootstrap) {
@@ -329,12 +319,10 @@ void ReplicaBootstrap::merge_entry(uint16_t partition, PartitionBootstrap& boots
   const uint64_t id = next_id();
   WaitingLoad& load = loads_[id];
   load.origin = {partition, bootstrap.number};
-  load.key.assign(entry.key.key);
-  load.ref = entry.key;
-  load.ref.key = load.key;
+  load.key.assign(entry.key);
   load.record = Value::kept(entry.record);
   ++bootstrap.stores_waiting;
-  core_.ports.load(load.ref, id);
+  core_.ports.load(load.key.ref(), id);
 }
 
 void ReplicaBootstrap::catch_up(PartitionBootstrap& bootstrap, const KeyRef& key, Now now) {
@@ -390,12 +378,11 @@ void ReplicaBootstrap::merge_into(PartitionBootstrap& bootstrap, const KeyRef& k
 }
 
 void ReplicaBootstrap::on_stored(uint64_t id, bool ok, Now now) {
-  auto it = stores_.find(id);
-  if (it == stores_.end()) {
+  const auto pending = stores_.extract(id);
+  if (pending.empty()) {
     return;
   }
-  const Origin origin = it->second;
-  stores_.erase(it);
+  const Origin origin = pending.mapped();
   if (!ok) {
     core_.replicas.retire_actor(origin.partition);
   }
@@ -408,18 +395,16 @@ void ReplicaBootstrap::on_stored(uint64_t id, bool ok, Now now) {
 }
 
 void ReplicaBootstrap::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
-  auto it = loads_.find(id);
-  if (it == loads_.end()) {
+  const auto pending = loads_.extract(id);
+  if (pending.empty()) {
     return;
   }
-  const WaitingLoad load = std::move(it->second);
-  loads_.erase(it);
+  const WaitingLoad& load = pending.mapped();
   PartitionBootstrap* bootstrap = find(load.origin);
   if (bootstrap == nullptr) {
     return;
   }
-  KeyRef key = load.ref;
-  key.key = load.key;
+  const KeyRef key = load.key.ref();
   if (core_.store.quarantine_if_corrupt(key, status) == LoadStatus::kLoaded) {
     State local = state;
     core_.topology.drop_flushed(key, local);

@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <map>
 #include <span>
-#include <string>
 #include <vector>
 
 #include "replication/core/shard_core.h"
@@ -79,8 +78,7 @@ class ReplicaBootstrap {
   };
   struct WaitingLoad {
     Origin origin;
-    std::string key;
-    KeyRef ref;
+    KeyHolder key;
     Value record;
   };
 
@@ -95,7 +93,6 @@ class ReplicaBootstrap {
                      uint64_t again_us) const;
   static void forget_merged(PartitionBootstrap& bootstrap);
   void start_pending_bootstraps();
-  void start(uint16_t partition);
   void resume(uint16_t partition, PartitionBootstrap& bootstrap, Now now);
   void merge_entry(uint16_t partition, PartitionBootstrap& bootstrap, const RangeEntry& entry,
                    Now now);

@@ -125,7 +125,7 @@ void Exchanges::advance(Exchange& exchange, Now now) {
     }
     if (!exchange.own_is_read) {
       if (budget_allows(now)) {
-        read_own(exchange);
+        read_local_keys(exchange);
       }
       return;
     }
@@ -152,13 +152,11 @@ bool Exchanges::next_span(Exchange& exchange) {
 
 /// Sends the next request to the peer. Returns false if nothing is left to request.
 bool Exchanges::ask_more(Exchange& exchange) {
-  if (exchange.span || next_span(exchange)) {
-    ask_digests(exchange);
-    return true;
-  }
-  const entropy::TreeNodesQuery* query = exchange.descent->next(tree_of(exchange));
+  const bool has_span = exchange.span || next_span(exchange);
+  const entropy::TreeNodesQuery* query =
+      has_span ? nullptr : exchange.descent->next(tree_of(exchange));
   if (query == nullptr) {
-    if (!next_span(exchange)) {
+    if (!has_span && !next_span(exchange)) {
       return false;
     }
     ask_digests(exchange);
@@ -221,17 +219,17 @@ void Exchanges::on_key_digests_reply(NodeId from, const KeyDigestsReply& reply, 
   exchange->heard_us = now.mono_us;
   uint64_t bytes = kMessageBytes;
   exchange->page.resize(reply.entries.size());
-  bool is_sound = usable(from, reply.status) && (reply.done || !reply.entries.empty());
+  bool is_valid_reply = usable(from, reply.status) && (reply.done || !reply.entries.empty());
   for (size_t i = 0; i < reply.entries.size(); ++i) {
     const StateDigest& entry = reply.entries[i];
     bytes += entry.key.key.size() + sizeof(Digest);
-    is_sound = is_sound && entry.key.partition == exchange->result.partition &&
-               (i == 0 || is_before(reply.entries[i - 1].key, entry.key));
+    is_valid_reply = is_valid_reply && entry.key.partition == exchange->result.partition &&
+                     (i == 0 || is_before(reply.entries[i - 1].key, entry.key));
     exchange->page[i].key.assign(entry.key);
     exchange->page[i].digest = entry.digest;
   }
   count_bytes(*exchange, bytes);
-  if (!is_sound) {
+  if (!is_valid_reply) {
     return fail(*exchange);
   }
   exchange->has_page = true;
@@ -245,7 +243,7 @@ void Exchanges::on_key_digests_reply(NodeId from, const KeyDigestsReply& reply, 
 }
 
 /// Reads the local keys in the range that the peer's latest batch of key digests covers.
-void Exchanges::read_own(Exchange& exchange) {
+void Exchanges::read_local_keys(Exchange& exchange) {
   table_.renew(exchange);
   FetchRange range = exchange.own.range(exchange.result.partition, exchange.id);
   range.last_slot = exchange.span->last.slot;
@@ -290,7 +288,7 @@ void Exchanges::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> 
     exchange->own.seek_after(entries.back().key);
   }
   if (exchange->own_is_read) {
-    want_rest(*exchange);
+    queue_missing_keys(*exchange, nullptr);
   }
   advance(*exchange, now);
 }
@@ -305,16 +303,7 @@ bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry, Now now) {
   }
   core_.topology.drop_flushed(entry.key, state);
   const Digest mine = core::key_stats(entry, state).digest;
-  for (; exchange.compared < exchange.page.size(); ++exchange.compared) {
-    const PeerKey& theirs = exchange.page[exchange.compared];
-    if (!is_before(theirs.key.ref(), entry.key)) {
-      break;
-    }
-    ++exchange.result.keys_compared;
-    if (theirs.digest != 0) {
-      exchange.wanted.push_back(exchange.compared);
-    }
-  }
+  queue_missing_keys(exchange, &entry.key);
   ++exchange.result.keys_compared;
   Digest digest = 0;
   if (exchange.compared < exchange.page.size() &&
@@ -331,8 +320,14 @@ bool Exchanges::compare(Exchange& exchange, const RangeEntry& entry, Now now) {
   return true;
 }
 
-void Exchanges::want_rest(Exchange& exchange) {
+/// Queues fetches for the peer's keys that precede the next local key, because this replica lacks
+/// them. `next_local` is null if there are no more local keys.
+void Exchanges::queue_missing_keys(Exchange& exchange, const KeyRef* next_local) {
   for (; exchange.compared < exchange.page.size(); ++exchange.compared) {
+    if (next_local != nullptr &&
+        !is_before(exchange.page[exchange.compared].key.ref(), *next_local)) {
+      break;
+    }
     ++exchange.result.keys_compared;
     if (exchange.page[exchange.compared].digest != 0) {
       exchange.wanted.push_back(exchange.compared);
@@ -505,10 +500,8 @@ void Exchanges::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
   if (ack.status == AckStatus::kStale) {
     core_.ports.request_cluster_config(from);
   }
-  if (!may_continue(*exchange)) {
-    return fail(*exchange);
-  }
-  if (ack.status != AckStatus::kStored && ack.status != AckStatus::kBootstrapping) {
+  if (!may_continue(*exchange) ||
+      (ack.status != AckStatus::kStored && ack.status != AckStatus::kBootstrapping)) {
     return fail(*exchange);
   }
   on_key_progress(*key, *exchange, now);
@@ -562,11 +555,11 @@ void Exchanges::tick(Now now) {
     if (exchange == nullptr) {
       continue;
     }
-    const bool is_held = exchange->is_waiting || exchange->open_keys > 0;
-    if (is_held && now.mono_us > exchange->heard_us + kExchangeTimeoutUs) {
+    const bool is_blocked = exchange->is_waiting || exchange->open_keys > 0;
+    if (is_blocked && now.mono_us > exchange->heard_us + kExchangeTimeoutUs) {
       note_transfer_progress(*exchange, now);
     }
-    if (is_held && now.mono_us > exchange->heard_us + kExchangeTimeoutUs) {
+    if (is_blocked && now.mono_us > exchange->heard_us + kExchangeTimeoutUs) {
       fail(*exchange);
     } else {
       advance(*exchange, now);

@@ -4,7 +4,6 @@
 #include <deque>
 #include <optional>
 #include <span>
-#include <string>
 #include <utility>
 #include <vector>
 
@@ -105,9 +104,9 @@ class Exchanges {
   bool ask_more(Exchange& exchange);
   bool next_span(Exchange& exchange);
   void ask_digests(Exchange& exchange);
-  void read_own(Exchange& exchange);
+  void read_local_keys(Exchange& exchange);
   bool compare(Exchange& exchange, const RangeEntry& entry, Now now);
-  void want_rest(Exchange& exchange);
+  void queue_missing_keys(Exchange& exchange, const KeyRef* next_local);
   void fetch_some(Exchange& exchange);
   void push(Exchange& exchange, const RangeEntry& entry, Now now);
   void send_state(ExchangedKey& key, Exchange& exchange, std::string_view record,

@@ -49,8 +49,8 @@ void HintedHandoff::on_peer_down(NodeId peer, Now now) {
   }
 }
 
-uint64_t HintedHandoff::request_timeout_us() const {
-  return uint64_t{core_.config.request_timeout_ms} * core::kUsPerMs;
+uint64_t HintedHandoff::page_timeout_us() const {
+  return 4 * uint64_t{core_.config.request_timeout_ms} * core::kUsPerMs;
 }
 
 void HintedHandoff::tick(Now now) {
@@ -172,7 +172,7 @@ bool HintedHandoff::is_being_read(const Target& target, Now now) const {
   const uint64_t progress_us = target.request != 0 ? core_.large_work.page_progress_us(
                                                          target.request, target.page_deadline_us)
                                                    : 0;
-  return progress_us != 0 && now.mono_us < progress_us + 4 * request_timeout_us();
+  return progress_us != 0 && now.mono_us < progress_us + page_timeout_us();
 }
 
 /// Returns whether the transfer of a large hint is still making progress. Timing it out would not
@@ -181,7 +181,7 @@ bool HintedHandoff::is_transferring(NodeId target_id, Now now) {
   for (const uint64_t id : items_.ids()) {
     const uint64_t progress_us =
         items_.find(id)->hint.ref().hint_for == target_id ? core_.large.progress_us(id) : 0;
-    if (progress_us != 0 && now.mono_us < progress_us + 4 * request_timeout_us()) {
+    if (progress_us != 0 && now.mono_us < progress_us + page_timeout_us()) {
       return true;
     }
   }
@@ -197,20 +197,15 @@ void HintedHandoff::read_page(NodeId target_id, Target& target, Now now) {
   target.has_page = true;
   target.has_failed = false;
   target.items_left = 0;
-  target.page_deadline_us = now.mono_us + 4 * request_timeout_us();
-  reads_[range.id] = target_id;
+  target.page_deadline_us = now.mono_us + page_timeout_us();
   core_.ports.read_range(range, range.id);
 }
 
 void HintedHandoff::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries,
                                   bool done, Now now) {
-  const auto read = reads_.find(id);
-  if (read == reads_.end()) {
-    return;
-  }
-  const auto it = targets_.find(read->second);
-  reads_.erase(read);
-  if (it == targets_.end() || it->second.request != id) {
+  const auto it =
+      std::ranges::find(targets_, id, [](const auto& entry) { return entry.second.request; });
+  if (it == targets_.end()) {
     return;
   }
   Target& target = it->second;
@@ -334,8 +329,9 @@ void HintedHandoff::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
     item->rejected_round = ack.round;
     return received(*item, now);
   }
-  const bool is_held = ack.status == AckStatus::kStored || ack.status == AckStatus::kBootstrapping;
-  item->acks_missing -= is_held && item->acks_missing > 0 ? 1 : 0;
+  const bool is_stored =
+      ack.status == AckStatus::kStored || ack.status == AckStatus::kBootstrapping;
+  item->acks_missing -= is_stored && item->acks_missing > 0 ? 1 : 0;
   if (item->acks_missing == 0) {
     return received(*item, now);
   }
@@ -346,9 +342,7 @@ void HintedHandoff::on_ack(NodeId from, const ReplicateAck& ack, Now now) {
 
 /// Reloads a delivered hint, so that it is deleted only if no write was added to it meanwhile.
 void HintedHandoff::received(Item& item, Now now) {
-  if (item.is_verifying) {
-    return;
-  }
+  KINDRED_ASSERT(!item.is_verifying, "A delivered hint is reloaded only once.");
   item.is_verifying = true;
   item.waiting.clear();
   State state;
@@ -425,13 +419,9 @@ void HintedHandoff::finish_item(Item& item, bool has_failed, Now now) {
 /// Schedules the next batch of hints, with a backoff if a delivery in this batch failed.
 void HintedHandoff::finish_page(Target& target, Now now) {
   target.has_page = false;
-  if (target.has_failed) {
-    target.backoff_us = std::clamp(2 * target.backoff_us, kBackoffFirstUs, kBackoffMaxUs);
-    target.next_us = now.mono_us + target.backoff_us;
-  } else {
-    target.backoff_us = 0;
-    target.next_us = 0;
-  }
+  const uint64_t doubled_us = std::clamp(2 * target.backoff_us, kBackoffFirstUs, kBackoffMaxUs);
+  target.backoff_us = target.has_failed ? doubled_us : 0;
+  target.next_us = target.has_failed ? now.mono_us + doubled_us : 0;
   if ((target.destination == Destination::kExpiring || target.has_skipped) && target.page_is_last) {
     target.next_us = std::max(target.next_us, now.mono_us + kExpiryScanUs);
   }

@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <map>
 #include <span>
-#include <string>
 #include <vector>
 
 #include "replication/core/op_table.h"
@@ -96,13 +95,12 @@ class HintedHandoff {
   void finish_item(Item& item, bool has_failed, Now now);
   void finish_page(Target& target, Now now);
   void drop_page(NodeId target_id, Target& target, Now now);
-  uint64_t request_timeout_us() const;
+  uint64_t page_timeout_us() const;
 
   core::ShardCore& core_;
   replica::Replica& replica_;
   core::OpTable<Item> items_;
   std::map<NodeId, Target> targets_;
-  std::map<uint64_t, NodeId> reads_;
   uint64_t last_read_;
   /// The sum of the hints' and the configuration's change counters at the last tick. If it differs
   /// now, there may be new hints to deliver.

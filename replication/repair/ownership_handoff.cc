@@ -32,12 +32,6 @@ const OwnershipHandoff::Progress* OwnershipHandoff::progress(uint16_t partition)
   return it == handoffs_.end() ? nullptr : &it->second.progress;
 }
 
-/// Returns an id for a range read. Its IdKind distinguishes it from item ids.
-uint64_t OwnershipHandoff::next_id() {
-  return core::counted_id(core_.config.shard_index, core::IdKind::kOwnershipHandoffRead,
-                          ++counter_);
-}
-
 void OwnershipHandoff::on_new_cluster() {
   pending_scan_ = true;
   for (auto it = handoffs_.begin(); it != handoffs_.end();) {
@@ -125,7 +119,9 @@ bool OwnershipHandoff::holders_are_up(uint16_t partition) const {
 }
 
 void OwnershipHandoff::read_page(uint16_t partition, Handoff& handoff, Now now) {
-  FetchRange range = handoff.cursor.range(partition, next_id());
+  const uint64_t id =
+      core::counted_id(core_.config.shard_index, core::IdKind::kOwnershipHandoffRead, ++counter_);
+  FetchRange range = handoff.cursor.range(partition, id);
   range.entries_max = kHandoffPageEntriesMax;
   range.bytes_max = kHandoffPageBytesMax;
   range.accepts_summaries = true;
@@ -134,23 +130,17 @@ void OwnershipHandoff::read_page(uint16_t partition, Handoff& handoff, Now now) 
   handoff.has_page = true;
   handoff.items_left = 0;
   handoff.page_deadline_us = now.mono_us + kHandoffPageTimeoutUs;
-  reads_[range.id] = partition;
   core_.ports.read_range(range, range.id);
 }
 
 void OwnershipHandoff::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries,
                                      bool done, Now now) {
-  const auto read = reads_.find(id);
-  if (read == reads_.end()) {
+  const auto it =
+      std::ranges::find(handoffs_, id, [](const auto& entry) { return entry.second.request; });
+  if (it == handoffs_.end()) {
     return;
   }
-  const uint16_t partition = read->second;
-  reads_.erase(read);
-  const auto it = handoffs_.find(partition);
-  if (it == handoffs_.end() || it->second.request != id) {
-    return;
-  }
-  Handoff& handoff = it->second;
+  auto& [partition, handoff] = *it;
   handoff.request = 0;
   if (!ok || (entries.empty() && !done) || handoff.epoch != core_.topology.epoch(partition)) {
     handoff.page_failed = true;

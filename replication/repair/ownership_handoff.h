@@ -4,7 +4,6 @@
 #include <cstdint>
 #include <map>
 #include <span>
-#include <string>
 
 #include "replication/coordinator/coordinator.h"
 #include "replication/core/op_table.h"
@@ -89,14 +88,12 @@ class OwnershipHandoff {
   void rewind(uint16_t partition, Handoff& handoff);
   bool holders_are_up(uint16_t partition) const;
   void end(uint16_t partition);
-  uint64_t next_id();
 
   core::ShardCore& core_;
   replica::CatchUps& catch_ups_;
   const coordinator::Coordinator& coordinator_;
   core::OpTable<Item> items_;
   std::map<uint16_t, Handoff> handoffs_;
-  std::map<uint64_t, uint16_t> reads_;  // The partition of each pending range read, by request id.
   uint64_t counter_;
   bool pending_scan_ = false;
 };

@@ -71,14 +71,14 @@ void Sweep::read(Now now) {
     return;  // The next tick tries again.
   }
   const uint16_t partition = partitions_.back();
-  const core::SweepProgress& track = *core_.replicas.at(partition).sweep;
+  const core::SweepProgress& progress = *core_.replicas.at(partition).sweep;
   FetchRange range;
   range.id = core::counted_id(core_.config.shard_index, core::IdKind::kSweep, ++counter_);
   range.partition = partition;
   range.from_slot =
-      track.has_begun ? track.slot : core_.topology.partitions().slots_of(partition).first;
-  range.from_hash = track.hash;
-  range.after_key = track.key;
+      progress.has_begun ? progress.slot : core_.topology.partitions().slots_of(partition).first;
+  range.from_hash = progress.hash;
+  range.after_key = progress.key;
   range.entries_max = kSweepPageEntriesMax;
   range.bytes_max = kSweepPageBytesMax;
   range.values_wanted = false;
@@ -88,8 +88,8 @@ void Sweep::read(Now now) {
 }
 
 /// Counts a record, or erases it if it was flushed. Returns false if the erase fails.
-bool Sweep::take(const RangeEntry& entry, core::SweepProgress& track, Now now) {
-  if (track.written.contains(entry.key.hash)) {
+bool Sweep::take(const RangeEntry& entry, core::SweepProgress& progress, Now now) {
+  if (progress.written.contains(entry.key.hash)) {
     return true;  // A concurrent write has counted the key, and this entry may be stale.
   }
   State state;
@@ -99,7 +99,7 @@ bool Sweep::take(const RangeEntry& entry, core::SweepProgress& track, Now now) {
   core_.topology.drop_flushed(entry.key, state);
   if (!state.never_written()) {
     const DatabaseId database = database_of(entry.key.key);
-    if (has_database(track.recounted_databases, database)) {
+    if (has_database(progress.recounted_databases, database)) {
       core_.replicas.at(entry.key.partition)
           .count.of(database)
           .change(core::KeyStats(), core::key_stats(state), now.cluster_ms);
@@ -120,28 +120,26 @@ void Sweep::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entr
     return;  // The next tick retries the read.
   }
   core::LocalReplica& replica = core_.replicas.at(partitions_.back());
-  core::SweepProgress& track = *replica.sweep;
-  if (replica.state == core::ReplicaState::kNone && track.recounted_databases != 0) {
+  core::SweepProgress& progress = *replica.sweep;
+  if (replica.state == core::ReplicaState::kNone && progress.recounted_databases != 0) {
     end_partition();  // The replica has been removed in the meantime.
     return;
   }
   for (const RangeEntry& entry : entries) {
     core_.budget.spend(entropy::BackgroundWork::kSweeps,
                        entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
-    if (!take(entry, track, now)) {
+    if (!take(entry, progress, now)) {
       return;  // The next tick retries from this record.
     }
-    track.has_begun = true;
-    track.slot = entry.key.slot;
-    track.hash = entry.key.hash;
-    track.key.assign(entry.key.key);
+    progress.has_begun = true;
+    progress.slot = entry.key.slot;
+    progress.hash = entry.key.hash;
+    progress.key.assign(entry.key.key);
   }
   if (done) {
     end_partition();
   }
-  if (!partitions_.empty()) {
-    read(now);
-  }
+  tick(now);
 }
 
 }  // namespace kindred::repair

@@ -27,7 +27,7 @@ class Sweep {
 
  private:
   void read(Now now);
-  [[nodiscard]] bool take(const RangeEntry& entry, core::SweepProgress& track, Now now);
+  [[nodiscard]] bool take(const RangeEntry& entry, core::SweepProgress& progress, Now now);
   void end_partition();
 
   core::ShardCore& core_;

@@ -11,7 +11,7 @@ constexpr uint32_t kBuildPageEntriesMax = 256;
 constexpr uint32_t kBuildPageBytesMax = 1U << 20;
 /// After each batch of records, the verification of a Merkle tree pauses for this multiple of the
 /// time that the batch took, so it runs about 5 % of the time.
-constexpr uint64_t kCheckRest = 19;
+constexpr uint64_t kCheckPauseFactor = 19;
 
 }  // namespace
 
@@ -29,18 +29,14 @@ void TreeKeeper::tick(Now now) {
     return;
   }
   if (partition_ == kNone || is_check_) {
-    find_work();
+    // A rebuild preempts a running verification.
+    const bool is_found = core_.replicas.may_need_tree_rebuild && find_tree_to_rebuild();
+    if (!is_found && partition_ == kNone && has_unchecked_) {
+      find_unchecked();
+    }
   }
   if (partition_ != kNone && request_ == 0 && (!is_check_ || now.mono_us >= paused_until_us_)) {
     read(now);
-  }
-}
-
-/// Picks the next tree to scan. A rebuild preempts a running verification.
-void TreeKeeper::find_work() {
-  const bool is_found = core_.replicas.may_need_tree_rebuild && find_tree_to_rebuild();
-  if (!is_found && partition_ == kNone && has_unchecked_) {
-    find_unchecked();
   }
 }
 
@@ -132,25 +128,21 @@ void TreeKeeper::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry>
   }
   if (done) {
     tree.building()->end_last_page();
-    return walk_done();
+    return finish_scan();
   }
   if (!entries.empty()) {
     const KeyRef& last = entries.back().key;
     cursor_.seek_after(last);
     tree.building()->end_page({last.slot, last.hash});
   }
-  page_taken(now);
-}
-
-void TreeKeeper::page_taken(Now now) {
   if (is_check_) {
-    paused_until_us_ = now.mono_us + kCheckRest * (now.mono_us - requested_us_);
+    paused_until_us_ = now.mono_us + kCheckPauseFactor * (now.mono_us - requested_us_);
   } else {
     read(now);
   }
 }
 
-void TreeKeeper::walk_done() {
+void TreeKeeper::finish_scan() {
   const auto partition = static_cast<uint16_t>(partition_);
   core::ReplicaTree& tree = core_.replicas.at(partition).tree;
   partition_ = kNone;

@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <span>
-#include <string>
 
 #include "replication/core/shard_core.h"
 #include "replication/ports/key_cursor.h"
@@ -31,13 +30,11 @@ class TreeKeeper {
  private:
   static constexpr uint32_t kNone = UINT32_MAX;
 
-  void find_work();
   bool find_tree_to_rebuild();
   void find_unchecked();
   void begin(uint32_t partition);
   void read(Now now);
-  void page_taken(Now now);
-  void walk_done();
+  void finish_scan();
 
   core::ShardCore& core_;
   Sweep& sweep_;

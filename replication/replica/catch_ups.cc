@@ -12,7 +12,7 @@ namespace {
 
 constexpr uint64_t kAskAgainUs = 200'000;
 // A catch-up fails if the peer is unresponsive for this long.
-constexpr uint64_t kPeerSilenceUs = 5'000'000;
+constexpr uint64_t kCatchUpTimeoutUs = 5'000'000;
 // The maximum number of attempts. The delay between them doubles each time.
 constexpr uint32_t kCatchUpTriesMax = 8;
 // After this many pages, a catch-up reports progress so that waiting requests do not time out.
@@ -38,10 +38,9 @@ void CatchUps::add(const KeyRef& key, NodeId peer, Kind kind, Now now, Callback 
 }
 
 void CatchUps::exchange(const KeyRef& key, NodeId peer, Await await, Now now, Callback then) {
-  KeyHolder kept;
-  kept.assign(key);
   pull(key, peer, now,
-       [this, kept, peer, await, then = std::move(then)](const CaughtUp& pulled, Now later) {
+       [this, kept = KeyHolder(key), peer, await, then = std::move(then)](const CaughtUp& pulled,
+                                                                          Now later) {
          if (!pulled.ok || !pulled.is_ahead) {
            return then(pulled, later);
          }
@@ -112,12 +111,9 @@ void CatchUps::load(Run& run, Now now, void (CatchUps::*then)(Run&, core::LocalK
 void CatchUps::begin_walk(Run& run, core::LocalKeyState& held, Now now) {
   run.preconditions = preconditions_of(key_of(run));
   run.heard_us = now.mono_us;
-  set_walk(run, held.large != nullptr ? *held.large : types::Collection(kTypeHash));
+  run.walk.emplace(held.large != nullptr ? *held.large : types::Collection(kTypeHash),
+                   core_.config.difference_limits);
   ask(run, now);
-}
-
-void CatchUps::set_walk(Run& run, const types::Collection& own) const {
-  run.walk.emplace(own, core_.config.difference_limits);
 }
 
 void CatchUps::ask(Run& run, Now now) {
@@ -212,7 +208,7 @@ void CatchUps::take_page(Run& run, const DifferenceReply& reply, Now now) {
   }
   if (reply.type != run.walk->own().type() && types::data_type(reply.type).is_collection()) {
     const bool has_asked_for_all = run.walk->own().head().never_written();
-    set_walk(run, types::Collection(reply.type));
+    run.walk.emplace(types::Collection(reply.type), core_.config.difference_limits);
     if (!has_asked_for_all) {
       return ask(run, now);
     }
@@ -302,7 +298,7 @@ void CatchUps::on_stored(uint64_t id, bool ok, Now now) {
     return;
   }
   KINDRED_ASSERT(run->phase == Run::Phase::kStoring,
-                 "A catch-up does not restart while its store is pending.");
+                 "Synchronising a key never restarts while the result is being stored.");
   if (!ok) {
     ++core_.metrics.storage_failures;
     core_.replicas.retire_actor(key_of(*run).partition);
@@ -348,7 +344,7 @@ void CatchUps::check_timers(Run& run, Now now) {
   }
   const uint64_t progress_us = core_.large_work.progress_us(
       run.id, run.key.hash(), run.heard_us + core::LargeWork::kKeyWorkUsMax);
-  if (now.mono_us >= std::max(run.heard_us, progress_us) + kPeerSilenceUs) {
+  if (now.mono_us >= std::max(run.heard_us, progress_us) + kCatchUpTimeoutUs) {
     end(run, /*ok=*/false, now);
   } else if (now.mono_us >= core_.large_work.extended_deadline_us(run.id)) {
     ask(run, now);  // Resend the request, since no large reply is in transit.

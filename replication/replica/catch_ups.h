@@ -99,7 +99,6 @@ class CatchUps {
   void begin(Run& run, Now now);
   void load(Run& run, Now now, void (CatchUps::*then)(Run&, core::LocalKeyState&, Now));
   void begin_walk(Run& run, core::LocalKeyState& held, Now now);
-  void set_walk(Run& run, const types::Collection& own) const;
   void ask(Run& run, Now now);
   void pause(Run& run, Now now);
   void take_page(Run& run, const DifferenceReply& reply, Now now);

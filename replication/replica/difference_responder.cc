@@ -42,8 +42,6 @@ void DifferenceResponder::on_fetch(NodeId from, const DifferenceFetch& message, 
   const Requester requester(from, message.id);
   if (message.part == DifferenceStep::kEnd) {
     served_.erase(requester);
-  }
-  if (message.part == DifferenceStep::kEnd) {
     return;
   }
   if (const FetchStatus status = check(from, message); status != FetchStatus::kOk) {

@@ -47,6 +47,13 @@ Replica::Agreement Replica::agreement(NodeId from, uint16_t partition, Epoch the
                                                             : Agreement::kNotHeld;
 }
 
+Replica::Task& Replica::make_task(Task::Kind kind, NodeId from) {
+  Task& task = table_.make();
+  task.kind = kind;
+  task.from = from;
+  return task;
+}
+
 void Replica::acknowledge(NodeId to, const ReplicateAck& ack) {
   if (ack.id != 0) {
     core_.ports.send(to, ack);
@@ -115,9 +122,7 @@ void Replica::on_replicate(NodeId from, const Replicate& message, Now now) {
 }
 
 void Replica::apply_when_loaded(NodeId from, const Replicate& message) {
-  Task& task = table_.make();
-  task.kind = Task::Kind::kReplicate;
-  task.from = from;
+  Task& task = make_task(Task::Kind::kReplicate, from);
   task.key.assign(message.key);
   task.record = Value::kept(message.record);
   task.replicate = message;
@@ -132,11 +137,8 @@ bool Replica::refuse_unclean(NodeId from, const Replicate& message) {
   if (message.rounds.clean >= core_.round_marks.required_round(message.key)) {
     return false;
   }
-  ReplicateAck ack;
-  ack.id = message.id;
-  ack.status = AckStatus::kUnclean;
-  ack.round = core_.replicas.at(message.key.partition).mark.round;
-  acknowledge(from, ack);
+  const Round committed = core_.replicas.at(message.key.partition).mark.round;
+  acknowledge(from, {.id = message.id, .status = AckStatus::kUnclean, .round = committed});
   return true;
 }
 
@@ -180,9 +182,7 @@ AckStatus Replica::read(const KeyRef& key, std::string_view record, Incoming* in
 bool Replica::decode_or_refuse(NodeId from, const Replicate& message, Incoming* incoming, Now now) {
   KINDRED_ASSERT(message.rounds.clean >= core_.round_marks.required_round(message.key),
                  "A state that could bring deleted data back is never merged.");
-  ReplicateAck ack;
-  ack.id = message.id;
-  ack.status = read(message.key, message.record, incoming, now);
+  ReplicateAck ack{.id = message.id, .status = read(message.key, message.record, incoming, now)};
   if (ack.status == AckStatus::kStored) {
     return true;
   }
@@ -242,9 +242,7 @@ void Replica::apply(NodeId from, const Replicate& message, core::LocalKeyState& 
     core_.notifications.note_arrival(message.key,
                                      message.is_repair ? 0 : incoming.state.highest_stamp(), now);
   }
-  Task& task = table_.make();
-  task.kind = Task::Kind::kStoring;
-  task.from = from;
+  Task& task = make_task(Task::Kind::kStoring, from);
   const StoreStatus status =
       merge_in(message.key, held, incoming, message.record, message.durability, task.id, now);
   if (status == StoreStatus::kPending) {
@@ -270,9 +268,7 @@ void Replica::apply_hint(NodeId from, const Replicate& message, const State& hel
     merged = merge(current, merged);
   }
   merged.round = clean;
-  Task& task = table_.make();
-  task.kind = Task::Kind::kStoring;
-  task.from = from;
+  Task& task = make_task(Task::Kind::kStoring, from);
   task.key.assign(message.key);
   const StoreStatus status =
       core_.hint_store.commit(message.key, core::hint_mark(message.key, held), merged,
@@ -281,36 +277,25 @@ void Replica::apply_hint(NodeId from, const Replicate& message, const State& hel
 }
 
 /// Sends the acknowledgement now, or saves it until a pending store completes.
-void Replica::end_store(Task& task, StoreStatus status, const ReplicateAck& ack) {
+void Replica::end_store(Task& task, StoreStatus status, ReplicateAck ack) {
   if (status == StoreStatus::kPending) {
     task.ack = ack;
     return;
   }
   const NodeId from = task.from;
-  ReplicateAck result = ack;
   if (status == StoreStatus::kFailed) {
-    result.status = AckStatus::kFailed;
+    ack.status = AckStatus::kFailed;
   }
   table_.free(task);
-  acknowledge(from, result);
-}
-
-/// Retires the writer id (actor) of the key's replica or hint, because a write may have been lost.
-void Replica::end_actor(const KeyRef& key) {
-  if (key.hint_for != 0) {
-    core_.hints.end_actor(key);
-  } else {
-    core_.replicas.retire_actor(key.partition);
-  }
+  acknowledge(from, ack);
 }
 
 void Replica::on_new_partitions() {
   for (const uint64_t id : table_.ids()) {
-    if (Task* task = table_.find(id); task != nullptr) {
-      task->key.set_partition(core_.topology.with_partition(task->key.ref()).partition);
-      task->replicate.key.partition = task->key.partition();
-      task->fetch.key.partition = task->key.partition();
-    }
+    Task& task = *table_.find(id);
+    task.key.set_partition(core_.topology.with_partition(task.key.ref()).partition);
+    task.replicate.key.partition = task.key.partition();
+    task.fetch.key.partition = task.key.partition();
   }
 }
 
@@ -320,16 +305,15 @@ void Replica::on_stored(uint64_t id, bool ok) {
     return;
   }
   KINDRED_ASSERT(task->kind == Task::Kind::kStoring,
-                 "A deferred acknowledgement is sent only when its own store completes.");
+                 "A deferred acknowledgement is sent only after the write has been stored.");
   if (!ok) {
     ++core_.metrics.storage_failures;
-    end_actor(task->key.ref());
+    // Retire the writer id (actor): later writes under it would imply that the lost one is stored.
+    const KeyRef key = task->key.ref();
+    key.hint_for != 0 ? core_.hints.end_actor(key) : core_.replicas.retire_actor(key.partition);
     task->ack.status = AckStatus::kFailed;
   }
-  const NodeId from = task->from;
-  const ReplicateAck ack = task->ack;
-  table_.free(*task);
-  acknowledge(from, ack);
+  end_store(*task, StoreStatus::kDone, task->ack);
 }
 
 void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
@@ -355,19 +339,14 @@ void Replica::on_loaded(uint64_t id, LoadStatus status, const State& state, Now 
     } else {
       fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);
     }
-  } else if (status == LoadStatus::kLoaded && agreed == Agreement::kSame) {
-    if (refuse_unclean(task->from, task->replicate)) {
-      // A tombstone cleanup round during the load made the write outdated. The refusal has been
-      // sent.
-    } else if (is_hint) {
-      apply_hint(task->from, task->replicate, held, now);
-    } else {
-      core::LocalKeyState loaded{std::move(held)};
-      apply(task->from, task->replicate, loaded, now);
-    }
-  } else {
-    refuse(task->from, task->replicate,
-           agreed == Agreement::kSame ? AckStatus::kFailed : ack_status(agreed));
+  } else if (agreed != Agreement::kSame) {
+    refuse(task->from, task->replicate, ack_status(agreed));
+  } else if (status != LoadStatus::kLoaded) {
+    refuse(task->from, task->replicate, AckStatus::kFailed);
+  } else if (!refuse_unclean(task->from, task->replicate)) {
+    core::LocalKeyState loaded{std::move(held)};
+    is_hint ? apply_hint(task->from, task->replicate, loaded.state, now)
+            : apply(task->from, task->replicate, loaded, now);
   }
   table_.free(*task);
 }
@@ -411,7 +390,6 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
     reply.done = false;
     entries = {};
   }
-  reply.entries = entries;
   std::vector<RangeEntry> stripped;
   std::vector<std::string> records;
   if (ok && !task->range.values_wanted) {
@@ -425,25 +403,21 @@ void Replica::on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> en
       records.emplace_back(core_.ports.encode(entry.key, state));
       stripped.push_back(RangeEntry{entry.key, records.back()});
     }
-    reply.entries = stripped;
   } else {
     for (const RangeEntry& entry : entries) {
       stripped.push_back({entry.key, entry.full_digest != 0 ? kRecordOmitted : entry.record});
     }
-    reply.entries = stripped;
   }
+  reply.entries = stripped;
   if (core::TableId::kind_of(reply.id) == core::IdKind::kBootstrap) {
     for (const RangeEntry& entry : reply.entries) {
       core_.budget.spend_for_peer(entropy::BackgroundWork::kTransfers,
                                   entropy::BackgroundBudget::kBytesPerKey + entry.record.size());
     }
   }
-  const NodeId from = task->from;
-  core_.ports.send(from, reply);
+  core_.ports.send(task->from, reply);
   table_.free(*task);
 }
-
-// Serves other nodes' reads of a shard's replicas and hints.
 
 void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
   if (core_.topology.has_cluster() && message.from_hints) {
@@ -458,21 +432,16 @@ void Replica::on_fetch(NodeId from, const Fetch& message, Now) {
     if (const auto entries =
             core_.logs->pending(message.key).ignoring_prepared_if(message.is_leaderless);
         entries) {
-      return read_when_decided(from, message, entries);
+      auto resume = [this, from, fetch = message, key = KeyHolder(message.key)](bool is_decided,
+                                                                                Now) mutable {
+        fetch.key = key.ref();
+        fetch.is_undecided = !is_decided;
+        read_replica(from, fetch);
+      };
+      return core_.logs->wait(entries, std::move(resume));
     }
   }
   read_replica(from, message);
-}
-
-void Replica::read_when_decided(NodeId from, const Fetch& message,
-                                const core::PartitionLogs::Pending& entries) {
-  KeyHolder key;
-  key.assign(message.key);
-  core_.logs->wait(entries, [this, from, fetch = message, key](bool is_decided, Now) mutable {
-    fetch.key = key.ref();
-    fetch.is_undecided = !is_decided;
-    read_replica(from, fetch);
-  });
 }
 
 void Replica::read_replica(NodeId from, const Fetch& message) {
@@ -523,7 +492,7 @@ void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state
   if (core_.store.is_stranded(message.key)) {
     State complete = state;
     core_.logs->merge_stranded(message.key, &complete);
-    return answer_with_state(from, message, complete);
+    return send_state(from, message, complete, begin_reply(message));
   }
   if (state.siblings.size() >= core_.config.large_elements_min &&
       (!message.full_state || message.unless_large)) {
@@ -533,11 +502,10 @@ void Replica::answer_fetch(NodeId from, const Fetch& message, const State& state
       return answer_from_large(from, message, *large);
     }
   }
-  answer_with_state(from, message, state);
+  send_state(from, message, state, begin_reply(message));
 }
 
-void Replica::answer_with_state(NodeId from, const Fetch& message, const State& state) {
-  FetchReply reply = begin_reply(message);
+void Replica::send_state(NodeId from, const Fetch& message, const State& state, FetchReply reply) {
   reply.has_record = message.full_state;
   if (!message.full_state) {
     reply.digest = digest(state);
@@ -551,8 +519,7 @@ void Replica::fetch_from_hints(NodeId from, const Fetch& message) {
   core::HintsOfKey hints;
   const LoadStatus status = core_.hint_reader.try_read(message.key, &hints);
   if (status == LoadStatus::kLoaded) {
-    core_.topology.drop_flushed(message.key, hints.state);
-    return answer_from_hints(from, message, hints.state);
+    return answer_from_hints(from, message, std::move(hints.state));
   }
   if (status != LoadStatus::kPending) {
     return fail_fetch(from, message.id, FetchStatus::kFailed);
@@ -567,29 +534,19 @@ Replica::Task* Replica::begin_fetch(NodeId from, const Fetch& message) {
     fail_fetch(from, message.id, FetchStatus::kOverloaded);
     return nullptr;
   }
-  Task& task = table_.make();
-  task.kind = Task::Kind::kFetch;
-  task.from = from;
+  Task& task = make_task(Task::Kind::kFetch, from);
   task.key.assign(message.key);
   task.fetch = message;
   task.fetch.key = task.key.ref();
   return &task;
 }
 
-void Replica::answer_from_hints(NodeId from, const Fetch& message, const State& state) {
+void Replica::answer_from_hints(NodeId from, const Fetch& message, State state) {
+  core_.topology.drop_flushed(message.key, state);
   if (state.never_written()) {
     return fail_fetch(from, message.id, FetchStatus::kNoHint);
   }
-  FetchReply reply;
-  reply.id = message.id;
-  reply.rounds.clean = state.round;
-  if (message.full_state) {
-    reply.has_record = true;
-    reply.record = core_.ports.encode(message.key, state);
-  } else {
-    reply.digest = digest(state);
-  }
-  core_.ports.send(from, reply);
+  send_state(from, message, state, {.id = message.id, .rounds = {.clean = state.round}});
 }
 
 void Replica::on_hints_read(uint64_t id, LoadStatus status, const State& state) {
@@ -598,9 +555,7 @@ void Replica::on_hints_read(uint64_t id, LoadStatus status, const State& state) 
     return;
   }
   if (status == LoadStatus::kLoaded) {
-    State held = state;
-    core_.topology.drop_flushed(task->key.ref(), held);
-    answer_from_hints(task->from, task->fetch, held);
+    answer_from_hints(task->from, task->fetch, state);
   } else {
     fail_fetch(task->from, task->fetch.id, FetchStatus::kFailed);
   }
@@ -612,22 +567,21 @@ void Replica::fail_fetch(NodeId from, MessageId id, FetchStatus status) {
 }
 
 void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
-  FetchRangeReply refusal;
-  refusal.id = message.id;
-  refusal.partition = message.partition;
-  if (!core_.topology.has_cluster() || message.partition >= core_.replicas.size()) {
-    refusal.status = FetchStatus::kNotOwner;
-    if (core_.topology.has_cluster()) {
-      // The sender knows of partitions that this node does not.
-      core_.ports.request_cluster_config(from);
-      refusal.status = FetchStatus::kBehind;
-    }
-    return core_.ports.send(from, refusal);
+  const auto refuse_range = [&](FetchStatus status) {
+    core_.ports.send(
+        from, FetchRangeReply{.id = message.id, .status = status, .partition = message.partition});
+  };
+  if (!core_.topology.has_cluster()) {
+    return refuse_range(FetchStatus::kNotOwner);
+  }
+  if (message.partition >= core_.replicas.size()) {
+    // The sender knows of partitions that this node does not.
+    core_.ports.request_cluster_config(from);
+    return refuse_range(FetchStatus::kBehind);
   }
   if (const auto agreed = agreement(from, message.partition, message.epoch);
       agreed != Agreement::kSame) {
-    refusal.status = fetch_status(agreed);
-    return core_.ports.send(from, refusal);
+    return refuse_range(fetch_status(agreed));
   }
   // The first page sent to a bootstrapping replica includes the current position in the partition's
   // log. That replica receives later changes through the log.
@@ -637,12 +591,9 @@ void Replica::on_fetch_range(NodeId from, const FetchRange& message, Now now) {
   const bool is_too_early =
       starts_bootstrap && !core_.logs->bootstrap_position(message.partition, &log, now);
   if (table_.size() >= kTasksMax || is_too_early) {
-    refusal.status = FetchStatus::kOverloaded;
-    return core_.ports.send(from, refusal);
+    return refuse_range(FetchStatus::kOverloaded);
   }
-  Task& task = table_.make();
-  task.kind = Task::Kind::kRange;
-  task.from = from;
+  Task& task = make_task(Task::Kind::kRange, from);
   task.range = message;
   task.range.accepts_summaries = true;
   task.log = log;

@@ -71,11 +71,11 @@ class Replica {
     LogPosition log;  // For a range read, the log position to return in FetchRangeReply::log.
     ReplicateAck ack;
 
-    void reset() {}
     void release_buffers() { record = Value{}; }
   };
 
   static AckStatus ack_status(Agreement agreed);
+  Task& make_task(Task::Kind kind, NodeId from);
   AckStatus stored_status(uint16_t partition) const;
   void refuse(NodeId from, const Replicate& message, AckStatus status) {
     acknowledge(from, {.id = message.id, .status = status});
@@ -87,18 +87,15 @@ class Replica {
   bool decode_or_refuse(NodeId from, const Replicate& message, Incoming* incoming, Now now);
   ReplicateAck ack_of(const Replicate& message, const Dot& highest) const;
   Durability durability_of(Durability asked) const;
-  void end_store(Task& task, StoreStatus status, const ReplicateAck& ack);
-  void end_actor(const KeyRef& key);
+  void end_store(Task& task, StoreStatus status, ReplicateAck ack);
   void read_replica(NodeId from, const Fetch& message);
-  void read_when_decided(NodeId from, const Fetch& message,
-                         const core::PartitionLogs::Pending& entries);
   void read_range(Task& task);
   void fetch_from_hints(NodeId from, const Fetch& message);
-  void answer_from_hints(NodeId from, const Fetch& message, const State& state);
+  void answer_from_hints(NodeId from, const Fetch& message, State state);
   void acknowledge(NodeId to, const ReplicateAck& ack);
   FetchReply begin_reply(const Fetch& message) const;
   void answer_from_large(NodeId from, const Fetch& message, const types::Collection& large);
-  void answer_with_state(NodeId from, const Fetch& message, const State& state);
+  void send_state(NodeId from, const Fetch& message, const State& state, FetchReply reply);
   void answer_fetch(NodeId from, const Fetch& message, const State& state);
   /// Creates a task for an asynchronous read. If there are too many tasks, it replies kOverloaded
   /// and returns null.

@@ -75,10 +75,8 @@ void TreeResponder::on_key_digests_fetch(NodeId from, const KeyDigestsFetch& mes
   }
   Reading& reading = table_.make();
   reading.from = from;
-  reading.request = message.id;
-  reading.epoch = message.epoch;
-  reading.flush_stamp = message.flush_stamp;
-  reading.partition = message.partition;
+  reading.request = message;
+  reading.request.after_key = {};
   FetchRange range;
   range.id = reading.id;
   range.partition = message.partition;
@@ -101,9 +99,9 @@ void TreeResponder::on_range_read(uint64_t id, bool ok, std::span<const RangeEnt
     return;
   }
   KeyDigestsReply reply;
-  reply.id = reading->request;
-  reply.status =
-      status_for(reading->from, reading->partition, reading->epoch, reading->flush_stamp);
+  const KeyDigestsFetch& request = reading->request;
+  reply.id = request.id;
+  reply.status = status_for(reading->from, request.partition, request.epoch, request.flush_stamp);
   reply.status = ok ? reply.status : FetchStatus::kFailed;
   reply.done = done;
   digests_.clear();

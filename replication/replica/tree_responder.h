@@ -9,7 +9,7 @@
 namespace kindred::replica {
 
 /// Answers anti-entropy requests for Merkle tree nodes and key digests. A replica answers only if
-/// it is fully bootstrapped and has the same epoch and last flush as the requester.
+/// it is fully bootstrapped and has the same cluster configuration and last flush as the requester.
 class TreeResponder {
  public:
   explicit TreeResponder(core::ShardCore& core);
@@ -17,17 +17,12 @@ class TreeResponder {
   void on_tree_fetch(NodeId from, const TreeFetch& message);
   void on_key_digests_fetch(NodeId from, const KeyDigestsFetch& message);
   void on_range_read(uint64_t id, bool ok, std::span<const RangeEntry> entries, bool done);
-  size_t in_flight() const { return table_.size(); }
 
  private:
   struct Reading {
     uint64_t id = 0;
     NodeId from = 0;
-    MessageId request = 0;
-    Epoch epoch = 0;
-    Stamp flush_stamp = 0;
-    uint16_t partition = 0;
-    void reset() {}
+    KeyDigestsFetch request;  // Its `after_key` is cleared, because the message owned those bytes.
   };
 
   FetchStatus status_for(NodeId from, uint16_t partition, Epoch epoch, Stamp flush_stamp) const;

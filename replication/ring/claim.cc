@@ -74,8 +74,7 @@ BalancedPlan::BalancedPlan(const Ring* previous, std::span<const ClaimMember> me
                  "The partition count never changes.");
   std::ranges::copy_if(members, std::back_inserter(members_),
                        [](const ClaimMember& member) { return member.weight > 0; });
-  std::sort(members_.begin(), members_.end(),
-            [](const ClaimMember& a, const ClaimMember& b) { return a.id < b.id; });
+  std::ranges::sort(members_, {}, &ClaimMember::id);
   std::map<std::string_view, std::uint32_t> zones;
   for (std::size_t i = 0; i < members_.size(); ++i) {
     KINDRED_ASSERT(i == 0 || members_[i - 1].id != members_[i].id, "Member ids are unique.");
@@ -227,21 +226,18 @@ void BalancedPlan::choose_first_places() {
 // previous order, and then the new ones. Each position prefers the zone used least so far.
 std::vector<std::uint32_t> BalancedPlan::preference_list(PartitionIndex partition) const {
   const auto before = previous_owners(partition);
-  const auto standing = [&](std::uint32_t m) {
+  const auto sort_key = [&](std::uint32_t m) {
     const auto old = std::ranges::find(before, members_[m].id) - before.begin();
     return std::tuple(m != first_[partition], old, rank(partition, m));
   };
   std::vector<std::uint32_t> list = held_[partition];
-  std::sort(list.begin(), list.end(),
-            [&](std::uint32_t a, std::uint32_t b) { return standing(a) < standing(b); });
+  std::ranges::sort(list, {}, sort_key);
   for (auto next = list.begin(); next != list.end(); ++next) {
     const auto replicas_in_zone = [&](std::uint32_t m) {
       return std::count_if(list.begin(), next,
                            [&](std::uint32_t placed) { return zone_of_[placed] == zone_of_[m]; });
     };
-    const auto best = std::min_element(next, list.end(), [&](std::uint32_t a, std::uint32_t b) {
-      return replicas_in_zone(a) < replicas_in_zone(b);
-    });
+    const auto best = std::ranges::min_element(next, list.end(), {}, replicas_in_zone);
     std::rotate(next, best, best + 1);
   }
   return list;

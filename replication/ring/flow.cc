@@ -13,13 +13,9 @@ namespace {
 constexpr std::int64_t kUnreached = std::numeric_limits<std::int64_t>::max();
 }
 
-void MinCostFlow::grow(Vertex vertex_count) {
-  first_.resize(vertex_count, -1);
-  potential_.resize(vertex_count, 0);
-}
-
 MinCostFlow::Vertex MinCostFlow::add_vertex() {
-  grow(static_cast<Vertex>(first_.size() + 1));
+  first_.push_back(-1);
+  potential_.push_back(0);
   return static_cast<Vertex>(first_.size() - 1);
 }
 

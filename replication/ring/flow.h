@@ -13,7 +13,7 @@ class MinCostFlow {
   using Vertex = std::int32_t;
   using Arc = std::int32_t;
 
-  explicit MinCostFlow(Vertex vertex_count) { grow(vertex_count); }
+  explicit MinCostFlow(Vertex vertex_count) : first_(vertex_count, -1), potential_(vertex_count) {}
 
   /// Adds a vertex and returns its number.
   Vertex add_vertex();
@@ -34,7 +34,6 @@ class MinCostFlow {
     std::int32_t cost;
   };
 
-  void grow(Vertex vertex_count);
   std::int64_t reduced_cost(Vertex from, const HalfArc& half) const {
     return half.cost + potential_[from] - potential_[half.to];
   }

@@ -19,12 +19,7 @@ std::optional<std::uint8_t> length_of(std::span<const NodeId> list) {
 }
 
 bool has_duplicate(std::span<const NodeId> list) {
-  for (std::size_t i = 1; i < list.size(); ++i) {
-    if (std::find(list.begin(), list.begin() + i, list[i]) != list.begin() + i) {
-      return true;
-    }
-  }
-  return false;
+  return std::ranges::any_of(list, [&](NodeId node) { return std::ranges::count(list, node) > 1; });
 }
 
 }  // namespace

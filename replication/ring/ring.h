@@ -66,7 +66,7 @@ class Ring {
     return {owners_.data() + std::size_t{partition} * list_length_,
             lengths_.empty() ? list_length_ : lengths_[partition]};
   }
-  /// All preference lists one after the other, as make() takes them.
+  /// Returns all partitions' replica lists, concatenated and padded as make() expects.
   std::span<const NodeId> flat_replicas() const { return owners_; }
 
   /// Returns the partition that holds the slot's keys, except keys whose pattern has its own

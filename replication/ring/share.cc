@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <functional>
 #include <map>
+#include <numeric>
 #include <string_view>
 
 #include "replication/base/assert.h"
@@ -71,10 +72,7 @@ class Zone {
 
  private:
   Level level_for(std::uint64_t load) const {
-    std::uint64_t rest = 0;
-    for (const std::uint32_t weight : weights_) {
-      rest += weight;
-    }
+    std::uint64_t rest = std::accumulate(weights_.begin(), weights_.end(), std::uint64_t{0});
     for (const std::uint32_t weight : weights_) {
       if (load * weight <= partition_count_ * rest) {
         break;

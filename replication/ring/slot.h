@@ -10,7 +10,7 @@ using PartitionIndex = std::uint32_t;
 
 inline constexpr std::uint32_t kSlotCount = 16384;
 
-/// Slots first..last of one partition, both included.
+/// The inclusive range of hash slots that a partition holds.
 struct SlotRange {
   SlotIndex first;
   SlotIndex last;

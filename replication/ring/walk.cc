@@ -27,26 +27,23 @@ using MembersById = std::unordered_map<NodeId, const ClaimMember*>;
 std::vector<const ClaimMember*> walk_order(const Ring& ring, MembersById left,
                                            PartitionIndex partition) {
   std::vector<const ClaimMember*> order;
-  const std::uint32_t around = ring.slot_partitions();
-  const PartitionIndex layer_begin = partition / around * around;
-  for (std::uint32_t hop = 1; hop < around && !left.empty(); ++hop) {
-    for (const NodeId node : ring.owners(layer_begin + (partition + hop) % around)) {
+  const std::uint32_t layer_size = ring.slot_partitions();
+  const PartitionIndex layer_begin = partition / layer_size * layer_size;
+  for (std::uint32_t hop = 1; hop < layer_size && !left.empty(); ++hop) {
+    for (const NodeId node : ring.owners(layer_begin + (partition + hop) % layer_size)) {
       if (const auto found = left.find(node); found != left.end()) {
         order.push_back(found->second);
         left.erase(found);
       }
     }
   }
-  std::vector<std::pair<std::uint64_t, const ClaimMember*>> idle;
+  const auto listed = std::ssize(order);
   for (const auto& [id, member] : left) {
-    idle.emplace_back(ring_detail::mix(id, partition % around), member);
-  }
-  std::sort(idle.begin(), idle.end(), [](const auto& a, const auto& b) {
-    return std::tie(a.first, a.second->id) < std::tie(b.first, b.second->id);
-  });
-  for (const auto& [rank, member] : idle) {
     order.push_back(member);
   }
+  std::ranges::sort(order.begin() + listed, order.end(), {}, [&](const ClaimMember* member) {
+    return std::pair(ring_detail::mix(member->id, partition % layer_size), member->id);
+  });
   return order;
 }
 

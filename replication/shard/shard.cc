@@ -176,9 +176,9 @@ void Shard::submit(ClientToken token, const Operation& operation, Now now,
   if (!may_differ) {
     return coordinator_.submit(origin, operation, now);
   }
-  Operation placed = operation;
-  placed.key = core_.topology.with_partition(operation.key);
-  coordinator_.submit(origin, placed, now);
+  Operation routed = operation;
+  routed.key = core_.topology.with_partition(operation.key);
+  coordinator_.submit(origin, routed, now);
 }
 
 void Shard::submit_scan(ClientToken token, const ScanRequest& request, Now now) {
@@ -205,7 +205,7 @@ void Shard::stored(StoreToken token, bool ok, Now now) {
       return anti_entropy_.step(
           now, [&](repair::Exchanges& exchanges) { exchanges.on_stored(token, ok, now); });
     default:
-      return;  // The other components never wait for a store.
+      return;  // The other components never wait for a storage write.
   }
 }
 
@@ -386,12 +386,8 @@ void Shard::tick(Now now) {
   }
   reaper_.tick(now);
   waits_.tick(now);
-  report_ready_to_leave();
-}
-
-void Shard::report_ready_to_leave() {
-  const bool may = core_.topology.has_cluster() && is_ready_to_leave();
-  if (std::exchange(was_ready_to_leave_, may) != may) {
+  const bool is_ready = core_.topology.has_cluster() && is_ready_to_leave();
+  if (std::exchange(was_ready_to_leave_, is_ready) != is_ready) {
     core_.ports.replicas_changed();
   }
 }
@@ -484,8 +480,6 @@ std::vector<Transfer> Shard::transfers() const {
   return result;
 }
 
-// Dispatches each peer message to the component of the shard that handles it.
-
 void Shard::receive(NodeId from, const Message& message, Now now) {
   core_.now_ms = now.cluster_ms;
   leadership_.monitor().on_message(from, now);
@@ -538,31 +532,27 @@ void Shard::receive_one(NodeId from, const Forward& message, Now now) {
   if (message.operation == nullptr) {
     return;
   }
+  const auto refuse = [&](ForwardStatus status) {
+    core_.ports.send(from, ForwardReply{.id = message.id, .status = status});
+  };
   const Epoch mine =
       core_.topology.has_cluster() ? core_.topology.epoch(message.operation->key.partition) : 0;
   if (core_.topology.has_cluster() && message.epoch != mine) {
     if (message.epoch > mine) {
       core_.ports.request_cluster_config(from);
     }
-    return refuse_forward(from, message,
-                          message.epoch < mine ? ForwardStatus::kStale : ForwardStatus::kBehind);
+    return refuse(message.epoch < mine ? ForwardStatus::kStale : ForwardStatus::kBehind);
   }
   if (!core_.knows_time) {
     // This node's clock is not synchronised yet, so it cannot coordinate. The same may be true of
     // all replicas after a restart. If the sender cannot use fallback nodes (sloppy quorums), reply
     // kBehind so that it retries.
-    return refuse_forward(
-        from, message,
-        core_.config.quorum.is_sloppy ? ForwardStatus::kRefused : ForwardStatus::kBehind);
+    return refuse(core_.config.quorum.is_sloppy ? ForwardStatus::kRefused : ForwardStatus::kBehind);
   }
   const coordinator::Origin origin{
       .forwarding_node = from, .forwarded_id = message.id, .as_fallback = message.as_fallback};
   // The sender has the same configuration version, so the key's partition need not be recomputed.
   coordinator_.submit(origin, *message.operation, now);
-}
-
-void Shard::refuse_forward(NodeId from, const Forward& message, ForwardStatus status) {
-  core_.ports.send(from, ForwardReply{.id = message.id, .status = status});
 }
 
 void Shard::receive_one(NodeId from, const FetchRangeReply& message, Now now) {
@@ -583,8 +573,6 @@ void Shard::receive_one(NodeId from, const KeyDigestsReply& message, Now now) {
     exchanges.on_key_digests_reply(from, message, now);
   });
 }
-
-// Connects storage with the cache of large collections (docs/design/large-collections.md).
 
 void Shard::set_long_load(uint64_t key_hash, bool is_under_way, Now now) {
   core_.large_work.set_loading(key_hash, is_under_way);
@@ -608,12 +596,12 @@ bool Shard::keep_large(const KeyRef& key, const core::LargeKeys::Shared& collect
 /// again.
 void Shard::flush_large_keys(Now now) {
   std::vector<KeyHolder> dead;
-  core_.large_keys.drop_if([&](const KeyRef& key, const State& outline) {
+  core_.large_keys.drop_if([&](const KeyRef& key, const State& summary) {
     const Stamp dead_up_to = core_.topology.dead().up_to(key);
-    if (outline.highest_stamp() <= dead_up_to) {
-      dead.emplace_back().assign(key);
+    if (summary.highest_stamp() <= dead_up_to) {
+      dead.emplace_back(key);
     }
-    return !outline.is_newer_than(dead_up_to);
+    return !summary.is_newer_than(dead_up_to);
   });
   for (const KeyHolder& key : dead) {
     if (core_.store.commit(key.ref(), {}, {}, {}, Durability::kMemory, 0, now) ==
@@ -631,8 +619,8 @@ bool Shard::loaded_in_memory(StoreToken token, const KeyRef& key, Now now) {
   if (core::TableId::kind_of(token) == core::IdKind::kReplica) {
     replica_.on_large_loaded(token, now);
   } else {
-    const bool finds_it = core::TableId::kind_of(token) == core::IdKind::kLoad;
-    loaded(token, LoadStatus::kLoaded, finds_it ? State() : large->full_state(), now);
+    const bool reads_cache = core::TableId::kind_of(token) == core::IdKind::kLoad;
+    loaded(token, LoadStatus::kLoaded, reads_cache ? State() : large->full_state(), now);
   }
   return true;
 }
@@ -674,9 +662,6 @@ void Shard::fill_in_summary(StoreToken token, std::span<const RangeEntry> entrie
         range_read(token, /*ok=*/true, page, done, later);
       });
 }
-
-// Saves the replicas' Merkle trees and key counts at a clean shutdown, and restores them at
-// startup.
 
 void Shard::seal() {
   core_.draining = true;

@@ -104,8 +104,6 @@ class Shard {
   /// Sets the clock error that Membership::clock_error_ms() measured. SET NX treats a key as
   /// present until twice this time after its expiry, so that it has expired on every node's clock.
   void set_measured_clock_error(uint32_t error_ms) { core_.measured_clock_error_ms = error_ms; }
-  /// Returns the larger of the measured and the configured clock error.
-  uint32_t clock_error_ms() const { return core_.clock_error_ms(); }
   /// Reports the health of the storage engine. During a storage error, this node still answers
   /// reads, but acknowledges no writes and forwards them to other replicas. Report a recovery only
   /// if the engine still has every acknowledged write; otherwise the node must restart.
@@ -236,7 +234,6 @@ class Shard {
   Stamp highest_stamp() const { return core_.clock.highest(); }
 
  private:
-  void report_ready_to_leave();
   bool all_readable(std::span<const RangeEntry> entries);
   void receive_one(NodeId from, const ReplicateAck& message, Now now);
   void receive_one(NodeId from, const FetchReply& message, Now now);
@@ -250,7 +247,6 @@ class Shard {
 
   void split_replicas(uint32_t known_before);
   core::LocalReplica& note_found(uint16_t partition);
-  void refuse_forward(NodeId from, const Forward& message, ForwardStatus status);
 
   core::ShardCore core_;
   core::KeyLoads loads_;

@@ -1,5 +1,6 @@
 #include "replication/types/data_type.h"
 
+#include <algorithm>
 #include <array>
 
 #include "replication/base/assert.h"
@@ -57,6 +58,11 @@ LeaderlessMode DataType::leaderless_mode(const ElementWriteHead& request) const 
     default:
       return LeaderlessMode::kRefused;
   }
+}
+
+std::string_view DataType::event_name(const ElementRequest& request) const {
+  const auto found = std::ranges::find(traits_.event_names, request.what, &EventName::first);
+  return found == traits_.event_names.end() ? std::string_view() : found->second;
 }
 
 bool DataType::sorts_before(const Sibling& a, const Sibling& b) const {

@@ -5,6 +5,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <utility>
 #include <vector>
 
 #include "replication/causal/state.h"
@@ -23,11 +24,15 @@ class CollectionSubset;
 /// sometimes be sent to another node.
 inline constexpr size_t kElementsMax = size_t{1} << 24;
 
+/// A kind of write and the keyspace event that it emits.
+using EventName = std::pair<ElementRequest::What, std::string_view>;
+
 /// The fixed properties of a data type.
 struct TypeTraits {
   uint8_t tag = kTypeString;  // The value of Sibling::type.
   std::string_view name;      // The name that TYPE returns and SCAN's TYPE option accepts.
   uint32_t events = event_class::kGeneric;  // The type's class in notify-keyspace-events.
+  std::span<const EventName> event_names = {};
   /// Whether a name identifies each element. This is false for lists, which may have duplicates.
   bool has_names = true;
   /// Whether each element has a value besides its name, as a hash field does.
@@ -101,7 +106,7 @@ class DataType {
   /// Adjusts a write that is about to run on a state that was read from less than a quorum.
   virtual void adapt_to_partial_read(ElementRequest*) const {}
   /// Returns the keyspace event of a write, or an empty string if the request does not imply one.
-  virtual std::string_view event_name(const ElementRequest&) const { return {}; }
+  virtual std::string_view event_name(const ElementRequest& request) const;
   /// Returns the OBJECT ENCODING that Redis 7.0 would report with its default settings.
   virtual std::string_view object_encoding(const State&, uint64_t /*now_ms*/) const {
     return "hashtable";

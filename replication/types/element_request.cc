@@ -9,16 +9,14 @@ namespace {
 
 /// The first byte of an encoded request, which distinguishes it from a `StringQuery`.
 constexpr uint8_t kMark = 0xe1;
-constexpr size_t kHeadBytes = 3;
-constexpr size_t kArgumentsAt = kHeadBytes + sizeof(int64_t) + sizeof(uint64_t);
 constexpr uint32_t kMissing = UINT32_MAX;
 
 }  // namespace
 
 std::string encode_request(const ElementRequest& request) {
-  std::string bytes;
-  put(&bytes, kMark, static_cast<uint8_t>(request.what), request.type, request.integer,
-      request.cursor, static_cast<uint32_t>(request.arguments.size()));
+  std::string bytes =
+      pack_fields(kMark, static_cast<uint8_t>(request.what), request.type, request.integer,
+                  request.cursor, static_cast<uint32_t>(request.arguments.size()));
   for (const std::string_view argument : request.arguments) {
     put_bytes(&bytes, argument);
   }
@@ -32,8 +30,7 @@ bool is_element_request(std::string_view bytes) {
 bool decode_request(std::string_view bytes, ElementRequest* request) {
   PackedDecoder decoder(bytes);
   const bool is_marked = decoder.take<uint8_t>() == kMark;
-  request->what = static_cast<ElementRequest::What>(decoder.take<uint8_t>());
-  decoder.read(&request->type, &request->integer, &request->cursor);
+  decoder.read(&request->what, &request->type, &request->integer, &request->cursor);
   const auto count = decoder.take<uint32_t>();
   request->arguments.clear();
   for (uint32_t i = 0; i < count && decoder.ok(); ++i) {
@@ -45,16 +42,14 @@ bool decode_request(std::string_view bytes, ElementRequest* request) {
 
 std::optional<ElementWriteHead> element_write_of(const Operation& operation) {
   const std::string_view bytes = operation.value.bytes();
-  if (operation.modification != Modification::kElements || !is_element_request(bytes) ||
-      bytes.size() < kArgumentsAt + sizeof(uint32_t)) {
+  if (operation.modification != Modification::kElements || !is_element_request(bytes)) {
     return std::nullopt;
   }
   ElementWriteHead head;
-  head.what = static_cast<ElementRequest::What>(bytes[1]);
-  head.type = static_cast<uint8_t>(bytes[2]);
-  head.cursor = PackedDecoder(bytes.substr(kHeadBytes + sizeof(int64_t))).take<uint64_t>();
-  head.arguments = PackedDecoder(bytes.substr(kArgumentsAt)).take<uint32_t>();
-  return head;
+  int64_t unused_integer = 0;
+  PackedDecoder decoder(bytes.substr(sizeof kMark));
+  decoder.read(&head.what, &head.type, &unused_integer, &head.cursor, &head.arguments);
+  return decoder.ok() ? std::optional(head) : std::nullopt;
 }
 
 void set_field_reply_context(const Operation& operation, Outcome* outcome) {
@@ -74,29 +69,21 @@ void ItemWriter::add_missing() {
 }
 
 size_t ItemReader::count() const {
-  ItemReader rest = *this;
+  PackedDecoder decoder(rest_);
   size_t count = 0;
-  while (!rest.rest_.empty()) {
-    PackedDecoder decoder(rest.rest_);
-    const auto size = decoder.take<uint32_t>();
-    if (size != kMissing) {
-      static_cast<void>(decoder.take_bytes(size));
+  for (; !decoder.at_end(); ++count) {
+    if (const auto size = decoder.take<uint32_t>(); size != kMissing) {
+      decoder.take_bytes(size);
     }
-    if (!decoder.ok()) {
-      return 0;
-    }
-    static_cast<void>(rest.next());
-    ++count;
   }
-  return count;
+  return decoder.ok() ? count : 0;
 }
 
 std::optional<std::string_view> ItemReader::next() {
   PackedDecoder decoder(rest_);
   const auto size = decoder.take<uint32_t>();
   const std::string_view item = size == kMissing ? std::string_view() : decoder.take_bytes(size);
-  const size_t taken = sizeof size + item.size();
-  rest_ = decoder.ok() ? rest_.substr(taken) : std::string_view();
+  rest_ = decoder.take_rest();
   return size == kMissing ? std::nullopt : std::optional(item);
 }
 

@@ -34,9 +34,7 @@ std::string format_long_double(long double number) {
   int length = std::snprintf(text.data(), text.size(), "%.17Lf", number);
   std::string_view view(text.data(), static_cast<size_t>(std::max(length, 0)));
   if (view.find('.') != std::string_view::npos) {
-    while (view.back() == '0') {
-      view.remove_suffix(1);
-    }
+    view = view.substr(0, view.find_last_not_of('0') + 1);
     if (view.back() == '.') {
       view.remove_suffix(1);
     }

@@ -10,12 +10,7 @@ namespace kindred::types {
 
 /// Parses a decimal integer as strictly as Redis: no plus sign, spaces or leading zeros.
 inline bool parse_integer(std::string_view text, int64_t* number) {
-  if (text.empty() || text.size() > 20) {
-    return false;
-  }
-  const std::string_view digits = text.front() == '-' ? text.substr(1) : text;
-  const bool leading_zero = digits.size() > 1 && digits.front() == '0';
-  if (digits.empty() || leading_zero || text == "-0") {
+  if (text.size() > 20 || (text.size() > 1 && text.front() == '0') || text.starts_with("-0")) {
     return false;
   }
   auto [end, error] = std::from_chars(text.data(), text.data() + text.size(), *number);

@@ -29,10 +29,6 @@ Mutation write_string_value(Value value, uint64_t expire_at_ms) {
   return result;
 }
 
-bool is_wrong_type(const Sibling* old) {
-  return old != nullptr && old->type != kTypeString;
-}
-
 /// Returns a mutation that sets the key to `bytes` and keeps the TTL of its previous value `old`.
 Mutation write_bytes(std::string&& bytes, const Sibling* old) {
   return write_string_value(Value::taken(std::move(bytes)), old != nullptr ? old->expire_at_ms : 0);
@@ -44,136 +40,6 @@ void return_old_value(Mutation& mutation, const Sibling* old) {
     mutation.outcome.value = old->value;
     mutation.outcome.value.own();
   }
-}
-
-Mutation mutate_set(string_change::ConditionalSet set, const Sibling* old, uint64_t now_ms) {
-  if (set.terms.returns_old && is_wrong_type(old)) {
-    return refuse(OutcomeCode::kWrongType);
-  }
-  const bool refused = old != nullptr ? set.terms.if_absent : set.terms.if_present;
-  Mutation result;
-  if (!refused) {
-    const bool keep = set.terms.keeps_expiry && old != nullptr;
-    result = write_string_value(std::move(set.value), keep ? old->expire_at_ms : set.expire_at_ms);
-    if (set.expire_at_ms != 0 && set.expire_at_ms <= now_ms && !keep) {
-      result.effect = old != nullptr ? Mutation::Effect::kDelete : Mutation::Effect::kNothing;
-    }
-  }
-  if (set.terms.returns_old) {
-    return_old_value(result, old);
-  }
-  return result;
-}
-
-Mutation mutate_delete(string_change::Delete removal, const Sibling* old) {
-  Mutation result;
-  if (removal.returns_old && is_wrong_type(old)) {
-    return refuse(OutcomeCode::kWrongType);
-  }
-  if (old != nullptr) {
-    result.effect = Mutation::Effect::kDelete;
-    result.outcome.applied = true;
-    result.outcome.integer = 1;
-  }
-  if (removal.returns_old) {
-    return_old_value(result, old);
-  }
-  return result;
-}
-
-Mutation mutate_append(string_change::Append append, const Sibling* old,
-                       const MutationLimits& limits) {
-  const std::string_view before = old != nullptr ? old->value.bytes() : std::string_view();
-  if (before.size() + append.tail.size() > limits.value_bytes_max) {
-    return refuse(OutcomeCode::kTooLong);
-  }
-  std::string joined;
-  joined.reserve(before.size() + append.tail.size());
-  joined.append(before).append(append.tail);
-  Mutation result = write_bytes(std::move(joined), old);
-  result.outcome.integer = static_cast<int64_t>(result.value.size());
-  return result;
-}
-
-Mutation mutate_set_range(string_change::SetRange range, const Sibling* old,
-                          const MutationLimits& limits) {
-  const std::string_view before = old != nullptr ? old->value.bytes() : std::string_view();
-  const std::string_view patch = range.patch;
-  if (range.offset < 0) {
-    return refuse(OutcomeCode::kBadOffset);
-  }
-  if (patch.empty()) {
-    Mutation result;
-    result.outcome.integer = static_cast<int64_t>(before.size());
-    return result;
-  }
-  const auto offset = static_cast<uint64_t>(range.offset);
-  if (offset > limits.value_bytes_max || offset + patch.size() > limits.value_bytes_max) {
-    return refuse(OutcomeCode::kTooLong);
-  }
-  std::string patched(before);
-  patched.resize(std::max<size_t>(before.size(), offset + patch.size()), '\0');
-  std::memcpy(patched.data() + offset, patch.data(), patch.size());
-  Mutation result = write_bytes(std::move(patched), old);
-  result.outcome.integer = static_cast<int64_t>(result.value.size());
-  return result;
-}
-
-/// Executes SETBIT or BITFIELD. As in Redis, the string grows to fit every write, even one that
-/// then fails with an overflow.
-Mutation mutate_bitfield(string_change::EditBits edit, bool wants_effects, const Sibling* old,
-                         const MutationLimits& limits) {
-  std::vector<BitfieldOp> ops;
-  if (!decode_bitfield(edit.program, &ops)) {
-    return refuse(OutcomeCode::kStorageFailed);
-  }
-  std::string bytes(old != nullptr ? old->value.bytes() : std::string_view());
-  const uint64_t size = std::max<uint64_t>(bytes.size(), bytes_written(ops));
-  if (size > limits.value_bytes_max) {
-    return refuse(OutcomeCode::kTooLong);
-  }
-  bytes.resize(size, '\0');
-  const std::vector<BitfieldResult> results = run_bitfield(ops, &bytes);
-  Mutation result = write_bytes(std::move(bytes), old);
-  if (wants_effects && old != nullptr && old->value == result.value) {
-    result.outcome.effects = effect::kUnchanged;
-  }
-  result.outcome.value = Value::copied(encode_results(results));
-  result.outcome.has_value = true;
-  return result;
-}
-
-Mutation mutate_increment(string_change::Increment increment, const Sibling* old) {
-  int64_t number = 0;
-  if (old != nullptr && !parse_integer(old->value.bytes(), &number)) {
-    return refuse(OutcomeCode::kNotAnInteger);
-  }
-  int64_t sum = 0;
-  if (__builtin_add_overflow(number, increment.by, &sum)) {
-    return refuse(OutcomeCode::kOverflow);
-  }
-  Mutation result = write_string_value(Value::copied(std::to_string(sum)),
-                                       old != nullptr ? old->expire_at_ms : 0);
-  result.outcome.integer = sum;
-  return result;
-}
-
-Mutation mutate_increment_float(string_change::IncrementByFloat increment, const Sibling* old) {
-  long double number = 0;
-  long double by = 0;
-  if ((old != nullptr && !parse_long_double(old->value.bytes(), &number)) ||
-      !parse_long_double(increment.by, &by)) {
-    return refuse(OutcomeCode::kNotAFloat);
-  }
-  const long double sum = number + by;
-  if (!is_finite(sum)) {
-    return refuse(OutcomeCode::kNanOrInfinity);
-  }
-  Mutation result = write_string_value(Value::copied(format_long_double(sum)),
-                                       old != nullptr ? old->expire_at_ms : 0);
-  result.outcome.value = result.value;
-  result.outcome.has_value = true;
-  return result;
 }
 
 bool expiry_allowed(const string_change::Expire& expire, uint64_t current) {
@@ -189,13 +55,10 @@ bool expiry_allowed(const string_change::Expire& expire, uint64_t current) {
   return !expire.terms.if_earlier || current == 0 || expire.at_ms < current;
 }
 
-/// Builds the result of EXPIRE or PERSIST. The caller has already checked conditions such as NX,
-/// and passes the resulting effect as `change`.
-Mutation mutate_expiry(Mutation::Effect change, uint64_t at_ms, bool returns_old,
-                       const Sibling* old) {
-  if (returns_old && is_wrong_type(old)) {
-    return refuse(OutcomeCode::kWrongType);
-  }
+/// Builds the result of DEL, EXPIRE or PERSIST. The caller has already checked conditions such as
+/// NX, and passes the resulting effect as `change`.
+Mutation delete_or_expire(Mutation::Effect change, uint64_t at_ms, bool returns_old,
+                          const Sibling* old) {
   Mutation result;
   if (returns_old) {
     return_old_value(result, old);
@@ -209,54 +72,139 @@ Mutation mutate_expiry(Mutation::Effect change, uint64_t at_ms, bool returns_old
   return result;
 }
 
-/// The visitor that dispatches mutate() on the kind of StringChange.
+/// Executes each kind of string change for mutate(), which has already checked the key's type.
 struct MutationVisitor {
   using Effect = Mutation::Effect;
 
   const Operation& operation;
-  const State& state;
   const Sibling* old;
   uint64_t now_ms;
   const MutationLimits& limits;
 
   Mutation operator()(string_change::ConditionalSet set) const {
-    return mutate_set(std::move(set), old, now_ms);
+    const bool refused = old != nullptr ? set.terms.if_absent : set.terms.if_present;
+    Mutation result;
+    if (!refused) {
+      const bool keep = set.terms.keeps_expiry && old != nullptr;
+      result =
+          write_string_value(std::move(set.value), keep ? old->expire_at_ms : set.expire_at_ms);
+      if (set.expire_at_ms != 0 && set.expire_at_ms <= now_ms && !keep) {
+        result.effect = old != nullptr ? Mutation::Effect::kDelete : Mutation::Effect::kNothing;
+      }
+    }
+    if (set.terms.returns_old) {
+      return_old_value(result, old);
+    }
+    return result;
   }
-  Mutation operator()(string_change::Delete removal) const { return mutate_delete(removal, old); }
+
+  Mutation operator()(string_change::Delete removal) const {
+    return delete_or_expire(old != nullptr ? Effect::kDelete : Effect::kNothing, 0,
+                            removal.returns_old, old);
+  }
+
+  Mutation operator()(string_change::Append append) const {
+    const std::string_view before = old != nullptr ? old->value.bytes() : std::string_view();
+    if (before.size() + append.tail.size() > limits.value_bytes_max) {
+      return refuse(OutcomeCode::kTooLong);
+    }
+    std::string joined;
+    joined.reserve(before.size() + append.tail.size());
+    joined.append(before).append(append.tail);
+    Mutation result = write_bytes(std::move(joined), old);
+    result.outcome.integer = static_cast<int64_t>(result.value.size());
+    return result;
+  }
+
+  Mutation operator()(string_change::SetRange range) const {
+    const std::string_view before = old != nullptr ? old->value.bytes() : std::string_view();
+    const std::string_view patch = range.patch;
+    if (range.offset < 0) {
+      return refuse(OutcomeCode::kBadOffset);
+    }
+    if (patch.empty()) {
+      Mutation result;
+      result.outcome.integer = static_cast<int64_t>(before.size());
+      return result;
+    }
+    const auto offset = static_cast<uint64_t>(range.offset);
+    if (offset > limits.value_bytes_max || offset + patch.size() > limits.value_bytes_max) {
+      return refuse(OutcomeCode::kTooLong);
+    }
+    std::string patched(before);
+    patched.resize(std::max<size_t>(before.size(), offset + patch.size()), '\0');
+    std::memcpy(patched.data() + offset, patch.data(), patch.size());
+    Mutation result = write_bytes(std::move(patched), old);
+    result.outcome.integer = static_cast<int64_t>(result.value.size());
+    return result;
+  }
+
+  /// Executes SETBIT or BITFIELD. As in Redis, the string grows to fit every write, even one that
+  /// then fails with an overflow.
+  Mutation operator()(string_change::EditBits edit) const {
+    std::vector<BitfieldOp> ops;
+    if (!decode_bitfield(edit.program, &ops)) {
+      return refuse(OutcomeCode::kStorageFailed);
+    }
+    std::string bytes(old != nullptr ? old->value.bytes() : std::string_view());
+    const uint64_t size = std::max<uint64_t>(bytes.size(), bytes_written(ops));
+    if (size > limits.value_bytes_max) {
+      return refuse(OutcomeCode::kTooLong);
+    }
+    bytes.resize(size, '\0');
+    const std::vector<BitfieldResult> results = run_bitfield(ops, &bytes);
+    Mutation result = write_bytes(std::move(bytes), old);
+    if (operation.has_flag(op_flag::kWantEffects) && old != nullptr && old->value == result.value) {
+      result.outcome.effects = effect::kUnchanged;
+    }
+    result.outcome.value = Value::copied(encode_results(results));
+    result.outcome.has_value = true;
+    return result;
+  }
+
+  Mutation operator()(string_change::Increment increment) const {
+    int64_t number = 0;
+    if (old != nullptr && !parse_integer(old->value.bytes(), &number)) {
+      return refuse(OutcomeCode::kNotAnInteger);
+    }
+    int64_t sum = 0;
+    if (__builtin_add_overflow(number, increment.by, &sum)) {
+      return refuse(OutcomeCode::kOverflow);
+    }
+    Mutation result = write_bytes(std::to_string(sum), old);
+    result.outcome.integer = sum;
+    return result;
+  }
+
+  Mutation operator()(string_change::IncrementByFloat increment) const {
+    long double number = 0;
+    long double by = 0;
+    if ((old != nullptr && !parse_long_double(old->value.bytes(), &number)) ||
+        !parse_long_double(increment.by, &by)) {
+      return refuse(OutcomeCode::kNotAFloat);
+    }
+    const long double sum = number + by;
+    if (!is_finite(sum)) {
+      return refuse(OutcomeCode::kNanOrInfinity);
+    }
+    Mutation result = write_bytes(format_long_double(sum), old);
+    result.outcome.value = result.value;
+    result.outcome.has_value = true;
+    return result;
+  }
+
   Mutation operator()(string_change::Expire expire) const {
     const bool is_allowed = old != nullptr && expiry_allowed(expire, old->expire_at_ms);
     const Effect change = expire.at_ms <= now_ms ? Effect::kDelete : Effect::kKeepSiblings;
-    return mutate_expiry(is_allowed ? change : Effect::kNothing, expire.at_ms, expire.returns_old,
-                         old);
+    return delete_or_expire(is_allowed ? change : Effect::kNothing, expire.at_ms,
+                            expire.returns_old, old);
   }
   Mutation operator()(string_change::Persist persist) const {
     const bool expires = old != nullptr && old->expire_at_ms != 0;
-    return mutate_expiry(expires ? Effect::kKeepSiblings : Effect::kNothing, 0, persist.returns_old,
-                         old);
+    return delete_or_expire(expires ? Effect::kKeepSiblings : Effect::kNothing, 0,
+                            persist.returns_old, old);
   }
-  Mutation operator()(string_change::Append append) const {
-    return is_wrong_type(old) ? refuse(OutcomeCode::kWrongType)
-                              : mutate_append(append, old, limits);
-  }
-  Mutation operator()(string_change::SetRange range) const {
-    return is_wrong_type(old) ? refuse(OutcomeCode::kWrongType)
-                              : mutate_set_range(range, old, limits);
-  }
-  Mutation operator()(string_change::EditBits edit) const {
-    return is_wrong_type(old)
-               ? refuse(OutcomeCode::kWrongType)
-               : mutate_bitfield(edit, operation.has_flag(op_flag::kWantEffects), old, limits);
-  }
-  Mutation operator()(string_change::Increment increment) const {
-    return is_wrong_type(old) ? refuse(OutcomeCode::kWrongType) : mutate_increment(increment, old);
-  }
-  Mutation operator()(string_change::IncrementByFloat increment) const {
-    return is_wrong_type(old) ? refuse(OutcomeCode::kWrongType)
-                              : mutate_increment_float(increment, old);
-  }
-  Mutation operator()(std::monostate) const {
-    return refuse(is_wrong_type(old) ? OutcomeCode::kWrongType : OutcomeCode::kStorageFailed);
-  }
+  Mutation operator()(std::monostate) const { return refuse(OutcomeCode::kStorageFailed); }
 };
 
 const Sibling* last_alive(const State& state, uint64_t now_ms) {
@@ -279,9 +227,20 @@ const Sibling* winner(const State& state, uint64_t now_ms) {
   return last.type == kTypeString && !last.expired(now_ms) ? &last : last_alive(state, now_ms);
 }
 
-Mutation mutate(const Operation& operation, const State& state, const Sibling* old, uint64_t now_ms,
+bool needs_old_value(const Operation& operation) {
+  const Modification kind = operation.modification;
+  return kind == Modification::kSet || kind == Modification::kExpire ||
+                 kind == Modification::kPersist
+             ? operation.has_flag(op_flag::kReturnOld)
+             : kind != Modification::kDelete;
+}
+
+Mutation mutate(const Operation& operation, const Sibling* old, uint64_t now_ms,
                 const MutationLimits& limits) {
-  return visit_change(operation, MutationVisitor{operation, state, old, now_ms, limits});
+  if (old != nullptr && old->type != kTypeString && needs_old_value(operation)) {
+    return refuse(OutcomeCode::kWrongType);
+  }
+  return visit_change(operation, MutationVisitor{operation, old, now_ms, limits});
 }
 
 bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation, uint64_t now_ms,
@@ -300,10 +259,7 @@ bool apply_mutation(const Dot& dot, const Keyspace* keyspace, Mutation& mutation
     apply_expiry(*state, dot.actor, dot.stamp - living + 1, mutation.expire_at_ms, now_ms);
     return true;
   }
-  NewVersion version;
-  version.dot = dot;
-  version.value = mutation.value;
-  version.expire_at_ms = mutation.expire_at_ms;
+  const NewVersion version{dot, mutation.expire_at_ms, mutation.value};
   const NewVersion* written = mutation.effect == Mutation::Effect::kRegister ? &version : nullptr;
   if (keyspace == nullptr || keyspace->has_registers) {
     apply_register(*state, dot, written);

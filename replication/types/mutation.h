@@ -48,11 +48,14 @@ struct MutationLimits {
   OmittedElements omitted = {};
 };
 
-/// Computes the effect and reply of a string command, DEL or TTL change, without modifying `state`.
+/// Returns whether the operation replies with the current value or computes the new one from it.
+[[nodiscard]] bool needs_old_value(const Operation& operation);
+
+/// Computes the effect and reply of a string command, DEL or TTL change, without applying it.
 /// `old` is the key's value as a client sees it, or null if the key does not exist. If the key is a
 /// collection, Workspace translates the result into changes of its elements.
-[[nodiscard]] Mutation mutate(const Operation& operation, const State& state, const Sibling* old,
-                              uint64_t now_ms, const MutationLimits& limits);
+[[nodiscard]] Mutation mutate(const Operation& operation, const Sibling* old, uint64_t now_ms,
+                              const MutationLimits& limits);
 
 /// Applies a mutation to `state` as the write with id `dot`. `keyspace` may be null. A TTL change
 /// rewrites each unexpired version with its own new timestamp, the last being `dot.stamp`. It

@@ -22,6 +22,13 @@ namespace kindred::types {
   return outcome;
 }
 
+/// Returns the integer reply of a write. `applied` says whether the write changed the key.
+[[nodiscard]] inline Outcome write_outcome(size_t count, bool applied = true) {
+  Outcome outcome = count_outcome(count);
+  outcome.applied = applied;
+  return outcome;
+}
+
 [[nodiscard]] inline Outcome value_outcome(Value value) {
   Outcome outcome;
   outcome.has_value = true;

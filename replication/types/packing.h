@@ -30,6 +30,13 @@ void put(std::string* out, First first, Second second, Rest... rest) {
   put(out, second, rest...);
 }
 
+/// Returns the fields as put() encodes them.
+std::string pack_fields(auto... fields) {
+  std::string bytes;
+  put(&bytes, fields...);
+  return bytes;
+}
+
 inline void put_bytes(std::string* out, std::string_view bytes) {
   put(out, static_cast<uint32_t>(bytes.size()));
   out->append(bytes);
@@ -44,15 +51,12 @@ class PackedDecoder {
   template <typename T>
   T take() {
     T value{};
-    if (rest_.size() < sizeof value) {
-      ok_ = false;
-      rest_ = {};
-      return value;
+    if (const std::string_view bytes = take_bytes(sizeof value); !bytes.empty()) {
+      std::memcpy(&value, bytes.data(), sizeof value);
     }
-    std::memcpy(&value, rest_.data(), sizeof value);
-    rest_.remove_prefix(sizeof value);
     return value;
   }
+
   /// Decodes several fields in order.
   template <typename... T>
   void read(T*... fields) {

@@ -10,7 +10,7 @@ void AccessLog::add(Entry entry, uint64_t now_ms) {
   entry.user.resize(std::min(entry.user.size(), kTextBytesMax));
   entry.logged_at_ms = now_ms;
   const std::lock_guard lock(mutex_);
-  const auto same = std::find_if(entries_.begin(), entries_.end(), [&](const Entry& known) {
+  const auto same = std::ranges::find_if(entries_, [&](const Entry& known) {
     return now_ms < known.logged_at_ms + kSameWithinMs && known.reason == entry.reason &&
            known.context == entry.context && known.object == entry.object &&
            known.user == entry.user;

@@ -4,7 +4,6 @@
 #include <list>
 #include <mutex>
 #include <string>
-#include <string_view>
 #include <vector>
 
 namespace kindred::access {

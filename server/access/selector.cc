@@ -13,8 +13,7 @@ namespace kindred::access {
 namespace {
 
 bool has_blanks(std::string_view text) {
-  return std::any_of(text.begin(), text.end(),
-                     [](char c) { return resp::is_ascii_space(c) || c == '\0'; });
+  return std::ranges::any_of(text, [](char c) { return resp::is_ascii_space(c) || c == '\0'; });
 }
 
 void append(std::string& text, std::string_view word) {
@@ -121,8 +120,7 @@ RuleDefect Selector::add_key_pattern(std::string_view rule) {
   if (has_blanks(glob)) {
     return RuleDefect::kSyntax;
   }
-  const auto known = std::find_if(keys_.begin(), keys_.end(),
-                                  [glob](const KeyPattern& key) { return key.glob == glob; });
+  const auto known = std::ranges::find(keys_, glob, &KeyPattern::glob);
   if (known != keys_.end()) {
     known->access |= access;
   } else {
@@ -212,9 +210,7 @@ RuleDefect Selector::allow_first_arg(std::string_view rule) {
 void Selector::change(const commands::CommandSpec& spec, bool allow) {
   commands_.set(static_cast<size_t>(spec.id), allow);
   first_args_.erase(spec.id);
-  if (!allow) {
-    all_commands_ = false;
-  }
+  all_commands_ = all_commands_ && allow;
 }
 
 void Selector::set_all_commands(bool allow) {
@@ -268,7 +264,7 @@ bool Selector::allows_command(const commands::CommandSpec& spec,
   }
   const auto known = first_args_.find(spec.id);
   return known != first_args_.end() && args.size() > 1 &&
-         std::any_of(known->second.begin(), known->second.end(), [&](const std::string& argument) {
+         std::ranges::any_of(known->second, [&](const std::string& argument) {
            return resp::equals_ignoring_case(argument, args[1]);
          });
 }
@@ -282,7 +278,7 @@ bool Selector::allows_key(std::string_view key, commands::KeyFlags flags) const 
       flags.has(commands::KeyFlag::kUpdate)) {
     needed |= kWrite;
   }
-  return std::any_of(keys_.begin(), keys_.end(), [&](const KeyPattern& pattern) {
+  return std::ranges::any_of(keys_, [&](const KeyPattern& pattern) {
     return (pattern.access & needed) == needed && resp::glob_match(pattern.glob, key);
   });
 }
@@ -290,7 +286,7 @@ bool Selector::allows_key(std::string_view key, commands::KeyFlags flags) const 
 // A subscription pattern must equal one of the rules exactly. Otherwise it could match more
 // channels than the rules allow.
 bool Selector::allows_channel(std::string_view channel, bool is_pattern) const {
-  return std::any_of(channels_.begin(), channels_.end(), [&](const std::string& glob) {
+  return std::ranges::any_of(channels_, [&](const std::string& glob) {
     return is_pattern ? glob == channel : resp::glob_match(glob, channel);
   });
 }

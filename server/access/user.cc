@@ -140,8 +140,7 @@ Refusal User::check(const commands::CommandSpec& spec,
     if (refusal.denial == Denial::kNone) {
       return {};
     }
-    if (refusal.denial > nearest.denial ||
-        (refusal.denial == nearest.denial && refusal.argument > nearest.argument)) {
+    if (std::pair(refusal.denial, refusal.argument) > std::pair(nearest.denial, nearest.argument)) {
       nearest = refusal;
     }
   }
@@ -149,7 +148,7 @@ Refusal User::check(const commands::CommandSpec& spec,
 }
 
 bool User::may_subscribe(std::string_view channel, bool is_pattern) const {
-  return std::any_of(selectors_.begin(), selectors_.end(), [&](const Selector& selector) {
+  return std::ranges::any_of(selectors_, [&](const Selector& selector) {
     return selector.may_subscribe(channel, is_pattern);
   });
 }
@@ -196,12 +195,9 @@ bool join_selectors(std::span<const std::string_view> words, std::vector<std::st
       rules->emplace_back(word);
       first = word;
     }
-    is_open = !rules->back().empty() && rules->back().front() == '(' && !word.ends_with(')');
-    if (!is_open) {
-      first.clear();
-    }
+    is_open = rules->back().starts_with('(') && !word.ends_with(')');
   }
-  *unmatched = first;
+  *unmatched = is_open ? first : "";
   return !is_open;
 }
 

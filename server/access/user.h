@@ -42,8 +42,8 @@ class User {
   /// Returns whether the user may access every key. SORT with patterns requires this, because its
   /// keys are not known in advance.
   bool may_use_all_keys() const {
-    return std::any_of(selectors_.begin(), selectors_.end(),
-                       [](const Selector& selector) { return selector.allows_all_keys(); });
+    return std::ranges::any_of(selectors_,
+                               [](const Selector& selector) { return selector.allows_all_keys(); });
   }
   bool may_subscribe(std::string_view channel, bool is_pattern) const;
   const RateLimits& limits() const { return limits_; }

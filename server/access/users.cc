@@ -14,15 +14,15 @@ constexpr std::string_view kBlanks = " \t\r";  // The word separators in a line.
 
 /// Returns the rule with any password redacted, for use in logs and error messages.
 std::string rule_without_secret(const std::string& rule) {
-  if (!rule.empty() && (rule.front() == '>' || rule.front() == '<')) {
+  if (rule.starts_with('>') || rule.starts_with('<')) {
     return rule.substr(0, 1) + "(redacted)";
   }
   return rule;
 }
 
 bool is_user_name(std::string_view name) {
-  return !name.empty() && std::none_of(name.begin(), name.end(),
-                                       [](char c) { return resp::is_ascii_space(c) || c == '\0'; });
+  return !name.empty() &&
+         std::ranges::none_of(name, [](char c) { return resp::is_ascii_space(c) || c == '\0'; });
 }
 
 struct FailedRule {
@@ -44,9 +44,10 @@ std::string unmatched_text(const std::string& begin) {
   return "Unmatched parenthesis in acl selector starting at '" + begin + "'.";
 }
 
-/// Builds a new user from its rules. Returns an error message, or an empty string on success.
-std::string build_user(std::string_view name, std::span<const std::string_view> words,
-                       std::optional<User>* made) {
+/// Adds a new user with the rules in `words`, replacing any user of that name. On failure, changes
+/// nothing and returns an error message.
+std::string define_user(Users& users, std::string_view name,
+                        std::span<const std::string_view> words) {
   std::vector<std::string> rules;
   std::string unmatched;
   if (!join_selectors(words, &rules, &unmatched)) {
@@ -57,16 +58,16 @@ std::string build_user(std::string_view name, std::span<const std::string_view> 
     return "Error in applying operation '" + rule_without_secret(failed->rule) +
            "': " + std::string(text_of(failed->defect));
   }
-  *made = std::move(user);
+  users.put(std::move(user));
   return "";
 }
 
-/// Builds a user from a line of a configuration or ACL file. The rules follow an implicit `reset`.
-std::string configured_user(std::string_view name, std::span<const std::string_view> words,
-                            std::optional<User>* made) {
+/// Like define_user(), for a configuration or ACL file, whose rules follow an implicit `reset`.
+std::string define_from_file(Users& users, std::string_view name,
+                             std::span<const std::string_view> words) {
   std::vector<std::string_view> rules = {"reset"};
   rules.insert(rules.end(), words.begin(), words.end());
-  return build_user(name, rules, made);
+  return define_user(users, name, rules);
 }
 
 }  // namespace
@@ -93,12 +94,7 @@ void Users::put(User user) {
 }
 
 bool Users::remove(std::string_view name) {
-  const auto found = users_.find(name);
-  if (found == users_.end() || name == kDefaultUser) {
-    return false;
-  }
-  users_.erase(found);
-  return true;
+  return name != kDefaultUser && users_.erase(std::string(name)) != 0;
 }
 
 std::vector<std::string> Users::names() const {
@@ -143,10 +139,8 @@ std::string apply_change(const UserChange& change, Users& users, uint64_t* count
     const std::vector<std::string_view> words(change.words.begin(), change.words.end());
     return set_user(users, change.name, words);
   }
-  for (const std::string& name : change.words) {
-    if (name == kDefaultUser) {
-      return "ERR The 'default' user cannot be removed";
-    }
+  if (std::ranges::count(change.words, kDefaultUser) != 0) {
+    return "ERR The 'default' user cannot be removed";
   }
   for (const std::string& name : change.words) {
     *count += users.remove(name) ? 1 : 0;
@@ -170,11 +164,9 @@ Users with_committed(Users users, const std::vector<membership::CommittedUser>& 
   for (const membership::CommittedUser& user : committed) {
     if (user.rules.empty()) {
       users.remove(user.name);
-      continue;
+    } else if (!define_user(users, user.name, words_of(user.rules, kBlanks)).empty()) {
+      users.put(User(user.name));
     }
-    std::optional<User> made;
-    const std::string error = build_user(user.name, words_of(user.rules, kBlanks), &made);
-    users.put(error.empty() ? std::move(*made) : User(user.name));
   }
   return users;
 }
@@ -209,12 +201,7 @@ std::string add_configured_user(Users& users, std::span<const std::string> words
     return "needs a user's name and rules";
   }
   const std::vector<std::string_view> rules(words.begin() + 1, words.end());
-  std::optional<User> user;
-  std::string error = configured_user(words[0], rules, &user);
-  if (error.empty()) {
-    users.put(std::move(*user));
-  }
-  return error;
+  return define_from_file(users, words[0], rules);
 }
 
 std::string load_users(std::string_view text, const std::string& path, Users* users) {
@@ -236,19 +223,16 @@ std::string load_users(std::string_view text, const std::string& path, Users* us
       errors += where + " should start with user keyword followed by the username. ";
       continue;
     }
-    std::optional<User> user;
     if (!is_user_name(words[1])) {
       error = "Syntax error";
     } else if (std::find(seen.begin(), seen.end(), words[1]) != seen.end()) {
       error = "Duplicate user '" + std::string(words[1]) + "'";
     } else {
-      error = configured_user(words[1], std::span(words).subspan(2), &user);
+      error = define_from_file(loaded, words[1], std::span(words).subspan(2));
     }
     seen.push_back(words[1]);
     if (!error.empty()) {
       errors.append(where).append(": ").append(error).append(". ");
-    } else {
-      loaded.put(std::move(*user));
     }
   }
   if (!errors.empty()) {

@@ -1,6 +1,5 @@
 #include "server/admin/admin_server.h"
 
-#include <algorithm>
 #include <array>
 #include <span>
 #include <utility>
@@ -65,7 +64,9 @@ class AdminServer::Client final : public io::TcpHandler {
     has_input_ended_ = state_ != State::kReading && state_ != State::kClosing;
     return has_input_ended_;
   }
-  void closed(std::string_view) override { owner_.end(id_); }
+  void closed(std::string_view) override {
+    owner_.clients_.erase(uint64_t{id_});  // This destroys the client, including `id_`.
+  }
 
   void expect_request() {
     state_ = State::kReading;
@@ -160,7 +161,7 @@ class AdminServer::Client final : public io::TcpHandler {
       deadline_.start(kIdleMs);
       pump();
     } else {
-      owner_.end(id_);
+      owner_.clients_.erase(uint64_t{id_});  // This destroys the client, including `id_`.
     }
   }
 
@@ -243,12 +244,6 @@ void AdminServer::render(uint64_t client, AdminPage page) {
       found->second->respond(std::move(response));
     }
   });
-}
-
-// Destroys a client and closes its connection. If one of the client's own callbacks calls this, it
-// must not access the client afterwards.
-void AdminServer::end(uint64_t client) {
-  clients_.erase(client);
 }
 
 }  // namespace kindred::admin

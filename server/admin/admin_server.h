@@ -40,8 +40,6 @@ class AdminServer {
   /// Starts listening. Returns null and sets `error` on failure. `loop` must outlive the server.
   static std::unique_ptr<AdminServer> open(io::Loop& loop, Setup setup, std::string* error);
   ~AdminServer();
-  AdminServer(const AdminServer&) = delete;
-  AdminServer& operator=(const AdminServer&) = delete;
 
   uint16_t port() const { return listeners_.front()->port(); }
 
@@ -53,7 +51,6 @@ class AdminServer {
   /// Disconnects the client that has been idle longest. Returns false if no client is idle.
   bool evict_idle_client();
   void render(uint64_t client, AdminPage page);
-  void end(uint64_t client);
 
   io::Loop& loop_;
   const Setup setup_;

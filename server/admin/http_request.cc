@@ -26,18 +26,6 @@ struct HttpRequestParser::Head {
 HttpRequestParser::HttpRequestParser() : head_(std::make_unique<Head>()) {}
 HttpRequestParser::~HttpRequestParser() = default;
 
-namespace {
-
-std::string string_of(boost::beast::string_view text) {
-  return std::string(text.data(), text.size());
-}
-
-bool equals_any_case(std::string_view text, std::string_view word) {
-  return boost::beast::iequals({text.data(), text.size()}, {word.data(), word.size()});
-}
-
-}  // namespace
-
 HttpRequestParser::Progress HttpRequestParser::next(HttpRequest* request) {
   auto& parser = head_->parser;
   boost::system::error_code error;
@@ -58,10 +46,10 @@ HttpRequestParser::Progress HttpRequestParser::next(HttpRequest* request) {
     return head_->bytes + unread_.size() > kHeadBytesMax ? Progress::kTooLarge : Progress::kMore;
   }
   const auto& message = parser.get();
-  const std::string target = string_of(message.target());
-  request->method = string_of(message.method_string());
+  const std::string target = std::string(message.target());
+  request->method = std::string(message.method_string());
   request->path = target.substr(0, target.find('?'));
-  request->authorization = string_of(message[http::field::authorization]);
+  request->authorization = std::string(message[http::field::authorization]);
   request->keeps_alive = message.keep_alive();
   request->has_body = parser.chunked() || parser.content_length().value_or(0) > 0;
   head_ = std::make_unique<Head>();
@@ -71,7 +59,8 @@ HttpRequestParser::Progress HttpRequestParser::next(HttpRequest* request) {
 std::optional<BasicCredentials> basic_credentials(std::string_view authorization) {
   constexpr std::string_view kScheme = "Basic ";
   if (authorization.size() < kScheme.size() ||
-      !equals_any_case(authorization.substr(0, kScheme.size()), kScheme)) {
+      !boost::beast::iequals({authorization.data(), kScheme.size()},
+                             {kScheme.data(), kScheme.size()})) {
     return std::nullopt;
   }
   std::string_view encoded = authorization.substr(kScheme.size());

@@ -40,8 +40,6 @@ class HttpRequestParser {
 
   HttpRequestParser();
   ~HttpRequestParser();
-  HttpRequestParser(const HttpRequestParser&) = delete;
-  HttpRequestParser& operator=(const HttpRequestParser&) = delete;
 
   /// Appends input. Bytes beyond the current request are kept for the next one.
   void feed(std::string_view bytes) { unread_.append(bytes); }

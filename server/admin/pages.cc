@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <nlohmann/json.hpp>
-#include <utility>
 
 #include "protocol/command/command_table.h"
 #include "protocol/resp/reply_parser.h"

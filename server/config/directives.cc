@@ -3,6 +3,7 @@
 #include <algorithm>
 #include <bit>
 #include <boost/algorithm/string/join.hpp>
+#include <boost/algorithm/string/replace.hpp>
 
 #include "protocol/resp/ascii.h"
 #include "protocol/resp/glob.h"
@@ -32,9 +33,6 @@ constexpr Choice<LogVerbosity> kLogLevels[] = {{"debug", LogVerbosity::kDebug},
                                                {"warning", LogVerbosity::kWarning}};
 
 std::string set_bind(Config& config, Words words) {
-  if (words.empty()) {
-    return "needs at least one address";
-  }
   config.bind.assign(words.begin(), words.end());
   return "";
 }
@@ -96,10 +94,8 @@ std::string add_keyspace(Config& config, Words words) {
   if (!error.empty()) {
     return "is invalid: " + error;
   }
-  for (const Keyspace& known : config.keyspaces) {
-    if (known.pattern == keyspace.pattern) {
-      return "names '" + keyspace.pattern + "' twice";
-    }
+  if (std::ranges::count(config.keyspaces, keyspace.pattern, &Keyspace::pattern) != 0) {
+    return "names '" + keyspace.pattern + "' twice";
   }
   if (config.keyspaces.size() == kKeyspacesMax) {
     return "may be given 256 times at most";
@@ -178,240 +174,221 @@ void clear_list(Config& config) {
 }
 constexpr std::nullptr_t kOnce = nullptr;
 
+template <auto Member, uint64_t Min, uint64_t Max>
+constexpr DirectiveValue kNumber{set_number<Member, Min, Max>, print_number<Member>};
+template <auto Member, uint64_t Min>
+constexpr DirectiveValue kSize{set_size<Member, Min>, print_number<Member>};
+template <auto Member>
+constexpr DirectiveValue kText{set_text<Member>, print_text<Member>};
+template <auto Member, const auto& Choices>
+constexpr DirectiveValue kChoice{set_choice<Member, Choices>, print_choice<Member, Choices>};
+
 // clang-format off
 constexpr Directive kDirectives[] = {
     {"bind", "ADDRESS...", "127.0.0.1", kStart, kOnce,
      "Addresses to listen on for clients and peers. Outgoing peer connections use the first one. Non-loopback "
-     "addresses require cluster-secret or tls-peers.", set_bind, print_words<&Config::bind>},
+     "addresses require cluster-secret or tls-peers.", {set_bind, print_words<&Config::bind>}},
     {"port", "PORT", "6379", kStart, kOnce,
-     "Port for clients without TLS. Use 0 to accept only TLS clients.",
-     set_number<&Config::port, 0, 65535>, print_number<&Config::port>},
+     "Port for clients without TLS. Use 0 to accept only TLS clients.", kNumber<&Config::port, 0, 65535>},
     {"peer-port", "PORT", "port + 10000", kStart, kOnce,
      "Port for connections from other nodes.",
-     set_number<&Config::peer_port, 1, 65535>, print_peer_port},
+     {set_number<&Config::peer_port, 1, 65535>, print_peer_port}},
     {"announce-host", "ADDRESS", "", kStart, kOnce,
      "Address advertised to other nodes and cluster clients. Defaults to the first bind address.",
-     set_text<&Config::announce_host>, print_text<&Config::announce_host>},
+     kText<&Config::announce_host>},
     {"announce-port", "PORT", "0", kStart, kOnce,
      "Client port advertised to cluster clients. Use 0 to advertise the listening port.",
-     set_number<&Config::announce_port, 0, 65535>, print_number<&Config::announce_port>},
+     kNumber<&Config::announce_port, 0, 65535>},
     {"announce-peer-port", "PORT", "0", kStart, kOnce,
      "Peer port advertised to other nodes. Use 0 to advertise peer-port.",
-     set_number<&Config::announce_peer_port, 0, 65535>, print_number<&Config::announce_peer_port>},
+     kNumber<&Config::announce_peer_port, 0, 65535>},
     {"admin-port", "PORT", "0", kStart, kOnce,
      "Plain HTTP port for /metrics, /healthz, /readyz and /ring. Use 0 to disable it.",
-     set_number<&Config::admin_port, 0, 65535>, print_number<&Config::admin_port>},
+     kNumber<&Config::admin_port, 0, 65535>},
     {"dir", "DIRECTORY", ".", kStart, kOnce,
-     "Data directory. Each node needs its own.",
-     set_text<&Config::dir>, print_text<&Config::dir>},
+     "Data directory. Each node needs its own.", kText<&Config::dir>},
     {"restore", "DIRECTORY", "", kStart, kOnce,
      "Backup made by RING BACKUP or SAVE to copy into dir at startup. The data directory must not already contain a "
-     "node's data.",
-     set_text<&Config::restore>, print_text<&Config::restore>},
+     "node's data.", kText<&Config::restore>},
     {"node-name", "NAME", "", kStart, kOnce,
      "Name of the node. By default a random name is generated and stored in dir.",
-     set_name<&Config::node_name>, print_text<&Config::node_name>},
+     {set_name<&Config::node_name>, print_text<&Config::node_name>}},
     {"zone", "NAME", "default", kStart, kOnce,
      "Failure zone of the node, such as a rack. Replicas of a key are placed in different zones if possible. A "
      "change takes effect at the next start.",
-     set_name<&Config::zone>, print_text<&Config::zone>},
+     {set_name<&Config::zone>, print_text<&Config::zone>}},
     {"weight", "NUMBER", "1", kStart, kOnce,
      "Share of the data that this node stores, relative to other nodes. A change takes effect at the next start and "
-     "moves partitions.",
-     set_number<&Config::weight, 1, 1000>, print_number<&Config::weight>},
+     "moves partitions.", kNumber<&Config::weight, 1, 1000>},
     {"seed", "HOST:PEERPORT", "", kStart, clear_list<&Config::seeds>,
      "Node to contact in order to join a cluster. A node without seeds forms its own cluster. New nodes that list "
-     "each other form one together.", add_seed, print_seeds},
+     "each other form one together.", {add_seed, print_seeds}},
     {"auto-join", "yes|no", "yes", kStart, kOnce,
      "Whether a new node automatically joins the cluster that it finds through its seeds. With `no` it waits for "
-     "RING JOIN.",
-     set_choice<&Config::auto_join, kYesOrNo>, print_choice<&Config::auto_join, kYesOrNo>},
+     "RING JOIN.", kChoice<&Config::auto_join, kYesOrNo>},
     {"cluster-secret", "SECRET", "", kStart, kOnce,
      "Secret of at least 16 characters, shared by all nodes, that authenticates traffic between them. Required for "
-     "non-loopback bind addresses unless tls-peers is enabled.", set_cluster_secret, nullptr},
+     "non-loopback bind addresses unless tls-peers is enabled.", {set_cluster_secret, nullptr}},
     {"storage-engine", "NAME", "rocksdb", kStart, kOnce,
      "Storage engine: rocksdb, lmdb, redis, memory, or an engine from a plugin.",
-     set_name<&Config::storage_engine>, print_text<&Config::storage_engine>},
+     {set_name<&Config::storage_engine>, print_text<&Config::storage_engine>}},
     {"storage-engine-setting", "NAME VALUE", "", kStart, clear_list<&Config::engine_settings>,
-     "Option to pass to the storage engine.", add_engine_setting, print_engine_settings},
+     "Option to pass to the storage engine.", {add_engine_setting, print_engine_settings}},
     {"plugin", "PATH", "", kStart, clear_list<&Config::plugins>,
      "Shared library that provides a storage engine, a conflict resolver, or both.",
-     add_plugin, print_words<&Config::plugins>},
+     {add_plugin, print_words<&Config::plugins>}},
     {"ring-partitions", "NUMBER", "256", kStart, kOnce,
-     "Number of partitions (Q), a power of two from 16 to 16384. It cannot be changed after the cluster is formed.", set_partitions, print_number<&Config::ring_partitions>},
+     "Number of partitions (Q), a power of two from 16 to 16384. It cannot be changed after the cluster is formed.", {set_partitions, print_number<&Config::ring_partitions>}},
     {"replicas", "NUMBER", "3", kStart, kOnce,
      "Number of replicas of each key (N). It cannot be changed after the cluster is formed.",
-     set_number<&Config::replicas, 1, 16>, print_number<&Config::replicas>},
+     kNumber<&Config::replicas, 1, 16>},
     {"read-quorum", "NUMBER", "2", kRuntime, kOnce,
      "Number of replicas that must answer a read (R), capped at the number of members.",
-     set_number<&Config::read_quorum, 1, 16>, print_number<&Config::read_quorum>},
+     kNumber<&Config::read_quorum, 1, 16>},
     {"write-quorum", "NUMBER", "2", kRuntime, kOnce,
      "Number of replicas that must acknowledge a write (W), capped at the number of members.",
-     set_number<&Config::write_quorum, 1, 16>, print_number<&Config::write_quorum>},
+     kNumber<&Config::write_quorum, 1, 16>},
     {"durable-quorum", "NUMBER", "0", kRuntime, kOnce,
      "Number of replicas that must sync a write to disk before it succeeds (DW).",
-     set_number<&Config::durable_quorum, 0, 16>, print_number<&Config::durable_quorum>},
+     kNumber<&Config::durable_quorum, 0, 16>},
     {"durability", "none|async|group", "group", kRuntime, kOnce,
      "When a replica acknowledges a write: once it is in memory (`none`), written to the log (`async`), or synced to "
      "disk with group commit (`group`). The memory engine always uses `none`.",
-     set_choice<&Config::durability, kDurabilities>, print_choice<&Config::durability, kDurabilities>},
+     kChoice<&Config::durability, kDurabilities>},
     {"pipeline-order", "partition|strict", "partition", kRuntime, kOnce,
      "Whether a connection's commands take effect in order within each partition, or over all keys. "
      "With `strict` each command waits for the previous one, so a pipeline costs one quorum round "
      "trip for each command, and one disk sync for each write. Connections still run in parallel.",
-     set_choice<&Config::strict_pipeline_order, kPipelineOrders>, print_choice<&Config::strict_pipeline_order, kPipelineOrders>},
+     kChoice<&Config::strict_pipeline_order, kPipelineOrders>},
     {"sloppy-quorum", "yes|no", "yes", kRuntime, kOnce,
      "Whether fallback nodes count towards R and W while replicas are down. With `no`, writes are still kept as "
-     "hints for those replicas, but do not count towards the quorum.",
-     set_choice<&Config::sloppy_quorum, kYesOrNo>, print_choice<&Config::sloppy_quorum, kYesOrNo>},
+     "hints for those replicas, but do not count towards the quorum.", kChoice<&Config::sloppy_quorum, kYesOrNo>},
     {"hint-ttl-ms", "MILLISECONDS", "10800000", kRuntime, kOnce,
      "Age after which a hint (a write kept for an unreachable replica) is dropped, provided that a write quorum of "
-     "the other replicas has its data.",
-     set_number<&Config::hint_ttl_ms, 1, UINT32_MAX>, print_number<&Config::hint_ttl_ms>},
+     "the other replicas has its data.", kNumber<&Config::hint_ttl_ms, 1, UINT32_MAX>},
     {"hint-store-max", "SIZE", "1gb", kRuntime, kOnce,
      "Maximum total size of the hints stored by each worker. Further hints are rejected.",
-     set_size<&Config::hint_store_bytes_max, 0>, print_number<&Config::hint_store_bytes_max>},
+     kSize<&Config::hint_store_bytes_max, 0>},
     {"hint-rate", "SIZE", "16mb", kRuntime, kOnce,
-     "Maximum bytes per second for delivering hints.",
-     set_size<&Config::hint_bytes_per_s, 1>, print_number<&Config::hint_bytes_per_s>},
+     "Maximum bytes per second for delivering hints.", kSize<&Config::hint_bytes_per_s, 1>},
     {"background-rate", "SIZE", "64mb", kRuntime, kOnce,
      "Maximum bytes per second for all background work (hints, transfers, anti-entropy and cleanup). The rate is "
-     "lowered automatically if requests slow down.",
-     set_size<&Config::background_bytes_per_s, 1>, print_number<&Config::background_bytes_per_s>},
+     "lowered automatically if requests slow down.", kSize<&Config::background_bytes_per_s, 1>},
     {"background-p99-target-us", "MICROSECONDS", "0", kRuntime, kOnce,
      "Background work slows down while the 99th percentile request latency exceeds this target. With 0, the target "
-     "is 1.5 times the latency without background work.",
-     set_number<&Config::background_p99_target_us, 0, 3'600'000'000>, print_number<&Config::background_p99_target_us>},
+     "is 1.5 times the latency without background work.", kNumber<&Config::background_p99_target_us, 0, 3'600'000'000>},
     {"large-value-rate", "SIZE", "24mb", kRuntime, kOnce,
      "Maximum bytes per second for values above 16 MB, applied separately to the network and to disk writes while "
-     "the node also serves other requests. Use 0 for no limit.",
-     set_size<&Config::large_value_bytes_per_s, 0>, print_number<&Config::large_value_bytes_per_s>},
+     "the node also serves other requests. Use 0 for no limit.", kSize<&Config::large_value_bytes_per_s, 0>},
     {"batch-delay-us", "MICROSECONDS", "500", kRuntime, kOnce,
      "Maximum time that a worker with 12 or more busy clients waits for further requests, so that they can share "
-     "messages and disk syncs. Use 0 to disable the delay.",
-     set_number<&Config::batch_delay_us, 0, 10'000>, print_number<&Config::batch_delay_us>},
+     "messages and disk syncs. Use 0 to disable the delay.", kNumber<&Config::batch_delay_us, 0, 10'000>},
     {"request-timeout-ms", "MILLISECONDS", "1000", kRuntime, kOnce,
-     "How long a request waits for its quorum.",
-     set_number<&Config::request_timeout_ms, 1, 3'600'000>, print_number<&Config::request_timeout_ms>},
+     "How long a request waits for its quorum.", kNumber<&Config::request_timeout_ms, 1, 3'600'000>},
     {"tombstone-grace-ms", "MILLISECONDS", "86400000", kRuntime, kOnce,
      "Minimum age at which tombstones are removed, once all replicas agree. Expired keys qualify after at most one "
      "minute. Cleanup runs every anti-entropy-interval-ms, or at least every 10 s if that is 0. Any value is safe; "
-     "higher values only save work.",
-     set_number<&Config::tombstone_grace_ms, 0, 31'536'000'000>, print_number<&Config::tombstone_grace_ms>},
+     "higher values only save work.", kNumber<&Config::tombstone_grace_ms, 0, 31'536'000'000>},
     {"anti-entropy-interval-ms", "MILLISECONDS", "10000", kRuntime, kOnce,
      "Interval at which replicas compare their Merkle trees and repair differences. Use 0 to disable this; "
      "tombstones are then kept for as long as replicas differ.",
-     set_number<&Config::anti_entropy_interval_ms, 0, 86'400'000>, print_number<&Config::anti_entropy_interval_ms>},
+     kNumber<&Config::anti_entropy_interval_ms, 0, 86'400'000>},
     {"max-siblings", "NUMBER", "100", kRuntime, kOnce,
      "Maximum number of siblings (concurrent versions) of a key. A DPUT that would exceed it is rejected.",
-     set_number<&Config::max_siblings, 1, 100'000>, print_number<&Config::max_siblings>},
+     kNumber<&Config::max_siblings, 1, 100'000>},
     {"keyspace", "PATTERN OPTIONS", "", kStart, clear_list<&Config::keyspaces>,
      "Settings for the keys that match a pattern, in KEYSPACE SET syntax. They apply only when this node forms a new "
-     "cluster. Use KEYSPACE SET afterwards.", add_keyspace, print_keyspaces},
+     "cluster. Use KEYSPACE SET afterwards.", {add_keyspace, print_keyspaces}},
     {"workers", "NUMBER", "0", kStart, kOnce,
      "Number of worker threads, each serving a share of the partitions. Use 0 to derive it from the number of CPU "
-     "cores.",
-     set_number<&Config::workers, 0, 64>, print_number<&Config::workers>},
+     "cores.", kNumber<&Config::workers, 0, 64>},
     {"maxclients", "NUMBER", "10000", kRuntime, kOnce,
-     "Maximum number of simultaneous client connections.",
-     set_number<&Config::maxclients, 1, 1'000'000>, print_number<&Config::maxclients>},
+     "Maximum number of simultaneous client connections.", kNumber<&Config::maxclients, 1, 1'000'000>},
     {"proto-max-bulk-len", "SIZE", "512mb", kRuntime, kOnce,
      "Maximum size of a value or argument, up to 1022mb.",
-     set_bulk_limit, print_number<&Config::proto_max_bulk_len_bytes>},
+     {set_bulk_limit, print_number<&Config::proto_max_bulk_len_bytes>}},
     {"client-query-buffer-limit", "SIZE", "1gb", kRuntime, kOnce,
      "Maximum unprocessed input per client. This covers an incomplete request and commands that are waiting because "
-     "the client is not reading its replies.",
-     set_size<&Config::client_query_buffer_limit_bytes, 1 << 20>, print_number<&Config::client_query_buffer_limit_bytes>},
+     "the client is not reading its replies.", kSize<&Config::client_query_buffer_limit_bytes, 1 << 20>},
     {"client-output-buffer-limit", "CLASS HARD-SIZE SOFT-SIZE SOFT-SECONDS ...",
      "normal 2147483648 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60", kRuntime, kOnce,
      "Limits on a client's unread replies. The client is disconnected above the hard size, or after SOFT-SECONDS "
      "above the soft size. Use 0 for no limit. The classes are `pubsub` for subscribers and `normal` for other "
      "clients; `replica`, or `slave`, has no effect. If `normal` has no soft size and no hard size below 1gb, a "
      "client's commands are paused while its unread replies exceed its pending input.",
-     set_output_limits, print_output_limits},
+     {set_output_limits, print_output_limits}},
     {"maxmemory-clients", "SIZE|PERCENT%", "25%", kRuntime, kOnce,
      "Maximum memory for all client buffers, including pending commands, unread replies and MULTI queues. Above it "
      "the largest clients are disconnected, except those with CLIENT NO-EVICT ON. A percentage refers to the "
-     "machine's memory or the cgroup limit. Use 0 for no limit.", set_client_memory, print_client_memory},
+     "machine's memory or the cgroup limit. Use 0 for no limit.", {set_client_memory, print_client_memory}},
     {"timeout", "SECONDS", "0", kRuntime, kOnce,
      "Idle time after which a client is disconnected. Use 0 to keep idle clients.",
-     set_number<&Config::timeout_s, 0, INT32_MAX>, print_number<&Config::timeout_s>},
+     kNumber<&Config::timeout_s, 0, INT32_MAX>},
     {"tcp-keepalive", "SECONDS", "300", kRuntime, kOnce,
      "Idle time before TCP keepalive probes are sent to a client. Use 0 to disable them. A change affects only new "
-     "connections.", set_number<&Config::tcp_keepalive_s, 0, 32'767>, print_number<&Config::tcp_keepalive_s>},
+     "connections.", kNumber<&Config::tcp_keepalive_s, 0, 32'767>},
     {"requirepass", "PASSWORD", "", kRuntime, kOnce,
      "Password that clients must send with AUTH. If it is empty, no password is required.",
-     set_text<&Config::requirepass>, print_text<&Config::requirepass>},
+     kText<&Config::requirepass>},
     {"user", "NAME RULES", "", kStart, clear_list<&Config::users>,
-     "Defines an ACL user, in ACL SETUSER syntax. It cannot be combined with aclfile.", add_user, nullptr},
+     "Defines an ACL user, in ACL SETUSER syntax. It cannot be combined with aclfile.", {add_user, nullptr}},
     {"aclfile", "PATH", "", kStart, kOnce,
-     "File of `user` lines. It is read at startup and by ACL LOAD, and written by ACL SAVE.",
-     set_text<&Config::aclfile>, print_text<&Config::aclfile>},
+     "File of `user` lines. It is read at startup and by ACL LOAD, and written by ACL SAVE.", kText<&Config::aclfile>},
     {"protected-mode", "yes|no", "yes", kRuntime, kOnce,
      "Whether to reject clients from other machines while the default user has no password.",
-     set_choice<&Config::protected_mode, kYesOrNo>, print_choice<&Config::protected_mode, kYesOrNo>},
+     kChoice<&Config::protected_mode, kYesOrNo>},
     {"tls-port", "PORT", "0", kStart, kOnce,
-     "Port for clients that use TLS 1.2 or later. Use 0 to disable it.",
-     set_number<&Config::tls_port, 0, 65535>, print_number<&Config::tls_port>},
+     "Port for clients that use TLS 1.2 or later. Use 0 to disable it.", kNumber<&Config::tls_port, 0, 65535>},
     {"tls-cert-file", "PATH", "", kRuntime, kOnce,
      "PEM file with the node's certificate chain. All TLS files are reloaded on SIGHUP and when CONFIG SET sets any "
-     "TLS directive.", set_text<&Config::tls_cert_file>, print_text<&Config::tls_cert_file>},
+     "TLS directive.", kText<&Config::tls_cert_file>},
     {"tls-key-file", "PATH", "", kRuntime, kOnce,
-     "PEM file with the certificate's private key.",
-     set_text<&Config::tls_key_file>, print_text<&Config::tls_key_file>},
+     "PEM file with the certificate's private key.", kText<&Config::tls_key_file>},
     {"tls-key-file-pass", "PASSWORD", "", kRuntime, kOnce,
      "Passphrase of the private key.",
-     set_text<&Config::tls_key_file_pass>, nullptr},
+     {set_text<&Config::tls_key_file_pass>, nullptr}},
     {"tls-ca-cert-file", "PATH", "", kRuntime, kOnce,
-     "PEM file with the CA certificates used to verify clients and peers.",
-     set_text<&Config::tls_ca_cert_file>, print_text<&Config::tls_ca_cert_file>},
+     "PEM file with the CA certificates used to verify clients and peers.", kText<&Config::tls_ca_cert_file>},
     {"tls-ca-cert-dir", "PATH", "", kRuntime, kOnce,
      "Directory of trusted CA certificates, one per file, named by hash as OpenSSL expects.",
-     set_text<&Config::tls_ca_cert_dir>, print_text<&Config::tls_ca_cert_dir>},
+     kText<&Config::tls_ca_cert_dir>},
     {"tls-auth-clients", "yes|no|optional", "yes", kRuntime, kOnce,
-     "Whether TLS clients must present a certificate.",
-     set_choice<&Config::tls_auth_clients, kTlsClients>, print_choice<&Config::tls_auth_clients, kTlsClients>},
+     "Whether TLS clients must present a certificate.", kChoice<&Config::tls_auth_clients, kTlsClients>},
     {"tls-peers", "yes|no", "no", kStart, kOnce,
      "Whether connections between nodes use mutual TLS. It must be the same on all nodes.",
-     set_choice<&Config::tls_peers, kYesOrNo>, print_choice<&Config::tls_peers, kYesOrNo>},
+     kChoice<&Config::tls_peers, kYesOrNo>},
     {"notify-keyspace-events", "CLASSES", "", kRuntime, kOnce,
      "Keyspace notifications to publish, using Redis's flags: K for keyspace and E for keyevent channels, A or any "
      "of g$lshzxt for event classes, n for new keys and m for misses. An empty value disables them. CONFIG SET "
      "applies to all nodes.",
-     set_notify_events, print_notify_events},
+     {set_notify_events, print_notify_events}},
     {"pubsub-scope", "cluster|node", "cluster", kRuntime, kOnce,
      "Whether keyspace events, PUBSUB and the count returned by PUBLISH cover the whole cluster or only this node. "
      "Use `node` for cluster clients that combine the results of all nodes themselves.",
-     set_choice<&Config::is_pubsub_of_cluster, kClusterOrNode>, print_choice<&Config::is_pubsub_of_cluster, kClusterOrNode>},
+     kChoice<&Config::is_pubsub_of_cluster, kClusterOrNode>},
     {"tracking-table-max-keys", "NUMBER", "1000000", kRuntime, kOnce,
      "Maximum number of keys tracked for client-side caching. Above it, some keys are invalidated early. Use 0 for "
-     "no limit.",
-     set_number<&Config::tracking_table_max_keys, 0, UINT32_MAX>, print_number<&Config::tracking_table_max_keys>},
+     "no limit.", kNumber<&Config::tracking_table_max_keys, 0, UINT32_MAX>},
     {"slowlog-log-slower-than", "MICROSECONDS", "10000", kRuntime, kOnce,
      "Commands that take longer than this from start to reply enter the slow log. Use 0 to log every command, or -1 "
      "to log none.",
-     set_slowlog_threshold, print_number<&Config::slowlog_log_slower_than_us>},
+     {set_slowlog_threshold, print_number<&Config::slowlog_log_slower_than_us>}},
     {"slowlog-max-len", "NUMBER", "128", kRuntime, kOnce,
-     "Maximum number of entries in the slow log.",
-     set_number<&Config::slowlog_max_len, 0, 1'000'000>, print_number<&Config::slowlog_max_len>},
+     "Maximum number of entries in the slow log.", kNumber<&Config::slowlog_max_len, 0, 1'000'000>},
     {"acllog-max-len", "NUMBER", "128", kRuntime, kOnce,
-     "Maximum number of entries in ACL LOG.",
-     set_number<&Config::acllog_max_len, 0, 1'000'000>, print_number<&Config::acllog_max_len>},
+     "Maximum number of entries in ACL LOG.", kNumber<&Config::acllog_max_len, 0, 1'000'000>},
     {"busy-reply-threshold", "MILLISECONDS", "5000", kRuntime, kOnce,
      "Running time after which a script can be stopped by SCRIPT KILL or FUNCTION KILL, and atomic commands on its "
-     "partition fail with BUSY.",
-     set_number<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>, print_number<&Config::busy_reply_threshold_ms>},
+     "partition fail with BUSY.", kNumber<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>},
     {"lua-time-limit", "MILLISECONDS", "5000", kRuntime, kOnce, "The older name of `busy-reply-threshold`.",
-     set_number<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>, print_number<&Config::busy_reply_threshold_ms>,
+     kNumber<&Config::busy_reply_threshold_ms, 1, 2'000'000'000>,
      "busy-reply-threshold"},
     {"loglevel", "debug|verbose|notice|warning", "notice", kRuntime, kOnce,
-     "Minimum severity of the messages to log.",
-     set_choice<&Config::loglevel, kLogLevels>, print_choice<&Config::loglevel, kLogLevels>},
+     "Minimum severity of the messages to log.", kChoice<&Config::loglevel, kLogLevels>},
     {"logfile", "PATH", "", kStart, kOnce,
-     "Path of the log file. If it is empty, the node logs to standard output.",
-     set_text<&Config::logfile>, print_text<&Config::logfile>},
+     "Path of the log file. If it is empty, the node logs to standard output.", kText<&Config::logfile>},
     {"pidfile", "PATH", "", kStart, kOnce, "A file that holds the process id while the node runs.",
-     set_text<&Config::pidfile>, print_text<&Config::pidfile>},
+     kText<&Config::pidfile>},
 };
 // clang-format on
 
@@ -419,16 +396,6 @@ bool matches(std::string_view name, const std::vector<std::string>& globs) {
   return std::any_of(globs.begin(), globs.end(), [name](const std::string& glob) {
     return resp::glob_match(glob, name, resp::GlobCase::kInsensitive);
   });
-}
-
-std::vector<std::string> split_value(const std::string& text) {
-  std::vector<std::string> words;
-  for (size_t begin = text.find_first_not_of(' '); begin != std::string::npos;) {
-    const size_t end = std::min(text.find(' ', begin), text.size());
-    words.push_back(text.substr(begin, end - begin));
-    begin = text.find_first_not_of(' ', end);
-  }
-  return words;
 }
 
 std::string refused_setting(const std::string& name, const std::string& why) {
@@ -443,12 +410,8 @@ std::span<const Directive> directives() {
 
 const Directive* find_directive(std::string_view name) {
   const std::string wanted = resp::lower_case(name);
-  for (const Directive& directive : kDirectives) {
-    if (directive.name == wanted) {
-      return &directive;
-    }
-  }
-  return nullptr;
+  const auto* const found = std::ranges::find(kDirectives, wanted, &Directive::name);
+  return found != std::end(kDirectives) ? found : nullptr;
 }
 
 QuorumConfigError quorum_above_replicas(const Config& config) {
@@ -489,7 +452,7 @@ std::string set_directive(Config& config, std::string_view name,
   if (words.empty()) {
     return subject + "needs a value: " + std::string(directive->argument);
   }
-  const std::string error = directive->set(config, words);
+  const std::string error = directive->value.set(config, words);
   return error.empty() ? "" : subject + error;
 }
 
@@ -520,9 +483,10 @@ std::string set_at_runtime(Config& config,
     }
     std::vector<std::string> words = {value};
     if (directive->argument.find(' ') != std::string_view::npos) {
-      words = split_value(value);
+      const std::vector<std::string_view> parts = access::words_of(value, " ");
+      words.assign(parts.begin(), parts.end());
     }
-    const std::string error = directive->set(changed, words);
+    const std::string error = directive->value.set(changed, words);
     if (!error.empty()) {
       return refused_setting(name, error);
     }
@@ -539,8 +503,8 @@ std::vector<std::pair<std::string, std::string>> matching_directives(
     const Config& config, const std::vector<std::string>& globs) {
   std::vector<std::pair<std::string, std::string>> found;
   for (const Directive& directive : directives()) {
-    if (directive.print != nullptr && matches(directive.name, globs)) {
-      found.emplace_back(directive.name, directive.print(config));
+    if (directive.value.print != nullptr && matches(directive.name, globs)) {
+      found.emplace_back(directive.name, directive.value.print(config));
     }
   }
   for (const FixedDirective& fixed : fixed_directives()) {
@@ -578,11 +542,7 @@ std::string directives_page() {
       "| directive | value | default | CONFIG SET | what it does |\n"
       "|---|---|---|---|---|\n";
   const auto escaped = [](std::string_view text) {
-    std::string safe;
-    for (const char c : text) {
-      safe += c == '|' ? std::string("\\|") : std::string(1, c);
-    }
-    return safe;
+    return boost::algorithm::replace_all_copy(std::string(text), "|", "\\|");
   };
   const auto code = [](std::string_view text) {
     return text.empty() ? std::string() : "`" + std::string(text) + "`";

@@ -10,6 +10,15 @@
 
 namespace kindred::config {
 
+/// Converts between a directive's text and its member of Config.
+struct DirectiveValue {
+  /// Applies the arguments. Returns an empty string on success, or an error worded to follow
+  /// "directive 'name' ".
+  std::string (*set)(Config& config, std::span<const std::string> words) = nullptr;
+  /// Formats the current value. If this is null, CONFIG GET hides the directive.
+  std::string (*print)(const Config& config) = nullptr;
+};
+
 /// Describes one configuration directive. A single table of these drives the parser, --help, CONFIG
 /// and the reference page.
 struct Directive {
@@ -20,11 +29,7 @@ struct Directive {
   /// Empties the list that a repeatable directive appends to. Null for other directives.
   void (*clear)(Config& config) = nullptr;
   std::string_view summary;
-  /// Applies the arguments. Returns an empty string on success, or an error worded to follow
-  /// "directive 'name' ".
-  std::string (*set)(Config& config, std::span<const std::string> words) = nullptr;
-  /// Formats the current value. If this is null, CONFIG GET hides the directive.
-  std::string (*print)(const Config& config) = nullptr;
+  DirectiveValue value;
   /// The canonical directive name if this entry is an alias, otherwise empty.
   std::string_view alias_of = {};
 

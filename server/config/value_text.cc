@@ -11,7 +11,7 @@ std::optional<uint64_t> parse_number(std::string_view text) {
   uint64_t value = 0;
   const char* end = text.data() + text.size();
   const auto [parsed_to, error] = std::from_chars(text.data(), end, value);
-  if (error != std::errc() || parsed_to != end || text.empty()) {
+  if (error != std::errc() || parsed_to != end) {
     return std::nullopt;
   }
   return value;
@@ -21,17 +21,12 @@ std::optional<uint64_t> parse_memory_size(std::string_view text) {
   const size_t digits = std::min(text.find_first_not_of("0123456789"), text.size());
   const std::optional<uint64_t> value = parse_number(text.substr(0, digits));
   const std::string unit = resp::lower_case(text.substr(digits));
-  struct Unit {
-    std::string_view name;
-    uint64_t bytes;
-  };
-  static constexpr Unit kUnits[] = {
+  static constexpr std::pair<std::string_view, uint64_t> kUnits[] = {
       {"", 1},          {"b", 1},           {"k", 1000},          {"kb", 1ULL << 10},
       {"m", 1'000'000}, {"mb", 1ULL << 20}, {"g", 1'000'000'000}, {"gb", 1ULL << 30}};
-  for (const Unit& known : kUnits) {
-    if (value && known.name == unit &&
-        *value <= std::numeric_limits<uint64_t>::max() / known.bytes) {
-      return *value * known.bytes;
+  for (const auto& [name, bytes] : kUnits) {
+    if (value && name == unit && *value <= std::numeric_limits<uint64_t>::max() / bytes) {
+      return *value * bytes;
     }
   }
   return std::nullopt;

@@ -21,8 +21,6 @@ class BackgroundThread {
     ready_.notify_one();
     thread_.join();
   }
-  BackgroundThread(const BackgroundThread&) = delete;
-  BackgroundThread& operator=(const BackgroundThread&) = delete;
 
   /// Queues a job. May be called from any thread.
   void post(std::function<void()> job) {

@@ -22,31 +22,33 @@ void must(int result, const char* what) {
   }
 }
 
-// Closes a libuv handle and deletes it from the close callback. libuv closes handles
-// asynchronously, so the handle has to outlive the object that owned it.
-template <typename Handle, typename Raw>
-void close_and_delete(Handle* handle, Raw* raw) {
-  handle->callback = nullptr;
-  raw->data = handle;
-  uv_close(reinterpret_cast<uv_handle_t*>(raw),
-           [](uv_handle_t* closed) { delete static_cast<Handle*>(closed->data); });
-}
-
-// Runs a handle's callback. A reference to the callback is held during the call, because the
-// callback may destroy the object that owns it.
-template <typename Handle>
-void call_back(void* handle) {
-  const auto keep = static_cast<Handle*>(handle)->callback;
-  if (keep) {
-    (*keep)();
-  }
-}
-
-std::shared_ptr<std::function<void()>> shared(std::function<void()> callback) {
-  return std::make_shared<std::function<void()>>(std::move(callback));
-}
-
 }  // namespace
+
+// A libuv handle with its callback. libuv closes handles asynchronously, so this has to outlive the
+// object that owns it.
+template <typename Raw>
+struct CallbackHandle {
+  explicit CallbackHandle(std::function<void()> function)
+      : callback(std::make_shared<std::function<void()>>(std::move(function))) {
+    raw.data = this;
+  }
+
+  static void call(Raw* fired) {
+    // Hold a reference during the call, because the callback may destroy the handle's owner.
+    if (const auto keep = static_cast<CallbackHandle*>(fired->data)->callback) {
+      (*keep)();
+    }
+  }
+
+  void close_and_delete() {
+    callback = nullptr;
+    uv_close(reinterpret_cast<uv_handle_t*>(&raw),
+             [](uv_handle_t* closed) { delete static_cast<CallbackHandle*>(closed->data); });
+  }
+
+  Raw raw{};
+  std::shared_ptr<std::function<void()>> callback;
+};
 
 Loop::Loop() : loop_(std::make_unique<uv_loop_t>()) {
   must(uv_loop_init(loop_.get()), "uv_loop_init");
@@ -138,29 +140,20 @@ void IterationHook::nap() {
   handles_->naps = true;
 }
 
-struct Timer::Handle {
-  uv_timer_t raw;
-  std::shared_ptr<std::function<void()>> callback;
-};
-
-Timer::Timer(Loop& loop, std::function<void()> callback) : handle_(new Handle) {
-  handle_->callback = shared(std::move(callback));
-  handle_->raw.data = handle_;
+Timer::Timer(Loop& loop, std::function<void()> callback)
+    : handle_(new Handle(std::move(callback))) {
   must(uv_timer_init(loop.raw(), &handle_->raw), "uv_timer_init");
 }
 
 Timer::~Timer() {
-  close_and_delete(handle_, &handle_->raw);
+  handle_->close_and_delete();
 }
 
 void Timer::start(uint64_t delay_ms, uint64_t repeat_ms) {
   // libuv measures from the start of the loop iteration. Refresh its clock, or a timer set late in
   // an iteration would fire early.
   uv_update_time(handle_->raw.loop);
-  must(uv_timer_start(
-           &handle_->raw, [](uv_timer_t* timer) { call_back<Handle>(timer->data); }, delay_ms,
-           repeat_ms),
-       "uv_timer_start");
+  must(uv_timer_start(&handle_->raw, Handle::call, delay_ms, repeat_ms), "uv_timer_start");
 }
 
 void Timer::stop() {
@@ -171,45 +164,29 @@ bool Timer::active() const {
   return uv_is_active(reinterpret_cast<const uv_handle_t*>(&handle_->raw)) != 0;
 }
 
-struct Wakeup::Handle {
-  uv_async_t raw;
-  std::shared_ptr<std::function<void()>> callback;
-};
-
-Wakeup::Wakeup(Loop& loop, std::function<void()> callback) : handle_(new Handle) {
-  handle_->callback = shared(std::move(callback));
-  must(uv_async_init(loop.raw(), &handle_->raw,
-                     [](uv_async_t* async) { call_back<Handle>(async->data); }),
-       "uv_async_init");
-  handle_->raw.data = handle_;
+Wakeup::Wakeup(Loop& loop, std::function<void()> callback)
+    : handle_(new Handle(std::move(callback))) {
+  must(uv_async_init(loop.raw(), &handle_->raw, Handle::call), "uv_async_init");
 }
 
 Wakeup::~Wakeup() {
-  close_and_delete(handle_, &handle_->raw);
+  handle_->close_and_delete();
 }
 
 void Wakeup::wake() {
   uv_async_send(&handle_->raw);
 }
 
-struct SignalWatcher::Handle {
-  uv_signal_t raw;
-  std::shared_ptr<std::function<void()>> callback;
-};
-
 SignalWatcher::SignalWatcher(Loop& loop, int signal_number, std::function<void()> callback)
-    : handle_(new Handle) {
-  handle_->callback = shared(std::move(callback));
+    : handle_(new Handle(std::move(callback))) {
   must(uv_signal_init(loop.raw(), &handle_->raw), "uv_signal_init");
-  handle_->raw.data = handle_;
   must(uv_signal_start(
-           &handle_->raw, [](uv_signal_t* watcher, int) { call_back<Handle>(watcher->data); },
-           signal_number),
+           &handle_->raw, [](uv_signal_t* watcher, int) { Handle::call(watcher); }, signal_number),
        "uv_signal_start");
 }
 
 SignalWatcher::~SignalWatcher() {
-  close_and_delete(handle_, &handle_->raw);
+  handle_->close_and_delete();
 }
 
 void ignore_broken_pipes() {

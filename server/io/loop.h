@@ -4,7 +4,10 @@
 #include <functional>
 #include <memory>
 
+struct uv_async_s;
 struct uv_loop_s;
+struct uv_signal_s;
+struct uv_timer_s;
 
 namespace kindred::io {
 
@@ -16,8 +19,6 @@ class Loop {
  public:
   Loop();
   ~Loop();
-  Loop(const Loop&) = delete;
-  Loop& operator=(const Loop&) = delete;
 
   /// Runs the loop until stop() is called. The loop can be run again afterwards.
   void run();
@@ -54,6 +55,9 @@ class IterationHook {
   Handles* handles_;
 };
 
+template <typename Raw>
+struct CallbackHandle;
+
 class Timer {
  public:
   Timer(Loop& loop, std::function<void()> callback);
@@ -68,7 +72,7 @@ class Timer {
   bool active() const;
 
  private:
-  struct Handle;
+  using Handle = CallbackHandle<uv_timer_s>;
   Handle* handle_;
 };
 
@@ -84,7 +88,7 @@ class Wakeup {
   void wake();
 
  private:
-  struct Handle;
+  using Handle = CallbackHandle<uv_async_s>;
   Handle* handle_;
 };
 
@@ -96,7 +100,7 @@ class SignalWatcher {
   SignalWatcher& operator=(const SignalWatcher&) = delete;
 
  private:
-  struct Handle;
+  using Handle = CallbackHandle<uv_signal_s>;
   Handle* handle_;
 };
 

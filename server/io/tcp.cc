@@ -8,9 +8,7 @@
 #include <unistd.h>
 #include <uv.h>
 
-#include <algorithm>
 #include <cerrno>
-#include <cstring>
 #include <utility>
 
 #include "server/io/socket_address.h"
@@ -24,16 +22,6 @@ constexpr int kReadsAtOnceMax = 32;
 constexpr unsigned kUnansweredMsMax = 3000;
 /// A send buffer larger than this is freed once it has been written.
 constexpr size_t kRetainedBytes = 4096;
-
-// Closes the connection if sent data stays unacknowledged for a few seconds. Otherwise TCP's
-// exponential backoff would delay recovery after a network partition heals.
-void set_user_timeout(uv_tcp_t* raw) {
-  uv_os_fd_t descriptor = -1;
-  if (uv_fileno(reinterpret_cast<uv_handle_t*>(raw), &descriptor) == 0) {
-    ::setsockopt(descriptor, IPPROTO_TCP, TCP_USER_TIMEOUT, &kUnansweredMsMax,
-                 sizeof kUnansweredMsMax);
-  }
-}
 
 }  // namespace
 
@@ -58,7 +46,7 @@ struct TcpConnection::Handle {
     }
   }
 
-  static Handle* of(const void* data) { return static_cast<Handle*>(const_cast<void*>(data)); }
+  static Handle* of(void* data) { return static_cast<Handle*>(data); }
 
   // Gives libuv an empty buffer so that it only reports readability. Calling recv() directly is
   // cheaper than libuv's read(), which goes through the kernel's file layer.
@@ -148,15 +136,8 @@ struct TcpConnection::Handle {
   // Marks the connection as broken and defers closed(), so that send() never re-enters its caller.
   void break_later() {
     broken = true;
-    shutdown_socket(SHUT_RDWR);
+    ::shutdown(descriptor(), SHUT_RDWR);
     start_reading();  // The next read reports the closure.
-  }
-
-  void shutdown_socket(int ways) const {
-    const int socket = descriptor();
-    if (socket >= 0) {
-      ::shutdown(socket, ways);
-    }
   }
 
   /// Returns the socket's file descriptor, or -1 if it is closed.
@@ -213,14 +194,16 @@ std::unique_ptr<TcpConnection> TcpConnection::dial(Loop& loop, const std::string
   }
   uv_tcp_nodelay(&handle->raw, 1);
   uv_tcp_keepalive(&handle->raw, 1, 30);
-  set_user_timeout(&handle->raw);
+  // Close the connection if sent data stays unacknowledged for a few seconds. Otherwise TCP's
+  // exponential backoff would delay recovery after a network partition heals.
+  ::setsockopt(handle->descriptor(), IPPROTO_TCP, TCP_USER_TIMEOUT, &kUnansweredMsMax,
+               sizeof kUnansweredMsMax);
   handle->handler = &handler;
   return connection;
 }
 
 TcpConnection::~TcpConnection() {
   handle_->handler = nullptr;
-  handle_->raw.data = handle_;
   uv_close(reinterpret_cast<uv_handle_t*>(&handle_->raw),
            [](uv_handle_t* closed) { delete Handle::of(closed->data); });
 }
@@ -279,7 +262,7 @@ size_t TcpConnection::undelivered_bytes() const {
 }
 
 void TcpConnection::finish_sending() {
-  handle_->shutdown_socket(SHUT_WR);
+  ::shutdown(handle_->descriptor(), SHUT_WR);
 }
 
 SocketAddress TcpConnection::local_address() const {

@@ -78,7 +78,6 @@ std::unique_ptr<TcpListener> TcpListener::open(Loop& loop, const SocketAddress& 
   handle->socket = socket;
   handle->spare = ::open("/dev/null", O_RDONLY | O_CLOEXEC);
   handle->on_socket = std::move(on_socket);
-  handle->raw.data = handle;
   uv_poll_init(loop.raw(), &handle->raw, socket);
   handle->raw.data = handle;
   uv_poll_start(&handle->raw, UV_READABLE, [](uv_poll_t* poll, int, int) {

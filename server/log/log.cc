@@ -29,13 +29,6 @@ LevelStyle style_of(config::LogVerbosity level) {
 
 }  // namespace
 
-struct Log::Sink {
-  spdlog::logger logger;
-};
-
-Log::Log(std::unique_ptr<Sink> sink) : sink_(std::move(sink)) {}
-Log::~Log() = default;
-
 std::unique_ptr<Log> Log::open(config::LogVerbosity level, const std::string& file,
                                std::string* error) {
   spdlog::sink_ptr target;
@@ -49,21 +42,21 @@ std::unique_ptr<Log> Log::open(config::LogVerbosity level, const std::string& fi
     *error = failed.what();
     return nullptr;
   }
-  auto sink = std::make_unique<Sink>(Sink{spdlog::logger("kindred", target)});
-  sink->logger.set_pattern("%P:M %d %b %Y %H:%M:%S.%e %v");
-  sink->logger.flush_on(spdlog::level::trace);
-  std::unique_ptr<Log> log(new Log(std::move(sink)));
+  std::unique_ptr<Log> log(new Log);
+  log->logger_ = std::make_shared<spdlog::logger>("kindred", target);
+  log->logger_->set_pattern("%P:M %d %b %Y %H:%M:%S.%e %v");
+  log->logger_->flush_on(spdlog::level::trace);
   log->set_level(level);
   return log;
 }
 
 void Log::set_level(config::LogVerbosity level) {
-  sink_->logger.set_level(style_of(level).level);
+  logger_->set_level(style_of(level).level);
 }
 
 void Log::write(config::LogVerbosity level, std::string_view text) {
   const LevelStyle style = style_of(level);
-  sink_->logger.log(style.level, "{} {}", style.mark, text);
+  logger_->log(style.level, "{} {}", style.mark, text);
 }
 
 }  // namespace kindred::logging

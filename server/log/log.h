@@ -6,6 +6,10 @@
 
 #include "server/config/config.h"
 
+namespace spdlog {
+class logger;
+}
+
 namespace kindred::logging {
 
 /// The server's log. Lines have the same format as in Redis and are flushed immediately. All
@@ -16,9 +20,6 @@ class Log {
   /// sets `error` if the file cannot be opened for writing.
   static std::unique_ptr<Log> open(config::LogVerbosity level, const std::string& file,
                                    std::string* error);
-  ~Log();
-  Log(const Log&) = delete;
-  Log& operator=(const Log&) = delete;
 
   void set_level(config::LogVerbosity level);
   void write(config::LogVerbosity level, std::string_view text);
@@ -27,9 +28,8 @@ class Log {
   void warning(std::string_view text) { write(config::LogVerbosity::kWarning, text); }
 
  private:
-  struct Sink;
-  explicit Log(std::unique_ptr<Sink> sink);
-  std::unique_ptr<Sink> sink_;
+  Log() = default;
+  std::shared_ptr<spdlog::logger> logger_;
 };
 
 }  // namespace kindred::logging

@@ -2,12 +2,12 @@
 #include <unistd.h>
 
 #include <algorithm>
+#include <cinttypes>
 #include <cstdio>
 #include <cstdlib>
 #include <filesystem>
 #include <iterator>
 #include <numeric>
-#include <span>
 #include <system_error>
 
 #include "protocol/resp/ascii.h"
@@ -261,8 +261,7 @@ void replication_section(const NodeMetrics& metrics, std::string* out) {
 void cpu_section(const NodeMetrics&, std::string* out) {
   const auto seconds = [](uint64_t us) {
     char text[32];
-    std::snprintf(text, sizeof text, "%llu.%06llu", static_cast<unsigned long long>(us / 1'000'000),
-                  static_cast<unsigned long long>(us % 1'000'000));
+    std::snprintf(text, sizeof text, "%" PRIu64 ".%06" PRIu64, us / 1'000'000, us % 1'000'000);
     return std::string(text);
   };
   const ProcessMetrics process = process_metrics();
@@ -280,21 +279,15 @@ void command_line(const commands::CommandSpec& spec, const session::SessionStats
   }
   const uint64_t usec = command.nanoseconds / 1000;
   char text[192];
-  std::snprintf(
-      text, sizeof text,
-      "calls=%llu,usec=%llu,usec_per_call=%.2f,rejected_calls=%llu,failed_calls=%llu",
-      static_cast<unsigned long long>(command.calls), static_cast<unsigned long long>(usec),
-      command.calls == 0
-          ? 0.0
-          : static_cast<double>(command.nanoseconds) / 1000 / static_cast<double>(command.calls),
-      static_cast<unsigned long long>(command.rejected),
-      static_cast<unsigned long long>(command.failed));
+  std::snprintf(text, sizeof text,
+                "calls=%" PRIu64 ",usec=%" PRIu64 ",usec_per_call=%.2f,rejected_calls=%" PRIu64
+                ",failed_calls=%" PRIu64,
+                command.calls, usec,
+                command.calls == 0 ? 0.0
+                                   : static_cast<double>(command.nanoseconds) / 1000 /
+                                         static_cast<double>(command.calls),
+                command.rejected, command.failed);
   line(out, "cmdstat_" + std::string(spec.name), text);
-}
-
-void commandstats_section(const NodeMetrics& metrics, std::string* out) {
-  for_each_command(
-      [&](const commands::CommandSpec& spec) { command_line(spec, metrics.sum.sessions, out); });
 }
 
 void latency_line(const commands::CommandSpec& spec, const session::SessionStats& stats,
@@ -304,16 +297,14 @@ void latency_line(const commands::CommandSpec& spec, const session::SessionStats
     return;
   }
   char text[96];
-  std::snprintf(text, sizeof text, "p50=%llu.000,p99=%llu.000,p99.9=%llu.000",
-                static_cast<unsigned long long>(latency.bound_of(500)),
-                static_cast<unsigned long long>(latency.bound_of(990)),
-                static_cast<unsigned long long>(latency.bound_of(999)));
+  std::snprintf(text, sizeof text, "p50=%" PRIu64 ".000,p99=%" PRIu64 ".000,p99.9=%" PRIu64 ".000",
+                latency.bound_of(500), latency.bound_of(990), latency.bound_of(999));
   line(out, "latency_percentiles_usec_" + std::string(spec.name), text);
 }
 
-void latencystats_section(const NodeMetrics& metrics, std::string* out) {
-  for_each_command(
-      [&](const commands::CommandSpec& spec) { latency_line(spec, metrics.sum.sessions, out); });
+template <auto WriteLine>
+void per_command_section(const NodeMetrics& metrics, std::string* out) {
+  for_each_command([&](const auto& spec) { WriteLine(spec, metrics.sum.sessions, out); });
 }
 
 void errorstats_section(const NodeMetrics& metrics, std::string* out) {
@@ -441,9 +432,9 @@ constexpr Section kSections[] = {
     {"Replication", true, replication_section},
     {"CPU", true, cpu_section},
     {"Modules", true, [](const NodeMetrics&, std::string*) {}},
-    {"Commandstats", false, commandstats_section},
+    {"Commandstats", false, per_command_section<command_line>},
     {"Errorstats", true, errorstats_section},
-    {"Latencystats", false, latencystats_section},
+    {"Latencystats", false, per_command_section<latency_line>},
     {"Cluster", true, cluster_section},
     {"Keyspace", true, keyspace_section},
     {"Kindred", true, kindred_section},

@@ -84,9 +84,7 @@ void WorkerMetrics::add(const WorkerMetrics& other) {
   engine.disk_bytes += other.engine.disk_bytes;
   for (size_t kind = 0; kind < subscriptions.size(); ++kind) {
     std::vector<uint64_t> all;
-    std::set_union(subscriptions[kind].begin(), subscriptions[kind].end(),
-                   other.subscriptions[kind].begin(), other.subscriptions[kind].end(),
-                   std::back_inserter(all));
+    std::ranges::set_union(subscriptions[kind], other.subscriptions[kind], std::back_inserter(all));
     subscriptions[kind] = std::move(all);
   }
 }

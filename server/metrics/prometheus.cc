@@ -68,7 +68,7 @@ void write_node(const NodeMetrics& metrics, std::string* out) {
 }
 
 /// Writes a gauge with the number of keys in each bucket, using the buckets of INFO's histograms.
-void write_key_classes(std::string_view name, std::string_view by, std::string_view help,
+void write_key_buckets(std::string_view name, std::string_view by, std::string_view help,
                        const core::LiveCount::SiblingHistogram& keys, std::string* out) {
   head(name, "gauge", help, out);
   for (size_t i = 0; i < std::size(kSizeBucketNames); ++i) {
@@ -151,10 +151,10 @@ std::string metrics_text(const NodeMetrics& metrics) {
   std::string out;
   write_node(metrics, &out);
   write_table(metrics, &out);
-  write_key_classes("kindred_keys_by_siblings", "siblings",
+  write_key_buckets("kindred_keys_by_siblings", "siblings",
                     "Keys on this node, by number of concurrent versions.", metrics.sum.by_siblings,
                     &out);
-  write_key_classes("kindred_keys_by_clock_size", "entries",
+  write_key_buckets("kindred_keys_by_clock_size", "entries",
                     "Keys on this node, by number of version vector entries.", metrics.sum.by_clock,
                     &out);
   write_background(metrics, &out);

@@ -77,10 +77,9 @@ void CatalogService::send(const membership::Address& to, catalog::CatalogSync::M
 }
 
 void CatalogService::replicate(const catalog::CatalogUpdate& update, Done done) {
-  for (const session::MemberStatus& status : channel_.member_statuses()) {
-    const membership::Address* address = channel_.peer_address_of(status.id);
-    if (status.up && status.id != channel_.self_id() && address != nullptr) {
-      send(*address, sync_.push(status.id, update, io::Loop::mono_us()));
+  for (const NodeId peer : channel_.live_peers()) {
+    if (const membership::Address* address = channel_.peer_address_of(peer)) {
+      send(*address, sync_.push(peer, update, io::Loop::mono_us()));
     }
   }
   save(update.kind, std::move(done));

@@ -19,18 +19,6 @@ constexpr std::string_view kProtected =
     "Set up an authentication password for the default user. NOTE: You only need to do one of the "
     "above things in order for the server to start accepting connections from the outside.\r\n";
 
-tls::TlsFiles::PeerVerification peer_verification(config::TlsClients clients) {
-  switch (clients) {
-    case config::TlsClients::kNo:
-      return tls::TlsFiles::PeerVerification::kNeedsNoCertificate;
-    case config::TlsClients::kOptional:
-      return tls::TlsFiles::PeerVerification::kMayHaveCertificate;
-    case config::TlsClients::kYes:
-      break;
-  }
-  return tls::TlsFiles::PeerVerification::kNeedsCertificate;
-}
-
 }  // namespace
 
 std::string Listeners::listen() {
@@ -73,7 +61,8 @@ std::string Listeners::load_tls(const config::Config& config) {
   }
   std::shared_ptr<const tls::TlsContext> for_clients;
   if (error.empty() && config.tls_port != 0) {
-    files.peer_verification = peer_verification(config.tls_auth_clients);
+    files.asks_for_certificate = config.tls_auth_clients != config::TlsClients::kNo;
+    files.requires_certificate = config.tls_auth_clients == config::TlsClients::kYes;
     for_clients = tls::TlsContext::load(files, &error);
   }
   if (error.empty()) {

@@ -56,9 +56,7 @@ std::unique_ptr<Node> Node::open(Setup setup, std::string* error) {
   std::unique_ptr<Node> node(new Node(std::move(setup)));
   *error = node->users_.load();
   if (error->empty()) {
-    *error = node->storage_.open([&opened = *node](const plugins::Progress& progress) {
-      opened.monitor_.between_chunks(progress);
-    });
+    *error = node->storage_.open(std::bind_front(&StorageMonitor::between_chunks, &node->monitor_));
   }
   if (error->empty()) {
     node->users_.start(node->storage_.loaded_record().cluster_config.get());
@@ -94,23 +92,6 @@ int Node::run() {
     log_.notice("Kindred is now ready to exit, bye bye...");
   }
   return state_.has_failed ? 1 : 0;
-}
-
-NotificationService::Outlets Node::notification_outlets() {
-  NotificationService::Outlets outlets;
-  outlets.send = [this](NodeId to, std::string_view payload) {
-    std::string frame;
-    peer::encode_frame(peer::FrameKind::kPublication, channel_.origin(), payload, &frame);
-    channel_.send_frame(to, frame);
-  };
-  outlets.send_large = [this](NodeId to, std::string_view begin, const Value& rest) {
-    channel_.send_large(
-        to, peer::large_frame_of(peer::FrameKind::kPublication, channel_.origin(), begin, rest));
-  };
-  outlets.adopt_classes = [this](uint32_t classes) {
-    runtime_config_.adopt_event_classes(classes);
-  };
-  return outlets;
 }
 
 // Creates the components that need the open data directory.
@@ -224,18 +205,11 @@ void Node::finish_startup_scan(const storage::Inventory& inventory) {
   if (--scans_missing_ == 0) {
     storage_.delete_saved_trees(restored_replicas_);
     startup_scan_done_us_ = io::Loop::mono_us();
-    // This leads to membership_stepped(), which may start serving clients.
+    // Make `membership_` call membership_stepped(), which checks whether the node can now serve
+    // clients.
     membership_.replicas_changed();
     data_frames_.open();
   }
-}
-
-// Starts serving clients. This is called once the stored records have been scanned and the clock
-// has been synchronized with the cluster. Before that, a wrong local clock could produce wrong
-// expiry times.
-void Node::begin_serving() {
-  state_.is_ready = true;
-  ready_timer_.start(0, kReadyCheckMs);
 }
 
 // Logs "Ready to accept connections". It first waits briefly for the other members, so that clients
@@ -371,7 +345,10 @@ void Node::membership_stepped() {
   if (scans_missing_ == 0) {
     membership_.set_bootstrapped(workers_.all_replicas_bootstrapped());
     if (!state_.is_ready && !state_.is_stopping && membership_.state().knows_time()) {
-      begin_serving();
+      // Clients are served only once the clock is synchronized with the cluster, because a wrong
+      // local clock would produce wrong expiry times.
+      state_.is_ready = true;
+      ready_timer_.start(0, kReadyCheckMs);
     }
   }
   views_.refresh();
@@ -410,12 +387,7 @@ void Node::compare_catalogs() {
     return;
   }
   catalogs_compared_us_ = now_us;
-  std::vector<NodeId> live_peers;
-  for (const session::MemberStatus& status : shared_.member_statuses()) {
-    if (status.id != channel_.self_id() && status.up) {
-      live_peers.push_back(status.id);
-    }
-  }
+  const std::vector<NodeId> live_peers = channel_.live_peers();
   if (!live_peers.empty()) {
     const NodeId peer = live_peers[io::random_number() % live_peers.size()];
     catalog_->compare_with(peer);

@@ -59,7 +59,6 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   explicit Node(Setup setup);
 
   // Startup, in order.
-  NotificationService::Outlets notification_outlets();
   void make_components();
   void make_workers();
   std::string listen();
@@ -68,7 +67,6 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   /// Runs on the thread of `worker`, once it has its first cluster configuration.
   void run_startup_scan(worker::Worker& worker);
   void finish_startup_scan(const storage::Inventory& inventory);
-  void begin_serving();
   void announce_when_ready();
   std::string why_not_ready();
   void notify_manager(std::string_view state);
@@ -133,7 +131,9 @@ class Node final : private MembershipListener, private TaskRunner, private UserD
   NodeRecordWriter record_writer_;
   MembershipHost membership_{context_, channel_, record_writer_, *this};
   ViewPublisher views_{context_, channel_, membership_.state()};
-  NotificationService notifications_{workers_, shared_, notification_outlets()};
+  NotificationService notifications_{
+      workers_, shared_, channel_,
+      std::bind_front(&RuntimeConfig::adopt_event_classes, &runtime_config_)};
   KeyspaceChanges keyspaces_;
   RuntimeConfig runtime_config_;
 

@@ -23,9 +23,7 @@ std::string NodeStatus::open_admin() {
                               beyond_loopback && sources_.users.current()->login_needed()};
   };
   setup.is_untrusted = [this](int socket) { return sources_.listeners.is_untrusted(socket); };
-  setup.render = [this](admin::AdminPage page, const admin::AdminServer::Respond& respond) {
-    answer_admin(page, respond);
-  };
+  setup.render = std::bind_front(&NodeStatus::answer_admin, this);
   std::string error;
   admin_ = admin::AdminServer::open(context_.workers.main_loop(), std::move(setup), &error);
   return error;

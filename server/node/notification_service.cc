@@ -8,10 +8,11 @@
 namespace kindred::node {
 
 NotificationService::NotificationService(worker::WorkerPool& workers, worker::NodeShared& shared,
-                                         Outlets outlets)
+                                         PeerChannel& channel, AdoptClasses adopt)
     : workers_(workers),
       shared_(shared),
-      outlets_(std::move(outlets)),
+      channel_(channel),
+      adopt_classes_(std::move(adopt)),
       notifier_(*this, io::random_number()),
       tick_(workers.main_loop(), [this] { tick(); }) {}
 
@@ -66,9 +67,13 @@ void NotificationService::send(std::span<const NodeId> nodes,
   const auto* request = std::get_if<notifications::PollRequest>(&message);
   for (const NodeId node : nodes) {
     if (request != nullptr && request->query.large_message.size() != 0) {
-      outlets_.send_large(node, bytes, request->query.large_message);
+      channel_.send_large(
+          node, peer::large_frame_of(peer::FrameKind::kPublication, channel_.origin(), bytes,
+                                     request->query.large_message));
     } else {
-      outlets_.send(node, bytes);
+      std::string frame;
+      peer::encode_frame(peer::FrameKind::kPublication, channel_.origin(), bytes, &frame);
+      channel_.send_frame(node, frame);
     }
   }
 }

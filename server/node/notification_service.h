@@ -7,6 +7,7 @@
 
 #include "replication/notifications/notifier.h"
 #include "server/io/loop.h"
+#include "server/node/cluster/peer_channel.h"
 #include "server/worker/node_shared.h"
 #include "server/worker/worker_pool.h"
 
@@ -16,17 +17,12 @@ namespace kindred::node {
 /// thread.
 class NotificationService final : private notifications::NotificationPorts {
  public:
-  struct Outlets {
-    /// Sends `payload` in a kPublication frame.
-    std::function<void(NodeId to, std::string_view payload)> send;
-    /// Sends a kPublication frame whose payload is `begin` followed by the large value `rest`.
-    std::function<void(NodeId to, std::string_view begin, const Value& rest)> send_large;
-    /// Applies a notify-keyspace-events value that was set by CONFIG SET on another node.
-    std::function<void(uint32_t classes)> adopt_classes;
-  };
+  /// Applies a notify-keyspace-events value that was set by CONFIG SET on another node.
+  using AdoptClasses = std::function<void(uint32_t classes)>;
 
-  /// `workers` and `shared` must outlive this object.
-  NotificationService(worker::WorkerPool& workers, worker::NodeShared& shared, Outlets outlets);
+  /// `workers`, `shared` and `channel` must outlive this object.
+  NotificationService(worker::WorkerPool& workers, worker::NodeShared& shared, PeerChannel& channel,
+                      AdoptClasses adopt);
 
   /// Applies the settings. `sets_events_for_all` is true if a client set notify-keyspace-events,
   /// which then spreads to all nodes.
@@ -54,12 +50,13 @@ class NotificationService final : private notifications::NotificationPorts {
     post_changes(std::move(changes), /*with_keys=*/true);
   }
   void set_wanted_changes(uint32_t wanted) override;
-  void adopt_classes(uint32_t classes) override { outlets_.adopt_classes(classes); }
+  void adopt_classes(uint32_t classes) override { adopt_classes_(classes); }
   bool is_advertised_here(uint8_t database, std::string_view key) override;
 
   worker::WorkerPool& workers_;
   worker::NodeShared& shared_;
-  const Outlets outlets_;
+  PeerChannel& channel_;
+  const AdoptClasses adopt_classes_;
   notifications::Notifier notifier_;
   io::Timer tick_;
 };

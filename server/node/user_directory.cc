@@ -54,8 +54,10 @@ std::shared_ptr<const access::Users> UserDirectory::effective_users(
   return std::make_shared<const access::Users>(std::move(users));
 }
 
-void UserDirectory::refresh() {
-  set_users(effective_users(ports_.cluster_config().get()), acl_loads_ > 0, [] {});
+void UserDirectory::refresh(const std::function<void()>& done) {
+  users_ = effective_users(ports_.cluster_config().get());
+  ports_.publish_users(users_, /*disconnect_changed=*/acl_loads_ > 0);
+  ports_.after_all_workers(done);
 }
 
 std::string UserDirectory::load_acl_file(access::Users* users) {
@@ -72,15 +74,6 @@ std::string UserDirectory::load_acl_file(access::Users* users) {
     return "Error loading ACLs, opening file '" + path + "': " + std::strerror(errno);
   }
   return access::load_users(text.str(), path, users);
-}
-
-// Calls `done` once every worker uses the new users, so that an acknowledged change applies to all
-// connections.
-void UserDirectory::set_users(std::shared_ptr<const access::Users> users, bool disconnect_changed,
-                              const std::function<void()>& done) {
-  users_ = std::move(users);
-  ports_.publish_users(users_, disconnect_changed);
-  ports_.after_all_workers(done);
 }
 
 void UserDirectory::execute(const access::UserChange& change, const Done& answer) {
@@ -133,8 +126,7 @@ void UserDirectory::load_users_for_all(const Done& answer) {
         return access::commit_users(*loaded, names, &next->users) ? "" : std::string(kTooManyUsers);
       },
       [this, answer](std::string_view failure, uint64_t /*epoch*/) {
-        set_users(effective_users(ports_.cluster_config().get()), true,
-                  [answer, text = std::string(failure)] { answer(text, 0); });
+        refresh([answer, text = std::string(failure)] { answer(text, 0); });
         --acl_loads_;
       });
 }

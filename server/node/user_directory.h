@@ -49,7 +49,8 @@ class UserDirectory {
 
   /// Recomputes the users and sends them to the workers. Authenticated clients continue under the
   /// new rules, except that ACL LOAD disconnects the clients of changed users.
-  void refresh();
+  /// Calls `done` once every worker uses the new rules.
+  void refresh(const std::function<void()>& done = [] {});
   /// Gives the default user the password that `requirepass` now holds.
   void apply_requirepass();
   /// Implements ACL SETUSER, DELUSER, LOAD and SAVE.
@@ -61,8 +62,6 @@ class UserDirectory {
   std::string load_acl_file(access::Users* users);
   void load_users_for_all(const Done& answer);
   void save_acl_file(const Done& answer);
-  void set_users(std::shared_ptr<const access::Users> users, bool disconnect_changed,
-                 const std::function<void()>& done);
 
   const std::shared_ptr<const config::Config>& config_;  // Follows CONFIG SET.
   UserDirectoryPorts& ports_;

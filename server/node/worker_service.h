@@ -45,36 +45,78 @@ class WorkerService final : public session::NodeService {
   WorkerService(worker::Worker& worker, worker::WorkerPool& workers, const NodeParts& node)
       : worker_(worker), workers_(workers), node_(node) {}
 
-  void submit(ClientToken token, const Operation& operation) override;
-  void submit_scan(ClientToken token, const ScanRequest& request) override;
-  void await(ClientToken token, const Await& wait) override;
-  void count_keys(ClientToken token, DatabaseId database) override;
+  void submit(ClientToken token, const Operation& operation) override {
+    worker_.requests().submit(token, operation);
+  }
+  void submit_scan(ClientToken token, const ScanRequest& request) override {
+    worker_.requests().submit_scan(token, request);
+  }
+  void await(ClientToken token, const Await& wait) override {
+    worker_.requests().await(token, wait);
+  }
+  void count_keys(ClientToken token, DatabaseId database) override {
+    on_main([=, this] { node_.queries.count_keys(requester(token), database); });
+  }
   void keys_in_slot(ClientToken token, uint16_t slot, uint32_t limit) override;
-  void name_actors(ClientToken token, std::vector<ActorId> actors) override;
-  void flush(ClientToken token, DatabaseSet databases) override;
-  void swap_databases(ClientToken token, uint8_t one, uint8_t other) override;
-  void info(ClientToken token, std::vector<std::string> sections) override;
-  void drain(ClientToken token) override;
-  void clear_gossip(ClientToken token) override;
-  void change_ring(ClientToken token, session::RingRequest request) override;
-  void ring_metrics(ClientToken token) override;
-  void repair(ClientToken token, std::optional<PartitionIndex> partition) override;
-  void change_keyspaces(ClientToken token, session::KeyspaceRequest request) override;
-  void backup(ClientToken token, session::BackupRequest request) override;
+  void name_actors(ClientToken token, std::vector<ActorId> actors) override {
+    on_main([=, this] { node_.queries.name_actors(requester(token), actors); });
+  }
+  void flush(ClientToken token, DatabaseSet databases) override {
+    on_main([=, this] { node_.membership.flush(requester(token), databases); });
+  }
+  void swap_databases(ClientToken token, uint8_t one, uint8_t other) override {
+    on_main([=, this] { node_.keyspaces.swap_databases(requester(token), one, other); });
+  }
+  void info(ClientToken token, std::vector<std::string> sections) override {
+    on_main([=, this] { node_.status.report_info(requester(token), sections); });
+  }
+  void drain(ClientToken token) override {
+    on_main([=, this] { node_.views.drain(requester(token)); });
+  }
+  void clear_gossip(ClientToken token) override {
+    on_main([=, this] { node_.membership.clear_gossip(requester(token)); });
+  }
+  void change_ring(ClientToken token, session::RingRequest request) override {
+    on_main([=, this] { node_.membership.change_ring(request, number_reply(token)); });
+  }
+  void ring_metrics(ClientToken token) override {
+    on_main([=, this] { worker::sum_ring_metrics(workers_, metrics_reply(token)); });
+  }
+  void repair(ClientToken token, std::optional<PartitionIndex> partition) override {
+    on_main([=, this] { worker::repair_partitions(workers_, partition, metrics_reply(token)); });
+  }
+  void change_keyspaces(ClientToken token, session::KeyspaceRequest request) override {
+    on_main([=, this] { node_.keyspaces.change_keyspaces(requester(token), request); });
+  }
+  void backup(ClientToken token, session::BackupRequest request) override {
+    on_main([=, this] { node_.queries.backup(request, metrics_reply(token)); });
+  }
   void save(ClientToken token, bool in_background) override;
-  uint64_t last_save_s() override;
-  void change_users(ClientToken token, access::UserChange change) override;
+  uint64_t last_save_s() override {
+    return worker_.state().shared.last_save_s.load(std::memory_order_relaxed);
+  }
+  void change_users(ClientToken token, access::UserChange change) override {
+    on_main([=, this] { node_.users.execute(change, number_reply(token)); });
+  }
   void config_set(ClientToken token,
-                  std::vector<std::pair<std::string, std::string>> settings) override;
-  void rewrite_config(ClientToken token) override;
+                  std::vector<std::pair<std::string, std::string>> settings) override {
+    on_main([=, this] { node_.config.set(requester(token), settings); });
+  }
+  void rewrite_config(ClientToken token) override {
+    on_main([=, this] { node_.config.rewrite(requester(token)); });
+  }
   std::vector<std::pair<std::string, std::string>> config_get(
       const std::vector<std::string>& patterns) override;
   void visit_hubs(ClientToken token, HubVisit visit) override;
-  void run_at_hubs(std::function<void(session::SessionHub&)> run) override;
+  void run_at_hubs(std::function<void(session::SessionHub&)> run) override {
+    workers_.post_to_all([run](worker::Worker& worker) { run(worker.hub()); });
+  }
   void poll(ClientToken token, notifications::PollQuery query) override;
   void announce(notifications::PollQuery query) override { poll(0, std::move(query)); }
   void publish_changes(notifications::Changes changes) override;
-  void replicate_scripts(const catalog::CatalogUpdate& update) override;
+  void replicate_scripts(const catalog::CatalogUpdate& update) override {
+    on_main([=, this] { node_.catalog.replicate(update); });
+  }
   void replicate_libraries(ClientToken token,
                            std::shared_ptr<const catalog::CatalogUpdate> update) override;
   void run_in_background(ClientToken token, std::function<void()> job) override;
@@ -85,7 +127,9 @@ class WorkerService final : public session::NodeService {
   NodeId self() override { return view().self; }
   bool ready() override { return view().ready; }
   std::vector<NodeId> first_live_holders() override { return view().first_live_holders; }
-  std::vector<session::MemberStatus> member_statuses() override;
+  std::vector<session::MemberStatus> member_statuses() override {
+    return worker_.state().shared.member_statuses();
+  }
   uint64_t cluster_now_ms() override { return worker_.state().now.cluster_ms; }
   uint64_t mono_us() override { return worker_.state().now.mono_us; }
   void end_pause_after(uint64_t ms) override { worker_.end_pause_after(ms); }

@@ -133,6 +133,8 @@ bool IncomingLink::handle_part(std::string_view part) {
   return is_good;
 }
 
+// If the peer is resending a frame that was interrupted, reports how many of its bytes this node
+// still has, so that the peer can skip them.
 void IncomingLink::offer_kept_parts() {
   const auto interrupted = context_.interrupted.find(from_.peer_address);
   const auto offset = interrupted != context_.interrupted.end()
@@ -155,8 +157,8 @@ bool IncomingLink::handle_resume_offset(const peer::Frame& frame) {
   if (frame.header.kind == peer::FrameKind::kPartsSkipped) {
     return large_.skip_to(offset);
   }
-  if (OutgoingLink* back = ports_.find_link_to(from_.peer_address)) {
-    back->skip_to(offset);
+  if (OutgoingLink* outgoing = ports_.find_link_to(from_.peer_address)) {
+    outgoing->skip_to(offset);
   }
   return true;
 }
@@ -211,8 +213,8 @@ bool IncomingLink::handle_frame(const peer::Frame& frame) {
   }
   is_identified_ = true;
   reader_.set_payload_max(peer::kPartBytes);
-  if (OutgoingLink* back = ports_.find_link_to(from_.peer_address)) {
-    back->reconnect_now();
+  if (OutgoingLink* outgoing = ports_.find_link_to(from_.peer_address)) {
+    outgoing->reconnect_now();
   }
   return true;
 }

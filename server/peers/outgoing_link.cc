@@ -252,7 +252,7 @@ void OutgoingLink::fail_authentication(std::string_view why) {
 
 void OutgoingLink::fail() {
   const uint64_t now_us = io::Loop::mono_us();
-  const bool is_reconnecting = up_ && now_us > reconnected_us_ + kReconnectAgainUs;
+  is_reconnecting_ = up_ && now_us > reconnected_us_ + kReconnectAgainUs;
   connection_.reset();
   connect_timer_.stop();
   handshake_.reset();
@@ -260,8 +260,7 @@ void OutgoingLink::fail() {
   reader_.reset();
   up_ = false;
   clear_queue();
-  is_reconnecting_ = is_reconnecting;
-  if (is_reconnecting) {
+  if (is_reconnecting_) {
     large_.restart_front();
     reconnected_us_ = now_us;
     connect_timer_.start(kReconnectMsMax);

@@ -70,10 +70,6 @@ void PartQueue::restart_front() {
   }
 }
 
-void PartQueue::clear() {
-  *this = PartQueue();
-}
-
 void PartQueue::pop_front() {
   frames_.pop_front();
   front_summed_to_ = 0;

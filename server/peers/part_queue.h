@@ -28,7 +28,7 @@ class PartQueue {
   /// every transmission, so that the receiver can recognise a frame that is being sent again.
   void next_part(std::string* part, size_t bytes_max = peer::kPartBytes);
 
-  /// Skips ahead to the offset `offset` in the first frame, because the peer kept the preceding
+  /// Skips ahead to `offset` in the first frame, because the peer kept the preceding
   /// bytes from an interrupted transfer. The next part tells the peer about the skip. Does nothing
   /// if `offset` refers to another frame, or if those bytes have already been sent again.
   void skip_to(const peer::ResumeOffset& offset);
@@ -36,7 +36,7 @@ class PartQueue {
   /// Restarts the first frame after a connection loss. A frame that is interrupted twice is
   /// dropped.
   void restart_front();
-  void clear();
+  void clear() { *this = PartQueue(); }
 
   const std::deque<peer::LargeFrame>& frames() const { return frames_; }
 

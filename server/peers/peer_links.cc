@@ -1,5 +1,7 @@
 #include "server/peers/peer_links.h"
 
+#include <algorithm>
+
 namespace kindred::peers {
 
 PeerLinks::PeerLinks(io::Loop& loop, std::string local_host, PeerLinkEvents& events,
@@ -9,9 +11,9 @@ PeerLinks::PeerLinks(io::Loop& loop, std::string local_host, PeerLinkEvents& eve
 
 void PeerLinks::set_hello(const peer::LinkHello& hello) {
   peer::encode_frame(peer::FrameKind::kHello, {}, peer::encode_hello(hello), &context_.hello_frame);
-  for (const auto& [address, link] : outgoing_) {
-    if (link->up()) {
-      link->send(context_.hello_frame);
+  for (auto& [address, link] : outgoing_) {
+    if (link.up()) {
+      link.send(context_.hello_frame);
     }
   }
 }
@@ -25,15 +27,11 @@ void PeerLinks::set_cluster(membership::ClusterId cluster_id) {
 
 OutgoingLink* PeerLinks::find_link_to(const membership::Address& to) {
   const auto found = outgoing_.find(to);
-  return found != outgoing_.end() ? found->second.get() : nullptr;
+  return found != outgoing_.end() ? &found->second : nullptr;
 }
 
 OutgoingLink& PeerLinks::link_to(const membership::Address& to) {
-  auto found = outgoing_.find(to);
-  if (found == outgoing_.end()) {
-    found = outgoing_.emplace(to, std::make_unique<OutgoingLink>(context_, to)).first;
-  }
-  return *found->second;
+  return outgoing_.try_emplace(to, context_, to).first->second;
 }
 
 void PeerLinks::send(const membership::Address& to, std::string_view frame) {
@@ -41,10 +39,6 @@ void PeerLinks::send(const membership::Address& to, std::string_view frame) {
     return link_to(to).send(frame);
   }
   send_large(to, peer::large_frame_of(Value::kept(frame)));
-}
-
-void PeerLinks::send_large(const membership::Address& to, peer::LargeFrame frame) {
-  link_to(to).send_large(std::move(frame));
 }
 
 void PeerLinks::drop_large(const membership::Address& to) {
@@ -63,7 +57,7 @@ void PeerLinks::serve(int socket) {
 
 void PeerLinks::forget_unused() {
   const uint64_t now_us = io::Loop::mono_us();
-  std::erase_if(outgoing_, [now_us](const auto& link) { return link.second->is_unused(now_us); });
+  std::erase_if(outgoing_, [now_us](const auto& link) { return link.second.is_unused(now_us); });
   std::erase_if(context_.interrupted,
                 [now_us](const auto& one) { return now_us > one.second.since_us + kKeptUsMax; });
   drop_unidentified(now_us);
@@ -72,10 +66,7 @@ void PeerLinks::forget_unused() {
 /// Closes unidentified incoming links that have timed out, and the oldest ones if there are too
 /// many.
 void PeerLinks::drop_unidentified(uint64_t now_us) {
-  size_t unidentified = 0;
-  for (const auto& link : incoming_) {
-    unidentified += link->is_unidentified() ? 1 : 0;
-  }
+  size_t unidentified = std::ranges::count_if(incoming_, &IncomingLink::is_unidentified);
   incoming_.remove_if([&](const auto& link) {
     const bool is_late = now_us > link->accepted_us() + kGreetingUsMax;
     if (!link->is_unidentified() || (!is_late && unidentified < kUnidentifiedMax)) {

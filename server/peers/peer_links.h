@@ -21,8 +21,6 @@ class PeerLinks final : private IncomingLinkPorts {
   /// Outgoing connections originate from `local_host`. `events` must outlive this object.
   PeerLinks(io::Loop& loop, std::string local_host, PeerLinkEvents& events,
             uint64_t stuck_us_max = LinkContext::kStuckUsMax);
-  PeerLinks(const PeerLinks&) = delete;
-  PeerLinks& operator=(const PeerLinks&) = delete;
 
   /// Requires both ends of each link to prove that they know `secret`, and authenticates every
   /// frame. Call this before any link is opened. An empty secret disables authentication.
@@ -38,7 +36,9 @@ class PeerLinks final : private IncomingLinkPorts {
   /// waiting to reconnect.
   void send(const membership::Address& to, std::string_view frame) override;
   /// Sends a frame larger than kPartBytes without copying it.
-  void send_large(const membership::Address& to, peer::LargeFrame frame);
+  void send_large(const membership::Address& to, peer::LargeFrame frame) {
+    link_to(to).send_large(std::move(frame));
+  }
   /// Drops the large frames queued for a node that is considered down. The node receives the
   /// dropped writes later through hinted handoff.
   void drop_large(const membership::Address& to);
@@ -64,7 +64,7 @@ class PeerLinks final : private IncomingLinkPorts {
   void destroy(const IncomingLink& link) override;
 
   LinkContext context_;
-  std::map<membership::Address, std::unique_ptr<OutgoingLink>> outgoing_;
+  std::map<membership::Address, OutgoingLink> outgoing_;
   std::list<std::unique_ptr<IncomingLink>> incoming_;
   static constexpr uint64_t kKeptUsMax = 60'000'000;
   io::Timer stall_check_;  // Active while any link has a partially received frame.

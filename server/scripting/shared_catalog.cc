@@ -113,7 +113,7 @@ void SharedCatalog::evict(std::string_view sha) {
 void SharedCatalog::evict_to_fit() {
   while (loaded().bytes + cached_bytes_ > catalog::Catalog::kBytesMax ||
          loaded().contents.entries.size() + cached_.size() > catalog::Catalog::kEntriesMax) {
-    KINDRED_ASSERT(!cached_.empty(), "The loaded scripts alone never exceed the limits.");
+    KINDRED_ASSERT(!cached_.empty(), "Scripts from SCRIPT LOAD must fit in the script cache.");
     evict(cached_.back()->sha);
   }
 }

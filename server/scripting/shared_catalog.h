@@ -34,7 +34,7 @@ class SharedCatalog {
   /// Caches a script for EVAL. Returns false if the loaded scripts leave no space for it.
   [[nodiscard]] bool cache_script(const std::shared_ptr<const catalog::Script>& script);
 
-  /// These call the Catalog methods of the same names.
+  /// These apply SCRIPT LOAD, SCRIPT FLUSH or another node's changes, and update the EVAL cache.
   std::optional<catalog::CatalogUpdate> load_script(
       const std::shared_ptr<const catalog::Script>& script, uint64_t now_ms);
   catalog::CatalogUpdate flush_scripts(uint64_t now_ms);

@@ -13,49 +13,29 @@ namespace {
 /// Returns whether a subscribed RESP2 connection may run the command. Other replies could not be
 /// distinguished from pub/sub messages.
 bool is_allowed_while_subscribed(commands::CommandId id) {
-  switch (id) {
-    case commands::CommandId::kSubscribe:
-    case commands::CommandId::kPsubscribe:
-    case commands::CommandId::kSsubscribe:
-    case commands::CommandId::kUnsubscribe:
-    case commands::CommandId::kPunsubscribe:
-    case commands::CommandId::kSunsubscribe:
-    case commands::CommandId::kPing:
-    case commands::CommandId::kQuit:
-    case commands::CommandId::kReset:
-      return true;
-    default:
-      return false;
-  }
+  using enum commands::CommandId;
+  return id == kSubscribe || id == kPsubscribe || id == kSsubscribe || id == kUnsubscribe ||
+         id == kPunsubscribe || id == kSunsubscribe || id == kPing || id == kQuit || id == kReset;
 }
 
 std::string denied_text(access::Denial denial, const commands::CommandSpec& spec) {
-  switch (denial) {
-    case access::Denial::kNone:
-      return "";
-    case access::Denial::kCommand:
-      return "NOPERM this user has no permissions to run the '" + std::string(spec.name) +
-             "' command";
-    case access::Denial::kKey:
-      return "NOPERM this user has no permissions to access one of the keys used as arguments";
-    case access::Denial::kChannel:
-      return "NOPERM this user has no permissions to access one of the channels used as arguments";
+  const std::string text = "NOPERM this user has no permissions to ";
+  if (denial == access::Denial::kCommand) {
+    return text + "run the '" + std::string(spec.name) + "' command";
   }
-  return "";
+  return text + "access one of the " + (denial == access::Denial::kKey ? "keys" : "channels") +
+         " used as arguments";
 }
 
 std::string_view denied_at_exec(access::Denial denial) {
   switch (denial) {
-    case access::Denial::kNone:
-      return "";
     case access::Denial::kCommand:
       return "no permission to execute the command or subcommand";
     case access::Denial::kKey:
       return "no permission to touch the specified keys";
-    case access::Denial::kChannel:
+    default:
       return "no permission to access one of the channels used as arguments to the command";
   }
-  return "";
 }
 
 bool is_acl_change(const commands::CommandSpec* spec) {

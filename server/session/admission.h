@@ -24,7 +24,7 @@ void log_denial(Session& session, const access::Refusal& refusal, const commands
 /// Adds a failed AUTH or HELLO to ACL LOG.
 void log_failed_login(Session& session, std::string_view command, std::string_view user);
 
-/// Suspends output and execution for a delay that grows with each consecutive wrong password.
+/// Slows down password guessing by pausing the client, for longer after each wrong password.
 void note_wrong_password(Session& session);
 /// Applies a change of the ACL users. The client is disconnected if its user was deleted or, with
 /// `end_changed`, if the user's rules changed.

@@ -3,10 +3,8 @@
 #include <cstdint>
 #include <memory>
 #include <span>
-#include <string>
 #include <string_view>
 #include <utility>
-#include <vector>
 
 #include "replication/types/string/string_change.h"
 #include "server/session/hub.h"
@@ -65,8 +63,8 @@ class Call {
 
   /// Builds an operation on the key named by argument `key_index`.
   Operation operation(OpKind kind, size_t key_index = 1);
-  /// Builds an operation that applies `change` to the key in argument 1. `change` is a StringChange
-  /// or one of that variant's alternatives.
+  /// Builds an operation that applies `change` to the key in argument 1. `change` is one of the
+  /// structs in types::string_change.
   template <typename Change>
   Operation modification(Change change) {
     Operation packed = operation(OpKind::kModify);
@@ -85,8 +83,8 @@ class Call {
   bool stalled() const { return stalled_; }
 
   /// Submits one of the command's operations. `part` is passed back to Task::operation_done() to
-  /// identify it. If it is a write and `is_last_write` is set, it becomes the write that a later
-  /// WAIT waits for.
+  /// identify the operation. If the operation is a write and `is_last_write` is set, it becomes the
+  /// write that a later WAIT waits for.
   void ask(const Operation& operation, uint32_t part, bool is_last_write = true);
   /// Returns the token that routes a response back to this command. `part` tells the command's
   /// requests apart, and occupies the lowest bits.

@@ -109,8 +109,7 @@ bool runs_script(const commands::CommandSpec& spec) {
 
 bool has_effect(const commands::CommandSpec& spec) {
   return spec.has(commands::CommandFlag::kWrite) || spec.has(commands::CommandFlag::kAdmin) ||
-         runs_script(spec) || spec.id == commands::CommandId::kPublish ||
-         spec.id == commands::CommandId::kSpublish;
+         runs_script(spec) || publishes(spec);
 }
 
 }  // namespace kindred::session

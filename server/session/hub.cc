@@ -184,6 +184,7 @@ notifications::Tally SessionHub::answer(const notifications::PollQuery& query) {
   notifications::Tally tally;
   switch (query.kind) {
     case notifications::PollQuery::Kind::kNothing:
+      // If the query names a script, report whether this node still lacks that script.
       if (!words.empty() && !scripts().catalog().is_loaded(words[0])) {
         tally[""] = 1;
       }

@@ -89,7 +89,8 @@ class SessionHub final : public ServiceClient {
   void end_pause();
 
   /// Returns this worker's part of the answer to a query that is sent to all workers of all nodes,
-  /// such as PUBSUB NUMSUB. For a kState query it fills in only the entries that the hub knows.
+  /// such as PUBSUB NUMSUB. For a kState query, the caller must add the entries that do not concern
+  /// clients.
   notifications::Tally answer(const notifications::PollQuery& query);
   /// Publishes keyspace events for changes made on any node. If `with_keys` is set, it also
   /// invalidates the keys in client-side caches.

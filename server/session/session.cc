@@ -1,6 +1,5 @@
 #include "server/session/session.h"
 
-#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -111,7 +110,7 @@ void Session::parse_ahead(std::vector<KeyRef>* keys) {
       !stalled_ && slots().empty() && reader_.is_batch_done() && !transaction_.running();
   if (is_idle && !lifecycle_.is_closing() && !auth_.is_login_delayed() && reader_.has_budget() &&
       config_changes_ == hub_.gateway().config_changes()) {
-    // A parse error recurs in process(), which reports it.
+    // Ignore parse errors here. process() will get the same error from the parser and report it.
     static_cast<void>(reader_.parse(hub_.gateway().layout(), database_, login_needed()));
     reader_.list_keys(keys);
   }
@@ -371,11 +370,8 @@ bool Session::run_transaction() {
     transaction_.advance();
     return true;
   }
-  if (!slots().empty()) {
-    const commands::CommandSpec* const last = replies_.last().spec;
-    if (!is_on_keys(spec) || !is_on_keys(*last)) {
-      return false;
-    }
+  if (!slots().empty() && (!is_on_keys(spec) || !is_on_keys(*replies_.last().spec))) {
+    return false;
   }
   // Unread replies normally pause execution. Do not pause while the transaction has writes left, or
   // a client that stops reading could leave it half applied. check_output_limit() still bounds the
@@ -456,10 +452,10 @@ void Session::continue_command(const TokenParts& token, const Continuation& deli
   if (is_internal() && depth_ == 1 && slots().at(sequence).ready) [[unlikely]] {
     internal_.owner->note_replied();
   }
-  if (depth_ == 0 && slots().at(sequence).ready) {
-    note_latency(*this, slots().at(sequence), {});
-  }
   if (depth_ == 0) {
+    if (slots().at(sequence).ready) {
+      note_latency(*this, slots().at(sequence), {});
+    }
     last_write_.copy_key();
     flush_ready();
     if (stalled_) {
@@ -497,8 +493,8 @@ bool Session::is_waiting() const {
 
 void Session::notify_waiter(const std::function<void(Waiter&, Call&)>& deliver) {
   if (waiter_ != nullptr) {
-    const TokenParts own{id_, slots().head() & (kSlotsMax - 1), 0};
-    continue_command(own, [&](Call& call, ReplySlot&) { deliver(*waiter_, call); });
+    continue_command(token_of(slots().head(), 0),
+                     [&](Call& call, ReplySlot&) { deliver(*waiter_, call); });
   }
 }
 
@@ -631,7 +627,8 @@ void Session::kill(std::string_view reason) {
 void Session::disconnect() {
   KINDRED_ASSERT(depth_ == 0, "A session must not be closed from within its own handler.");
   subscriber_.close();
-  hub_.tracking().note_closed(*this);
+  hub_.tracking().stop(*this);
+  hub_.tracking().note_closing(*this);
   lifecycle_.mark_closed();
   count_memory();
   auth_.end_login_delay();

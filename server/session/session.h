@@ -141,7 +141,7 @@ class Session final : private resp::LargeBulkSender {
   /// Returns the number of the selected database.
   uint8_t database() const { return database_; }
   void select(uint8_t database);
-  /// Returns the KeyLayout::client_key() of `name` in the selected database.
+  /// Returns the key `name` of the selected database, with its hash and partition.
   KeyRef key(std::string_view name) const;
   const access::User& user() const { return *auth_.user(); }
   void set_user(std::shared_ptr<const access::User> user, bool authenticated);

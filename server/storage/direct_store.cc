@@ -134,9 +134,9 @@ StoreStatus DirectStore::store_unencoded(const KeyRef& key, const State& state,
   pending_encodes_.emplace_back(stored_key_, pending);
   run_in_background_(
       [pending, hash = key.hash] {
-        KeyRef of;
-        of.hash = hash;
-        pending->record = record::encode_large_record(of, pending->state);
+        KeyRef hash_only;
+        hash_only.hash = hash;
+        pending->record = record::encode_large_record(hash_only, pending->state);
       },
       [this, pending] {
         pending->is_encoded = true;

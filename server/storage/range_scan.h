@@ -87,7 +87,8 @@ struct Inventory {
   uint64_t known_replicas = 0;
 };
 
-/// Callbacks for the startup scan. `found` and `damaged` must not use the engine.
+/// Callbacks for the startup scan. `found` and `damaged` run inside Engine::scan(), so they must
+/// not use the engine.
 struct InventoryVisitor {
   /// Returns true if the partition's records, metadata and hints should be reported.
   std::function<bool(uint32_t partition)> wanted;

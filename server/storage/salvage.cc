@@ -3,7 +3,6 @@
 #include <ctime>
 #include <filesystem>
 #include <system_error>
-#include <utility>
 
 #include "protocol/record/collection_record.h"
 #include "protocol/record/key.h"

@@ -70,8 +70,8 @@ bool load_saved_replica(plugins::Engine& engine, const record::ShutdownMarker& m
 }
 
 plugins::Status drop_saved_replicas(plugins::Engine& engine) {
-  const record::StoredKeyRange collection = record::all_saved_range();
-  return engine.erase(collection.begin, collection.end);
+  const record::StoredKeyRange range = record::all_saved_range();
+  return engine.erase(range.begin, range.end);
 }
 
 }  // namespace kindred::storage

@@ -127,10 +127,6 @@ size_t TlsConnection::undelivered_bytes() const {
 
 // --- TcpHandler interface ---
 
-void TlsConnection::connected() {
-  continue_handshake();
-}
-
 std::span<char> TlsConnection::read_buffer() {
   return cipher_buffer();
 }
@@ -160,10 +156,6 @@ bool TlsConnection::input_ended() {
   tcp_input_ended_ = true;
   deliver();
   return true;
-}
-
-void TlsConnection::closed(std::string_view reason) {
-  end(reason);
 }
 
 void TlsConnection::continue_handshake() {

@@ -40,12 +40,12 @@ class TlsConnection final : public io::Connection, private io::TcpHandler {
 
   TlsConnection(io::Loop& loop, io::TcpHandler& handler, const TlsContext& context, bool dials);
 
-  void connected() override;
+  void connected() override { continue_handshake(); }
   std::span<char> read_buffer() override;
   void received(size_t bytes) override;
   void drained() override;
   bool input_ended() override;
-  void closed(std::string_view reason) override;
+  void closed(std::string_view reason) override { end(reason); }
 
   void continue_handshake();
   void deliver();

@@ -22,18 +22,6 @@ int give_password(char* buffer, int size, int /*for_writing*/, void* password) {
   return static_cast<int>(given);
 }
 
-int verify_mode(TlsFiles::PeerVerification peer_verification) {
-  switch (peer_verification) {
-    case TlsFiles::PeerVerification::kNeedsNoCertificate:
-      return SSL_VERIFY_NONE;
-    case TlsFiles::PeerVerification::kMayHaveCertificate:
-      return SSL_VERIFY_PEER;
-    case TlsFiles::PeerVerification::kNeedsCertificate:
-      break;
-  }
-  return SSL_VERIFY_PEER | SSL_VERIFY_FAIL_IF_NO_PEER_CERT;
-}
-
 std::string load_all(SSL_CTX* context, const TlsFiles& files) {
   std::string password = files.key_password;
   SSL_CTX_set_default_passwd_cb(context, give_password);
@@ -73,7 +61,9 @@ std::shared_ptr<const TlsContext> TlsContext::load(const TlsFiles& files, std::s
   SSL_CTX_set_session_cache_mode(raw, SSL_SESS_CACHE_OFF);
   SSL_CTX_set_options(raw, SSL_OP_NO_TICKET);
   SSL_CTX_set_num_tickets(raw, 0);
-  SSL_CTX_set_verify(raw, verify_mode(files.peer_verification), nullptr);
+  const int if_missing = files.requires_certificate ? SSL_VERIFY_FAIL_IF_NO_PEER_CERT : 0;
+  SSL_CTX_set_verify(
+      raw, files.asks_for_certificate ? SSL_VERIFY_PEER | if_missing : SSL_VERIFY_NONE, nullptr);
   *error = load_all(raw, files);
   return error->empty() ? context : nullptr;
 }

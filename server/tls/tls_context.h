@@ -11,19 +11,15 @@ namespace kindred::tls {
 
 /// The TLS files and options given by the tls-* directives.
 struct TlsFiles {
-  enum class PeerVerification : uint8_t {
-    kNeedsNoCertificate,
-    kMayHaveCertificate,  // A certificate is optional, but must be valid if presented.
-    kNeedsCertificate,
-  };
   std::string certificate;  // The path of the PEM certificate chain.
   std::string key;          // The path of the PEM private key.
   std::string key_password;
   std::string authorities;         // The path of a PEM file with the trusted CA certificates.
   std::string authorities_folder;  // A directory of trusted CA certificates, named by hash.
-  /// The policy for incoming connections. Outgoing connections always verify the server's
-  /// certificate.
-  PeerVerification peer_verification = PeerVerification::kNeedsCertificate;
+  // The policy for incoming connections. Outgoing connections always verify the server's
+  // certificate.
+  bool asks_for_certificate = true;
+  bool requires_certificate = true;  // Applies only if a certificate is asked for.
 };
 
 /// A loaded certificate, private key and set of trusted CAs, for TLS 1.2 or later. A connection

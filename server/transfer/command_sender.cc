@@ -23,18 +23,18 @@ constexpr std::chrono::milliseconds kLongestPause(10'000);
 /// Returns true for transient errors, caused by overload or unavailable nodes.
 bool is_transient_error(std::string_view error) {
   constexpr std::string_view kErrors[] = {"TRYAGAIN ", "NOREPLICAS ", "NOQUORUM ", "LOADING "};
-  return std::any_of(std::begin(kErrors), std::end(kErrors),
-                     [error](std::string_view known) { return error.starts_with(known); });
+  return std::ranges::any_of(kErrors,
+                             [error](std::string_view known) { return error.starts_with(known); });
 }
 
 /// Returns the target's proto-max-bulk-len. Sending a longer argument would close the connection.
 uint64_t max_bulk_length(Connection& target) {
-  constexpr uint64_t kUsual = 512ULL << 20;
+  constexpr uint64_t kRedisDefault = 512ULL << 20;
   const Reply reply = target.call({"CONFIG", "GET", "proto-max-bulk-len"});
   const bool is_known =
       reply != nullptr && reply->type == REDIS_REPLY_ARRAY && reply->elements == 2;
   const uint64_t limit = is_known ? std::strtoull(reply->element[1]->str, nullptr, 10) : 0;
-  return limit != 0 ? limit : kUsual;
+  return limit != 0 ? limit : kRedisDefault;
 }
 
 /// Returns true if the RESTORE command creates a key of type string, according to the type byte of
@@ -81,9 +81,8 @@ bool CommandSender::send(std::vector<std::string> words, uint64_t position) {
                       [](size_t sum, const std::string& word) { return sum + word.size(); });
   next_position_ = std::max(next_position_, position + 1);
   left_over_.erase(position);
-  const bool is_too_long =
-      std::any_of(command.words.begin(), command.words.end(),
-                  [this](const std::string& word) { return word.size() > word_bytes_max_; });
+  const bool is_too_long = std::ranges::any_of(
+      command.words, [this](const std::string& word) { return word.size() > word_bytes_max_; });
   if (is_too_long || !database_error_.empty()) {
     fail(command, is_too_long ? "exceeds the target's proto-max-bulk-len" : database_error_);
     return true;
@@ -126,30 +125,23 @@ void CommandSender::send(Command command) {
   in_flight_.push_back(std::move(command));
 }
 
-bool CommandSender::take_reply() {
-  const Reply reply = target_.read();
-  if (reply == nullptr) {
-    return false;
-  }
-  Command command = std::move(in_flight_.front());
-  in_flight_.pop_front();
-  bytes_ -= command.bytes;
-  if (reply->type != REDIS_REPLY_ERROR) {
-    progress_.moved(command.bytes);
-  } else if (retries_ == Retries::kYes && command.attempts < kAttemptsMax &&
-             is_transient_error(text_of(*reply))) {
-    retry_bytes_ += command.bytes;
-    retry_queue_.push_back(std::move(command));
-  } else {
-    fail(command, text_of(*reply));
-  }
-  return true;
-}
-
 bool CommandSender::drain(size_t commands_left, size_t bytes_left) {
   while (in_flight_.size() > commands_left || bytes_ > bytes_left) {
-    if (!take_reply()) {
+    const Reply reply = target_.read();
+    if (reply == nullptr) {
       return false;
+    }
+    Command command = std::move(in_flight_.front());
+    in_flight_.pop_front();
+    bytes_ -= command.bytes;
+    if (reply->type != REDIS_REPLY_ERROR) {
+      progress_.moved(command.bytes);
+    } else if (retries_ == Retries::kYes && command.attempts < kAttemptsMax &&
+               is_transient_error(text_of(*reply))) {
+      retry_bytes_ += command.bytes;
+      retry_queue_.push_back(std::move(command));
+    } else {
+      fail(command, text_of(*reply));
     }
   }
   return true;
@@ -181,14 +173,11 @@ bool CommandSender::finish() {
 
 Bookmark::ResumePoint CommandSender::resume_point() const {
   Bookmark::ResumePoint resume_point{next_position_, left_over_};
-  const auto note = [&resume_point](const Command& command) {
-    resume_point.left_over.insert(command.position);
-  };
-  for (const std::deque<Command>& kind : gathered_) {
-    std::for_each(kind.begin(), kind.end(), note);
+  for (const auto* queue : {&gathered_[0], &gathered_[1], &in_flight_, &retry_queue_}) {
+    for (const Command& command : *queue) {
+      resume_point.left_over.insert(command.position);
+    }
   }
-  std::for_each(in_flight_.begin(), in_flight_.end(), note);
-  std::for_each(retry_queue_.begin(), retry_queue_.end(), note);
   return resume_point;
 }
 

@@ -51,7 +51,6 @@ class CommandSender {
   void send(Command command);
   void fail(const Command& command, std::string_view why);
   bool drain_if_full();
-  bool take_reply();
   bool drain(size_t commands_left, size_t bytes_left);
 
   Connection& target_;

@@ -23,12 +23,9 @@ std::unique_ptr<Connection> Connection::open(const Endpoint& endpoint, std::stri
     return nullptr;
   }
   if (!endpoint.password.empty()) {
-    std::vector<std::string_view> words = {"AUTH"};
-    if (!endpoint.user.empty()) {
-      words.emplace_back(endpoint.user);
-    }
-    words.emplace_back(endpoint.password);
-    const Reply reply = connection->call(words);
+    const Reply reply = endpoint.user.empty()
+                            ? connection->call({"AUTH", endpoint.password})
+                            : connection->call({"AUTH", endpoint.user, endpoint.password});
     if (reply == nullptr || reply->type == REDIS_REPLY_ERROR) {
       *error = address + " rejected authentication: " +
                (reply == nullptr ? connection->error() : std::string(text_of(*reply)));

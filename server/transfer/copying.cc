@@ -12,10 +12,6 @@ namespace {
 
 constexpr size_t kReadBytes = 1 << 16;
 
-struct FreeReader {
-  void operator()(redisReader* reader) const { redisReaderFree(reader); }
-};
-
 /// Sends each complete command in the reader's buffer. Returns false on invalid input or a
 /// connection failure.
 bool send_commands(redisReader& reader, CommandSender& sender, Progress& progress) {
@@ -81,7 +77,8 @@ bool export_keys(Connection& source, const Selection& selection, std::FILE* out)
 bool import_keys(std::FILE* in, Connection& target) {
   Progress progress(0);
   CommandSender sender(target, progress, CommandSender::Retries::kNo);
-  const std::unique_ptr<redisReader, FreeReader> reader(redisReaderCreate());
+  const std::unique_ptr<redisReader, decltype(&redisReaderFree)> reader(redisReaderCreate(),
+                                                                        redisReaderFree);
   std::vector<char> bytes(kReadBytes);
   bool keep_going = reader != nullptr;
   while (keep_going) {

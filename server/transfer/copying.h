@@ -1,7 +1,6 @@
 #pragma once
 
 #include <cstdio>
-#include <string>
 
 #include "server/transfer/connection.h"
 #include "server/transfer/key_stream.h"

@@ -4,7 +4,6 @@
 #include <functional>
 #include <optional>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "server/transfer/connection.h"
@@ -22,9 +21,9 @@ struct Selection {
   /// The target database, or nullopt to keep each key's database number.
   std::optional<uint64_t> to_database;
 
-  /// Returns the SELECT command to send before the keys of source database `of`.
-  Command select_for(uint64_t of) const {
-    return {"SELECT", std::to_string(to_database.value_or(of))};
+  /// Returns the SELECT command to send before the keys of database `source`.
+  Command select_for(uint64_t source) const {
+    return {"SELECT", std::to_string(to_database.value_or(source))};
   }
 };
 

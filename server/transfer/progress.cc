@@ -2,6 +2,7 @@
 
 #include <algorithm>
 #include <array>
+#include <cinttypes>
 #include <cstdio>
 
 namespace kindred::transfer {
@@ -14,8 +15,7 @@ constexpr size_t kNameBytesMax = 200;
 
 std::string formatted(const char* format, uint64_t first, uint64_t second) {
   std::array<char, 32> text{};
-  std::snprintf(text.data(), text.size(), format, static_cast<unsigned long long>(first),
-                static_cast<unsigned long long>(second));
+  std::snprintf(text.data(), text.size(), format, first, second);
   return text.data();
 }
 
@@ -42,8 +42,7 @@ void Progress::finish() {
     std::fprintf(stderr, "failed: %s\n", reason.c_str());
   }
   if (failures_ > reasons_.size()) {
-    std::fprintf(stderr, "failed: %llu more\n",
-                 static_cast<unsigned long long>(failures_ - reasons_.size()));
+    std::fprintf(stderr, "failed: %" PRIu64 " more\n", failures_ - reasons_.size());
   }
 }
 
@@ -51,14 +50,12 @@ void Progress::show(bool is_last) {
   shown_ = Clock::now();
   const double seconds = std::max(std::chrono::duration<double>(shown_ - started_).count(), 0.001);
   const double keys_per_second = static_cast<double>(keys_) / seconds;
-  std::fprintf(stderr, "%s%llu keys", is_last ? "done: " : "",
-               static_cast<unsigned long long>(keys_));
+  std::fprintf(stderr, "%s%" PRIu64 " keys", is_last ? "done: " : "", keys_);
   if (!is_last && expected_ > 0) {
-    std::fprintf(stderr, " of about %llu", static_cast<unsigned long long>(expected_));
+    std::fprintf(stderr, " of about %" PRIu64, expected_);
   }
-  std::fprintf(stderr, ", %llu bytes, %.0f keys/s, %llu failed",
-               static_cast<unsigned long long>(bytes_), keys_per_second,
-               static_cast<unsigned long long>(failures_));
+  std::fprintf(stderr, ", %" PRIu64 " bytes, %.0f keys/s, %" PRIu64 " failed", bytes_,
+               keys_per_second, failures_);
   if (!is_last && expected_ > keys_) {
     const double left = static_cast<double>(expected_ - keys_) / keys_per_second;
     std::fprintf(stderr, ", %s left", format_duration(static_cast<uint64_t>(left)).c_str());
@@ -71,7 +68,7 @@ std::string printable_key(std::string_view name) {
   for (const char byte : name.substr(0, kNameBytesMax)) {
     const bool is_plain = byte >= ' ' && byte <= '~' && byte != '\\';
     shown +=
-        is_plain ? std::string(1, byte) : formatted("\\x%02llx", static_cast<uint8_t>(byte), 0);
+        is_plain ? std::string(1, byte) : formatted("\\x%02" PRIx64, static_cast<uint8_t>(byte), 0);
   }
   return name.size() > kNameBytesMax ? shown + "..." : shown;
 }
@@ -80,10 +77,11 @@ std::string format_duration(uint64_t seconds) {
   constexpr uint64_t kMinute = 60;
   constexpr uint64_t kHour = 60 * kMinute;
   if (seconds >= kHour) {
-    return formatted("%lluh%02llum", seconds / kHour, seconds % kHour / kMinute);
+    return formatted("%" PRIu64 "h%02" PRIu64 "m", seconds / kHour, seconds % kHour / kMinute);
   }
-  return seconds >= kMinute ? formatted("%llum%02llus", seconds / kMinute, seconds % kMinute)
-                            : std::to_string(seconds) + "s";
+  return seconds >= kMinute
+             ? formatted("%" PRIu64 "m%02" PRIu64 "s", seconds / kMinute, seconds % kMinute)
+             : std::to_string(seconds) + "s";
 }
 
 }  // namespace kindred::transfer

@@ -1,6 +1,7 @@
 #include "server/transfer/rdb_import.h"
 
 #include <chrono>
+#include <cinttypes>
 #include <optional>
 #include <utility>
 
@@ -63,8 +64,7 @@ class Import {
     while ((next = reader.next(&key)) == Next::kKey) {
       survey.keys += is_wanted(key) && is_remaining(key, from) ? 1 : 0;
       if (is_over_a_second(&shown)) {
-        std::fprintf(stderr, "checked: %llu MB\n",
-                     static_cast<unsigned long long>(reader.position() >> 20));
+        std::fprintf(stderr, "checked: %" PRIu64 " MB\n", reader.position() >> 20);
       }
     }
     survey.defect = next == Next::kDamaged ? defect_of(reader, file_) : "";
@@ -108,8 +108,7 @@ class Import {
   void print_skipped() const {
     const auto print_count = [](uint64_t count, const std::string& what) {
       if (count > 0) {
-        std::fprintf(stderr, "skipped: %llu %s\n", static_cast<unsigned long long>(count),
-                     what.c_str());
+        std::fprintf(stderr, "skipped: %" PRIu64 " %s\n", count, what.c_str());
       }
     };
     print_count(expired_, "keys that have expired");

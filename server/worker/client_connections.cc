@@ -83,7 +83,7 @@ struct ClientConnections::Client final : io::TcpHandler {
   size_t chunk_bytes = 0;  // The bytes of a very large value transferred since the last pause.
   // The reply bytes sent to an unauthenticated client since its input buffer was last empty.
   // update() uses this as an estimate of the output that the client has not read.
-  size_t ahead_bytes = 0;
+  size_t unread_bytes = 0;
   size_t gathered_bytes = 0;  // The bytes read in this loop iteration and not yet processed.
   bool is_paused = false;
   BatchDelay::Client in_batches;
@@ -268,14 +268,15 @@ void ClientConnections::update(session::SessionId id) {
     // Estimate how much output this unauthenticated client has not read, so that the session can
     // limit it. The client's receive buffer is not visible from here, so assume that the client
     // reads nothing for as long as it keeps pipelining commands.
-    client.ahead_bytes =
-        session->reader().buffered_bytes() == 0 ? 0 : client.ahead_bytes + session->output().size();
+    client.unread_bytes = session->reader().buffered_bytes() == 0
+                              ? 0
+                              : client.unread_bytes + session->output().size();
   }
   send_output(client);
   const bool is_draining = client.connection->draining();
   const size_t undelivered =
       is_draining || is_untrusted ? client.connection->undelivered_bytes() : 0;
-  session->note_undelivered(std::max(undelivered, is_untrusted ? client.ahead_bytes : 0));
+  session->note_undelivered(std::max(undelivered, is_untrusted ? client.unread_bytes : 0));
   session->count_memory();
   // Do not wait for a killed client's output to drain, because it may never be read.
   if (session->wants_close() && (session->lifecycle().killed() || !is_draining)) {
@@ -331,14 +332,11 @@ void ClientConnections::close_idle(uint64_t cluster_ms) {
 // Wait until replies are delivered, not just sent. Closing a socket that has unread input resets
 // the connection and discards undelivered output.
 bool ClientConnections::is_quiet() {
-  for (const auto& client : clients_) {
-    if (client != nullptr &&
-        (client->session->replies().in_flight() > 0 || !client->session->output().empty() ||
-         client->connection->draining() || client->connection->undelivered_bytes() > 0)) {
-      return false;
-    }
-  }
-  return true;
+  return std::ranges::none_of(clients_, [](const auto& client) {
+    return client != nullptr &&
+           (client->session->replies().in_flight() > 0 || !client->session->output().empty() ||
+            client->connection->draining() || client->connection->undelivered_bytes() > 0);
+  });
 }
 
 }  // namespace kindred::worker

@@ -26,8 +26,6 @@ class ClientConnections {
                     std::function<void()> before_commands,
                     std::function<void(std::string_view)> closed);
   ~ClientConnections();
-  ClientConnections(const ClientConnections&) = delete;
-  ClientConnections& operator=(const ClientConnections&) = delete;
 
   /// Takes ownership of a connected socket, using TLS unless `tls` is null. TCP keepalive probes
   /// start after `keepalive_s` idle seconds, or never if that is 0.

@@ -6,185 +6,185 @@
 /// The planted bugs, which show that the tests detect broken safety rules. Each entry gives a name
 /// and the faulty behaviour. instrument.py adds them to a copy of the product, in which at most one
 /// is enabled at a time.
-#define KINDRED_BUGS(X)                                                                         \
-  X(merge_without_floor, "a merge keeps overwritten SET versions")                              \
-  X(vector_only_put_context, "DPUT returns its own dot as a vector entry")                      \
-  X(put_context_not_stored, "a write does not add its context's dots to the state")             \
-  X(actor_reused_after_restart, "a replica keeps its actor after a crash")                      \
-  X(bare_write_shipped, "a write is replicated without the key's other siblings")               \
-  X(ack_before_store, "a replica acknowledges before its write is durable")                     \
-  X(filling_copy_reads, "a bootstrapping replica answers reads")                                \
-  X(filling_copy_acks, "a bootstrapping replica counts towards W")                              \
-  X(filling_copy_coordinates, "a bootstrapping replica coordinates requests")                   \
-  X(fill_from_one, "a bootstrap ends after merging from only one replica")                      \
-  X(fill_trusts_unstored, "a bootstrap treats a pending write as durable")                      \
-  X(filling_source_vouches, "a bootstrap relies on sources that are bootstrapping too")         \
-  X(coordinated_twice, "a forwarded write is coordinated by two nodes")                         \
-  X(reads_show_later_writes, "a pipelined read sees a later write of its client")               \
-  X(restamp_passes_followers, "a repeated SET overtakes later SETs from its node")              \
-  X(kinds_overlap, "pipelined reads and writes of one key run concurrently")                    \
-  X(follower_goes_its_own_way, "pipelined writes overlap although sent separately")             \
-  X(overtaken_write_runs, "a refused pipelined write is retried after its successor ran")       \
-  X(restamp_passes_answered, "a repeated SET overwrites a later SET that has succeeded")        \
-  X(no_restamp, "an acknowledgement with a higher dot is ignored")                              \
-  X(restamp_counts_old_acks, "a repeated SET counts its first attempt's acknowledgements")      \
-  X(counted_in_a_cut, "INCR runs without a leader during a network partition")                  \
-  X(locked_in_a_cut, "SET NX runs without a leader during a network partition")                 \
-  X(lock_free_by_own_clock, "SET NX treats a key as expired without allowing for clock error")  \
-  X(collection_deleted_by_stamp, "DEL of a hash removes elements that it did not see")          \
-  X(ended_elements_return, "an expired hash's elements return when it is written again")        \
-  X(end_outlives_elements, "a hash that was emptied keeps its expiry")                          \
-  X(list_popped_in_a_cut, "both sides of a network partition pop from a list")                  \
-  X(list_ordered_by_node, "list elements are ordered by the writing node instead of by time")   \
-  X(newest_hyperloglog_counts, "concurrent HyperLogLog versions are not merged")                \
-  X(flush_takes_all_databases, "FLUSHDB empties the other databases too")                       \
-  X(old_place_lives_on, "a migrated key stays visible at its old location")                     \
-  X(deleted_key_expires_too, "a key deleted just before its expiry is reported as expired")     \
-  X(one_copy_tells_an_expiry, "one replica that missed a PERSIST causes an expiry event")       \
-  X(closing_not_awaited, "keys are migrated while requests still use their old location")       \
-  X(key_not_carried_first, "a request uses a key's new location before the key is migrated")    \
-  X(carried_from_one_copy, "a key is migrated from one replica instead of a quorum")            \
-  X(actor_kept_for_carried_keys, "a write replaces a migrated version that it has not seen")    \
-  X(walk_forgets_the_old_quorum, "a migration misses keys written with a smaller W")            \
-  X(slow_expiry_search_untold, "client caches keep keys that the expiry scan found late")       \
-  X(change_without_its_basis, "a delta is assumed to include its writer's earlier changes")     \
-  X(write_quorum_one_short, "a write answers one acknowledgement early")                        \
-  X(read_quorum_one_short, "a read answers one reply early")                                    \
-  X(digest_ignores_siblings, "a digest mismatch is treated as a match")                         \
-  X(set_covers_nothing, "SET does not replace the siblings on its coordinator")                 \
-  X(duplicate_ack_counts, "two acknowledgements of one replica count twice")                    \
-  X(stamp_not_above_state, "a write's timestamp may be lower than the key's existing ones")     \
-  X(actor_survives_late_failure, "a local store that fails after its request ended is ignored") \
-  X(step_not_checked, "a replica accepts requests from a different epoch")                      \
-  X(arriving_copy_serves, "a new replica counts as bootstrapped before it has any data")        \
-  X(write_quorum_of_old_only, "a write to a moving partition needs only the old replicas")      \
-  X(old_owners_read_on, "a move ends while R of the old replicas may not know of it")           \
-  X(old_copy_erased_early, "an old replica is erased before the new ones have its data")        \
-  X(actor_kept_on_regain, "a replica that returns to a node reuses its old actor")              \
-  X(hint_acked_before_store, "a fallback acknowledges a hint before it is durable")             \
-  X(hint_in_the_partition, "a fallback stores a hint as if it were a replica's record")         \
-  X(hint_dropped_unstored, "a hint is erased before its target has stored it")                  \
-  X(fallback_actor_kept, "a fallback's actor outlives its hint")                                \
-  X(own_hint_counts, "the coordinator's own hint counts for W")                                 \
-  X(late_own_hint_counts, "a fallback's hint and the hint's target both count towards W")       \
-  X(late_load_answers, "a load that fails after its request was answered answers it again")     \
-  X(late_reads_dropped, "a retried read ignores a late reply to its first attempt")             \
-  X(hints_left_behind, "a member leaves while it still holds hints")                            \
-  X(leaver_takes_hints, "a leaving member accepts hints after reporting that it has none")      \
-  X(empty_fallback_counts, "a fallback without a hint counts for R without a primary")          \
-  X(tree_not_folded, "an inner Merkle tree node reflects only one of its leaves")               \
-  X(tree_not_updated_by_exchange, "anti-entropy repairs do not update the Merkle tree")         \
-  X(wrong_tree_is_kept, "a Merkle tree that differs although no key does is not rebuilt")       \
-  X(exchange_sends_nothing, "anti-entropy pulls from the peer but never pushes")                \
-  X(resolver_ignored, "reads return the newest sibling instead of using the resolver")          \
-  X(covering_set_without_read, "a SET without last-write-wins skips its quorum read")           \
-  X(keyspace_write_quorum_forgotten, "a bootstrap ignores keyspaces with a smaller W")          \
-  X(full_disk_acks, "a node acknowledges writes that its storage engine refused")               \
-  X(quarantine_keeps_the_copy, "a replica with a corrupt record is not bootstrapped again")     \
-  X(lost_record_keeps_the_actor, "a replica keeps its actor after losing a record")             \
-  X(silent_peer_loses_writes, "a write sent to an unresponsive peer is also sent to another")   \
-  X(minority_decides, "exactly half of the voters count as a majority")                         \
-  X(accepted_left_open, "an accepted proposal stays undecided after its proposer fails")        \
-  X(accepted_config_ignored, "a proposer ignores what voters have accepted before")             \
-  X(promise_not_synced, "a voter answers before its vote is stored")                            \
-  X(accusation_not_refuted, "a member does not refute a suspicion that it has failed")          \
-  X(incarnation_unbounded, "an arbitrarily large jump in an incarnation number is accepted")    \
-  X(gossip_not_exchanged, "members never exchange their views of the membership")               \
-  X(own_pause_blamed, "a node that was paused suspects its peers of being unresponsive")        \
-  X(old_round_merges, "a state from before a reap round is merged after it")                    \
-  X(write_after_the_save, "a node stores writes after saving its Merkle trees at shutdown")     \
-  X(save_mark_kept, "startup trusts Merkle trees that were saved before an earlier run")        \
-  X(reap_without_hints_report, "a reap round commits while members hold or accept old hints")   \
-  X(reap_changed_copy, "a replica reaps a key that has changed since the vote")                 \
-  X(reap_without_one_owner, "a reap round commits without the last replica's vote")             \
-  X(reap_ignores_digests, "a replica votes to reap a tombstone that it does not hold")          \
-  X(stamped_below_a_round, "a new write gets a timestamp below the last reap round")            \
-  X(hints_begin_below_a_vote, "new hints carry the committed reap round, not the voted one")    \
-  X(newer_hint_dropped, "a hint is dropped although it is newer than the reap round")           \
-  X(quarantine_not_stored, "a replica skips its bootstrap if it crashes after a quarantine")    \
-  X(emptying_not_stored, "a replica skips its bootstrap if it crashes while being emptied")     \
-  X(quarantine_keeps_its_vote, "a replica keeps its reap vote after losing a tombstone")        \
-  X(page_read_behind_a_commit, "a range read ignores a reap round that commits during it")      \
-  X(behind_copy_loses_new_writes, "emptying an outdated replica also erases newer writes")      \
-  X(any_round_believed, "a reap round far ahead of the cluster clock is accepted")              \
-  X(newcomer_is_down, "a node that has just joined counts as down until it responds")           \
-  X(arriving_copy_falls_behind, "a new replica treats the current reap round as missed")        \
-  X(unsynced_mark_believed, "unsynced reap progress is trusted after a crash")                  \
-  X(n_falls_at_once, "quorums use a lowered N before all replicas have caught up")              \
-  X(layer_split_without_a_step, "a partition is split without starting a new epoch")            \
-  X(split_copy_is_whole, "a replica split from a bootstrapping one counts as bootstrapped")     \
-  X(layer_counted_with_the_first, "a key is added to the Merkle tree of the wrong layer")       \
-  X(clock_follows_a_step, "setting a machine's clock moves its node's cluster clock")           \
-  X(replaced_set_needs_no_quorum, "a SET without a quorum succeeds because a later one did")    \
-  X(large_replaced_unseen, "DEL of a large collection removes elements that it did not see")    \
-  X(difference_keeps_removed, "a catch-up keeps elements that the peer has removed")            \
-  X(difference_drops_unseen, "a catch-up drops elements that the peer has never seen")          \
-  X(difference_of_two_moments, "the pages of a catch-up come from different snapshots")         \
-  X(catch_up_hides_writes, "a catch-up overwrites writes that arrived while it ran")            \
-  X(catch_up_joined_late, "a request relies on a catch-up that started before it")              \
-  X(catch_up_outlives_flush, "a catch-up restores data that was flushed while it ran")          \
-  X(outline_hides_elements, "SCAN treats elements omitted from a summary as removed")           \
-  X(removal_by_stamp, "HDEL and SREM remove versions that they did not see")                    \
-  X(set_spares_elements, "a SET leaves older elements that it did not see")                     \
-  X(one_copy_ends_elements, "a replica that missed a PERSIST expires elements everywhere")      \
-  X(end_takes_later_elements, "an expiry removes elements that were written after it")          \
-  X(end_below_its_stamp, "elements written with a fast clock survive their key's expiry")       \
-  X(higher_type_shows, "a key written concurrently with two types shows the wrong one")         \
-  X(elements_refused_in_a_cut, "HSET, SADD, HDEL and SREM are refused without a leader")        \
-  X(hinted_change_covers_all, "a delta is sent to a fallback with the key's full context")      \
-  X(woken_clients_race, "clients woken together are served by speed, not in blocking order")    \
-  X(behind_copy_kept, "a replica that missed a reap round is not emptied")                      \
-  X(refused_tombstone_vouched_for, "a failed tombstone write leaves reap progress intact")      \
-  X(older_term_accepted, "a replica accepts entries of a term before the one it promised")      \
-  X(promise_not_stored, "a replica votes without storing its promise")                          \
-  X(entry_acked_before_store, "a replica acknowledges an entry before it is durable")           \
-  X(latest_log_ignored, "a new leader keeps its own log instead of the latest")                 \
-  X(leader_survives_restart, "a restarted leader continues its term")                           \
-  X(leader_skips_quorum_read, "a new leader does not merge keys from a majority")               \
-  X(applied_before_commit, "effects enter the store before the commit")                         \
-  X(read_only_unconfirmed, "a batch without writes is answered without a majority")             \
-  X(request_ids_ignored, "a retried request is executed again")                                 \
-  X(forgotten_request_repeated, "a retry below the history horizon is executed")                \
-  X(unsure_reads_not_carried, "an entry omits a value that only the leader holds")              \
-  X(set_acks_of_any_term, "a SET counts acknowledgements of different terms")                   \
-  X(set_without_leader, "a SET is acknowledged without the leader")                             \
-  X(set_below_pending, "an acknowledgement ignores the dots of unapplied entries")              \
-  X(set_acked_by_new_leader, "a leader confirms a SET before its first commit")                 \
-  X(overtaken_set_restamped, "the coordinator writes an overtaken SET again")                   \
-  X(observed_set_repeated, "the leader repeats a SET that an entry has read")                   \
-  X(get_ignores_pending, "a read does not wait for an undecided entry")                         \
-  X(truncated_before_applied, "an entry is dropped before a majority has applied it")           \
-  X(recovering_replica_votes, "a replica that lost data counts towards a majority")             \
-  X(bootstrap_ignores_log, "a bootstrap ends before the log has caught up")                     \
-  X(commit_without_new_replicas, "a moving partition commits on its old replicas alone")        \
-  X(set_during_script_acked, "a SET is accepted while a procedure uses its key")                \
-  X(stale_working_key, "the leader misses a plain write to a key that it has loaded")           \
-  X(logged_key_reaped, "a key is reaped while a log entry for it remains")                      \
-  X(predecessor_ignored, "the leader executes a request before its predecessor arrives")        \
-  X(doubtful_request_falls_back, "a request falls back after it may have been executed")        \
-  X(expired_read_skips_leader, "a key that just expired is read without the leader")            \
-  X(write_ignores_lock, "a single write does not wait for a prepared key")                      \
-  X(holder_not_wounded, "an older transaction waits for a younger one")                         \
-  X(lost_locks_ignored, "a participant prepares although it has lost its locks")                \
-  X(reader_not_prepared, "a participant that only read is not asked to vote")                   \
-  X(vote_before_commit, "a participant votes before its prepare record is committed")           \
-  X(prepared_locks_not_restored, "a new leader does not lock prepared keys")                    \
-  X(prepared_aborted_alone, "a prepared participant aborts after a timeout")                    \
-  X(commit_before_decision, "participants commit before the decision is durable")               \
-  X(abort_unconfirmed, "a deposed coordinator reports a transaction as aborted")                \
-  X(prepare_truncated, "an unresolved prepare record is truncated")                             \
-  X(decision_forgotten_early, "a decision is dropped before all participants commit")           \
-  X(unlocked_before_applied, "a participant unlocks a key before applying its effect")          \
-  X(get_ignores_prepared, "a replica answers a read of a prepared key at once")                 \
-  X(published_before_the_write, "a script's PUBLISH is sent before its commit")                 \
-  X(procedure_passes_rollback, "a script overtakes an earlier one that was rolled back")        \
-  X(command_passes_procedure, "a command overtakes an earlier script of its client")            \
-  X(deleted_library_forgotten, "a deleted library leaves no tombstone")                         \
-  X(function_of_two_libraries, "two libraries keep a function of the same name")                \
-  X(libraries_compared_by_name, "the catalog's digest ignores the versions of libraries")       \
-  X(functions_not_told, "a library is sent without its list of functions")                      \
-  X(flushed_script_returns, "the catalog accepts entries older than its last flush")            \
-  X(loaded_below_a_flush, "a script's timestamp can be older than the last flush")              \
+#define KINDRED_BUGS(X)                                                                            \
+  X(merge_without_floor, "a merge keeps overwritten SET versions")                                 \
+  X(vector_only_put_context, "DPUT returns its own dot as a vector entry")                         \
+  X(put_context_not_stored, "a write does not add its context's dots to the state")                \
+  X(actor_reused_after_restart, "a replica keeps its actor after a crash")                         \
+  X(write_sent_without_siblings, "a write is replicated without the key's other siblings")         \
+  X(ack_before_store, "a replica acknowledges before its write is durable")                        \
+  X(bootstrapping_replica_reads, "a bootstrapping replica answers reads")                          \
+  X(bootstrapping_replica_acks, "a bootstrapping replica counts towards W")                        \
+  X(bootstrapping_replica_coordinates, "a bootstrapping replica coordinates requests")             \
+  X(bootstrap_from_one, "a bootstrap ends after merging from only one replica")                    \
+  X(bootstrap_trusts_unstored, "a bootstrap treats a pending write as durable")                    \
+  X(bootstrapping_source_trusted, "a bootstrap relies on sources that are bootstrapping too")      \
+  X(coordinated_twice, "a forwarded write is coordinated by two nodes")                            \
+  X(reads_show_later_writes, "a pipelined read sees a later write of its client")                  \
+  X(repeated_set_overtakes_queued, "a repeated SET overtakes later SETs from its node")            \
+  X(reads_and_writes_overlap, "pipelined reads and writes of one key run concurrently")            \
+  X(separate_writes_overlap, "pipelined writes overlap although sent separately")                  \
+  X(overtaken_write_runs, "a refused pipelined write is retried after its successor ran")          \
+  X(repeated_set_overtakes_acked, "a repeated SET overwrites a later SET that has succeeded")      \
+  X(set_not_repeated, "an acknowledgement with a higher dot is ignored")                           \
+  X(repeated_set_counts_old_acks, "a repeated SET counts its first attempt's acknowledgements")    \
+  X(leaderless_incr, "INCR runs without a leader during a network partition")                      \
+  X(leaderless_set_nx, "SET NX runs without a leader during a network partition")                  \
+  X(lock_free_by_own_clock, "SET NX treats a key as expired without allowing for clock error")     \
+  X(collection_deleted_by_timestamp, "DEL of a hash removes elements that it did not see")         \
+  X(expired_elements_return, "an expired hash's elements return when it is written again")         \
+  X(expiry_outlives_elements, "a hash that was emptied keeps its expiry")                          \
+  X(leaderless_pop, "both sides of a network partition pop from a list")                           \
+  X(list_ordered_by_node, "list elements are ordered by the writing node instead of by time")      \
+  X(newest_hyperloglog_counts, "concurrent HyperLogLog versions are not merged")                   \
+  X(flush_takes_all_databases, "FLUSHDB empties the other databases too")                          \
+  X(old_location_visible, "a migrated key stays visible at its old location")                      \
+  X(deleted_key_expires_too, "a key deleted just before its expiry is reported as expired")        \
+  X(one_replica_reports_expiry, "one replica that missed a PERSIST causes an expiry event")        \
+  X(drain_not_awaited, "keys are migrated while requests still use their old location")            \
+  X(key_used_before_migration, "a request uses a key's new location before the key is migrated")   \
+  X(migrated_from_one_replica, "a key is migrated from one replica instead of a quorum")           \
+  X(actor_kept_after_migration, "a write replaces a migrated version that it has not seen")        \
+  X(migration_ignores_old_quorum, "a migration misses keys written with a smaller W")              \
+  X(late_expiry_not_reported, "client caches keep keys that the expiry scan found late")           \
+  X(delta_without_base, "a delta is assumed to include its writer's earlier changes")              \
+  X(write_quorum_one_short, "a write answers one acknowledgement early")                           \
+  X(read_quorum_one_short, "a read answers one reply early")                                       \
+  X(digest_ignores_siblings, "a digest mismatch is treated as a match")                            \
+  X(set_covers_nothing, "SET does not replace the siblings on its coordinator")                    \
+  X(duplicate_ack_counts, "two acknowledgements of one replica count twice")                       \
+  X(timestamp_not_above_state, "a write's timestamp may be lower than the key's existing ones")    \
+  X(actor_survives_late_failure, "a local store that fails after its request ended is ignored")    \
+  X(epoch_not_checked, "a replica accepts requests from a different epoch")                        \
+  X(new_replica_serves, "a new replica counts as bootstrapped before it has any data")             \
+  X(write_quorum_of_old_only, "a write to a moving partition needs only the old replicas")         \
+  X(old_replicas_serve_reads, "a move ends while R of the old replicas may not know of it")        \
+  X(old_replica_erased_early, "an old replica is erased before the new ones have its data")        \
+  X(actor_kept_on_regain, "a replica that returns to a node reuses its old actor")                 \
+  X(hint_acked_before_store, "a fallback acknowledges a hint before it is durable")                \
+  X(hint_in_the_partition, "a fallback stores a hint as if it were a replica's record")            \
+  X(hint_dropped_unstored, "a hint is erased before its target has stored it")                     \
+  X(fallback_actor_kept, "a fallback's actor outlives its hint")                                   \
+  X(own_hint_counts, "the coordinator's own hint counts for W")                                    \
+  X(late_own_hint_counts, "a fallback's hint and the hint's target both count towards W")          \
+  X(late_load_answers, "a load that fails after its request was answered answers it again")        \
+  X(late_reads_dropped, "a retried read ignores a late reply to its first attempt")                \
+  X(hints_left_behind, "a member leaves while it still holds hints")                               \
+  X(leaving_node_accepts_hints, "a leaving member accepts hints after reporting that it has none") \
+  X(empty_fallback_counts, "a fallback without a hint counts for R without a primary")             \
+  X(tree_not_folded, "an inner Merkle tree node reflects only one of its leaves")                  \
+  X(tree_not_updated_by_exchange, "anti-entropy repairs do not update the Merkle tree")            \
+  X(wrong_tree_is_kept, "a Merkle tree that differs although no key does is not rebuilt")          \
+  X(exchange_sends_nothing, "anti-entropy pulls from the peer but never pushes")                   \
+  X(resolver_ignored, "reads return the newest sibling instead of using the resolver")             \
+  X(covering_set_without_read, "a SET without last-write-wins skips its quorum read")              \
+  X(keyspace_write_quorum_forgotten, "a bootstrap ignores keyspaces with a smaller W")             \
+  X(full_disk_acks, "a node acknowledges writes that its storage engine refused")                  \
+  X(quarantine_skips_bootstrap, "a replica with a corrupt record is not bootstrapped again")       \
+  X(lost_record_keeps_the_actor, "a replica keeps its actor after losing a record")                \
+  X(unanswered_write_resent, "a write sent to an unresponsive peer is also sent to another")       \
+  X(minority_decides, "exactly half of the voters count as a majority")                            \
+  X(accepted_left_open, "an accepted proposal stays undecided after its proposer fails")           \
+  X(accepted_config_ignored, "a proposer ignores what voters have accepted before")                \
+  X(promise_not_synced, "a voter answers before its vote is stored")                               \
+  X(suspicion_not_refuted, "a member does not refute a suspicion that it has failed")              \
+  X(incarnation_unbounded, "an arbitrarily large jump in an incarnation number is accepted")       \
+  X(gossip_not_exchanged, "members never exchange their views of the membership")                  \
+  X(own_pause_blamed, "a node that was paused suspects its peers of being unresponsive")           \
+  X(old_round_merges, "a state from before a reap round is merged after it")                       \
+  X(write_after_the_save, "a node stores writes after saving its Merkle trees at shutdown")        \
+  X(save_mark_kept, "startup trusts Merkle trees that were saved before an earlier run")           \
+  X(reap_without_hints_report, "a reap round commits while members hold or accept old hints")      \
+  X(reap_changed_replica, "a replica reaps a key that has changed since the vote")                 \
+  X(reap_without_one_replica, "a reap round commits without the last replica's vote")              \
+  X(reap_ignores_digests, "a replica votes to reap a tombstone that it does not hold")             \
+  X(timestamp_below_reap_round, "a new write gets a timestamp below the last reap round")          \
+  X(hints_begin_below_a_vote, "new hints carry the committed reap round, not the voted one")       \
+  X(newer_hint_dropped, "a hint is dropped although it is newer than the reap round")              \
+  X(quarantine_not_stored, "a replica skips its bootstrap if it crashes after a quarantine")       \
+  X(emptying_not_stored, "a replica skips its bootstrap if it crashes while being emptied")        \
+  X(quarantine_keeps_its_vote, "a replica keeps its reap vote after losing a tombstone")           \
+  X(range_read_ignores_reap, "a range read ignores a reap round that commits during it")           \
+  X(stale_replica_loses_new_writes, "emptying an outdated replica also erases newer writes")       \
+  X(future_round_accepted, "a reap round far ahead of the cluster clock is accepted")              \
+  X(newcomer_is_down, "a node that has just joined counts as down until it responds")              \
+  X(new_replica_falls_behind, "a new replica treats the current reap round as missed")             \
+  X(unsynced_mark_trusted, "unsynced reap progress is trusted after a crash")                      \
+  X(n_falls_at_once, "quorums use a lowered N before all replicas have caught up")                 \
+  X(layer_split_without_epoch, "a partition is split without starting a new epoch")                \
+  X(split_skips_bootstrap, "a replica split from a bootstrapping one counts as bootstrapped")      \
+  X(layer_counted_with_the_first, "a key is added to the Merkle tree of the wrong layer")          \
+  X(clock_follows_a_step, "setting a machine's clock moves its node's cluster clock")              \
+  X(replaced_set_needs_no_quorum, "a SET without a quorum succeeds because a later one did")       \
+  X(large_replaced_unseen, "DEL of a large collection removes elements that it did not see")       \
+  X(difference_keeps_removed, "a catch-up keeps elements that the peer has removed")               \
+  X(difference_drops_unseen, "a catch-up drops elements that the peer has never seen")             \
+  X(difference_mixes_snapshots, "the pages of a catch-up come from different snapshots")           \
+  X(catch_up_hides_writes, "a catch-up overwrites writes that arrived while it ran")               \
+  X(catch_up_joined_late, "a request relies on a catch-up that started before it")                 \
+  X(catch_up_outlives_flush, "a catch-up restores data that was flushed while it ran")             \
+  X(summary_hides_elements, "SCAN treats elements omitted from a summary as removed")              \
+  X(removal_by_timestamp, "HDEL and SREM remove versions that they did not see")                   \
+  X(set_spares_elements, "a SET leaves older elements that it did not see")                        \
+  X(one_replica_expires_elements, "a replica that missed a PERSIST expires elements everywhere")   \
+  X(expiry_removes_later_elements, "an expiry removes elements that were written after it")        \
+  X(expiry_below_timestamp, "elements written with a fast clock survive their key's expiry")       \
+  X(higher_type_shows, "a key written concurrently with two types shows the wrong one")            \
+  X(leaderless_elements_refused, "HSET, SADD, HDEL and SREM are refused without a leader")         \
+  X(hinted_delta_covers_all, "a delta is sent to a fallback with the key's full context")          \
+  X(woken_clients_race, "clients woken together are served by speed, not in blocking order")       \
+  X(stale_replica_kept, "a replica that missed a reap round is not emptied")                       \
+  X(failed_tombstone_ignored, "a failed tombstone write leaves reap progress intact")              \
+  X(older_term_accepted, "a replica accepts entries of a term before the one it promised")         \
+  X(promise_not_stored, "a replica votes without storing its promise")                             \
+  X(entry_acked_before_store, "a replica acknowledges an entry before it is durable")              \
+  X(latest_log_ignored, "a new leader keeps its own log instead of the latest")                    \
+  X(leader_survives_restart, "a restarted leader continues its term")                              \
+  X(leader_skips_quorum_read, "a new leader does not merge keys from a majority")                  \
+  X(applied_before_commit, "effects enter the store before the commit")                            \
+  X(read_only_unconfirmed, "a batch without writes is answered without a majority")                \
+  X(request_ids_ignored, "a retried request is executed again")                                    \
+  X(forgotten_request_repeated, "a retry below the history horizon is executed")                   \
+  X(entry_omits_unreplicated_value, "an entry omits a value that only the leader holds")           \
+  X(set_acks_of_any_term, "a SET counts acknowledgements of different terms")                      \
+  X(set_without_leader, "a SET is acknowledged without the leader")                                \
+  X(set_below_pending, "an acknowledgement ignores the dots of unapplied entries")                 \
+  X(set_acked_by_new_leader, "a leader confirms a SET before its first commit")                    \
+  X(overtaken_set_repeated, "the coordinator writes an overtaken SET again")                       \
+  X(observed_set_repeated, "the leader repeats a SET that an entry has read")                      \
+  X(get_ignores_pending, "a read does not wait for an undecided entry")                            \
+  X(truncated_before_applied, "an entry is dropped before a majority has applied it")              \
+  X(recovering_replica_votes, "a replica that lost data counts towards a majority")                \
+  X(bootstrap_ignores_log, "a bootstrap ends before the log has caught up")                        \
+  X(commit_without_new_replicas, "a moving partition commits on its old replicas alone")           \
+  X(set_during_script_acked, "a SET is accepted while a procedure uses its key")                   \
+  X(stale_working_key, "the leader misses a plain write to a key that it has loaded")              \
+  X(logged_key_reaped, "a key is reaped while a log entry for it remains")                         \
+  X(predecessor_ignored, "the leader executes a request before its predecessor arrives")           \
+  X(doubtful_request_falls_back, "a request falls back after it may have been executed")           \
+  X(expired_read_skips_leader, "a key that just expired is read without the leader")               \
+  X(write_ignores_lock, "a single write does not wait for a prepared key")                         \
+  X(holder_not_wounded, "an older transaction waits for a younger one")                            \
+  X(lost_locks_ignored, "a participant prepares although it has lost its locks")                   \
+  X(reader_not_prepared, "a participant that only read is not asked to vote")                      \
+  X(vote_before_commit, "a participant votes before its prepare record is committed")              \
+  X(prepared_locks_not_restored, "a new leader does not lock prepared keys")                       \
+  X(prepared_aborted_alone, "a prepared participant aborts after a timeout")                       \
+  X(commit_before_decision, "participants commit before the decision is durable")                  \
+  X(abort_unconfirmed, "a deposed coordinator reports a transaction as aborted")                   \
+  X(prepare_truncated, "an unresolved prepare record is truncated")                                \
+  X(decision_forgotten_early, "a decision is dropped before all participants commit")              \
+  X(unlocked_before_applied, "a participant unlocks a key before applying its effect")             \
+  X(get_ignores_prepared, "a replica answers a read of a prepared key at once")                    \
+  X(published_before_the_write, "a script's PUBLISH is sent before its commit")                    \
+  X(procedure_passes_rollback, "a script overtakes an earlier one that was rolled back")           \
+  X(command_passes_procedure, "a command overtakes an earlier script of its client")               \
+  X(deleted_library_forgotten, "a deleted library leaves no tombstone")                            \
+  X(function_of_two_libraries, "two libraries keep a function of the same name")                   \
+  X(libraries_compared_by_name, "the catalog's digest ignores the versions of libraries")          \
+  X(function_list_not_sent, "a library is sent without its list of functions")                     \
+  X(flushed_script_returns, "the catalog accepts entries older than its last flush")               \
+  X(loaded_below_a_flush, "a script's timestamp can be older than the last flush")                 \
   X(leader_shares_actor, "log entries use the actor of the leader's plain writes")
 
 namespace kindred::bug_bank {

@@ -49,17 +49,17 @@ void write(record::ByteWriter& writer, const notifications::ChangeReport& report
   }
 }
 
-void write(record::ByteWriter& writer, const notifications::PollRequest& ask) {
+void write(record::ByteWriter& writer, const notifications::PollRequest& request) {
   writer.u8(kPollRequest);
-  writer.u64(ask.id);
-  writer.u8(static_cast<uint8_t>(ask.query.kind));
-  writer.boolean(ask.query.of_shard_channels);
-  writer.varint(ask.query.number);
-  writer.varint(ask.query.words.size());
-  const size_t large_bytes = ask.query.large_message.size();
-  for (const std::string& word : ask.query.words) {
-    large_bytes != 0 && &word == &ask.query.words.back() ? writer.varint(large_bytes)
-                                                         : writer.sized(word);
+  writer.u64(request.id);
+  writer.u8(static_cast<uint8_t>(request.query.kind));
+  writer.boolean(request.query.of_shard_channels);
+  writer.varint(request.query.number);
+  writer.varint(request.query.words.size());
+  const size_t large_bytes = request.query.large_message.size();
+  for (const std::string& word : request.query.words) {
+    large_bytes != 0 && &word == &request.query.words.back() ? writer.varint(large_bytes)
+                                                             : writer.sized(word);
   }
 }
 
@@ -125,20 +125,20 @@ bool has_valid_arguments(const notifications::PollQuery& query) {
 }
 
 notifications::PollRequest read_poll_request(record::ByteReader& reader) {
-  notifications::PollRequest ask{reader.u64(),
-                                 {static_cast<notifications::PollQuery::Kind>(reader.u8()),
-                                  reader.boolean(),
-                                  {},
-                                  reader.varint()}};
+  notifications::PollRequest request{reader.u64(),
+                                     {static_cast<notifications::PollQuery::Kind>(reader.u8()),
+                                      reader.boolean(),
+                                      {},
+                                      reader.varint()}};
   for (size_t left = reader.count(1); left > 0 && reader.ok(); --left) {
-    ask.query.kind == notifications::PollQuery::Kind::kPublish&& left == 1
-        ? ask.query.add_message(reader.sized())
-        : ask.query.words.push_back(read_word(reader));
+    request.query.kind == notifications::PollQuery::Kind::kPublish&& left == 1
+        ? request.query.add_message(reader.sized())
+        : request.query.words.push_back(read_word(reader));
   }
-  if (!has_valid_arguments(ask.query)) {
+  if (!has_valid_arguments(request.query)) {
     reader.fail();
   }
-  return ask;
+  return request;
 }
 
 notifications::PollReply read_poll_reply(record::ByteReader& reader) {

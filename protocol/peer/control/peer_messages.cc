@@ -115,10 +115,9 @@ bool decode_control(std::string_view bytes, ControlMessage* message) {
     case ControlKind::kCountKeys: {
       CountKeys count;
       count.id = reader.u64();
-      const size_t size = reader.count(sizeof(uint16_t), kSlotCount);
-      count.partitions.reserve(size);
-      for (size_t i = 0; i < size; ++i) {
-        count.partitions.push_back(reader.u16());
+      count.partitions.resize(reader.count(sizeof(uint16_t), kSlotCount));
+      for (uint16_t& partition : count.partitions) {
+        partition = reader.u16();
       }
       const DatabaseId database = count.database = reader.u8();
       *message = std::move(count);

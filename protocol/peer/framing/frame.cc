@@ -23,7 +23,9 @@ uint64_t header_check(const char* frame) {
   return record::hash64({frame + kFrameSummedFrom, kHeaderCheckAt - kFrameSummedFrom}) | kIsCheck;
 }
 
-void store_header(const FrameHeader& header, char* frame) {
+}  // namespace
+
+void store_frame_header(const FrameHeader& header, char* frame) {
   char* at = record::store_le(frame + kFrameSummedFrom, header.version);
   at = record::store_le(at, static_cast<uint8_t>(header.kind));
   at = record::store_le(at, header.flags);
@@ -33,19 +35,13 @@ void store_header(const FrameHeader& header, char* frame) {
   at = record::store_le(at, header.origin.generation);
   record::store_le(at, header.message_count);
   record::store_le(frame, kMagic);
+  store_frame_checksum(0, frame);
 }
-
-}  // namespace
 
 void seal_frame(const FrameHeader& header, char* frame) {
-  store_header(header, frame);
+  store_frame_header(header, frame);
   const size_t summed = kFrameHeaderBytes - kFrameSummedFrom + size_t{header.payload_bytes};
   record::store_le(frame + kChecksumAt, record::hash64({frame + kFrameSummedFrom, summed}));
-}
-
-void store_frame_header(const FrameHeader& header, char* frame) {
-  store_header(header, frame);
-  store_frame_checksum(0, frame);
 }
 
 void store_frame_checksum(uint64_t checksum, char* frame) {

@@ -6,6 +6,7 @@
 #include <string>
 #include <vector>
 
+#include "protocol/peer/message_fields.h"
 #include "protocol/record/bytes.h"
 #include "replication/membership/messages.h"
 #include "replication/membership/node_record.h"
@@ -17,17 +18,10 @@ namespace kindred::peer::membership_codec {
 /// type determines its encoding.
 class FieldWriter {
  public:
-  static constexpr bool kReads = false;
-  template <typename T>
-  using Value = const T;
-
   /// `bytes` must outlive this object.
   explicit FieldWriter(record::ByteWriter* bytes) : bytes_(*bytes) {}
 
-  template <typename... Fields>
-  void operator()(const Fields&... fields) {
-    (field(fields), ...);
-  }
+  void operator()(const auto&... fields) { (field(fields), ...); }
   /// Writes a non-null cluster configuration, including its own checksum.
   void required_config(const std::shared_ptr<const membership::ClusterConfig>& config);
   /// Writes a cluster configuration that may be null.
@@ -66,17 +60,10 @@ class FieldWriter {
 /// Deserializes the output of FieldWriter. An invalid field marks the ByteReader as failed.
 class FieldReader {
  public:
-  static constexpr bool kReads = true;
-  template <typename T>
-  using Value = T;
-
   /// `bytes` must outlive this object.
   explicit FieldReader(record::ByteReader* bytes) : bytes_(*bytes) {}
 
-  template <typename... Fields>
-  void operator()(Fields&... fields) {
-    (field(fields), ...);
-  }
+  void operator()(auto&... fields) { (field(fields), ...); }
   void required_config(std::shared_ptr<const membership::ClusterConfig>& config);
   void optional_config(std::shared_ptr<const membership::ClusterConfig>& config);
   /// Reads a list of at most `count_max` values, each encoded in at least `bytes_min` bytes.
@@ -90,9 +77,7 @@ class FieldReader {
   /// Reads an enum value in the range from 0 to `last`.
   template <typename Enum>
   void choice(Enum& value, Enum last) {
-    const uint8_t number = bytes_.u8();
-    require(number <= static_cast<uint8_t>(last));
-    value = static_cast<Enum>(number);
+    value = read_enum(bytes_, Enum{}, last);
   }
   void require(bool condition) {
     if (!condition) {
@@ -120,23 +105,19 @@ class FieldReader {
 // The following field lists are used both in membership messages and in the node record, which is a
 // node's membership state on disk.
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Address>& address) {
+void visit_fields(auto& io, MaybeConst<membership::Address> auto& address) {
   io(address.host, address.port);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Promise>& promise) {
+void visit_fields(auto& io, MaybeConst<membership::Promise> auto& promise) {
   io(promise.node, promise.directory, promise.address, promise.cluster);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::ConfigNumber>& number) {
+void visit_fields(auto& io, MaybeConst<membership::ConfigNumber> auto& number) {
   io(number.generation, number.epoch);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Ballot>& ballot) {
+void visit_fields(auto& io, MaybeConst<membership::Ballot> auto& ballot) {
   io(ballot.number, ballot.node);
 }
 

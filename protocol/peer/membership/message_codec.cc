@@ -1,8 +1,7 @@
 #include "protocol/peer/membership/message_codec.h"
 
-#include <array>
+#include <boost/mp11/algorithm.hpp>
 #include <cstddef>
-#include <utility>
 
 #include "protocol/peer/membership/fields.h"
 
@@ -18,26 +17,22 @@ constexpr size_t kRumourBytes = 18;
 
 // These overloads are outside the unnamed namespace so that argument-dependent lookup finds them.
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Member>& member) {
+void visit_fields(auto& io, MaybeConst<membership::Member> auto& member) {
   io(member.id, member.directory, member.name, member.client_address, member.peer_address,
      member.zone, member.weight);
   io.require(is_valid(member));
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Sender>& sender) {
+void visit_fields(auto& io, MaybeConst<membership::Sender> auto& sender) {
   io(sender.node, sender.directory, sender.cluster);
   io.require(sender.node != 0 && sender.directory != 0);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::ConfigVersion>& version) {
+void visit_fields(auto& io, MaybeConst<membership::ConfigVersion> auto& version) {
   io(version.generation, version.epoch, version.flush_stamp, version.ring_hash);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Hello>& hello) {
+void visit_fields(auto& io, MaybeConst<membership::Hello> auto& hello) {
   io(hello.is_reply, hello.dialed, hello.member);
   io.list(hello.seeds, kAddressBytesMin, membership::kSeedsMax);
   io(hello.promised_to);
@@ -45,17 +40,13 @@ void visit_fields(Io& io, typename Io::template Value<membership::Hello>& hello)
   io(hello.joining_cluster);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::ConfigOffer>& offer) {
+void visit_fields(auto& io, MaybeConst<membership::ConfigOffer> auto& offer) {
   io.required_config(offer.cluster_config);
 }
 
-template <typename Io>
-void visit_fields(Io& /*io*/, typename Io::template Value<membership::ConfigRequest>& /*request*/) {
-}
+void visit_fields(auto& /*io*/, MaybeConst<membership::ConfigRequest> auto& /*request*/) {}
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Rumour>& rumour) {
+void visit_fields(auto& io, MaybeConst<membership::Rumour> auto& rumour) {
   io(rumour.node, rumour.incarnation);
   io.choice(rumour.state, membership::SwimState::kDead);
   io(rumour.flags);
@@ -63,8 +54,7 @@ void visit_fields(Io& io, typename Io::template Value<membership::Rumour>& rumou
 }
 
 /// Keep this field list consistent with encoded_bytes().
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::SwimMessage>& message) {
+void visit_fields(auto& io, MaybeConst<membership::SwimMessage> auto& message) {
   io.choice(message.kind, membership::SwimKind::kExchangeReply);
   io.require(message.kind >= membership::SwimKind::kPing);
   io(message.sequence, message.subject, message.incarnation, message.flags, message.buckets);
@@ -73,55 +63,45 @@ void visit_fields(Io& io, typename Io::template Value<membership::SwimMessage>& 
   io.require(message.digests.size() == membership::Swim::digests_of(message.kind));
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Gossip>& gossip) {
+void visit_fields(auto& io, MaybeConst<membership::Gossip> auto& gossip) {
   io(gossip.unix_ms, gossip.version, gossip.message);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::StampQuery>& query) {
+void visit_fields(auto& io, MaybeConst<membership::StampQuery> auto& query) {
   io(query.flush_id);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::StampAnswer>& answer) {
+void visit_fields(auto& io, MaybeConst<membership::StampAnswer> auto& answer) {
   io(answer.flush_id, answer.highest, answer.cluster_ms);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Flush>& flush) {
+void visit_fields(auto& io, MaybeConst<membership::Flush> auto& flush) {
   io(flush.flush_id, flush.flush_stamp);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::FlushAck>& ack) {
+void visit_fields(auto& io, MaybeConst<membership::FlushAck> auto& ack) {
   io(ack.flush_id);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Prepare>& prepare) {
+void visit_fields(auto& io, MaybeConst<membership::Prepare> auto& prepare) {
   io(prepare.instance, prepare.ballot);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Prepared>& prepared) {
+void visit_fields(auto& io, MaybeConst<membership::Prepared> auto& prepared) {
   io(prepared.instance, prepared.ballot, prepared.accepted);
   io.optional_config(prepared.cluster_config);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Accept>& accept) {
+void visit_fields(auto& io, MaybeConst<membership::Accept> auto& accept) {
   io(accept.instance, accept.ballot);
   io.required_config(accept.cluster_config);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Accepted>& accepted) {
+void visit_fields(auto& io, MaybeConst<membership::Accepted> auto& accepted) {
   io(accepted.instance, accepted.ballot);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Refused>& refused) {
+void visit_fields(auto& io, MaybeConst<membership::Refused> auto& refused) {
   io(refused.instance, refused.ballot, refused.promised);
 }
 
@@ -146,19 +126,16 @@ static void visit_partitions(FieldReader& io, std::vector<PartitionIndex>& parti
   }
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::ProgressReport>& report) {
+void visit_fields(auto& io, MaybeConst<membership::ProgressReport> auto& report) {
   io(report.progress.epoch, report.progress.is_handing_off, report.progress.read_quorum);
   visit_partitions(io, report.progress.not_bootstrapped);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::JoinRequest>& request) {
+void visit_fields(auto& io, MaybeConst<membership::JoinRequest> auto& request) {
   io(request.request_id, request.cluster, request.member, request.now);
 }
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::JoinReply>& reply) {
+void visit_fields(auto& io, MaybeConst<membership::JoinReply> auto& reply) {
   io(reply.request_id, reply.error, reply.epoch);
 }
 
@@ -167,20 +144,6 @@ namespace {
 /// A message's kind on the wire is its 1-based index in MembershipMessage, so new kinds must be
 /// appended.
 constexpr size_t kKinds = std::variant_size_v<membership::MembershipMessage>;
-
-template <size_t kIndex>
-membership::MembershipMessage read_message(FieldReader& io) {
-  membership::MembershipMessage message(std::in_place_index<kIndex>);
-  io(std::get<kIndex>(message));
-  return message;
-}
-
-template <size_t... kIndexes>
-constexpr auto readers_of(std::index_sequence<kIndexes...> /*indexes*/) {
-  return std::array{&read_message<kIndexes>...};
-}
-
-constexpr auto kReaders = readers_of(std::make_index_sequence<kKinds>());
 
 }  // namespace
 }  // namespace membership_codec
@@ -206,7 +169,9 @@ std::optional<membership::MembershipMessage> decode_membership(std::string_view 
   }
   membership::Sender sender;
   io(sender);
-  membership::MembershipMessage message = kReaders.at(kind - 1)(io);
+  membership::MembershipMessage message;
+  boost::mp11::mp_with_index<kKinds>(
+      kind - 1U, [&](auto index) { io(message.emplace<decltype(index)::value>()); });
   if (!reader.complete()) {
     return std::nullopt;
   }

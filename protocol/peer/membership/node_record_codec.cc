@@ -11,17 +11,14 @@ using namespace membership_codec;
 constexpr std::string_view kNodeRecordMagic = "KINDREDN";
 constexpr uint16_t kVersion = 2;
 constexpr uint16_t kVersionWithoutAcceptor = 1;  // An older format that is still readable.
-constexpr size_t kChecksumBytes = 8;
 constexpr int64_t kOffsetMsMax = int64_t{1} << 48;
 
-template <typename Io>
-void visit_fields(Io& io, typename Io::template Value<membership::Acceptor>& acceptor) {
+void visit_fields(auto& io, MaybeConst<membership::Acceptor> auto& acceptor) {
   io(acceptor.instance, acceptor.promised, acceptor.accepted);
   io.optional_config(acceptor.cluster_config);
 }
 
-template <typename Io>
-void visit_record_fields(Io& io, typename Io::template Value<membership::NodeRecord>& record,
+void visit_record_fields(auto& io, MaybeConst<membership::NodeRecord> auto& record,
                          uint16_t version) {
   io(record.node_id, record.directory_id, record.name);
   auto& promise = record.promised_to;
@@ -54,14 +51,10 @@ NodeRecordBytes decode_node_record(std::string_view bytes, membership::NodeRecor
   if (!bytes.starts_with(kNodeRecordMagic)) {
     return NodeRecordBytes::kForeign;
   }
-  if (bytes.size() < kNodeRecordMagic.size() + sizeof kVersion + kChecksumBytes) {
+  if (!record::strip_checksum(&bytes) || bytes.size() < kNodeRecordMagic.size()) {
     return NodeRecordBytes::kDamaged;
   }
-  const std::string_view summed = bytes.substr(0, bytes.size() - kChecksumBytes);
-  if (record::load_le<uint64_t>(summed.data() + summed.size()) != record::hash64(summed)) {
-    return NodeRecordBytes::kDamaged;
-  }
-  record::ByteReader reader(summed.substr(kNodeRecordMagic.size()));
+  record::ByteReader reader(bytes.substr(kNodeRecordMagic.size()));
   const uint16_t version = reader.u16();
   if (version > kVersion) {
     return NodeRecordBytes::kVersionNewer;

@@ -13,8 +13,7 @@ namespace {
 
 Outcome no_majority_error(const core::ShardCore& core, uint16_t partition) {
   Outcome error = failure(OutcomeCode::kNoReplicas);
-  error.needed = static_cast<uint8_t>(
-      Majority(core, partition).size_for(core.topology.replica_count_of(partition)));
+  error.needed = static_cast<uint8_t>(majority_size(core, partition));
   error.seen = std::min<uint8_t>(core.topology.replicas_up(partition), error.needed - 1);
   return error;
 }

@@ -147,12 +147,11 @@ Outcome StagedTransaction::run(const Operation& operation) {
   if (key.expired_ms > time_.now_ms) {
     // Remove the versions that expired after the transaction started but before the key was locked.
     // The caller checks TTLs against the start time, and would treat them as live.
-    const auto is_expired = [&, lifetimes = ExpiryTimes(outcome.state)](const Sibling& sibling) {
+    const auto is_expired = [&, expiry = ExpiryTimes(outcome.state)](const Sibling& sibling) {
       return sibling.expired(key.expired_ms) ||
-             (sibling.type != kTypeExpiryMarker && !lifetimes.is_alive(sibling, key.expired_ms));
+             (sibling.type != kTypeExpiryMarker && !expiry.is_alive(sibling, key.expired_ms));
     };
-    Siblings& siblings = outcome.state.siblings;
-    siblings.erase(std::remove_if(siblings.begin(), siblings.end(), is_expired), siblings.end());
+    erase_siblings(outcome.state, is_expired);
   }
   if (!outcome.dot.is_zero()) {
     key.is_written = true;

@@ -36,8 +36,8 @@ class Executor {
   /// to `from` with the message id `transfer`.
   void on_request(NodeId from, MessageId transfer, const ExecuteRequest& message,
                   bool is_log_progressing, Now now);
-  /// Queues a blocked client's retry for execution. WokenRetries had delayed it under `ticket`, so
-  /// that blocked clients are served in order.
+  /// Queues the retry of a blocking command, such as BLPOP, that `ticket` identifies. The retry was
+  /// held back so that the client that has waited longest is served first.
   void release(uint64_t ticket);
   void wake_procedure() { ++term_.procedure_wakes; }
 

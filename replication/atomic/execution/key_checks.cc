@@ -48,8 +48,7 @@ void KeyChecks::advance(MessageId id, Now now) {
     return static_cast<size_t>(std::ranges::count_if(
         check.peers, [state](const auto& one) { return one.second == state; }));
   };
-  if (1 + count(PeerState::kReconciled) >=
-      Majority(core_, partition).size_for(core_.topology.replica_count_of(partition))) {
+  if (1 + count(PeerState::kReconciled) >= majority_size(core_, partition)) {
     return finish(id, /*ok=*/true, now);
   }
   // Do not time out during an exchange with a peer, which has its own timeout, or while a peer is

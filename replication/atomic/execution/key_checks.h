@@ -3,7 +3,6 @@
 #include <cstdint>
 #include <functional>
 #include <map>
-#include <vector>
 
 #include "replication/core/shard_core.h"
 #include "replication/core/store/key_loads.h"

@@ -209,11 +209,9 @@ bool Leader::try_answer(const SealedBatch& batch, const RequestId& id, Now now) 
   }
   const ExecuteRequest& request = executor_->request(id);
   const core::ShardCore& core = context_.core;
-  const bool is_uncountable =
-      request.replicas != 0 &&
-      request.replicas > Majority(core, log_.partition())
-                             .size_for(core.topology.replica_count_of(log_.partition())) &&
-      may_lack_replicas(request);
+  const bool is_uncountable = request.replicas != 0 &&
+                              request.replicas > majority_size(core, log_.partition()) &&
+                              may_lack_replicas(request);
   if (!is_uncountable &&
       (request.replicas == 0 || followers_.is_stored(batch.index, request.replicas)) &&
       (request.synced == 0 ||

@@ -79,7 +79,7 @@ class Leader {
   /// Requests with sequence numbers up to this one may be in entries that were truncated before all
   /// followers had stored them.
   Stamp skippable_ = 0;
-  uint64_t probe_ = 0;  // The SealedBatch::probe of the most recent batch.
+  uint64_t probe_ = 0;  // The id of the leadership check that the last batch needs, or 0 for none.
   /// The monotonic time at which the last batch was closed, or a large entry's transfer last made
   /// progress.
   uint64_t progress_us_;

@@ -56,8 +56,7 @@ uint64_t TermState::next_number() {
 }
 
 Outcome TermState::load_failure() const {
-  const size_t needed =
-      Majority(core, partition()).size_for(core.topology.replica_count_of(partition()));
+  const size_t needed = majority_size(core, partition());
   Outcome outcome = failure(needed > 1 ? OutcomeCode::kNoQuorumRead : OutcomeCode::kStorageFailed);
   outcome.needed = static_cast<uint8_t>(needed);
   return outcome;

@@ -30,9 +30,7 @@ WorkingSet::WorkingSet(LogContext& context, PartitionLog& log, KeyChecks::IsElig
       log_(log),
       has_promised_(std::move(has_promised)),
       actor_(core::log_actor_of(context.core.replicas.at(log.partition()).actor)),
-      merges_missing_(Majority(context.core, log.partition())
-                          .size_for(context.core.topology.replica_count_of(log.partition())) -
-                      1) {}
+      merges_missing_(majority_size(context.core, log.partition()) - 1) {}
 
 const WorkingKey* WorkingSet::find(const KeyRef& key) const {
   for (auto [one, end] = keys_.equal_range(key.hash); one != end; ++one) {

@@ -56,7 +56,8 @@ class FollowerProgress {
     LogIndex sent = 0;
     LogIndex announced = 0;  // The last commit index sent to the follower.
     uint64_t probed = 0;     // The last AppendRequest::probe number sent to the follower.
-    /// The probe number of the last retransmission. Mismatch replies to earlier probes are ignored.
+    /// The sequence number of the last retransmission. Older reports of missing entries are
+    /// ignored.
     uint64_t resent_at = 0;
     uint64_t required_probe = 0;
     uint64_t sent_us = 0;

@@ -60,8 +60,7 @@ class LogRecordWriter {
   void write(const Value& value) { types::put_bytes(&bytes_, value.bytes()); }
   void write(const KeyHolder& holder) {
     const KeyRef key = holder.ref();
-    types::put(&bytes_, key.hash);
-    types::put(&bytes_, key.slot);
+    types::put(&bytes_, key.hash, key.slot);
     types::put_bytes(&bytes_, key.key);
   }
   template <typename T>
@@ -114,18 +113,13 @@ class LogRecordReader {
   bool is_complete() const { return bytes_.ok() && bytes_.at_end() && large_.empty(); }
 
  private:
-  void read(bool& flag) {
-    const auto byte = bytes_.take<uint8_t>();
-    bytes_.expect(byte <= 1);
-    flag = byte == 1;
-  }
+  void read(bool& flag) { bytes_.read(&flag); }
   void read(uint16_t& number) { number = bytes_.take<uint16_t>(); }
   void read(uint64_t& number) { number = bytes_.take<uint64_t>(); }
   void read(Value& value) { value = Value::copied(bytes_.take_bytes()); }
   void read(KeyHolder& holder) {
     KeyRef key;
-    key.hash = bytes_.take<uint64_t>();
-    key.slot = bytes_.take<uint16_t>();
+    bytes_.read(&key.hash, &key.slot);
     key.key = bytes_.take_bytes();
     bytes_.expect(key.slot < kSlotCount);
     holder.assign(key);

@@ -66,6 +66,11 @@ class Majority {
   size_t replicas_;
 };
 
+/// Returns how many of the partition's current replicas form a majority.
+inline size_t majority_size(const core::ShardCore& core, uint16_t partition) {
+  return Majority(core, partition).size_for(core.topology.replica_count_of(partition));
+}
+
 /// Returns true if the failure detector considers a majority of the partition's replicas to be up.
 bool is_majority_up(const core::ShardCore& core, uint16_t partition);
 

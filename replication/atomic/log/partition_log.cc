@@ -143,9 +143,9 @@ void PartitionLog::advance_base(const AppendRequest& other, Now now) {
   for_each_prepared([&](const PrepareRecord& record) {
     unverified_keys_.add(record.transaction, record.effects, last_index_of(other), now);
   });
-  // After two or more terms, nothing shows whether the remaining entries were committed. They may
-  // have counted towards a W above the majority, on which a read with R = 1 relies. Their keys are
-  // therefore repaired before they are read, like those of a transaction with an unknown outcome.
+  // This replica cannot tell whether the entries that it now discards were committed. If they were,
+  // a client that wrote to all replicas expects to read its write from this one alone. Their keys
+  // must therefore be fetched from a majority before the next read.
   for (const SharedEntry& entry : entries_.entries_after(entries_.committed().index)) {
     unverified_keys_.add(TransactionId{}, entry->effects, base.index, now);
   }

@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <optional>
-#include <span>
 #include <vector>
 
 #include "replication/atomic/log/log_applier.h"
@@ -125,7 +124,8 @@ class PartitionLog {
     LogIndex through = 0;
     core::PartitionLogs::Callback then;
     uint64_t key_hash = 0;
-    /// The transactions to wait for. TransactionId{} stands for a discarded entry (UnverifiedKeys).
+    /// The transactions to wait for. An empty id means waiting for the repair of a key whose log
+    /// entry was discarded.
     std::vector<TransactionId> prepared = {};
     /// The monotonic time at which to stop waiting for the transactions in `prepared`, or 0 until
     /// the wait begins.

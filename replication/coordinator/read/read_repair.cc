@@ -17,7 +17,7 @@ void ReadRepair::set_state(core::ShardCore& core, const State& merged) {
 /// Encodes a large state in the background and then sends it. Only one is encoded at a time,
 /// because encoding doubles its memory use.
 void ReadRepairs::send_later(const ReadRepair& plan) {
-  if (plan.nodes.empty() || std::exchange(is_making_record_, true)) {
+  if (plan.nodes.empty() || std::exchange(is_encoding_, true)) {
     core_.metrics.read_repairs_skipped += plan.nodes.size();
     return;
   }
@@ -32,7 +32,7 @@ void ReadRepairs::send_later(const ReadRepair& plan) {
            },
        .then =
            [this, made](Now later) {
-             is_making_record_ = false;
+             is_encoding_ = false;
              core_.now_ms = later.cluster_ms;
              made->key.set_partition(core_.topology.with_partition(made->key.ref()).partition);
              core_.large.adopt_encoded(made->key.hash(), made->record);

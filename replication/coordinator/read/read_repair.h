@@ -70,7 +70,7 @@ class ReadRepairs {
   core::ShardCore& core_;
   replica::Replica& replica_;
   RecentRepairs recent_;
-  bool is_making_record_ = false;
+  bool is_encoding_ = false;
 };
 
 }  // namespace kindred::coordinator

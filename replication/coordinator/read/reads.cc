@@ -31,11 +31,6 @@ void learn_p99(double* estimate_us, double sample_us) {
   *estimate_us += sample_us > *estimate_us ? nudge * 0.99 : -nudge * 0.01;
 }
 
-bool waits_for(const ReadState& read, ReadState::Responder::Status status) {
-  return std::ranges::any_of(read.asked,
-                             [status](const auto& one) { return one.status == status; });
-}
-
 std::optional<Outcome> large_answer_of(const CoordinatedOp& op, const types::Collection& large,
                                        Now now) {
   const bool wants_state = (op.flags & op_flag::kWantState) != 0;
@@ -53,20 +48,13 @@ std::optional<Outcome> large_answer_of(const CoordinatedOp& op, const types::Col
 
 }  // namespace
 
-core::QuorumRule Reads::rule_of(const Op& op) const {
-  core::QuorumRule rule = op.quorum.read;
-  if (op.kind == OpKind::kReadLocal) {
-    rule = core::QuorumRule{};
-  } else if (op.kind == OpKind::kExplain) {
-    rule.needed = static_cast<uint8_t>(core_.topology.holders(op.key.partition()).size());
-  }
-  return rule;
-}
-
 void Reads::begin(Op& op, Now now) {
   op.stage = Op::Stage::kReading;
   op.read.phase = Phase::kLoading;
-  op.read.rule = rule_of(op);
+  op.read.rule = op.kind == OpKind::kReadLocal ? core::QuorumRule{} : op.quorum.read;
+  if (op.kind == OpKind::kExplain) {
+    op.read.rule.needed = static_cast<uint8_t>(core_.topology.holders(op.key.partition()).size());
+  }
   const bool wants_quorum = op.kind != OpKind::kExplain && op.kind != OpKind::kReadLocal;
   if (wants_quorum && !parts_.quorums.readers_are_up(op, now)) {
     return;
@@ -158,7 +146,10 @@ void Reads::ask_others(Op& op, Now now) {
   if (hedge_at_us < op.deadline_us) {
     parts_.requests.wake_at(op, hedge_at_us);
   }
-  count_caught_up(op);
+  for (const NodeId node : read.caught_up) {
+    read.asked.push_back({.node = node, .digest = read.local_digest});
+    accept(op, read.asked.back());
+  }
   ask_enough(op);
   evaluate_quorum(op, now);
 }
@@ -176,15 +167,13 @@ bool Reads::ask_once(Op& op, NodeId node, bool is_fallback) {
 
 void Reads::ask(Op& op, Responder& asked) {
   asked.status = Responder::Status::kWaiting;
-  Fetch fetch;
-  fetch.id = op.id;
-  fetch.epoch = op.epoch;
-  fetch.key = op.key.ref();
-  fetch.full_state = asked.full_state;
-  fetch.unless_large = asked.full_state && may_catch_up(op, asked);
-  fetch.from_hints = asked.is_fallback;
-  fetch.is_leaderless = op.is_leaderless;
-  core_.ports.send(asked.node, fetch);
+  core_.ports.send(asked.node, Fetch{.id = op.id,
+                                     .epoch = op.epoch,
+                                     .key = op.key.ref(),
+                                     .full_state = asked.full_state,
+                                     .from_hints = asked.is_fallback,
+                                     .unless_large = asked.full_state && may_catch_up(op, asked),
+                                     .is_leaderless = op.is_leaderless});
 }
 
 bool Reads::ask_next(Op& op) {
@@ -364,8 +353,7 @@ void Reads::take_state(Op& op, Responder& asked, const FetchReply& reply) {
     // The peer differs only by writes that this node made after the read began. Ignore them, so
     // that a pipelined read does not see the writes that follow it.
     asked.digest = op.read.local_digest;
-    accept(op, asked);
-    return;
+    return accept(op, asked);
   }
   asked.digest = digest(state);
   if (asked.digest != op.read.local_digest) {
@@ -420,14 +408,14 @@ void Reads::evaluate_quorum(Op& op, Now now) {
     return waits || ask_next(op) ? void() : finish_explain(op, now);
   }
   const core::QuorumRule& rule = op.read.rule;
-  switch (kindred::core::evaluate_quorum(op.read.acks, rule, outstanding)) {
+  switch (core::evaluate_quorum(op.read.acks, rule, outstanding)) {
     case core::Verdict::kMet:
       return complete(op, now);
     case core::Verdict::kPending:
       return;
     case core::Verdict::kImpossible:
       ask_enough(op);
-      if (kindred::core::evaluate_quorum(op.read.acks, rule, may_still_answer(op)) ==
+      if (core::evaluate_quorum(op.read.acks, rule, may_still_answer(op)) ==
           core::Verdict::kImpossible) {
         parts_.requests.fail(op, OutcomeCode::kNoQuorumRead, rule.needed, op.read.acks.size(), now);
       }
@@ -457,15 +445,16 @@ void Reads::complete(Op& op, Now now) {
     answer.strict = core::is_strictly_met(read.acks, read.rule);
     return parts_.requests.end(op, std::move(answer), now);
   }
+  const bool waits =
+      std::ranges::count(read.asked, Responder::Status::kWaiting, &Responder::status) != 0;
   if (!types::needs_no_reply_processing(op.flags, read.merged) && op.batch == nullptr &&
       types::is_slow_to_reply(query_of(op, now), read.merged) &&
       core_.large.has_background_threads()) {
     answer_in_background(op, now);
-    return waits_for(read, Responder::Status::kWaiting) ? void() : end(op, now);
+    return waits ? void() : end(op, now);
   }
   Outcome outcome;
   outcome.strict = core::is_strictly_met(read.acks, read.rule) && !op.is_leaderless;
-  const bool waits = waits_for(read, Responder::Status::kWaiting);
   if (!read.differs && !waits) {
     if (op.flags != 0 || op.origin.forwarded()) {
       outcome.state = std::move(read.merged);
@@ -704,17 +693,6 @@ void Reads::on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& resu
   parts_.requests.renew(*op);
   begin(*op, now);
 }
-
-void Reads::count_caught_up(Op& op) {
-  ReadState& read = op.read;
-  for (const NodeId node : read.caught_up) {
-    read.asked.push_back({.node = node, .digest = read.local_digest});
-    accept(op, read.asked.back());
-  }
-}
-
-// Builds read replies on a background thread if that involves copying large values
-// (docs/design/large-values.md).
 
 /// Builds the reply in the background and sends it when it is ready. The task owns its inputs,
 /// because the request may be freed first.

@@ -49,7 +49,6 @@ class Reads {
   using Phase = ReadState::Phase;
   using Responder = ReadState::Responder;
 
-  core::QuorumRule rule_of(const Op& op) const;
   void on_local_state(Op& op, const State& state, Now now);
   void ask_others(Op& op, Now now);
   bool has_just_expired(const Op& op, Now now) const;
@@ -84,7 +83,6 @@ class Reads {
   bool may_catch_up(const Op& op, const Responder& asked) const;
   [[nodiscard]] bool catch_up(Op& op, Responder& asked, const FetchReply& reply, Now now);
   void on_caught_up(uint64_t id, NodeId node, const replica::CaughtUp& result, Now now);
-  void count_caught_up(Op& op);
 
   core::ShardCore& core_;
   const Parts parts_;

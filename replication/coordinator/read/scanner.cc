@@ -93,8 +93,7 @@ void Scanner::begin(Scan& scan, Now now) {
     return fail(scan, /*no_replicas=*/true);
   }
   deadlines_.add(scan.id, scan.deadline_us);
-  ask_enough(scan);
-  evaluate_quorum(scan, now);
+  advance(scan, now);
 }
 
 void Scanner::restart(Scan& scan, Now now) {
@@ -148,11 +147,6 @@ bool Scanner::ask_next(Scan& scan) {
   return false;
 }
 
-void Scanner::ask_enough(Scan& scan) {
-  while (scan.usable_sources() < scan.needed && ask_next(scan)) {
-  }
-}
-
 void Scanner::on_range_reply(NodeId from, const FetchRangeReply& reply, Now now) {
   if (Scan* scan = table_.find(reply.id); scan != nullptr) {
     take(*scan, from, reply.status, reply.entries, reply.done, now);
@@ -196,24 +190,24 @@ void Scanner::take(Scan& scan, NodeId from, FetchStatus status, std::span<const 
       found->second = fresh ? std::move(state) : core::merge_scanned(found->second, state);
     }
   }
-  evaluate_quorum(scan, now);
+  advance(scan, now);
 }
 
-void Scanner::evaluate_quorum(Scan& scan, Now now) {
+/// Completes the page if enough replicas have answered, and otherwise asks more of them.
+void Scanner::advance(Scan& scan, Now now) {
   if (scan.sources_with(Source::Status::kDone) >= scan.needed) {
     return complete(scan, now);
   }
-  if (scan.usable_sources() < scan.needed) {
-    ask_enough(scan);
-    if (scan.usable_sources() >= scan.needed) {
-      return;
-    }
-    if (scan.was_refused_by_epoch) {
-      // The scan is retried when this timer fires.
-      deadlines_.add(scan.id, now.mono_us + core::kEpochRetryUs);
-    } else {
-      fail(scan, /*no_replicas=*/false);
-    }
+  while (scan.usable_sources() < scan.needed && ask_next(scan)) {
+  }
+  if (scan.usable_sources() >= scan.needed) {
+    return;
+  }
+  if (scan.was_refused_by_epoch) {
+    // The scan is retried when this timer fires.
+    deadlines_.add(scan.id, now.mono_us + core::kEpochRetryUs);
+  } else {
+    fail(scan, /*no_replicas=*/false);
   }
 }
 
@@ -239,8 +233,7 @@ void Scanner::complete(Scan& scan, Now now) {
     scan.count = std::min<uint32_t>(scan.count * 2 + 16, 1U << 24);
     scan.page_bytes = std::min<uint32_t>(scan.page_bytes * 2, 1U << 30);
     scan.sources.clear();
-    ask_enough(scan);
-    return evaluate_quorum(scan, now);
+    return advance(scan, now);
   }
   scan.horizon = std::min(scan.horizon, horizon);
   if (go_to_next_layer(scan)) {
@@ -260,11 +253,9 @@ void Scanner::send_page(Scan& scan, Now now) {
   page.cursor = horizon == UINT64_MAX ? end_of_partition(scan) : horizon;
   for (auto& [found, state] : scan.found) {
     if (found.first < horizon && state.has_live_sibling(now.cluster_ms)) {
-      ScannedKey key;
-      key.key = found.second;
       const auto collection = types::collection_of(state, now.cluster_ms);
-      key.type = collection ? collection->type : kTypeString;
-      page.keys.push_back(std::move(key));
+      page.keys.push_back(
+          {.key = found.second, .type = collection ? collection->type : kTypeString});
     }
   }
   const ClientToken client = scan.client;

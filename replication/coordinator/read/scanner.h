@@ -73,13 +73,12 @@ class Scanner {
     }
   };
 
-  void ask_enough(Scan& scan);
   bool ask_next(Scan& scan);
   void take(Scan& scan, NodeId from, FetchStatus status, std::span<const RangeEntry> entries,
             bool done, Now now);
   void begin(Scan& scan, Now now);
   void restart(Scan& scan, Now now);
-  void evaluate_quorum(Scan& scan, Now now);
+  void advance(Scan& scan, Now now);
   void complete(Scan& scan, Now now);
   void send_page(Scan& scan, Now now);
   void fail(Scan& scan, bool no_replicas);

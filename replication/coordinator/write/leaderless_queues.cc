@@ -40,20 +40,16 @@ void LeaderlessQueues::start_next(Queue& queue, Now now) {
 }
 
 /// Requests that still have no leader rejoin the queue in their original order.
-void LeaderlessQueues::route_again(Queue& queue, Now now) {
-  queue.is_rerouting = true;
-  queue.batchable_count = 0;
-  for (const uint64_t id : std::exchange(queue.waiting, {})) {
-    if (CoordinatedOp* op = requests_.find(id); op != nullptr) {
-      request_router_.route_again(*op, now);
-    }
-  }
-  queue.is_rerouting = false;
-}
-
 void LeaderlessQueues::route_again(Now now) {
   for (auto& [hash, queue] : queues_) {
-    route_again(queue, now);
+    queue.is_rerouting = true;
+    queue.batchable_count = 0;
+    for (const uint64_t id : std::exchange(queue.waiting, {})) {
+      if (CoordinatedOp* op = requests_.find(id); op != nullptr) {
+        request_router_.route_again(*op, now);
+      }
+    }
+    queue.is_rerouting = false;
   }
 }
 

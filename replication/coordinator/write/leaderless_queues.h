@@ -45,7 +45,6 @@ class LeaderlessQueues {
     bool is_rerouting = false;
   };
 
-  void route_again(Queue& queue, Now now);
   void start_next(Queue& queue, Now now);
 
   Requests& requests_;

@@ -146,8 +146,7 @@ void LeaderlessWrites::apply(CoordinatedOp& op, const State& local, Now now) {
         types::Workspace(state, seen.shown(), now.cluster_ms,
                          keyspace == nullptr ? 0 : keyspace->ttl_ms, types::ReadCoverage::kPart));
   } else {
-    mutation =
-        types::mutate(op.operation, state, seen.shown(), now.cluster_ms, types::MutationLimits{});
+    mutation = types::mutate(op.operation, seen.shown(), now.cluster_ms, types::MutationLimits{});
   }
   if (assign_dot(op, std::move(mutation), state, now)) {
     parts_.writes.store(op, before, state, now);
@@ -176,14 +175,14 @@ bool LeaderlessWrites::apply_to_lone(CoordinatedOp& op, Now now) {
       compute(op, part,
               types::Workspace(all, now.cluster_ms, keyspace == nullptr ? 0 : keyspace->ttl_ms,
                                types::ReadCoverage::kPart));
-  const bool stays =
+  const bool is_delta =
       mutation.effect == types::Mutation::Effect::kElements && !mutation.elements.drops_unread;
   std::vector<Dot> read = std::move(mutation.elements.read_outside_subset);
   std::ranges::transform(part.siblings, std::back_inserter(read), &Sibling::dot);
   if (!assign_dot(op, std::move(mutation), part, now)) {
     return true;
   }
-  if (!stays) {
+  if (!is_delta) {
     parts_.writes.store(op, core::key_stats(*held), part, now);
     return true;
   }

@@ -15,14 +15,12 @@ constexpr size_t kSettlingMax = 16'384;
 }  // namespace
 
 Replicate WriteHints::message(const CoordinatedOp& op, std::string_view record) const {
-  Replicate message;
-  message.id = op.id;
-  message.epoch = op.epoch;
-  message.rounds = own_.rounds(op);
-  message.key = op.key.ref();
-  message.record = record;
-  message.durability = durability_of(op);
-  return message;
+  return {.id = op.id,
+          .epoch = op.epoch,
+          .rounds = own_.rounds(op),
+          .key = op.key.ref(),
+          .record = record,
+          .durability = durability_of(op)};
 }
 
 void WriteHints::add_absent(CoordinatedOp& op, std::string_view record, Now now) {
@@ -121,9 +119,8 @@ NodeId WriteHints::next_holder(const CoordinatedOp& op) {
     return 0;
   }
   for (const NodeId node : core_.topology.fallbacks(op.key.partition())) {
-    const bool is_involved = std::ranges::any_of(
-        op.write.hints,
-        [node](const WriteState::HintAssignment& assignment) { return assignment.holder == node; });
+    const bool is_involved =
+        std::ranges::count(op.write.hints, node, &WriteState::HintAssignment::holder) != 0;
     if (node != core_.self && core_.topology.is_up(node) && !is_involved) {
       return node;
     }

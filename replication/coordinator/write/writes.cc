@@ -3,7 +3,6 @@
 #include <memory>
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "replication/base/assert.h"
@@ -44,15 +43,22 @@ void Writes::load(Op& op, const Operation& operation, Now now) {
   if (!core_.large_keys.empty() && replace_large(op, operation, now)) {
     return;
   }
-  parts_.own.load_for(
-      op, operation, now,
-      [this](Op& loaded, const Operation& asked, LoadStatus status, State& state, Now later) {
-        if (status == LoadStatus::kLoaded && !parts_.own.is_lost(loaded)) {
-          return apply(loaded, asked, core::key_stats(state), state, later);
-        }
-        loaded.keep(asked);
-        parts_.request_router.leave(loaded, later);
-      });
+  const auto on_loaded = [this](Op& loaded, const Operation& asked, LoadStatus status, State& state,
+                                Now later) {
+    if (status == LoadStatus::kLoaded && !parts_.own.is_lost(loaded)) {
+      return apply(loaded, asked, core::key_stats(state), state, later);
+    }
+    loaded.keep(asked);
+    parts_.request_router.leave(loaded, later);
+  };
+  State held;
+  if (const LoadStatus status = parts_.own.try_load(op, &held); status != LoadStatus::kPending) {
+    return on_loaded(op, operation, status, held, now);
+  }
+  op.keep(operation);
+  parts_.own.wait(op, [on_loaded](Op& loaded, LoadStatus status, State& state, Now later) {
+    on_loaded(loaded, loaded.operation, status, state, later);
+  });
 }
 
 /// Applies a SET over a large collection without copying the elements that it replaces. Returns
@@ -66,14 +72,6 @@ bool Writes::replace_large(Op& op, const Operation& operation, Now now) {
   State state = large->summary();
   apply(op, operation, core::key_stats(*large), state, now);
   return true;
-}
-
-/// Returns the expiry time of a new value: `given_ms`, or the keyspace's default if `given_ms` is
-/// 0.
-uint64_t Writes::expiry_of(const Op& op, uint64_t given_ms, Now now) const {
-  const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
-  const bool has_default = given_ms == 0 && keyspace != nullptr && keyspace->ttl_ms != 0;
-  return has_default ? now.cluster_ms + keyspace->ttl_ms : given_ms;
 }
 
 void Writes::apply(Op& op, const Operation& operation, const core::KeyStats& before, State& state,
@@ -125,7 +123,11 @@ bool Writes::add_version(Op& op, const Operation& operation, const ClientContext
   WriteState& write = op.write;
   write.has_version = operation.kind != OpKind::kRemove;
   write.version.dot = write.dot;
-  write.version.expire_at_ms = expiry_of(op, operation.expire_at_ms, now);
+  const Keyspace* keyspace = core_.topology.keyspace_of(op.key.ref().key);
+  const bool uses_default_ttl =
+      operation.expire_at_ms == 0 && keyspace != nullptr && keyspace->ttl_ms != 0;
+  write.version.expire_at_ms =
+      uses_default_ttl ? now.cluster_ms + keyspace->ttl_ms : operation.expire_at_ms;
   write.version.type = kTypeString;
   write.version.value = operation.value;
   const NewVersion* version = write.has_version ? &write.version : nullptr;
@@ -207,7 +209,7 @@ bool Writes::track_store(Op& op, StoreStatus status, Now now) {
   }
   op.written = true;
   if (status == StoreStatus::kPending) {
-    KINDRED_ASSERT(!is_storing(op), "A request id identifies at most one pending store.");
+    KINDRED_ASSERT(!is_storing(op), "A request has at most one storage write in progress.");
     if (op.fallback_for == 0) {
       storing_[op.id] = op.key.partition();
     } else {
@@ -290,16 +292,13 @@ void Writes::on_stored(uint64_t id, bool ok, Now now) {
 
 void Writes::note_stored(Op& op, bool ok, Now now) {
   KINDRED_ASSERT(!is_storing(op),
-                 "This node acknowledges a write only after its store has completed.");
+                 "This node acknowledges a write only after storage has completed it.");
   const AckStatus status = ok ? AckStatus::kStored : AckStatus::kFailed;
   on_ack(core_.self, {.id = op.id, .status = status, .durability = hints_.durability_of(op)}, now);
 }
 
 void Writes::on_peer_down(Op& op, NodeId peer, Now now) {
-  const auto waits_for = [peer](const auto& list) {
-    return std::ranges::find(list, peer) != list.end();
-  };
-  if (waits_for(op.write.waiting) || waits_for(op.write.refused)) {
+  if (std::ranges::count(op.write.waiting, peer) + std::ranges::count(op.write.refused, peer) > 0) {
     on_ack(peer, {.id = op.id, .status = AckStatus::kFailed}, now);
   }
 }
@@ -429,7 +428,7 @@ core::Verdict Writes::verdict(const Op& op) const {
     return core::evaluate_joint_quorum(op.write.acks, op.quorum.write, op.quorum.write_new,
                                        outstanding);
   }
-  return kindred::core::evaluate_quorum(op.write.acks, op.quorum.write, outstanding.of_old);
+  return core::evaluate_quorum(op.write.acks, op.quorum.write, outstanding.of_old);
 }
 
 /// Completes, repeats or fails the write, unless it must wait for more responses.
@@ -573,11 +572,8 @@ void Writes::on_due(Op& op, Now now) {
   }
 }
 
-// Handles writes whose records are too large to encode on the shard's thread
-// (docs/design/large-values.md).
-
-/// Stores the state first, which encodes it on a background thread. The record is then read back
-/// and sent to the other replicas.
+/// Stores a state that is so large that a background thread must encode it. The record is then read
+/// back and sent to the other replicas.
 void Writes::store_first(Op& op, const core::KeyStats& before, const State& state, Now now) {
   if (const OutcomeCode error = core_.store.size_error(value_bytes(state));
       error != OutcomeCode::kOk) {
@@ -633,9 +629,6 @@ void Writes::send_hinted(Op& op, Now now) {
   send(op, op.write.hint_record.bytes(), now);
   evaluate_quorum(op, now);
 }
-
-// Sends existing states to the replicas without creating a new version, for example for WAIT, key
-// migration and retries.
 
 /// Implements WAIT by sending the local state to all other replicas and counting their
 /// acknowledgements. The count is 0 if the local state does not include the awaited writes.

@@ -71,7 +71,6 @@ class Writes {
   [[nodiscard]] bool add_version(Op& op, const Operation& operation, const ClientContext& context,
                                  State& state, Now now);
   [[nodiscard]] bool leave_to_leader(Op& op, const Operation& operation, Now now);
-  uint64_t expiry_of(const Op& op, uint64_t given_ms, Now now) const;
   [[nodiscard]] bool track_store(Op& op, StoreStatus status, Now now);
   bool is_storing(const Op& op) const {
     return op.fallback_for == 0 ? storing_.contains(op.id) : storing_hints_.contains(op.id);

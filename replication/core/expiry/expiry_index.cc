@@ -7,9 +7,9 @@ namespace kindred::core {
 namespace {
 
 /// The estimated memory use of an index entry, excluding its key.
-constexpr size_t kBytesAroundKey = 112;
+constexpr size_t kEntryOverheadBytes = 112;
 /// A key that reaches this replica this long after its expiry time causes no notification.
-constexpr uint64_t kDeadOnArrivalMs = 10'000;
+constexpr uint64_t kLateArrivalMs = 10'000;
 
 uint64_t expiry_time_of(const KeyStats& stats) {
   return stats.live ? stats.expiry_time_ms : 0;
@@ -37,7 +37,7 @@ void ExpiryIndex::change(const KeyRef& key, const KeyStats& before, const KeySta
       }
     }
   }
-  if (expiry_time_of(after) != 0 && expiry_time_of(after) + kDeadOnArrivalMs > now_ms) {
+  if (expiry_time_of(after) != 0 && expiry_time_of(after) + kLateArrivalMs > now_ms) {
     add(key, expiry_time_of(after));
   }
 }
@@ -53,7 +53,7 @@ void ExpiryIndex::add(const KeyRef& key, uint64_t expiry_time_ms) {
   if ((horizon_ && moment >= *horizon_) || !keys_.try_emplace(moment, key.key).second) {
     return;
   }
-  bytes_ += kBytesAroundKey + key.key.size();
+  bytes_ += kEntryOverheadBytes + key.key.size();
   while (bytes_ > bytes_max_ && keys_.size() > 1) {
     horizon_ = keys_.rbegin()->first;
     take(std::prev(keys_.end()));
@@ -62,7 +62,7 @@ void ExpiryIndex::add(const KeyRef& key, uint64_t expiry_time_ms) {
 
 ExpiryIndex::Entry ExpiryIndex::take(Keys::iterator at) {
   Entry entry{at->first.first, std::move(at->second)};
-  bytes_ -= kBytesAroundKey + entry.key.size();
+  bytes_ -= kEntryOverheadBytes + entry.key.size();
   keys_.erase(at);
   return entry;
 }

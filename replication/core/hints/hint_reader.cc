@@ -43,14 +43,11 @@ void HintReader::read(const KeyRef& key, StoreToken requester) {
   read.done.requester = requester;
   for (const NodeId target : tracker_.targets_in(key.partition)) {
     const uint64_t token = ++last_id_;
-    Load& load = loads_[token];
-    load.read = id;
-    load.key.assign(key.key);
-    load.hint = key;
-    load.hint.key = load.key;
-    load.hint.hint_for = target;
+    KeyRef hint = key;
+    hint.hint_for = target;
+    const Load& load = loads_[token] = {id, KeyHolder(hint)};
     ++read.loads_left;
-    ports_.load(load.hint, token);
+    ports_.load(load.hint.ref(), token);
   }
 }
 
@@ -61,17 +58,13 @@ std::optional<HintReader::Done> HintReader::on_loaded(uint64_t id, LoadStatus st
     return std::nullopt;
   }
   const auto read = reads_.find(load.mapped().read);
-  KeyRef hint = load.mapped().hint;
-  hint.key = load.mapped().key;
-  if (!take_loaded(&read->second.done.hints, hint, status, state)) {
+  if (!take_loaded(&read->second.done.hints, load.mapped().hint.ref(), status, state)) {
     read->second.done.status = status;
   }
   if (--read->second.loads_left > 0) {
     return std::nullopt;
   }
-  Done done = std::move(read->second.done);
-  reads_.erase(read);
-  return done;
+  return std::move(reads_.extract(read).mapped().done);
 }
 
 bool HintReader::is_reading(const KeyRef& hint) const {

@@ -8,6 +8,7 @@
 #include <utility>
 
 #include "replication/core/hints/hint_tracker.h"
+#include "replication/ports/key_holder.h"
 #include "replication/ports/ports.h"
 
 namespace kindred::core {
@@ -58,8 +59,7 @@ class HintReader {
   };
   struct Load {
     uint64_t read = 0;
-    std::string key;
-    KeyRef hint;  // The hint's storage key, which points into `key`.
+    KeyHolder hint;
   };
   void take(HintsOfKey* hints, const KeyRef& hint, const State& state);
   /// Merges a loaded hint into `hints`. Returns false if the load is pending or failed. A corrupt

@@ -6,21 +6,17 @@ namespace kindred::core {
 
 StoreStatus HintStore::commit(const KeyRef& hint, const HintMark& before, const State& after,
                               std::string_view record, Durability durability, StoreToken token) {
-  if (!parts_.storage.accepts_writes()) {
-    ++parts_.metrics.hints_refused;
-    return StoreStatus::kFailed;
-  }
   const HintMark mark = hint_mark(hint, after);
   const uint64_t others =
       parts_.hints.pending_bytes() - std::min(before.bytes, parts_.hints.pending_bytes());
-  if (others + mark.bytes > parts_.config.hint_bytes_max) {
+  if (!parts_.storage.accepts_writes() || others + mark.bytes > parts_.config.hint_bytes_max) {
     ++parts_.metrics.hints_refused;
     return StoreStatus::kFailed;
   }
-  State shown;
+  State owned;
   if (parts_.hint_reader.is_reading(hint)) {
-    shown = after;
-    shown.own();  // store() may free the bytes that `after` borrows.
+    owned = after;
+    owned.own();  // store() may free the bytes that `after` borrows.
   }
   const StoreStatus status = record.empty()
                                  ? parts_.ports.store_state(hint, after, durability, token)
@@ -32,7 +28,7 @@ StoreStatus HintStore::commit(const KeyRef& hint, const HintMark& before, const 
     return status;
   }
   parts_.hints.stored(hint, before, mark);
-  parts_.hint_reader.changed(hint, shown);
+  parts_.hint_reader.changed(hint, owned);
   return status;
 }
 

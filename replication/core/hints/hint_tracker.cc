@@ -77,18 +77,15 @@ void HintTracker::ended(const KeyRef& hint, const HintMark& before, HintRemoval 
 }
 
 void HintTracker::damaged(const KeyRef& hint) {
-  HintMark unknown;
-  unknown.exists = true;
-  unknown.since_ms = oldest_ms(hint.hint_for);
   const uint64_t before = count_;
-  remove(hint, unknown);
+  remove(hint, {.exists = true, .since_ms = oldest_ms(hint.hint_for)});
   counts_.expired += before - count_;
   end_actor(hint);
 }
 
-void HintTracker::reverted(const KeyRef& hint, const HintMark& lost, const HintMark& shown) {
+void HintTracker::reverted(const KeyRef& hint, const HintMark& lost, const HintMark& previous) {
   end_actor(hint);
-  stored(hint, lost, shown);  // The lost hint counts as superseded, even if nothing replaces it.
+  stored(hint, lost, previous);  // The lost hint counts as superseded, even if nothing replaces it.
 }
 
 ActorId HintTracker::actor(const KeyRef& hint) const {
@@ -140,10 +137,7 @@ std::vector<uint16_t> HintTracker::partitions_of(NodeId target) const {
 std::vector<HintsOfTarget> HintTracker::pending() const {
   std::vector<HintsOfTarget> pending;
   for (const auto& [target, tally] : tallies_) {
-    HintsOfTarget one;
-    one.target = target;
-    one.bytes = tally.bytes;
-    one.oldest_ms = oldest_ms(target);
+    HintsOfTarget one{.target = target, .bytes = tally.bytes, .oldest_ms = oldest_ms(target)};
     for (const auto& [partition, count] : tally.by_partition) {
       one.count += count;
     }

@@ -67,9 +67,9 @@ class HintTracker {
   void ended(const KeyRef& hint, const HintMark& before, HintRemoval why);
   /// Records that a corrupt hint of unknown size and age was dropped.
   void damaged(const KeyRef& hint);
-  /// Records that storing the hint `lost` failed, so that the earlier hint `shown` is current
+  /// Records that storing the hint `lost` failed, so that the earlier hint `previous` is current
   /// again.
-  void reverted(const KeyRef& hint, const HintMark& lost, const HintMark& shown);
+  void reverted(const KeyRef& hint, const HintMark& lost, const HintMark& previous);
 
   /// Returns the writer id (actor) for new versions in this hint, or 0 if none has been assigned.
   /// The id is discarded when the hint is erased.

@@ -26,16 +26,22 @@ size_t versions_of(const State& state) {
 
 /// Returns the time at which the last sibling expires, or 0 if any sibling never expires.
 uint64_t latest_expiry_ms(const State& state) {
-  const ExpiryTimes lifetimes(state);
+  const ExpiryTimes expiry_times(state);
   uint64_t last_ms = 0;
   for (const Sibling& sibling : state.siblings) {
-    const uint64_t expiry_time_ms = lifetimes.expiry_time_ms(sibling);
+    const uint64_t expiry_time_ms = expiry_times.expiry_time_ms(sibling);
     if (expiry_time_ms == 0) {
       return 0;
     }
     last_ms = std::max(last_ms, expiry_time_ms);
   }
   return last_ms;
+}
+
+// Returns the histogram bucket for `size`. The buckets are 0, 1, 2, 3-4, 5-8, 9-16, and 17 or more.
+size_t histogram_bucket(size_t size) {
+  constexpr size_t kLast = std::tuple_size_v<LiveCount::SiblingHistogram> - 1;
+  return size == 0 ? 0 : std::min<size_t>(1 + std::bit_width(size - 1), kLast);
 }
 
 }  // namespace
@@ -56,16 +62,6 @@ KeyStats key_stats_of_written(const State& state) {
   stats.digest = tree_digest(state);
   return stats;
 }
-
-namespace {
-
-// Returns the histogram bucket for `size`. The buckets are 0, 1, 2, 3-4, 5-8, 9-16, and 17 or more.
-size_t histogram_bucket(size_t size) {
-  constexpr size_t kLast = std::tuple_size_v<LiveCount::SiblingHistogram> - 1;
-  return size == 0 ? 0 : std::min<size_t>(1 + std::bit_width(size - 1), kLast);
-}
-
-}  // namespace
 
 void LiveCount::change(const KeyStats& before, const KeyStats& after, uint64_t now_ms) {
   if (before.written == after.written && before.siblings == after.siblings &&
@@ -135,14 +131,9 @@ uint64_t LiveCount::expired(uint64_t now_ms) {
 }
 
 void LiveCount::reset() {
-  by_siblings_ = {};
-  by_clock_ = {};
-  live_ = 0;
-  written_ = 0;
-  crowded_ = 0;
-  expiring_ = 0;
-  expiries_.clear();
-  expiry_sum_ = 0;
+  entropy::SavedKeyCounts none{};
+  none.passed_tick = passed_tick_;
+  restore(none);
 }
 
 entropy::SavedKeyCounts LiveCount::saved_counts() const {

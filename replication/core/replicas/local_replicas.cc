@@ -39,22 +39,18 @@ void LocalReplicas::note_change(const KeyRef& key, const KeyStats& before, const
                                 uint64_t now_ms) {
   LocalReplica& replica = at(key.partition);
   const bool is_first = replica.sweep && replica.sweep->note_written(key);
-  // If the sweep reset the count and has not reached this key, the old state was never counted and
-  // must not be subtracted.
+  // If a background recount reset the key count and has not reached this key, the old state was
+  // never counted and must not be subtracted.
   const DatabaseId database = database_of(key.key);
-  if (is_first && has_database(replica.sweep->recounted_databases, database)) {
-    replica.count.of(database).change(KeyStats(), after, now_ms);
-  } else {
-    replica.count.of(database).change(before, after, now_ms);
-  }
+  const bool is_uncounted = is_first && has_database(replica.sweep->recounted_databases, database);
+  replica.count.of(database).change(is_uncounted ? KeyStats() : before, after, now_ms);
   if (before.digest != after.digest) {
     replica.tree.change({key.slot, key.hash}, before.digest, after.digest);
   }
 }
 
 uint32_t LocalReplicas::count(ReplicaState state) const {
-  return static_cast<uint32_t>(std::ranges::count_if(
-      replicas_, [state](const LocalReplica& replica) { return replica.state == state; }));
+  return static_cast<uint32_t>(std::ranges::count(replicas_, state, &LocalReplica::state));
 }
 
 bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_before,
@@ -74,11 +70,10 @@ bool LocalReplicas::update_state(uint16_t partition, bool is_first, Epoch epoch_
       // The replica may have missed writes, even if it was fully bootstrapped in an earlier epoch.
       const bool has_lost = is_first && initial_replica_state == ReplicaState::kBootstrapping;
       replica.state = has_lost ? ReplicaState::kBootstrapping : ReplicaState::kArriving;
-      replica.state = replica.state;
     } else if (!was_held) {
       replica.state = initial_replica_state;
     } else if (!arrives && before == ReplicaState::kArriving) {
-      // The move advanced before this replica finished bootstrapping.
+      // The partition moved here before this replica had finished copying its data.
       replica.state = ReplicaState::kBootstrapping;
     }
     if (is_new_epoch &&

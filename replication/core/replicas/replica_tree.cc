@@ -79,14 +79,12 @@ void ReplicaTree::begin_check() {
 }
 
 bool ReplicaTree::finish_check() {
-  entropy::MerkleTree found = build_->take();
+  const entropy::MerkleTree before = std::exchange(tree_, build_->take());
   build_.reset();
   is_unchecked_ = false;
-  found.fold(tree_.level());
-  const bool is_right = found == tree_;
-  tree_ = std::move(found);
+  tree_.fold(before.level());
   built_root_ = tree_.root();
-  return is_right;
+  return tree_ == before;
 }
 
 void ReplicaTree::finish_build() {

@@ -39,16 +39,10 @@ RoundMark read_mark(const State& state, uint32_t layer) {
   const auto number = [&state, layer](ActorId which) {
     return state.context.stamp_of(layer * kPerLayer + which);
   };
-  RoundMark mark;
-  mark.round = number(kMarkOfRound);
-  mark.clean = number(kMarkOfClean);
-  mark.hint_round_min = number(kMarkOfHintRoundMin);
-  mark.new_hint_round = number(kMarkOfNewHintRound);
-  return mark;
-}
-
-bool has_mark(const State& state, uint32_t layer) {
-  return layer == 0 || state.context.stamp_of(layer * kPerLayer + kIsMarked) != 0;
+  return {.round = number(kMarkOfRound),
+          .clean = number(kMarkOfClean),
+          .hint_round_min = number(kMarkOfHintRoundMin),
+          .new_hint_round = number(kMarkOfNewHintRound)};
 }
 
 }  // namespace
@@ -79,8 +73,8 @@ void RoundMarks::observe_commit(uint16_t partition, Round agreed) {
   }
 }
 
-/// Empties and bootstraps a replica that missed a reap round. It may hold deleted keys whose
-/// tombstones the other replicas have already removed.
+/// Empties and bootstraps a replica that missed a tombstone cleanup round. It may hold deleted keys
+/// whose tombstones the other replicas have already removed.
 void RoundMarks::start_emptying(uint16_t partition, Round agreed) {
   LocalReplica& replica = parts_.replicas.at(partition);
   replica.missed_round = agreed;
@@ -150,8 +144,9 @@ void RoundMarks::restore(uint16_t partition, const State& state) {
   // inherited one.
   uint32_t source_layer[kLayersMax];
   for (uint32_t layer = 0; layer < parts_.topology.partitions().layers(); ++layer) {
+    const bool has_mark = layer == 0 || state.context.stamp_of(layer * kPerLayer + kIsMarked) != 0;
     source_layer[layer] =
-        has_mark(state, layer) ? layer : source_layer[parts_.topology.partitions().around(layer)];
+        has_mark ? layer : source_layer[parts_.topology.partitions().around(layer)];
     const uint16_t layered = parts_.topology.partitions().in_layer(partition, layer);
     LocalReplica& replica = parts_.replicas.at(layered);
     if (state.context.stamp_of(source_layer[layer] * kPerLayer + kLacksRecords) != 0 &&

@@ -1,7 +1,5 @@
 #include "replication/core/store/key_loads.h"
 
-#include <algorithm>
-
 namespace kindred::core {
 
 LoadStatus KeyLoads::try_load_held(const KeyRef& key, LocalKeyState* held) {
@@ -79,12 +77,9 @@ void KeyLoads::load_remaining(uint64_t number, Now now) {
     const LoadStatus status = core_.store.load(key.key.ref(), &state);
     if (status == LoadStatus::kPending) {
       start_read(number, i);
-      continue;
-    }
-    if (status != LoadStatus::kLoaded) {
+    } else if (status != LoadStatus::kLoaded) {
       return end(number, status, now);
-    }
-    if (core_.store.cache_if_large(key.key.ref(), state) == nullptr) {
+    } else if (core_.store.cache_if_large(key.key.ref(), state) == nullptr) {
       hold(key, std::move(state));
     }
   }
@@ -125,11 +120,7 @@ void KeyLoads::end(uint64_t number, LoadStatus status, Now now) {
     core_.key_changes.unwatch(one.key.hash());
     keys.push_back(one.key.ref());
     held[i].large = core_.large_keys.find(keys.back());
-    if (held[i].large != nullptr) {
-      held[i].state = held[i].large->head();
-    } else {
-      held[i].state = std::move(one.state);
-    }
+    held[i].state = held[i].large != nullptr ? State(held[i].large->head()) : std::move(one.state);
   }
   loading.then(status, keys, held, now);
 }

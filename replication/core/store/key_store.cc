@@ -82,8 +82,7 @@ StoreStatus KeyStore::amend_by(const KeyRef& requested, types::Collection& colle
     parts_.large_keys.drop(key);
     return status;
   }
-  const KeyStats after = key_stats(collection);
-  note_change(key, before, after, token, now);
+  note_change(key, before, key_stats(collection), token, now);
   parts_.awaited.note_written(key.hash);
   return status;
 }

@@ -108,7 +108,7 @@ class KeyStore {
                                                : OutcomeCode::kNoSpaceForRecord;
   }
   /// Quarantines a corrupt record. Unless the record is a hint, its replica has lost data and
-  /// recovers as in lose_writes().
+  /// is copied again from the other replicas.
   void quarantine(const KeyRef& key);
 
  private:

@@ -10,7 +10,7 @@ types::Collection* LargeKeys::use(const KeyRef& key) {
   if (found == index_.end() || found->second->key.ref().key != key.key) {
     return nullptr;
   }
-  may_have_grown_ = found->second->was_used = true;
+  may_have_grown_ = true;
   keys_.splice(keys_.begin(), keys_, found->second);
   return found->second->collection.get();
 }
@@ -60,13 +60,6 @@ void LargeKeys::drop_if(const std::function<bool(const KeyRef&, const State&)>& 
   });
   for (auto key = keys_.begin(); key != keys_.end();) {
     key = is_dropped(key->key.ref(), key->collection->summary()) ? erase(key) : std::next(key);
-  }
-}
-
-void LargeKeys::drop_unused() {
-  summaries_.clear();
-  for (auto key = keys_.begin(); key != keys_.end();) {
-    key = std::exchange(key->was_used, false) ? std::next(key) : erase(key);
   }
 }
 

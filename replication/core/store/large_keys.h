@@ -43,9 +43,7 @@ class LargeKeys {
   }
   /// Drops the entries for which the predicate is true. The predicate receives the key and the
   /// collection's summary.
-  void drop_if(const std::function<bool(const KeyRef& key, const State& outline)>& is_dropped);
-  /// Drops the collections that have not been used since the previous call.
-  void drop_unused();
+  void drop_if(const std::function<bool(const KeyRef& key, const State& summary)>& is_dropped);
 
   /// Evicts the least recently used collections until the rest fit `large_bytes_max` or only one
   /// remains. Huge collections (kHugeElements) are slow to reload, so they count against
@@ -62,7 +60,6 @@ class LargeKeys {
   struct Key {
     KeyHolder key;
     std::shared_ptr<types::Collection> collection;
-    bool was_used = true;
   };
   using Keys = std::list<Key>;
 

@@ -21,9 +21,9 @@ KeyStats LocalKeyState::stats() const {
 /// before older ones.
 KeyStats key_stats(const types::Collection& collection) {
   static_assert(types::Collection::kSummaryElements >= KeyStats::kActorsMax);
-  const bool lives_on = collection.expiry_markers().empty() && collection.size() > 0;
-  KeyStats stats = lives_on ? key_stats(collection.head()) : key_stats(collection.summary());
-  if (lives_on) {
+  const bool never_expires = collection.expiry_markers().empty() && collection.size() > 0;
+  KeyStats stats = never_expires ? key_stats(collection.head()) : key_stats(collection.summary());
+  if (never_expires) {
     stats.live = true;
     stats.siblings = 1;
     stats.needs_pruning = needs_pruning(stats.clock, collection.size());

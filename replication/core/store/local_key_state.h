@@ -17,8 +17,6 @@ struct LocalKeyState {
   Digest digest() const { return large != nullptr ? large->digest() : kindred::digest(state); }
   Dot highest_dot() const { return large != nullptr ? large->highest_dot() : state.highest_dot(); }
   KeyStats stats() const;
-  /// Returns true if the key has many elements or large values.
-  bool is_large() const { return large != nullptr || value_bytes(state) >= kLargeValueBytes; }
   /// Copies a large collection into `state`, so that `state` is complete.
   void take_full_state() {
     if (large != nullptr) {

@@ -17,21 +17,20 @@ class AwaitedKeys {
   void add(uint64_t key_hash, bool takes) {
     Awaited& key = keys_[key_hash];
     ++key.queues;
-    key.takers += takes ? 1 : 0;
+    key.consumers += takes ? 1 : 0;
   }
   void remove(uint64_t key_hash, bool takes) {
     const auto found = keys_.find(key_hash);
     KINDRED_ASSERT(found != keys_.end(), "Only a registered wait queue is removed.");
-    found->second.takers -= takes ? 1 : 0;
+    found->second.consumers -= takes ? 1 : 0;
     if (--found->second.queues == 0) {
       keys_.erase(found);
     }
   }
-  bool contains(uint64_t key_hash) const { return keys_.contains(key_hash); }
   /// Returns true if a client is waiting to consume an element of the key.
   bool has_takers(uint64_t key_hash) const {
     const auto found = keys_.find(key_hash);
-    return found != keys_.end() && found->second.takers > 0;
+    return found != keys_.end() && found->second.consumers > 0;
   }
 
   /// Records a write that left the key non-empty, and schedules a check if clients wait for it.
@@ -67,7 +66,7 @@ class AwaitedKeys {
  private:
   struct Awaited {
     uint32_t queues = 0;
-    uint32_t takers = 0;  // The number of queues whose clients consume elements.
+    uint32_t consumers = 0;  // The number of queues whose clients consume elements.
     uint64_t writes = 0;
     bool is_due = false;
   };

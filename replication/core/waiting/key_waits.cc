@@ -18,7 +18,7 @@ constexpr size_t kExaminedMax = 1024;
 
 /// Returns the timestamps of the key's live elements in ascending order, or nothing if the key has
 /// a different type.
-std::vector<Stamp> living_elements(LocalKeyState& held, uint8_t type, uint64_t now_ms) {
+std::vector<Stamp> live_elements(LocalKeyState& held, uint8_t type, uint64_t now_ms) {
   std::vector<Stamp> stamps;
   if (held.large != nullptr && !held.large->has_passed_expiry(now_ms)) {
     const auto& elements = held.large->by_dot();
@@ -42,9 +42,9 @@ std::vector<Stamp> living_elements(LocalKeyState& held, uint8_t type, uint64_t n
   if (!shown || shown->type != type) {
     return stamps;
   }
-  const ExpiryTimes lifetimes(state);
+  const ExpiryTimes expiry_times(state);
   for (const Sibling& sibling : state.siblings) {
-    if (sibling.type == type && lifetimes.is_alive(sibling, now_ms)) {
+    if (sibling.type == type && expiry_times.is_alive(sibling, now_ms)) {
       stamps.push_back(sibling.dot.stamp);
     }
   }
@@ -76,13 +76,13 @@ void KeyWaits::submit(const Await& wait, Now now) {
   if (!core_.topology.has_cluster()) {
     return;
   }
-  Await placed = wait;
-  placed.key = core_.topology.with_partition(wait.key);
-  const NodeId node = queue_node(placed.key.partition);
+  Await routed = wait;
+  routed.key = core_.topology.with_partition(wait.key);
+  const NodeId node = queue_node(routed.key.partition);
   if (node == core_.self) {
-    on_await(core_.self, placed, now);
+    on_await(core_.self, routed, now);
   } else if (node != 0) {
-    core_.ports.send(node, placed);
+    core_.ports.send(node, routed);
   } else if (wait.part == AwaitStatus::kRenew) {
     core_.ports.wake(wait.id);  // No replica is reachable, so let the client poll.
   }
@@ -172,7 +172,7 @@ void KeyWaits::serve(const Name& name, LocalKeyState& held, Now now) {
   if (queue == queues_.end()) {
     return;
   }
-  const std::vector<Stamp> living = living_elements(held, name.type, now.cluster_ms);
+  const std::vector<Stamp> living = live_elements(held, name.type, now.cluster_ms);
   const uint64_t writes = core_.awaited.writes(name.hash);
   for (const WaitQueue::Waiter& waiter : queue->second.waiters.wake(living, writes, now.mono_us)) {
     woken_.push_back({now.mono_us, name.hash});

@@ -1,7 +1,6 @@
 #include "replication/core/waiting/wait_queue.h"
 
 #include <algorithm>
-#include <iterator>
 #include <utility>
 
 namespace kindred::core {
@@ -22,15 +21,7 @@ bool WaitQueue::add_or_renew(const Waiter& waiter, Stamp seen, uint64_t writes, 
 }
 
 bool WaitQueue::end(const Waiter& waiter) {
-  if (waiting_.erase(waiter) > 0) {
-    return false;
-  }
-  return woken_.erase(waiter) > 0 && !waiting_.empty();
-}
-
-bool WaitQueue::is_served(const WaiterState& waiter, std::span<const Stamp> living) const {
-  const auto newer = living.end() - std::upper_bound(living.begin(), living.end(), waiter.seen);
-  return static_cast<size_t>(newer) > (takes_ ? woken_.size() : 0);
+  return waiting_.erase(waiter) == 0 && woken_.erase(waiter) > 0 && !waiting_.empty();
 }
 
 std::vector<WaitQueue::Waiter> WaitQueue::wake(std::span<const Stamp> living, uint64_t writes,
@@ -42,7 +33,8 @@ std::vector<WaitQueue::Waiter> WaitQueue::wake(std::span<const Stamp> living, ui
   }
   last_wake_found_nothing_ = false;
   for (auto found = waiting_.begin(); found != waiting_.end();) {
-    if (!is_served(found->second, living)) {
+    const auto newer = living.end() - std::ranges::upper_bound(living, found->second.seen);
+    if (static_cast<size_t>(newer) <= (takes_ ? woken_.size() : 0)) {
       if (takes_) {
         break;  // Later clients must not overtake this one.
       }
@@ -50,20 +42,18 @@ std::vector<WaitQueue::Waiter> WaitQueue::wake(std::span<const Stamp> living, ui
       continue;
     }
     due.push_back(found->first);
-    const auto next = std::next(found);
-    auto woken = waiting_.extract(found);
+    auto woken = waiting_.extract(found++);
     woken.mapped().woken_us = now_us;
     woken.mapped().writes = writes;
     woken_.insert(std::move(woken));
-    found = next;
   }
   return due;
 }
 
 bool WaitQueue::drop_node(NodeId node) {
-  const auto is_there = [node](const auto& found) { return found.first.node == node; };
-  std::erase_if(waiting_, is_there);
-  return std::erase_if(woken_, is_there) > 0 && !waiting_.empty();
+  const auto is_on_node = [node](const auto& found) { return found.first.node == node; };
+  std::erase_if(waiting_, is_on_node);
+  return std::erase_if(woken_, is_on_node) > 0 && !waiting_.empty();
 }
 
 void WaitQueue::drop_unresponsive(uint64_t now_us) {

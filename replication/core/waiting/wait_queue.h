@@ -67,8 +67,6 @@ class WaitQueue {
   };
   using Waiters = std::map<Waiter, WaiterState>;
 
-  bool is_served(const WaiterState& waiter, std::span<const Stamp> living) const;
-
   bool takes_;
   Waiters waiting_;
   Waiters woken_;

@@ -33,9 +33,9 @@ class Admissions {
   const Newcomer* find_newcomer(std::string_view text) const;
   std::vector<Member> waiting_nodes() const;
 
-  /// Applies the admissions that are due to `next`.
+  /// Adds the nodes and new data directories whose waiting time has ended to the proposal `next`.
   void admit(LocalTime now, ClusterConfig* next) const;
-  /// Drops the entries that the installed configuration has made obsolete.
+  /// Forgets the waiting nodes and new data directories that the configuration now lists.
   void forget_admitted();
   /// Drops unresponsive nodes. Returns whether the caller should propose a configuration now.
   [[nodiscard]] bool tick(LocalTime now);

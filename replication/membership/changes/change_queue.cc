@@ -1,6 +1,7 @@
 #include "replication/membership/changes/change_queue.h"
 
 #include <algorithm>
+#include <utility>
 
 #include "replication/membership/gossip/liveness.h"
 
@@ -22,17 +23,15 @@ std::vector<PendingConfigChange> extract_if(std::vector<PendingConfigChange>& ch
 void ChangeQueue::apply(uint64_t current_epoch, ClusterConfig* next) {
   const ClusterConfig unchanged = *next;
   std::vector<std::pair<PendingConfigChange, std::string>> finished;
-  std::vector<PendingConfigChange> kept;
-  for (PendingConfigChange& change : pending_changes_) {
+  for (PendingConfigChange& change : std::exchange(pending_changes_, {})) {
     std::string error = change.apply(next);
     change.is_proposed = error.empty() && *next != unchanged;
     if (change.is_proposed) {
-      kept.push_back(std::move(change));
+      pending_changes_.push_back(std::move(change));
     } else {
       finished.emplace_back(std::move(change), std::move(error));
     }
   }
-  pending_changes_ = std::move(kept);
   for (const auto& [change, error] : finished) {
     change.done(error, current_epoch);
   }

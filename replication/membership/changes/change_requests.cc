@@ -8,10 +8,6 @@
 namespace kindred::membership {
 namespace {
 
-bool needs_newcomer(const RingChange& change) {
-  return change.kind == ChangeKind::kJoin || change.kind == ChangeKind::kReplace;
-}
-
 const std::string& newcomer_of(const RingChange& change) {
   return change.kind == ChangeKind::kJoin ? change.node : change.replacement;
 }
@@ -45,8 +41,7 @@ std::string resolve(const RingChange& change, NodeId self, const ClusterConfig& 
 ChangeRequests::ConfigEdit ring_edit(const RingChange& change, const Member& joining, NodeId self) {
   return [change, joining, self](ClusterConfig* next) -> std::string {
     StagedChange staged;
-    std::string error = resolve(change, self, *next, &staged);
-    if (!error.empty()) {
+    if (std::string error = resolve(change, self, *next, &staged); !error.empty()) {
       return error;
     }
     staged.joining = joining;
@@ -82,7 +77,7 @@ void ChangeRequests::request_change(ChangeToken token, const RingChange& change,
                        0);
   } else if (change.force) {
     force_removal(token, change, now);
-  } else if (needs_newcomer(change)) {
+  } else if (change.kind == ChangeKind::kJoin || change.kind == ChangeKind::kReplace) {
     look_up({token, change, settings_.request_deadline_us(now)}, now);
   } else {
     submit_change(pending_change(token, ring_edit(change, {}, self_.id()), now), now);
@@ -173,8 +168,7 @@ void ChangeRequests::look_up(const Lookup& lookup, LocalTime now) {
 }
 
 void ChangeRequests::retry_lookups(LocalTime now) {
-  const std::vector<Lookup> waiting = std::exchange(lookups_, {});
-  for (const Lookup& lookup : waiting) {
+  for (const Lookup& lookup : std::exchange(lookups_, {})) {
     const Admissions::Newcomer* newcomer = admissions_.find_newcomer(newcomer_of(lookup.change));
     if (newcomer != nullptr && newcomer->joining != Joining::kBound) {
       look_up(lookup, now);

@@ -16,7 +16,7 @@
 
 namespace kindred::membership {
 
-/// A ring change as an operator asks for it.
+/// The arguments of RING JOIN, LEAVE, REMOVE or REPLACE.
 struct RingChange {
   ChangeKind kind = ChangeKind::kJoin;
   /// The name, peer address or id of the affected member, or empty for this node. For a join, it is

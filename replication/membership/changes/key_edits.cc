@@ -12,12 +12,11 @@ namespace {
 
 constexpr std::string_view kPhaseTaken = "ERR another node has already advanced the key migration";
 
+/// Gives every database an explicit entry in `next->databases`, so that it can be edited.
 void list_databases(ClusterConfig* next) {
-  std::vector<Database> all;
-  for (DatabaseId id = 0; id < kDatabases; ++id) {
-    all.push_back(next->database(id));
+  for (auto id = static_cast<DatabaseId>(next->databases.size()); id < kDatabases; ++id) {
+    next->databases.push_back({id, next->flush_stamp});
   }
-  next->databases = std::move(all);
 }
 
 /// Clears `next->databases` if every database has its default index and flush timestamp, so that

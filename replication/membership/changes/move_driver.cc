@@ -72,10 +72,9 @@ void MoveDriver::receive(const ProgressReport& report, LocalTime now) {
 }
 
 void MoveDriver::forget_former_members() {
-  const auto is_no_member = [this](const auto& entry) {
+  std::erase_if(progress_, [this](const auto& entry) {
     return self_.config().find_member(entry.first) == nullptr;
-  };
-  std::erase_if(progress_, is_no_member);
+  });
 }
 
 void MoveDriver::config_installed(LocalTime now) {
@@ -112,8 +111,6 @@ uint8_t MoveDriver::least_read_quorum() const {
   return read_range(self_.config().keyspaces, configured).least;
 }
 
-// Advances each partition move that is ready to its next phase. Unless all moves are ready, this
-// waits briefly so that many of them share one configuration change.
 void MoveDriver::apply_advances(uint64_t batch_due_us, LocalTime now, ClusterConfig* next) const {
   if (!needs_advance() || driver() != self_.id()) {
     return;

@@ -19,7 +19,7 @@ class MoveDriver {
   MoveDriver(LocalMember self, const Liveness& liveness, MembershipPorts& ports,
              uint32_t read_quorum, std::function<void(LocalTime)> propose);
 
-  /// These record local state. `may_report` must be false unless the node is a running member.
+  /// These update this node's report. Set `may_report` to send it, but only on a running member.
   void set_progress(MemberProgress progress, bool may_report, LocalTime now);
   void set_read_quorum(uint32_t read_quorum, bool may_report, LocalTime now);
   void report_progress(LocalTime now);
@@ -29,7 +29,8 @@ class MoveDriver {
 
   /// Returns whether any partition is moving or any member is leaving.
   bool needs_advance() const;
-  /// `batch_due_us` is the end of the batching window, or Liveness::kNever if none is open.
+  /// Advances the partition moves that are ready. If only some are, it does nothing before
+  /// `batch_due_us`, so that more moves share one commit. Liveness::kNever disables this delay.
   void apply_advances(uint64_t batch_due_us, LocalTime now, ClusterConfig* next) const;
 
   void forget_former_members();

@@ -2,7 +2,6 @@
 #include <limits>
 #include <optional>
 #include <span>
-#include <utility>
 
 #include "replication/base/assert.h"
 #include "replication/membership/changes/move_progress.h"
@@ -14,16 +13,15 @@ namespace {
 
 using ring_plan_detail::RingEditor;
 
-std::size_t count_stored(std::span<const NodeId> list, uint64_t epoch, const Progress& progress) {
-  const auto stored = std::ranges::count_if(list, [&](NodeId node) {
-    const auto report = progress.find(node);
-    return report != progress.end() && report->second.epoch >= epoch;
-  });
-  return static_cast<std::size_t>(stored);
+/// Returns whether the node has reported that it applied configuration version `epoch`.
+bool has_applied(NodeId node, uint64_t epoch, const Progress& progress) {
+  const auto report = progress.find(node);
+  return report != progress.end() && report->second.epoch >= epoch;
 }
 
 bool has_majority(std::span<const NodeId> list, uint64_t epoch, const Progress& progress) {
-  return count_stored(list, epoch, progress) >= list.size() / 2 + 1;
+  const auto applied = [&](NodeId node) { return has_applied(node, epoch, progress); };
+  return std::ranges::count_if(list, applied) > std::ssize(list) / 2;
 }
 
 /// Returns whether the old replicas that have not confirmed configuration `epoch` are too few to
@@ -49,9 +47,8 @@ bool old_replicas_cannot_serve(std::span<const NodeId> owners, uint64_t epoch, u
 bool all_bootstrapped(std::span<const NodeId> list, PartitionIndex partition, uint64_t epoch,
                       const Progress& progress) {
   return std::ranges::all_of(list, [&](NodeId node) {
-    const auto report = progress.find(node);
-    return report != progress.end() && report->second.epoch >= epoch &&
-           !std::ranges::binary_search(report->second.not_bootstrapped, partition);
+    return has_applied(node, epoch, progress) &&
+           !std::ranges::binary_search(progress.at(node).not_bootstrapped, partition);
   });
 }
 
@@ -72,10 +69,8 @@ bool drop_departed(const Progress& progress, ClusterConfig* config) {
       config->epochs.empty() ? 1 : *std::ranges::max_element(config->epochs);
   const RingEditor editor(config);
   return std::erase_if(config->members, [&](const Member& member) {
-           const auto report = progress.find(member.id);
-           return member.is_leaving && report != progress.end() &&
-                  report->second.epoch >= last_epoch && !report->second.is_handing_off &&
-                  !editor.names(member.id);
+           return member.is_leaving && has_applied(member.id, last_epoch, progress) &&
+                  !progress.at(member.id).is_handing_off && !editor.names(member.id);
          }) != 0;
 }
 
@@ -92,9 +87,7 @@ bool advance_moves(const Progress& progress, uint32_t read_quorum, ClusterConfig
     }
     has_advanced = true;
     if (move.phase == MovePhase::kReadOld) {
-      Move next = move;
-      next.phase = MovePhase::kReadNew;
-      editor.set_move(partition, std::move(next));
+      editor.set_move(partition, Move{partition, MovePhase::kReadNew, move.new_replicas});
     } else {
       KINDRED_ASSERT(!move.new_replicas.empty(),
                      "A move never leaves a partition without replicas.");

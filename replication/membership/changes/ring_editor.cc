@@ -14,11 +14,10 @@ bool contains(std::span<const NodeId> list, NodeId node) {
 RingEditor::RingEditor(ClusterConfig* config)
     : config_(config), slot_partitions_(config->ring.slot_partitions()) {
   const Ring& ring = config->ring;
-  old_.resize(ring.partition_count());
   new_.resize(ring.partition_count());
   for (PartitionIndex partition = 0; partition < ring.partition_count(); ++partition) {
     const auto owners = ring.owners(partition);
-    old_[partition].assign(owners.begin(), owners.end());
+    old_.emplace_back(owners.begin(), owners.end());
   }
   for (const Move& move : config->moves) {
     new_[move.partition] = move;

@@ -1,7 +1,6 @@
 #include "replication/membership/changes/ring_plan.h"
 
 #include <algorithm>
-#include <iterator>
 #include <optional>
 #include <set>
 #include <utility>
@@ -21,10 +20,9 @@ using ring_plan_detail::RingEditor;
 /// Returns a ring with only the default partitions (layer 0), without those of key patterns that
 /// have their own replication factor.
 Ring first_layer(const Ring& ring) {
-  const auto flat =
-      ring.flat_replicas().first(std::size_t{ring.slot_partitions()} * ring.list_length());
-  auto first = Ring::make(ring.slot_partitions(), ring.replicas(), ring.list_length(),
-                          {flat.begin(), flat.end()});
+  const uint32_t count = ring.slot_partitions();
+  const auto flat = ring.flat_replicas().first(std::size_t{count} * ring.list_length());
+  auto first = Ring::make(count, ring.replicas(), ring.list_length(), {flat.begin(), flat.end()});
   KINDRED_ASSERT(first.has_value(), "The default partitions of a valid ring form a valid ring.");
   return *std::move(first);
 }
@@ -38,11 +36,9 @@ Owners layer_list(const Ring& first, std::span<const ClaimMember> claims, Partit
   const auto owners = first.owners(slots);
   Owners list(owners.begin(), owners.begin() + std::min(wanted, owners.size()));
   if (wanted > list.size()) {
-    for (const NodeId node : ring_walk(first, claims, slots)) {
-      if (list.size() < wanted) {
-        list.push_back(node);
-      }
-    }
+    const Owners fallbacks = ring_walk(first, claims, slots);
+    list.insert(list.end(), fallbacks.begin(), fallbacks.end());
+    list.resize(std::min(wanted, list.size()));
   }
   return list;
 }
@@ -77,7 +73,6 @@ Ring ring_after_moves(const ClusterConfig& config) {
   RingEditor editor(&after);
   for (const Move& move : config.moves) {
     editor.set_owners(move.partition, move.new_replicas);
-    editor.set_move(move.partition, std::nullopt);
   }
   editor.assemble();
   return after.ring;
@@ -165,18 +160,16 @@ void remove_from_partition(NodeId node, PartitionIndex partition, RingEditor* ed
   Owners owners = editor->owners(partition);
   std::optional<Move> move = editor->move(partition);
   const bool was_owner = std::erase(owners, node) != 0;
-  if (!was_owner && (!move || !contains(move->new_replicas, node))) {
+  const bool was_new_replica = move && std::erase(move->new_replicas, node) != 0;
+  if (!was_owner && !was_new_replica) {
     return;
   }
   if (move && owners.empty()) {
-    std::erase(move->new_replicas, node);
     owners = move->new_replicas;  // Only the new replicas have any of the data.
     move.reset();
-  } else if (move && contains(move->new_replicas, node)) {
-    std::erase(move->new_replicas, node);
-    if (move->phase == MovePhase::kReadOld || move->new_replicas.empty()) {
-      move.reset();
-    }
+  } else if (was_new_replica &&
+             (move->phase == MovePhase::kReadOld || move->new_replicas.empty())) {
+    move.reset();
   }
   editor->set_owners(partition, std::move(owners));
   editor->set_move(partition, std::move(move));

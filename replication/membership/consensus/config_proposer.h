@@ -38,7 +38,7 @@ class ConfigProposer {
   /// Makes tick() call propose() at `due_us`. Liveness::kNever cancels this.
   void schedule(uint64_t due_us) { scheduled_us_ = due_us; }
   uint64_t scheduled_us() const { return scheduled_us_; }
-  /// Call this after voting for another member's proposal.
+  /// Call this after voting for a proposal. If its proposer fails, this node later completes it.
   void schedule_recovery(LocalTime now);
   void abandon();
 

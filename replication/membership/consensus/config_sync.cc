@@ -19,9 +19,7 @@ bool descends_from(const ClusterConfig& later, const ClusterConfig& ours) {
 }
 
 bool share_tag_key(const ClusterConfig& a, const ClusterConfig& b) {
-  return std::ranges::any_of(a.tag_keys, [&](const TagKey& key) {
-    return std::ranges::find(b.tag_keys, key) != b.tag_keys.end();
-  });
+  return std::ranges::find_first_of(a.tag_keys, b.tag_keys) != a.tag_keys.end();
 }
 
 std::shared_ptr<const ClusterConfig> without_secrets(const ClusterConfig& config) {

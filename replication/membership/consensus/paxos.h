@@ -3,10 +3,8 @@
 #include <compare>
 #include <cstddef>
 #include <cstdint>
-#include <map>
 #include <memory>
 #include <set>
-#include <span>
 #include <vector>
 
 #include "replication/membership/cluster.h"
@@ -78,10 +76,10 @@ class Proposer {
   bool is_accepting() const { return is_accepting_; }
   /// Returns the proposed configuration, which can change until a majority has promised.
   const std::shared_ptr<const ClusterConfig>& cluster_config() const { return cluster_config_; }
-  /// Nodes that have not answered in the present phase.
+  /// Returns the voters that have not answered the current Prepare or Accept.
   std::vector<NodeId> awaited() const;
   std::size_t majority() const { return voters_.size() / 2 + 1; }
-  /// Voters that have answered in the present phase.
+  /// Returns how many voters have answered the current Prepare or Accept.
   std::size_t answered() const { return answered_.size(); }
 
   /// Records a voter's promise and its previously accepted proposal. Returns true only for the

@@ -53,7 +53,10 @@ void FlushCoordinator::receive(const Address& from, const StampQuery& query) {
 }
 
 void FlushCoordinator::receive(const StampAnswer& answer, LocalTime now) {
-  take_stamp_answer(answer.flush_id, answer.sender.node, answer.highest, answer.cluster_ms, now);
+  if (const auto collected = flushes_.stamp_answered(answer.flush_id, answer.sender.node,
+                                                     answer.highest, answer.cluster_ms)) {
+    commit_flush(*collected, now);
+  }
 }
 
 void FlushCoordinator::receive(const Address& from, const Flush& flush) {
@@ -71,8 +74,7 @@ void FlushCoordinator::config_installed() {
 }
 
 void FlushCoordinator::member_down(NodeId member, LocalTime now) {
-  const std::vector<Flushes::Collected> collected = flushes_.member_down(member);
-  for (const Flushes::Collected& each : collected) {
+  for (const Flushes::Collected& each : flushes_.member_down(member)) {
     commit_flush(each, now);
   }
 }
@@ -82,13 +84,9 @@ void FlushCoordinator::tick(LocalTime now) {
 }
 
 void FlushCoordinator::stamp_collected(StampToken token, Stamp highest, LocalTime now) {
-  const auto at = pending_stamps_.find(token);
-  if (at == pending_stamps_.end()) {
-    return;
+  if (const auto pending = pending_stamps_.extract(token)) {
+    answer_collected(pending.mapped(), highest, now);
   }
-  const PendingStamp pending = std::move(at->second);
-  pending_stamps_.erase(at);
-  answer_collected(pending, highest, now);
 }
 
 void FlushCoordinator::collect_stamp(PendingStamp pending) {
@@ -112,43 +110,33 @@ void FlushCoordinator::answer_collected(const PendingStamp& pending, Stamp highe
     return;
   }
   highest = std::max(highest, self_.config().flush_stamp);
-  const uint64_t now_ms = clock_.setting().cluster_ms(now);
+  const StampAnswer answer{self_.sender(), pending.flush_id, highest,
+                           clock_.setting().cluster_ms(now)};
   if (is_ours) {
-    take_stamp_answer(pending.flush_id, self_.id(), highest, now_ms, now);
+    receive(answer, now);
   } else {
-    ports_.send(pending.from, StampAnswer{self_.sender(), pending.flush_id, highest, now_ms});
-  }
-}
-
-void FlushCoordinator::take_stamp_answer(FlushId id, NodeId member, Stamp highest,
-                                         uint64_t cluster_ms, LocalTime now) {
-  const auto collected = flushes_.stamp_answered(id, member, highest, cluster_ms);
-  if (collected) {
-    commit_flush(*collected, now);
+    ports_.send(pending.from, answer);
   }
 }
 
 void FlushCoordinator::commit_flush(const Flushes::Collected& collected, LocalTime now) {
-  PendingConfigChange flush;
-  flush.deadline_us = now.mono_us + timeout_us_;
   // Each member acknowledges the flush once its configuration's `flush_stamp` has reached this
   // value. The value can exceed this flush's own timestamp if a flush of another database commits
   // first.
   const auto awaited = std::make_shared<Stamp>(collected.flush_stamp);
-  flush.apply = [collected, awaited](ClusterConfig* next) -> std::string {
+  const auto apply = [collected, awaited](ClusterConfig* next) -> std::string {
     flush_databases(collected.databases, collected.flush_stamp, next);
     *awaited = next->databases.empty() ? collected.flush_stamp : next->flush_stamp;
     return {};
   };
-  flush.done = [this, collected, awaited](std::string_view error, uint64_t /*epoch*/) {
+  const auto done = [this, collected, awaited](std::string_view error, uint64_t /*epoch*/) {
     flush_committed(collected.id, *awaited, error);
   };
-  submit_(std::move(flush), now);
+  submit_({apply, done, now.mono_us + timeout_us_}, now);
 }
 
 void FlushCoordinator::flush_committed(FlushId id, Stamp flush_stamp, std::string_view error) {
-  const std::vector<NodeId> members = flushes_.committed(id, error);
-  for (const NodeId member : members) {
+  for (const NodeId member : flushes_.committed(id, error)) {
     const MemberView* view = liveness_.find(member);
     if (member == self_.id()) {
       await_flush({{}, id, flush_stamp});

@@ -34,7 +34,7 @@ class FlushCoordinator {
   void receive(const StampAnswer& answer, LocalTime now);
   void receive(const Address& from, const Flush& flush);
   void receive(const FlushAck& ack);
-  /// Takes the result of MembershipPorts::collect_stamp().
+  /// Receives the local shards' highest write timestamp (see MembershipPorts::collect_stamp()).
   void stamp_collected(StampToken token, Stamp highest, LocalTime now);
 
   void config_installed();
@@ -58,8 +58,6 @@ class FlushCoordinator {
   static constexpr std::size_t kPendingStampsMax = 1024;
 
   void collect_stamp(PendingStamp pending);
-  void take_stamp_answer(FlushId id, NodeId member, Stamp highest, uint64_t cluster_ms,
-                         LocalTime now);
   void commit_flush(const Flushes::Collected& collected, LocalTime now);
   void flush_committed(FlushId id, Stamp flush_stamp, std::string_view error);
   void await_flush(const AwaitedFlush& awaited);

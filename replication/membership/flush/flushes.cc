@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <iterator>
-#include <utility>
 
 #include "replication/causal/dot.h"
 
@@ -118,20 +117,16 @@ Flushes::States::iterator Flushes::fail(States::iterator at) {
   const State& state = at->second;
   const std::string needed = std::to_string(state.members.size());
   const std::string seen = std::to_string(state.members.size() - state.awaited.size());
+  const std::string command = flush_command_name(state.databases);
   std::string error;
-  switch (state.phase) {
-    case Phase::kCollecting:
-      error = "NOREPLICAS " + flush_command_name(state.databases) + " needs all " + needed +
-              " live members, answered=" + seen + ", nothing was flushed";
-      break;
-    case Phase::kCommitting:
-      error = "NOQUORUM " + flush_command_name(state.databases) +
-              " needs a majority of the members, it may still take effect";
-      break;
-    case Phase::kAwaiting:
-      error = "NOQUORUM " + flush_command_name(state.databases) + " needs all " + needed +
-              " live members, acked=" + seen + ", it may still take effect";
-      break;
+  if (state.phase == Phase::kCollecting) {
+    error = "NOREPLICAS " + command + " needs all " + needed + " live members, answered=" + seen +
+            ", nothing was flushed";
+  } else if (state.phase == Phase::kCommitting) {
+    error = "NOQUORUM " + command + " needs a majority of the members, it may still take effect";
+  } else {
+    error = "NOQUORUM " + command + " needs all " + needed + " live members, acked=" + seen +
+            ", it may still take effect";
   }
   ports_.flush_done(state.token, error);
   return states_.erase(at);

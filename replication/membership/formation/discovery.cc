@@ -81,15 +81,13 @@ void Discovery::start(LocalTime now) {
 }
 
 Member Discovery::self_as_member() const {
-  Member self;
-  self.id = self_.id();
-  self.directory = store_.record().directory_id;
-  self.name = store_.record().name;
-  self.client_address = settings_.client_address;
-  self.peer_address = settings_.peer_address;
-  self.zone = settings_.zone;
-  self.weight = settings_.weight;
-  return self;
+  return {.id = self_.id(),
+          .directory = store_.record().directory_id,
+          .name = store_.record().name,
+          .client_address = settings_.client_address,
+          .peer_address = settings_.peer_address,
+          .zone = settings_.zone,
+          .weight = settings_.weight};
 }
 
 void Discovery::begin_identity() {
@@ -109,18 +107,18 @@ void Discovery::begin_identity() {
 }
 
 void Discovery::resume_member(LocalTime now) {
-  const Member* self = store_.record().cluster_config->find_member(self_.id());
-  if (!is_valid(*store_.record().cluster_config) ||
-      store_.record().cluster_config->tag_keys.empty() || self == nullptr) {
+  const ClusterConfig& config = *store_.record().cluster_config;
+  const Member* self = config.find_member(self_.id());
+  if (!is_valid(config) || config.tag_keys.empty() || self == nullptr) {
     store_.fail(
         "the node record is inconsistent: its cluster configuration is invalid or does not list "
         "this node");
     return;
   }
   if (self->peer_address != settings_.peer_address) {
-    store_.fail("cluster " + id_text(store_.record().cluster_config->cluster_id) +
-                " knows this node as " + address_text(self->peer_address) +
-                ", but it is configured to announce " + address_text(settings_.peer_address) +
+    store_.fail("cluster " + id_text(config.cluster_id) + " knows this node as " +
+                address_text(self->peer_address) + ", but it is configured to announce " +
+                address_text(settings_.peer_address) +
                 "; a member's address cannot change in this release, so set announce-host and "
                 "announce-peer-port (or bind and peer-port) back");
     return;
@@ -226,8 +224,7 @@ void Discovery::form_cluster(std::vector<Member> members) {
   start_moves(config.get());
   ports_.log(LogLevel::kNotice, "Forming cluster " + id_text(config->cluster_id) + " of " +
                                     std::to_string(config->members.size()) + " members");
-  const Member& listed = *config->find_member(self_.id());
-  adopt(config, listed);
+  adopt(config, *config->find_member(self_.id()));
 }
 
 bool Discovery::receive(const Address& from, const Hello& hello, LocalTime now) {

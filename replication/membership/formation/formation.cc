@@ -12,7 +12,7 @@ std::string node_text(const Member& member) {
   return "node " + id_text(member.id) + " at " + address_text(member.peer_address);
 }
 
-bool is_bound(const Hello& hello) {
+bool has_promised(const Hello& hello) {
   return !hello.promised_to.is_none();
 }
 
@@ -50,8 +50,7 @@ void Formation::heard(const Address& address, const Hello& hello, uint64_t mono_
 }
 
 void Formation::lost(const Address& address) {
-  const auto known = peers_.find(address);
-  if (known != peers_.end()) {
+  if (const auto known = peers_.find(address); known != peers_.end()) {
     known->second.is_fresh = false;
   }
 }
@@ -109,8 +108,7 @@ Formation::Closure Formation::closure(uint64_t mono_us) const {
   const auto visit_later = [&](const std::vector<Address>& seeds) {
     for (const Address& seed : seeds) {
       if (!is_self(seed) && closure.addresses.size() < kAddressesMax) {
-        const auto [at, is_new] = closure.addresses.insert(seed);
-        if (is_new) {
+        if (const auto [at, is_new] = closure.addresses.insert(seed); is_new) {
           to_visit.push_back(&*at);
         }
       }
@@ -125,12 +123,11 @@ Formation::Closure Formation::closure(uint64_t mono_us) const {
       visit_later(hello->seeds);
     }
   }
-  closure.is_too_large = closure.addresses.size() >= kAddressesMax;
   return closure;
 }
 
-std::string Formation::defect(const Closure& closure) const {
-  if (closure.is_too_large) {
+std::string Formation::blocking_reason(const Closure& closure) const {
+  if (closure.addresses.size() >= kAddressesMax) {
     return "the seeds and their seeds name more than " + std::to_string(kAddressesMax - 1) +
            " nodes";
   }
@@ -141,13 +138,13 @@ std::string Formation::defect(const Closure& closure) const {
     }
     return "no answer yet from " + names;
   }
-  std::map<Address, const Member*> announced{{self_.peer_address, &self_}};
+  std::set<Address> announced{self_.peer_address};
   for (const auto& [id, hello] : closure.nodes) {
     if (hello->sender.cluster != 0) {
       return node_text(hello->member) + " is in cluster " + id_text(hello->sender.cluster) +
              "; waiting for its cluster configuration";
     }
-    if (!announced.emplace(hello->member.peer_address, &hello->member).second || id == self_.id) {
+    if (!announced.insert(hello->member.peer_address).second || id == self_.id) {
       return "two nodes announce themselves as " + node_text(hello->member);
     }
   }
@@ -164,22 +161,22 @@ PromiseBinding Formation::binding(const ClusterConfig& config, const Promise& pr
       (holder != nullptr && holder->directory == promised_to.directory)) {
     return PromiseBinding::kToCluster;
   }
-  const Hello* at_promised_address = fresh_hello(promised_to.address, mono_us);
-  if (at_promised_address == nullptr) {
+  const Hello* founder = fresh_hello(promised_to.address, mono_us);
+  if (founder == nullptr) {
     return PromiseBinding::kElsewhere;
   }
-  if (at_promised_address->sender.cluster != 0) {
-    return at_promised_address->sender.cluster == config.cluster_id ? PromiseBinding::kToCluster
-                                                                    : PromiseBinding::kElsewhere;
+  if (founder->sender.cluster != 0) {
+    return founder->sender.cluster == config.cluster_id ? PromiseBinding::kToCluster
+                                                        : PromiseBinding::kElsewhere;
   }
-  const bool never_forms = at_promised_address->member.directory != promised_to.directory ||
-                           is_bound(*at_promised_address);
+  const bool never_forms =
+      founder->member.directory != promised_to.directory || has_promised(*founder);
   return never_forms ? PromiseBinding::kNone : PromiseBinding::kElsewhere;
 }
 
 FormationDecision Formation::decide(const Promise& promised_to, uint64_t mono_us) const {
   const Closure around = closure(mono_us);
-  if (std::string reason = defect(around); !reason.empty()) {
+  if (std::string reason = blocking_reason(around); !reason.empty()) {
     return FormationWait{std::move(reason)};
   }
   return promised_to.is_none() ? decide_unbound(around)
@@ -188,7 +185,7 @@ FormationDecision Formation::decide(const Promise& promised_to, uint64_t mono_us
 
 FormationDecision Formation::decide_unbound(const Closure& closure) const {
   for (const auto& [id, hello] : closure.nodes) {
-    if (id < self_.id && !is_bound(*hello)) {
+    if (id < self_.id && !has_promised(*hello)) {
       return FormationPromise{promise_for(*hello)};
     }
   }
@@ -205,29 +202,29 @@ FormationDecision Formation::decide_unbound(const Closure& closure) const {
 
 FormationDecision Formation::decide_bound(const Closure& closure, const Promise& promised_to,
                                           uint64_t mono_us) const {
-  const auto held = std::ranges::find_if(closure.nodes, [&](const auto& entry) {
+  const auto promised = std::ranges::find_if(closure.nodes, [&](const auto& entry) {
     return entry.second->member.directory == promised_to.directory;
   });
-  if (held != closure.nodes.end()) {
-    if (is_bound(*held->second)) {
+  if (promised != closure.nodes.end()) {
+    if (has_promised(*promised->second)) {
       // The node that we promised to join has itself promised to join another node. It will
       // therefore never form a cluster, and we may choose again.
       return move_promise(closure);
     }
-    return FormationWait{node_text(held->second->member) +
+    return FormationWait{node_text(promised->second->member) +
                          " will form the cluster once all nodes have agreed"};
   }
-  const Hello* at_promised_address = fresh_hello(promised_to.address, mono_us);
-  if (at_promised_address == nullptr || at_promised_address->sender.cluster != 0) {
+  const Hello* founder = fresh_hello(promised_to.address, mono_us);
+  if (founder == nullptr || founder->sender.cluster != 0) {
     return FormationWait{"this node agreed to join node " + id_text(promised_to.node) + " at " +
                          address_text(promised_to.address) +
                          ", which does not answer; start it, or wipe this node's data directory if "
                          "it is permanently gone"};
   }
-  if (at_promised_address->member.directory == promised_to.directory) {
-    return is_bound(*at_promised_address)
+  if (founder->member.directory == promised_to.directory) {
+    return has_promised(*founder)
                ? move_promise(closure)
-               : FormationWait{node_text(at_promised_address->member) +
+               : FormationWait{node_text(founder->member) +
                                ", which this node agreed to join, is no longer among the seeds"};
   }
   // The node that we promised to join has lost its data directory, so we may choose again.
@@ -236,7 +233,7 @@ FormationDecision Formation::decide_bound(const Closure& closure, const Promise&
 
 FormationDecision Formation::move_promise(const Closure& closure) const {
   for (const auto& [id, hello] : closure.nodes) {
-    if (!is_bound(*hello)) {
+    if (!has_promised(*hello)) {
       return FormationPromise{promise_for(*hello)};
     }
   }

@@ -96,14 +96,13 @@ class Formation {
     std::map<NodeId, const Hello*> nodes;  // Excludes this node.
     std::set<Address> addresses;           // All seed addresses except this node's own.
     std::vector<Address> unheard;
-    bool is_too_large = false;
   };
 
   bool is_self(const Address& address) const;
   const Hello* fresh_hello(const Address& address, uint64_t mono_us) const;
   Closure closure(uint64_t mono_us) const;
   /// Returns why cluster formation cannot proceed with these nodes, or empty if it can.
-  std::string defect(const Closure& closure) const;
+  std::string blocking_reason(const Closure& closure) const;
   FormationDecision decide_unbound(const Closure& closure) const;
   FormationDecision decide_bound(const Closure& closure, const Promise& promised_to,
                                  uint64_t mono_us) const;

@@ -50,11 +50,8 @@ void Joiner::request_join(ChangeToken token, const Address& to, Member member, b
 }
 
 void Joiner::receive(const JoinReply& reply) {
-  const auto sent = sent_joins_.find(reply.request_id);
-  if (sent != sent_joins_.end()) {
-    const ChangeToken token = sent->second.token;
-    sent_joins_.erase(sent);
-    ports_.change_done(token, reply.error, reply.epoch);
+  if (const auto sent = sent_joins_.extract(reply.request_id)) {
+    ports_.change_done(sent.mapped().token, reply.error, reply.epoch);
   }
 }
 

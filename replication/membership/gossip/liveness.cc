@@ -12,21 +12,18 @@ constexpr uint8_t kBootstrappedFlag = 1;  // This value is part of the wire form
 
 void Liveness::set_members(const ClusterConfig& config, NodeId self, uint64_t prng_seed) {
   std::vector<MemberView> views;
-  std::vector<std::optional<ClockReading>> readings;
   std::vector<NodeId> others;
   for (const Member& member : config.members) {
     if (member.id == self) {
       continue;
     }
-    const auto known = index_of(member.id);
-    views.push_back(known ? views_[*known] : MemberView{});
+    const MemberView* known = find(member.id);
+    views.push_back(known != nullptr ? *known : MemberView{});
     views.back().id = member.id;
     views.back().peer_address = member.peer_address;
-    readings.push_back(known ? clock_readings_[*known] : std::nullopt);
     others.push_back(member.id);
   }
   views_ = std::move(views);
-  clock_readings_ = std::move(readings);
   if (!swim_) {
     swim_.emplace(self, SwimConfig{}, prng_seed);
     set_bootstrapped(is_bootstrapped_);
@@ -92,8 +89,7 @@ void Liveness::clear_gossip() {
 }
 
 void Liveness::refresh(LocalTime now) {
-  for (std::size_t i = 0; i < views_.size(); ++i) {
-    MemberView& view = views_[i];
+  for (MemberView& view : views_) {
     const SwimPeer& peer = *swim_->find(view.id);
     view.is_up = peer.is_up;
     view.gossip = peer.gossip;
@@ -105,57 +101,53 @@ void Liveness::refresh(LocalTime now) {
       view.ping_sent_ms = now.unix_ms;
     }
     if (!peer.is_up) {
-      clock_readings_[i].reset();
+      view.clock.reset();
     }
   }
 }
 
 void Liveness::take_clock(const SwimEffects::Answer& answer, uint64_t their_unix_ms,
                           LocalTime now) {
-  const std::size_t index = *index_of(answer.member);
-  views_[index].pong_received_ms = now.unix_ms;
-  views_[index].answered_us = now.mono_us;
+  MemberView& view = *std::ranges::find(views_, answer.member, &MemberView::id);
+  view.pong_received_ms = now.unix_ms;
+  view.answered_us = now.mono_us;
   if (answer.round_trip_us >= kReadingUsMax) {
     return;
   }
   const uint64_t half_trip_ms = answer.round_trip_us / 2 / 1000;
   const uint64_t their_ms = std::min(their_unix_ms, ClusterClock::kUnixMsMax) + half_trip_ms;
   const uint64_t our_ms = std::min(now.unix_ms, ClusterClock::kUnixMsMax);
-  clock_readings_[index] =
-      ClockReading{static_cast<int64_t>(their_ms) - static_cast<int64_t>(our_ms),
-                   static_cast<int64_t>(half_trip_ms) + 1};
+  view.clock = ClockReading{static_cast<int64_t>(their_ms) - static_cast<int64_t>(our_ms),
+                            static_cast<int64_t>(half_trip_ms) + 1};
 }
 
 std::vector<ClockReading> Liveness::clock_readings() const {
   std::vector<ClockReading> readings;
-  for (std::size_t i = 0; i < views_.size(); ++i) {
-    if (views_[i].is_up && clock_readings_[i]) {
-      readings.push_back(*clock_readings_[i]);
+  for (const MemberView& view : views_) {
+    if (view.is_up && view.clock) {
+      readings.push_back(*view.clock);
     }
   }
   return readings;
 }
 
 void Liveness::note_clock_jump(int64_t jump_ms) {
-  for (std::optional<ClockReading>& reading : clock_readings_) {
-    if (reading) {
-      reading->difference_ms -= jump_ms;
+  for (MemberView& view : views_) {
+    if (view.clock) {
+      view.clock->difference_ms -= jump_ms;
     }
   }
 }
 
 bool Liveness::has_heard_clocks() const {
-  for (std::size_t i = 0; i < views_.size(); ++i) {
-    if (!clock_readings_[i] && swim_->find(views_[i].id)->link != LinkState::kDown) {
-      return false;
-    }
-  }
-  return true;
+  return std::ranges::all_of(views_, [this](const MemberView& view) {
+    return view.clock || swim_->find(view.id)->link == LinkState::kDown;
+  });
 }
 
 const MemberView* Liveness::find(NodeId member) const {
-  const auto index = index_of(member);
-  return index ? &views_[*index] : nullptr;
+  const auto found = std::ranges::find(views_, member, &MemberView::id);
+  return found == views_.end() ? nullptr : &*found;
 }
 
 std::string_view Liveness::why_down(NodeId member) const {
@@ -167,14 +159,6 @@ std::string_view Liveness::why_down(NodeId member) const {
 
 std::size_t Liveness::up_count() const {
   return 1 + static_cast<std::size_t>(std::ranges::count_if(views_, &MemberView::is_up));
-}
-
-std::optional<std::size_t> Liveness::index_of(NodeId member) const {
-  const auto found = std::ranges::find(views_, member, &MemberView::id);
-  if (found == views_.end()) {
-    return std::nullopt;
-  }
-  return static_cast<std::size_t>(found - views_.begin());
 }
 
 }  // namespace kindred::membership

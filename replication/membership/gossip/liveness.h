@@ -25,6 +25,7 @@ struct MemberView {
   uint64_t pong_received_ms = 0;  // The Unix time of the last reply, or 0 for none.
   uint64_t answered_us = 0;       // The monotonic time of the last reply.
   Rumour gossip;                  // The latest gossip about the member.
+  std::optional<ClockReading> clock;  // The member's clock, if measured since it came up.
   double phi = 0;  // The suspicion level of the oldest unanswered probe (see AccrualEstimator).
 };
 
@@ -75,14 +76,12 @@ class Liveness {
   SwimMetrics metrics() const { return swim_ ? swim_->metrics() : SwimMetrics{}; }
 
  private:
-  std::optional<std::size_t> index_of(NodeId member) const;
   void refresh(LocalTime now);
   void take_clock(const SwimEffects::Answer& answer, uint64_t their_unix_ms, LocalTime now);
 
   std::optional<Swim> swim_;
   bool is_bootstrapped_ = false;
   std::vector<MemberView> views_;
-  std::vector<std::optional<ClockReading>> clock_readings_;  // Parallel to `views_`.
 };
 
 }  // namespace kindred::membership

@@ -5,7 +5,6 @@
 #include <cmath>
 #include <utility>
 
-#include <iterator>
 #include "replication/ring/mix.h"
 
 namespace kindred::membership {
@@ -15,11 +14,11 @@ constexpr double kLatePhi = 3;
 constexpr double kTimeoutPhi = 8;
 // If a deadline is missed by more than this, the node assumes that it was paused.
 constexpr uint64_t kOwnPauseUs = 300'000;
-constexpr std::size_t kDoubtfulMax = 16;
+constexpr std::size_t kRepeatedProbesMax = 16;
 
 constexpr uint64_t kEarlyProbeIntervalUs = 100'000;
 // The maximum number of concurrent probes that this node runs on behalf of other nodes.
-constexpr std::size_t kHelpedMax = 64;
+constexpr std::size_t kIndirectProbesMax = 64;
 // The maximum number of members that are probed because one gossip exchange reported them as
 // failed.
 constexpr std::size_t kAskedMembersMax = 8;
@@ -241,7 +240,6 @@ void Swim::link_failed(SwimPeer& peer) {
 
 void Swim::begin_period() {
   next_period_us_ = now_us_ + config_.period_us;
-  const uint64_t begun_us = now_us_;
   const auto count = std::min<std::size_t>(config_.fan_out, peers_.size());
   for (std::size_t probed = 0; probed < count; ++probed) {
     if (pass_next_ >= pass_.size()) {
@@ -255,7 +253,7 @@ void Swim::begin_period() {
       pass_next_ = 0;
     }
     SwimPeer* peer = find_peer(pass_[pass_next_++]);
-    if (peer != nullptr && peer->probed_us != begun_us) {
+    if (peer != nullptr && peer->probed_us != now_us_) {
       send_probe(*peer);
     }
   }
@@ -265,16 +263,15 @@ void Swim::begin_period() {
 
 // Probes members with an outstanding reply again, so that one lost message does not mark them down.
 void Swim::probe_unanswered() {
-  std::vector<NodeId> doubtful;
+  std::vector<NodeId> unanswered;
   for (const Probe& probe : probes_) {
     const SwimPeer* peer = find(probe.member);
-    if (peer->probed_us != now_us_ && peer->is_up && doubtful.size() < kDoubtfulMax) {
-      doubtful.push_back(probe.member);
+    if (peer->probed_us != now_us_ && peer->is_up && unanswered.size() < kRepeatedProbesMax) {
+      unanswered.push_back(probe.member);
     }
   }
-  for (const NodeId id : doubtful) {
-    SwimPeer* peer = find_peer(id);
-    if (peer->probed_us != now_us_) {
+  for (const NodeId id : unanswered) {
+    if (SwimPeer* peer = find_peer(id); peer->probed_us != now_us_) {
       send_probe(*peer);
     }
   }
@@ -304,13 +301,15 @@ void Swim::check_probe(Probe& probe) {
   SwimPeer* peer = find_peer(probe.member);
   const bool is_isolated = heard_us_ <= probe.sent_us;
   if (!is_isolated && peer->gossip.state == SwimState::kAlive) {
-    accuse(*peer);
+    ++metrics_.suspicions;
+    apply_rumour(*peer,
+                 {probe.member, peer->gossip.incarnation, SwimState::kSuspect, peer->gossip.flags},
+                 Source::kOther);
   }
 }
 
 void Swim::expire_probes() {
-  for (std::size_t i = 0; i < probes_.size(); ++i) {
-    Probe& probe = probes_[i];
+  for (Probe& probe : probes_) {
     SwimPeer* peer = find_peer(probe.member);
     if (!probe.helpers_asked && probe.sent_us + late_us(*peer) <= now_us_) {
       probe_indirectly(probe);
@@ -350,11 +349,6 @@ void Swim::expire_suspicions() {
                    Source::kOther);
     }
   }
-}
-
-bool Swim::answered_lately(const SwimPeer& peer) const {
-  return peer.link == LinkState::kUp &&
-         now_us_ < peer.answered_us + config_.link_timeout_us_max + config_.period_us;
 }
 
 bool Swim::answered_since_suspected(const SwimPeer& peer) const {
@@ -427,9 +421,7 @@ void Swim::receive(NodeId from, const SwimMessage& message, uint64_t now_us, Swi
 }
 
 bool Swim::is_valid(const SwimMessage& message) const {
-  const auto kind = static_cast<uint8_t>(message.kind);
-  const bool is_known = kind >= static_cast<uint8_t>(SwimKind::kPing) &&
-                        kind <= static_cast<uint8_t>(SwimKind::kExchangeReply);
+  const bool is_known = message.kind >= SwimKind::kPing && message.kind <= SwimKind::kExchangeReply;
   const bool has_valid_rumours = std::ranges::all_of(message.rumours, [](const Rumour& rumour) {
     return rumour.incarnation > 0 && rumour.incarnation <= kIncarnationMax &&
            (rumour.state == SwimState::kAlive || rumour.is_accusation());
@@ -468,9 +460,7 @@ void Swim::send_probe(SwimPeer& peer, const Rumour* accusation) {
   if (peer.unanswered_since_us == 0) {
     peer.unanswered_since_us = now_us_;
   }
-  SwimMessage ping;
-  ping.kind = SwimKind::kPing;
-  ping.sequence = probe.sequence;
+  SwimMessage ping{.kind = SwimKind::kPing, .sequence = probe.sequence};
   if (accusation != nullptr) {
     ping.rumours.push_back(*accusation);
   } else if (peer.gossip.is_accusation()) {
@@ -498,21 +488,15 @@ void Swim::probe_indirectly(Probe& probe) {
   }
   for (uint32_t asked = 0; asked < config_.helpers && !helpers.empty(); ++asked) {
     const std::size_t chosen = random() % helpers.size();
-    SwimMessage request;
-    request.kind = SwimKind::kPingRequest;
-    request.sequence = probe.sequence;
-    request.subject = probe.member;
     ++metrics_.ping_requests;
-    send(helpers[chosen], std::move(request));
+    send(helpers[chosen],
+         {.kind = SwimKind::kPingRequest, .sequence = probe.sequence, .subject = probe.member});
     helpers.erase(helpers.begin() + static_cast<std::ptrdiff_t>(chosen));
   }
 }
 
 void Swim::on_ping(SwimPeer& from, const SwimMessage& message) {
-  SwimMessage ack;
-  ack.kind = SwimKind::kAck;
-  ack.sequence = message.sequence;
-  ack.subject = self_.node;
+  SwimMessage ack{.kind = SwimKind::kAck, .sequence = message.sequence, .subject = self_.node};
   if (from.gossip.overrides(
           {from.gossip.node, message.incarnation, SwimState::kAlive, message.flags})) {
     // We know a rumour about the sender that overrides its own announcement, for example because a
@@ -564,10 +548,7 @@ void Swim::answered(SwimPeer& peer, uint64_t sequence) {
   });
   for (const Probe& probe : done) {
     if (probe.requester != 0) {
-      SwimMessage ack;
-      ack.kind = SwimKind::kAck;
-      ack.sequence = probe.their_sequence;
-      ack.subject = member;
+      SwimMessage ack{.kind = SwimKind::kAck, .sequence = probe.their_sequence, .subject = member};
       ack.rumours.push_back(peer.gossip);
       send(probe.requester, std::move(ack));
     }
@@ -579,7 +560,7 @@ void Swim::on_ping_request(SwimPeer& from, const SwimMessage& message) {
   SwimPeer* subject = find_peer(message.subject);
   const auto helped =
       std::ranges::count_if(probes_, [](const Probe& probe) { return probe.requester != 0; });
-  if (subject == nullptr || static_cast<std::size_t>(helped) >= kHelpedMax) {
+  if (subject == nullptr || static_cast<std::size_t>(helped) >= kIndirectProbesMax) {
     return;
   }
   send_probe(*subject);
@@ -593,10 +574,7 @@ void Swim::begin_exchange() {
   for (std::size_t hop = 0; hop < peers_.size(); ++hop) {
     const SwimPeer& peer = peers_[(start + hop) % peers_.size()];
     if (peer.is_up) {
-      SwimMessage digest;
-      digest.kind = SwimKind::kDigest;
-      digest.digests = digests();
-      send(peer.gossip.node, std::move(digest));
+      send(peer.gossip.node, {.kind = SwimKind::kDigest, .digests = digests()});
       return;
     }
   }
@@ -630,8 +608,7 @@ std::vector<Rumour> Swim::rumours_in(uint32_t buckets) const {
 
 void Swim::on_digest(const SwimPeer& from, const SwimMessage& message) {
   const std::vector<uint64_t> ours = digests();
-  SwimMessage exchange;
-  exchange.kind = SwimKind::kExchange;
+  SwimMessage exchange{.kind = SwimKind::kExchange};
   for (std::size_t bucket = 0; bucket < kBuckets; ++bucket) {
     exchange.buckets |= ours[bucket] != message.digests[bucket] ? uint32_t{1} << bucket : 0;
   }
@@ -658,9 +635,7 @@ void Swim::on_exchange(const SwimPeer& from, const SwimMessage& message) {
     to_verify.erase(to_verify.begin() + static_cast<std::ptrdiff_t>(chosen));
   }
   if (message.kind == SwimKind::kExchange) {
-    SwimMessage reply;
-    reply.kind = SwimKind::kExchangeReply;
-    reply.buckets = message.buckets;
+    SwimMessage reply{.kind = SwimKind::kExchangeReply, .buckets = message.buckets};
     reply.rumours = rumours_in(message.buckets);
     send(from.gossip.node, std::move(reply));
   }
@@ -708,7 +683,8 @@ void Swim::apply_rumour(SwimPeer& peer, const Rumour& rumour, Source source) {
   peer.suspicion_ends_us = 0;
   bool should_contact = false;
   if (rumour.state == SwimState::kSuspect) {
-    should_contact = answered_lately(peer);
+    should_contact = peer.link == LinkState::kUp &&
+                     now_us_ < peer.answered_us + config_.link_timeout_us_max + config_.period_us;
     peer.suspicion_began_us = now_us_;
     peer.suspicion_ends_us = now_us_ + suspicion_us();
     if (std::ranges::find(suspected_, rumour.node) == suspected_.end()) {
@@ -731,13 +707,6 @@ void Swim::apply_rumour(SwimPeer& peer, const Rumour& rumour, Source source) {
   if (should_contact) {
     probe_early(peer);
   }
-}
-
-void Swim::accuse(SwimPeer& peer) {
-  ++metrics_.suspicions;
-  apply_rumour(peer,
-               {peer.gossip.node, peer.gossip.incarnation, SwimState::kSuspect, peer.gossip.flags},
-               Source::kOther);
 }
 
 }  // namespace kindred::membership

@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <cstdint>
-#include <optional>
 #include <span>
 #include <vector>
 
@@ -35,13 +34,13 @@ struct SwimMessage {
   /// For kExchange and kExchangeReply, a bit mask of the buckets (groups of members) about which
   /// the two nodes' gossip differs.
   uint32_t buckets = 0;
-  std::vector<Rumour> rumours;
+  std::vector<Rumour> rumours = {};
   /// For kDigest, a hash of the sender's gossip about each bucket (group of members).
-  std::vector<uint64_t> digests;
+  std::vector<uint64_t> digests = {};
   friend bool operator==(const SwimMessage&, const SwimMessage&) = default;
 };
 
-/// How many bytes a message takes, without the frame around it.
+/// Returns the encoded size of a message, excluding the frame header.
 std::size_t encoded_bytes(const SwimMessage& message);
 
 /// The output of a call to Swim, in order. The caller clears it between calls.
@@ -216,7 +215,6 @@ class Swim {
   void check_probe(Probe& probe);
   void expire_probes();
   void expire_suspicions();
-  bool answered_lately(const SwimPeer& peer) const;
   bool answered_since_suspected(const SwimPeer& peer) const;
   uint64_t late_us(const SwimPeer& peer) const;
   uint64_t link_timeout_us(const SwimPeer& peer) const;
@@ -237,7 +235,6 @@ class Swim {
   bool hear(const Rumour& rumour, Source source);
   void hear_of_self(const Rumour& rumour);
   void apply_rumour(SwimPeer& peer, const Rumour& rumour, Source source);
-  void accuse(SwimPeer& peer);
   void begin_exchange();
   std::vector<uint64_t> digests() const;
   std::vector<Rumour> rumours_in(uint32_t buckets) const;

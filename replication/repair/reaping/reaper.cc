@@ -20,7 +20,7 @@ constexpr uint64_t kResendCommitUs = 200'000;
 // The upper limit on the grace period before an expired key is removed. It is short because the
 // key's value still uses space. The same period separates two full scans of a replica.
 constexpr uint64_t kExpiredGraceMsMax = 60'000;
-constexpr uint64_t kRestMsMax = 24ULL * 3600 * 1000;
+constexpr uint64_t kIdleMsMax = 24ULL * 3600 * 1000;
 
 }  // namespace
 
@@ -62,10 +62,10 @@ bool Reaper::is_due(uint16_t partition, Now now) {
   core::LocalReplica& replica = core_.replicas.at(partition);
   if (const auto found = passes_.find(partition); found != passes_.end()) {
     const Pass& pass = found->second;
-    const bool rests = now.mono_us < pass.paused_until_us;
+    const bool is_paused = now.mono_us < pass.paused_until_us;
     const bool idles =
         now.mono_us < pass.idles_until_us && replica.count.dead(now.cluster_ms) == pass.dead_left;
-    if (rests || idles) {
+    if (is_paused || idles) {
       return false;
     }
   }
@@ -194,7 +194,6 @@ void Reaper::take_page(bool ok, std::span<const RangeEntry> entries, bool done, 
   while (taken < entries.size() && active_round_.items.size() < kItemsMax) {
     if (std::optional<Item> item = reap_candidate(entries[taken], now); item) {
       active_round_.items.push_back(std::move(*item));
-      active_round_.items.back().ref.key = active_round_.items.back().key;
     }
     ++taken;
   }
@@ -245,8 +244,7 @@ std::optional<Reaper::Item> Reaper::reap_candidate(const RangeEntry& entry, Now 
     return std::nullopt;
   }
   Item item;
-  item.key.assign(entry.key.key);
-  item.ref = entry.key;
+  item.key.assign(entry.key);
   item.digest = mark.digest;
   item.highest = state.highest_stamp();
   item.is_drop = is_drop;
@@ -254,9 +252,6 @@ std::optional<Reaper::Item> Reaper::reap_candidate(const RangeEntry& entry, Now 
 }
 
 void Reaper::prepare(Now now) {
-  for (Item& item : active_round_.items) {
-    item.ref.key = item.key;  // Growing the vector may have invalidated the view.
-  }
   const core::RoundMark& mark = core_.replicas.at(active_round_.partition).mark;
   active_round_.base = mark.round;
   // Each batch of tombstones is removed in a round that is identified by a timestamp. Choose one
@@ -267,20 +262,11 @@ void Reaper::prepare(Now now) {
     above = std::max(above, item.highest);
   }
   active_round_.round = core_.clock.next(now.cluster_ms, above);
-  active_round_.in_use.clear();
   if (active_round_.round == 0 || !core_.round_marks.is_credible(active_round_.round)) {
     return give_up(core_.self);
   }
   auto owners = core_.topology.owners(active_round_.partition);
   call(Phase::kPreparing, owners, now);
-}
-
-void Reaper::send_call(NodeId to, const RoundCall& message, Now now) {
-  if (to == core_.self) {
-    voter_.on_call(core_.self, message, now);
-  } else {
-    core_.ports.send(to, message);
-  }
 }
 
 /// Starts a phase by sending its request to all `nodes`, which may include this node.
@@ -321,7 +307,7 @@ void Reaper::send_calls(Now now) {
   std::vector<ReapItem> items;
   for (const Item& item : active_round_.items) {
     if (item.is_agreed && phase != Phase::kBlockingHints) {
-      items.push_back({item.ref, item.digest, item.is_drop});
+      items.push_back({item.key.ref(), item.digest, item.is_drop});
     }
   }
   message.items = items;
@@ -330,13 +316,17 @@ void Reaper::send_calls(Now now) {
   }
   const std::vector<NodeId> asked = active_round_.waiting;
   for (const NodeId node : asked) {
-    send_call(node, message, now);
+    if (node == core_.self) {
+      voter_.on_call(node, message, now);
+    } else {
+      core_.ports.send(node, message);
+    }
   }
-  answer_own(now);
+  process_local_replies(now);
 }
 
 /// Processes the local voter's replies to this node's requests.
-void Reaper::answer_own(Now now) {
+void Reaper::process_local_replies(Now now) {
   for (RoundVoter::OwnReply& own : voter_.take_own_replies()) {
     own.reply.agreed = own.agreed;
     on_reply(core_.self, own.reply, now);
@@ -349,7 +339,7 @@ void Reaper::on_call(NodeId from, const RoundCall& message, Now now) {
 
 void Reaper::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
   voter_.on_loaded(id, status, state, now);
-  answer_own(now);
+  process_local_replies(now);
 }
 
 void Reaper::on_stored(uint64_t id, bool ok, Now now) {
@@ -358,7 +348,7 @@ void Reaper::on_stored(uint64_t id, bool ok, Now now) {
     return;
   }
   voter_.on_stored(id, ok, now);
-  answer_own(now);
+  process_local_replies(now);
 }
 
 void Reaper::on_reply(NodeId from, const RoundReply& reply, Now now) {
@@ -383,9 +373,7 @@ void Reaper::on_reply(NodeId from, const RoundReply& reply, Now now) {
   }
   if (reply.status != RoundStatus::kOk || !is_round_current()) {
     give_up(from);
-    return resume(now);
-  }
-  if (active_round_.phase == Phase::kPreparing) {
+  } else if (active_round_.phase == Phase::kPreparing) {
     take_vote(from, reply);
   }
   if (active_round_.phase != Phase::kIdle && active_round_.waiting.empty()) {
@@ -398,16 +386,13 @@ void Reaper::take_vote(NodeId from, const RoundReply& reply) {
   if (reply.agreed.size() != active_round_.items.size()) {
     return give_up(from);
   }
-  bool any = false;
   for (size_t i = 0; i < active_round_.items.size(); ++i) {
     Item& item = active_round_.items[i];
     item.is_agreed = item.is_agreed && reply.agreed[i] != '\0';
-    any = any || item.is_agreed;
   }
-  active_round_.in_use.insert(
-      std::upper_bound(active_round_.in_use.begin(), active_round_.in_use.end(), reply.actor),
-      reply.actor);
-  if (!any) {
+  active_round_.in_use.insert(std::ranges::upper_bound(active_round_.in_use, reply.actor),
+                              reply.actor);
+  if (std::ranges::none_of(active_round_.items, &Item::is_agreed)) {
     give_up(from);  // The replicas differ, so anti-entropy must run first.
   }
 }
@@ -440,8 +425,7 @@ void Reaper::phase_done(Now now) {
       }
       return call(Phase::kAnnouncing, others, now);
     }
-    case Phase::kAnnouncing:
-      return finish_round(now);
+    case Phase::kAnnouncing:  // on_reply() ends this phase itself.
     case Phase::kIdle:
     case Phase::kScanning:
       return;
@@ -463,13 +447,12 @@ void Reaper::finish_round(Now now) {
   Pass& pass = passes_[active_round_.partition];
   pass.is_begun = !active_round_.is_last;
   pass.cursor = active_round_.cursor;
-  const bool all_agreed =
-      std::ranges::all_of(active_round_.items, [](const Item& item) { return item.is_agreed; });
+  const bool all_agreed = std::ranges::all_of(active_round_.items, &Item::is_agreed);
   pass.next_due_ms = all_agreed ? pass.next_due_ms : 0;
   if (active_round_.is_last) {
     const uint64_t due_in_ms =
         pass.next_due_ms > now.cluster_ms ? pass.next_due_ms - now.cluster_ms : 0;
-    const uint64_t idles_ms = std::min({due_in_ms, core_.config.tombstone_grace_ms, kRestMsMax});
+    const uint64_t idles_ms = std::min({due_in_ms, core_.config.tombstone_grace_ms, kIdleMsMax});
     pass.paused_until_us = all_agreed ? now.mono_us + expired_grace_ms() * core::kUsPerMs : 0;
     pass.idles_until_us = now.mono_us + idles_ms * core::kUsPerMs;
     pass.dead_left = core_.replicas.at(active_round_.partition).count.dead(now.cluster_ms);

@@ -5,7 +5,6 @@
 #include <map>
 #include <optional>
 #include <span>
-#include <string>
 #include <vector>
 
 #include "replication/core/shard_core.h"
@@ -56,8 +55,7 @@ class Reaper {
     kAnnouncing
   };
   struct Item {
-    std::string key;
-    KeyRef ref;
+    KeyHolder key;
     Digest digest = 0;
     Stamp highest = 0;  // The highest timestamp in the key's state.
     bool is_drop = false;
@@ -97,11 +95,10 @@ class Reaper {
   void call(Phase phase, std::span<const NodeId> nodes, Now now);
   void send_calls(Now now);
   void resend_commit(Now now);
-  void send_call(NodeId to, const RoundCall& message, Now now);
   void phase_done(Now now);
   void give_up(NodeId because_of);
   void finish_round(Now now);
-  void answer_own(Now now);
+  void process_local_replies(Now now);
 
   core::ShardCore& core_;
   RoundVoter voter_;

@@ -28,18 +28,14 @@ bool RoundLookup::on_reply(const RoundReply& reply, Now now) {
   return true;
 }
 
-bool RoundLookup::is_unknown(uint16_t partition) const {
-  return core_.topology.is_mine(partition) && !core_.replicas.at(partition).knows_round &&
-         !core_.topology.others_up(partition).empty();
-}
-
 void RoundLookup::request_unknown(Now now) {
   has_unknown_ = false;
   retry_at_us_ = now.mono_us + kLookupRetryUs;
   requests_.clear();
   for (uint32_t p = 0; p < core_.replicas.size() && requests_.size() < kLookupsMax; ++p) {
     const auto partition = static_cast<uint16_t>(p);
-    if (is_unknown(partition)) {
+    if (core_.topology.is_mine(partition) && !core_.replicas.at(partition).knows_round &&
+        !core_.topology.others_up(partition).empty()) {
       has_unknown_ = true;
       request_current_round(partition);
     }

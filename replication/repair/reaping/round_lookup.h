@@ -31,7 +31,6 @@ class RoundLookup {
   bool active() const { return has_unknown_; }
 
  private:
-  bool is_unknown(uint16_t partition) const;
   void request_current_round(uint16_t partition);
   void on_current_round(uint16_t partition, const RoundReply& reply);
 

@@ -46,11 +46,8 @@ void RoundVoter::answer(NodeId to, MessageId id, RoundStatus status, uint16_t pa
 }
 
 void RoundVoter::end(Task& call, RoundStatus status) {
-  const NodeId to = call.from;
-  const MessageId request = call.request;
-  const uint16_t partition = call.partition;
+  answer(call.from, call.request, status, call.partition);
   table_.free(call);
-  answer(to, request, status, partition);
 }
 
 void RoundVoter::on_call(NodeId from, const RoundCall& call, Now now) {
@@ -162,7 +159,7 @@ void RoundVoter::block_old_hints(NodeId from, const RoundCall& call, Now now) {
     return answer(from, call.id, RoundStatus::kHints, call.partition);
   }
   replica.mark.hint_round_min = call.round;
-  this->mark(make_task(from, call), replica.mark, now);
+  save_mark(make_task(from, call), replica.mark, now);
 }
 
 void RoundVoter::commit(NodeId from, const RoundCall& call, Now now) {
@@ -177,18 +174,18 @@ void RoundVoter::commit(NodeId from, const RoundCall& call, Now now) {
   Task& task = make_task(from, call);
   // Store this cleanup's number before removing any tombstone. Once they are gone, only that number
   // lets the replica reject the deleted values, so it must survive a crash.
-  this->mark(task, replica.mark, now);
+  save_mark(task, replica.mark, now);
 }
 
-void RoundVoter::mark(Task& call, const core::RoundMark& mark, Now now) {
+void RoundVoter::save_mark(Task& call, const core::RoundMark& mark, Now now) {
   call.is_marking = true;
   const StoreStatus status = core_.round_marks.save(call.partition, mark, call.id);
   if (status != StoreStatus::kPending) {
-    marked(call, status == StoreStatus::kDone, now);
+    on_mark_saved(call, status == StoreStatus::kDone, now);
   }
 }
 
-void RoundVoter::marked(Task& call, bool ok, Now now) {
+void RoundVoter::on_mark_saved(Task& call, bool ok, Now now) {
   call.is_marking = false;
   core::LocalReplica& replica = core_.replicas.at(call.partition);
   if (!ok) {
@@ -230,10 +227,9 @@ void RoundVoter::marked(Task& call, bool ok, Now now) {
 }
 
 uint64_t RoundVoter::wait_for_key(Task& call, size_t index) {
-  const uint64_t id = call.id;
   Task& key = table_.make();
   key.is_key = true;
-  key.call = id;
+  key.call = call.id;
   key.index = index;
   ++call.open;
   return key.id;
@@ -372,7 +368,7 @@ void RoundVoter::items_done(Task& call, Now now) {
       "A replica votes for a tombstone cleanup only after checking and storing every key.");
   core::RoundMark mark;
   mark.clean = call.round;
-  this->mark(call, mark, now);
+  save_mark(call, mark, now);
 }
 
 void RoundVoter::on_loaded(uint64_t id, LoadStatus status, const State& state, Now now) {
@@ -403,7 +399,7 @@ void RoundVoter::on_stored(uint64_t id, bool ok, Now now) {
     return;
   }
   if (!task->is_key) {
-    return task->is_marking ? marked(*task, ok, now) : void();
+    return task->is_marking ? on_mark_saved(*task, ok, now) : void();
   }
   Task* call = table_.find(task->call);
   table_.free(*task);

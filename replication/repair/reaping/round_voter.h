@@ -80,8 +80,8 @@ class RoundVoter {
   void reap_item(Task& call, size_t index, const State& state, const core::KeyStats& mark, Now now);
   void item_done(Task& call, Now now);
   void items_done(Task& call, Now now);
-  void mark(Task& call, const core::RoundMark& mark, Now now);
-  void marked(Task& call, bool ok, Now now);
+  void save_mark(Task& call, const core::RoundMark& mark, Now now);
+  void on_mark_saved(Task& call, bool ok, Now now);
   uint64_t wait_for_key(Task& call, size_t index);
   void answer(NodeId to, MessageId id, RoundStatus status, uint16_t partition);
   void answer(NodeId to, const RoundReply& reply);

@@ -1,5 +1,6 @@
 #include "replication/types/collections/collection.h"
 
+#include <algorithm>
 #include <boost/container/flat_set.hpp>
 #include <iterator>
 
@@ -48,18 +49,17 @@ Collection::Collection(const State& state) {
   KINDRED_ASSERT(!elements.empty(), "Only a state with elements is indexed as a collection.");
   type_ = &data_type(elements.front()->type);
   by_dot_.assign(all);
-  std::vector<const Sibling*> placed;
-  std::copy_if(elements.begin(), elements.end(), std::back_inserter(placed),
-               [this](const Sibling* element) { return type_->has_position(*element); });
+  std::vector<const Sibling*> positioned;
+  std::ranges::copy_if(elements, std::back_inserter(positioned),
+                       [this](const Sibling* element) { return type_->has_position(*element); });
   by_position_ = RankedElements<TypeOrder>(TypeOrder{type_});
-  by_position_.assign(placed);
+  by_position_.assign(positioned);
   if (has_names()) {
     by_name_.assign(elements);
   }
   const Sibling* before = nullptr;
   const auto count_hidden = [&](const Sibling& element) {
-    const bool is_same = before != nullptr && type_->is_same_element(*before, element);
-    hidden_ += is_same ? 1 : 0;
+    hidden_ += before != nullptr && type_->is_same_element(*before, element) ? 1 : 0;
     before = &element;
     return true;
   };
@@ -97,9 +97,9 @@ State Collection::summary() const {
   siblings.reserve(1 + kSummaryElements + 2 * expiry_markers_.size());
   if (skipped > 0) {
     siblings.push_back(*by_dot_.at(0));
-    for (const Sibling* end : expiry_markers_) {
-      if (end->dot > siblings.front().dot && end->dot < by_dot_.at(skipped)->dot) {
-        siblings.push_back(*end);
+    for (const Sibling* marker : expiry_markers_) {
+      if (marker->dot > siblings.front().dot && marker->dot < by_dot_.at(skipped)->dot) {
+        siblings.push_back(*marker);
       }
     }
     std::sort(siblings.begin(), siblings.end(), DotOrder::sorts_before);
@@ -112,9 +112,8 @@ State Collection::summary() const {
 }
 
 bool Collection::has_passed_expiry(uint64_t now_ms) const {
-  return std::any_of(expiry_markers_.begin(), expiry_markers_.end(), [now_ms](const Sibling* end) {
-    return end->expire_at_ms != 0 && end->expire_at_ms <= now_ms;
-  });
+  return std::ranges::any_of(expiry_markers_,
+                             [now_ms](const Sibling* marker) { return marker->expired(now_ms); });
 }
 
 bool Collection::is_fully_expired(uint64_t now_ms) const {

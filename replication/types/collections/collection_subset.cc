@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <set>
-#include <string>
 #include <utility>
 
 #include "replication/types/collections/collection_type.h"
@@ -27,9 +26,7 @@ std::optional<Outcome> read_from_indexes(const Collection& all, const ElementReq
   if (!subset.add(request)) {
     return std::nullopt;
   }
-  MutationLimits limits;
-  limits.omitted = subset.omitted();
-  return type.read(request, subset.state(), now_ms, limits);
+  return type.read(request, subset.state(), now_ms, {.omitted = subset.omitted()});
 }
 
 /// Executes DGET on a large collection; see read_collection(). Without loading all elements, the
@@ -44,9 +41,8 @@ std::optional<Outcome> read_versions(const Collection& all, std::string_view que
       known.vector().size() > kClientContextEntriesMax) {
     return std::nullopt;
   }
-  ElementRequest count;
-  count.type = request.type = all.type();
-  count.what = What::kCount;
+  request.type = all.type();
+  const ElementRequest count{.what = What::kCount, .type = all.type()};
   std::optional<Outcome> outcome = read_from_indexes(all, count, now_ms);
   CollectionSubset subset(all);
   if (!outcome || !subset.add(request)) {
@@ -159,8 +155,7 @@ bool CollectionSubset::add_page(const ElementRequest& request) {
 
 std::vector<const Sibling*> CollectionSubset::chosen() const {
   std::vector<const Sibling*> elements = selected_;
-  std::sort(elements.begin(), elements.end(),
-            [](const Sibling* a, const Sibling* b) { return a->dot < b->dot; });
+  std::ranges::sort(elements, {}, &Sibling::dot);
   elements.erase(std::unique(elements.begin(), elements.end()), elements.end());
   return elements;
 }
@@ -174,8 +169,7 @@ void CollectionSubset::prefetch() const {
 State CollectionSubset::state() const {
   std::vector<const Sibling*> siblings = chosen();
   siblings.insert(siblings.end(), all_.expiry_markers().begin(), all_.expiry_markers().end());
-  std::sort(siblings.begin(), siblings.end(),
-            [](const Sibling* a, const Sibling* b) { return a->dot < b->dot; });
+  std::ranges::sort(siblings, {}, &Sibling::dot);
   State state = all_.head();
   state.siblings.reserve(siblings.size());
   for (const Sibling* sibling : siblings) {

@@ -2,14 +2,13 @@
 
 #include <algorithm>
 #include <cstring>
-#include <numeric>
-#include <optional>
 #include <string>
 #include <utility>
 
 #include "replication/types/collections/collection_subset.h"
 #include "replication/types/collections/elements.h"
 #include "replication/types/outcomes.h"
+#include "replication/types/packing.h"
 
 namespace kindred::types {
 
@@ -84,10 +83,10 @@ Outcome pick_random(const ElementRequest& request, const Elements& elements,
                     const MutationLimits& limits) {
   if (request.integer < 0) {
     const std::vector<Element> all = elements.all();
-    const size_t bytes =
-        std::accumulate(all.begin(), all.end(), size_t{1}, [](size_t sum, const Element& one) {
-          return std::max(sum, sizeof(Element) + one.name.size() + one.value.size());
-        });
+    size_t bytes = 1;
+    for (const Element& one : all) {
+      bytes = std::max(bytes, sizeof(Element) + one.name.size() + one.value.size());
+    }
     const uint64_t bytes_max = std::min(limits.value_bytes_max, kPickedBytesMax);
     if (static_cast<uint64_t>(-request.integer) > bytes_max / bytes) {
       return failure(OutcomeCode::kTooLong);
@@ -135,27 +134,6 @@ std::vector<Element> elements_in(const ElementRequest& request) {
   return elements;
 }
 
-Outcome remove_named(const ElementRequest& request, State* state, uint64_t now_ms) {
-  Outcome outcome;
-  outcome.integer =
-      static_cast<int64_t>(remove_elements(state, request.type, request.arguments, now_ms));
-  outcome.applied = outcome.integer > 0;
-  return outcome;
-}
-
-Outcome take_random(const ElementRequest& request, State* state, uint64_t now_ms) {
-  return take_elements(request.type,
-                       pick_random(Elements(*state, request.type, now_ms).all(),
-                                   std::max<int64_t>(request.integer, 0), request.cursor),
-                       state, now_ms);
-}
-
-Outcome put_if_absent(const ElementRequest& request, State* state, uint64_t now_ms) {
-  const bool exists =
-      Elements(*state, request.type, now_ms).find(request.arguments.front()).has_value();
-  return exists ? Outcome{} : add_elements(request, state, now_ms);
-}
-
 }  // namespace
 
 Element CollectionType::decode(const Sibling& stored) const {
@@ -185,34 +163,18 @@ Value CollectionType::encode(const Element& element) const {
   std::string bytes;
   bytes.reserve(1 + sizeof(uint32_t) + element.name.size() + element.value.size());
   if (element.name.size() < kLongName) {
-    bytes.push_back(static_cast<char>(element.name.size()));
+    put(&bytes, static_cast<uint8_t>(element.name.size()));
   } else {
-    const auto length = static_cast<uint32_t>(element.name.size());
-    bytes.push_back(static_cast<char>(kLongName));
-    bytes.append(reinterpret_cast<const char*>(&length), sizeof length);
+    put(&bytes, kLongName, static_cast<uint32_t>(element.name.size()));
   }
   bytes.append(element.name).append(element.value);
   return Value::taken(std::move(bytes));
 }
 
 bool CollectionType::accepts(What what) const {
-  switch (what) {
-    case What::kFind:
-    case What::kAll:
-    case What::kCount:
-    case What::kPick:
-    case What::kPage:
-    case What::kPut:
-    case What::kPutIfAbsent:
-    case What::kRemove:
-    case What::kTake:
-    case What::kReplace:
-    case What::kPutVersion:
-    case What::kRemoveVersion:
-      return true;
-    default:
-      return false;
-  }
+  return (what >= What::kFind && what <= What::kPage) ||
+         (what >= What::kPut && what <= What::kRemove) || what == What::kTake ||
+         what == What::kReplace || ElementRequest::is_versioned_write(what);
 }
 
 Outcome CollectionType::read(const ElementRequest& request, const State& state, uint64_t now_ms,
@@ -236,10 +198,13 @@ Outcome CollectionType::read(const ElementRequest& request, const State& state, 
 Outcome CollectionType::write(const ElementRequest& request, State* state, uint64_t now_ms,
                               const MutationLimits& limits) const {
   if (request.what == What::kRemove) {
-    return remove_named(request, state, now_ms);
+    const size_t removed = remove_elements(state, tag(), request.arguments, now_ms);
+    return write_outcome(removed, removed > 0);
   }
   if (request.what == What::kTake) {
-    return take_random(request, state, now_ms);
+    const int64_t wanted = std::max<int64_t>(request.integer, 0);
+    return take_elements(tag(), pick_random(elements(*state, now_ms), wanted, request.cursor),
+                         state, now_ms);
   }
   if (const OutcomeCode code = check_size(request, *state, now_ms, limits);
       code != OutcomeCode::kOk) {
@@ -252,9 +217,12 @@ Outcome CollectionType::write(const ElementRequest& request, State* state, uint6
     case What::kPut:
       return add_elements(request, state, now_ms);
     case What::kPutIfAbsent:
-      return request.arguments.size() < traits().items_per_element()
-                 ? malformed_request()
-                 : put_if_absent(request, state, now_ms);
+      if (request.arguments.size() < traits().items_per_element()) {
+        return malformed_request();
+      }
+      return Elements(*state, tag(), now_ms).find(request.arguments.front())
+                 ? Outcome{}
+                 : add_elements(request, state, now_ms);
     default:
       return malformed_request();
   }
@@ -295,11 +263,7 @@ bool fits_listpack(const std::vector<Element>& elements, size_t count_max) {
 }
 
 Outcome add_elements(const ElementRequest& request, State* state, uint64_t now_ms) {
-  Outcome outcome;
-  outcome.integer =
-      static_cast<int64_t>(put_elements(state, request.type, elements_in(request), now_ms));
-  outcome.applied = true;
-  return outcome;
+  return write_outcome(put_elements(state, request.type, elements_in(request), now_ms));
 }
 
 Outcome take_elements(uint8_t type, const std::vector<Element>& taken, State* state,
@@ -327,12 +291,8 @@ OutcomeCode check_size(const ElementRequest& request, const State& state, uint64
   size_t count = request.arguments.size() / traits.items_per_element();
   const size_t omitted = request.what == What::kReplace ? 0 : limits.omitted.count;
   if (request.what != What::kReplace) {
-    bytes += limits.omitted.bytes;
-    count += omitted;
-    for (const Sibling& sibling : state.siblings) {
-      bytes += sibling.value.size();
-    }
-    count += state.siblings.size();
+    bytes += limits.omitted.bytes + value_bytes(state);
+    count += omitted + state.siblings.size();
   }
   if (bytes > limits.value_bytes_max) {
     return OutcomeCode::kTooLong;
@@ -387,11 +347,10 @@ Outcome replace_versions(const ElementRequest& request, const ClientContext& con
     return is_version(sibling) && context.covered.covers(sibling.dot);
   };
   auto& siblings = state->siblings;
-  const bool replaces = std::any_of(siblings.begin(), siblings.end(), is_replaced);
+  const bool replaces = std::ranges::any_of(siblings, is_replaced);
   // Merging replicas can leave a field with more concurrent versions than the limit, so reject only
   // writes that would add yet another.
-  const auto versions =
-      static_cast<size_t>(std::count_if(siblings.begin(), siblings.end(), is_version));
+  const auto versions = static_cast<size_t>(std::ranges::count_if(siblings, is_version));
   if (puts && !replaces && versions >= limits.siblings_max) {
     return sibling_error(OutcomeCode::kTooManySiblings, limits.siblings_max, versions + 1);
   }
@@ -405,12 +364,10 @@ Outcome replace_versions(const ElementRequest& request, const ClientContext& con
     }
   }
   erase_siblings(*state, is_replaced);
-  Outcome outcome;
-  outcome.applied = puts || replaces;
   if (puts) {
     state->siblings.push_back(new_element(request.type, {name, value}));
   }
-  return outcome;
+  return write_outcome(0, puts || replaces);
 }
 
 }  // namespace kindred::types

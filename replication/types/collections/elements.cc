@@ -1,7 +1,6 @@
 #include "replication/types/collections/elements.h"
 
 #include <algorithm>
-#include <string>
 #include <utility>
 
 #include "replication/types/data_type.h"
@@ -126,7 +125,7 @@ bool is_collection(const State& state, uint64_t now_ms) {
     return true;  // The current command added this element, so it cannot have expired.
   }
   const ExpiryTimes expiry(state);
-  return std::any_of(state.siblings.begin(), state.siblings.end(), [&](const Sibling& sibling) {
+  return std::ranges::any_of(state.siblings, [&](const Sibling& sibling) {
     return sibling.type != kTypeString && expiry.is_alive(sibling, now_ms);
   });
 }
@@ -186,12 +185,9 @@ std::vector<Element> newest_elements(const State& state, uint8_t type, uint64_t 
   }
   const Names indexes(maybe_repeated);  // The last occurrence of a name is its newest version.
   size_t index = 0;
-  elements.erase(std::remove_if(elements.begin(), elements.end(),
-                                [&](const Element& element) {
-                                  return !filter.is_unique(element.name) &&
-                                         indexes.find(element.name) != index++;
-                                }),
-                 elements.end());
+  std::erase_if(elements, [&](const Element& element) {
+    return !filter.is_unique(element.name) && indexes.find(element.name) != index++;
+  });
   return elements;
 }
 
@@ -212,7 +208,7 @@ size_t remove_elements(State* state, uint8_t type, std::span<const std::string_v
     existed[index] = true;
     return true;
   });
-  return static_cast<size_t>(std::count(existed.begin(), existed.end(), true));
+  return static_cast<size_t>(std::ranges::count(existed, true));
 }
 
 size_t put_elements(State* state, uint8_t type, std::span<const Element> elements,
@@ -261,13 +257,10 @@ void set_collection_expiry(State* state, uint64_t expiry_ms, uint64_t now_ms) {
     return sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms;
   });
   if (expiry_ms != 0) {
-    Sibling end;
-    end.type = kTypeExpiryMarker;
-    end.is_register = true;
-    end.expire_at_ms = expiry_ms;
+    const Sibling marker{{}, expiry_ms, {}, kTypeExpiryMarker, /*is_register=*/true};
     // Insert the TTL marker at the front. The last new entry gets the write id that DPUT returns to
     // the client, and that entry must be the element.
-    state->siblings.insert(state->siblings.begin(), end);
+    state->siblings.insert(state->siblings.begin(), marker);
   }
 }
 

@@ -43,9 +43,9 @@ void Overlay::append_from(size_t rank, Siblings* siblings) const {
 
 Siblings Overlay::changed() const {
   Siblings siblings;
-  for (const Sibling* end : all_.expiry_markers()) {
-    if (end->dot.stamp <= last_read_) {
-      siblings.push_back(*end);
+  for (const Sibling* marker : all_.expiry_markers()) {
+    if (marker->dot.stamp <= last_read_) {
+      siblings.push_back(*marker);
     }
   }
   const auto was_read = [this](Stamp stamp, const Sibling&) { return stamp <= last_read_; };

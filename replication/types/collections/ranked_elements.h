@@ -5,7 +5,6 @@
 #include <boost/container/static_vector.hpp>
 #include <boost/smart_ptr/intrusive_ptr.hpp>
 #include <cstdint>
-#include <iterator>
 #include <utility>
 #include <vector>
 

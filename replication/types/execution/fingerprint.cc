@@ -15,16 +15,16 @@ uint64_t version_fingerprint(const State& state, uint64_t now_ms) {
     // EXPIRE.
     if (expiry.is_alive(sibling, now_ms) ||
         (sibling.type == kTypeExpiryMarker && sibling.expire_at_ms > now_ms)) {
-      Sibling bare;
-      bare.dot = sibling.dot;
-      seen.siblings.push_back(bare);
+      seen.siblings.emplace_back().dot = sibling.dot;
     }
   }
   return digest(seen);
 }
 
 uint64_t version_fingerprint(const Collection& all, uint64_t now_ms) {
-  const auto is_in_future = [now_ms](const Sibling* end) { return end->expire_at_ms > now_ms; };
+  const auto is_in_future = [now_ms](const Sibling* marker) {
+    return marker->expire_at_ms > now_ms;
+  };
   if (all.size() >= kManyElements && std::ranges::all_of(all.expiry_markers(), is_in_future)) {
     return digest_of_many({}, all.head().floor, all.by_dot().sum_before(all.size()));
   }

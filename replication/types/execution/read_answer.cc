@@ -1,6 +1,5 @@
 #include "replication/types/execution/read_answer.h"
 
-#include <algorithm>
 #include <optional>
 #include <utility>
 
@@ -36,23 +35,21 @@ void answer_request(std::string_view bytes, const Sibling* shown, uint64_t now_m
 
 void answer_string_query(std::string_view bytes, const Sibling* shown, uint64_t now_ms,
                          Outcome* outcome) {
-  StringQuery asked;
-  if (!decode_string_query(bytes, &asked)) {
+  StringQuery query;
+  if (!decode_string_query(bytes, &query)) {
     return;
   }
   const bool is_collection = shown != nullptr && shown->type != kTypeString;
-  if (is_collection && asked.what == StringQuery::What::kEncoding) {
+  if (is_collection && query.what == StringQuery::What::kEncoding) {
     outcome->has_value = true;
     outcome->value = Value::copied(data_type(shown->type).object_encoding(outcome->state, now_ms));
-  } else if (is_collection && asked.what == StringQuery::What::kContents) {
-    ElementRequest request;
-    request.type = shown->type;
-    request.what = ElementRequest::What::kAll;
+  } else if (is_collection && query.what == StringQuery::What::kContents) {
+    const ElementRequest request{.what = ElementRequest::What::kAll, .type = shown->type};
     take_answer(data_type(request.type).read(request, outcome->state, now_ms, MutationLimits{}),
                 outcome);
     outcome->integer = shown->type;
   } else {
-    evaluate_string_query(asked, shown, outcome);
+    evaluate_string_query(query, shown, outcome);
   }
   outcome->is_answered = true;
 }
@@ -64,8 +61,8 @@ bool answer_elements(uint16_t flags, std::string_view query, const State& state,
                      Outcome* outcome) {
   ElementRequest request;
   const bool is_collection = shown != nullptr && shown->type != kTypeString;
-  if (!is_collection || (flags & op_flag::kWantAnswer) == 0 || !is_element_request(query) ||
-      !decode_request(query, &request) || request.writes()) {
+  if (!is_collection || (flags & op_flag::kWantAnswer) == 0 || !decode_request(query, &request) ||
+      request.writes()) {
     return false;
   }
   if (shown->type == request.type) {

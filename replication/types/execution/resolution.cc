@@ -20,9 +20,8 @@ Resolution::Resolution(const State& state, const Keyspace* keyspace, const KeyRe
     return;
   }
   const ExpiryTimes expiry(state);
-  living_ = static_cast<size_t>(
-      std::count_if(state.siblings.begin(), state.siblings.end(),
-                    [&](const Sibling& sibling) { return expiry.is_alive(sibling, now_ms); }));
+  living_ = static_cast<size_t>(std::ranges::count_if(
+      state.siblings, [&](const Sibling& sibling) { return expiry.is_alive(sibling, now_ms); }));
   if (living_ > 1 && keyspace != nullptr && keyspace->resolver != kResolverLww) {
     resolve(state, *keyspace, key, now_ms, by);
   }

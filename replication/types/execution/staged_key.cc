@@ -119,13 +119,6 @@ bool changes_ttl(const Operation& operation) {
          operation.modification == Modification::kPersist;
 }
 
-/// Whether the operation returns the current value or computes the new one from it.
-bool needs_old_value(const Operation& operation) {
-  return operation.modification == Modification::kSet || changes_ttl(operation)
-             ? operation.has_flag(op_flag::kReturnOld)
-             : operation.modification != Modification::kDelete;
-}
-
 Mutation compute_set(const Operation& operation, bool exists, const StagingContext& context) {
   Mutation mutation;
   mutation.effect = Mutation::Effect::kRegister;
@@ -151,7 +144,7 @@ Mutation compute_on_siblings(const Operation& operation, const State& state,
     refused.outcome = sibling_error(OutcomeCode::kConflict, 1, seen.living());
     return refused;
   }
-  Mutation mutation = mutate(operation, state, seen.shown(), time.now_ms, context.limits);
+  Mutation mutation = mutate(operation, seen.shown(), time.now_ms, context.limits);
   const bool writes_value = mutation.effect == Mutation::Effect::kRegister;
   const bool creates = writes_value && seen.shown() == nullptr;
   if (creates || (writes_value && operation.modification == Modification::kSet &&
@@ -334,8 +327,8 @@ uint64_t StagedKey::last_expiry_ms(uint64_t now_ms) const {
     last_ms = sibling.expired(now_ms) ? std::max(last_ms, sibling.expire_at_ms) : last_ms;
   };
   if (is_large()) {
-    for (const Sibling* end : large_->expiry_markers()) {
-      consider(*end);
+    for (const Sibling* marker : large_->expiry_markers()) {
+      consider(*marker);
     }
   } else {
     std::ranges::for_each(head().siblings, consider);

@@ -123,7 +123,7 @@ Outcome Workspace::compute(const Operation& action, const MutationLimits& limits
   const Sibling* old = value_at(is_lock ? time_.earliest_now_ms : time_.now_ms);
   // A HyperLogLog counts as a collection here, although clients see it as a string.
   const bool is_collection = collection_.has_value();
-  Mutation mutation = mutate(operation, state_, old, time_.now_ms, limits);
+  Mutation mutation = mutate(operation, old, time_.now_ms, limits);
   if (mutation.effect == Mutation::Effect::kRegister && mutation.expire_at_ms == 0 &&
       ttl_ms_ != 0 && resets_ttl(operation, old)) {
     mutation.expire_at_ms = time_.now_ms + ttl_ms_;
@@ -219,12 +219,9 @@ void Workspace::apply(const Mutation& mutation, bool is_collection) {
       break;
     case Effect::kRegister: {
       drop_omitted();
-      Sibling written;
       // This write id is temporary and is never stored. The real id is assigned when the mutation
       // from result() is applied.
-      written.dot = {stamp_at_ms(time_.now_ms), 1};
-      written.value = mutation.value;
-      written.expire_at_ms = mutation.expire_at_ms;
+      const Sibling written{{stamp_at_ms(time_.now_ms), 1}, mutation.expire_at_ms, mutation.value};
       state_.siblings.assign(1, written);
       break;
     }

@@ -59,14 +59,14 @@ class SearchedCells {
       --bits;
     }
     const GeoCell middle = geo_cell(center, bits);
-    const GeoBounds held = bounds_of(middle);
+    const GeoBounds inner = bounds_of(middle);
     GeoCell last = middle;
     for (const auto& [north, east] : kAround) {
       const bool is_needless =
-          bits > 1 && ((north < 0 && held.low.latitude < wanted.low.latitude) ||
-                       (north > 0 && held.high.latitude > wanted.high.latitude) ||
-                       (east < 0 && held.low.longitude < wanted.low.longitude) ||
-                       (east > 0 && held.high.longitude > wanted.high.longitude));
+          bits > 1 && ((north < 0 && inner.low.latitude < wanted.low.latitude) ||
+                       (north > 0 && inner.high.latitude > wanted.high.latitude) ||
+                       (east < 0 && inner.low.longitude < wanted.low.longitude) ||
+                       (east > 0 && inner.high.longitude > wanted.high.longitude));
       const GeoCell cell = neighbour_of(middle, north, east);
       // On the coarsest grid, opposite neighbours wrap around to the same cell, so skip the
       // duplicate.
@@ -136,15 +136,11 @@ bool is_before(const Found& a, const Found& b) {
 }  // namespace
 
 std::string encode_search(const GeoSearch& search) {
-  std::string bytes;
-  put(&bytes, static_cast<uint8_t>((search.member ? kAroundMember : 0) |
-                                   (search.radius ? kIsCircle : 0) | (search.is_any ? kIsAny : 0)));
-  put(&bytes, search.order, search.count);
-  for (const double number :
-       {search.center.longitude, search.center.latitude, search.radius.value_or(0), search.width,
-        search.height, search.unit_m}) {
-    put(&bytes, number);
-  }
+  std::string bytes = pack_fields(static_cast<uint8_t>((search.member ? kAroundMember : 0) |
+                                                       (search.radius ? kIsCircle : 0) |
+                                                       (search.is_any ? kIsAny : 0)));
+  put(&bytes, search.order, search.count, search.center.longitude, search.center.latitude,
+      search.radius.value_or(0), search.width, search.height, search.unit_m);
   put_bytes(&bytes, search.member.value_or(std::string_view()));
   return bytes;
 }
@@ -195,9 +191,7 @@ std::vector<GeoMatch> find_geo_matches(const GeoSearch& search, const GeoPoint& 
   }
   std::vector<GeoMatch> matches;
   matches.reserve(found.size());
-  for (const Found& one : found) {
-    matches.push_back(one.match);
-  }
+  std::ranges::transform(found, std::back_inserter(matches), &Found::match);
   return matches;
 }
 

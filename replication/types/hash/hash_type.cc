@@ -13,6 +13,12 @@ namespace {
 
 using What = ElementRequest::What;
 
+constexpr EventName kHashEvents[] = {{What::kPut, "hset"},
+                                     {What::kPutIfAbsent, "hset"},
+                                     {What::kRemove, "hdel"},
+                                     {What::kIncrement, "hincrby"},
+                                     {What::kIncrementByFloat, "hincrbyfloat"}};
+
 Outcome increment_field(const ElementRequest& request, State* state, uint64_t now_ms) {
   const std::string_view name = request.arguments.front();
   const auto found = Elements(*state, request.type, now_ms).find(name);
@@ -62,6 +68,7 @@ class HashType final : public CollectionType {
       : CollectionType({.tag = kTypeHash,
                         .name = "hash",
                         .events = event_class::kHash,
+                        .event_names = kHashEvents,
                         .has_values = true,
                         .has_fields = true}) {}
 
@@ -84,22 +91,6 @@ class HashType final : public CollectionType {
     }
     return by_float ? increment_field_by_float(request, state, now_ms)
                     : increment_field(request, state, now_ms);
-  }
-
-  std::string_view event_name(const ElementRequest& request) const override {
-    switch (request.what) {
-      case What::kPut:
-      case What::kPutIfAbsent:
-        return "hset";
-      case What::kRemove:
-        return "hdel";
-      case What::kIncrement:
-        return "hincrby";
-      case What::kIncrementByFloat:
-        return "hincrbyfloat";
-      default:
-        return {};
-    }
   }
 
   std::string_view object_encoding(const State& state, uint64_t now_ms) const override {

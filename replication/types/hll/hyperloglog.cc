@@ -8,6 +8,7 @@
 #include <numbers>
 
 #include "replication/causal/write.h"
+#include "replication/types/outcomes.h"
 
 namespace kindred::types {
 
@@ -320,22 +321,16 @@ Outcome write_hyperloglog(const ElementRequest& request, State* state, uint64_t 
       return hyperloglog_error(kCorrupted);
     }
   }
-  Outcome outcome;
   if (request.what == ElementRequest::What::kAddHashed && !is_changed) {
-    return outcome;
+    return {};
   }
   const std::string payload = log.payload();
   erase_siblings(*state, is_counted);
   if (string_expiry_ms != 0) {
     set_collection_expiry(state, string_expiry_ms, now_ms);
   }
-  Sibling& written = state->siblings.emplace_back();
-  written.type = kTypeHyperLogLog;
-  written.is_register = true;  // This flag lets a later SET overwrite the HyperLogLog.
-  written.value = Value::copied(payload);
-  outcome.integer = 1;
-  outcome.applied = true;
-  return outcome;
+  state->siblings.push_back(new_element(kTypeHyperLogLog, {payload, {}}));
+  return write_outcome(1);
 }
 
 }  // namespace kindred::types

@@ -1,7 +1,6 @@
 #include "replication/types/list/list_commands.h"
 
 #include <algorithm>
-#include <optional>
 #include <span>
 #include <string>
 #include <utility>
@@ -20,13 +19,6 @@ namespace {
 using What = ElementRequest::What;
 /// Indexes into State::siblings, in list order. See list_order().
 using Order = std::vector<uint32_t>;
-
-Outcome changed(size_t length) {
-  Outcome outcome;
-  outcome.applied = true;
-  outcome.integer = static_cast<int64_t>(length);
-  return outcome;
-}
 
 Outcome list_elements_reply(std::span<const uint32_t> selected, const State& state) {
   ItemWriter items;
@@ -58,22 +50,13 @@ ListEnd end_of(const ElementRequest& request) {
 /// LSETs left behind are removed too, so that they do not reappear.
 void remove_from_list(State* state, Order indexes) {
   add_hidden(*state, &indexes);
-  auto& siblings = state->siblings;
-  std::vector<bool> is_removed(siblings.size());
+  std::vector<bool> is_removed(state->siblings.size());
   for (const uint32_t index : indexes) {
     is_removed[index] = true;
   }
-  size_t left = 0;
-  for (size_t i = 0; i < siblings.size(); ++i) {
-    if (is_removed[i]) {
-      continue;
-    }
-    if (left != i) {
-      siblings[left] = std::move(siblings[i]);
-    }
-    ++left;
-  }
-  siblings.resize(left);
+  erase_siblings(*state, [&](const Sibling& sibling) -> bool {
+    return is_removed[static_cast<size_t>(&sibling - state->siblings.data())];
+  });
 }
 
 /// Returns the number of elements that a request adds.
@@ -116,7 +99,7 @@ Outcome push(const ElementRequest& request, State* state, size_t length) {
   for (const std::string_view element : request.arguments) {
     state->siblings.push_back(pushed_element(end, element));
   }
-  return changed(length + request.arguments.size());
+  return write_outcome(length + request.arguments.size());
 }
 
 Outcome pop(const ElementRequest& request, State* state, const Order& order, size_t length) {
@@ -132,10 +115,8 @@ Outcome pop(const ElementRequest& request, State* state, const Order& order, siz
 
 Outcome set_at(const ElementRequest& request, State* state, const Order& order) {
   const auto selected = list_part_of(order, request.integer, request.integer);
-  Outcome outcome = changed(order.size());
   if (selected.empty()) {
-    outcome.applied = false;
-    return outcome;
+    return count_outcome(order.size());
   }
   Sibling& old = state->siblings[selected.front()];
   Sibling written = replacement_element(old, request.arguments.front());
@@ -145,7 +126,7 @@ Outcome set_at(const ElementRequest& request, State* state, const Order& order) 
     remove_from_list(state, {selected.front()});
     state->siblings.push_back(std::move(written));
   }
-  return outcome;
+  return write_outcome(order.size());
 }
 
 /// Inserts an element between two neighbours by giving it a position (sort key) between theirs.
@@ -183,16 +164,15 @@ bool insert_between(State* state, uint32_t before, uint32_t after, std::string_v
 
 Outcome insert_at(const ElementRequest& request, State* state, Order order, uint64_t now_ms) {
   const std::string_view pivot = request.arguments.front();
-  const auto found = std::find_if(order.begin(), order.end(), [&](uint32_t index) {
-    return bytes_of_element(state->siblings[index]) == pivot;
-  });
+  const auto found = std::ranges::find_if(
+      order, [&](uint32_t index) { return bytes_of_element(state->siblings[index]) == pivot; });
   if (found == order.end()) {
     Outcome outcome;
     outcome.integer = order.empty() ? 0 : -1;
     return outcome;
   }
   const std::string_view element = request.arguments[1];
-  Outcome outcome = changed(order.size() + 1);
+  Outcome outcome = write_outcome(order.size() + 1);
   const auto at = static_cast<size_t>(found - order.begin()) + (request.cursor & 1U);
   if (at == 0 || at == order.size()) {
     state->siblings.push_back(pushed_element(at == 0 ? ListEnd::kFirst : ListEnd::kLast, element));
@@ -218,12 +198,10 @@ Outcome remove_equal(const ElementRequest& request, State* state, const Order& o
       selected.push_back(index);
     }
   }
-  Outcome outcome = changed(selected.size());
-  outcome.applied = !selected.empty();
-  if (outcome.applied) {
+  if (!selected.empty()) {
     remove_from_list(state, selected);
   }
-  return outcome;
+  return write_outcome(selected.size(), !selected.empty());
 }
 
 /// Executes LTRIM on a list of `length` elements. For a large list, `order` needs to contain only
@@ -231,8 +209,7 @@ Outcome remove_equal(const ElementRequest& request, State* state, const Order& o
 Outcome trim(const ElementRequest& request, State* state, const Order& order, size_t length) {
   const auto [first, last] = trimmed_off(request, length);
   const size_t left = length - std::min(length, first + last);
-  Outcome outcome = changed(left);
-  outcome.applied = left < length;
+  Outcome outcome = write_outcome(left, left < length);
   if (outcome.applied) {
     Order gone = taken_from(order, ListEnd::kFirst, static_cast<int64_t>(first));
     const Order after = taken_from(order, ListEnd::kLast, static_cast<int64_t>(last));
@@ -240,19 +217,6 @@ Outcome trim(const ElementRequest& request, State* state, const Order& order, si
     remove_from_list(state, gone);
   }
   return outcome;
-}
-
-/// Returns the minimum number of arguments for a kind of request.
-size_t list_arguments_min(What what) {
-  switch (what) {
-    case What::kInsertAt:
-      return 2;
-    case What::kSetAt:
-    case What::kRemoveEqual:
-      return 1;
-    default:
-      return 0;
-  }
 }
 
 }  // namespace
@@ -321,7 +285,9 @@ Outcome read_list(const ElementRequest& request, const State& state, uint64_t no
 
 Outcome write_list(const ElementRequest& request, State* state, uint64_t now_ms,
                    const MutationLimits& limits) {
-  if (request.arguments.size() < list_arguments_min(request.what)) {
+  const bool needs_element = request.what == What::kSetAt || request.what == What::kRemoveEqual;
+  if ((needs_element && request.arguments.empty()) ||
+      (request.what == What::kInsertAt && request.arguments.size() < 2)) {
     return malformed_request();
   }
   const bool replaces = request.what == What::kReplace;

@@ -14,8 +14,8 @@ namespace {
 /// The first byte of a stored list element is one of the following kinds. For a pushed element, it
 /// is also the first byte of the sort key, so LPUSH elements sort before RPUSH elements.
 constexpr uint8_t kPositioned = 0;  // Followed by a one-byte length and an explicit sort key.
-/// Earlier releases wrote this kind of element during LMOVE. It has the layout of kPlaced with an
-/// 8-byte deadline before the length. The deadline is now ignored.
+/// Earlier releases wrote this kind of element during LMOVE. It has the layout of kPositioned with
+/// an 8-byte deadline before the length. The deadline is now ignored.
 constexpr uint8_t kPositionedWithDeadline = 1;
 constexpr uint8_t kPushedFirst = 0x7f;
 constexpr uint8_t kPushedLast = 0x80;

@@ -10,25 +10,18 @@ namespace {
 
 using What = ElementRequest::What;
 
+constexpr EventName kSetEvents[] = {
+    {What::kPut, "sadd"}, {What::kRemove, "srem"}, {What::kTake, "spop"}};
+
 /// Each member of a set is an element with a name and no value.
 class SetType final : public CollectionType {
  public:
   SetType()
-      : CollectionType(
-            {.tag = kTypeSet, .name = "set", .events = event_class::kSet, .has_fields = true}) {}
-
-  std::string_view event_name(const ElementRequest& request) const override {
-    switch (request.what) {
-      case What::kPut:
-        return "sadd";
-      case What::kRemove:
-        return "srem";
-      case What::kTake:
-        return "spop";
-      default:
-        return {};
-    }
-  }
+      : CollectionType({.tag = kTypeSet,
+                        .name = "set",
+                        .events = event_class::kSet,
+                        .event_names = kSetEvents,
+                        .has_fields = true}) {}
 
   std::string_view object_encoding(const State& state, uint64_t now_ms) const override {
     constexpr size_t kIntegersMax = 512;  // The Redis default of set-max-intset-entries.

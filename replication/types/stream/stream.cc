@@ -1,7 +1,6 @@
 #include "replication/types/stream/stream.h"
 
 #include <algorithm>
-#include <cstring>
 #include <numeric>
 #include <utility>
 
@@ -42,8 +41,7 @@ void put_in_order(std::vector<Part>& parts) {
   if (std::adjacent_find(parts.begin(), parts.end(), is_not_below) == parts.end()) [[likely]] {
     return;
   }
-  std::stable_sort(parts.begin(), parts.end(),
-                   [](const Part& a, const Part& b) { return a.id < b.id; });
+  std::ranges::stable_sort(parts, {}, &Part::id);
   const auto end = std::unique(parts.rbegin(), parts.rend(),
                                [](const Part& a, const Part& b) { return a.id == b.id; });
   parts.erase(parts.begin(), end.base());
@@ -63,9 +61,7 @@ std::string metadata_name() {
 }
 
 std::string entry_name(const StreamId& id) {
-  std::string name = element_name_of(Kind::kEntry);
-  put(&name, id);
-  return name;
+  return element_name_of(Kind::kEntry).append(bytes_of(id));
 }
 
 std::string group_name(std::string_view group) {
@@ -77,9 +73,7 @@ std::string consumer_name(std::string_view group, std::string_view consumer) {
 }
 
 std::string pending_name(std::string_view group, const StreamId& id) {
-  std::string name = name_in_group(Kind::kPending, group);
-  put(&name, id);
-  return name;
+  return name_in_group(Kind::kPending, group).append(bytes_of(id));
 }
 
 StreamId last_delivered(const Element& group) {
@@ -110,12 +104,8 @@ std::string_view bytes_of(const StreamId& id) {
 }
 
 std::optional<StreamId> id_from(std::string_view bytes) {
-  StreamId id;
-  if (bytes.size() != sizeof id) {
-    return std::nullopt;
-  }
-  std::memcpy(&id, bytes.data(), sizeof id);
-  return id;
+  PackedDecoder decoder(bytes);
+  return bytes.size() == sizeof(StreamId) ? std::optional(decoder.take<StreamId>()) : std::nullopt;
 }
 
 const StreamGroup* Stream::find_group(std::string_view name) const {
@@ -124,9 +114,7 @@ const StreamGroup* Stream::find_group(std::string_view name) const {
 }
 
 size_t Stream::index_of(const StreamId& id) const {
-  const auto found = std::lower_bound(
-      entries.begin(), entries.end(), id,
-      [](const StreamEntry& entry, const StreamId& wanted) { return entry.id < wanted; });
+  const auto found = std::ranges::lower_bound(entries, id, {}, &StreamEntry::id);
   return static_cast<size_t>(found - entries.begin());
 }
 
@@ -204,8 +192,7 @@ bool StreamReader::add(const Element& element) {
   if (kind == Kind::kGroup) {
     StreamGroup& group = group_of(name.take_rest());
     group.exists = true;
-    group.last_id = value.take<StreamId>();
-    group.entries_read = value.take<int64_t>();
+    value.read(&group.last_id, &group.entries_read);
     return value.ok() && value.at_end();
   }
   const std::string_view its_group = name.take_bytes();
@@ -218,8 +205,7 @@ bool StreamReader::add(const Element& element) {
   }
   PendingEntry pending;
   pending.id = name.take<StreamId>();
-  pending.delivered_ms = value.take<uint64_t>();
-  pending.deliveries = value.take<int64_t>();
+  value.read(&pending.delivered_ms, &pending.deliveries);
   pending.consumer = value.take_rest();
   if (!name.ok() || !name.at_end() || !value.ok()) {
     return false;
@@ -266,9 +252,8 @@ Stream read_stream(const State& state, uint64_t now_ms, StreamReader::Parts part
 }
 
 void StreamChange::put_metadata(const StreamMetadata& metadata) {
-  std::string value;
-  put(&value, metadata.last_id, metadata.entries_added, metadata.max_deleted_id);
-  put_.push_back({metadata_name(), std::move(value)});
+  put_.push_back({metadata_name(),
+                  pack_fields(metadata.last_id, metadata.entries_added, metadata.max_deleted_id)});
 }
 
 void StreamChange::put_entry(const StreamEntry& entry) {
@@ -276,20 +261,15 @@ void StreamChange::put_entry(const StreamEntry& entry) {
 }
 
 void StreamChange::put_group(std::string_view name, const StreamGroup& group) {
-  std::string value;
-  put(&value, group.last_id, group.entries_read);
-  put_.push_back({group_name(name), std::move(value)});
+  put_.push_back({group_name(name), pack_fields(group.last_id, group.entries_read)});
 }
 
 void StreamChange::put_consumer(std::string_view group, std::string_view name, uint64_t seen_ms) {
-  std::string value;
-  put(&value, seen_ms);
-  put_.push_back({consumer_name(group, name), std::move(value)});
+  put_.push_back({consumer_name(group, name), pack_fields(seen_ms)});
 }
 
 void StreamChange::put_pending(std::string_view group, const PendingEntry& pending) {
-  std::string value;
-  put(&value, pending.delivered_ms, pending.deliveries);
+  std::string value = pack_fields(pending.delivered_ms, pending.deliveries);
   put_.push_back({pending_name(group, pending.id), value.append(pending.consumer)});
 }
 
@@ -347,13 +327,12 @@ OutcomeCode StreamChange::apply(State* state, uint64_t now_ms, const MutationLim
   auto& siblings = state->siblings;
   // Changes that add no entries get twice the element limit. Pending entries count as elements, so
   // a consumer group could otherwise not read a stream that is at the limit.
-  const bool adds_entries = std::any_of(put_.begin(), put_.end(), [](const Part& part) {
-    return static_cast<Kind>(part.name.front()) == Kind::kEntry;
-  });
+  const bool adds_entries = std::ranges::any_of(
+      put_, [](const Part& part) { return static_cast<Kind>(part.name.front()) == Kind::kEntry; });
   const size_t size_max = adds_entries ? kElementsMax : 2 * kElementsMax;
   const size_t size_before = siblings.size() + limits.omitted.siblings;
   if (size_before + put_.size() > size_max) {
-    const auto gone = std::count_if(siblings.begin(), siblings.end(), is_dropped);
+    const auto gone = std::ranges::count_if(siblings, is_dropped);
     const size_t size = size_before - static_cast<size_t>(gone) + put_.size();
     if (size > size_max && size > size_before) {
       return OutcomeCode::kTooManyElements;
@@ -362,17 +341,15 @@ OutcomeCode StreamChange::apply(State* state, uint64_t now_ms, const MutationLim
   const size_t bytes = std::accumulate(
       put_.begin(), put_.end(), size_t{0},
       [](size_t sum, const Part& part) { return sum + part.name.size() + part.value.size(); });
-  const size_t held = std::accumulate(
-      siblings.begin(), siblings.end(), size_t{limits.omitted.bytes},
-      [](size_t sum, const Sibling& sibling) { return sum + sibling.value.size(); });
-  if (!put_.empty() && bytes + held > limits.value_bytes_max) {
+  const size_t stored = limits.omitted.bytes + value_bytes(*state);
+  if (!put_.empty() && bytes + stored > limits.value_bytes_max) {
     const size_t gone =
         std::accumulate(siblings.begin(), siblings.end(), size_t{0},
                         [&is_dropped](size_t sum, const Sibling& sibling) {
                           return sum + (is_dropped(sibling) ? sibling.value.size() : 0);
                         });
-    const size_t left = held - gone + bytes;
-    if (left > limits.value_bytes_max && left > held) {
+    const size_t left = stored - gone + bytes;
+    if (left > limits.value_bytes_max && left > stored) {
       return OutcomeCode::kTooLong;
     }
   }

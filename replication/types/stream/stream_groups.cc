@@ -2,7 +2,6 @@
 
 #include <algorithm>
 #include <map>
-#include <optional>
 #include <string>
 #include <utility>
 
@@ -191,9 +190,7 @@ class GroupWrite {
     if (is_missing()) {
       return missing();
     }
-    auto next = std::lower_bound(
-        group_.pending.begin(), group_.pending.end(), claim.from,
-        [](const PendingEntry& pending, const StreamId& id) { return pending.id < id; });
+    auto next = std::ranges::lower_bound(group_.pending, claim.from, {}, &PendingEntry::id);
     int64_t left = claim.count;
     ItemWriter entries;
     ItemWriter lost;
@@ -258,9 +255,7 @@ class GroupWrite {
   }
 
   const PendingEntry* find_pending(const StreamId& id) const {
-    const auto found = std::lower_bound(
-        group_.pending.begin(), group_.pending.end(), id,
-        [](const PendingEntry& pending, const StreamId& wanted) { return pending.id < wanted; });
+    const auto found = std::ranges::lower_bound(group_.pending, id, {}, &PendingEntry::id);
     return found != group_.pending.end() && found->id == id ? &*found : nullptr;
   }
 

@@ -5,9 +5,7 @@
 namespace kindred::types {
 
 std::string encode(const StreamTrim& trim) {
-  std::string bytes;
-  put(&bytes, trim.by, trim.is_approximate, trim.length, trim.id, trim.limit);
-  return bytes;
+  return pack_fields(trim.by, trim.is_approximate, trim.length, trim.id, trim.limit);
 }
 
 bool decode(std::string_view bytes, StreamTrim* trim) {
@@ -17,9 +15,7 @@ bool decode(std::string_view bytes, StreamTrim* trim) {
 }
 
 std::string encode(const StreamSetIdArgs& metadata) {
-  std::string bytes;
-  put(&bytes, metadata.last_id, metadata.entries_added, metadata.max_deleted_id);
-  return bytes;
+  return pack_fields(metadata.last_id, metadata.entries_added, metadata.max_deleted_id);
 }
 
 bool decode(std::string_view bytes, StreamSetIdArgs* metadata) {
@@ -29,10 +25,8 @@ bool decode(std::string_view bytes, StreamSetIdArgs* metadata) {
 }
 
 std::string encode(const StreamClaim& claim) {
-  std::string bytes;
-  put(&bytes, claim.idle_min_ms, claim.idle_ms, claim.delivered_ms, claim.deliveries, claim.last_id,
-      claim.is_forced, claim.ids_only, claim.from, claim.count);
-  return bytes;
+  return pack_fields(claim.idle_min_ms, claim.idle_ms, claim.delivered_ms, claim.deliveries,
+                     claim.last_id, claim.is_forced, claim.ids_only, claim.from, claim.count);
 }
 
 bool decode(std::string_view bytes, StreamClaim* claim) {
@@ -43,8 +37,8 @@ bool decode(std::string_view bytes, StreamClaim* claim) {
 }
 
 std::string encode(const PendingRange& range) {
-  std::string bytes;
-  put(&bytes, range.from, range.to, range.count, range.idle_min_ms, range.consumer.has_value());
+  std::string bytes =
+      pack_fields(range.from, range.to, range.count, range.idle_min_ms, range.consumer.has_value());
   return bytes.append(range.consumer.value_or(std::string_view()));
 }
 

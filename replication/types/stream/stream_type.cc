@@ -13,6 +13,17 @@ namespace {
 
 using What = ElementRequest::What;
 
+/// Redis emits no event for reading or acknowledging entries.
+constexpr EventName kStreamEvents[] = {{What::kAddEntry, "xadd"},
+                                       {What::kTrimEntries, "xtrim"},
+                                       {What::kRemoveEntries, "xdel"},
+                                       {What::kSetLastId, "xsetid"},
+                                       {What::kCreateGroup, "xgroup-create"},
+                                       {What::kSetGroupId, "xgroup-setid"},
+                                       {What::kDestroyGroup, "xgroup-destroy"},
+                                       {What::kCreateConsumer, "xgroup-createconsumer"},
+                                       {What::kDeleteConsumer, "xgroup-delconsumer"}};
+
 /// Counts the entries below `id`, plus the entry `id` itself if `includes_equal` is set.
 size_t rank_of_entry(const Collection& all, const StreamId& id, bool includes_equal) {
   return all.by_position().count_before([&](uint64_t, const Sibling& entry) {
@@ -147,6 +158,7 @@ class StreamType final : public CollectionType {
       : CollectionType({.tag = kTypeStream,
                         .name = "stream",
                         .events = event_class::kStream,
+                        .event_names = kStreamEvents,
                         .has_values = true,
                         .is_ordered = true,
                         .elements_max = 2 * kElementsMax}) {}
@@ -169,31 +181,6 @@ class StreamType final : public CollectionType {
                 const MutationLimits& limits) const override {
     return request.what == What::kReplace ? CollectionType::write(request, state, now_ms, limits)
                                           : write_to_stream(request, state, now_ms, limits);
-  }
-
-  std::string_view event_name(const ElementRequest& request) const override {
-    switch (request.what) {
-      case What::kAddEntry:
-        return "xadd";
-      case What::kTrimEntries:
-        return "xtrim";
-      case What::kRemoveEntries:
-        return "xdel";
-      case What::kSetLastId:
-        return "xsetid";
-      case What::kCreateGroup:
-        return "xgroup-create";
-      case What::kSetGroupId:
-        return "xgroup-setid";
-      case What::kDestroyGroup:
-        return "xgroup-destroy";
-      case What::kCreateConsumer:
-        return "xgroup-createconsumer";
-      case What::kDeleteConsumer:
-        return "xgroup-delconsumer";
-      default:
-        return {};  // Redis emits no event for reading or acknowledging entries.
-    }
   }
 
   std::string_view object_encoding(const State&, uint64_t) const override { return "stream"; }

@@ -2,7 +2,6 @@
 #include "replication/types/packing.h"
 
 #include <algorithm>
-#include <limits>
 
 namespace kindred::types {
 
@@ -46,13 +45,11 @@ BitfieldResult fitted(Wide number, const BitfieldOp& op) {
   if (number >= min && number <= max) {
     return static_cast<int64_t>(number);
   }
-  switch (op.overflow) {
-    case BitfieldOp::Overflow::kFail:
-      return std::nullopt;
-    case BitfieldOp::Overflow::kSaturate:
-      return static_cast<int64_t>(number > max ? max : min);
-    case BitfieldOp::Overflow::kWrap:
-      break;
+  if (op.overflow == BitfieldOp::Overflow::kFail) {
+    return std::nullopt;
+  }
+  if (op.overflow == BitfieldOp::Overflow::kSaturate) {
+    return static_cast<int64_t>(number > max ? max : min);
   }
   return static_cast<int64_t>(as_integer(static_cast<uint64_t>(number), op));
 }

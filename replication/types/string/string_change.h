@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <string_view>
-#include <type_traits>
 #include <utility>
 #include <variant>
 
@@ -81,15 +80,6 @@ struct EditBits {
   std::string_view program;  // The output of encode_bitfield().
 };
 
-}  // namespace string_change
-
-using StringChange =
-    std::variant<string_change::ConditionalSet, string_change::Delete, string_change::Append,
-                 string_change::SetRange, string_change::Increment, string_change::IncrementByFloat,
-                 string_change::Expire, string_change::Persist, string_change::EditBits>;
-
-namespace string_change {
-
 /// The visitor that writes a change into an Operation's fields. See pack_change().
 class Packing {
  public:
@@ -158,19 +148,15 @@ class Packing {
 
 }  // namespace string_change
 
-/// Encodes `change`, a StringChange or one of its alternatives, into the fields of `operation`,
+/// Encodes `change`, one of the string_change structs, into the fields of `operation`,
 /// which must not hold a change yet. The operation's key, quorum and existing flags are preserved.
 template <typename Change>
 void pack_change(Change change, Operation* operation) {
-  if constexpr (std::is_same_v<Change, StringChange>) {
-    std::visit(string_change::Packing(operation), std::move(change));
-  } else {
-    const string_change::Packing packing(operation);
-    packing(std::move(change));
-  }
+  const string_change::Packing packing(operation);
+  packing(std::move(change));
 }
 
-/// Calls `visitor` with the StringChange alternative stored in `operation`, or std::monostate if it
+/// Calls `visitor` with the string_change struct stored in `operation`, or std::monostate if it
 /// has none. No variant is constructed, which keeps INCR fast. Views point into the operation.
 template <typename Visitor>
 auto visit_change(const Operation& operation, const Visitor& visitor) {

@@ -18,22 +18,6 @@ enum StringQueryFlag : uint8_t { kIsInBits = 1, kIsEndGiven = 2, kIsSetWanted = 
 /// The longest string for which Redis uses the embstr encoding.
 constexpr size_t kEmbeddedBytesMax = 44;
 
-/// Returns a substring by the rules of GETRANGE: negative offsets count from the end, and both
-/// offsets are clamped to the string.
-std::string_view slice(std::string_view value, int64_t first, int64_t last) {
-  const auto size = static_cast<int64_t>(value.size());
-  if (first < 0 && last < 0 && first > last) {
-    return {};
-  }
-  first = std::max<int64_t>(first < 0 ? size + first : first, 0);
-  last = std::max<int64_t>(last < 0 ? size + last : last, 0);
-  last = std::min(last, size - 1);
-  if (first > last || size == 0) {
-    return {};
-  }
-  return value.substr(static_cast<size_t>(first), static_cast<size_t>(last - first + 1));
-}
-
 /// An inclusive range of bit offsets.
 struct BitSpan {
   uint64_t first = 0;
@@ -52,6 +36,16 @@ std::optional<BitSpan> span_of(const StringQuery& query, size_t bytes) {
   const auto first = static_cast<uint64_t>(from);
   const auto last = static_cast<uint64_t>(to);
   return query.is_in_bits ? BitSpan{first, last} : BitSpan{first * 8, last * 8 + 7};
+}
+
+/// Returns a substring by the rules of GETRANGE: negative offsets count from the end, and both
+/// offsets are clamped to the string.
+std::string_view slice(std::string_view value, int64_t first, int64_t last) {
+  const auto span = span_of({.first = first, .last = last}, value.size());
+  if (!span || (first < 0 && last < 0 && first > last)) {
+    return {};
+  }
+  return value.substr(span->first / 8, (span->last - span->first + 1) / 8);
 }
 
 /// Returns the byte of `value` at index `byte`, with the bits outside `span` cleared.
@@ -128,8 +122,7 @@ std::string encode_string_query(const StringQuery& query) {
   const auto flags = static_cast<uint8_t>((query.is_in_bits ? kIsInBits : 0) |
                                           (query.is_end_given ? kIsEndGiven : 0) |
                                           (query.is_set_wanted ? kIsSetWanted : 0));
-  std::string bytes;
-  put(&bytes, query.what, flags, query.first, query.last);
+  std::string bytes = pack_fields(query.what, flags, query.first, query.last);
   return bytes.append(query.program);
 }
 
@@ -180,13 +173,10 @@ void evaluate_string_query(const StringQuery& query, const Sibling* found, Outco
       return set_reply_value(outcome, encode_results(read_bitfield(ops, value)));
     }
     case StringQuery::What::kEncoding:
-      if (found != nullptr) {
-        set_reply_value(outcome, encoding_of(value));
-      }
-      return;
     case StringQuery::What::kContents:
       if (found != nullptr) {
-        set_reply_value(outcome, value);
+        const bool is_encoding = query.what == StringQuery::What::kEncoding;
+        set_reply_value(outcome, is_encoding ? encoding_of(value) : value);
       }
       return;
     case StringQuery::What::kDistinct:

@@ -3,8 +3,8 @@
 #include <algorithm>
 #include <cmath>
 #include <map>
-#include <optional>
 
+#include "replication/types/integers.h"
 #include "replication/types/packing.h"
 
 namespace kindred::types {
@@ -21,13 +21,11 @@ void put_bound(std::string* bytes, const SortedRange::NameBound& bound) {
 }
 
 SortedRange::NameBound take_bound(PackedDecoder& decoder) {
-  SortedRange::NameBound bound;
   const auto flags = decoder.take<uint8_t>();
-  bound.is_open = (flags & kIsOpen) != 0;
-  bound.is_lowest = (flags & kIsLowest) != 0;
-  bound.is_highest = (flags & kIsHighest) != 0;
-  bound.name = decoder.take_bytes();
-  return bound;
+  return {.name = decoder.take_bytes(),
+          .is_open = (flags & kIsOpen) != 0,
+          .is_lowest = (flags & kIsLowest) != 0,
+          .is_highest = (flags & kIsHighest) != 0};
 }
 
 bool is_above(std::string_view name, const SortedRange::NameBound& bound) {
@@ -66,9 +64,7 @@ std::vector<Element> part_of(const std::vector<Element>& all, int64_t first, int
 }  // namespace
 
 std::string score_bytes(double score) {
-  std::string bytes;
-  put(&bytes, score == 0 ? 0.0 : score);  // Normalizes negative zero.
-  return bytes;
+  return pack_fields(score == 0 ? 0.0 : score);  // Normalizes negative zero.
 }
 
 double score_of(std::string_view value) {
@@ -81,8 +77,7 @@ bool is_score(std::string_view value) {
 }
 
 std::string encode_range(const SortedRange& range) {
-  std::string bytes;
-  put(&bytes, range.by);
+  std::string bytes = pack_fields(range.by);
   put(&bytes, static_cast<uint8_t>((range.is_reversed ? 1 : 0) | (range.is_low_open ? 2 : 0) |
                                    (range.is_high_open ? 4 : 0)));
   put(&bytes, range.first, range.last, range.skipped, range.count, range.low, range.high);
@@ -125,10 +120,8 @@ std::vector<Element> members_in(const SortedRange& range, std::vector<Element> s
   if (range.by != SortedRange::By::kRank) {
     return part_of(sorted, range.skipped, range.count);
   }
-  const auto size = static_cast<int64_t>(sorted.size());
-  const int64_t first = std::max<int64_t>(range.first < 0 ? range.first + size : range.first, 0);
-  const int64_t last = std::min(range.last < 0 ? range.last + size : range.last, size - 1);
-  return first > last ? std::vector<Element>() : part_of(sorted, first, last - first + 1);
+  const IndexRange ranks = index_range(range.first, range.last, sorted.size());
+  return part_of(sorted, static_cast<int64_t>(ranks.first), static_cast<int64_t>(ranks.count));
 }
 
 Outcome add_scored(const ElementRequest& request, State* state, uint64_t now_ms) {

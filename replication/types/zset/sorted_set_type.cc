@@ -101,12 +101,10 @@ double score_at(const Collection& all, size_t rank) {
 /// because the matching members need not be consecutive.
 std::optional<IndexRange> find_ranks(const Collection& all, const SortedRange& range) {
   const size_t size = all.by_position().size();
-  IndexRange ranks;
   if (range.by == SortedRange::By::kRank) {
     const IndexRange indexes = index_range(range.first, range.last, size);
-    ranks.count = indexes.count;
-    ranks.first = range.is_reversed ? size - indexes.first - indexes.count : indexes.first;
-    return ranks;
+    return IndexRange{range.is_reversed ? size - indexes.first - indexes.count : indexes.first,
+                      indexes.count};
   }
   size_t low = 0;
   size_t high = 0;
@@ -122,10 +120,10 @@ std::optional<IndexRange> find_ranks(const Collection& all, const SortedRange& r
   }
   const size_t found = high > low ? high - low : 0;
   if (range.skipped < 0 || static_cast<uint64_t>(range.skipped) >= found) {
-    return ranks;
+    return IndexRange{};
   }
   const auto skipped = static_cast<size_t>(range.skipped);
-  ranks.count = found - skipped;
+  IndexRange ranks{.count = found - skipped};
   if (range.count >= 0) {
     ranks.count = std::min(ranks.count, static_cast<size_t>(range.count));
   }

@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <memory>
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "protocol/command/command_table.h"
@@ -57,14 +56,10 @@ void write_log_entry(resp::ReplyWriter& reply, const access::AccessLog::Entry& e
                      uint64_t now_ms) {
   reply.map(7);
   session::write_number_field(reply, "count", entry.count);
-  const std::pair<std::string_view, std::string_view> texts[] = {{"reason", entry.reason},
-                                                                 {"context", entry.context},
-                                                                 {"object", entry.object},
-                                                                 {"username", entry.user}};
-  for (const auto& [field, value] : texts) {
-    reply.bulk(field);
-    reply.bulk(value);
-  }
+  session::write_text_field(reply, "reason", entry.reason);
+  session::write_text_field(reply, "context", entry.context);
+  session::write_text_field(reply, "object", entry.object);
+  session::write_text_field(reply, "username", entry.user);
   reply.bulk("age-seconds");
   reply.number(static_cast<double>(std::max(now_ms, entry.logged_at_ms) - entry.logged_at_ms) /
                1000);
@@ -87,8 +82,7 @@ void run_acl_getuser(Call& call) {
   const std::shared_ptr<const access::User> user = call.hub().users().find(call.arg(2));
   resp::ReplyWriter& reply = call.reply();
   if (user == nullptr) {
-    reply.null();
-    return;
+    return reply.null();
   }
   const access::RateLimits& limits = user->limits();
   reply.map(limits.none() ? 6 : 7);
@@ -350,9 +344,7 @@ constexpr CommandSpec kAclSubcommands[] = {
 constexpr CommandSpec kAclCommands[] = {
     {.name = "acl",
      .arity = -2,
-     .group = "server",
      .since = "6.0.0",
-     .complexity = "Depends on the subcommand",
      .summary = "Manages users and their permissions.",
      .subcommands = kAclSubcommands},
 };

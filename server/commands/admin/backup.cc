@@ -1,7 +1,6 @@
 // Implements RING BACKUP.
 #include <algorithm>
 #include <string>
-#include <utility>
 
 #include "server/commands/common/node_requests.h"
 #include "server/commands/handlers.h"

@@ -50,7 +50,7 @@ constexpr CommandSpec kConfigSubcommands[] = {
      .flags = kAdminFlags,
      .since = "2.0.0",
      .complexity = "O(N) in the number of directives",
-     .summary = "Returns the directives that match, with their values.",
+     .summary = "Returns the configuration parameters that match the patterns, with their values.",
      .syntax = "parameter [parameter ...]"},
     help_subcommand("config|help", "5.0.0"),
     {.name = "config|resetstat",
@@ -77,7 +77,7 @@ constexpr CommandSpec kConfigSubcommands[] = {
      .flags = kAdminFlags,
      .since = "2.0.0",
      .complexity = "O(N) in the number of directives given",
-     .summary = "Changes directives at runtime. Use CONFIG REWRITE to keep them after a restart.",
+     .summary = "Changes parameters at runtime. Use CONFIG REWRITE to keep them after a restart.",
      .syntax = "parameter value [parameter value ...]",
      .tips = "request_policy:all_nodes response_policy:all_succeeded"},
 };
@@ -85,10 +85,8 @@ constexpr CommandSpec kConfigSubcommands[] = {
 constexpr CommandSpec kConfigCommands[] = {
     {.name = "config",
      .arity = -2,
-     .group = "server",
      .since = "2.0.0",
-     .complexity = "Depends on the subcommand",
-     .summary = "Reads and changes directives of the running node.",
+     .summary = "Reads and changes the configuration of the running node.",
      .subcommands = kConfigSubcommands},
 };
 

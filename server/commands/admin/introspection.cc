@@ -1,7 +1,6 @@
 #include "protocol/command/introspection.h"
 
 #include <span>
-#include <string_view>
 
 #include "server/commands/handlers.h"
 
@@ -103,7 +102,6 @@ constexpr CommandSpec kIntrospectionCommands[] = {
      .arity = -1,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale},
      .categories = {AclCategory::kConnection},
-     .group = "server",
      .since = "2.8.13",
      .complexity = "O(N) in the number of commands",
      .summary = "Describes every command.",

@@ -1,4 +1,3 @@
-#include <map>
 #include <memory>
 #include <mutex>
 #include <string>
@@ -59,10 +58,8 @@ void write_histograms(Call& call, const std::vector<const CommandSpec*>& specs,
 }
 
 void add_with_subcommands(const CommandSpec& spec, std::vector<const CommandSpec*>* specs) {
-  if (spec.is_container()) {
-    for (const CommandSpec& subcommand : spec.subcommands) {
-      specs->push_back(&subcommand);
-    }
+  for (const CommandSpec& subcommand : spec.subcommands) {
+    specs->push_back(&subcommand);
   }
   specs->push_back(&spec);
 }
@@ -169,9 +166,7 @@ constexpr CommandSpec kLatencySubcommands[] = {
 constexpr CommandSpec kLatencyCommands[] = {
     {.name = "latency",
      .arity = -2,
-     .group = "server",
      .since = "2.8.13",
-     .complexity = "Depends on the subcommand",
      .summary = "Reports command latencies.",
      .subcommands = kLatencySubcommands},
 };

@@ -2,7 +2,6 @@
 #include <iterator>
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "protocol/command/errors.h"
 #include "server/commands/common/node_requests.h"
@@ -80,8 +79,7 @@ void render_memory(Call& call, Outcome& outcome) {
     return;
   }
   if (found_sibling(outcome, call.now_ms()) == nullptr) {
-    call.reply().null();
-    return;
+    return call.reply().null();
   }
   size_t bytes = kKeyOverheadBytes + call.slot().key.size();
   for (const Sibling& sibling : outcome.state.siblings) {
@@ -209,9 +207,7 @@ constexpr CommandSpec kMemorySubcommands[] = {
 constexpr CommandSpec kMemoryCommands[] = {
     {.name = "memory",
      .arity = -2,
-     .group = "server",
      .since = "4.0.0",
-     .complexity = "Depends on the subcommand",
      .summary = "Inspects memory usage.",
      .subcommands = kMemorySubcommands},
 };

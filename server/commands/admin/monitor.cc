@@ -15,7 +15,6 @@ constexpr CommandSpec kMonitorCommands[] = {
      .waits_for_all = true,
      .arity = 1,
      .flags = kAdminFlags,
-     .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Streams the commands that this node receives, in real time."},

@@ -1,5 +1,4 @@
 // Implements SAVE, BGSAVE, BGREWRITEAOF and LASTSAVE.
-#include <string>
 
 #include "protocol/command/errors.h"
 #include "server/commands/common/node_requests.h"
@@ -47,7 +46,6 @@ constexpr CommandSpec kSaveCommands[] = {
      .waits_for_all = true,
      .arity = 1,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoAsyncLoading},
-     .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Has no effect, because the storage engine compacts its own log."},
@@ -57,7 +55,6 @@ constexpr CommandSpec kSaveCommands[] = {
      .needs_cluster = true,
      .arity = -1,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoAsyncLoading},
-     .group = "server",
      .since = "1.0.0",
      .complexity = "Up to O(N) in the size of the node's data, depending on the storage engine",
      .summary = "Starts a checkpoint of this node's data in the background.",
@@ -67,7 +64,6 @@ constexpr CommandSpec kSaveCommands[] = {
      .arity = 1,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
      .categories = {AclCategory::kAdmin, AclCategory::kDangerous},
-     .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Returns the Unix time of this node's last checkpoint, or of its start if there "
@@ -80,7 +76,6 @@ constexpr CommandSpec kSaveCommands[] = {
      .arity = 1,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kNoAsyncLoading,
                CommandFlag::kNoMulti},
-     .group = "server",
      .since = "1.0.0",
      .complexity = "Up to O(N) in the size of the node's data, depending on the storage engine",
      .summary = "Creates a checkpoint of this node's data and waits for it to complete."},

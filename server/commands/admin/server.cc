@@ -1,5 +1,4 @@
 #include <string>
-#include <utility>
 #include <vector>
 
 #include "protocol/command/command_table.h"
@@ -90,7 +89,6 @@ constexpr CommandSpec kServerCommands[] = {
      .arity = -1,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale},
      .categories = {AclCategory::kDangerous},
-     .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Returns information and statistics about this node.",
@@ -98,9 +96,7 @@ constexpr CommandSpec kServerCommands[] = {
      .tips = "nondeterministic_output request_policy:all_shards response_policy:special"},
     {.name = "module",
      .arity = -2,
-     .group = "server",
      .since = "4.0.0",
-     .complexity = "Depends on the subcommand",
      .summary = "Reports that no Redis modules are loaded.",
      .subcommands = kModuleSubcommands},
     {.name = "role",
@@ -109,7 +105,6 @@ constexpr CommandSpec kServerCommands[] = {
      .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
                CommandFlag::kFast},
      .categories = {AclCategory::kAdmin, AclCategory::kDangerous},
-     .group = "server",
      .since = "2.8.12",
      .complexity = "O(1)",
      .summary = "Always returns `master`, because every node accepts writes."},
@@ -119,7 +114,6 @@ constexpr CommandSpec kServerCommands[] = {
      .arity = -1,
      .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kLoading,
                CommandFlag::kStale, CommandFlag::kNoMulti, CommandFlag::kAllowBusy},
-     .group = "server",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Finishes the requests in flight, flushes data to disk and stops the node.",
@@ -128,7 +122,6 @@ constexpr CommandSpec kServerCommands[] = {
      .run = run_time,
      .arity = 1,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
-     .group = "server",
      .since = "2.6.0",
      .complexity = "O(1)",
      .summary = "Returns the cluster's Unix time as seconds and microseconds.",

@@ -122,9 +122,7 @@ constexpr CommandSpec kSlowlogSubcommands[] = {
 constexpr CommandSpec kSlowlogCommands[] = {
     {.name = "slowlog",
      .arity = -2,
-     .group = "server",
      .since = "2.2.12",
-     .complexity = "Depends on the subcommand",
      .summary = "Inspects the log of slow commands.",
      .subcommands = kSlowlogSubcommands},
 };

@@ -100,13 +100,11 @@ void write_shard(resp::ReplyWriter& reply, const SlotMapView& view,
   reply.array(1);
   reply.map(7);
   session::write_text_field(reply, "id", session::node_name_hex(member.id));
-  reply.bulk("port");
-  reply.integer(member.client_address.port);
+  session::write_number_field(reply, "port", member.client_address.port);
   session::write_text_field(reply, "ip", member.client_address.host);
   session::write_text_field(reply, "endpoint", member.client_address.host);
   session::write_text_field(reply, "role", "master");
-  reply.bulk("replication-offset");
-  reply.integer(0);
+  session::write_number_field(reply, "replication-offset", 0);
   session::write_text_field(reply, "health", is_up(view, member) ? "online" : "fail");
 }
 
@@ -232,8 +230,7 @@ void run_cluster_shards(Call& call) {
   const SlotMapView view = view_of(call);
   resp::ReplyWriter& reply = call.reply();
   if (view.cluster == nullptr) {
-    reply.array(0);
-    return;
+    return reply.array(0);
   }
   reply.array(view.cluster->members.size());
   for (const membership::Member& member : view.cluster->members) {
@@ -321,15 +318,12 @@ constexpr CommandSpec kClusterCommands[] = {
      .arity = 1,
      .flags = {CommandFlag::kFast},
      .categories = {AclCategory::kConnection},
-     .group = "cluster",
      .since = "3.0.0",
      .complexity = "O(1)",
      .summary = "Has no effect. It is accepted for compatibility with Redis Cluster clients."},
     {.name = "cluster",
      .arity = -2,
-     .group = "cluster",
      .since = "3.0.0",
-     .complexity = "Depends on the subcommand",
      .summary = "Describes the cluster in the format that Redis Cluster clients expect.",
      .subcommands = kClusterSubcommands},
     {.name = "readonly",
@@ -337,7 +331,6 @@ constexpr CommandSpec kClusterCommands[] = {
      .arity = 1,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
      .categories = {AclCategory::kConnection},
-     .group = "cluster",
      .since = "3.0.0",
      .complexity = "O(1)",
      .summary = "Has no effect. It is accepted for compatibility with Redis Cluster clients."},
@@ -346,7 +339,6 @@ constexpr CommandSpec kClusterCommands[] = {
      .arity = 1,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
      .categories = {AclCategory::kConnection},
-     .group = "cluster",
      .since = "3.0.0",
      .complexity = "O(1)",
      .summary = "Has no effect. It is accepted for compatibility with Redis Cluster clients."},

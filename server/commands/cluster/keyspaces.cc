@@ -1,8 +1,6 @@
 // Implements KEYSPACE, which configures keys by name pattern.
-#include <algorithm>
 #include <span>
 #include <string>
-#include <utility>
 
 #include "replication/keyspace/keyspace_parser.h"
 #include "server/commands/common/node_requests.h"
@@ -138,9 +136,7 @@ constexpr CommandSpec kKeyspaceSubcommands[] = {
 constexpr CommandSpec kKeyspacesCommands[] = {
     {.name = "keyspace",
      .arity = -2,
-     .group = "keyspace",
      .since = "0.1.0",
-     .complexity = "Depends on the subcommand",
      .summary =
          "Configures replication, quorums, conflict resolution, TTL and colocation by key pattern.",
      .subcommands = kKeyspaceSubcommands},

@@ -204,7 +204,6 @@ constexpr CommandSpec ring_query(std::string_view name, CommandHandler run,
           .needs_cluster = true,
           .arity = 2,
           .flags = {CommandFlag::kAdmin, CommandFlag::kStale},
-          .group = "ring",
           .since = "0.1.0",
           .complexity = complexity,
           .summary = summary,
@@ -222,7 +221,6 @@ constexpr CommandSpec ring_change(std::string_view name, CommandHandler run, int
           .arity = arity,
           .flags = {CommandFlag::kAdmin, CommandFlag::kNoscript, CommandFlag::kStale,
                     CommandFlag::kNoMulti},
-          .group = "ring",
           .since = "0.1.0",
           .complexity = "O(N) in the number of partitions",
           .summary = summary,
@@ -246,7 +244,9 @@ constexpr CommandSpec kRingSubcommands[] = {
         "Discards the staged changes. With GOSSIP, clears this node's gossip state instead.",
         "[GOSSIP]"),
     ring_change("ring|commit", run_ring_commit, 2,
-                "Commits the staged membership changes and returns the new epoch.", ""),
+                "Commits the staged membership changes and returns the new version number (epoch) "
+                "of the cluster configuration.",
+                ""),
     ring_change("ring|drain", run_ring_drain, 2,
                 "Stops this node from coordinating requests until it is restarted.", ""),
     help_subcommand("ring|help", "0.1.0"),
@@ -254,7 +254,8 @@ constexpr CommandSpec kRingSubcommands[] = {
                "Lists the writes that this node holds for unreachable nodes (hints), by target.",
                "O(N) in the number of members"),
     ring_change("ring|join", run_ring_join, -3,
-                "Stages a join. On a member, name the new node. On the new node, name any member. "
+                "Stages the addition of a node. Run it on a member with the new node's address, or "
+                "on the new node with any member's address. "
                 "NOW also commits the change, so that no RING COMMIT is needed.",
                 "host:peerport [NOW]"),
     ring_change("ring|leave", run_ring_leave, -2,
@@ -274,7 +275,8 @@ constexpr CommandSpec kRingSubcommands[] = {
      .flags = {CommandFlag::kAdmin, CommandFlag::kStale},
      .since = "0.1.0",
      .complexity = "O(N) in the number of members",
-     .summary = "Lists a key's replicas and then its fallback nodes, in order of preference.",
+     .summary = "Lists a key's replicas and then the nodes that stand in for unreachable replicas, "
+                "in order of preference.",
      .syntax = "key",
      .tips = kNondeterministic},
     ring_query("ring|plan", run_ring_plan,
@@ -303,7 +305,8 @@ constexpr CommandSpec kRingSubcommands[] = {
     ring_query("ring|status", run_ring_status,
                "Summarizes the ring's epoch, quorums, members and pending transfers.",
                "O(N) in the number of partitions"),
-    ring_query("ring|transfers", run_ring_transfers, "Lists the partitions that are moving.",
+    ring_query("ring|transfers", run_ring_transfers,
+               "Lists the partitions that are moving between nodes.",
                "O(N) in the number of moving partitions"),
 };
 
@@ -311,9 +314,7 @@ constexpr CommandSpec kRingCommands[] = {
     {.name = "ring",
      .arity = -2,
      .flags = {CommandFlag::kAdmin},
-     .group = "ring",
      .since = "0.1.0",
-     .complexity = "Depends on the subcommand",
      .summary = "Inspects and changes cluster membership and partition ownership.",
      .subcommands = kRingSubcommands},
 };

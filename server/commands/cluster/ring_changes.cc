@@ -111,8 +111,7 @@ void write_plan(resp::ReplyWriter& reply, const membership::ClusterConfig& clust
 void render_plan(Call& call, session::RingMetrics& metrics) {
   const session::RingView view = session::ring_view(call);
   if (view.cluster->staged.empty()) {
-    call.reply().array(0);
-    return;
+    return call.reply().array(0);
   }
   membership::RingPlan plan = membership::plan_staged(*view.cluster);
   if (!plan.error.empty()) {

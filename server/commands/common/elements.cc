@@ -125,11 +125,7 @@ void render_one(Call& call, Outcome& outcome) {
   }
   types::ItemReader items(outcome.value.bytes());
   const auto item = items.count() > 0 ? items.next() : std::nullopt;
-  if (item) {
-    call.reply().bulk(*item);
-  } else {
-    call.reply().null();
-  }
+  write_bulk_or_null(call.reply(), item);
 }
 
 namespace {
@@ -137,11 +133,7 @@ namespace {
 void write_items(Outcome& outcome, resp::ReplyWriter& reply) {
   types::ItemReader items(outcome.value.bytes());
   for (size_t left = items.count(); left > 0; --left) {
-    if (const auto item = items.next(); item) {
-      reply.bulk(*item);
-    } else {
-      reply.null();
-    }
+    write_bulk_or_null(reply, items.next());
   }
 }
 

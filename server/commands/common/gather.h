@@ -30,8 +30,8 @@ class Gather : public session::Task {
   virtual void prepare(size_t index, Operation* operation) = 0;
   /// Called before the first operation.
   virtual void begin(Call&) {}
-  /// Receives the outcome for key number `part`. Failures are passed only if accepts_errors() is
-  /// true.
+  /// Receives the outcome for the key at index `part` among the command's keys. Failures are passed
+  /// only if accepts_errors() is true.
   virtual void take(Call& call, size_t part, Outcome& outcome) = 0;
   virtual bool accepts_errors() const { return false; }
   /// Writes the reply. Unless accepts_errors() is true, this is called only if all operations

@@ -105,7 +105,8 @@ void KeyWait::woken(Call& call, uint32_t part) {
     // ends.
     return;
   }
-  // `part` is the key's index modulo kPartsMax, so try every key that it could refer to.
+  // A wake-up identifies its key only by `part`, the key's index modulo kPartsMax, so try every key
+  // that it could refer to.
   for (uint32_t key = part; key < options_.keys; key += session::kPartsMax) {
     if (std::find(woken_.begin(), woken_.end(), key) == woken_.end()) {
       woken_.push_back(key);

@@ -171,16 +171,6 @@ std::optional<StringOptions> string_options(Call& call, size_t first, StringComm
 
 namespace {
 
-enum class VersionWord : uint8_t {
-  kUnknown,
-  kQuorum,
-  kTimeout,
-  kExpiry,
-  kField,
-  kWithMeta,
-  kLocal
-};
-
 /// A quorum option, the field that it sets, and the commands that accept it.
 struct QuorumWord {
   std::string_view word;
@@ -203,28 +193,6 @@ const QuorumWord* find_quorum_word(CommandId id, std::string_view text) {
     }
   }
   return nullptr;
-}
-
-VersionWord version_word(CommandId id, std::string_view text) {
-  if (find_quorum_word(id, text) != nullptr) {
-    return VersionWord::kQuorum;
-  }
-  if (is_word(text, "timeout")) {
-    return VersionWord::kTimeout;
-  }
-  if (is_word(text, "field")) {
-    return VersionWord::kField;
-  }
-  if (id == CommandId::kDput && expiry_word(text)) {
-    return VersionWord::kExpiry;
-  }
-  if (id == CommandId::kDget && is_word(text, "withmeta")) {
-    return VersionWord::kWithMeta;
-  }
-  if (id == CommandId::kDget && is_word(text, "local")) {
-    return VersionWord::kLocal;
-  }
-  return VersionWord::kUnknown;
 }
 
 /// Parses a quorum option and checks it against the key's replication factor. On failure, writes an
@@ -273,31 +241,34 @@ bool parse_timeout(Call& call, size_t index, QuorumSpec* quorum) {
 
 std::optional<VersionOptions> version_options(Call& call, size_t first) {
   VersionOptions options;
-  for (size_t i = first; i < call.arg_count();) {
-    const VersionWord word = version_word(call.spec().id, call.arg(i));
-    const bool has_value = word == VersionWord::kQuorum || word == VersionWord::kTimeout ||
-                           word == VersionWord::kExpiry || word == VersionWord::kField;
-    const bool twice = word == VersionWord::kExpiry && options.expire_at_ms != 0;
-    if (word == VersionWord::kUnknown || twice || (has_value && i + 1 >= call.arg_count())) {
-      return reject_arguments(call, error_text::kSyntax);
-    }
-    if ((word == VersionWord::kQuorum && !parse_quorum(call, i, &options.quorum)) ||
-        (word == VersionWord::kTimeout && !parse_timeout(call, i + 1, &options.quorum))) {
-      return std::nullopt;
-    }
-    if (word == VersionWord::kExpiry) {
-      const auto at_ms = expiry_argument(call, i + 1, *expiry_word(call.arg(i)));
+  const CommandId id = call.spec().id;
+  for (size_t i = first; i < call.arg_count(); ++i) {
+    const std::string_view word = call.arg(i);
+    const bool has_value = i + 1 < call.arg_count();
+    if (has_value && find_quorum_word(id, word) != nullptr) {
+      if (!parse_quorum(call, i++, &options.quorum)) {
+        return std::nullopt;
+      }
+    } else if (has_value && is_word(word, "timeout")) {
+      if (!parse_timeout(call, ++i, &options.quorum)) {
+        return std::nullopt;
+      }
+    } else if (has_value && is_word(word, "field")) {
+      options.field = call.arg(++i);
+    } else if (has_value && id == CommandId::kDput && expiry_word(word) &&
+               options.expire_at_ms == 0) {
+      const auto at_ms = expiry_argument(call, ++i, *expiry_word(word));
       if (!at_ms) {
         return std::nullopt;
       }
       options.expire_at_ms = *at_ms;
+    } else if (id == CommandId::kDget && is_word(word, "withmeta")) {
+      options.with_meta = true;
+    } else if (id == CommandId::kDget && is_word(word, "local")) {
+      options.local = true;
+    } else {
+      return reject_arguments(call, error_text::kSyntax);
     }
-    if (word == VersionWord::kField) {
-      options.field = call.arg(i + 1);
-    }
-    options.with_meta |= word == VersionWord::kWithMeta;
-    options.local |= word == VersionWord::kLocal;
-    i += has_value ? 2 : 1;
   }
   if (options.field && options.expire_at_ms != 0) {
     return reject_arguments(

@@ -16,6 +16,11 @@ void write_bulks(resp::ReplyWriter& reply, const Strings& strings) {
   }
 }
 
+/// Writes a bulk string, or null if there is none.
+inline void write_bulk_or_null(resp::ReplyWriter& reply, std::optional<std::string_view> text) {
+  text ? reply.bulk(*text) : reply.null();
+}
+
 /// Writes an error reply and returns nullopt, for use in the return statement of a parser.
 inline std::nullopt_t reject_arguments(Call& call, std::string_view error) {
   call.error(error);

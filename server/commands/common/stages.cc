@@ -22,7 +22,7 @@ Operation Stages::operation(Call& call, OpKind kind, size_t key_index) const {
 
 void Stages::submit_all(Call& call, std::span<const Operation> operations, Next next) {
   KINDRED_ASSERT(operations.size() <= session::kPartsMax,
-                 "Each operation of a stage must have its own part number.");
+                 "A command can have at most kPartsMax operations in flight at once.");
   next_ = std::move(next);
   missing_ = operations.size();
   outcomes_.clear();

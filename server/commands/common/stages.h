@@ -12,8 +12,8 @@ namespace kindred::commands {
 
 /// The base class of commands whose operations depend on earlier results. Each stage submits
 /// operations in parallel, and the next stage starts when all have completed. The connection
-/// executes nothing else meanwhile. The command should start with nothing in flight (see
-/// CommandSpec::waits_for_all).
+/// executes nothing else meanwhile. The command should start only after the connection's earlier
+/// commands have finished (see CommandSpec::waits_for_all).
 class Stages : public session::Task {
  public:
   Stages() = default;

@@ -1,3 +1,4 @@
+#include <algorithm>
 #include <string>
 
 #include "protocol/command/errors.h"
@@ -30,12 +31,7 @@ bool authenticate(Call& call, std::string_view name, std::string_view password) 
 }
 
 bool is_printable_name(std::string_view name) {
-  for (const char byte : name) {
-    if (byte < '!' || byte > '~') {
-      return false;
-    }
-  }
-  return true;
+  return std::ranges::all_of(name, [](char byte) { return byte >= '!' && byte <= '~'; });
 }
 
 bool set_name(Call& call, std::string_view name) {
@@ -161,16 +157,17 @@ void run_hello(Call& call) {
   render_hello(call);
 }
 
+constexpr CommandFlags kBeforeLoginFlags = {CommandFlag::kNoscript, CommandFlag::kLoading,
+                                            CommandFlag::kStale,    CommandFlag::kFast,
+                                            CommandFlag::kNoAuth,   CommandFlag::kAllowBusy};
+
 constexpr CommandSpec kConnectionCommands[] = {
     {.name = "auth",
      .id = CommandId::kAuth,
      .run = run_auth,
      .waits_for_all = true,
      .arity = -2,
-     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
-               CommandFlag::kFast, CommandFlag::kNoAuth, CommandFlag::kAllowBusy},
-     .categories = {AclCategory::kConnection},
-     .group = "connection",
+     .flags = kBeforeLoginFlags,
      .since = "1.0.0",
      .complexity = "O(N) in the number of the user's passwords",
      .summary = "Authenticates the connection.",
@@ -179,8 +176,6 @@ constexpr CommandSpec kConnectionCommands[] = {
      .run = run_echo,
      .arity = 2,
      .flags = {CommandFlag::kLoading, CommandFlag::kStale, CommandFlag::kFast},
-     .categories = {AclCategory::kConnection},
-     .group = "connection",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Returns its argument.",
@@ -190,10 +185,7 @@ constexpr CommandSpec kConnectionCommands[] = {
      .run = run_hello,
      .waits_for_all = true,
      .arity = -1,
-     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
-               CommandFlag::kFast, CommandFlag::kNoAuth, CommandFlag::kAllowBusy},
-     .categories = {AclCategory::kConnection},
-     .group = "connection",
+     .flags = kBeforeLoginFlags,
      .since = "6.0.0",
      .complexity = "O(1)",
      .summary = "Selects the protocol version and describes the server. It can also authenticate "
@@ -204,8 +196,6 @@ constexpr CommandSpec kConnectionCommands[] = {
      .run = run_ping,
      .arity = -1,
      .flags = {CommandFlag::kFast},
-     .categories = {AclCategory::kConnection},
-     .group = "connection",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Returns PONG, or its argument.",
@@ -216,10 +206,7 @@ constexpr CommandSpec kConnectionCommands[] = {
      .run = run_quit,
      .waits_for_all = true,
      .arity = -1,
-     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
-               CommandFlag::kFast, CommandFlag::kNoAuth, CommandFlag::kAllowBusy},
-     .categories = {AclCategory::kConnection},
-     .group = "connection",
+     .flags = kBeforeLoginFlags,
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Replies OK and closes the connection."},
@@ -228,10 +215,7 @@ constexpr CommandSpec kConnectionCommands[] = {
      .run = run_reset,
      .waits_for_all = true,
      .arity = 1,
-     .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
-               CommandFlag::kFast, CommandFlag::kNoAuth, CommandFlag::kAllowBusy},
-     .categories = {AclCategory::kConnection},
-     .group = "connection",
+     .flags = kBeforeLoginFlags,
      .since = "6.2.0",
      .complexity = "O(1)",
      .summary = "Resets the connection to its initial state."},

@@ -1,6 +1,6 @@
 // Implements EXEC. The queued commands that access keys are sent to a partition leader, which runs
 // them atomically. The session then sends their replies to the client and runs the remaining
-// commands, such as PING, itself .
+// commands, such as PING, itself.
 
 #include <algorithm>
 #include <memory>
@@ -293,8 +293,6 @@ constexpr CommandSpec kExecCommands[] = {
      .arity = 1,
      .flags = {CommandFlag::kNoscript, CommandFlag::kLoading, CommandFlag::kStale,
                CommandFlag::kSkipSlowlog},
-     .categories = {AclCategory::kTransaction},
-     .group = "transactions",
      .since = "1.2.0",
      .complexity = "Depends on the queued commands",
      .summary = "Runs the commands queued since MULTI as a transaction."},

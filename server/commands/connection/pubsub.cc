@@ -1,4 +1,3 @@
-#include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
@@ -122,10 +121,7 @@ void run_subscribe(Call& call) {
 void run_unsubscribe(Call& call) {
   const session::SubscriptionKind kind = subscription_kind_of(call.spec().id);
   session::Session& session = call.session();
-  std::vector<std::string> names;
-  for (size_t i = 1; i < call.arg_count(); ++i) {
-    names.emplace_back(call.arg(i));
-  }
+  std::vector<std::string> names(call.args().begin() + 1, call.args().end());
   if (names.empty()) {
     const session::Subscriptions::Names& all = session.subscriber().subscriptions().of(kind);
     names.assign(all.begin(), all.end());
@@ -168,7 +164,6 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .run = run_pubsub_channels,
      .arity = -2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
      .since = "2.8.0",
      .complexity = "O(N) in the number of channels",
      .summary = "Lists the channels that have subscribers on any node.",
@@ -178,7 +173,6 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .run = run_pubsub_numpat,
      .arity = 2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
      .since = "2.8.0",
      .complexity = "O(1)",
      .summary = "Returns the number of distinct patterns subscribed to across all nodes."},
@@ -186,7 +180,6 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .run = run_pubsub_numsub,
      .arity = -2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
      .since = "2.8.0",
      .complexity = "O(N) in the number of channels named",
      .summary = "Returns the number of subscribers of channels across all nodes.",
@@ -196,7 +189,6 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .run = run_pubsub_channels,
      .arity = -2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
      .since = "7.0.0",
      .complexity = "O(N) in the number of channels",
      .summary = "Lists the shard channels that have subscribers on any node.",
@@ -206,12 +198,14 @@ constexpr CommandSpec kPubsubSubcommands[] = {
      .run = run_pubsub_numsub,
      .arity = -2,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
      .since = "7.0.0",
      .complexity = "O(N) in the number of channels named",
      .summary = "Returns the number of subscribers of shard channels across all nodes.",
      .syntax = "[shardchannel ...]"},
 };
+
+constexpr CommandFlags kSubscriptionFlags = {CommandFlag::kPubsub, CommandFlag::kNoscript,
+                                             CommandFlag::kLoading, CommandFlag::kStale};
 
 constexpr CommandSpec kPubsubCommands[] = {
     {.name = "psubscribe",
@@ -219,11 +213,8 @@ constexpr CommandSpec kPubsubCommands[] = {
      .run = run_subscribe,
      .waits_for_all = true,
      .arity = -2,
-     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
-               CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
+     .flags = kSubscriptionFlags,
      .channels = {.first = 1, .is_list = true, .is_pattern = true},
-     .group = "pubsub",
      .since = "2.0.0",
      .complexity = "O(N) in the number of patterns",
      .summary = "Subscribes to the channels that match patterns.",
@@ -234,9 +225,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .arity = 3,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale,
                CommandFlag::kFast},
-     .categories = {AclCategory::kPubsub},
      .channels = {.first = 1},
-     .group = "pubsub",
      .since = "2.0.0",
      .complexity = "O(N) in the number of subscribers and patterns",
      .summary = "Sends a message to a channel's subscribers on all nodes, and returns their "
@@ -244,9 +233,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .syntax = "channel message"},
     {.name = "pubsub",
      .arity = -2,
-     .group = "pubsub",
      .since = "2.8.0",
-     .complexity = "Depends on the subcommand",
      .summary = "Inspects channels and subscriptions.",
      .subcommands = kPubsubSubcommands},
     {.name = "punsubscribe",
@@ -254,10 +241,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .run = run_unsubscribe,
      .waits_for_all = true,
      .arity = -1,
-     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
-               CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
-     .group = "pubsub",
+     .flags = kSubscriptionFlags,
      .since = "2.0.0",
      .complexity = "O(N) in the number of patterns",
      .summary = "Unsubscribes from the given patterns, or from all patterns.",
@@ -268,10 +252,8 @@ constexpr CommandSpec kPubsubCommands[] = {
      .arity = 3,
      .flags = {CommandFlag::kPubsub, CommandFlag::kLoading, CommandFlag::kStale,
                CommandFlag::kFast},
-     .categories = {AclCategory::kPubsub},
      .keys = single_key({KeyFlag::kNotKey}),
      .channels = {.first = 1},
-     .group = "pubsub",
      .since = "7.0.0",
      .complexity = "O(N) in the number of subscribers",
      .summary =
@@ -282,12 +264,9 @@ constexpr CommandSpec kPubsubCommands[] = {
      .run = run_subscribe,
      .waits_for_all = true,
      .arity = -2,
-     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
-               CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
-     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kNotKey}},
+     .flags = kSubscriptionFlags,
+     .keys = key_range(1, -1, {KeyFlag::kNotKey}),
      .channels = {.first = 1, .is_list = true},
-     .group = "pubsub",
      .since = "7.0.0",
      .complexity = "O(N) in the number of channels",
      .summary = "Subscribes to shard channels.",
@@ -297,11 +276,8 @@ constexpr CommandSpec kPubsubCommands[] = {
      .run = run_subscribe,
      .waits_for_all = true,
      .arity = -2,
-     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
-               CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
+     .flags = kSubscriptionFlags,
      .channels = {.first = 1, .is_list = true},
-     .group = "pubsub",
      .since = "2.0.0",
      .complexity = "O(N) in the number of channels",
      .summary = "Subscribes to channels.",
@@ -311,11 +287,8 @@ constexpr CommandSpec kPubsubCommands[] = {
      .run = run_unsubscribe,
      .waits_for_all = true,
      .arity = -1,
-     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
-               CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
-     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kNotKey}},
-     .group = "pubsub",
+     .flags = kSubscriptionFlags,
+     .keys = key_range(1, -1, {KeyFlag::kNotKey}),
      .since = "7.0.0",
      .complexity = "O(N) in the number of channels",
      .summary = "Unsubscribes from the given shard channels, or from all shard channels.",
@@ -325,10 +298,7 @@ constexpr CommandSpec kPubsubCommands[] = {
      .run = run_unsubscribe,
      .waits_for_all = true,
      .arity = -1,
-     .flags = {CommandFlag::kPubsub, CommandFlag::kNoscript, CommandFlag::kLoading,
-               CommandFlag::kStale},
-     .categories = {AclCategory::kPubsub},
-     .group = "pubsub",
+     .flags = kSubscriptionFlags,
      .since = "2.0.0",
      .complexity = "O(N) in the number of channels",
      .summary = "Unsubscribes from the given channels, or from all channels.",

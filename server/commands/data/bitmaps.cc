@@ -309,13 +309,12 @@ void run_bitfield_command(Call& call) {
   if (!ops) {
     return;
   }
+  const std::string program = types::encode_bitfield(*ops);
   if (types::bytes_written(*ops) > 0) {
-    const std::string program = types::encode_bitfield(*ops);
     call.submit(call.modification(types::string_change::EditBits{.program = program}),
                 render_bitfield_results);
     return;
   }
-  const std::string program = types::encode_bitfield(*ops);
   submit_string_query(call, {.what = types::StringQuery::What::kBitfield, .program = program});
 }
 
@@ -362,9 +361,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .run = run_bitcount,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kBitmap},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "bitmap",
      .since = "2.6.0",
      .complexity = "O(N) in the length of the range",
      .summary = "Counts the bits that are set in a value.",
@@ -374,10 +371,8 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .run = run_bitfield_command,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kBitmap},
      .keys =
          single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate, KeyFlag::kVariableFlags}),
-     .group = "bitmap",
      .since = "3.2.0",
      .complexity = "O(1) for each operation",
      .summary = "Reads, sets and increments integer fields within a string.",
@@ -388,9 +383,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .run = run_bitfield_command,
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kBitmap},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "bitmap",
      .since = "6.0.0",
      .complexity = "O(1) for each operation",
      .summary = "Reads integer fields from a string.",
@@ -400,13 +393,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .waits_for_all = true,
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kBitmap},
-     .keys = {.first = 2,
-              .last = -1,
-              .stride = 1,
-              .flags = {KeyFlag::kOw, KeyFlag::kUpdate},
-              .rest = {KeyFlag::kRo, KeyFlag::kAccess}},
-     .group = "bitmap",
+     .keys = key_range(2, -1, {KeyFlag::kOw, KeyFlag::kUpdate}, {KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.6.0",
      .complexity = "O(N) in the length of the longest value",
      .summary = "Performs a bitwise operation on strings and stores the result.",
@@ -415,9 +402,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .run = run_bitpos,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kBitmap},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "bitmap",
      .since = "2.8.7",
      .complexity = "O(N) in the length of the range",
      .summary = "Finds the first bit that is set or clear.",
@@ -426,9 +411,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .run = run_getbit,
      .arity = 3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kBitmap},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "bitmap",
      .since = "2.2.0",
      .complexity = "O(1)",
      .summary = "Returns the bit at an offset in a string.",
@@ -437,9 +420,7 @@ constexpr CommandSpec kBitmapsCommands[] = {
      .run = run_setbit,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kBitmap},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "bitmap",
      .since = "2.2.0",
      .complexity = "O(N) in the length of the value",
      .summary = "Sets or clears a bit in a string and returns its previous value.",

@@ -19,8 +19,6 @@ namespace {
 
 using What = types::ElementRequest::What;
 
-// --- renderers ---
-
 /// Calls `write(score)` for each requested member, or `none()` if the member is missing.
 template <typename Write, typename None>
 void render_each(Call& call, Outcome& outcome, Write write, None none) {
@@ -62,15 +60,12 @@ void render_distance(Call& call, Outcome& outcome) {
   const auto from = are_two ? items.next() : std::nullopt;
   const auto to = are_two ? items.next() : std::nullopt;
   if (!from || !to) {
-    call.reply().null();
-    return;
+    return call.reply().null();
   }
   const double metres = types::distance_m(types::geo_point(types::score_of(*from)),
                                           types::geo_point(types::score_of(*to)));
   write_distance(metres / std::bit_cast<double>(call.slot().number), call.reply());
 }
-
-// --- handlers ---
 
 void run_geoadd(Call& call) {
   uint64_t flags = 0;
@@ -140,9 +135,7 @@ constexpr CommandSpec kGeoCommands[] = {
      .run = run_geoadd,
      .arity = -5,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kGeo},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "geo",
      .since = "3.2.0",
      .complexity = "O(log N) for each element given, where N is the size of the collection",
      .summary = "Adds members to a geospatial index, or updates their coordinates.",
@@ -151,9 +144,7 @@ constexpr CommandSpec kGeoCommands[] = {
      .run = run_geodist,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kGeo},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "geo",
      .since = "3.2.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Returns the distance between two members.",
@@ -162,9 +153,7 @@ constexpr CommandSpec kGeoCommands[] = {
      .run = run_geohash,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kGeo},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "geo",
      .since = "3.2.0",
      .complexity = "O(log N) for each element given, where N is the size of the collection",
      .summary = "Returns the positions of members as geohash strings.",
@@ -173,9 +162,7 @@ constexpr CommandSpec kGeoCommands[] = {
      .run = run_geopos,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kGeo},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "geo",
      .since = "3.2.0",
      .complexity = "O(log N) for each element given, where N is the size of the collection",
      .summary = "Returns the longitude and latitude of members.",

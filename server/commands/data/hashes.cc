@@ -1,4 +1,3 @@
-#include <string>
 #include <vector>
 
 #include "protocol/command/errors.h"
@@ -16,8 +15,6 @@ using What = types::ElementRequest::What;
 types::ElementRequest hash_request(Call& call, What what, size_t first = 2) {
   return request_of(call, kTypeHash, what, first);
 }
-
-// --- renderers ---
 
 /// Replies with every second item, starting at `first`, which selects either fields or values.
 void render_half(Call& call, Outcome& outcome, size_t first) {
@@ -87,8 +84,6 @@ void render_sum(Call& call, Outcome& outcome) {
     call.reply().integer(outcome.integer);
   }
 }
-
-// --- handlers ---
 
 void run_hset(Call& call) {
   if (call.arg_count() % 2 != 0) {
@@ -173,9 +168,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hdel,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(log N) for each element given, where N is the size of the collection",
      .summary = "Removes fields from a hash and returns the number removed.",
@@ -184,9 +177,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hexists,
      .arity = 3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRo}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Returns whether a hash has a field.",
@@ -195,9 +186,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hget,
      .arity = 3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Returns the value of a field.",
@@ -206,9 +195,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hgetall,
      .arity = 2,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
      .summary = "Returns all fields with their values.",
@@ -218,9 +205,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hincrby,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Adds an amount to the integer in a field.",
@@ -229,9 +214,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hincrbyfloat,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "hash",
      .since = "2.6.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Adds an amount to the floating point number in a field.",
@@ -240,9 +223,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hkeys,
      .arity = 2,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
      .summary = "Returns all fields of a hash.",
@@ -252,9 +233,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hlen,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRo}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(1)",
      .summary = "Returns how many fields a hash has.",
@@ -263,9 +242,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hmget,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(log N) for each element given, where N is the size of the collection",
      .summary = "Returns the values of several fields.",
@@ -275,9 +252,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hset,
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(log N) for each element given, where N is the size of the collection",
      .summary = "Sets fields of a hash.",
@@ -288,9 +263,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hrandfield,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "hash",
      .since = "6.2.0",
      .complexity = "O(log N) for each element returned, where N is the size of the collection",
      .summary = "Returns fields chosen at random.",
@@ -300,9 +273,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hscan,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "hash",
      .since = "2.8.0",
      .complexity = "O(log N) for each element examined, where N is the size of the collection",
      .summary = "Iterates over the fields and values of a hash.",
@@ -313,9 +284,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hset,
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(log N) for each element given, where N is the size of the collection",
      .summary = "Sets fields of a hash and returns how many are new.",
@@ -324,9 +293,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hsetnx,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Sets a field if the hash does not have it.",
@@ -335,9 +302,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hstrlen,
      .arity = 3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRo}),
-     .group = "hash",
      .since = "3.2.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Returns the length of the value of a field.",
@@ -346,9 +311,7 @@ constexpr CommandSpec kHashesCommands[] = {
      .run = run_hvals,
      .arity = 2,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kHash},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "hash",
      .since = "2.0.0",
      .complexity = "O(N) in the number of elements",
      .summary = "Returns all values of a hash.",

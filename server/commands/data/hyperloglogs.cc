@@ -1,7 +1,6 @@
 #include "replication/types/hll/hyperloglog.h"
 
 #include <algorithm>
-#include <array>
 #include <memory>
 #include <string>
 #include <vector>
@@ -216,9 +215,7 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .run = run_pfadd,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kHyperloglog},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
-     .group = "hyperloglog",
      .since = "2.8.9",
      .complexity = "O(1) for each element",
      .summary = "Adds elements to a HyperLogLog, which estimates the number of distinct elements.",
@@ -227,9 +224,7 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .run = run_pfcount,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kHyperloglog},
-     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRw, KeyFlag::kAccess}},
-     .group = "hyperloglog",
+     .keys = key_range(1, -1, {KeyFlag::kRw, KeyFlag::kAccess}),
      .since = "2.8.9",
      .complexity = "O(N) in the number of keys",
      .summary = "Estimates the number of distinct elements in one or more HyperLogLogs.",
@@ -238,9 +233,7 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .run = run_pfdebug,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kAdmin},
-     .categories = {AclCategory::kHyperloglog},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess}, 2),
-     .group = "hyperloglog",
      .since = "2.8.9",
      .complexity = "O(1)",
      .summary = "Returns the registers of a HyperLogLog, or how they are encoded.",
@@ -250,13 +243,8 @@ constexpr CommandSpec kHyperLogLogsCommands[] = {
      .waits_for_all = true,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kHyperloglog},
-     .keys = {.first = 1,
-              .last = -1,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kInsert},
-              .rest = {KeyFlag::kRo, KeyFlag::kAccess}},
-     .group = "hyperloglog",
+     .keys = key_range(1, -1, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kInsert},
+                       {KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "2.8.9",
      .complexity = "O(N) in the number of keys",
      .summary = "Merges HyperLogLogs into a destination key.",

@@ -100,14 +100,10 @@ class Lcs final : public Stages {
 
  private:
   void begin(Call& call) override {
-    const auto reads = both_reads(call);
+    const std::array reads = {operation(call, OpKind::kRead, 1), operation(call, OpKind::kRead, 2)};
     submit_all(call, reads, [this](Call& later, std::vector<Outcome>& outcomes) {
       write_reply(later, outcomes);
     });
-  }
-
-  std::array<Operation, 2> both_reads(Call& call) const {
-    return {operation(call, OpKind::kRead, 1), operation(call, OpKind::kRead, 2)};
   }
 
   void write_reply(Call& call, std::vector<Outcome>& outcomes) {
@@ -128,8 +124,7 @@ class Lcs final : public Stages {
     }
     LcsTable table(values[0], values[1]);
     if (options_.only_length) {
-      call.reply().integer(table.length());
-      return;
+      return call.reply().integer(table.length());
     }
     std::vector<LcsMatch> matches;
     const std::string common = table.trace(&matches);
@@ -202,9 +197,7 @@ constexpr CommandSpec kLcsCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kString},
-     .keys = {.first = 1, .last = 2, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
-     .group = "string",
+     .keys = key_range(1, 2, {KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "7.0.0",
      .complexity = "O(N*M) in the lengths of the values",
      .summary = "Finds the longest common subsequence of two values.",

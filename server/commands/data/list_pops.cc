@@ -1,8 +1,5 @@
-#include <algorithm>
 #include <memory>
 #include <span>
-#include <string>
-#include <vector>
 
 #include "replication/types/list/list_commands.h"
 #include "server/commands/common/pop_first.h"
@@ -44,8 +41,7 @@ class PopElements final : public PopFirst {
     reply.array(2);
     reply.bulk(key);
     if (id == CommandId::kBlpop || id == CommandId::kBrpop) {
-      reply.bulk(items.front());
-      return;
+      return reply.bulk(items.front());
     }
     write_bulks(reply, items);
   }
@@ -104,13 +100,8 @@ constexpr CommandSpec kListPopsCommands[] = {
      .arity = 6,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kNoscript,
                CommandFlag::kBlocking},
-     .categories = {AclCategory::kList},
-     .keys = {.first = 1,
-              .last = 2,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
-              .rest = {KeyFlag::kRw, KeyFlag::kInsert}},
-     .group = "list",
+     .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+                       {KeyFlag::kRw, KeyFlag::kInsert}),
      .since = "6.2.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Moves an element from one list to another. Blocks while the source is empty.",
@@ -119,14 +110,8 @@ constexpr CommandSpec kListPopsCommands[] = {
      .run = run_blmpop,
      .waits_for_all = true,
      .arity = -5,
-     .flags = {CommandFlag::kWrite, CommandFlag::kBlocking, CommandFlag::kMovablekeys},
-     .categories = {AclCategory::kList},
-     .keys = {.first = 3,
-              .last = -1,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
-              .count_at = 2},
-     .group = "list",
+     .flags = {CommandFlag::kWrite, CommandFlag::kBlocking},
+     .keys = counted_keys({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}, 2),
      .since = "7.0.0",
      .complexity = "O(log N) for each element returned, where N is the size of the collection",
      .summary = "Pops elements from the first non-empty list. Blocks while all are empty.",
@@ -137,12 +122,7 @@ constexpr CommandSpec kListPopsCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kNoscript, CommandFlag::kBlocking},
-     .categories = {AclCategory::kList},
-     .keys = {.first = 1,
-              .last = -2,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}},
-     .group = "list",
+     .keys = key_range(1, -2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
      .since = "2.0.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Pops the first element of the first non-empty list. Blocks while all are empty.",
@@ -153,12 +133,7 @@ constexpr CommandSpec kListPopsCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kNoscript, CommandFlag::kBlocking},
-     .categories = {AclCategory::kList},
-     .keys = {.first = 1,
-              .last = -2,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}},
-     .group = "list",
+     .keys = key_range(1, -2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
      .since = "2.0.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Pops the last element of the first non-empty list. Blocks while all are empty.",
@@ -169,13 +144,8 @@ constexpr CommandSpec kListPopsCommands[] = {
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kNoscript,
                CommandFlag::kBlocking},
-     .categories = {AclCategory::kList},
-     .keys = {.first = 1,
-              .last = 2,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
-              .rest = {KeyFlag::kRw, KeyFlag::kInsert}},
-     .group = "list",
+     .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+                       {KeyFlag::kRw, KeyFlag::kInsert}),
      .since = "2.2.0",
      .complexity = "O(log N) in the number of elements",
      .summary = "Moves the last element of a list to the head of another. Blocks while the source "
@@ -187,14 +157,8 @@ constexpr CommandSpec kListPopsCommands[] = {
      .run = run_lmpop,
      .waits_for_all = true,
      .arity = -4,
-     .flags = {CommandFlag::kWrite, CommandFlag::kMovablekeys},
-     .categories = {AclCategory::kList},
-     .keys = {.first = 2,
-              .last = -1,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
-              .count_at = 1},
-     .group = "list",
+     .flags = {CommandFlag::kWrite},
+     .keys = counted_keys({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}, 1),
      .since = "7.0.0",
      .complexity = "O(log N) for each element returned, where N is the size of the collection",
      .summary = "Pops elements from the first non-empty list.",

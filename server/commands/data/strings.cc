@@ -1,4 +1,3 @@
-#include <algorithm>
 #include <limits>
 #include <memory>
 #include <unordered_map>
@@ -13,8 +12,6 @@
 namespace kindred::commands {
 
 namespace {
-
-// --- renderers ---
 
 void render_ok_or_null(Call& call, Outcome& outcome) {
   if (call.failed(outcome)) {
@@ -44,11 +41,9 @@ void render_string(Call& call, Outcome& outcome) {
     case StringRead::kFailed:
       return;
     case StringRead::kMissing:
-      call.reply().null();
-      return;
+      return call.reply().null();
     case StringRead::kFound:
-      call.reply().bulk(value);
-      return;
+      return call.reply().bulk(value);
   }
 }
 
@@ -98,9 +93,8 @@ class SetMany final : public Gather {
     }
   }
   void prepare(size_t index, Operation* operation) override {
-    const auto last = last_.find(arg(index));
     operation->kind = OpKind::kSet;
-    operation->value = Value::borrowed(arg((last == last_.end() ? index : last->second) + 1));
+    operation->value = Value::borrowed(arg(last_.at(arg(index)) + 1));
   }
   void take(Call&, size_t, Outcome&) override {}
   void finish(Call& call) override { call.reply().ok(); }
@@ -248,51 +242,41 @@ void run_mset(Call& call) {
   call.start(std::make_unique<SetMany>());
 }
 
+/// Builds the table row of INCR or one of its variants.
+constexpr CommandSpec counter_command(std::string_view name, CommandId id, int arity,
+                                      std::string_view summary, std::string_view syntax) {
+  return {.name = name,
+          .id = id,
+          .run = run_increment,
+          .arity = arity,
+          .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
+          .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
+          .since = "1.0.0",
+          .complexity = "O(1)",
+          .summary = summary,
+          .syntax = syntax};
+}
+
 constexpr CommandSpec kStringsCommands[] = {
     {.name = "append",
      .id = CommandId::kAppend,
      .run = run_append,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}),
-     .group = "string",
      .since = "2.0.0",
      .complexity = "O(N) in the length of the value",
      .summary = "Appends to a string and returns its new length.",
      .syntax = "key value"},
-    {.name = "decr",
-     .id = CommandId::kDecr,
-     .run = run_increment,
-     .arity = 2,
-     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
-     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "string",
-     .since = "1.0.0",
-     .complexity = "O(1)",
-     .summary = "Decrements an integer by one.",
-     .syntax = "key"},
-    {.name = "decrby",
-     .id = CommandId::kDecrby,
-     .run = run_increment,
-     .arity = 3,
-     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
-     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "string",
-     .since = "1.0.0",
-     .complexity = "O(1)",
-     .summary = "Decrements an integer by an amount.",
-     .syntax = "key decrement"},
+    counter_command("decr", CommandId::kDecr, 2, "Decrements an integer by one.", "key"),
+    counter_command("decrby", CommandId::kDecrby, 3, "Decrements an integer by an amount.",
+                    "key decrement"),
     {.name = "get",
      .id = CommandId::kGet,
      .run = run_get,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "string",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Returns the value of a key.",
@@ -302,9 +286,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_getdel,
      .arity = 2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete}),
-     .group = "string",
      .since = "6.2.0",
      .complexity = "O(1)",
      .summary = "Returns the value of a key and deletes it.",
@@ -314,9 +296,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_getex,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "string",
      .since = "6.2.0",
      .complexity = "O(1)",
      .summary = "Returns the value of a key and optionally changes its expiry time.",
@@ -326,9 +306,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_getrange,
      .arity = 4,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "string",
      .since = "2.4.0",
      .complexity = "O(N) in the length of the substring",
      .summary = "Returns a substring of a value.",
@@ -338,46 +316,21 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_getset,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "string",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Sets a key and returns its previous value.",
      .syntax = "key value",
      .deprecated_since = "6.2.0",
      .replaced_by = "SET with GET"},
-    {.name = "incr",
-     .id = CommandId::kIncr,
-     .run = run_increment,
-     .arity = 2,
-     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
-     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "string",
-     .since = "1.0.0",
-     .complexity = "O(1)",
-     .summary = "Increments an integer by one.",
-     .syntax = "key"},
-    {.name = "incrby",
-     .id = CommandId::kIncrby,
-     .run = run_increment,
-     .arity = 3,
-     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
-     .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "string",
-     .since = "1.0.0",
-     .complexity = "O(1)",
-     .summary = "Increments an integer by an amount.",
-     .syntax = "key increment"},
+    counter_command("incr", CommandId::kIncr, 2, "Increments an integer by one.", "key"),
+    counter_command("incrby", CommandId::kIncrby, 3, "Increments an integer by an amount.",
+                    "key increment"),
     {.name = "incrbyfloat",
      .run = run_incrbyfloat,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "string",
      .since = "2.6.0",
      .complexity = "O(1)",
      .summary = "Adds an amount to a floating point number.",
@@ -387,9 +340,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_mget,
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
-     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
-     .group = "string",
+     .keys = key_range(1, -1, {KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys",
      .summary = "Returns the values of several keys.",
@@ -400,9 +351,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_mset,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kString},
      .keys = {.first = 1, .last = -1, .stride = 2, .flags = {KeyFlag::kOw, KeyFlag::kUpdate}},
-     .group = "string",
      .since = "1.0.1",
      .complexity = "O(N) in the number of keys",
      .summary = "Sets several keys. Outside a transaction, it is not atomic across partitions.",
@@ -413,9 +362,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_setex,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kOw, KeyFlag::kUpdate}),
-     .group = "string",
      .since = "2.6.0",
      .complexity = "O(1)",
      .summary = "Sets a key with a time to live in milliseconds.",
@@ -425,10 +372,8 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_set,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kString},
      .keys =
          single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate, KeyFlag::kVariableFlags}),
-     .group = "string",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Sets a key.",
@@ -439,9 +384,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_setex,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kOw, KeyFlag::kUpdate}),
-     .group = "string",
      .since = "2.0.0",
      .complexity = "O(1)",
      .summary = "Sets a key with a time to live in seconds.",
@@ -450,9 +393,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_setnx,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kOw, KeyFlag::kInsert}),
-     .group = "string",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Sets a key unless it exists.",
@@ -461,9 +402,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_setrange,
      .arity = 4,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "string",
      .since = "2.2.0",
      .complexity = "O(N) in the length of the value",
      .summary = "Overwrites a part of a value.",
@@ -472,9 +411,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_strlen,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kRo}),
-     .group = "string",
      .since = "2.2.0",
      .complexity = "O(1)",
      .summary = "Returns the length of a value.",
@@ -483,9 +420,7 @@ constexpr CommandSpec kStringsCommands[] = {
      .run = run_getrange,
      .arity = 4,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kString},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "string",
      .since = "1.0.0",
      .complexity = "O(N) in the length of the substring",
      .summary = "Returns a substring of a value. It is identical to GETRANGE.",

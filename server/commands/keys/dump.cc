@@ -1,7 +1,6 @@
 #include <cmath>
 #include <string>
 #include <utility>
-#include <vector>
 
 #include "protocol/command/errors.h"
 #include "protocol/rdb/payload.h"
@@ -42,8 +41,7 @@ void render_object(Call& call, Outcome& outcome) {
   }
   const Sibling* found = found_sibling(outcome, call.now_ms());
   if (found == nullptr) {
-    call.reply().null();
-    return;
+    return call.reply().null();
   }
   switch (call.spec().id) {
     case CommandId::kObjectIdletime: {
@@ -56,8 +54,7 @@ void render_object(Call& call, Outcome& outcome) {
     case CommandId::kObjectFreq:
       return call.error(kNoFrequency);
     default:
-      call.reply().integer(1);
-      return;
+      return call.reply().integer(1);
   }
 }
 
@@ -259,7 +256,6 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .run = run_object,
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo}, 2),
      .since = "2.2.3",
      .complexity = "O(1)",
@@ -271,20 +267,18 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .run = run_object,
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo}, 2),
      .since = "4.0.0",
      .complexity = "O(1)",
      .summary = "Returns an error for an existing key, because access frequency is not tracked.",
      .syntax = "key",
      .tips = "nondeterministic_output"},
-    help_subcommand("object|help", "6.2.0", {AclCategory::kKeyspace}),
+    help_subcommand("object|help", "6.2.0"),
     {.name = "object|idletime",
      .id = CommandId::kObjectIdletime,
      .run = run_object,
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo}, 2),
      .since = "2.2.3",
      .complexity = "O(1)",
@@ -295,7 +289,6 @@ constexpr CommandSpec kObjectSubcommands[] = {
      .run = run_object,
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo}, 2),
      .since = "2.2.3",
      .complexity = "O(1)",
@@ -309,9 +302,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .run = run_dump,
      .arity = 2,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "generic",
      .since = "2.6.0",
      .complexity = "O(N) in the length of the value",
      .summary = "Serializes a value for RESTORE. Redis 4.0 or later also accepts the payload, or "
@@ -320,9 +311,7 @@ constexpr CommandSpec kDumpCommands[] = {
      .tips = "nondeterministic_output"},
     {.name = "object",
      .arity = -2,
-     .group = "generic",
      .since = "2.2.3",
-     .complexity = "Depends on the subcommand",
      .summary = "Inspects the internals of a value.",
      .subcommands = kObjectSubcommands},
     {.name = "restore",
@@ -332,7 +321,6 @@ constexpr CommandSpec kDumpCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
      .keys = single_key({KeyFlag::kOw, KeyFlag::kUpdate}),
-     .group = "generic",
      .since = "2.6.0",
      .complexity = "O(N) in the length of the value",
      .summary = "Creates a key from a DUMP payload produced by Kindred or Redis.",
@@ -344,7 +332,6 @@ constexpr CommandSpec kDumpCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kAsking},
      .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
      .keys = single_key({KeyFlag::kOw, KeyFlag::kUpdate}),
-     .group = "generic",
      .since = "3.0.0",
      .complexity = "O(N) in the length of the value",
      .summary = "Works like RESTORE. Redis Cluster nodes send it during MIGRATE.",

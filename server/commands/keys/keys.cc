@@ -42,8 +42,7 @@ void render_expiry(Call& call, Outcome& outcome) {
   const uint64_t now_ms = call.now_ms();
   const Sibling* sibling = found_sibling(outcome, now_ms);
   if (sibling == nullptr || sibling->expire_at_ms == 0) {
-    call.reply().integer(sibling == nullptr ? -2 : -1);
-    return;
+    return call.reply().integer(sibling == nullptr ? -2 : -1);
   }
   const bool is_absolute = id == CommandId::kExpiretime || id == CommandId::kPexpiretime;
   const bool in_seconds = id == CommandId::kExpiretime || id == CommandId::kTtl;
@@ -133,8 +132,7 @@ class Wait final : public session::Task {
     const bool is_wanted = !call.session().lifecycle().is_closed() && !call.hub().is_stopping();
     const bool may_grow = is_wanted && now_ms - sent_at_ms_ >= attempt_ms_ / 2;
     if (reached_ >= replicas_ || now_ms >= until_ms_ || !may_grow) {
-      call.reply().integer(reached_);
-      return;
+      return call.reply().integer(reached_);
     }
     ask(call);
   }
@@ -238,12 +236,26 @@ void run_wait(Call& call) {
     return call.error("ERR timeout is out of range");
   }
   if (call.session().last_write().key().empty()) {
-    call.reply().integer(0);
-    return;
+    return call.reply().integer(0);
   }
   const uint64_t until_ms = *timeout_ms == 0 ? std::numeric_limits<uint64_t>::max()
                                              : now_ms + static_cast<uint64_t>(*timeout_ms);
   call.start(std::make_unique<Wait>(std::max<int64_t>(*replicas, 0), until_ms));
+}
+
+/// Builds the table row of EXPIRE or one of its variants.
+constexpr CommandSpec expire_command(std::string_view name, CommandId id, std::string_view since,
+                                     std::string_view summary, std::string_view syntax) {
+  return {.name = name,
+          .id = id,
+          .run = run_expire,
+          .arity = -3,
+          .flags = {CommandFlag::kWrite, CommandFlag::kFast},
+          .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
+          .since = since,
+          .complexity = "O(1)",
+          .summary = summary,
+          .syntax = syntax};
 }
 
 constexpr CommandSpec kKeysCommands[] = {
@@ -252,9 +264,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .run = run_del,
      .arity = -2,
      .flags = {CommandFlag::kWrite},
-     .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRm, KeyFlag::kDelete}},
-     .group = "generic",
+     .keys = key_range(1, -1, {KeyFlag::kRm, KeyFlag::kDelete}),
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys",
      .summary = "Deletes keys and returns the number deleted.",
@@ -265,46 +275,23 @@ constexpr CommandSpec kKeysCommands[] = {
      .run = run_exists,
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo}},
-     .group = "generic",
+     .keys = key_range(1, -1, {KeyFlag::kRo}),
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys",
      .summary = "Counts how many of the keys exist.",
      .syntax = "key [key ...]",
      .tips = "request_policy:multi_shard response_policy:agg_sum"},
-    {.name = "expire",
-     .id = CommandId::kExpire,
-     .run = run_expire,
-     .arity = -3,
-     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
-     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "generic",
-     .since = "1.0.0",
-     .complexity = "O(1)",
-     .summary = "Sets a key's time to live in seconds.",
-     .syntax = "key seconds [NX | XX | GT | LT]"},
-    {.name = "expireat",
-     .id = CommandId::kExpireat,
-     .run = run_expire,
-     .arity = -3,
-     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
-     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "generic",
-     .since = "1.2.0",
-     .complexity = "O(1)",
-     .summary = "Sets a key's expiry time as a Unix timestamp in seconds.",
-     .syntax = "key unix-time-seconds [NX | XX | GT | LT]"},
+    expire_command("expire", CommandId::kExpire, "1.0.0", "Sets a key's time to live in seconds.",
+                   "key seconds [NX | XX | GT | LT]"),
+    expire_command("expireat", CommandId::kExpireat, "1.2.0",
+                   "Sets a key's expiry time as a Unix timestamp in seconds.",
+                   "key unix-time-seconds [NX | XX | GT | LT]"),
     {.name = "expiretime",
      .id = CommandId::kExpiretime,
      .run = run_ttl,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "generic",
      .since = "7.0.0",
      .complexity = "O(1)",
      .summary = "Returns the Unix time in seconds at which a key expires.",
@@ -314,45 +301,23 @@ constexpr CommandSpec kKeysCommands[] = {
      .run = run_persist,
      .arity = 2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "generic",
      .since = "2.2.0",
      .complexity = "O(1)",
      .summary = "Removes the expiry time of a key.",
      .syntax = "key"},
-    {.name = "pexpire",
-     .id = CommandId::kPexpire,
-     .run = run_expire,
-     .arity = -3,
-     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
-     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "generic",
-     .since = "2.6.0",
-     .complexity = "O(1)",
-     .summary = "Sets a key's time to live in milliseconds.",
-     .syntax = "key milliseconds [NX | XX | GT | LT]"},
-    {.name = "pexpireat",
-     .id = CommandId::kPexpireat,
-     .run = run_expire,
-     .arity = -3,
-     .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
-     .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "generic",
-     .since = "2.6.0",
-     .complexity = "O(1)",
-     .summary = "Sets a key's expiry time as a Unix timestamp in milliseconds.",
-     .syntax = "key unix-time-milliseconds [NX | XX | GT | LT]"},
+    expire_command("pexpire", CommandId::kPexpire, "2.6.0",
+                   "Sets a key's time to live in milliseconds.",
+                   "key milliseconds [NX | XX | GT | LT]"),
+    expire_command("pexpireat", CommandId::kPexpireat, "2.6.0",
+                   "Sets a key's expiry time as a Unix timestamp in milliseconds.",
+                   "key unix-time-milliseconds [NX | XX | GT | LT]"),
     {.name = "pexpiretime",
      .id = CommandId::kPexpiretime,
      .run = run_ttl,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "generic",
      .since = "7.0.0",
      .complexity = "O(1)",
      .summary = "Returns the Unix time in milliseconds at which a key expires.",
@@ -361,9 +326,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .run = run_ttl,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "generic",
      .since = "2.6.0",
      .complexity = "O(1)",
      .summary = "Returns a key's remaining time to live in milliseconds.",
@@ -374,9 +337,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .run = run_exists,
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo}},
-     .group = "generic",
+     .keys = key_range(1, -1, {KeyFlag::kRo}),
      .since = "3.2.1",
      .complexity = "O(N) in the number of keys",
      .summary = "Counts how many of the keys exist.",
@@ -387,9 +348,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .run = run_ttl,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "generic",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Returns a key's remaining time to live in seconds.",
@@ -399,9 +358,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .run = run_type,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo}),
-     .group = "generic",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Returns the type of the value stored at a key.",
@@ -411,9 +368,7 @@ constexpr CommandSpec kKeysCommands[] = {
      .run = run_del,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRm, KeyFlag::kDelete}},
-     .group = "generic",
+     .keys = key_range(1, -1, {KeyFlag::kRm, KeyFlag::kDelete}),
      .since = "4.0.0",
      .complexity = "O(N) in the number of keys",
      .summary = "Deletes keys and returns the number deleted. It is identical to DEL.",
@@ -426,7 +381,6 @@ constexpr CommandSpec kKeysCommands[] = {
      .arity = 3,
      .flags = {CommandFlag::kNoscript},
      .categories = {AclCategory::kConnection},
-     .group = "generic",
      .since = "3.0.0",
      .complexity = "O(1)",
      .summary = "Waits until the connection's last write has reached a number of additional "

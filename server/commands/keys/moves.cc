@@ -1,6 +1,5 @@
 #include <memory>
 #include <string>
-#include <vector>
 
 #include "protocol/command/errors.h"
 #include "replication/types/collections/elements.h"
@@ -35,8 +34,6 @@ class CopyTo : public Stages {
 
  protected:
   virtual void source_missing(Call& call) = 0;
-  /// Called if the destination exists and must not be overwritten.
-  virtual void target_exists(Call& call) = 0;
   virtual void copied(Call& call) = 0;
 
  private:
@@ -78,8 +75,7 @@ class CopyTo : public Stages {
     write.flags = target_.only_if_absent ? op_flag::kIfAbsent : uint16_t{0};
     submit_or_fail(call, write, [this](Call& later, Outcome& outcome) {
       if (target_.only_if_absent && !outcome.applied) {
-        target_exists(later);
-        return;
+        return later.reply().integer(0);
       }
       copied(later);
     });
@@ -111,7 +107,6 @@ class CopyKey final : public CopyTo {
 
  private:
   void source_missing(Call& call) override { call.reply().integer(0); }
-  void target_exists(Call& call) override { call.reply().integer(0); }
   void copied(Call& call) override { call.reply().integer(1); }
 };
 
@@ -124,7 +119,6 @@ class Rename final : public CopyTo {
     call.spec().id == CommandId::kMove ? call.reply().integer(0)
                                        : call.error(error_text::kNoSuchKey);
   }
-  void target_exists(Call& call) override { call.reply().integer(0); }
   void copied(Call& call) override {
     Operation remove = operation(call, OpKind::kModify, 1);
     types::pack_change(types::string_change::Delete{}, &remove);
@@ -258,13 +252,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1,
-              .last = 2,
-              .stride = 1,
-              .flags = {KeyFlag::kRo, KeyFlag::kAccess},
-              .rest = {KeyFlag::kOw, KeyFlag::kUpdate}},
-     .group = "generic",
+     .keys = key_range(1, 2, {KeyFlag::kRo, KeyFlag::kAccess}, {KeyFlag::kOw, KeyFlag::kUpdate}),
      .since = "6.2.0",
      .complexity = "O(N) in the length of the value",
      .summary = "Copies the value and expiry of a key to another.",
@@ -275,9 +263,7 @@ constexpr CommandSpec kMovesCommands[] = {
      .waits_for_all = true,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}),
-     .group = "generic",
      .since = "1.0.0",
      .complexity = "O(N) in the length of the value",
      .summary = "Moves a key to another database.",
@@ -287,7 +273,6 @@ constexpr CommandSpec kMovesCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kString},
      .keys = {.first = 1, .last = -1, .stride = 2, .flags = {KeyFlag::kOw, KeyFlag::kInsert}},
      .group = "string",
      .since = "1.0.1",
@@ -301,13 +286,8 @@ constexpr CommandSpec kMovesCommands[] = {
      .waits_for_all = true,
      .arity = 3,
      .flags = {CommandFlag::kWrite},
-     .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1,
-              .last = 2,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
-              .rest = {KeyFlag::kOw, KeyFlag::kUpdate}},
-     .group = "generic",
+     .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+                       {KeyFlag::kOw, KeyFlag::kUpdate}),
      .since = "1.0.0",
      .complexity = "O(N) in the length of the value",
      .summary = "Renames a key.",
@@ -318,13 +298,8 @@ constexpr CommandSpec kMovesCommands[] = {
      .waits_for_all = true,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kKeyspace},
-     .keys = {.first = 1,
-              .last = 2,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
-              .rest = {KeyFlag::kOw, KeyFlag::kInsert}},
-     .group = "generic",
+     .keys = key_range(1, 2, {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kDelete},
+                       {KeyFlag::kOw, KeyFlag::kInsert}),
      .since = "1.0.0",
      .complexity = "O(N) in the length of the value",
      .summary = "Renames a key unless the new name exists.",

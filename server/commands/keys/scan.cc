@@ -117,8 +117,8 @@ class KeyScan : public session::Task {
     }
   }
 
-  /// Returns the time that one page may take free of charge under TimeoutScope::kForWaiting. Only
-  /// the time beyond this counts towards the request timeout.
+  /// Returns the time that one page is normally allowed to take under TimeoutScope::kForWaiting.
+  /// Only the time beyond this counts towards the request timeout.
   uint64_t work_ms_max() const { return timeout_ms_ / 4; }
   uint32_t page_timeout_ms() const {
     const uint64_t left_ms = timeout_ms_ - std::min<uint64_t>(spent_ms_, timeout_ms_);
@@ -191,10 +191,7 @@ class Keys final : public KeyScan {
     }
   }
   bool wants_more() const override { return cursor() != 0; }
-  void finish(Call& call) override {
-    resp::ReplyWriter& reply = call.reply();
-    write_bulks(reply, keys_);
-  }
+  void finish(Call& call) override { write_bulks(call.reply(), keys_); }
 
   Filter filter_;
   std::vector<std::string> keys_;
@@ -293,7 +290,6 @@ constexpr CommandSpec kScanCommands[] = {
      .arity = 2,
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kKeyspace, AclCategory::kDangerous},
-     .group = "generic",
      .since = "1.0.0",
      .complexity = "O(N) in the number of keys",
      .summary = "Lists the keys that match a pattern.",
@@ -306,8 +302,6 @@ constexpr CommandSpec kScanCommands[] = {
      .needs_cluster = true,
      .arity = 1,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kKeyspace},
-     .group = "generic",
      .since = "1.0.0",
      .complexity = "O(1)",
      .summary = "Returns a key chosen at random.",
@@ -319,8 +313,6 @@ constexpr CommandSpec kScanCommands[] = {
      .needs_cluster = true,
      .arity = -2,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kKeyspace},
-     .group = "generic",
      .since = "2.8.0",
      .complexity = "O(1) for each call, O(N) in the number of keys for a full iteration",
      .summary = "Iterates over the keys of the selected database across the whole cluster.",

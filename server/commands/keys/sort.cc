@@ -231,11 +231,7 @@ class Sort final : public StoreCollection {
         reply.bulk(item.element);
       }
       for (const auto& found : item.found) {
-        if (found) {
-          reply.bulk(*found);
-        } else {
-          reply.null();
-        }
+        write_bulk_or_null(reply, found);
       }
     }
   }
@@ -317,7 +313,7 @@ constexpr CommandSpec kSortCommands[] = {
      .run = run_sort,
      .waits_for_all = true,
      .arity = -2,
-     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kMovablekeys},
+     .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .categories = {AclCategory::kSet, AclCategory::kSortedset, AclCategory::kList,
                     AclCategory::kDangerous},
      .keys = {.first = 1,
@@ -326,7 +322,6 @@ constexpr CommandSpec kSortCommands[] = {
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .rest = {KeyFlag::kOw, KeyFlag::kUpdate},
               .store_from = 2},
-     .group = "generic",
      .since = "1.0.0",
      .complexity = "O(N log N) in the number of elements, plus one read per key that a pattern "
                    "refers to",
@@ -342,7 +337,6 @@ constexpr CommandSpec kSortCommands[] = {
      .categories = {AclCategory::kSet, AclCategory::kSortedset, AclCategory::kList,
                     AclCategory::kDangerous},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "generic",
      .since = "7.0.0",
      .complexity = "O(N log N) in the number of elements, plus one read per key that a pattern "
                    "refers to",

@@ -1,5 +1,4 @@
 #include <algorithm>
-#include <charconv>
 #include <iterator>
 #include <memory>
 #include <span>
@@ -61,8 +60,8 @@ void refuse_context(Call& call, context::ContextStatus status) {
   call.error(bad_context_text(status));
 }
 
-/// Decodes a causal context. An empty string is the empty context. On failure, writes an error
-/// reply and returns false.
+/// Decodes a causal context, the version token that DGET returns. An empty string is the empty
+/// context. On failure, writes an error reply and returns false.
 bool context_argument(Call& call, std::string_view key, std::string_view text,
                       ClientContext* context) {
   if (text.empty()) {
@@ -90,8 +89,7 @@ constexpr uint16_t kOfField = 2;
 void write_sibling(resp::ReplyWriter& reply, const Sibling& sibling, bool with_meta,
                    uint64_t now_ms) {
   if (!with_meta) {
-    reply.bulk(sibling.value.bytes());
-    return;
+    return reply.bulk(sibling.value.bytes());
   }
   reply.array(4);
   reply.bulk(sibling.value.bytes());
@@ -311,8 +309,7 @@ void render_explanation(Call& call, Outcome& outcome) {
       write_replica(call, reply, report);
     }
   }
-  reply.bulk("agree");
-  reply.integer(agree ? 1 : 0);
+  session::write_number_field(reply, "agree", agree ? 1 : 0);
 }
 
 /// Implements DCONTEXT, which decodes a causal context for display. A context identifies writers by
@@ -446,8 +443,7 @@ void run_ddel(Call& call) {
     return;
   }
   if (operation.context.empty()) {
-    call.reply().bulk("");
-    return;
+    return call.reply().bulk("");
   }
   operation.quorum = options->quorum;
   call.slot().key = call.arg(1);
@@ -482,10 +478,9 @@ constexpr CommandSpec kVersionsCommands[] = {
      .needs_cluster = true,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of entries",
-     .summary = "Decodes a causal context and lists the versions that it covers.",
+     .summary = "Decodes a context token from DGET and lists the versions that it covers.",
      .syntax = "context"},
     {.name = "ddel",
      .run = run_ddel,
@@ -493,10 +488,10 @@ constexpr CommandSpec kVersionsCommands[] = {
      .flags = {CommandFlag::kWrite},
      .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
-     .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of versions",
-     .summary = "Deletes exactly the versions that a context covers and returns the new context.",
+     .summary = "Deletes exactly the versions that DGET returned with the given context token, and "
+                "returns the new context.",
      .syntax = "key context [FIELD field] [W copies] [TIMEOUT milliseconds]"},
     {.name = "dexplain",
      .id = CommandId::kDexplain,
@@ -505,7 +500,6 @@ constexpr CommandSpec kVersionsCommands[] = {
      .flags = {CommandFlag::kReadonly},
      .categories = {AclCategory::kKeyspace},
      .keys = single_key({KeyFlag::kRo}),
-     .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of replicas",
      .summary = "Shows which nodes store a key and which versions each replica has.",
@@ -518,10 +512,10 @@ constexpr CommandSpec kVersionsCommands[] = {
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace, AclCategory::kString},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of versions",
-     .summary = "Returns the causal context of a key and all its sibling values.",
+     .summary = "Returns all concurrent values of a key, and a context token that identifies them "
+                "in a later DPUT or DDEL.",
      .syntax =
          "key [FIELD field] [R copies] [PR copies] [TIMEOUT milliseconds] [WITHMETA] [LOCAL]"},
     {.name = "dmget",
@@ -529,8 +523,7 @@ constexpr CommandSpec kVersionsCommands[] = {
      .arity = -2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
      .categories = {AclCategory::kKeyspace, AclCategory::kString},
-     .keys = {.first = 1, .last = -1, .stride = 1, .flags = {KeyFlag::kRo, KeyFlag::kAccess}},
-     .group = "kindred",
+     .keys = key_range(1, -1, {KeyFlag::kRo, KeyFlag::kAccess}),
      .since = "0.1.0",
      .complexity = "O(N) in the number of keys",
      .summary = "Returns the DGET reply for each of several keys.",
@@ -543,10 +536,9 @@ constexpr CommandSpec kVersionsCommands[] = {
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
      .categories = {AclCategory::kKeyspace, AclCategory::kString},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "kindred",
      .since = "0.1.0",
      .complexity = "O(N) in the number of versions",
-     .summary = "Writes a value that replaces exactly the versions that a context covers, and "
+     .summary = "Writes a value that replaces exactly the versions read with a context token, and "
                 "returns the new context.",
      .syntax = "key context value [FIELD field] [W copies] [DW copies] [PW copies] [EX seconds | "
                "PX milliseconds "

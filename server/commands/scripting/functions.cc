@@ -9,6 +9,7 @@
 #include "protocol/rdb/functions.h"
 #include "protocol/resp/glob.h"
 #include "server/commands/common/options.h"
+#include "server/commands/common/replies.h"
 #include "server/commands/handlers.h"
 #include "server/commands/scripting/library_load.h"
 #include "server/scripting/shared_catalog.h"
@@ -131,11 +132,7 @@ void write_function(resp::ReplyWriter& reply, const catalog::LibraryFunction& fu
   reply.map(3);
   session::write_text_field(reply, "name", function.name);
   reply.bulk("description");
-  if (function.description) {
-    reply.bulk(*function.description);
-  } else {
-    reply.null();
-  }
+  write_bulk_or_null(reply, function.description);
   reply.bulk("flags");
   const std::vector<std::string_view> flags = scripts::names_of(function.flags);
   reply.set(flags.size());
@@ -194,7 +191,6 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .needs_cluster = true,
      .arity = 3,
      .flags = {CommandFlag::kWrite, CommandFlag::kNoscript},
-     .categories = {AclCategory::kScripting},
      .since = "7.0.0",
      .complexity = "O(1)",
      .summary = "Deletes a library and its functions on every node.",
@@ -205,7 +201,6 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .waits_for_all = true,
      .arity = 2,
      .flags = {CommandFlag::kNoscript},
-     .categories = {AclCategory::kScripting},
      .since = "7.0.0",
      .complexity = "O(N) where N is the number of functions",
      .summary = "Serializes all libraries for FUNCTION RESTORE on Kindred or Redis."},
@@ -215,18 +210,16 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .needs_cluster = true,
      .arity = -2,
      .flags = {CommandFlag::kWrite, CommandFlag::kNoscript},
-     .categories = {AclCategory::kScripting},
      .since = "7.0.0",
      .complexity = "O(N) where N is the number of functions",
      .summary = "Deletes all libraries on every node.",
      .syntax = "[ASYNC | SYNC]",
      .tips = "request_policy:all_shards response_policy:all_succeeded"},
-    help_subcommand("function|help", "7.0.0", {AclCategory::kScripting}),
+    help_subcommand("function|help", "7.0.0"),
     {.name = "function|kill",
      .run = run_function_kill,
      .arity = 2,
      .flags = {CommandFlag::kNoscript, CommandFlag::kAllowBusy},
-     .categories = {AclCategory::kScripting},
      .since = "7.0.0",
      .complexity = "O(1)",
      .summary = "Stops busy functions on any node, unless their writes are already visible.",
@@ -236,7 +229,6 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .waits_for_all = true,
      .arity = -2,
      .flags = {CommandFlag::kNoscript},
-     .categories = {AclCategory::kScripting},
      .since = "7.0.0",
      .complexity = "O(N) where N is the number of functions",
      .summary = "Lists the libraries and their functions.",
@@ -248,7 +240,6 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .needs_cluster = true,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kNoscript},
-     .categories = {AclCategory::kScripting},
      .since = "7.0.0",
      .complexity = "O(1)",
      .summary = "Loads a library of functions on every node.",
@@ -260,7 +251,6 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .needs_cluster = true,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kNoscript},
-     .categories = {AclCategory::kScripting},
      .since = "7.0.0",
      .complexity = "O(N) where N is the number of functions in the payload",
      .summary = "Restores libraries from a FUNCTION DUMP payload produced by Kindred or Redis.",
@@ -271,7 +261,6 @@ constexpr CommandSpec kFunctionSubcommands[] = {
      .waits_for_all = true,
      .arity = 2,
      .flags = {CommandFlag::kNoscript, CommandFlag::kAllowBusy},
-     .categories = {AclCategory::kScripting},
      .since = "7.0.0",
      .complexity = "O(1)",
      .summary = "Reports the longest-running busy function, and counts libraries and functions.",
@@ -285,14 +274,8 @@ constexpr CommandSpec kFunctionsCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kNoscript, CommandFlag::kStale, CommandFlag::kSkipMonitor,
-               CommandFlag::kNoMandatoryKeys, CommandFlag::kMovablekeys},
-     .categories = {AclCategory::kScripting},
-     .keys = {.first = 3,
-              .last = -1,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate},
-              .count_at = 2},
-     .group = "scripting",
+               CommandFlag::kNoMandatoryKeys},
+     .keys = counted_keys({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}, 2),
      .since = "7.0.0",
      .complexity = "Depends on the function",
      .summary = "Runs a function.",
@@ -303,23 +286,15 @@ constexpr CommandSpec kFunctionsCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kNoscript, CommandFlag::kStale,
-               CommandFlag::kSkipMonitor, CommandFlag::kNoMandatoryKeys, CommandFlag::kMovablekeys},
-     .categories = {AclCategory::kScripting},
-     .keys = {.first = 3,
-              .last = -1,
-              .stride = 1,
-              .flags = {KeyFlag::kRo, KeyFlag::kAccess},
-              .count_at = 2},
-     .group = "scripting",
+               CommandFlag::kSkipMonitor, CommandFlag::kNoMandatoryKeys},
+     .keys = counted_keys({KeyFlag::kRo, KeyFlag::kAccess}, 2),
      .since = "7.0.0",
      .complexity = "Depends on the function",
      .summary = "Runs a read-only function.",
      .syntax = "function numkeys [key ...] [arg ...]"},
     {.name = "function",
      .arity = -2,
-     .group = "scripting",
      .since = "7.0.0",
-     .complexity = "Depends on the subcommand",
      .summary = "Manages function libraries.",
      .subcommands = kFunctionSubcommands},
 };

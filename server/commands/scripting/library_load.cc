@@ -60,7 +60,7 @@ void LoadLibraries::advance(Call& call) {
     if (!runner.is_loading()) {
       time_slices_ = 0;
       if (!runner.start_load(libraries_[next_], &error)) {
-        fail(call, error);
+        call.error("ERR " + error);
         return;
       }
     }
@@ -86,20 +86,16 @@ bool LoadLibraries::take_functions(Call& call) {
   scripting::ScriptRunner& runner = *runner_;
   std::string error;
   if (!runner.end_load(&error)) {
-    fail(call, error);
+    call.error("ERR " + error);
     return false;
   }
   libraries_[next_]->functions = runner.take_functions();
   if (libraries_[next_]->functions.empty()) {
-    fail(call, "No functions registered");
+    call.error("ERR No functions registered");
     return false;
   }
   ++next_;
   return true;
-}
-
-void LoadLibraries::fail(Call& call, const std::string& error) {
-  call.error("ERR " + error);
 }
 
 /// Redis quotes the name in errors from FUNCTION LOAD, but not in those from FUNCTION RESTORE.
@@ -112,9 +108,9 @@ void LoadLibraries::add(Call& call) {
     return catalog.add_libraries({libraries_.begin(), libraries_.end()}, policy_, stamp_of(call));
   });
   if (!change.library.empty()) {
-    fail(call, "Library " + name_for_error(change.library) + " already exists");
+    call.error("ERR Library " + name_for_error(change.library) + " already exists");
   } else if (!change.function.empty()) {
-    fail(call, "Function " + change.function + " already exists");
+    call.error("ERR Function " + change.function + " already exists");
   } else if (!change.fits) {
     call.error(
         "OOM the limit on the number or total size of libraries is reached; see FUNCTION FLUSH");

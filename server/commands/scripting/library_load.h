@@ -31,7 +31,6 @@ class LoadLibraries final : public session::Task {
   void advance(Call& call);
   bool take_functions(Call& call);
   void add(Call& call);
-  void fail(Call& call, const std::string& error);
   std::string name_for_error(const std::string& name) const;
 
   session::WorkerScripts& scripts_;

@@ -1,10 +1,8 @@
 // Commands on the busy scripts of all nodes: SCRIPT KILL, FUNCTION KILL and FUNCTION STATS.
-#include <algorithm>
 #include <cstdint>
 #include <memory>
 #include <string>
 #include <string_view>
-#include <utility>
 #include <vector>
 
 #include "server/commands/common/node_requests.h"

@@ -1,4 +1,3 @@
-#include <algorithm>
 #include <memory>
 #include <string>
 #include <utility>
@@ -28,7 +27,7 @@ class AwaitOtherNodes final : public session::Task {
   void keys_done(Call& call, std::vector<std::string>& tally) override {
     if (loaded_ == nullptr) {
       call.reply().ok();
-    } else if (notifications::unpack_tally(tally)[""] != 0 && may_be_on_its_way(call)) {
+    } else if (notifications::unpack_tally(tally)[""] != 0 && may_be_in_transit(call)) {
       ask(call);
     } else {
       call.reply().bulk(loaded_->sha);
@@ -45,7 +44,7 @@ class AwaitOtherNodes final : public session::Task {
   /// Returns whether a node that reported the script missing may still be receiving it, and should
   /// be asked again. A large script is sent in chunks, so the query can arrive before the last
   /// chunk.
-  bool may_be_on_its_way(Call& call) const {
+  bool may_be_in_transit(Call& call) const {
     return loaded_->body.size() > kLargeValueBytes / 2 && call.service().mono_ms() < until_ms_ &&
            call.hub().scripts().catalog().is_loaded(loaded_->sha);
   }
@@ -59,7 +58,7 @@ bool may_await_other_nodes(Call& call) {
 }
 
 void run_script_load(Call& call) {
-  const bool is_kept = call.hub().scripts().catalog().is_loaded(scripts::sha1_hex(call.arg(2)));
+  const bool was_loaded = call.hub().scripts().catalog().is_loaded(scripts::sha1_hex(call.arg(2)));
   std::string error(session::kScriptCacheFull);
   const std::shared_ptr<const catalog::Script> script =
       session::cache_script(call.hub().scripts(), call.arg(2), &error);
@@ -70,7 +69,7 @@ void run_script_load(Call& call) {
   if (!update) {
     return call.error(error);
   }
-  if (!is_kept) {
+  if (!was_loaded) {
     call.service().replicate_scripts(*update);
     if (may_await_other_nodes(call)) {
       return call.start(std::make_unique<AwaitOtherNodes>(script));
@@ -122,7 +121,6 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .run = run_script_debug,
      .arity = 3,
      .flags = {CommandFlag::kNoscript},
-     .categories = {AclCategory::kScripting},
      .since = "3.2.0",
      .complexity = "O(1)",
      .summary = "Accepts only NO, because Kindred has no script debugger.",
@@ -131,7 +129,6 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .run = run_script_exists,
      .arity = -3,
      .flags = {CommandFlag::kNoscript},
-     .categories = {AclCategory::kScripting},
      .since = "2.6.0",
      .complexity = "O(1)",
      .summary = "Checks whether scripts are in this node's script cache.",
@@ -142,28 +139,26 @@ constexpr CommandSpec kScriptSubcommands[] = {
      .run = run_script_flush,
      .arity = -2,
      .flags = {CommandFlag::kNoscript},
-     .categories = {AclCategory::kScripting},
      .since = "2.6.0",
      .complexity = "O(1)",
      .summary = "Removes all scripts from the script cache of every node.",
      .syntax = "[ASYNC | SYNC]",
      .tips = "request_policy:all_nodes response_policy:all_succeeded"},
-    help_subcommand("script|help", "5.0.0", {AclCategory::kScripting}),
+    help_subcommand("script|help", "5.0.0"),
     {.name = "script|kill",
      .run = run_script_kill,
      .arity = 2,
      .flags = {CommandFlag::kNoscript, CommandFlag::kAllowBusy},
-     .categories = {AclCategory::kScripting},
      .since = "2.6.0",
      .complexity = "O(1)",
-     .summary = "Stops busy scripts on any node, unless their writes are already visible.",
+     .summary =
+         "Stops busy scripts on any node, unless other clients can already see their writes.",
      .tips = "request_policy:all_shards response_policy:one_succeeded"},
     {.name = "script|load",
      .id = CommandId::kScriptLoad,
      .run = run_script_load,
      .arity = 3,
      .flags = {CommandFlag::kNoscript, CommandFlag::kStale},
-     .categories = {AclCategory::kScripting},
      .since = "2.6.0",
      .complexity = "O(1)",
      .summary = "Loads a script on every node and returns its SHA-1 digest.",
@@ -178,14 +173,8 @@ constexpr CommandSpec kScriptsCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kNoscript, CommandFlag::kStale, CommandFlag::kSkipMonitor,
-               CommandFlag::kNoMandatoryKeys, CommandFlag::kMovablekeys},
-     .categories = {AclCategory::kScripting},
-     .keys = {.first = 3,
-              .last = -1,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate},
-              .count_at = 2},
-     .group = "scripting",
+               CommandFlag::kNoMandatoryKeys},
+     .keys = counted_keys({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}, 2),
      .since = "2.6.0",
      .complexity = "Depends on the script",
      .summary = "Runs a Lua script.",
@@ -196,14 +185,8 @@ constexpr CommandSpec kScriptsCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kNoscript, CommandFlag::kStale,
-               CommandFlag::kSkipMonitor, CommandFlag::kNoMandatoryKeys, CommandFlag::kMovablekeys},
-     .categories = {AclCategory::kScripting},
-     .keys = {.first = 3,
-              .last = -1,
-              .stride = 1,
-              .flags = {KeyFlag::kRo, KeyFlag::kAccess},
-              .count_at = 2},
-     .group = "scripting",
+               CommandFlag::kSkipMonitor, CommandFlag::kNoMandatoryKeys},
+     .keys = counted_keys({KeyFlag::kRo, KeyFlag::kAccess}, 2),
      .since = "7.0.0",
      .complexity = "Depends on the script",
      .summary = "Runs a read-only Lua script.",
@@ -214,14 +197,8 @@ constexpr CommandSpec kScriptsCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kNoscript, CommandFlag::kStale, CommandFlag::kSkipMonitor,
-               CommandFlag::kNoMandatoryKeys, CommandFlag::kMovablekeys},
-     .categories = {AclCategory::kScripting},
-     .keys = {.first = 3,
-              .last = -1,
-              .stride = 1,
-              .flags = {KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate},
-              .count_at = 2},
-     .group = "scripting",
+               CommandFlag::kNoMandatoryKeys},
+     .keys = counted_keys({KeyFlag::kRw, KeyFlag::kAccess, KeyFlag::kUpdate}, 2),
      .since = "2.6.0",
      .complexity = "Depends on the script",
      .summary = "Runs a cached Lua script by its SHA-1 digest.",
@@ -232,23 +209,15 @@ constexpr CommandSpec kScriptsCommands[] = {
      .waits_for_all = true,
      .arity = -3,
      .flags = {CommandFlag::kReadonly, CommandFlag::kNoscript, CommandFlag::kStale,
-               CommandFlag::kSkipMonitor, CommandFlag::kNoMandatoryKeys, CommandFlag::kMovablekeys},
-     .categories = {AclCategory::kScripting},
-     .keys = {.first = 3,
-              .last = -1,
-              .stride = 1,
-              .flags = {KeyFlag::kRo, KeyFlag::kAccess},
-              .count_at = 2},
-     .group = "scripting",
+               CommandFlag::kSkipMonitor, CommandFlag::kNoMandatoryKeys},
+     .keys = counted_keys({KeyFlag::kRo, KeyFlag::kAccess}, 2),
      .since = "7.0.0",
      .complexity = "Depends on the script",
      .summary = "Runs a cached read-only Lua script by its SHA-1 digest.",
      .syntax = "sha1 numkeys [key ...] [arg ...]"},
     {.name = "script",
      .arity = -2,
-     .group = "scripting",
      .since = "2.6.0",
-     .complexity = "Depends on the subcommand",
      .summary = "Manages Lua scripts.",
      .subcommands = kScriptSubcommands},
 };

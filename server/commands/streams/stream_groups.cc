@@ -253,9 +253,9 @@ void render_next_claimed(Call& call, Outcome& outcome) {
   reply.array(3);
   write_stream_id(items.next().value_or(std::string_view()), reply);
   write_claimed(call, items, static_cast<size_t>(outcome.integer));
-  const size_t lost = items.count();
-  reply.array(lost);
-  for (size_t i = 0; i < lost; ++i) {
+  const size_t deleted = items.count();
+  reply.array(deleted);
+  for (size_t i = 0; i < deleted; ++i) {
     write_stream_id(items.next().value_or(std::string_view()), reply);
   }
 }
@@ -383,7 +383,6 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .run = run_xgroup_create_or_setid,
      .arity = -5,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}, 2),
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
@@ -394,7 +393,6 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .run = run_xgroup_consumer,
      .arity = 5,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kInsert}, 2),
      .since = "6.2.0",
      .complexity = "O(N) in the number of entries",
@@ -404,7 +402,6 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .run = run_xgroup_consumer,
      .arity = 5,
      .flags = {CommandFlag::kWrite},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}, 2),
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
@@ -414,19 +411,17 @@ constexpr CommandSpec kXgroupSubcommands[] = {
      .run = run_xgroup_destroy,
      .arity = 4,
      .flags = {CommandFlag::kWrite},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}, 2),
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
      .summary = "Deletes a consumer group.",
      .syntax = "key group"},
-    help_subcommand("xgroup|help", "5.0.0", {AclCategory::kStream}),
+    help_subcommand("xgroup|help", "5.0.0"),
     {.name = "xgroup|setid",
      .id = CommandId::kXgroupSetid,
      .run = run_xgroup_create_or_setid,
      .arity = -5,
      .flags = {CommandFlag::kWrite},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}, 2),
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
@@ -439,9 +434,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .run = run_xack,
      .arity = -4,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(log N) for each element given, where N is the size of the collection",
      .summary = "Acknowledges pending entries of a group and returns the number acknowledged.",
@@ -450,9 +443,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .run = run_xautoclaim,
      .arity = -6,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
-     .group = "stream",
      .since = "6.2.0",
      .complexity = "O(N) in the number of entries",
      .summary = "Finds idle pending entries and transfers them to a consumer.",
@@ -462,9 +453,7 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .run = run_xclaim,
      .arity = -6,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
      .summary = "Transfers the given pending entries to a consumer.",
@@ -473,18 +462,14 @@ constexpr CommandSpec kStreamGroupsCommands[] = {
      .tips = "nondeterministic_output"},
     {.name = "xgroup",
      .arity = -2,
-     .group = "stream",
      .since = "5.0.0",
-     .complexity = "Depends on the subcommand",
      .summary = "Manages consumer groups.",
      .subcommands = kXgroupSubcommands},
     {.name = "xpending",
      .run = run_xpending,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
      .summary = "Summarizes or lists the pending entries of a consumer group.",

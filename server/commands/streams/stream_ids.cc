@@ -117,8 +117,7 @@ void write_stream_entry(std::string_view id, std::optional<std::string_view> fie
   reply.array(2);
   write_stream_id(id, reply);
   if (!fields) {
-    reply.null_array();
-    return;
+    return reply.null_array();
   }
   types::ItemReader items(*fields);
   const size_t count = items.count();

@@ -1,7 +1,6 @@
 #include <algorithm>
 #include <map>
 #include <span>
-#include <string>
 #include <string_view>
 #include <vector>
 
@@ -267,7 +266,6 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .run = run_xinfo_consumers,
      .arity = 4,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
@@ -278,18 +276,16 @@ constexpr CommandSpec kXinfoSubcommands[] = {
      .run = run_xinfo_groups,
      .arity = 3,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
      .summary = "Lists the groups of a stream.",
      .syntax = "key"},
-    help_subcommand("xinfo|help", "5.0.0", {AclCategory::kStream}),
+    help_subcommand("xinfo|help", "5.0.0"),
     {.name = "xinfo|stream",
      .run = run_xinfo_stream,
      .arity = -3,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}, 2),
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
@@ -300,9 +296,7 @@ constexpr CommandSpec kXinfoSubcommands[] = {
 constexpr CommandSpec kStreamInfoCommands[] = {
     {.name = "xinfo",
      .arity = -2,
-     .group = "stream",
      .since = "5.0.0",
-     .complexity = "Depends on the subcommand",
      .summary = "Inspects streams, consumer groups and consumers.",
      .subcommands = kXinfoSubcommands},
 };

@@ -85,7 +85,7 @@ class ReadStreams final : public Stages {
       keys_.resize(options_.keys);
       std::iota(keys_.begin(), keys_.end(), 0);
     }
-    answers_.assign(options_.keys, Outcome{});
+    results_.assign(options_.keys, Outcome{});
     reply_bytes_ = 0;
     const bool has_open_id = std::find(ids_.begin(), ids_.end(), std::nullopt) != ids_.end();
     const bool needs_metadata =
@@ -172,7 +172,7 @@ class ReadStreams final : public Stages {
       return outcome.code == OutcomeCode::kOk && outcome.has_value && outcome.value.size() > 0;
     };
     return std::any_of(outcomes.begin(), outcomes.end(), has_entries) ||
-           std::any_of(answers_.begin(), answers_.end(), has_entries);
+           std::any_of(results_.begin(), results_.end(), has_entries);
   }
   static void leave_out_failed(std::vector<Outcome>* outcomes) {
     for (Outcome& outcome : *outcomes) {
@@ -216,7 +216,7 @@ class ReadStreams final : public Stages {
         wait_->saw(key, outcomes[i].state.highest_stamp());
       }
       reply_bytes_ += outcomes[i].value.size();
-      answers_[key] = std::move(outcomes[i]);
+      results_[key] = std::move(outcomes[i]);
     }
   }
 
@@ -243,7 +243,7 @@ class ReadStreams final : public Stages {
 
   void write_reply(Call& call) {
     const auto streams = static_cast<size_t>(
-        std::count_if(answers_.begin(), answers_.end(),
+        std::count_if(results_.begin(), results_.end(),
                       [this](const Outcome& answer) { return is_in_reply(answer); }));
     if (streams == 0) {
       wait_ ? wait_->found_nothing(call) : call.reply().null_array();
@@ -252,15 +252,15 @@ class ReadStreams final : public Stages {
     resp::ReplyWriter& reply = call.reply();
     const bool is_map = reply.version() == resp::RespVersion::kResp3;
     is_map ? reply.map(streams) : reply.array(streams);
-    for (size_t i = 0; i < answers_.size(); ++i) {
-      if (!is_in_reply(answers_[i])) {
+    for (size_t i = 0; i < results_.size(); ++i) {
+      if (!is_in_reply(results_[i])) {
         continue;
       }
       if (!is_map) {
         reply.array(2);
       }
       reply.bulk(arg(options_.first_key + i));
-      write_stream_entries(answers_[i], reply);
+      write_stream_entries(results_[i], reply);
     }
   }
 
@@ -268,9 +268,9 @@ class ReadStreams final : public Stages {
   // The start id for each key, or nullopt for "$" and ">".
   std::vector<std::optional<types::StreamId>> ids_;
   std::vector<uint32_t> keys_;    // The keys of the current attempt.
-  std::vector<Outcome> answers_;  // The outcome for each key.
+  std::vector<Outcome> results_;  // The outcome for each key.
   static constexpr size_t kStreamReplyBytesMax = size_t{512} << 20;
-  size_t reply_bytes_ = 0;  // The total size of the values in `answers_`.
+  size_t reply_bytes_ = 0;  // The total size of the values in `results_`.
   std::optional<KeyWait> wait_;
   // Whether this attempt only checks that the streams and groups still exist. A blocked XREADGROUP
   // checks periodically, because deleting a stream or group does not wake it.
@@ -383,14 +383,12 @@ constexpr CommandSpec kStreamReadsCommands[] = {
      .run = run_xread,
      .waits_for_all = true,
      .arity = -4,
-     .flags = {CommandFlag::kReadonly, CommandFlag::kBlocking, CommandFlag::kMovablekeys},
-     .categories = {AclCategory::kStream},
+     .flags = {CommandFlag::kReadonly, CommandFlag::kBlocking},
      .keys = {.first = 1,
               .last = -1,
               .stride = 1,
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .are_streams = true},
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(log N) for each element returned, where N is the size of the collection",
      .summary = "Returns the entries after a given id from one or more streams.",
@@ -400,14 +398,12 @@ constexpr CommandSpec kStreamReadsCommands[] = {
      .run = run_xread,
      .waits_for_all = true,
      .arity = -7,
-     .flags = {CommandFlag::kWrite, CommandFlag::kBlocking, CommandFlag::kMovablekeys},
-     .categories = {AclCategory::kStream},
+     .flags = {CommandFlag::kWrite, CommandFlag::kBlocking},
      .keys = {.first = 4,
               .last = -1,
               .stride = 1,
               .flags = {KeyFlag::kRo, KeyFlag::kAccess},
               .are_streams = true},
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(log N) for each element returned, where N is the size of the collection",
      .summary = "Delivers new entries to a consumer in a group, or returns its pending entries.",

@@ -226,8 +226,7 @@ void render_last_id_set(Call& call, Outcome& outcome) {
       return call.error(
           "ERR The entries_added specified in XSETID is smaller than the target stream length");
     default:
-      call.reply().ok();
-      return;
+      return call.reply().ok();
   }
 }
 
@@ -320,9 +319,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .run = run_xadd,
      .arity = -5,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(log N) for each entry added or trimmed, where N is the length of the stream",
      .summary = "Appends an entry to a stream, creating the stream if needed, and returns its id.",
@@ -333,9 +330,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .run = run_xdel,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kFast},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(log N) for each element given, where N is the size of the collection",
      .summary = "Removes entries from a stream and returns the number removed.",
@@ -344,9 +339,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .run = run_xlen,
      .arity = 2,
      .flags = {CommandFlag::kReadonly, CommandFlag::kFast},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRo}),
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(1)",
      .summary = "Returns how many entries a stream has.",
@@ -355,9 +348,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .run = run_range,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(log N) for each element returned, where N is the size of the collection",
      .summary = "Returns the entries of a stream between two ids.",
@@ -367,20 +358,16 @@ constexpr CommandSpec kStreamsCommands[] = {
      .run = run_range,
      .arity = -4,
      .flags = {CommandFlag::kReadonly},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRo, KeyFlag::kAccess}),
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(log N) for each element returned, where N is the size of the collection",
-     .summary = "Returns the entries of a stream between two ids, the highest first.",
+     .summary = "Returns the entries of a stream between two ids, newest first.",
      .syntax = "key end start [COUNT count]"},
     {.name = "xsetid",
      .run = run_xsetid,
      .arity = -3,
      .flags = {CommandFlag::kWrite, CommandFlag::kDenyoom, CommandFlag::kFast},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kUpdate}),
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(N) in the number of entries",
      .summary = "Sets the last id of a stream.",
@@ -389,9 +376,7 @@ constexpr CommandSpec kStreamsCommands[] = {
      .run = run_xtrim,
      .arity = -4,
      .flags = {CommandFlag::kWrite},
-     .categories = {AclCategory::kStream},
      .keys = single_key({KeyFlag::kRw, KeyFlag::kDelete}),
-     .group = "stream",
      .since = "5.0.0",
      .complexity = "O(log N) for each element removed, where N is the size of the collection",
      .summary = "Removes the oldest entries of a stream and returns the number removed.",

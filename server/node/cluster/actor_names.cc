@@ -8,12 +8,7 @@
 namespace kindred::node {
 
 void ActorNames::begin(uint64_t id, std::vector<ActorId> actors, uint64_t deadline_us, Done done) {
-  std::vector<NodeId> peers;
-  for (const session::MemberStatus& status : channel_.member_statuses()) {
-    if (status.up && status.id != channel_.self_id()) {
-      peers.push_back(status.id);
-    }
-  }
+  const std::vector<NodeId> peers = channel_.live_peers();
   Query& query = queries_[id];
   query.done = std::move(done);
   query.actors = std::move(actors);

@@ -64,7 +64,7 @@ void ClusterQueries::receive(const peer::LinkHello& from, const peer::ControlMes
   }
 }
 
-// Counts the local live keys in `partitions`, then calls `done` asynchronously on this thread.
+// Counts the local live keys in `partitions`, then calls `done` asynchronously on the main thread.
 void ClusterQueries::count_own_keys(DatabaseId database, const std::vector<uint16_t>& partitions,
                                     const std::function<void(uint64_t)>& done) {
   context_.workers.gather<uint64_t>(

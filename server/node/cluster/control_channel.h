@@ -27,6 +27,17 @@ class ControlChannel {
   /// Sends a frame, or drops it if the peer's address is unknown.
   virtual void send_frame(NodeId to, std::string_view frame) = 0;
   virtual void send_to(const membership::Address& to, std::string_view frame) = 0;
+
+  /// Returns the other members that are up.
+  std::vector<NodeId> live_peers() const {
+    std::vector<NodeId> peers;
+    for (const session::MemberStatus& status : member_statuses()) {
+      if (status.up && status.id != self_id()) {
+        peers.push_back(status.id);
+      }
+    }
+    return peers;
+  }
 };
 
 }  // namespace kindred::node

@@ -50,7 +50,12 @@ void DataFrameRouter::open() {
 
 void DataFrameRouter::receive(const peer::LinkHello& from, const peer::Frame& frame) {
   if (!is_open_) {
-    return buffer_early_frame(from, frame);
+    // Keep the frame until open(). If the buffer is full, drop it: senders tolerate lost frames.
+    if (early_bytes_ + frame.payload.size() <= kEarlyBytesMax) {
+      early_bytes_ += frame.payload.size();
+      early_frames_.push_back({from, frame.header, std::string(frame.payload)});
+    }
+    return;
   }
   channel_.remember_address(from);
   if (workers_.size() == 1) {
@@ -85,15 +90,6 @@ bool DataFrameRouter::receive_large(const peer::LinkHello& from, const peer::Fra
   return true;
 }
 
-/// Buffers a data frame that arrives before the workers have scanned their stored records.
-void DataFrameRouter::buffer_early_frame(const peer::LinkHello& from, const peer::Frame& frame) {
-  if (early_bytes_ + frame.payload.size() > kEarlyBytesMax) {
-    return;  // The buffer is full, so drop the frame. Senders already tolerate lost frames.
-  }
-  early_bytes_ += frame.payload.size();
-  early_frames_.push_back({from, frame.header, std::string(frame.payload)});
-}
-
 // Splits a peer's data frame into one frame per destination worker.
 void DataFrameRouter::route_data(NodeId from, const peer::Frame& frame) {
   const auto hand_over = [&](size_t worker) {
@@ -106,9 +102,8 @@ void DataFrameRouter::route_data(NodeId from, const peer::Frame& frame) {
   };
   worker::ShardDriver* own = workers_.main().driver();
   if (own->partitions().layers() > 1) {
-    // Messages for worker 0 are not decoded a second time, so their keys need exact partition
-    // numbers here. That requires the full partition map if some keyspaces have partitions of their
-    // own.
+    // Some keyspaces have partitions of their own. Worker 0 uses its messages as they are decoded
+    // here, so the reader needs the full map to assign each key to the right partition.
     reader_->set_partitions(own->partitions());
   }
   reader_->start(frame);

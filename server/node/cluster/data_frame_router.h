@@ -32,7 +32,6 @@ class DataFrameRouter {
     std::string payload;
   };
 
-  void buffer_early_frame(const peer::LinkHello& from, const peer::Frame& frame);
   void route_data(NodeId from, const peer::Frame& frame);
 
   worker::WorkerPool& workers_;

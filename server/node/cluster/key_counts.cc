@@ -57,12 +57,10 @@ bool KeyCounts::ask(Count& count, const std::vector<uint16_t>& partitions) {
 void KeyCounts::answered(uint64_t query_id, uint64_t keys) {
   for (auto at = counts_.begin(); at != counts_.end(); ++at) {
     Count& count = at->second;
-    const auto open = count.open.find(query_id);
-    if (open == count.open.end()) {
+    if (count.open.erase(query_id) == 0) {
       continue;
     }
     count.keys += keys;
-    count.open.erase(open);
     if (count.open.empty()) {
       ports_.counted(count.requester, count.keys);
       counts_.erase(at);
@@ -71,7 +69,7 @@ void KeyCounts::answered(uint64_t query_id, uint64_t keys) {
   }
 }
 
-/// Redirects the queries that were sent to the unresponsive nodes in `unresponsive` to other
+/// Redirects the queries that were sent to the nodes in `unresponsive` to other
 /// replicas. A query for which no other replica is available stays with its original node. Returns
 /// false if that node is down, because the count can then never complete.
 bool KeyCounts::ask_others(Count& count, const std::set<NodeId>& unresponsive) {

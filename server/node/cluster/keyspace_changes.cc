@@ -134,7 +134,7 @@ void KeyspaceChanges::warn_about_keyspaces(const Keyspaces& before, bool is_firs
   for (const Keyspace& keyspace : cluster_config()->keyspaces) {
     const Keyspace* earlier = find_pattern(before, keyspace.pattern);
     const bool is_new = earlier == nullptr || earlier->resolver != keyspace.resolver;
-    if ((is_new || is_first) && !resolvers_.knows(keyspace.resolver)) {
+    if (is_new && !resolvers_.knows(keyspace.resolver)) {
       context_.log.warning(
           "Keyspace '" + std::string(key_name(keyspace.pattern)) + "' names the resolver '" +
           keyspace.resolver +

@@ -270,14 +270,11 @@ void MembershipHost::change_done(membership::ChangeToken token, std::string_view
 void MembershipHost::log(membership::LogLevel level, std::string_view text) {
   switch (level) {
     case membership::LogLevel::kDebug:
-      context_.log.debug(text);
-      break;
+      return context_.log.debug(text);
     case membership::LogLevel::kNotice:
-      context_.log.notice(text);
-      break;
+      return context_.log.notice(text);
     case membership::LogLevel::kWarning:
-      context_.log.warning(text);
-      break;
+      return context_.log.warning(text);
   }
 }
 

@@ -49,16 +49,14 @@ peer::FrameOrigin PeerChannel::origin() const {
 }
 
 void PeerChannel::send_frame(NodeId to, std::string_view frame) {
-  const auto address = peer_addresses_.find(to);
-  if (address != peer_addresses_.end()) {
-    links_->send(address->second, frame);
+  if (const membership::Address* address = peer_address_of(to)) {
+    links_->send(*address, frame);
   }
 }
 
 void PeerChannel::send_large(NodeId to, peer::LargeFrame frame) {
-  const auto address = peer_addresses_.find(to);
-  if (address != peer_addresses_.end()) {
-    links_->send_large(address->second, std::move(frame));
+  if (const membership::Address* address = peer_address_of(to)) {
+    links_->send_large(*address, std::move(frame));
   }
 }
 

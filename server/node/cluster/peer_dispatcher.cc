@@ -56,17 +56,12 @@ void PeerDispatcher::receive_control(const peer::LinkHello& from,
                                      const peer::ControlMessage& message) {
   if (std::holds_alternative<peer::DrainNotice>(message)) {
     receivers_.views.receive_drain_notice(from.node);
-    return;
-  }
-  if (receivers_.catalog.receive(from, message)) {
-    return;
-  }
-  if (const auto* work = std::get_if<peer::ProgressNotice>(&message)) {
+  } else if (const auto* work = std::get_if<peer::ProgressNotice>(&message)) {
     context_.shared.transfers.record(work->id, io::Loop::mono_us());
     context_.shared.transfers.record(LargeRecordPorts::kAnyKey, io::Loop::mono_us());
-    return;
+  } else if (!receivers_.catalog.receive(from, message)) {
+    receivers_.queries.receive(from, message);
   }
-  receivers_.queries.receive(from, message);
 }
 
 }  // namespace kindred::node

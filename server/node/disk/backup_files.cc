@@ -90,17 +90,13 @@ std::string write_backup(const std::string& target, const std::string& engine,
     const plugins::Status status = engines[i]->checkpoint(engine_directory(temporary, engine, i));
     error = status.ok() ? "" : status.text();
   }
-  if (error.empty()) {
-    error = replace_file(temporary + "/" + kNodeRecordFile, node_record);
-  }
-  if (error.empty()) {
-    error = replace_file(temporary + "/" + kLibrariesFile, libraries);
-  }
-  if (error.empty()) {
-    error = replace_file(temporary + "/" + kScriptsFile, scripts);
-  }
-  if (error.empty()) {
-    error = replace_file(temporary + "/" + kBackupFile, std::string(kHeader) + engine + "\n");
+  const std::string marker = std::string(kHeader) + engine + "\n";
+  const std::pair<const char*, std::string_view> files[] = {{kNodeRecordFile, node_record},
+                                                            {kLibrariesFile, libraries},
+                                                            {kScriptsFile, scripts},
+                                                            {kBackupFile, marker}};
+  for (const auto& [name, content] : files) {
+    error = error.empty() ? replace_file(temporary + "/" + name, content) : error;
   }
   if (error.empty()) {
     fs::rename(temporary, target, failure);

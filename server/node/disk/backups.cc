@@ -1,6 +1,5 @@
 #include "server/node/disk/backups.h"
 
-#include <algorithm>
 #include <filesystem>
 #include <utility>
 
@@ -54,11 +53,9 @@ void Backups::add_result(uint64_t id, NodeId member, const std::string& error,
     return;
   }
   Query& query = found->second;
-  const auto position = std::find(query.missing.begin(), query.missing.end(), member);
-  if (position == query.missing.end()) {
+  if (std::erase(query.missing, member) == 0) {
     return;
   }
-  query.missing.erase(position);
   const auto cluster = channel_.cluster_config();
   const membership::Member* known = cluster->find_member(member);
   query.results.backups.push_back(

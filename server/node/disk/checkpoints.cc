@@ -93,7 +93,8 @@ void Checkpoints::save_done(const std::string& target, const std::string& error)
   }
   ++saves_.count;
   note_saved();
-  // Remove old checkpoints on the backup thread, so that this cannot race with the next save.
+  // Remove old checkpoints on the thread that writes new ones, so that this cannot race with the
+  // next save.
   thread_->post([this, target] {
     const std::string failure = remove_other_backups(target);
     if (!failure.empty()) {

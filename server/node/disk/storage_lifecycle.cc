@@ -86,7 +86,7 @@ std::string StorageLifecycle::open(
     options.keep_value = keep_large_value;
     struct stat found {};
     situation.engine_had_data &= ::stat(options.dir.c_str(), &found) == 0;
-    error = open_engine(i, options);
+    error = open_engine(options);
     if (!error.empty()) {
       return error;
     }
@@ -166,7 +166,7 @@ repair::BootRecord StorageLifecycle::boot_record(Durability durability) const {
 
 // Opens one engine. If its files are damaged, quarantines them and copies the readable records into
 // new files.
-std::string StorageLifecycle::open_engine(unsigned index, const plugins::OpenOptions& options) {
+std::string StorageLifecycle::open_engine(const plugins::OpenOptions& options) {
   const std::string& name = config_->storage_engine;
   std::string error = storage::finish_salvage(options.dir);
   plugins::OpenedEngine opened;
@@ -198,18 +198,16 @@ std::string StorageLifecycle::open_engine(unsigned index, const plugins::OpenOpt
       opened = registry_.open(name, options);
     }
   }
+  if (error.empty() && opened.status.ok()) {
+    opened = storage::SplitRecords::open(std::move(opened.engine));
+  }
   if (error.empty() && !opened.status.ok()) {
     error = opened.status.text();
   }
   if (!error.empty()) {
     return "storage engine '" + name + "': " + error;
   }
-  opened = storage::SplitRecords::open(std::move(opened.engine));
-  if (!opened.status.ok()) {
-    return "storage engine '" + name + "': " + opened.status.text();
-  }
-  engines_.resize(index + 1);
-  engines_[index] = std::move(opened.engine);
+  engines_.push_back(std::move(opened.engine));
   return "";
 }
 
@@ -302,11 +300,6 @@ void StorageLifecycle::set_fault(uint8_t worker, StorageFault storage_fault,
     fault_text_.clear();
     has_written_ = true;
   }
-}
-
-bool StorageLifecycle::accepts_writes() const {
-  return std::all_of(faults_.begin(), faults_.end(),
-                     [](StorageFault each) { return each == StorageFault::kNone; });
 }
 
 // Syncs and closes the engines. A shutdown is recorded as clean only after all writes are on disk,

@@ -79,14 +79,14 @@ class StorageLifecycle {
   void commit_durability(Durability durability);
 
  private:
-  std::string open_engine(unsigned index, const plugins::OpenOptions& options);
+  std::string open_engine(const plugins::OpenOptions& options);
   std::string record_startup(const repair::BootSituation& situation);
   std::string start_read_only(const std::string& error);
   std::string record_bootstrap_needed(bool is_needed);
   std::string erase_former_cluster_data();
   std::string adopt_saved_trees(const repair::BootSituation& situation);
   repair::BootRecord boot_record(Durability durability) const;
-  bool accepts_writes() const;
+  bool accepts_writes() const { return worst_fault() == StorageFault::kNone; }
 
   const std::shared_ptr<const config::Config>& config_;  // Follows CONFIG SET.
   const plugins::Registry& registry_;

@@ -22,10 +22,8 @@ void StorageMonitor::storage_changed(uint8_t worker, StorageFault storage_fault,
 }
 
 void StorageMonitor::engine_damaged(const std::string& text) {
-  NextRun next;
-  next.replicas_bootstrapping = true;
-  next.salvages = true;
-  restart_(next, "The storage engine's files are damaged: " + text);
+  restart_({.replicas_bootstrapping = true, .salvages = true},
+           "The storage engine's files are damaged: " + text);
 }
 
 void StorageMonitor::schedule_reopen_if_unsynced() {
@@ -59,9 +57,8 @@ void StorageMonitor::reopen_when_writable() {
   }
   reopen_check_.stop();
   static_cast<void>(storage_.directory().remove(kProbeFile));
-  NextRun next;
-  next.replicas_bootstrapping = true;
-  restart_(next, "The disk accepts writes again, but unsynced writes may have been lost");
+  restart_({.replicas_bootstrapping = true},
+           "The disk accepts writes again, but unsynced writes may have been lost");
 }
 
 }  // namespace kindred::node

@@ -4,7 +4,6 @@
 #include <climits>
 #include <cmath>
 #include <cstdint>
-#include <cstring>
 #include <string>
 #include <string_view>
 
@@ -60,17 +59,17 @@ class Packer {
     }
   }
 
+  static unsigned bytes_needed(uint64_t number) {
+    return number <= UINT8_MAX ? 1 : number <= UINT16_MAX ? 2 : number <= UINT32_MAX ? 4 : 8;
+  }
+
   void pack_string() {
     size_t size = 0;
     const char* bytes = lua_tolstring(lua_, -1, &size);
     if (size < 32) {
       put(0xa0 | static_cast<int>(size));
-    } else if (size <= UINT8_MAX) {
-      put_sized(0xd9, size, 1);
-    } else if (size <= UINT16_MAX) {
-      put_sized(0xda, size, 2);
     } else {
-      put_sized(0xdb, size, 4);
+      put_sized(0xd9 + std::countr_zero(bytes_needed(size)), size, bytes_needed(size));
     }
     append({bytes, size});
   }
@@ -91,24 +90,10 @@ class Packer {
     const auto bits = static_cast<uint64_t>(number);
     if (number >= -32 && number <= INT8_MAX) {
       put(static_cast<int>(bits & UINT8_MAX));
-    } else if (number >= 0) {
-      if (number <= UINT8_MAX) {
-        put_sized(0xcc, bits, 1);
-      } else if (number <= UINT16_MAX) {
-        put_sized(0xcd, bits, 2);
-      } else if (number <= UINT32_MAX) {
-        put_sized(0xce, bits, 4);
-      } else {
-        put_sized(0xcf, bits, 8);
-      }
-    } else if (number >= INT8_MIN) {
-      put_sized(0xd0, bits, 1);
-    } else if (number >= INT16_MIN) {
-      put_sized(0xd1, bits, 2);
-    } else if (number >= INT32_MIN) {
-      put_sized(0xd2, bits, 4);
     } else {
-      put_sized(0xd3, bits, 8);
+      // The markers for 1, 2, 4 and 8 bytes are consecutive. Negative numbers need a sign bit.
+      const unsigned bytes = bytes_needed(number >= 0 ? bits : ~bits << 1);
+      put_sized((number >= 0 ? 0xcc : 0xd0) + std::countr_zero(bytes), bits, bytes);
     }
   }
 
@@ -194,10 +179,8 @@ class Unpacker {
     const auto first = static_cast<uint8_t>(take(1).front());
     if (first <= INT8_MAX || first >= 0xe0) {
       lua_pushnumber(lua_, static_cast<int8_t>(first));
-    } else if (first < 0x90) {
-      unpack_map(first & 0xfU);
     } else if (first < 0xa0) {
-      unpack_array(first & 0xfU);
+      unpack_table(first & 0xfU, /*is_map=*/first < 0x90);
     } else if (first < 0xc0) {
       unpack_string(first & 0x1fU);
     } else {
@@ -244,26 +227,25 @@ class Unpacker {
         return unpack_integer<uint16_t>();
       case 0xce:
         return unpack_integer<uint32_t>();
-      case 0xcf:
-        return unpack_integer<int64_t>();  // Redis also decodes uint64 as signed.
+      case 0xcf:  // Redis also decodes uint64 as signed.
+      case 0xd3:
+        return unpack_integer<int64_t>();
       case 0xd0:
         return unpack_integer<int8_t>();
       case 0xd1:
         return unpack_integer<int16_t>();
       case 0xd2:
         return unpack_integer<int32_t>();
-      case 0xd3:
-        return unpack_integer<int64_t>();
       case 0xd9:
       case 0xda:
       case 0xdb:
         return unpack_string(take_number(size_t{1} << (first - 0xd9)));
       case 0xdc:
       case 0xdd:
-        return unpack_array(take_number(size_t{2} << (first - 0xdc)));
+        return unpack_table(take_number(size_t{2} << (first - 0xdc)), /*is_map=*/false);
       case 0xde:
       case 0xdf:
-        return unpack_map(take_number(size_t{2} << (first - 0xde)));
+        return unpack_table(take_number(size_t{2} << (first - 0xde)), /*is_map=*/true);
       default:
         luaL_error(lua_, "Bad data format in input.");
     }
@@ -274,34 +256,19 @@ class Unpacker {
     lua_pushlstring(lua_, bytes.data(), bytes.size());
   }
 
-  void unpack_array(uint64_t size) {
-    enter();
-    lua_newtable(lua_);
-    for (uint64_t i = 1; i <= size; ++i) {
-      lua_pushnumber(lua_, static_cast<lua_Number>(i));
-      unpack();
-      lua_settable(lua_, -3);
-    }
-    --depth_;
-  }
-
-  void unpack_map(uint64_t size) {
-    enter();
-    lua_newtable(lua_);
-    for (; size > 0; --size) {
-      unpack();
-      unpack();
-      lua_settable(lua_, -3);
-    }
-    --depth_;
-  }
-
-  /// Limits the nesting depth, so that neither the Lua stack nor the C stack overflows.
-  void enter() {
+  void unpack_table(uint64_t size, bool is_map) {
+    // Limit the nesting, so that neither the Lua stack nor the C stack overflows.
     constexpr int kDepthMax = 2000;
     if (++depth_ > kDepthMax) {
       luaL_error(lua_, "Bad data format in input.");
     }
+    lua_newtable(lua_);
+    for (uint64_t i = 1; i <= size; ++i) {
+      is_map ? unpack() : lua_pushnumber(lua_, static_cast<lua_Number>(i));  // Pushes the key.
+      unpack();
+      lua_settable(lua_, -3);
+    }
+    --depth_;
   }
 
   lua_State* lua_;

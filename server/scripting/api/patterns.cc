@@ -1,7 +1,6 @@
 // Implements string.find(), match(), gmatch() and gsub() with Matcher. Source: section 5.4 of the
 // Lua 5.1 manual.
 #include <algorithm>
-#include <cstring>
 #include <lua.hpp>
 #include <string_view>
 

@@ -24,25 +24,19 @@ int fail(lua_State* lua, const char* text) {
   return lua_error(lua);
 }
 
-int call_command(lua_State* lua, bool raises) {
+/// Implements redis.call(), which raises errors, and redis.pcall(), which returns them.
+template <bool kRaises>
+int call_command(lua_State* lua) {
   ScriptRunner& runner = runner_of(lua);
   if (runner.is_loading()) {
     return fail(lua, "redis.call/pcall can only be called inside a script invocation");
   }
   if (!runner.take_arguments(lua)) {
-    return raises ? lua_error(lua) : 1;
+    return kRaises ? lua_error(lua) : 1;
   }
   runner.pause(lua, ScriptRunner::Pause::kCommand);
   lua_settop(lua, 0);
-  return runner.push_answer(lua) && raises ? lua_error(lua) : 1;
-}
-
-int call(lua_State* lua) {
-  return call_command(lua, true);
-}
-
-int pcall(lua_State* lua) {
-  return call_command(lua, false);
+  return runner.push_answer(lua) && kRaises ? lua_error(lua) : 1;
 }
 
 int acl_check_cmd(lua_State* lua) {
@@ -161,27 +155,20 @@ int debug(lua_State*) {
 
 int random(lua_State* lua) {
   const lua_Number chance = runner_of(lua).random().next();
-  switch (lua_gettop(lua)) {
-    case 0:
-      lua_pushnumber(lua, chance);
-      return 1;
-    case 1: {
-      const int highest = luaL_checkint(lua, 1);
-      luaL_argcheck(lua, 1 <= highest, 1, "interval is empty");
-      lua_pushnumber(lua, std::floor(chance * highest) + 1);
-      return 1;
-    }
-    case 2: {
-      const int lowest = luaL_checkint(lua, 1);
-      const int highest = luaL_checkint(lua, 2);
-      luaL_argcheck(lua, lowest <= highest, 2, "interval is empty");
-      const lua_Number width = lua_Number{1} + highest - lowest;
-      lua_pushnumber(lua, std::floor(chance * width) + lowest);
-      return 1;
-    }
-    default:
-      return luaL_error(lua, "wrong number of arguments");
+  const int count = lua_gettop(lua);
+  if (count == 0) {
+    lua_pushnumber(lua, chance);
+    return 1;
   }
+  if (count > 2) {
+    return luaL_error(lua, "wrong number of arguments");
+  }
+  const int lowest = count == 2 ? luaL_checkint(lua, 1) : 1;
+  const int highest = luaL_checkint(lua, count);
+  luaL_argcheck(lua, lowest <= highest, count, "interval is empty");
+  const lua_Number width = lua_Number{1} + highest - lowest;
+  lua_pushnumber(lua, std::floor(chance * width) + lowest);
+  return 1;
 }
 
 int randomseed(lua_State* lua) {
@@ -221,10 +208,10 @@ void open_log(lua_State* lua) {
 void open_redis(lua_State* lua) {
   constexpr luaL_Reg kFunctions[] = {{"acl_check_cmd", acl_check_cmd},
                                      {"breakpoint", breakpoint},
-                                     {"call", call},
+                                     {"call", call_command<true>},
                                      {"debug", debug},
                                      {"error_reply", error_reply},
-                                     {"pcall", pcall},
+                                     {"pcall", call_command<false>},
                                      {"replicate_commands", replicate_commands},
                                      {"set_repl", set_repl},
                                      {"setresp", setresp},

@@ -36,11 +36,7 @@ bool read_flags(lua_State* lua, catalog::ScriptFlags* flags, std::string* name) 
     }
     const char* text = read_lua_text(lua, -1, name);
     lua_pop(lua, 1);
-    if (text == nullptr) {
-      return false;
-    }
-    std::transform(name->begin(), name->end(), name->begin(), resp::ascii_lower);
-    if (!scripts::set_flag(*name, flags)) {
+    if (text == nullptr || !scripts::set_flag(resp::lower_case(*name), flags)) {
       return false;
     }
   }

@@ -14,10 +14,6 @@ namespace {
 
 constexpr int kIntegerBytesMax = 32;
 
-bool is_digit(char c) {
-  return c >= '0' && c <= '9';
-}
-
 struct Item {
   char option = '\0';
   size_t size = 0;
@@ -58,11 +54,11 @@ class Format {
 
  private:
   int number(int otherwise) {
-    if (!is_digit(*next_)) {
+    if (*next_ < '0' || *next_ > '9') {
       return otherwise;
     }
     int number = 0;
-    for (; is_digit(*next_); ++next_) {
+    for (; *next_ >= '0' && *next_ <= '9'; ++next_) {
       const int digit = *next_ - '0';
       if (number > (INT_MAX - digit) / 10) {
         luaL_error(lua_, "integral size overflow");

@@ -32,7 +32,8 @@ int load(lua_State* lua, std::string_view code) {
 ScriptEngine::ScriptEngine(Log log) : log_(std::move(log)) {
   lua_ = lua_newstate(&ScriptEngine::allocate, this);
   for (const char* name : {kChunkName, kLibraryChunk}) {
-    // Anchor the chunk name, because Lua's parser does not protect it from garbage collection.
+    // Keep a reference to the chunk name, because Lua's parser does not protect it from garbage
+    // collection.
     lua_pushstring(lua_, name);
     luaL_ref(lua_, LUA_REGISTRYINDEX);
   }
@@ -86,14 +87,10 @@ bool ScriptEngine::compile(const catalog::Script& script, std::string* error) {
   const bool is_loaded = load_factory(code);
   const size_t bytes = memory_bytes_ - bytes_before;
   lua_gc(lua_, LUA_GCRESTART, 0);
-  if (!is_loaded) {
-    *error = lua_tostring(lua_, -1);
+  if (!is_loaded || bytes > kFactoryBytesMax) {
+    *error = is_loaded ? "the compiled script takes too much memory (over 64 MB)"
+                       : lua_tostring(lua_, -1);
     lua_pop(lua_, 1);
-    return false;
-  }
-  if (bytes > kFactoryBytesMax) {
-    lua_pop(lua_, 1);
-    *error = "the compiled script takes too much memory (over 64 MB)";
     return false;
   }
   if (factories_.size() == kFactoriesMax || factory_bytes_ + bytes > kFactoryBytesMax) {
@@ -130,7 +127,6 @@ void ScriptEngine::forget_compiled() {
   factory_bytes_ = 0;
 }
 
-/// Unloads the function libraries from every runner that is not executing a script.
 void ScriptEngine::forget_libraries() {
   for (const std::unique_ptr<ScriptRunner>& runner : runners_) {
     if (!runner->is_in_use_) {
@@ -143,7 +139,7 @@ void ScriptEngine::push_factory(const catalog::Script& script) {
   std::string error;
   // Recompiling can fail only if memory runs out.
   const bool is_compiled = compile(script, &error);
-  KINDRED_ASSERT(is_compiled, "A script that compiled once compiles again.");
+  KINDRED_ASSERT(is_compiled, "A script that has compiled before must compile again.");
   lua_rawgeti(lua_, LUA_REGISTRYINDEX, factories_.at(script.sha));
 }
 
@@ -151,8 +147,7 @@ ScriptRunner* ScriptEngine::make_runner() {
   if (runners_.size() == kRunnersMax) {
     return nullptr;
   }
-  runners_.push_back(std::make_unique<ScriptRunner>(*this));
-  return runners_.back().get();
+  return runners_.emplace_back(std::make_unique<ScriptRunner>(*this)).get();
 }
 
 void ScriptEngine::clean(ScriptRunner& runner) {

@@ -6,24 +6,17 @@
 #include <utility>
 
 #ifdef __has_feature
-#if __has_feature(address_sanitizer)
-#define KINDRED_ADDRESS_SANITIZER 1
-#endif
-#if __has_feature(thread_sanitizer)
-#define KINDRED_THREAD_SANITIZER 1
-#endif
-#endif
-#ifdef __SANITIZE_ADDRESS__
-#define KINDRED_ADDRESS_SANITIZER 1
-#endif
-#ifdef __SANITIZE_THREAD__
-#define KINDRED_THREAD_SANITIZER 1
+#define KINDRED_HAS_FEATURE(name) __has_feature(name)
+#else
+#define KINDRED_HAS_FEATURE(name) 0
 #endif
 
-#ifdef KINDRED_ADDRESS_SANITIZER
+#if defined(__SANITIZE_ADDRESS__) || KINDRED_HAS_FEATURE(address_sanitizer)
+#define KINDRED_ADDRESS_SANITIZER 1
 #include <sanitizer/common_interface_defs.h>
 #endif
-#ifdef KINDRED_THREAD_SANITIZER
+#if defined(__SANITIZE_THREAD__) || KINDRED_HAS_FEATURE(thread_sanitizer)
+#define KINDRED_THREAD_SANITIZER 1
 #include <sanitizer/tsan_interface.h>
 #endif
 

@@ -21,7 +21,6 @@ class Fiber {
   void resume();
   /// Returns control to the caller of resume(). Must be called from inside the fiber.
   void suspend();
-  bool is_over() const { return is_over_; }
 
  private:
   /// Describes one stack to the sanitizers, so that they can follow stack switches.

@@ -19,7 +19,7 @@ namespace kindred::scripting {
 namespace {
 
 /// The time slice after which a script yields to the worker's other clients.
-constexpr uint64_t kTimeSliceNs = 1'000'000;
+constexpr auto kScriptTimeSlice = std::chrono::milliseconds(1);
 // The number of Lua instructions between checks of the time slice. It is small because a single
 // instruction may call a slow C function.
 constexpr int kInstructionsPerCheck = 250;
@@ -27,11 +27,6 @@ constexpr int kInstructionsPerCheck = 250;
 /// Limits on one library's function metadata, which does not count towards Lua's memory limit.
 constexpr size_t kFunctionsMax = 10'000;
 constexpr size_t kFunctionsBytesMax = ScriptRunner::kTextBytesMax;
-
-uint64_t now_ns() {
-  const auto now = std::chrono::steady_clock::now().time_since_epoch();
-  return static_cast<uint64_t>(std::chrono::duration_cast<std::chrono::nanoseconds>(now).count());
-}
 
 /// Formats like "%.17g" and returns the length. Most arguments are integers, which have a faster
 /// path.
@@ -45,7 +40,7 @@ size_t format_argument(double number, std::span<char> text) {
   return static_cast<size_t>(std::snprintf(text.data(), text.size(), "%.17g", number));
 }
 
-void check_time_slice(lua_State* lua, lua_Debug*) {
+void time_slice_hook(lua_State* lua, lua_Debug*) {
   ScriptEngine::of(lua).running().check_time_slice(lua);
 }
 
@@ -54,7 +49,7 @@ void check_time_slice(lua_State* lua, lua_Debug*) {
 ScriptRunner::ScriptRunner(ScriptEngine& engine) : engine_(engine) {
   lua_State* const main = engine_.lua_;
   lua_ = lua_newthread(main);
-  thread_ = luaL_ref(main, LUA_REGISTRYINDEX);
+  luaL_ref(main, LUA_REGISTRYINDEX);  // Keeps the Lua thread from being garbage collected.
   engine_.sandbox().push_globals(lua_);
   lua_pushvalue(lua_, -1);
   lua_replace(lua_, LUA_GLOBALSINDEX);
@@ -81,7 +76,7 @@ ScriptRunner::~ScriptRunner() {
 }
 
 void ScriptRunner::reset_hook() {
-  lua_sethook(lua_, kindred::check_time_slice, LUA_MASKCOUNT, kInstructionsPerCheck);
+  lua_sethook(lua_, time_slice_hook, LUA_MASKCOUNT, kInstructionsPerCheck);
 }
 
 void ScriptRunner::begin(std::string_view name, int32_t seed) {
@@ -128,11 +123,11 @@ ScriptRunner::Pause ScriptRunner::resume() {
 }
 
 bool ScriptRunner::is_time_slice_over() const {
-  return now_ns() >= time_slice_end_ns_;
+  return std::chrono::steady_clock::now() >= time_slice_end_;
 }
 
 void ScriptRunner::begin_time_slice() {
-  time_slice_end_ns_ = now_ns() + kTimeSliceNs;
+  time_slice_end_ = std::chrono::steady_clock::now() + kScriptTimeSlice;
 }
 
 void ScriptRunner::run() {
@@ -154,13 +149,11 @@ void ScriptRunner::clear() {
     lua_pushnil(lua_);
     lua_setfield(lua_, -2, name);
   }
-  lua_settop(lua_, 0);
   reset_hook();
   if (std::exchange(is_json_changed_, false)) {
-    lua_rawgeti(lua_, LUA_REGISTRYINDEX, variables_);
     engine_.sandbox().renew_json(lua_);
-    lua_settop(lua_, 0);
   }
+  lua_settop(lua_, 0);
 }
 
 void ScriptRunner::answer(std::string_view reply) {
@@ -201,7 +194,7 @@ void ScriptRunner::pause(lua_State* lua, Pause reason) {
 
 void ScriptRunner::check_time_slice(lua_State* lua) {
   end_if_aborted(lua);
-  if (now_ns() >= time_slice_end_ns_) {
+  if (is_time_slice_over()) {
     pause(lua, Pause::kTimeSliceOver);
   }
 }
@@ -210,7 +203,7 @@ void ScriptRunner::check_time_slice(lua_State* lua) {
 /// pcall(), so the hook is set to raise it again at every instruction.
 void ScriptRunner::end_if_aborted(lua_State* lua) {
   if (!abort_text_.empty()) {
-    lua_sethook(lua, kindred::check_time_slice, LUA_MASKCOUNT, 1);
+    lua_sethook(lua, time_slice_hook, LUA_MASKCOUNT, 1);
     push_error(lua, abort_text_);
     lua_error(lua);
   }
@@ -261,12 +254,8 @@ bool ScriptRunner::push_answer(lua_State* lua) {
 }
 
 bool ScriptRunner::push_access(lua_State* lua) {
-  if (is_refused_) {
-    push_error(lua, answer_);
-    return false;
-  }
-  lua_pushboolean(lua, is_allowed_ ? 1 : 0);
-  return true;
+  is_refused_ ? push_error(lua, answer_) : lua_pushboolean(lua, is_allowed_ ? 1 : 0);
+  return !is_refused_;
 }
 
 // --- the result ---
@@ -360,9 +349,10 @@ bool ScriptRunner::end_load(std::string* error) {
     clear_load_state();
     return false;
   }
-  forget_library(loading_->name);
-  const std::string& name = loading_->name;
-  libraries_.emplace(name, Loaded{loading_, std::exchange(callbacks_, LUA_NOREF)});
+  // After the swap, clear_load_state() releases the callbacks of any earlier version.
+  Loaded& loaded = libraries_.try_emplace(loading_->name, Loaded{{}, LUA_NOREF}).first->second;
+  loaded.library = loading_;
+  std::swap(loaded.callbacks, callbacks_);
   clear_load_state();
   return true;
 }
@@ -379,17 +369,9 @@ bool ScriptRunner::has_loaded(const catalog::Library& library) const {
   return found != libraries_.end() && found->second.library.lock().get() == &library;
 }
 
-void ScriptRunner::forget_library(const std::string& name) {
-  const auto found = libraries_.find(name);
-  if (found != libraries_.end()) {
-    luaL_unref(lua_, LUA_REGISTRYINDEX, found->second.callbacks);
-    libraries_.erase(found);
-  }
-}
-
 void ScriptRunner::forget_libraries() {
-  while (!libraries_.empty()) {
-    forget_library(std::string(libraries_.begin()->first));
+  for (const auto& [name, loaded] : std::exchange(libraries_, {})) {
+    luaL_unref(lua_, LUA_REGISTRYINDEX, loaded.callbacks);
   }
 }
 
@@ -411,14 +393,13 @@ catalog::LibraryFunction& ScriptRunner::next_function() {
   return next_function_;
 }
 
-/// redis.register_function() calls this while the library's code is running.
 const char* ScriptRunner::add_function(lua_State* lua) {
   const std::string& name = next_function_.name;
   if (const char* reason = scripts::library_name_error(name); reason != nullptr) {
     return reason;
   }
   // Function names are case-insensitive.
-  if (std::any_of(functions_.begin(), functions_.end(), [&](const catalog::LibraryFunction& other) {
+  if (std::ranges::any_of(functions_, [&](const catalog::LibraryFunction& other) {
         return resp::equals_ignoring_case(other.name, name);
       })) {
     return "Function already exists in the library";

@@ -9,6 +9,7 @@
 #include <utility>
 #include <vector>
 
+#include <chrono>
 #include "protocol/resp/writer.h"
 #include "protocol/scripts/library.h"
 #include "server/scripting/api/random.h"
@@ -79,7 +80,7 @@ class ScriptRunner {
   /// Makes the script fail with an uncatchable error when it next runs. `text` has no error prefix.
   void abort(std::string_view text);
   bool is_aborted() const { return !abort_text_.empty(); }
-  /// Aborts the script if it is still running, and unwinds it.
+  /// Aborts the script if it is still running, and runs it until its stack has unwound.
   void finish();
 
   /// Writes the script's result or error. Call this once, after kEnd. An aborted script always
@@ -128,7 +129,6 @@ class ScriptRunner {
   void clear();
   void set_library_globals(int table);
   void clear_load_state();
-  void forget_library(const std::string& name);
   void forget_libraries();
   void end_if_aborted(lua_State* lua);
   bool is_abort_error();
@@ -137,8 +137,7 @@ class ScriptRunner {
   ScriptEngine& engine_;
   std::unique_ptr<Fiber> fiber_;
   lua_State* lua_ = nullptr;  // This runner's Lua thread within the engine's state.
-  int thread_ = 0;            // This and the next three fields are Lua registry references.
-  int globals_ = 0;
+  int globals_ = 0;           // This and the next two fields are Lua registry references.
   int variables_ = 0;
   int library_globals_ = 0;
   bool is_in_use_ = false;
@@ -148,7 +147,7 @@ class ScriptRunner {
   Pause reason_ = Pause::kEnd;
   bool has_failed_ = false;
   bool is_closing_ = false;
-  uint64_t time_slice_end_ns_ = 0;
+  std::chrono::steady_clock::time_point time_slice_end_;
   std::vector<std::string_view> arguments_;
   lua_State* caller_ = nullptr;  // The Lua thread whose stack holds `arguments_`.
   std::string answer_;

@@ -5,6 +5,7 @@
 #include <cstring>
 #include <lua.hpp>
 #include <string_view>
+#include <utility>
 
 #include "server/scripting/api/libraries.h"
 #include "server/scripting/runtime/engine.h"
@@ -17,10 +18,6 @@ extern "C" {
 namespace kindred::scripting {
 
 namespace {
-
-const Sandbox& sandbox_of(lua_State* lua) {
-  return ScriptEngine::of(lua).sandbox();
-}
 
 constexpr const char* kReadonly = "Attempt to modify a readonly table";
 
@@ -44,7 +41,7 @@ int call_original(lua_State* lua) {
 /// Wraps functions that modify a table without consulting its metatable, so that they reject
 /// read-only tables.
 int change_table(lua_State* lua) {
-  if (sandbox_of(lua).is_locked(lua, 1)) {
+  if (ScriptEngine::of(lua).sandbox().is_locked(lua, 1)) {
     lua_pushstring(lua, kReadonly);
     return lua_error(lua);
   }
@@ -54,7 +51,7 @@ int change_table(lua_State* lua) {
 /// Wraps functions that read a table without consulting its metatable, so that they see through
 /// proxies.
 int read_through_proxy(lua_State* lua) {
-  sandbox_of(lua).unwrap_proxy(lua, 1);
+  ScriptEngine::of(lua).sandbox().unwrap_proxy(lua, 1);
   return call_original(lua);
 }
 
@@ -120,11 +117,8 @@ int load_string(lua_State* lua) {
   // collection.
   lua_pushstring(lua, luaL_optstring(lua, 2, code));
   if (size > 0 && code[0] == LUA_SIGNATURE[0]) {
-    lua_pushnil(lua);
     lua_pushstring(lua, kOnlyText);
-    return 2;
-  }
-  if (luaL_loadbuffer(lua, code, size, lua_tostring(lua, -1)) == 0) {
+  } else if (luaL_loadbuffer(lua, code, size, lua_tostring(lua, -1)) == 0) {
     return 1;
   }
   lua_pushnil(lua);
@@ -175,11 +169,9 @@ const char* read_piece(lua_State* lua, void* is_first, size_t* size) {
   }
   lua_replace(lua, 3);  // Keeps the string from being garbage collected.
   const char* piece = lua_tolstring(lua, 3, size);
-  if (*static_cast<bool*>(is_first) && *size > 0) {
-    *static_cast<bool*>(is_first) = false;
-    if (piece[0] == LUA_SIGNATURE[0]) {
-      luaL_error(lua, kOnlyText);
-    }
+  if (*size > 0 && std::exchange(*static_cast<bool*>(is_first), false) &&
+      piece[0] == LUA_SIGNATURE[0]) {
+    luaL_error(lua, kOnlyText);
   }
   return piece;
 }
@@ -273,7 +265,12 @@ Sandbox::Sandbox(lua_State* lua) {
   lua_newtable(lua);
   lock(lua);
   guard_ = luaL_ref(lua, LUA_REGISTRYINDEX);
-  lock_fields(lua);
+  for (const char* name :
+       {"bit", "cmsgpack", "coroutine", "math", "redis", "string", "struct", "table"}) {
+    lua_getfield(lua, -1, name);
+    lock(lua);
+    lua_setfield(lua, -2, name);
+  }
   library_ = luaL_ref(lua, LUA_REGISTRYINDEX);
   make_registration(lua);
 
@@ -382,16 +379,6 @@ void Sandbox::lock(lua_State* lua) {
   lua_insert(lua, -2);
   const int target = luaL_ref(lua, LUA_REGISTRYINDEX);
   locked_.emplace(lua_topointer(lua, -1), target);
-}
-
-/// Makes each library table in the globals on top of the stack read-only.
-void Sandbox::lock_fields(lua_State* lua) {
-  for (const char* name :
-       {"bit", "cmsgpack", "coroutine", "math", "redis", "string", "struct", "table"}) {
-    lua_getfield(lua, -1, name);
-    lock(lua);
-    lua_setfield(lua, -2, name);
-  }
 }
 
 void Sandbox::push_globals(lua_State* lua) {

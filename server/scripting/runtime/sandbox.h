@@ -39,7 +39,6 @@ class Sandbox {
   void open_libraries(lua_State* lua);
   void guard_functions(lua_State* lua);
   void lock(lua_State* lua);
-  void lock_fields(lua_State* lua);
   void make_registration(lua_State* lua);
 
   /// Maps each proxy to a registry reference to its underlying table.

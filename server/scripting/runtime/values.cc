@@ -28,9 +28,10 @@ class ReplyPusher {
       case ':':
         return lua_pushnumber(lua_, static_cast<lua_Number>(number_in(line)));
       case '$':
-        return push_bulk(line);
+        return line.starts_with('-') ? lua_pushboolean(lua_, 0)
+                                     : push_bytes(take_bytes(number_in(line)));
       case '*':
-        return push_array(line);
+        return line.starts_with('-') ? lua_pushboolean(lua_, 0) : push_array(number_in(line));
       case '%':
         return push_table("map", number_in(line), true);
       case '~':
@@ -83,21 +84,7 @@ class ReplyPusher {
     lua_setfield(lua_, -2, "ignore_error_stats_update");
   }
 
-  void push_bulk(std::string_view line) {
-    const int64_t size = number_in(line);
-    if (size < 0) {
-      lua_pushboolean(lua_, 0);
-    } else {
-      push_bytes(take_bytes(size));
-    }
-  }
-
-  void push_array(std::string_view line) {
-    const int64_t size = number_in(line);
-    if (size < 0) {
-      lua_pushboolean(lua_, 0);
-      return;
-    }
+  void push_array(int64_t size) {
     lua_createtable(lua_, static_cast<int>(size), 0);
     for (int i = 1; i <= size; ++i) {
       push();
@@ -160,16 +147,11 @@ std::string_view bytes_at(lua_State* lua, int index) {
   return {bytes, size};
 }
 
-/// Returns the string up to its first NUL byte, as Redis does.
-std::string_view text_at(lua_State* lua, int index) {
-  return {lua_tostring(lua, index)};
-}
-
 /// Replaces line breaks with spaces.
 std::string one_line(std::string_view text) {
   std::string line(text);
-  std::replace_if(
-      line.begin(), line.end(), [](char c) { return c == '\r' || c == '\n'; }, ' ');
+  std::ranges::replace_if(
+      line, [](char c) { return c == '\r' || c == '\n'; }, ' ');
   return line;
 }
 
@@ -238,11 +220,12 @@ class ValueWriter {
     return number >= -kEnd && number < kEnd ? static_cast<int64_t>(number) : INT64_MIN;
   }
 
+  /// As in Redis, an error or status text ends at its first NUL byte.
   void write_table() {
     if (has_field(lua_, "err", LUA_TSTRING)) {
-      reply_.error(text_at(lua_, -1));
+      reply_.error(lua_tostring(lua_, -1));
     } else if (has_field(lua_, "ok", LUA_TSTRING)) {
-      reply_.simple_string(one_line(text_at(lua_, -1)));
+      reply_.simple_string(one_line(lua_tostring(lua_, -1)));
     } else if (has_field(lua_, "double", LUA_TNUMBER)) {
       reply_.number(lua_tonumber(lua_, -1));
     } else if (has_field(lua_, "big_number", LUA_TSTRING)) {
@@ -277,7 +260,7 @@ class ValueWriter {
     if (!has_field(lua_, "format", LUA_TSTRING)) {
       return false;
     }
-    std::string format(text_at(lua_, -1).substr(0, 3));
+    std::string format(std::string_view(lua_tostring(lua_, -1)).substr(0, 3));
     format.resize(3, ' ');
     lua_pop(lua_, 1);
     if (!has_field(lua_, "string", LUA_TSTRING)) {
@@ -317,24 +300,16 @@ class ValueWriter {
 
   void write_array() {
     int size = 0;
-    while (has_item(size + 1)) {
+    for (lua_rawgeti(lua_, -1, 1); !lua_isnil(lua_, -1); lua_rawgeti(lua_, -1, size + 1)) {
       lua_pop(lua_, 1);
       ++size;
     }
+    lua_pop(lua_, 1);
     reply_.array(static_cast<size_t>(size));
     for (int i = 1; i <= size && !is_too_large_; ++i) {
       lua_rawgeti(lua_, -1, i);
       write();
     }
-  }
-
-  bool has_item(int index) {
-    lua_rawgeti(lua_, -1, index);
-    if (lua_isnil(lua_, -1)) {
-      lua_pop(lua_, 1);
-      return false;
-    }
-    return true;
   }
 
   lua_State* lua_;
@@ -359,13 +334,9 @@ void push_error(lua_State* lua, std::string_view text) {
   if (text.starts_with('-')) {
     text.remove_prefix(1);
   }
-  if (has_code) {
-    lua_pushlstring(lua, text.data(), text.size());
-  } else {
-    lua_pushliteral(lua, "ERR ");
-    lua_pushlstring(lua, text.data(), text.size());
-    lua_concat(lua, 2);
-  }
+  lua_pushstring(lua, has_code ? "" : "ERR ");
+  lua_pushlstring(lua, text.data(), text.size());
+  lua_concat(lua, 2);
   lua_setfield(lua, -2, "err");
 }
 

@@ -12,9 +12,7 @@ bool may_write(const commands::CommandSpec* spec, const Transaction& transaction
   if (spec == nullptr) {
     return false;
   }
-  bool writes = spec->has(commands::CommandFlag::kWrite) || runs_script(*spec) ||
-                spec->id == commands::CommandId::kPublish ||
-                spec->id == commands::CommandId::kSpublish;
+  bool writes = spec->has(commands::CommandFlag::kWrite) || runs_script(*spec) || publishes(*spec);
   if (spec->id == commands::CommandId::kExec) {
     transaction.for_each([&](const commands::CommandSpec& queued, const auto&) {
       writes |= queued.has(commands::CommandFlag::kWrite) || runs_script(queued);

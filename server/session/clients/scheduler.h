@@ -53,7 +53,7 @@ class SessionScheduler {
   uint64_t next_login_delay_ms();
   void end_login_delays();
 
-  /// Has maintain_sessions() call Session::run_maintenance() until that returns false.
+  /// Schedules Session::run_maintenance() once a second, for as long as it returns true.
   void schedule_maintenance(Session& session);
   /// Returns whether any session has a time limit to check or memory to release. If so, call
   /// maintain_sessions() once a second.

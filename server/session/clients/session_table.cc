@@ -23,13 +23,8 @@ Session* SessionTable::add(SessionHub& hub, ClientInfo info) {
 }
 
 Session* SessionTable::find(SessionId id) {
-  if (id.index >= sessions_.size()) {
-    return nullptr;
-  }
-  SessionCell& cell = sessions_[id.index];
-  const bool open = cell.session != nullptr && cell.generation == id.generation &&
-                    !cell.session->lifecycle().is_closed();
-  return open ? cell.session.get() : nullptr;
+  Session* const session = id.index < sessions_.size() ? find_running(id) : nullptr;
+  return session != nullptr && !session->lifecycle().is_closed() ? session : nullptr;
 }
 
 Session* SessionTable::find_running(SessionId id) {

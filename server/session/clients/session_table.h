@@ -35,7 +35,7 @@ class SessionTable {
 
   /// Destroys the session if it is closed and has no work left.
   void release_if_finished(Session& session);
-  /// Destroys all sessions except the internal ones, at shutdown.
+  /// Destroys the client sessions at shutdown, but not the sessions that run commands for scripts.
   void destroy_clients();
 
  private:

@@ -17,7 +17,7 @@ class Authentication {
 
   /// Must be called before user() is used.
   void set_user(std::shared_ptr<const access::User> user, bool authenticated);
-  /// Replaces only the user. This is for internal sessions, whose callers check permissions.
+  /// Sets the user for the commands inside a script or transaction, and keeps the login state.
   void act_as(std::shared_ptr<const access::User> user) { user_ = std::move(user); }
   const std::shared_ptr<const access::User>& user() const { return user_; }
   bool is_authenticated() const { return authenticated_; }

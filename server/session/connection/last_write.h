@@ -53,7 +53,7 @@ class LastWrite {
       dot_ = written;
     }
   }
-  /// Copies the key name that note_submitted() borrowed.
+  /// Copies the key name given to note_submitted(). Call this before its buffer is reused.
   void copy_key() {
     if (borrowed_key_.data() != nullptr) {
       key_.assign(borrowed_key_);

@@ -14,11 +14,6 @@ namespace {
 /// commands keep running and it is disconnected at the limit, as in Redis.
 constexpr size_t kLastResortBytes = size_t{1} << 30;
 
-std::string limit_text(const OutputLimit& limit) {
-  return std::to_string(limit.hard_bytes) + " " + std::to_string(limit.soft_bytes) + " " +
-         std::to_string(limit.soft_s);
-}
-
 /// Returns whether the reply may contain stored data, whose size is not known in advance.
 bool may_have_large_reply(const commands::CommandSpec& spec,
                           std::span<const std::string_view> args) {
@@ -96,7 +91,8 @@ std::string OutputLimiter::check(bool login_needed, uint64_t mono_ms) {
     return {};
   }
   return std::to_string(unread) + " bytes of replies unread; client-output-buffer-limit is " +
-         (is_pubsub ? "pubsub " : "normal ") + limit_text(limit);
+         (is_pubsub ? "pubsub " : "normal ") + std::to_string(limit.hard_bytes) + " " +
+         std::to_string(limit.soft_bytes) + " " + std::to_string(limit.soft_s);
 }
 
 }  // namespace kindred::session

@@ -40,7 +40,7 @@ class OutputLimiter {
   size_t undelivered_bytes() const { return undelivered_bytes_; }
   void set_undelivered_bytes(size_t bytes) { undelivered_bytes_ = bytes; }
 
-  /// Returns true if a client that has logged in needs no check(), as is the case for most replies.
+  /// A fast test that an authenticated client is within its limit. If it fails, call check().
   bool is_clearly_within_limit() const;
   /// Returns why the client must be disconnected, or an empty string if it is within its limit.
   [[nodiscard]] std::string check(bool login_needed, uint64_t mono_ms);

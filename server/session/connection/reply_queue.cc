@@ -88,9 +88,9 @@ size_t ReplyQueue::close(uint32_t sequence, bool discard) {
 void ReplyQueue::flush_first() {
   KINDRED_ASSERT(!slots_.empty() && first().ready,
                  "Replies must be sent in request order, without skipping any.");
-  const std::string_view early = slots_.at(slots_.head()).early.view();
+  const std::string_view early = first().early.view();
   early_bytes_ -= early.size();
-  if (const auto& large = slots_.at(slots_.head()).early_large; large != nullptr) [[unlikely]] {
+  if (const auto& large = first().early_large; large != nullptr) [[unlikely]] {
     early_bytes_ -= large->memory_bytes();
     large_replies_.add(writer_.size(), *large);
   }
@@ -144,20 +144,12 @@ void ReplyQueue::drop_output() {
 }
 
 bool ReplyQueue::arguments_are_held() const {
-  if (slots_.empty()) {
-    return false;
-  }
-  const ReplySlot& newest = last();
-  return newest.task != nullptr && newest.task->holds_arguments();
+  return !slots_.empty() && last().task != nullptr && last().task->holds_arguments();
 }
 
 bool ReplyQueue::is_behind_barrier() const {
-  if (slots_.empty()) {
-    return false;
-  }
-  const ReplySlot& newest = last();
-  return newest.task != nullptr && newest.spec->waits_for_all && has_effect(*newest.spec) &&
-         newest.procedure.bytes == 0;
+  return !slots_.empty() && last().task != nullptr && last().spec->waits_for_all &&
+         has_effect(*last().spec) && last().procedure.bytes == 0;
 }
 
 bool ReplyQueue::has_only_procedures(std::optional<uint16_t> home) const {

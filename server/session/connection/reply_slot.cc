@@ -19,9 +19,7 @@ ReplySlot::ReplySlot(ReplySlot&&) noexcept = default;
 ReplySlot& ReplySlot::operator=(ReplySlot&&) noexcept = default;
 
 void ReplySlot::reset() {
-  if (task != nullptr) {
-    task.reset();
-  }
+  task.reset();
   if (early.capacity_bytes() != 0) {
     early.reset(kRetainedReplyBytes);
     early_large.reset();

@@ -35,26 +35,21 @@ resp::ParseStatus RequestReader::parse(const colocation::KeyLayout& layout, uint
   resp::ParseStatus status = resp::ParseStatus::kNeedMore;
   while (batch_.size() < batch_max &&
          (status = parser_.next(request)) == resp::ParseStatus::kRequest) {
-    add_to_batch(request.args, layout, database);
+    ParsedRequest& parsed = batch_.emplace_back();
+    parsed.spec = find_spec(request.args);
+    parsed.first_arg = static_cast<uint32_t>(batch_args_.size());
+    parsed.arg_count = static_cast<uint32_t>(request.args.size());
+    batch_args_.insert(batch_args_.end(), request.args.begin(), request.args.end());
+    if (parsed.spec != nullptr) {
+      const auto first = static_cast<size_t>(parsed.spec->keys.first);
+      if (first != 0 && first < request.args.size()) {
+        parsed.has_key = true;
+        parsed.key = layout.client_key(database, request.args[first]);
+      }
+    }
   }
   requests_since_yield_ += batch_.size();
   return status;
-}
-
-void RequestReader::add_to_batch(std::span<const std::string_view> args,
-                                 const colocation::KeyLayout& layout, uint8_t database) {
-  ParsedRequest& parsed = batch_.emplace_back();
-  parsed.spec = find_spec(args);
-  parsed.first_arg = static_cast<uint32_t>(batch_args_.size());
-  parsed.arg_count = static_cast<uint32_t>(args.size());
-  batch_args_.insert(batch_args_.end(), args.begin(), args.end());
-  if (parsed.spec != nullptr) {
-    const auto first = static_cast<size_t>(parsed.spec->keys.first);
-    if (first != 0 && first < args.size()) {
-      parsed.has_key = true;
-      parsed.key = layout.client_key(database, args[first]);
-    }
-  }
 }
 
 void RequestReader::remap_keys(const colocation::KeyLayout& layout, uint8_t database) {

@@ -88,9 +88,6 @@ class RequestReader {
   /// A session yields to other clients after this many requests.
   static constexpr size_t kRequestsPerYield = 1024;
 
-  void add_to_batch(std::span<const std::string_view> args, const colocation::KeyLayout& layout,
-                    uint8_t database);
-
   resp::RequestParser parser_;
   /// The parsed requests. Their arguments point into the parser's buffer.
   std::vector<ParsedRequest> batch_;

@@ -9,12 +9,7 @@ namespace kindred::session {
 namespace {
 
 void field(std::string& line, std::string_view name, std::string_view value) {
-  if (!line.empty()) {
-    line += ' ';
-  }
-  line += name;
-  line += '=';
-  line += value;
+  line.append(line.empty() ? "" : " ").append(name).append("=").append(value);
 }
 
 void field(std::string& line, std::string_view name, uint64_t value) {

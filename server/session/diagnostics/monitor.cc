@@ -2,6 +2,8 @@
 
 #include <cstdio>
 
+#include <boost/algorithm/hex.hpp>
+#include <iterator>
 #include "protocol/resp/ascii.h"
 
 namespace kindred::session {
@@ -41,37 +43,17 @@ size_t visible_arg_count(const commands::CommandSpec& spec,
 }
 
 void append_quoted(std::string& line, std::string_view text) {
+  constexpr std::string_view kEscaped = "\\\"\n\r\t\a\b";
+  constexpr std::string_view kEscapeLetters = "\\\"nrtab";
   line += '"';
   for (const char byte : text) {
-    switch (byte) {
-      case '\\':
-      case '"':
-        line += '\\';
-        line += byte;
-        break;
-      case '\n':
-        line += "\\n";
-        break;
-      case '\r':
-        line += "\\r";
-        break;
-      case '\t':
-        line += "\\t";
-        break;
-      case '\a':
-        line += "\\a";
-        break;
-      case '\b':
-        line += "\\b";
-        break;
-      default:
-        if (byte >= ' ' && byte <= '~') {
-          line += byte;
-        } else {
-          char code[5];
-          std::snprintf(code, sizeof code, "\\x%02x", static_cast<unsigned>(byte) & 0xffU);
-          line += code;
-        }
+    if (byte >= ' ' && byte <= '~' && byte != '\\' && byte != '"') {
+      line += byte;
+    } else if (const size_t at = kEscaped.find(byte); at != std::string_view::npos) {
+      line += {'\\', kEscapeLetters[at]};
+    } else {
+      line += "\\x";
+      boost::algorithm::hex_lower(&byte, &byte + 1, std::back_inserter(line));
     }
   }
   line += '"';

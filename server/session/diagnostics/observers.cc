@@ -34,7 +34,7 @@ void note_script_call(Session& session, const commands::CommandSpec& spec,
     return;
   }
   if (session.tracker() != nullptr) {
-    session.hub().tracking().note_script_command(*session.tracker(), spec, args);
+    session.hub().tracking().note_reads(*session.tracker(), spec, args, /*were_read_before=*/true);
   }
   if (session.hub().pubsub().is_monitored()) {
     broadcast_monitor_line(session.hub(), database, "lua", redacted_args(spec, args));

@@ -26,10 +26,6 @@ void write_preference(resp::ReplyWriter& reply, const RingView& view, NodeId id,
   write_text_field(reply, "role", role);
 }
 
-bool is_among(std::span<const NodeId> nodes, NodeId node) {
-  return std::find(nodes.begin(), nodes.end(), node) != nodes.end();
-}
-
 }  // namespace
 
 bool RingView::is_up(NodeId id) const {
@@ -47,8 +43,7 @@ RingView ring_view(Call& call) {
 }
 
 MemberStatus status_of(std::span<const MemberStatus> statuses, NodeId id) {
-  const auto found = std::find_if(statuses.begin(), statuses.end(),
-                                  [id](const MemberStatus& status) { return status.id == id; });
+  const auto found = std::ranges::find(statuses, id, &MemberStatus::id);
   return found == statuses.end() ? MemberStatus{.id = id} : *found;
 }
 
@@ -92,7 +87,7 @@ void write_preference_list(resp::ReplyWriter& reply, const RingView& view,
     const std::span<const NodeId> others =
         reads_old ? std::span<const NodeId>(move->new_replicas) : cluster.ring.owners(partition);
     for (const NodeId node : others) {
-      if (!is_among(primaries, node)) {
+      if (std::ranges::count(primaries, node) == 0) {
         listed.push_back({node, reads_old ? "arriving" : "departing"});
       }
     }
@@ -103,10 +98,7 @@ void write_preference_list(resp::ReplyWriter& reply, const RingView& view,
   }
   const size_t owners = listed.size();
   for (const NodeId node : ring_walk(cluster.ring, members, partition)) {
-    const bool is_owner =
-        std::any_of(listed.begin(), listed.begin() + static_cast<std::ptrdiff_t>(owners),
-                    [node](const Listed& one) { return one.node == node; });
-    if (!is_owner) {
+    if (std::ranges::count(std::span(listed).first(owners), node, &Listed::node) == 0) {
       listed.push_back({node, "fallback"});
     }
   }
@@ -170,8 +162,8 @@ std::string_view state_of(const RingView& view, const membership::Member& member
   return member.is_leaving ? "leaving" : "up";
 }
 
-std::string_view gossip_state_text(membership::SwimState word) {
-  switch (word) {
+std::string_view gossip_state_text(membership::SwimState state) {
+  switch (state) {
     case membership::SwimState::kAlive:
       return "alive";
     case membership::SwimState::kSuspect:
@@ -204,11 +196,10 @@ void write_gossip(resp::ReplyWriter& reply, const RingView& view, NodeId member)
 
 void write_members(resp::ReplyWriter& reply, const RingView& view) {
   const membership::ClusterConfig& cluster = *view.cluster;
-  const ClusterLoad held = cluster_load(cluster);
+  ClusterLoad total = cluster_load(cluster);
   reply.array(cluster.members.size());
   for (const membership::Member& member : cluster.members) {
-    const auto found = held.by_node.find(member.id);
-    const MemberLoad load = found == held.by_node.end() ? MemberLoad() : found->second;
+    const MemberLoad& load = total.by_node[member.id];
     reply.map(15);
     write_text_field(reply, "node", view.name_of(member.id));
     write_text_field(reply, "id", membership::id_text(member.id));
@@ -220,7 +211,7 @@ void write_members(resp::ReplyWriter& reply, const RingView& view) {
     write_number_field(reply, "partitions", load.partitions);
     write_number_field(reply, "first_places", load.first_places);
     write_number_field(reply, "arriving", load.arriving);
-    write_text_field(reply, "share_percent", share_text(load.partitions, held.replicas));
+    write_text_field(reply, "share_percent", share_text(load.partitions, total.replicas));
     write_gossip(reply, view, member.id);
   }
 }

@@ -19,16 +19,6 @@ void pack(std::string_view text, std::string* packed) {
   packed->append(text);
 }
 
-void pack_arg(std::string_view arg, std::string* packed) {
-  if (arg.size() <= kArgBytesMax) {
-    pack(arg, packed);
-    return;
-  }
-  pack(std::string(arg.substr(0, kArgBytesMax)) + "... (" +
-           std::to_string(arg.size() - kArgBytesMax) + " more bytes)",
-       packed);
-}
-
 }  // namespace
 
 void pack_slow_args(const commands::CommandSpec& spec, std::span<const std::string_view> args,
@@ -41,7 +31,13 @@ void pack_slow_args(const commands::CommandSpec& spec, std::span<const std::stri
     args = redacted;
   }
   for (const std::string_view arg : args.first(kept)) {
-    pack_arg(arg, packed);
+    if (arg.size() <= kArgBytesMax) {
+      pack(arg, packed);
+    } else {
+      pack(std::string(arg.substr(0, kArgBytesMax)) + "... (" +
+               std::to_string(arg.size() - kArgBytesMax) + " more bytes)",
+           packed);
+    }
   }
   if (kept < args.size()) {
     pack("... (" + std::to_string(args.size() - kept) + " more arguments)", packed);

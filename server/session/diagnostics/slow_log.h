@@ -7,6 +7,7 @@
 #include <string_view>
 #include <vector>
 
+#include <algorithm>
 #include "protocol/command/command_spec.h"
 
 namespace kindred::session {
@@ -36,11 +37,7 @@ class SlowLog {
     commands_.push_front(std::move(command));
     trim(length_max);
   }
-  void trim(size_t length_max) {
-    while (commands_.size() > length_max) {
-      commands_.pop_back();
-    }
-  }
+  void trim(size_t length_max) { commands_.resize(std::min(commands_.size(), length_max)); }
   void clear() { commands_.clear(); }
   const std::deque<SlowCommand>& commands() const { return commands_; }
 

@@ -22,13 +22,9 @@ uint64_t LatencyHistogram::bound_of(uint64_t per_mille) const {
 void SessionStats::count_error(std::string_view text, uint64_t count) {
   error_replies += count;
   const std::string_view prefix = text.substr(0, text.find(' '));
-  for (Error& error : errors) {
-    if (error.prefix == prefix) {
-      error.count += count;
-      return;
-    }
-  }
-  if (errors.size() < kErrorPrefixesMax) {
+  if (const auto known = std::ranges::find(errors, prefix, &Error::prefix); known != errors.end()) {
+    known->count += count;
+  } else if (errors.size() < kErrorPrefixesMax) {
     errors.push_back({std::string(prefix), count});
   }
 }
@@ -42,9 +38,7 @@ void SessionStats::add(const SessionStats& other) {
     commands[i].latency.add(other.commands[i].latency);
   }
   for (const Error& theirs : other.errors) {
-    const auto ours = std::find_if(errors.begin(), errors.end(), [&](const Error& error) {
-      return error.prefix == theirs.prefix;
-    });
+    const auto ours = std::ranges::find(errors, theirs.prefix, &Error::prefix);
     if (ours != errors.end()) {
       ours->count += theirs.count;
     } else {

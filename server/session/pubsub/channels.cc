@@ -32,17 +32,11 @@ bool Subscriptions::remove(SubscriptionKind kind, std::string_view name) {
 }
 
 bool Subscriptions::empty() const {
-  return std::all_of(names_.begin(), names_.end(),
-                     [](const Names& names) { return names.empty(); });
+  return std::ranges::all_of(names_, [](const Names& names) { return names.empty(); });
 }
 
 void Channels::add(SubscriptionKind kind, std::string_view name, SessionId listener) {
-  Listeners& listeners = by_name_[static_cast<size_t>(kind)];
-  auto found = listeners.find(name);
-  if (found == listeners.end()) {
-    found = listeners.emplace(name, std::vector<SessionId>()).first;
-  }
-  found->second.push_back(listener);
+  by_name_[static_cast<size_t>(kind)][std::string(name)].push_back(listener);
 }
 
 void Channels::remove(SubscriptionKind kind, std::string_view name, SessionId listener) {
@@ -60,9 +54,9 @@ void Channels::remove(SubscriptionKind kind, std::string_view name, SessionId li
 std::vector<uint64_t> Channels::name_hashes(SubscriptionKind kind) const {
   std::vector<uint64_t> hashes;
   hashes.reserve(count(kind));
-  for_each(kind, [&](const std::string& name, const auto&) {
-    hashes.push_back(std::hash<std::string>()(name));
-  });
+  for (const auto& entry : of(kind)) {
+    hashes.push_back(std::hash<std::string>()(entry.first));
+  }
   std::sort(hashes.begin(), hashes.end());
   return hashes;
 }

@@ -3,7 +3,6 @@
 #include <array>
 #include <cstdint>
 #include <map>
-#include <memory>
 #include <set>
 #include <string>
 #include <string_view>
@@ -50,22 +49,14 @@ class Channels {
 
   /// Returns the subscribers of exactly this name, or null if there are none.
   const std::vector<SessionId>* listeners(SubscriptionKind kind, std::string_view name) const;
-  /// Calls `visit(name, listeners)` for each name that has subscribers.
-  template <typename Visit>
-  void for_each(SubscriptionKind kind, Visit visit) const {
-    for (const auto& [name, listeners] : of(kind)) {
-      visit(name, listeners);
-    }
-  }
+  using Listeners = std::map<std::string, std::vector<SessionId>, std::less<>>;
+  /// Returns each channel or pattern that has subscribers, with those subscribers.
+  const Listeners& of(SubscriptionKind kind) const { return by_name_[static_cast<size_t>(kind)]; }
   size_t count(SubscriptionKind kind) const { return of(kind).size(); }
   /// Returns the sorted hashes of all names that have subscribers.
   std::vector<uint64_t> name_hashes(SubscriptionKind kind) const;
 
  private:
-  using Listeners = std::map<std::string, std::vector<SessionId>, std::less<>>;
-
-  const Listeners& of(SubscriptionKind kind) const { return by_name_[static_cast<size_t>(kind)]; }
-
   std::array<Listeners, static_cast<size_t>(SubscriptionKind::kCount)> by_name_;
 };
 

@@ -70,41 +70,34 @@ Event event_of(const commands::CommandSpec& spec, const Operation& operation, ui
     case commands::CommandId::kRestore:
     case commands::CommandId::kRestoreAsking:
       return {deletes ? std::string_view("del") : "restore", event_class::kGeneric};
-    case commands::CommandId::kSort:
-      if (!deletes) {
-        return {"sortstore", event_class::kList};
-      }
-      break;
-    case commands::CommandId::kSinterstore:
-    case commands::CommandId::kSunionstore:
-    case commands::CommandId::kSdiffstore:
-      if (!deletes) {
-        return {spec.name, event_class::kSet};
-      }
-      break;
-    case commands::CommandId::kZinterstore:
-    case commands::CommandId::kZunionstore:
-    case commands::CommandId::kZdiffstore:
-    case commands::CommandId::kZrangestore:
-    case commands::CommandId::kZpopmin:
-    case commands::CommandId::kZpopmax:
-    case commands::CommandId::kZremrangebyrank:
-    case commands::CommandId::kZremrangebyscore:
-    case commands::CommandId::kZremrangebylex:
-      if (!deletes) {
-        return {spec.name, event_class::kSortedSet};
-      }
-      break;
-    case commands::CommandId::kGeosearchstore:
-    case commands::CommandId::kGeoradius:
-    case commands::CommandId::kGeoradiusbymember:
-      if (!deletes) {
-        const bool is_search = spec.id == commands::CommandId::kGeosearchstore;
-        return {is_search ? spec.name : "georadiusstore", event_class::kSortedSet};
-      }
-      break;
     default:
       break;
+  }
+  if (!deletes) {
+    switch (spec.id) {
+      case commands::CommandId::kSort:
+        return {"sortstore", event_class::kList};
+      case commands::CommandId::kSinterstore:
+      case commands::CommandId::kSunionstore:
+      case commands::CommandId::kSdiffstore:
+        return {spec.name, event_class::kSet};
+      case commands::CommandId::kZinterstore:
+      case commands::CommandId::kZunionstore:
+      case commands::CommandId::kZdiffstore:
+      case commands::CommandId::kZrangestore:
+      case commands::CommandId::kGeosearchstore:
+      case commands::CommandId::kZpopmin:
+      case commands::CommandId::kZpopmax:
+      case commands::CommandId::kZremrangebyrank:
+      case commands::CommandId::kZremrangebyscore:
+      case commands::CommandId::kZremrangebylex:
+        return {spec.name, event_class::kSortedSet};
+      case commands::CommandId::kGeoradius:
+      case commands::CommandId::kGeoradiusbymember:
+        return {"georadiusstore", event_class::kSortedSet};
+      default:
+        break;
+    }
   }
   switch (operation.kind) {
     case OpKind::kSet:

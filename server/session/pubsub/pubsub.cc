@@ -31,12 +31,11 @@ size_t PubSub::publish(const Publication& publication) {
     deliver(*listeners, publication.to_shard_channel ? "smessage" : "message", nullptr);
   }
   if (!publication.to_shard_channel) {
-    channels_.for_each(SubscriptionKind::kPattern,
-                       [&](const std::string& pattern, const std::vector<SessionId>& listeners) {
-                         if (resp::glob_match(pattern, publication.channel)) {
-                           deliver(listeners, "pmessage", &pattern);
-                         }
-                       });
+    for (const auto& [pattern, listeners] : channels_.of(SubscriptionKind::kPattern)) {
+      if (resp::glob_match(pattern, publication.channel)) {
+        deliver(listeners, "pmessage", &pattern);
+      }
+    }
   }
   return receivers;
 }
@@ -56,18 +55,17 @@ notifications::Tally PubSub::answer(const notifications::PollQuery& query) {
       break;
     case notifications::PollQuery::Kind::kReceivers:
       tally[""] = listeners_of(words[0]);
-      channels_.for_each(SubscriptionKind::kPattern, [&](const std::string& pattern,
-                                                         const auto& listeners) {
+      for (const auto& [pattern, listeners] : channels_.of(SubscriptionKind::kPattern)) {
         tally[""] +=
             !query.of_shard_channels && resp::glob_match(pattern, words[0]) ? listeners.size() : 0;
-      });
+      }
       break;
     case notifications::PollQuery::Kind::kChannels:
-      channels_.for_each(kind, [&](const std::string& name, const auto& listeners) {
+      for (const auto& [name, listeners] : channels_.of(kind)) {
         if (resp::glob_match(words[0], name)) {
           tally[name] = listeners.size();
         }
-      });
+      }
       break;
     case notifications::PollQuery::Kind::kListeners:
       for (const std::string& name : words) {
@@ -75,9 +73,9 @@ notifications::Tally PubSub::answer(const notifications::PollQuery& query) {
       }
       break;
     case notifications::PollQuery::Kind::kPatterns:
-      channels_.for_each(
-          SubscriptionKind::kPattern,
-          [&](const std::string& name, const auto& listeners) { tally[name] = listeners.size(); });
+      for (const auto& [name, listeners] : channels_.of(SubscriptionKind::kPattern)) {
+        tally[name] = listeners.size();
+      }
       break;
     default:
       break;

@@ -21,11 +21,11 @@ class Subscriber {
   bool has_subscriptions() const { return subscriptions_ != nullptr && !subscriptions_->empty(); }
   /// Returns whether the connection receives pub/sub messages or MONITOR lines.
   bool is_active() const { return monitors_ || has_subscriptions(); }
-  /// Returns whether the connection has been active since the last unsubscribe_all().
+  /// Returns whether the connection has subscribed or run MONITOR since the last unsubscribe_all().
   bool was_active() const { return monitors_ || subscriptions_ != nullptr; }
   /// Ends all subscriptions and MONITOR.
   void unsubscribe_all();
-  /// Also ignores later subscriptions, which an unfinished EXEC could make after a disconnect.
+  /// Unsubscribes a disconnected client for good, even if its unfinished EXEC subscribes again.
   void close() {
     unsubscribe_all();
     closed_ = true;

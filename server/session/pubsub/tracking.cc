@@ -111,11 +111,6 @@ bool Tracking::add_target(uint64_t client_id) {
   return targets_.contains(client_id);
 }
 
-void Tracking::note_closed(Session& session) {
-  stop(session);
-  note_closing(session);
-}
-
 void Tracking::note_closing(const Session& session) {
   if (targets_.erase(session.info().id) != 0) {
     hub_.service().run_at_hubs([gone = session.info().id](SessionHub& hub) {
@@ -151,11 +146,6 @@ void Tracking::note_command(Tracker& tracker, const commands::CommandSpec& spec,
   }
 }
 
-void Tracking::note_script_command(Tracker& tracker, const commands::CommandSpec& spec,
-                                   std::span<const std::string_view> args) {
-  note_reads(tracker, spec, args, /*were_read_before=*/true);
-}
-
 void Tracking::note_reads(Tracker& tracker, const commands::CommandSpec& spec,
                           std::span<const std::string_view> args, bool were_read_before) {
   const TrackingOptions& options = tracker.options;
@@ -168,18 +158,15 @@ void Tracking::note_reads(Tracker& tracker, const commands::CommandSpec& spec,
     // read.
     remember(tracker.session->info().id, key);
   }
-  commands::for_each_key(spec, args,
-                         [&](size_t index) { note_read(tracker, args[index], were_read_before); });
-}
-
-/// The reads of transactions and scripts are recorded only after they have run. If the key changed
-/// in between, the client missed the invalidation, so it is sent now.
-void Tracking::note_read(Tracker& tracker, std::string_view key, bool was_read_before) {
-  if (was_read_before && last_change_of(key) > tracker.reads_since) {
-    queue(tracker, {std::string(key)});
-  } else {
-    remember(tracker.session->info().id, key);
-  }
+  commands::for_each_key(spec, args, [&](size_t index) {
+    // The reads of transactions and scripts are recorded only after they have run. If the key
+    // changed in between, the client missed the invalidation, so send one now.
+    if (were_read_before && last_change_of(args[index]) > tracker.reads_since) {
+      queue(tracker, {std::string(args[index])});
+    } else {
+      remember(tracker.session->info().id, args[index]);
+    }
+  });
 }
 
 void Tracking::remember(uint64_t client_id, std::string_view key) {

@@ -76,15 +76,14 @@ class Tracking {
   /// Stops sending redirected invalidations to this client. Call this as soon as the client begins
   /// to close, for example after QUIT.
   void note_closing(const Session& session);
-  void note_closed(Session& session);
 
   /// Records the keys that a command is about to read, so that the client is notified when they
   /// change.
   void note_command(Tracker& tracker, const commands::CommandSpec& spec,
                     std::span<const std::string_view> args);
-  /// Tracks the keys that a command in the client's script has read.
-  void note_script_command(Tracker& tracker, const commands::CommandSpec& spec,
-                           std::span<const std::string_view> args);
+  /// Tracks the keys that a command reads. `were_read_before` means that it has already run.
+  void note_reads(Tracker& tracker, const commands::CommandSpec& spec,
+                  std::span<const std::string_view> args, bool were_read_before);
 
   void invalidate(const notifications::Changes& changes);
   void invalidate_all();
@@ -111,9 +110,6 @@ class Tracking {
   using ClientIds = boost::container::small_vector<uint64_t, 1>;
   using Readers = std::unordered_map<std::string, ClientIds>;
 
-  void note_reads(Tracker& tracker, const commands::CommandSpec& spec,
-                  std::span<const std::string_view> args, bool were_read_before);
-  void note_read(Tracker& tracker, std::string_view key, bool was_read_before);
   void remember(uint64_t client_id, std::string_view key);
   void forget(Readers::iterator at, uint64_t writer_id);
   void forget_all();

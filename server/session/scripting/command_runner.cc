@@ -1,6 +1,5 @@
 #include "server/session/scripting/command_runner.h"
 
-#include <algorithm>
 #include <chrono>
 #include <utility>
 
@@ -367,8 +366,8 @@ void CommandRunner::start_cluster_call(const commands::CommandSpec& spec) {
 }
 
 /// Schedules a cluster-wide command such as KEYS for the next event loop iteration. Running it now
-/// could re-enter the shard, which is this code's caller. Returns false, without scheduling it, if
-/// the keys written so far cannot be read yet.
+/// could re-enter the replication layer, which is in the middle of calling this runner. Returns
+/// false, without scheduling it, if the keys written so far cannot be read yet.
 bool CommandRunner::schedule_cluster_call() {
   if (!keys_.refresh_overlay()) {
     return false;

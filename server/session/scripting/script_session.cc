@@ -8,7 +8,7 @@ namespace kindred::session {
 ScriptSession::ScriptSession(Session& session) : session_(session) {
   session_.internal_.owner = this;
   // An internal session has no socket. Marking it as already listed keeps it from ever being added
-  // to the hub's list of sessions with output to send.
+  // to the scheduler's list of sessions with output to send.
   session_.schedule_.is_changed = true;
   ++session_.depth_;  // Prevents the session from freeing its reply slot before poll() does.
 }
@@ -69,7 +69,7 @@ void ScriptSession::run(const commands::CommandSpec& spec, std::span<const std::
 void ScriptSession::execute(const Operation& operation, uint32_t part) {
   if (is_awaited_) {
     // The command is continuing after background work, outside run() and poll(), where the keys
-    // must not be accessed. Queue the operation below, and ask the owner to call poll().
+    // must not be accessed. Queue the operation below, and ask the CommandRunner to call poll().
     setup_.wake();
   } else if (!blocked_.empty()) {
     // Earlier operations are still waiting for their keys, so this one must queue behind them.

@@ -6,7 +6,6 @@
 #include <optional>
 #include <span>
 #include <string>
-#include <string_view>
 #include <vector>
 
 #include "replication/membership/cluster.h"
@@ -23,7 +22,6 @@
 
 namespace kindred::catalog {
 struct CatalogUpdate;
-struct Script;
 }  // namespace kindred::catalog
 
 namespace kindred::session {

@@ -10,15 +10,7 @@ namespace {
 
 std::string with_count(std::string_view before, unsigned needed, std::string_view between,
                        unsigned seen) {
-  std::string text(before);
-  text += std::to_string(needed);
-  text += between;
-  text += std::to_string(seen);
-  return text;
-}
-
-std::string within(uint32_t timeout_ms) {
-  return " within " + std::to_string(timeout_ms) + " ms";
+  return std::string(before) + std::to_string(needed) + std::string(between) + std::to_string(seen);
 }
 
 /// Returns the quorum's name: "W", "PW", "DW", "R" or "PR".
@@ -38,7 +30,7 @@ std::string no_quorum(const Outcome& outcome, bool is_write, uint32_t timeout_ms
   const std::string before = (is_write ? "NOQUORUM write " : "NOQUORUM read ") +
                              std::string(part_name(outcome.unmet, is_write)) + "=";
   return with_count(before, outcome.needed, is_write ? " acked=" : " answered=", outcome.seen) +
-         within(timeout_ms);
+         " within " + std::to_string(timeout_ms) + " ms";
 }
 
 std::string no_replicas(const Outcome& outcome, bool is_write) {

@@ -2,7 +2,6 @@
 
 #include <cstdint>
 #include <string>
-#include <string_view>
 
 #include "replication/ports/operation.h"
 #include "replication/ports/scan.h"

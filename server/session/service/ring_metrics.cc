@@ -10,9 +10,7 @@ void RingMetrics::add(const RingMetrics& other) {
   copies += other.copies;
   data_bytes += other.data_bytes;
   for (const HintSummary& theirs : other.hints) {
-    const auto ours = std::find_if(hints.begin(), hints.end(), [&](const HintSummary& summary) {
-      return summary.target == theirs.target;
-    });
+    const auto ours = std::ranges::find(hints, theirs.target, &HintSummary::target);
     if (ours == hints.end()) {
       hints.push_back(theirs);
       continue;

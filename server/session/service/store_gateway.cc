@@ -42,8 +42,9 @@ void StoreGateway::submit(ClientToken token, uint64_t client_id, const commands:
   if (const uint32_t wanted = wanted_changes(); wanted != 0) {
     notifications_.note_submitted(wanted, token, spec, operation,
                                   {client_id, overlaps_read_quorum(operation)}, now_ms_);
-    noted.flags |=
-        is_write(operation.kind) && (wanted & ~kWantChangedKeys) != 0 ? op_flag::kWantEffects : 0;
+    noted.flags |= is_write(operation.kind) && (wanted & ~notifications::kWantChangedKeys) != 0
+                       ? op_flag::kWantEffects
+                       : 0;
   }
   if (router_.try_bypass(noted)) {
     service_->submit(token, noted);

@@ -38,7 +38,7 @@ class StoreGateway final : private colocation::RoutePorts {
   /// Returns how many times refresh() has seen the cluster configuration change.
   uint64_t config_changes() const { return config_changes_; }
   bool ready() const { return ready_; }
-  /// The service's cluster clock at the last refresh().
+  /// Returns the cluster time in Unix milliseconds as of the last refresh().
   uint64_t now_ms() const { return now_ms_; }
   const colocation::KeyLayout& layout() const { return router_.layout(); }
   colocation::KeyRouter& router() { return router_; }

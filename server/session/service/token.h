@@ -49,7 +49,7 @@ struct TokenParts {
 
 /// The maximum numbers of sessions per worker, commands in flight per session, and operations in
 /// flight per command. They follow from the widths of the token's fields.
-/// The highest session index marks KeyRouter's own requests.
+/// The highest session index is reserved for key migration requests, which have no client.
 inline constexpr uint32_t kSessionsMax = (1U << TokenParts::kIndexBits) - 1;
 inline constexpr uint32_t kSlotsMax = 1U << TokenParts::kSlotBits;
 inline constexpr uint32_t kPartsMax = 1U << TokenParts::kPartBits;

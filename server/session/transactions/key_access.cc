@@ -105,7 +105,8 @@ std::optional<Outcome> KeyAccess::run(const commands::CommandSpec& spec,
   }
   Operation routed = operation;
   routed.key = *full;
-  if ((request_.wanted_changes & ~kWantChangedKeys) != 0 && is_write(operation.kind)) {
+  if ((request_.wanted_changes & ~notifications::kWantChangedKeys) != 0 &&
+      is_write(operation.kind)) {
     routed.flags |= op_flag::kWantEffects;
   }
   if (!keys_->precompute(routed)) {
@@ -126,7 +127,7 @@ void KeyAccess::note_outcome(const commands::CommandSpec& spec, const Operation&
   if (outcome.code == OutcomeCode::kOk && looks_keys_up(spec)) {
     ++(is_hit(outcome, now_ms_) ? result_.hits : result_.misses);
   }
-  if ((request_.wanted_changes & ~kWantChangedKeys) != 0) {
+  if ((request_.wanted_changes & ~notifications::kWantChangedKeys) != 0) {
     const size_t before = notifications_.gathered().events.size();
     notifications_.note_action(request_.wanted_changes, spec, operation, outcome, now_ms_);
     written_bytes_ += (notifications_.gathered().events.size() - before) *

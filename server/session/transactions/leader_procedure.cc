@@ -148,8 +148,8 @@ class LeaderProcedure final : public Procedure {
   std::forward_list<std::string> full_names_;
   std::vector<KeyRef> full_keys_;
   std::optional<CommandRunner> runner_;
-  /// The leader reads the declared keys before the first resume(). If a migration was in progress
-  /// then, it may have read a key that had not arrived yet.
+  /// A hash of the key-to-partition mapping at decode time, when the leader starts loading keys. If
+  /// it differs from the sender's, a key may have been loaded from the wrong partition.
   uint64_t decoded_layout_digest_ = 0;
   bool are_keys_open_ = false;
 };

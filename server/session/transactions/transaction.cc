@@ -18,11 +18,14 @@ void Transaction::discard_and_fail() {
   set_broken();
 }
 
-/// Builds a queue entry that owns its arguments. Small arguments are copied into one allocation.
-/// Large ones keep a reference to their receive buffer if possible, which avoids a copy.
-Transaction::Queued Transaction::make_queued(const commands::CommandSpec& spec,
-                                             std::span<const std::string_view> args) {
-  Queued queued;
+void Transaction::queue(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
+  if (broken_) {
+    return;
+  }
+  queued_bytes_ += bytes_of(args);
+  // Small arguments are copied into one allocation. Large ones keep a reference to their receive
+  // buffer if possible, which avoids a copy.
+  Queued& queued = commands_.emplace_back();
   queued.spec = &spec;
   queued.args.reserve(args.size());
   size_t small_bytes = 0;
@@ -41,15 +44,6 @@ Transaction::Queued Transaction::make_queued(const commands::CommandSpec& spec,
       queued.args.push_back(queued.kept.emplace_back(Value::copied(arg)).bytes());
     }
   }
-  return queued;
-}
-
-void Transaction::queue(const commands::CommandSpec& spec, std::span<const std::string_view> args) {
-  if (broken_) {
-    return;
-  }
-  queued_bytes_ += bytes_of(args);
-  commands_.push_back(make_queued(spec, args));
   if (has_effect(spec)) {
     effects_end_ = commands_.size();
   }

@@ -2,7 +2,6 @@
 
 #include <cstddef>
 #include <span>
-#include <string>
 #include <string_view>
 #include <utility>
 #include <vector>
@@ -99,9 +98,6 @@ class Transaction {
     access::Refusal refusal;
     CommandResult result;
   };
-
-  static Queued make_queued(const commands::CommandSpec& spec,
-                            std::span<const std::string_view> args);
 
   State state_ = State::kNone;
   bool broken_ = false;

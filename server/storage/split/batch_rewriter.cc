@@ -231,9 +231,8 @@ Status BatchRewriter::put_collection(const std::string& key, State state) {
     if (Status status = find_elements(key, before->generation, &stored_dots); !status.ok()) {
       return status;
     }
-    const auto shared = static_cast<size_t>(
-        std::count_if(stored_dots.begin(), stored_dots.end(),
-                      [&state](const Dot& dot) { return state.find(dot) != nullptr; }));
+    const auto shared = static_cast<size_t>(std::ranges::count_if(
+        stored_dots, [&state](const Dot& dot) { return state.find(dot) != nullptr; }));
     const bool is_intact = stored_dots.size() == before->count;
     if (is_intact && stored_dots.size() + state.siblings.size() - 2 * shared <= kDifferingMax) {
       put_difference(key, *before, stored_dots, state);

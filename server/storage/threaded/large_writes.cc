@@ -104,8 +104,8 @@ void LargeWrites::move_to(Entry& entry, WriteGroup* group) {
 
 std::list<LargeWrites::Entry> LargeWrites::take(const GroupedWrite* write) {
   std::list<Entry> taken;
-  const auto found = std::find_if(entries_.begin(), entries_.end(),
-                                  [write](const Entry& entry) { return &entry.write == write; });
+  const auto found =
+      std::ranges::find_if(entries_, [write](const Entry& entry) { return &entry.write == write; });
   KINDRED_ASSERT(found != entries_.end() && found->is_submitted,
                  "A large write completes once, after it was submitted.");
   taken.splice(taken.begin(), entries_, found);

@@ -62,9 +62,7 @@ void StorageReaders::queue_range_reads(std::vector<PendingRangeRead>* ranges) {
   {
     const std::lock_guard lock(mutex_);
     for (PendingRangeRead& request : *ranges) {
-      StorageRead& read = reads_.emplace_back();
-      read.token = request.token;
-      read.range.emplace(std::move(request.read));
+      reads_.push_back({request.token, {}, 0, std::move(request.read)});
     }
   }
   ready_.notify_all();

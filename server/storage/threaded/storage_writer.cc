@@ -253,7 +253,6 @@ void StorageWriter::publish_large_result(const GroupedWrite& write, const plugin
   results_.publish(std::move(result));
 }
 
-// Builds batch_ from the group's writes.
 void StorageWriter::build_batch(const WriteGroup& group) {
   batch_.clear();
   for (size_t i = 0; i < group.size(); ++i) {

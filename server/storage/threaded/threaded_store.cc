@@ -415,15 +415,15 @@ void ThreadedStore::finish_load(const StorageResult& result, StoreClient& client
     }
     State state;
     LoadStatus status = failed_load(result.status);
-    const GroupedWrite* unstored = find_pending_write(result.stored_key);
-    if (unstored != nullptr && unstored->blocks_loads) {
+    const GroupedWrite* pending = find_pending_write(result.stored_key);
+    if (pending != nullptr && pending->blocks_loads) {
       if (is_key_valid) {
         load(decoded_key, token);  // The previous callback changed the key, so load it again.
       }
       continue;
     }
-    if (unstored != nullptr) {
-      status = read_pending_write(key, *unstored, &state);
+    if (pending != nullptr) {
+      status = read_pending_write(key, *pending, &state);
     } else if (loading.is_superseded) {
       status = decode_trusted(key, loading.record, &state);
     } else if (result.huge != nullptr) {

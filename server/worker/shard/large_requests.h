@@ -57,7 +57,7 @@ class LargeRequests {
     std::erase_if(works_, [now_us](const Work& work) { return work.until_us < now_us; });
   }
 
-  /// Calls `visit(waits, id, key_hash)` for each tracked record.
+  /// Calls `visit(waiter, id, key_hash)` for each tracked request.
   template <typename Visit>
   void for_each(const Visit& visit) {
     for (const Work& work : works_) {

@@ -79,9 +79,9 @@ void LocalScans::range_read(StoreToken token, bool ok, std::span<const RangeEntr
     return;
   }
   if (!more) {
-    const SlotListing finished = std::move(listing);
+    SlotListing finished = std::move(listing);
     listings_.erase(found);
-    finished.answer(std::vector<std::string>(finished.keys));
+    finished.answer(std::move(finished.keys));
     return;
   }
   const RangeEntry& last = entries.back();

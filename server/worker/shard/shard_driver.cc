@@ -93,25 +93,21 @@ void ShardDriver::receive(NodeId from, const Message& message) {
   shard_.receive(from, message, worker_.now);
 }
 
-bool ShardDriver::deliver_storage() {
-  return store_.deliver(*this);
-}
-
 // Frames are sent before the storage batch is submitted. Submitting wakes the storage thread, which
 // could preempt this thread and delay the frames.
 void ShardDriver::flush() {
   for (PeerOutput& output : outputs_) {
-    if (output.builder.message_count() > 0) {
-      finish_frame(output);
-    }
+    finish_frame(output);
   }
   store_.flush();
   large_key_hash_ = 0;
 }
 
 void ShardDriver::finish_frame(PeerOutput& output) {
-  outlet_.deliver_frame(output.node, output.builder.finish(origin_));
-  output.builder.clear();
+  if (output.builder.message_count() > 0) {
+    outlet_.deliver_frame(output.node, output.builder.finish(origin_));
+    output.builder.clear();
+  }
 }
 
 peer::FrameBuilder& ShardDriver::builder_for(NodeId to) {
@@ -195,7 +191,7 @@ void ShardDriver::send(NodeId to, const Message& message) {
 
 void ShardDriver::send_buffered(NodeId to) {
   for (PeerOutput& output : outputs_) {
-    if (output.node == to && output.builder.message_count() > 0) {
+    if (output.node == to) {
       finish_frame(output);
     }
   }
@@ -221,11 +217,6 @@ bool ShardDriver::resolve(std::string_view resolver, const KeyRef& key,
 
 uint64_t ShardDriver::random() {
   return io::random_number();
-}
-
-void ShardDriver::lost(const KeyRef& key, bool was_promised, const State& lost,
-                       const State* shown) {
-  shard_.lost(key, was_promised, lost, shown, worker_.now);
 }
 
 void ShardDriver::stored(StoreToken token, bool ok) {
@@ -394,8 +385,8 @@ bool ShardDriver::has_space_for(size_t bytes) {
 }
 
 void ShardDriver::loads_huge(uint64_t key_hash, uint64_t elements) {
-  constexpr size_t kBytesLikeAnElement = 64;
-  large_work_.begin(LargeRequests::kAnyNode, key_hash, elements * kBytesLikeAnElement,
+  constexpr size_t kEstimatedElementBytes = 64;
+  large_work_.begin(LargeRequests::kAnyNode, key_hash, elements * kEstimatedElementBytes,
                     worker_.now.mono_us, key_hash);
   worker_.node.peers.note_key_progress(key_hash);
   shard_.set_long_load(key_hash, elements != 0, worker_.now);

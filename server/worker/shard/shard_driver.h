@@ -70,7 +70,7 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   void receive_large(NodeId from, const peer::Frame& frame,
                      const boost::intrusive_ptr<ByteBlock>& assembled);
   /// Passes completed storage operations to the shard. Returns true if there were any.
-  bool deliver_storage();
+  bool deliver_storage() { return store_.deliver(*this); }
   /// Sends the peer frames and the storage batch collected during this event loop iteration.
   void flush();
 
@@ -165,7 +165,9 @@ class ShardDriver final : public ShardPorts, public LargeRecordPorts, private st
   void send_buffered(NodeId to);
   void send_large(NodeId to, const Message& message);
 
-  void lost(const KeyRef& key, bool was_promised, const State& lost, const State* shown) override;
+  void lost(const KeyRef& key, bool was_promised, const State& lost, const State* shown) override {
+    shard_.lost(key, was_promised, lost, shown, worker_.now);
+  }
   void stored(StoreToken token, bool ok) override;
   void loaded(StoreToken token, LoadStatus status, const State& state) override {
     shard_.loaded(token, status, state, worker_.now);

@@ -139,14 +139,6 @@ void ShardHost::handle(InboundLargeFrame& inbound) {
   receive_large(inbound.from, peer::frame_in(*inbound.assembled), inbound.assembled);
 }
 
-void ShardHost::handle(OutboundFrame& outbound) {
-  state_.node.peers.send_frame(outbound.to, outbound.bytes);
-}
-
-void ShardHost::handle(OutboundLargeFrame& outbound) {
-  state_.node.peers.send_large(outbound.to, std::move(outbound.frame));
-}
-
 void ShardHost::run_in_background(std::function<void()> job, std::function<void()> done) {
   if (!background_thread_) {
     background_thread_.emplace();

@@ -53,8 +53,12 @@ class ShardHost final : private ShardOutlet {
                      const boost::intrusive_ptr<ByteBlock>& assembled);
   void handle(InboundFrame& inbound);
   void handle(InboundLargeFrame& inbound);
-  void handle(OutboundFrame& outbound);
-  void handle(OutboundLargeFrame& outbound);
+  void handle(OutboundFrame& outbound) {
+    state_.node.peers.send_frame(outbound.to, outbound.bytes);
+  }
+  void handle(OutboundLargeFrame& outbound) {
+    state_.node.peers.send_large(outbound.to, std::move(outbound.frame));
+  }
 
   void run_in_background(std::function<void()> job, std::function<void()> done) override;
 

@@ -35,14 +35,11 @@ void ShardRequests::submit_scan(ClientToken token, const ScanRequest& request) {
                             ? state_.worker_of(static_cast<uint16_t>(
                                   state_.view->cluster_config->ring.partition_of(slot)))
                             : state_.index;
+  ForwardedScan scan{with_origin(token, state_.index), request};
   if (owner != state_.index) {
-    mail_.send_to(owner, ForwardedScan{with_origin(token, state_.index), request});
-  } else if (state_.driver) {
-    state_.driver->shard().submit_scan(with_origin(token, state_.index), request, state_.now);
+    mail_.send_to(owner, std::move(scan));
   } else {
-    ScanPage page;
-    page.no_replicas = true;
-    hub_.scan_done(token, std::move(page));
+    handle(scan);
   }
 }
 
@@ -115,22 +112,10 @@ void ShardRequests::handle(ForwardedScan& request) {
   deliver_page(request.token, std::move(page));
 }
 
-void ShardRequests::handle(ForwardedWait& tagged) {
+void ShardRequests::handle(ForwardedWait& request) {
   if (state_.driver) {
-    state_.driver->shard().await(tagged.restore_key(), state_.now);
+    state_.driver->shard().await(request.restore_key(), state_.now);
   }
-}
-
-void ShardRequests::handle(ForwardedOutcome& answer) {
-  hub_.operation_done(answer.token, std::move(answer.outcome));
-}
-
-void ShardRequests::handle(ForwardedPage& answer) {
-  hub_.scan_done(answer.token, std::move(answer.page));
-}
-
-void ShardRequests::handle(WokenClient& woken) {
-  hub_.wake(woken.token);
 }
 
 void ShardRequests::handle(StepMail& mail) {

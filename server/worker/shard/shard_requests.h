@@ -31,10 +31,12 @@ class ShardRequests {
   // Messages from other workers.
   void handle(ForwardedOperation& request);
   void handle(ForwardedScan& request);
-  void handle(ForwardedWait& tagged);
-  void handle(ForwardedOutcome& answer);
-  void handle(ForwardedPage& answer);
-  void handle(WokenClient& woken);
+  void handle(ForwardedWait& request);
+  void handle(ForwardedOutcome& answer) {
+    hub_.operation_done(answer.token, std::move(answer.outcome));
+  }
+  void handle(ForwardedPage& answer) { hub_.scan_done(answer.token, std::move(answer.page)); }
+  void handle(WokenClient& woken) { hub_.wake(woken.token); }
   void handle(StepMail& mail);
 
   /// Delivers the transaction messages that arrived before the startup scan was done.

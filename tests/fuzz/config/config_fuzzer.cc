@@ -23,14 +23,14 @@ void check(std::string_view text) {
   const std::string error = config::apply_config_text("file", text, &config);
   require(error.empty() || error.starts_with("file, line "));
   for (const config::Directive& directive : config::directives()) {
-    if (directive.print == nullptr || directive.repeatable() ||
+    if (directive.value.print == nullptr || directive.repeatable() ||
         directive.argument.find(' ') != std::string_view::npos) {
       continue;
     }
-    const std::string told = directive.print(config);
+    const std::string told = directive.value.print(config);
     config::Config again;
-    if (!told.empty() && directive.set(again, std::vector<std::string>{told}).empty()) {
-      require(directive.print(again) == told);
+    if (!told.empty() && directive.value.set(again, std::vector<std::string>{told}).empty()) {
+      require(directive.value.print(again) == told);
     }
   }
 }

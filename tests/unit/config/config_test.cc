@@ -219,10 +219,11 @@ TEST(DirectiveTable, NamesAreUniqueAndDefaultsAreTheConfigs) {
   for (const Directive& directive : directives()) {
     EXPECT_TRUE(names.insert(directive.name).second) << directive.name;
     EXPECT_FALSE(directive.summary.empty()) << directive.name;
-    if (directive.print == nullptr || directive.name == "peer-port" || directive.repeatable()) {
+    if (directive.value.print == nullptr || directive.name == "peer-port" ||
+        directive.repeatable()) {
       continue;
     }
-    const std::string printed = directive.print(config);
+    const std::string printed = directive.value.print(config);
     const auto as_size = parse_memory_size(directive.default_text);
     EXPECT_TRUE(printed == directive.default_text ||
                 (as_size && printed == std::to_string(*as_size)))

@@ -37,6 +37,7 @@ Result descend(const TestReplica& mine, const TestReplica& theirs) {
     EXPECT_LE(query->nodes.size(), MerkleDescent::kNodesMax);
     EXPECT_TRUE(std::is_sorted(query->nodes.begin(), query->nodes.end()));
     ++result.rounds;
+    result.nodes_asked += query->nodes.size();
     std::vector<uint64_t> hashes;
     for (uint32_t node : query->nodes) {
       hashes.push_back(theirs.tree().node(query->level, node));
@@ -48,7 +49,6 @@ Result descend(const TestReplica& mine, const TestReplica& theirs) {
     result.spans.push_back(*span);
     result.keys_listed += keys_in(mine, *span) + keys_in(theirs, *span);
   }
-  result.nodes_asked = descent.nodes_asked();
   result.assumed_all_differ = descent.assumed_all_differ();
   return result;
 }

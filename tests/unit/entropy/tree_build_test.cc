@@ -37,7 +37,7 @@ void build_under_writes(uint64_t prng_seed) {
   entropy::TreeBuild build(kSlots, 9);
   bool is_first = true;
   entropy::KeyPosition read_to;
-  while (!build.complete()) {
+  while (true) {
     write_both(replica, build, random);
     build.begin_page();
     for (uint64_t i = random() % 10; i > 0; --i) {
@@ -60,27 +60,26 @@ void build_under_writes(uint64_t prng_seed) {
     }
     if (done) {
       build.end_last_page();
-    } else {
-      read_to = page.back().first;
-      is_first = false;
-      build.end_page(read_to);
+      break;
     }
+    read_to = page.back().first;
+    is_first = false;
+    build.end_page(read_to);
   }
   write_both(replica, build, random);
   ASSERT_EQ(build.take(), replica.built(9)) << "prng_seed " << prng_seed;
 }
 
-TEST(entropy::TreeBuild, IsExactWhileWritesContinue) {
+TEST(TreeBuild, IsExactWhileWritesContinue) {
   for (uint64_t prng_seed = 1; prng_seed <= 300; ++prng_seed) {
     build_under_writes(prng_seed);
   }
 }
 
-TEST(entropy::TreeBuild, NoKeysYieldAnEmptyTree) {
+TEST(TreeBuild, NoKeysYieldAnEmptyTree) {
   entropy::TreeBuild build(kSlots, 8);
   build.begin_page();
   build.end_last_page();
-  EXPECT_TRUE(build.complete());
   EXPECT_EQ(build.take(), entropy::MerkleTree(kSlots, 8));
 }
 

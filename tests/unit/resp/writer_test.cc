@@ -38,7 +38,6 @@ TEST(ReplyWriter, WritesWhatBothVersionsShare) {
   expect_same([](ReplyWriter& w) { w.integer(INT64_MIN); }, ":-9223372036854775808\r\n");
   expect_same([](ReplyWriter& w) { w.bulk("va\r\nl"); }, "$5\r\nva\r\nl\r\n");
   expect_same([](ReplyWriter& w) { w.bulk(""); }, "$0\r\n\r\n");
-  expect_same([](ReplyWriter& w) { w.bulk_integer(-12); }, "$3\r\n-12\r\n");
   expect_same([](ReplyWriter& w) { w.array(3000000000); }, "*3000000000\r\n");
   expect_same([](ReplyWriter& w) { w.raw(":1\r\n"); }, ":1\r\n");
 }

@@ -57,7 +57,7 @@ inline Operation modification(Modification what, std::string_view value = {}, in
 
 inline types::Mutation run(const Operation& operation, const State& state,
                            uint64_t value_bytes_max = 512ULL << 20) {
-  return types::mutate(operation, state, types::winner(state, kNowMs), kNowMs,
+  return types::mutate(operation, types::winner(state, kNowMs), kNowMs,
                        types::MutationLimits{value_bytes_max});
 }
 

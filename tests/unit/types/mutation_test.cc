@@ -265,13 +265,22 @@ auto fields_of(const Operation& operation) {
                     operation.value.bytes(), operation.expire_at_ms, operation.integer);
 }
 
+using StringChange =
+    std::variant<string_change::ConditionalSet, string_change::Delete, string_change::Append,
+                 string_change::SetRange, string_change::Increment, string_change::IncrementByFloat,
+                 string_change::Expire, string_change::Persist, string_change::EditBits>;
+
+void pack_any(const StringChange& change, Operation* operation) {
+  std::visit([operation](const auto& one) { pack_change(one, operation); }, change);
+}
+
 /// A visitor that packs a change again and returns its variant index.
 struct Repacking {
   Operation* into;
 
   std::optional<size_t> operator()(std::monostate) const { return std::nullopt; }
   std::optional<size_t> operator()(const StringChange& change) const {
-    pack_change(change, into);
+    pack_any(change, into);
     return change.index();
   }
 };
@@ -283,7 +292,7 @@ TEST(StringChange, HasAStableWireLayout) {
   const auto check = [](const StringChange& change, What what, unsigned flags,
                         std::string_view value, uint64_t expire_at_ms, int64_t integer) {
     Operation packed;
-    pack_change(change, &packed);
+    pack_any(change, &packed);
     EXPECT_EQ(fields_of(packed), std::tuple(OpKind::kModify, what, static_cast<uint16_t>(flags),
                                             value, expire_at_ms, integer));
     Operation again;
