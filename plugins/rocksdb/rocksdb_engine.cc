@@ -2,6 +2,7 @@
 
 #include <rocksdb/db.h>
 #include <rocksdb/utilities/checkpoint.h>
+#include <rocksdb/version.h>
 #include <rocksdb/write_batch.h>
 
 #include <algorithm>
@@ -12,6 +13,7 @@
 #include <span>
 #include <string>
 #include <string_view>
+#include <tuple>
 #include <utility>
 #include <vector>
 
@@ -62,6 +64,25 @@ Status to_status(const rocksdb::Status& status) {
   const StatusCode code = error_code_of(status);
   return code == StatusCode::kNotFound ? Status(code)
                                        : Status(code, "rocksdb: " + status.ToString());
+}
+
+// Before version 8.5.3, a RocksDB iterator that cannot read the first block of a table file skips
+// the rest of that level and reports no error (https://github.com/facebook/rocksdb/pull/11782).
+constexpr bool kIteratorsHideErrors =
+    std::tuple(ROCKSDB_MAJOR, ROCKSDB_MINOR, ROCKSDB_PATCH) < std::tuple(8, 5, 3);
+
+// Returns the read error, if any, that `iterator` hid when it moved from the key `from` to its
+// current position. The move is repeated by an iterator that ignores range deletions, because the
+// defect is in the code that handles them.
+rocksdb::Status find_hidden_error(rocksdb::DB& db, rocksdb::ReadOptions options,
+                                  std::string_view from, const rocksdb::Iterator& iterator) {
+  options.ignore_range_deletions = true;
+  const std::unique_ptr<rocksdb::Iterator> probe(db.NewIterator(options));
+  probe->Seek(to_slice(from));
+  while (probe->Valid() && (!iterator.Valid() || probe->key().compare(iterator.key()) < 0)) {
+    probe->Next();
+  }
+  return probe->status();
 }
 
 struct PinnedSlice {
@@ -161,13 +182,26 @@ class RocksdbEngine : public Engine {
     if (db_ == nullptr) {
       return gone();
     }
+    bool entered_file = false;
+    options.table_filter = [&entered_file](const rocksdb::TableProperties&) {
+      entered_file = true;
+      return true;
+    };
     const std::unique_ptr<rocksdb::Iterator> iterator(db_->NewIterator(options));
-    for (iterator->Seek(to_slice(begin)); iterator->Valid(); iterator->Next()) {
-      if (!visitor(to_view(iterator->key()), to_view(iterator->value()))) {
-        return Status();
+    std::string position(begin);
+    for (iterator->Seek(position);; iterator->Next()) {
+      if (kIteratorsHideErrors && entered_file) {
+        if (const auto hidden = find_hidden_error(*db_, options, position, *iterator);
+            !hidden.ok()) {
+          return to_status(hidden);
+        }
+        entered_file = false;
       }
+      if (!iterator->Valid() || !visitor(to_view(iterator->key()), to_view(iterator->value()))) {
+        return to_status(iterator->status());
+      }
+      position = to_view(iterator->key());
     }
-    return to_status(iterator->status());
   }
 
   Status erase(std::string_view begin, std::string_view end) override {

@@ -23,8 +23,8 @@ class ClocksTest(unittest.TestCase):
         self.cluster = Cluster(nodes, {"storage-engine": "memory"})
         self.addCleanup(self.cluster.destroy)
         [library] = glob.glob("/usr/lib/*/faketime/libfaketimeMT.so.1")
-        # libfaketime and jemalloc call each other at startup and deadlock, so use libc's malloc here.
-        self.cluster.nodes[0].command[:0] = ["env", f"LD_PRELOAD={library}:libc.so.6", "FAKETIME_NO_CACHE=1",
+        # libfaketime and jemalloc call each other at startup and deadlock, so use the system allocator here.
+        self.cluster.nodes[0].command[:0] = ["env", f"LD_PRELOAD={library}:libc.so.6:libstdc++.so.6", "FAKETIME_NO_CACHE=1",
                                              "MALLOC_CONF=background_thread:false",
                                              "FAKETIME_DONT_FAKE_MONOTONIC=1",
                                              f"FAKETIME_TIMESTAMP_FILE={self.setting}"]

@@ -426,6 +426,17 @@ class DamageTest(DisksTest):
         collections.assert_read_through(victim)
         self.check_healed(victim, wanted)
 
+    def test_damage_to_the_first_block_of_a_table_file_is_detected(self):
+        """The iterators of RocksDB before 8.5.3 skip such a file without an error."""
+        nodes = self.make(3, {"storage-engine-setting": ("write-buffer-bytes", "262144")})
+        self.cluster.start()
+        wanted = {f"k{number}": random.randbytes(200) for number in range(self.KEYS)}
+        self.assertEqual(set(in_batches(nodes[0], [("SET", *item) for item in wanted.items()])), {True})
+        victim = nodes[1]
+        self.damage_and_restart(victim, lambda: sorted(self.data_files(victim, "*.sst"))[2:3], flips=1, share=0.001)
+        self.assertRegex(victim.log(), "Kept [1-9][0-9]* records")
+        self.check_healed(victim, wanted)
+
     def test_log_corruption_is_not_mistaken_for_the_end_of_the_log(self):
         nodes = self.make(3, {"anti-entropy-interval-ms": 0})
         self.cluster.start()
