@@ -70,7 +70,7 @@ TEST(Boot, DurabilityIsLimitedByTheEngine) {
   const plugins::Capabilities memory = {};
   const plugins::Capabilities remote = {.persistent = true};
   const plugins::Capabilities disk = {.persistent = true, .can_sync = true};
-  using enum DurabilityDirective;
+  using enum config::DurabilityDirective;
   for (const auto& [directive, level] :
        {std::pair(kNone, kMemory), std::pair(kAsync, kLogged), std::pair(kGroup, kSynced)}) {
     EXPECT_EQ(worker::effective_durability(directive, memory), kMemory);
