@@ -43,8 +43,8 @@ struct Generation {
   // table.
   std::shared_ptr<WriteTable> table = std::make_shared<WriteTable>();
   std::shared_ptr<WriteLog> log;   // Null until the first logged write.
-  std::vector<std::string> paths;  // The paths of this generation's log files.
-  // True once this generation accepts no more writes and its log files are synced to disk. Guarded
+  std::vector<std::string> paths;  // The paths of the log files for these writes.
+  // True once this buffer accepts no more writes and its log files are synced to disk. Guarded
   // by write_mutex_.
   bool is_synced = false;
 

@@ -17,10 +17,10 @@ namespace kindred::record {
 
 /// The metadata record of a large collection, stored under the collection's own key.
 struct CollectionHead {
-  /// The generation number, which is also part of each element's key. Rewriting the entire
-  /// collection starts a new generation.
+  /// A number that is part of each element's engine key. Rewriting the entire collection changes
+  /// the number, which distinguishes the new elements from old ones that await removal.
   uint32_t generation = 0;
-  uint64_t change = 0;  // The number of updates applied in this generation.
+  uint64_t change = 0;  // The number of updates since the last full rewrite.
   uint64_t count = 0;   // The number of element records.
   /// A checksum that detects missing or extra element records: the sum of digest_of() over the
   /// elements' dots (write ids).

@@ -38,8 +38,12 @@ void ExpiryTimes::find_expiry_markers(const State& state) {
     if (sibling.type != kTypeExpiryMarker || sibling.expire_at_ms == 0) {
       continue;
     }
-    // A marker that the current command is adding has no write timestamp yet. Use its expiry time
-    // instead, so that it does not cancel an expiry that has already happened.
+    // Each EXPIRE on a collection is stored as a marker. A marker replaces the earlier ones whose
+    // TTL was still running when it was set (`set_ms`). A TTL that had already run out must stay,
+    // or the elements that it expired would reappear.
+    //
+    // A marker that the current command is adding has no write timestamp yet, so its expiry time
+    // stands in for the time at which it was set.
     const uint64_t set_ms =
         sibling.dot.is_zero() ? sibling.expire_at_ms : stamp_unix_ms(sibling.dot.stamp);
     markers_.erase(std::remove_if(markers_.begin(), markers_.end(),

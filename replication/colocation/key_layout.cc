@@ -25,9 +25,9 @@ void KeyLayout::assign_slot(uint8_t database, KeyRef* key) const {
   key->database = database;
   key->is_routed = true;
   key->slot = groups_.slot_of(id, key->key);
-  // The slot alone determines the partition, unless some keyspaces have partitions of their own
-  // (extra layers). Only then is it necessary to build the key's stored name, which selects the
-  // keyspace.
+  // The slot alone determines the partition, unless a key pattern has its own replication factor
+  // and therefore its own partitions. Only then is the key's stored name needed, to match it
+  // against the patterns.
   const std::string full = partitions_.layers() > 1 ? full_key(id, key->key) : std::string();
   key->partition = static_cast<uint16_t>(partitions_.of(full, key->slot));
 }

@@ -55,7 +55,8 @@ struct PipelinePosition {
 
   /// The client connection, or kNoConnection if the request is not in a queue.
   ConnectionId connection = kNoConnection;
-  /// The partition of the key's hash slot, ignoring any separate partitions of its keyspace.
+  /// The partition computed from the key's hash slot alone. A key whose pattern has its own
+  /// replication factor is stored in a different partition.
   uint16_t partition = 0;
   CoordinatedOp* before = nullptr;
   CoordinatedOp* behind = nullptr;
@@ -76,7 +77,7 @@ struct ReadState {
   enum class Phase : uint8_t {
     kLoading,   // The read is waiting for local storage.
     kAsking,    // The read is waiting for other replicas.
-    kAnswered,  // The client has its reply. Late responses are used for read repair.
+    kAnswered,  // The client has its reply. Further responses are used for read repair.
   };
   /// A node to which the read was sent.
   struct Responder {

@@ -36,9 +36,12 @@ enum class IdKind : uint8_t {
   kCatchUp = 22,
 };
 
+/// Table entries are reused, so a delayed reply could be matched to the wrong request. To prevent
+/// this, an id includes a counter, the generation, which changes when the entry is renewed or
+/// freed.
+///
 /// The layout of an id, from the most significant bit: a zero bit, the top bit of the kind, 6 bits
-/// of shard, the other 4 bits of the kind, 28 bits of generation and 24 bits of index. Renewing or
-/// freeing an entry changes its generation, so late replies match no entry.
+/// of shard, the other 4 bits of the kind, 28 bits of generation and 24 bits of index.
 struct TableId {
   static constexpr unsigned kIndexBits = 24;
   static constexpr unsigned kGenerationBits = 28;
@@ -68,8 +71,8 @@ constexpr uint64_t counted_id(uint8_t shard, IdKind kind, uint64_t counter) {
 template <typename T>
 class OpTable {
  public:
-  /// `seed` sets the first generation. It must differ between process starts, so that a late reply
-  /// from before a restart cannot match a new request.
+  /// `seed` initializes the reuse counter that is part of each id. It must differ between process
+  /// starts, so that a reply to a request from before a restart cannot match a new request.
   OpTable(uint8_t shard, IdKind kind, uint64_t seed)
       : prefix_(first_id(shard, kind)),
         first_generation_(static_cast<uint32_t>(seed) & kGenerationMask) {}
@@ -158,7 +161,7 @@ class OpTable {
     return entry;
   }
 
-  /// Advances the entry's generation, skipping 0 when it wraps around.
+  /// Advances the entry's reuse counter, skipping 0 when it wraps around.
   static void bump(Entry& entry) {
     const bool is_last = (entry.id & kGenerations) == kGenerations;
     entry.id = (is_last ? entry.id & ~kGenerations : entry.id) + kOneGeneration;

@@ -9,9 +9,9 @@
 
 namespace kindred::core {
 
-/// Collects key changes that no current client request caused, namely expirations and late writes.
-/// The server turns them into keyspace events and cache invalidations. Keys include their database
-/// prefix.
+/// Collects key changes that no current client request caused: expirations, and writes that reach
+/// this replica after a delay. The server turns them into keyspace events and invalidations of
+/// client-side caches (CLIENT TRACKING). Keys include their database prefix.
 struct ReplicaNotifications {
   /// A write counts as late if it arrives this long after its timestamp.
   static constexpr uint64_t kLateMs = 500;
@@ -27,11 +27,12 @@ struct ReplicaNotifications {
   bool wants_late = false;
   std::vector<Expired> expired;
   bool misses_expired = false;  // True if some keys may have expired without being found yet.
-  /// The keys that were changed by late writes, which earlier reads may have missed.
+  /// The keys whose writes reached this replica more than kLateMs after they were made. During the
+  /// delay a client may have read and cached the old value, so these keys are invalidated again.
   std::vector<std::string> late;
 
-  /// Records the key if the write is late. `stamp` is the write's timestamp, or 0 for a repair or
-  /// hint, which always counts as late.
+  /// Adds the key to `late` if the write is more than kLateMs old. `stamp` is the write's
+  /// timestamp. Repairs and hinted writes pass 0, so their keys always qualify.
   void note_arrival(const KeyRef& key, Stamp stamp, Now now) {
     if (wants_late && stamp_unix_ms(stamp) + kLateMs < now.cluster_ms) {
       late.emplace_back(key.key);

@@ -9,8 +9,10 @@ namespace kindred::core {
 
 namespace {
 
-/// The bit position of the cluster configuration's generation within an Epoch. The first generation
-/// is encoded as 0, which keeps epochs short on the wire.
+/// An Epoch packs two numbers, so that one integer comparison orders configurations. The low 48
+/// bits hold a version number, which ordinary changes raise. The high bits hold the generation,
+/// which only RING REMOVE ... FORCE raises, so a forced removal outranks any concurrent ordinary
+/// change. Generation 1 is stored as 0, because small numbers take fewer bytes on the wire.
 constexpr unsigned kGenerationShift = 48;
 
 }  // namespace

@@ -104,8 +104,8 @@ class Topology {
     return dead_up_to != 0 && apply_flush(state, dead_up_to);
   }
   const DeadRecords& dead() const { return dead_; }
-  /// Returns the version of the cluster configuration, with the generation in the high bits and the
-  /// epoch in the low bits.
+  /// Returns the version of the cluster configuration as one number. RING REMOVE ... FORCE raises
+  /// the high bits (the generation), and every change raises the low bits (the epoch).
   uint64_t cluster_config_version() const;
   /// Returns true if this node is in the partition's preference list.
   bool is_served_here(uint16_t partition) const { return reach_[partition].is_served_here; }

@@ -76,9 +76,9 @@ struct TagKey {
   friend bool operator==(const TagKey&, const TagKey&) = default;
 };
 
-/// An entry in the history of a cluster configuration. RING REMOVE ... FORCE starts a new
-/// generation of the configuration, and this records the generation and epoch (version number) that
-/// the command started from.
+/// The version of the cluster configuration on which a RING REMOVE ... FORCE was based. That
+/// command bypasses the majority vote, so it can discard changes that other members committed. A
+/// node compares its own version with this one to detect that it has applied such changes.
 struct Ancestor {
   uint32_t generation = 0;
   uint64_t epoch = 0;
@@ -157,8 +157,7 @@ struct ClusterConfig {
   /// The secret keys for the causal contexts (version tokens) given to clients. New contexts are
   /// signed with the first key, and a signature by any key is accepted.
   std::vector<TagKey> tag_keys;
-  /// The configuration versions at which RING REMOVE ... FORCE started a new generation, oldest
-  /// first.
+  /// The configuration versions on which RING REMOVE ... FORCE commands were based, oldest first.
   std::vector<Ancestor> ancestors;
   Keyspaces keyspaces;
   /// The key patterns that have their own set of partitions (a layer) because they set a

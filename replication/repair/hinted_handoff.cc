@@ -94,8 +94,9 @@ HintedHandoff::Destination HintedHandoff::destination_of(NodeId target, uint16_t
   return is_old(core_.hints.oldest_ms(target), now) ? Destination::kExpiring : Destination::kNone;
 }
 
-/// Like destination_of(), but also checks the separate partitions that keyspaces have for the same
-/// hash slots. Returns the first destination that is available.
+/// Calls destination_of() for each partition that covers the same hash slots as `partition`, and
+/// returns the first available destination. There are several such partitions if key patterns have
+/// their own replication factors.
 HintedHandoff::Destination HintedHandoff::destination_in_any_layer(NodeId target,
                                                                    uint16_t partition,
                                                                    Now now) const {

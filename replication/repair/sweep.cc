@@ -90,7 +90,9 @@ void Sweep::read(Now now) {
 /// Counts a record, or erases it if it was flushed. Returns false if the erase fails.
 bool Sweep::take(const RangeEntry& entry, core::SweepProgress& progress, Now now) {
   if (progress.written.contains(entry.key.hash)) {
-    return true;  // A concurrent write has counted the key, and this entry may be stale.
+    // Skip a key that was written after the sweep started. That write already updated the key
+    // count, and `entry` may hold the record from before the write.
+    return true;
   }
   State state;
   if (!core_.ports.decode(entry.key, entry.record, &state)) {

@@ -278,8 +278,9 @@ constexpr Directive kDirectives[] = {
      "Background work slows down while the 99th percentile request latency exceeds this target. With 0, the target "
      "is 1.5 times the latency without background work.", kNumber<&Config::background_p99_target_us, 0, 3'600'000'000>},
     {"large-value-rate", "SIZE", "24mb", kRuntime, kOnce,
-     "Maximum bytes per second for values above 16 MB, applied separately to the network and to disk writes while "
-     "the node also serves other requests. Use 0 for no limit.", kSize<&Config::large_value_bytes_per_s, 0>},
+     "Maximum bytes per second for values above 16 MB, applied separately to the network and to disk writes. "
+     "The limit applies only when the node has other requests to serve. Use 0 for no limit.",
+     kSize<&Config::large_value_bytes_per_s, 0>},
     {"batch-delay-us", "MICROSECONDS", "500", kRuntime, kOnce,
      "Maximum time that a worker with 12 or more busy clients waits for further requests, so that they can share "
      "messages and disk syncs. Use 0 to disable the delay.", kNumber<&Config::batch_delay_us, 0, 10'000>},

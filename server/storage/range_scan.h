@@ -17,8 +17,10 @@ struct RangeContent {
   plugins::Status status;
   bool done = false;
   uint16_t partition = 0;
-  /// True if the page covers all partitions that share the slots of `partition`. Hints (writes kept
-  /// for unreachable replicas) are scanned this way.
+  /// Several partitions can cover the same hash slots, because a key pattern with its own
+  /// replication factor has its own partitions. If this is false, entries() returns only the keys
+  /// of `partition`. If true, it returns every key that was read. It is true for scans of hints
+  /// (writes kept for unreachable replicas), which are tracked by slot range.
   bool is_of_all_layers = false;
   std::string bytes;  // The concatenated engine keys and small records.
   struct Piece {
@@ -44,10 +46,10 @@ struct RangeContent {
                std::vector<RangeEntry>* out) const;
 };
 
-/// A resumable read of one page of a partition. Keyspaces with their own replica count have
-/// separate partitions over the same slots, so the engine's key range can include keys of other
-/// partitions. The read pauses after skipping many such keys, to let other work run. Writes made
-/// during a pause may appear in the result.
+/// A resumable read of one page of a partition. The engine orders keys by hash slot, and a key
+/// pattern with its own replication factor has its own partitions for the same slots. The range
+/// being read can therefore include keys of other partitions. The read pauses after skipping many
+/// such keys, to let other work run. Writes made during a pause may appear in the result.
 class RangeRead {
  public:
   /// The number of keys of other partitions that the read skips before it pauses.

@@ -51,7 +51,7 @@ void see_all(World& world, Peer& peer) {
 }
 
 // Node 3 votes and its machine crashes. The mark with its vote survives, but the tombstone is lost.
-TEST(ReapMarks, BootstrappingReplicaDiscardsItsEarlierVote) {
+TEST(ReapProgress, BootstrappingReplicaDiscardsItsEarlierVote) {
   World world(31, 3);
   const KeyRef key = world.key(1);
   hold_everywhere(world, key, tombstone(world));
@@ -82,7 +82,7 @@ TEST(ReapMarks, BootstrappingReplicaDiscardsItsEarlierVote) {
 
 // Node 3 takes part in a round without syncing. The mark reaches its disk but the tombstone does
 // not, and the node restarts with syncing enabled.
-TEST(ReapMarks, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
+TEST(ReapProgress, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
   World world(35, 3);
   core::ShardConfig unsynced;
   unsynced.durability = Durability::kMemory;
@@ -109,7 +109,7 @@ TEST(ReapMarks, UnsyncedMarkIsIgnoredEvenIfSyncingIsEnabledLater) {
 }
 
 // Digests of reaped keys are remembered up to a bound, however many rounds a cycle has.
-TEST(ReapMarks, MemoryForReapedKeysIsBounded) {
+TEST(ReapProgress, MemoryForReapedKeysIsBounded) {
   constexpr uint64_t kKeys = 9000;
   World world(32, 2);
   for (uint64_t i = 0; i < kKeys; ++i) {
@@ -139,7 +139,7 @@ void reap_at_owners(World& world, const KeyRef& key) {
 
 // A hint for a former replica is sent to all current replicas, including the node that holds it.
 // They all reject it because it predates the reap round, so it must be dropped.
-TEST(ReapMarks, StaleHintRejectedByItsOwnNodeIsDropped) {
+TEST(ReapProgress, StaleHintRejectedByItsOwnNodeIsDropped) {
   World world(33, /*nodes=*/4, /*copies=*/3);
   const KeyRef key = world.key(1);
   reap_at_owners(world, key);
@@ -155,7 +155,7 @@ TEST(ReapMarks, StaleHintRejectedByItsOwnNodeIsDropped) {
 }
 
 // A rejected hint that was written after the round is relabelled and delivered.
-TEST(ReapMarks, NewHintRejectedByItsOwnNodeIsDelivered) {
+TEST(ReapProgress, NewHintRejectedByItsOwnNodeIsDelivered) {
   World world(34, /*nodes=*/4, /*copies=*/3);
   reap_at_owners(world, world.key(1));
   KeyRef hint = world.key(2);

@@ -76,7 +76,7 @@ bool RemoteKeys::use(const KeyRef& key) {
   if (found == keys_.end()) {
     return false;
   }
-  KINDRED_ASSERT(found->second.is_locked, "A procedure opens a key before it uses it.");
+  KINDRED_ASSERT(found->second.is_locked, "A transaction must lock a key before using it.");
   found->second.participant->is_used = true;
   return !found->second.is_copied;
 }

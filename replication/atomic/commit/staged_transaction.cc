@@ -92,7 +92,7 @@ bool StagedTransaction::adopt(const KeyRef& name, const LockedKey& copy, const D
 
 StagedTransaction::OpenKey& StagedTransaction::opened(const KeyRef& key) {
   const auto found = keys_.find(key.key);
-  KINDRED_ASSERT(found != keys_.end(), "A procedure opens a key before it uses it.");
+  KINDRED_ASSERT(found != keys_.end(), "A transaction must lock a key before using it.");
   return found->second;
 }
 

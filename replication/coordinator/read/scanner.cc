@@ -66,8 +66,9 @@ uint16_t Scanner::densest_layer(uint16_t partition, Now now) {
   return densest;
 }
 
-/// Advances to the partition with the same hash slots in the next set of partitions (layer).
-/// Returns false after the last one. `first_layer` is followed by the others in numerical order.
+/// Advances to the next partition that covers the same hash slots. (Each key pattern with its own
+/// replication factor adds one.) Returns false after the last one. The partition that `first_layer`
+/// selects is read first, and then the others in numerical order.
 bool Scanner::go_to_next_layer(Scan& scan) const {
   const KeyPartitions& partitions = core_.topology.partitions();
   const uint32_t layer = partitions.layer_of_partition(scan.partition);

@@ -45,7 +45,8 @@ class Scanner {
     /// The partition being read. Keyspaces with their own replication factor have separate sets of
     /// partitions (layers), and the scan reads the same hash slots in each.
     uint16_t partition = 0;
-    /// The set of partitions (layer) that is read first, which is the one with the most keys.
+    /// Selects which of the partitions with the same hash slots is read first: the one with the
+    /// most keys.
     uint16_t first_layer = 0;
     uint64_t horizon = 0;  // All keys before this SCAN cursor value have been read.
     uint64_t cursor = 0;

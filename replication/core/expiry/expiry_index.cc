@@ -31,7 +31,7 @@ void ExpiryIndex::change(const KeyRef& key, const KeyStats& before, const KeySta
     if (const auto at = keys_.find({expiry_time_of(before), key.hash}); at != keys_.end()) {
       Entry entry = take(at);
       // A deleted key is not reported as expired. It still existed when the deletion ran, even if
-      // the deletion arrives here late.
+      // the deletion reaches this replica after the expiry time.
       if (entry.expiry_time_ms <= now_ms && after.live) {
         replaced_.push_back(std::move(entry));
       }

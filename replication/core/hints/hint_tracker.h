@@ -57,8 +57,8 @@ class HintTracker {
  public:
   static constexpr uint64_t kAgeTickMs = 1024;
 
-  /// Sets the number of partitions into which the hash slots are divided. Hints are counted by
-  /// these slot ranges, even for keyspaces that have separate partitions.
+  /// Sets the number of ranges into which the hash slots are divided. Hints are counted per range,
+  /// even if several partitions cover that range (see KeyPartitions).
   void set_slot_partitions(uint32_t count) { slot_partitions_ = count; }
 
   /// Records that a hint was stored, replacing the one that `before` describes.
@@ -84,8 +84,8 @@ class HintTracker {
   std::vector<NodeId> targets_in(uint16_t partition) const;
   /// Returns all nodes that have pending hints.
   std::vector<NodeId> targets() const;
-  /// Returns, in ascending order, the partitions whose hash slots have hints for `target`. A
-  /// keyspace's separate partition is reported as the default partition with the same slots.
+  /// Returns, in ascending order, the hash slot ranges that have hints for `target`. Each range is
+  /// identified by the lowest-numbered partition that covers it.
   std::vector<uint16_t> partitions_of(NodeId target) const;
   std::vector<HintsOfTarget> pending() const;
   uint64_t pending_count() const { return count_; }

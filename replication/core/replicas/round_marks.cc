@@ -4,24 +4,27 @@ namespace kindred::core {
 
 namespace {
 
-// A RoundMark (tombstone cleanup progress) is stored as a version vector, with each field under one
-// of the following dummy writer ids. All partitions that cover the same hash slots share one
-// record, so a newly split partition finds its parent's mark there after a crash.
+// A RoundMark records a partition's progress in tombstone cleanup. It is stored as a version
+// vector, with each field under one of the following dummy writer ids.
+//
+// When a key pattern gets its own replication factor, its keys are split off into new partitions
+// that cover the same hash slots as their parents. All partitions with the same slots share one
+// record, so after a crash a new partition can find its parent's progress there.
 constexpr ActorId kMarkOfRound = 1;
 constexpr ActorId kMarkOfClean = 2;
 constexpr ActorId kMarkOfHintRoundMin = 3;
 constexpr ActorId kMarkOfNewHintRound = 4;
-// This entry is present if a keyspace's separate partition has its own mark. Otherwise that
-// partition inherits the mark of the one from which it was split.
+// A partition that was just split off from another has stored no cleanup progress yet, and must use
+// its parent's after a restart. This entry is present once the partition has stored its own.
 constexpr ActorId kIsMarked = 5;
 // This entry is present if writes were not durable when the record was stored. It applies to all
 // partitions in the record.
 constexpr ActorId kMarkIsUnsynced = 6;
 constexpr ActorId kLacksRecords = 7;  // Present if the replica's `lacks_records` flag is set.
 constexpr ActorId kPerLayer = 8;
+
 // Encodes `mark` into `state`. Records from earlier releases may have additional entries, which
 // read_mark() ignores.
-
 void write_mark(const RoundMark& mark, uint32_t layer, State* state) {
   const auto note = [state, layer](ActorId which, Round round) {
     if (round != 0) {
@@ -138,10 +141,10 @@ StoreStatus RoundMarks::persist(uint16_t partition, StoreToken token) {
 }
 
 void RoundMarks::restore(uint16_t partition, const State& state) {
-  // Use the durability setting that applied when the mark was stored, not the current one.
+  // Use the durability setting that applied when this record was stored, not the current one.
   const bool is_unsynced = state.context.stamp_of(kMarkIsUnsynced) != 0;
-  // For each set of partitions (layer), the layer whose stored mark it uses: its own, or an
-  // inherited one.
+  // The partitions that share this record are numbered by `layer`. Entry i says whose cleanup
+  // progress partition i uses: its own if it stored any, and otherwise the same as its parent.
   uint32_t source_layer[kLayersMax];
   for (uint32_t layer = 0; layer < parts_.topology.partitions().layers(); ++layer) {
     const bool has_mark = layer == 0 || state.context.stamp_of(layer * kPerLayer + kIsMarked) != 0;
@@ -163,8 +166,8 @@ void RoundMarks::install(uint16_t partition, const RoundMark& mark, bool is_unsy
   LocalReplica& replica = parts_.replicas.at(partition);
   replica.mark = mark;
   if (is_unsynced && replica.state == ReplicaState::kBootstrapping) {
-    // Writes were not durable, so the storage engine may have kept the mark but lost earlier
-    // tombstones. Discard the recorded cleanup progress.
+    // Writes were not durable, so the storage engine may have kept the record of cleanup progress
+    // but lost tombstones that were written before it. Discard the recorded progress.
     replica.mark.round = 0;
     replica.mark.clean = 0;
   } else if (replica.state == ReplicaState::kBootstrapping) {
@@ -207,8 +210,8 @@ void RoundMarks::forget(uint16_t partition) {
   replica.saved_mark.round = 0;
   replica.saved_mark.clean = 0;
   if (persist(partition, 0) == StoreStatus::kFailed) {
-    // The old mark stays stored. At worst, a future replica of this partition is emptied
-    // unnecessarily.
+    // The old cleanup progress stays on disk. At worst, a future replica of this partition is
+    // emptied unnecessarily.
     ++parts_.metrics.storage_failures;
   }
 }

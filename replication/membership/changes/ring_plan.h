@@ -17,8 +17,9 @@ namespace kindred::membership {
 /// Returns a copy of the configuration with its epoch incremented.
 ClusterConfig next_config(const ClusterConfig& config);
 
-/// Returns whether `config` is a valid successor of `before`. It must have the same cluster,
-/// generation and ring size, and no flush timestamp or epoch may decrease. Voters check this.
+/// Returns whether `config` is a valid successor of `before`. It must have the same cluster, ring
+/// size and `generation` (which only a forced removal changes), and no flush timestamp or version
+/// number may decrease. Voters check this.
 bool may_follow(const ClusterConfig& before, const ClusterConfig& config);
 
 /// Finds a member by name, peer address ("host:port") or id (16 hex digits). Returns null if there

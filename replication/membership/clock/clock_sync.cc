@@ -49,8 +49,8 @@ void ClockSync::update_cluster_clock(LocalTime now) {
     ports_.log(is_large ? LogLevel::kWarning : LogLevel::kNotice,
                is_large
                    ? "The members' clocks disagree by up to " + std::to_string(clock_.error_ms()) +
-                         " ms, so expired locks (SET NX) stay held for twice that long; run NTP on "
-                         "all machines"
+                         " ms. To keep two clients from holding the same lock, SET NX treats an "
+                         "expired key as present for twice that time. Run NTP on all machines"
                    : "The members' clocks agree again");
   }
 }

@@ -137,8 +137,8 @@ void ConfigSync::accept_config(std::shared_ptr<const ClusterConfig> offered) {
                      "; if restarted, it will erase its data and start as a new node");
   } else if (offered->generation != ours.generation && !descends_from(*offered, ours)) {
     // A forced removal has discarded changes that we applied, so restart without data. Forgetting
-    // our Paxos votes while keeping the directory id is safe, because we have never voted in the
-    // generation that the removal started.
+    // our Paxos votes while keeping the directory id is safe, because we have not voted on any
+    // configuration that follows the removal.
     NodeRecord empty = store_.record();
     empty.cluster_config = std::move(offered);
     empty.acceptor = {};

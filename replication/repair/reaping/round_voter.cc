@@ -10,8 +10,8 @@ namespace kindred::repair {
 namespace {
 
 constexpr size_t kCallsMax = 1000;
-// The maximum number of removed keys that a replica remembers, in order to ignore late copies of
-// their tombstones.
+// The maximum number of removed keys that a replica remembers, so that it does not store their
+// tombstones again when a delayed message contains them.
 constexpr size_t kReapedMax = 8192;
 // The limit on keys processed concurrently, which bounds the memory used by loaded values.
 constexpr size_t kItemsAtOnce = 32;
@@ -242,7 +242,7 @@ void RoundVoter::take_items(Task& call, Now now) {
     const KeyRef key = call.items[index].key.ref();
     if (core_.topology.has_layers() &&
         core_.topology.with_partition(key).partition != call.partition) {
-      continue;  // The key's keyspace has since been given separate partitions.
+      continue;  // A new replication factor has since moved the key to another partition.
     }
     if (const types::Collection* large = core_.large_keys.find(key); large != nullptr) {
       take_item(call, index, large->summary(), now);

@@ -6,8 +6,8 @@
 
 namespace kindred::session {
 
-/// Identifies a session within a worker. The generation makes lookups fail once the session is
-/// gone.
+/// Identifies a session within a worker. An `index` is reused after its session ends, but with a
+/// different `generation`, so an old id does not find the new session.
 struct SessionId {
   uint32_t index = 0;
   uint16_t generation = 0;

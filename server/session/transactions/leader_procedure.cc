@@ -32,8 +32,8 @@ class LeaderProcedure final : public Procedure {
       }
       full_keys_.push_back(key);
     });
-    // This may be a restart of a request that has already run once. Clear its completed mark, so
-    // that the connection's next request cannot run ahead of this attempt.
+    // This may be a restart of a request that has already run once. Record it as unfinished again,
+    // so that the connection's next request cannot run ahead of this attempt.
     hub_.scripts().set_completed(request_.id, false);
     return true;
   }

@@ -87,8 +87,8 @@ class BatchRewriter {
   plugins::WriteBatch out_;
   std::map<std::string, std::optional<Split>> staged_;
   std::deque<NewGeneration> new_generations_;
-  /// The collections that this batch deletes or rewrites, each with the generation number under
-  /// which its old elements are stored. Those elements are removed later.
+  /// The collections that this batch deletes or rewrites. Their old elements are removed later, so
+  /// each is listed with the version number (generation) in those elements' engine keys.
   std::vector<std::pair<std::string, uint32_t>> retired_generations_;
   std::string bytes_;
   std::string element_key_;

@@ -47,7 +47,7 @@ struct SplitIndex {
   /// The collections that are stored as one record per element, by engine key.
   std::map<std::string, Split, std::less<>> splits;
   /// Collections whose last write failed but may have been applied anyway. Each is listed with the
-  /// generation numbers under which its old or new elements may be stored.
+  /// version numbers (generations) that the engine keys of its old or new elements may contain.
   std::map<std::string, std::vector<uint32_t>, std::less<>> uncertain;
   uint32_t last_generation = 0;
   std::unordered_multimap<std::string, Reader*> readers;  // The reads in progress, by engine key.

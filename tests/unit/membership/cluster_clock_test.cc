@@ -169,7 +169,7 @@ TEST(ClusterClock, UsesTheWallClockWithFewerThanThreeMembers) {
 }
 
 /// `size` nodes that know each other, of which the first is down.
-class KnowsTime : public testing::Test {
+class ClockReadinessTest : public testing::Test {
  protected:
   void form(std::size_t size) {
     std::vector<std::size_t> all;
@@ -209,27 +209,27 @@ class KnowsTime : public testing::Test {
   World world_{37};
 };
 
-TEST_F(KnowsTime, OnceAllPeersReportTheirClocks) {
+TEST_F(ClockReadinessTest, OnceAllPeersReportTheirClocks) {
   form(5);
   EXPECT_LE(ms_until_known(), 30U);
   EXPECT_LE(std::abs(error_ms()), 5);
 }
 
-TEST_F(KnowsTime, WithoutOneWhoseLinkIsRefused) {
+TEST_F(ClockReadinessTest, WithoutOneWhoseLinkIsRefused) {
   form(4);
   world_.crash(3);
   EXPECT_LE(ms_until_known({3}), 30U);
   EXPECT_LE(std::abs(error_ms()), 5);
 }
 
-TEST_F(KnowsTime, AtTheEndOfARoundWithoutOneThatHangs) {
+TEST_F(ClockReadinessTest, AtTheEndOfARoundWithoutOneThatHangs) {
   form(4);
   world_.hang(3, true);
   EXPECT_LE(ms_until_known(), Membership::kHeartbeatUs / 1000 + 10);
   EXPECT_LE(std::abs(error_ms()), 5);
 }
 
-TEST_F(KnowsTime, AfterTwoSecondsWhenTooFewAnswer) {
+TEST_F(ClockReadinessTest, AfterTwoSecondsWhenTooFewAnswer) {
   form(3);
   world_.crash(2);
   const uint64_t waited_ms = ms_until_known();
@@ -240,7 +240,7 @@ TEST_F(KnowsTime, AfterTwoSecondsWhenTooFewAnswer) {
   EXPECT_TRUE(world_.run_until([&] { return std::abs(error_ms()) <= 5; }, 1'000));
 }
 
-TEST_F(KnowsTime, AtOnceWhenTwoMembersCannotOutvoteAWrongClock) {
+TEST_F(ClockReadinessTest, AtOnceWhenTwoMembersCannotOutvoteAWrongClock) {
   form(2);
   EXPECT_EQ(ms_until_known(), 0U);
 }

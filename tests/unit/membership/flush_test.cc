@@ -8,7 +8,7 @@
 namespace kindred::membership_test {
 namespace {
 
-class FlushOfThree : public testing::Test {
+class ThreeNodeFlushTest : public testing::Test {
  protected:
   void found() {
     for (int i = 0; i < 3; ++i) {
@@ -36,7 +36,7 @@ class FlushOfThree : public testing::Test {
   World world_{41};
 };
 
-TEST_F(FlushOfThree, TimestampIsHighestAndDurableOnAllNodes) {
+TEST_F(ThreeNodeFlushTest, TimestampIsHighestAndDurableOnAllNodes) {
   found();
   const uint64_t now_ms = world_.local_time(0).unix_ms;
   world_.driver(1).shards_highest = stamp_at_ms(now_ms + 30'000) + 7;
@@ -51,7 +51,7 @@ TEST_F(FlushOfThree, TimestampIsHighestAndDurableOnAllNodes) {
   EXPECT_LT(stamp_of(0), stamp_at_ms(now_ms + 40'000));
 }
 
-TEST_F(FlushOfThree, TimestampExceedsTheFastestClock) {
+TEST_F(ThreeNodeFlushTest, TimestampExceedsTheFastestClock) {
   found();
   world_.set_clock_ahead_ms(2, 90);  // Too small for a jump, so the offset adjusts slowly.
   const uint64_t before_ms = world_.local_time(0).unix_ms;
@@ -60,7 +60,7 @@ TEST_F(FlushOfThree, TimestampExceedsTheFastestClock) {
   EXPECT_GT(stamp_unix_ms(stamp_of(0)), before_ms + 85);
 }
 
-TEST_F(FlushOfThree, ConcurrentFlushesAgreeAndLaterOnesAreNewer) {
+TEST_F(ThreeNodeFlushTest, ConcurrentFlushesAgreeAndLaterOnesAreNewer) {
   found();
   request(0, 1);
   request(1, 2);
@@ -75,7 +75,7 @@ TEST_F(FlushOfThree, ConcurrentFlushesAgreeAndLaterOnesAreNewer) {
   EXPECT_GT(stamp_of(2), first);
 }
 
-TEST_F(FlushOfThree, DoesNotWaitForAMemberThatIsDownWhichGetsItLater) {
+TEST_F(ThreeNodeFlushTest, DoesNotWaitForAMemberThatIsDownWhichGetsItLater) {
   found();
   world_.crash(1);
   world_.run_ms(100);
@@ -87,7 +87,7 @@ TEST_F(FlushOfThree, DoesNotWaitForAMemberThatIsDownWhichGetsItLater) {
   EXPECT_TRUE(world_.run_until([&] { return stamp_of(1) == stamp_of(0); }, 2'000));
 }
 
-TEST_F(FlushOfThree, NeedsAMajority) {
+TEST_F(ThreeNodeFlushTest, NeedsAMajority) {
   found();
   world_.crash(1);
   world_.crash(2);
@@ -99,7 +99,7 @@ TEST_F(FlushOfThree, NeedsAMajority) {
   EXPECT_EQ(stamp_of(0), 0u);
 }
 
-TEST_F(FlushOfThree, HangInTheFirstPhaseAppliesNothing) {
+TEST_F(ThreeNodeFlushTest, HangInTheFirstPhaseAppliesNothing) {
   found();
   world_.hang(1, true);
   request(0, 1);
@@ -110,7 +110,7 @@ TEST_F(FlushOfThree, HangInTheFirstPhaseAppliesNothing) {
   EXPECT_EQ(stamp_of(2), 0u);
 }
 
-TEST_F(FlushOfThree, SurvivesACrashInTheSecondPhase) {
+TEST_F(ThreeNodeFlushTest, SurvivesACrashInTheSecondPhase) {
   found();
   request(0, 1);
   ASSERT_TRUE(world_.run_until([&] { return stamp_of(0) != 0 || stamp_of(2) != 0; }, 1'000));
@@ -123,7 +123,7 @@ TEST_F(FlushOfThree, SurvivesACrashInTheSecondPhase) {
       [&] { return world_.disk(1)->cluster_config->flush_stamp == stamp_of(1); }, 1'000));
 }
 
-TEST_F(FlushOfThree, ClocksADayApartAreRefused) {
+TEST_F(ThreeNodeFlushTest, ClocksADayApartAreRefused) {
   found();
   world_.driver(1).shards_highest = stamp_at_ms(world_.local_time(0).unix_ms + 90'000'000);
   request(0, 1);
@@ -132,7 +132,7 @@ TEST_F(FlushOfThree, ClocksADayApartAreRefused) {
   EXPECT_EQ(stamp_of(0), 0u);
 }
 
-TEST_F(FlushOfThree, TimestampFarAheadFromAMemberIsRejected) {
+TEST_F(ThreeNodeFlushTest, TimestampFarAheadFromAMemberIsRejected) {
   found();
   auto flushed = std::make_shared<membership::ClusterConfig>(
       membership::next_config(*world_.machine(0).cluster_config()));

@@ -150,11 +150,11 @@ TEST(Forward, CoordinatorFailureFailsWritesAndRetriesReads) {
 }
 
 /// This node holds no replica and forwards its requests. The first replica, node 2, hangs.
-class SilentPeer : public ::testing::Test {
+class UnresponsivePeerTest : public ::testing::Test {
  protected:
   static constexpr uint64_t kTimeoutMs = core::UnresponsivePeers::kTimeoutUs / 1000;
 
-  SilentPeer() { first_ = pass(Node::operation(OpKind::kPut, "v")); }
+  UnresponsivePeerTest() { first_ = pass(Node::operation(OpKind::kPut, "v")); }
 
   /// Submits the operation and returns the message that forwards it.
   Sent pass(const Operation& operation) {
@@ -167,7 +167,7 @@ class SilentPeer : public ::testing::Test {
   Sent first_;
 };
 
-TEST_F(SilentPeer, IsAskedLastOnceARequestWaitsForItTooLong) {
+TEST_F(UnresponsivePeerTest, IsAskedLastOnceARequestWaitsForItTooLong) {
   node_.pass_ms(kTimeoutMs / 2);
   EXPECT_EQ(pass(Node::set("w")).to, 2U) << "slow yet";
   node_.pass_ms(kTimeoutMs / 2 + 2 * shard::Shard::kTickMs);
@@ -179,7 +179,7 @@ TEST_F(SilentPeer, IsAskedLastOnceARequestWaitsForItTooLong) {
   EXPECT_EQ(pass(Node::set("y")).to, 2U) << "nobody else is left";
 }
 
-TEST_F(SilentPeer, IsAskedAsBeforeOnceItAnswersAnything) {
+TEST_F(UnresponsivePeerTest, IsAskedAsBeforeOnceItAnswersAnything) {
   node_.pass_ms(kTimeoutMs + 2 * shard::Shard::kTickMs);
   ASSERT_EQ(pass(Node::set("w")).to, 3U);
   const Outcome outcome;
@@ -187,14 +187,14 @@ TEST_F(SilentPeer, IsAskedAsBeforeOnceItAnswersAnything) {
   EXPECT_EQ(pass(Node::set("x")).to, 2U);
 }
 
-TEST_F(SilentPeer, IsAskedAgainAfterAWhile) {
+TEST_F(UnresponsivePeerTest, IsAskedAgainAfterAWhile) {
   node_.pass_ms(kTimeoutMs + 2 * shard::Shard::kTickMs);
   ASSERT_EQ(pass(Node::set("w")).to, 3U);
   node_.pass_ms(4000);
   EXPECT_EQ(pass(Node::set("x")).to, 2U);
 }
 
-TEST_F(SilentPeer, OnlyReadsAreRetriedElsewhere) {
+TEST_F(UnresponsivePeerTest, OnlyReadsAreRetriedElsewhere) {
   const ClientToken write = token_;
   EXPECT_EQ(pass(Node::read()).to, 2U);
   node_.pass_ms(kTimeoutMs + 2 * shard::Shard::kTickMs);
@@ -212,7 +212,7 @@ TEST_F(SilentPeer, OnlyReadsAreRetriedElsewhere) {
   EXPECT_TRUE(node_.replied(write));
 }
 
-TEST_F(SilentPeer, LateReplyCompletesARetriedRead) {
+TEST_F(UnresponsivePeerTest, LateReplyCompletesARetriedRead) {
   const Sent read = pass(Node::read());
   node_.pass_ms(kTimeoutMs + 2 * shard::Shard::kTickMs);
   const std::vector<Sent> moved = node_.ports.take<Forward>();

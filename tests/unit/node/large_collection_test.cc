@@ -107,9 +107,9 @@ TEST_F(LargeCollection, OtherOwnersServeItWhileTheFirstLoadsIt) {
 }
 
 /// The other owners are down, and three members are added at once, one of them twice.
-class LargeCollectionInACut : public ::testing::Test {
+class LargeCollectionWithoutMajorityTest : public ::testing::Test {
  protected:
-  LargeCollectionInACut() {
+  LargeCollectionWithoutMajorityTest() {
     node_.ports.hold("k", many_elements(node_));
     node_.shard().set_alive(2, false, node_.now);
     node_.shard().set_alive(3, false, node_.now);
@@ -141,7 +141,7 @@ class LargeCollectionInACut : public ::testing::Test {
   std::vector<ClientToken> tokens_;
 };
 
-TEST_F(LargeCollectionInACut, QueuedWritesAreBatched) {
+TEST_F(LargeCollectionWithoutMajorityTest, QueuedWritesAreBatched) {
   serve_turn(AckStatus::kStored);
   serve_turn(AckStatus::kStored);
   for (const ClientToken token : tokens_) {
@@ -151,7 +151,7 @@ TEST_F(LargeCollectionInACut, QueuedWritesAreBatched) {
   EXPECT_EQ(node_.ports.held("k").siblings.size(), kElements + 3);
 }
 
-TEST_F(LargeCollectionInACut, BatchedWritesFailTogether) {
+TEST_F(LargeCollectionWithoutMajorityTest, BatchedWritesFailTogether) {
   serve_turn(AckStatus::kStored);
   serve_turn(AckStatus::kFailed);
   node_.pass_ms(2000);
@@ -160,7 +160,7 @@ TEST_F(LargeCollectionInACut, BatchedWritesFailTogether) {
   }
 }
 
-TEST_F(LargeCollectionInACut, NewWritesGoToALeaderOnceAMajorityIsBack) {
+TEST_F(LargeCollectionWithoutMajorityTest, NewWritesGoToALeaderOnceAMajorityIsBack) {
   node_.shard().set_alive(2, true, node_.now);
   std::string bytes;
   node_.submit(put("d", &bytes));

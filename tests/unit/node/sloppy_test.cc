@@ -336,7 +336,7 @@ TEST_F(Fallback, WithoutAHintKnowsNothingOfAKey) {
 
 // Both sides of a network partition find fallback nodes, so their counters would diverge. Deletes
 // are still allowed.
-TEST(FallbackOfOneCopy, AllowsDeletesButNotReadModifyWrites) {
+TEST(SingleReplicaFallback, AllowsDeletesButNotReadModifyWrites) {
   Node node({2}, sloppy_config(1, 1));
   for (NodeId peer : {2, 3, 4}) {
     node.shard().set_alive(peer, false, node.now);

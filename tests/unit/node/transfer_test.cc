@@ -22,9 +22,9 @@ ReplicateAck replicate_during_transfer(Node& node, const State& state, Epoch epo
 }
 
 // Node 1 becomes an owner of a partition for which it has no data.
-class Arrival : public ::testing::Test {
+class IncomingReplicaTest : public ::testing::Test {
  protected:
-  Arrival() : node({2, 3, 4}) { node.move(move_to({1, 3, 4}), kTransferEpoch); }
+  IncomingReplicaTest() : node({2, 3, 4}) { node.move(move_to({1, 3, 4}), kTransferEpoch); }
 
   void fill_from(NodeId source, FetchStatus status = FetchStatus::kOk) {
     const std::vector<Sent> asked = range_requests(node);
@@ -37,7 +37,7 @@ class Arrival : public ::testing::Test {
   Node node;
 };
 
-TEST_F(Arrival, AcksWhatItStoresAndServesNothing) {
+TEST_F(IncomingReplicaTest, AcksWhatItStoresAndServesNothing) {
   EXPECT_EQ(node.copy_state(), ReplicaState::kArriving);
   EXPECT_EQ(replicate_during_transfer(node, some_state(node), kTransferEpoch).status,
             AckStatus::kStored);
@@ -49,7 +49,7 @@ TEST_F(Arrival, AcksWhatItStoresAndServesNothing) {
 
 // The new replica must still answer range reads. Otherwise it would deadlock with bootstrapping
 // owners, which wait for it while it waits for one of them to finish.
-TEST(ArrivalUntold, DefersWritesUntilItKnowsTheReapRounds) {
+TEST(IncomingReplicaSetup, DefersWritesUntilItKnowsTheReapRounds) {
   Node node({2, 3, 4});
   node.tells_rounds = false;
   node.move(move_to({1, 3, 4}), kTransferEpoch);
@@ -80,7 +80,7 @@ TEST(ArrivalUntold, DefersWritesUntilItKnowsTheReapRounds) {
 }
 
 // Data found at startup may since have been reaped elsewhere, even if a flush has reset the tree.
-TEST(ArrivalUntold, IsEmptiedWhenAFlushLeftItsTreeInDoubt) {
+TEST(IncomingReplicaSetup, IsEmptiedWhenAFlushLeftItsTreeInDoubt) {
   Node node({2, 3, 4});
   node.tells_rounds = false;
   node.move(move_to({1, 3, 4}), kTransferEpoch);
@@ -99,7 +99,7 @@ TEST(ArrivalUntold, IsEmptiedWhenAFlushLeftItsTreeInDoubt) {
   EXPECT_EQ(copy.missed_round, reply.rounds.committed);
 }
 
-TEST_F(Arrival, IsBootstrappedAfterMergingFromEnoughOldOwners) {
+TEST_F(IncomingReplicaTest, IsBootstrappedAfterMergingFromEnoughOldOwners) {
   node.pass_ms(5);
   const std::vector<shard::Transfer> transfers = node.shard().transfers();
   ASSERT_EQ(transfers.size(), 1U);
@@ -123,7 +123,7 @@ TEST_F(Arrival, IsBootstrappedAfterMergingFromEnoughOldOwners) {
 }
 
 // A write is visible before the engine has stored it, and the store may still fail.
-TEST_F(Arrival, PendingStoreDoesNotCompleteBootstrap) {
+TEST_F(IncomingReplicaTest, PendingStoreDoesNotCompleteBootstrap) {
   const State state = some_state(node);
   const auto fill = [&] {
     const std::vector<Sent> asked = range_requests(node);
@@ -155,7 +155,7 @@ TEST_F(Arrival, PendingStoreDoesNotCompleteBootstrap) {
 }
 
 // A source may be bootstrapping because it lost a write that now exists only on the third replica.
-TEST_F(Arrival, CountsNoSourceThatIsBootstrappingUnlessThereIsNoOther) {
+TEST_F(IncomingReplicaTest, CountsNoSourceThatIsBootstrappingUnlessThereIsNoOther) {
   node.pass_ms(5);
   fill_from(2);
   fill_from(3, FetchStatus::kBootstrapping);
@@ -164,7 +164,7 @@ TEST_F(Arrival, CountsNoSourceThatIsBootstrappingUnlessThereIsNoOther) {
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped) << "nobody knows more";
 }
 
-TEST_F(Arrival, AsksASourceThatWasBootstrappingAgain) {
+TEST_F(IncomingReplicaTest, AsksASourceThatWasBootstrappingAgain) {
   node.shard().set_alive(4, false, node.now);
   node.pass_ms(5);
   fill_from(2);
@@ -176,7 +176,7 @@ TEST_F(Arrival, AsksASourceThatWasBootstrappingAgain) {
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
-TEST_F(Arrival, PrefersSourcesInTheSameEpoch) {
+TEST_F(IncomingReplicaTest, PrefersSourcesInTheSameEpoch) {
   node.pass_ms(5);
   fill_from(2, FetchStatus::kStale);
   EXPECT_EQ(node.ports.configs_wanted, (std::vector<NodeId>{2}));
@@ -186,7 +186,7 @@ TEST_F(Arrival, PrefersSourcesInTheSameEpoch) {
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
-TEST_F(Arrival, RestartsInANewEpoch) {
+TEST_F(IncomingReplicaTest, RestartsInANewEpoch) {
   node.pass_ms(5);
   fill_from(2);
   node.move(move_to({1, 2, 4}), kTransferEpoch + 1);
@@ -198,7 +198,7 @@ TEST_F(Arrival, RestartsInANewEpoch) {
   EXPECT_EQ(node.copy_state(), ReplicaState::kArriving) << "what was merged before counts no more";
 }
 
-TEST_F(Arrival, IsBootstrappingOnceItLosesWhatItAcked) {
+TEST_F(IncomingReplicaTest, IsBootstrappingOnceItLosesWhatItAcked) {
   const ActorId actor = node.actor();
   node.shard().found_corrupt(Node::key("k"));
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
@@ -215,12 +215,12 @@ TEST_F(Arrival, IsBootstrappingOnceItLosesWhatItAcked) {
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
-TEST_F(Arrival, KeepsBootstrappingIfThePhaseAdvancesEarly) {
+TEST_F(IncomingReplicaTest, KeepsBootstrappingIfThePhaseAdvancesEarly) {
   node.move(move_to({1, 3, 4}, membership::MovePhase::kReadNew), kTransferEpoch + 1);
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapping);
 }
 
-TEST_F(Arrival, IgnoresStoresFromAnAbandonedBootstrap) {
+TEST_F(IncomingReplicaTest, IgnoresStoresFromAnAbandonedBootstrap) {
   node.ports.store_status = StoreStatus::kPending;
   node.pass_ms(5);
   fill_from(2);
@@ -238,7 +238,7 @@ TEST_F(Arrival, IgnoresStoresFromAnAbandonedBootstrap) {
   EXPECT_EQ(node.copy_state(), ReplicaState::kBootstrapped);
 }
 
-TEST_F(Arrival, DepartsAgainWhenItsMoveIsRolledBack) {
+TEST_F(IncomingReplicaTest, IsHandedOffWhenItsMoveIsRolledBack) {
   node.reown({2, 3, 4}, kTransferEpoch + 1);
   EXPECT_EQ(node.copy_state(), ReplicaState::kHandingOff);
   const ActorId actor = node.actor();
@@ -247,7 +247,7 @@ TEST_F(Arrival, DepartsAgainWhenItsMoveIsRolledBack) {
   EXPECT_NE(node.actor(), actor) << "it may lack what the other one had met";
 }
 
-TEST(Filling, LimitsConcurrentPartitions) {
+TEST(BootstrapConcurrency, LimitsConcurrentPartitions) {
   constexpr size_t kAtATime = 8;
   Node node;
   node.install(ReplicaState::kBootstrapped);
@@ -270,7 +270,7 @@ TEST(Filling, LimitsConcurrentPartitions) {
   EXPECT_EQ(node.shard().transfers().size(), kPartitions - kAtATime);
 }
 
-TEST(Arriving, ReturningReplicaBootstrapsAgain) {
+TEST(RegainedPartition, ReturningReplicaBootstrapsAgain) {
   Node node;
   const ActorId actor = node.actor();
   node.reown_and_move({2, 3, 4}, move_to({1, 2, 3}), kTransferEpoch + 5);
@@ -279,7 +279,7 @@ TEST(Arriving, ReturningReplicaBootstrapsAgain) {
 }
 
 // Nodes 2 and 3 may have acknowledged writes that node 1 has never seen.
-TEST(Staying, AReplicaCatchesUpWhenItsListGetsShorterAndServesMeanwhile) {
+TEST(RetainedReplica, AReplicaCatchesUpWhenItsListGetsShorterAndServesMeanwhile) {
   Node node;
   const ActorId actor = node.actor();
   node.move(move_to({1, 2}), kTransferEpoch);
@@ -303,9 +303,9 @@ TEST(Staying, AReplicaCatchesUpWhenItsListGetsShorterAndServesMeanwhile) {
 }
 
 // Node 1 has lost the partition of all keys here to node 4.
-class Departing : public ::testing::Test {
+class OutgoingReplicaTest : public ::testing::Test {
  protected:
-  Departing() : held(some_state(node)) {
+  OutgoingReplicaTest() : held(some_state(node)) {
     node.ports.hold("k", held);
     node.reown({2, 3, 4}, kTransferEpoch);
   }
@@ -342,7 +342,7 @@ class Departing : public ::testing::Test {
   const State held;
 };
 
-TEST_F(Departing, ServesNoRequests) {
+TEST_F(OutgoingReplicaTest, ServesNoRequests) {
   EXPECT_EQ(node.copy_state(), ReplicaState::kHandingOff);
   EXPECT_EQ(replicate_during_transfer(node, held, kTransferEpoch).status, AckStatus::kNotOwner);
   node.shard().receive(2, Fetch{8, kTransferEpoch, Node::key("k"), true}, node.now);
@@ -351,7 +351,7 @@ TEST_F(Departing, ServesNoRequests) {
   EXPECT_EQ(node.ports.take<Forward>().size(), 1U);
 }
 
-TEST_F(Departing, IsErasedOnceEveryOwnerHasItsData) {
+TEST_F(OutgoingReplicaTest, IsErasedOnceEveryOwnerHasItsData) {
   ASSERT_TRUE(give_page());
   const std::vector<Sent> asked = fetches();
   ASSERT_EQ(asked.size(), 3U);
@@ -375,7 +375,7 @@ TEST_F(Departing, IsErasedOnceEveryOwnerHasItsData) {
   EXPECT_FALSE(node.shard().needs_tick());
 }
 
-TEST_F(Departing, WaitsForOwnersThatAreDown) {
+TEST_F(OutgoingReplicaTest, WaitsForOwnersThatAreDown) {
   node.shard().set_alive(4, false, node.now);
   EXPECT_FALSE(give_page());
   node.shard().set_alive(4, true, node.now);
@@ -389,7 +389,7 @@ TEST_F(Departing, WaitsForOwnersThatAreDown) {
   EXPECT_EQ(fetches().size(), 3U) << "the page once more";
 }
 
-TEST_F(Departing, RetriesAfterEpochMismatchOrRefusal) {
+TEST_F(OutgoingReplicaTest, RetriesAfterEpochMismatchOrRefusal) {
   for (const FetchStatus status :
        {FetchStatus::kBehind, FetchStatus::kStale, FetchStatus::kOverloaded}) {
     ASSERT_TRUE(give_page());
@@ -406,7 +406,7 @@ TEST_F(Departing, RetriesAfterEpochMismatchOrRefusal) {
   EXPECT_FALSE(is_erased());
 }
 
-TEST_F(Departing, HandsOffToTheCurrentOwners) {
+TEST_F(OutgoingReplicaTest, HandsOffToTheCurrentOwners) {
   ASSERT_TRUE(give_page());
   const std::vector<Sent> before = fetches();
   node.move(move_to({3, 4}), kTransferEpoch + 1);
@@ -418,7 +418,7 @@ TEST_F(Departing, HandsOffToTheCurrentOwners) {
   EXPECT_FALSE(is_erased());
 }
 
-TEST_F(Departing, IsNotErasedWhileAWriteMayHaveToBeSentAgain) {
+TEST_F(OutgoingReplicaTest, IsNotErasedWhileAWriteMayHaveToBeSentAgain) {
   Node writer;
   const ClientToken token = writer.submit(Node::set("v"));
   writer.ports.take<Replicate>();
@@ -436,7 +436,7 @@ TEST_F(Departing, IsNotErasedWhileAWriteMayHaveToBeSentAgain) {
   EXPECT_EQ(writer.ports.range_reads.size(), 1U);
 }
 
-TEST_F(Departing, IsFoundAgainAfterARestart) {
+TEST_F(OutgoingReplicaTest, IsFoundAgainAfterARestart) {
   Node restarted({2, 3, 4});
   restarted.pass_ms(5);
   EXPECT_FALSE(restarted.shard().needs_tick());

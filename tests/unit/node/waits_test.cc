@@ -140,7 +140,7 @@ TEST_F(WaitsTest, NewClientCannotOvertakeBlockedClients) {
 }
 
 /// Two clients were woken, and the second client's request arrives first.
-class WokenAtOnce : public WaitsTest {
+class SimultaneousWakeupTest : public WaitsTest {
  protected:
   void SetUp() override {
     node_.reown({1}, kEpoch + 1);
@@ -169,17 +169,17 @@ class WokenAtOnce : public WaitsTest {
   ClientToken second_ = 0;
 };
 
-TEST_F(WokenAtOnce, TheLaterOneWaitsForTheRequestOfTheFirst) {
+TEST_F(SimultaneousWakeupTest, TheLaterOneWaitsForTheRequestOfTheFirst) {
   pop(kFirst);
   EXPECT_TRUE(has_begun());
 }
 
-TEST_F(WokenAtOnce, LaterClientProceedsIfTheFirstCancels) {
+TEST_F(SimultaneousWakeupTest, LaterClientProceedsIfTheFirstCancels) {
   node_.shard().receive(2, wait(kFirst, AwaitStatus::kEnd), node_.now);
   EXPECT_TRUE(has_begun());
 }
 
-TEST_F(WokenAtOnce, LaterClientProceedsAfterATimeout) {
+TEST_F(SimultaneousWakeupTest, LaterClientProceedsAfterATimeout) {
   EXPECT_TRUE(node_.shard().needs_tick());
   node_.now.mono_us += core::WokenRetries::kTimeoutUs;
   EXPECT_TRUE(has_begun());

@@ -215,7 +215,7 @@ TEST(ResolveQuorum, AModifyWithALargerWriteQuorumReadsNoFewer) {
 
 // Among the old replicas 1, 2 and 3, only 1 has the write. The hint for 3 does not count as a
 // primary's acknowledgement.
-TEST(StrictlyMet, RequiresOldAndNewReplicas) {
+TEST(StrictQuorum, RequiresOldAndNewReplicas) {
   const auto ack_of = [](NodeId node, bool is_primary, bool is_old, bool is_new) {
     Ack ack;
     ack.node = node;
@@ -243,7 +243,7 @@ struct SourcesCase {
   uint8_t sources;
 };
 
-TEST(FillSources, OverlapEveryWriteQuorumOfTheLostReplica) {
+TEST(BootstrapSources, OverlapEveryWriteQuorumOfTheLostReplica) {
   const SourcesCase cases[] = {{2, 3, 3, 2}, {3, 3, 3, 2}, {1, 3, 3, 2}, {2, 3, 1, 0},
                                {2, 3, 2, 1}, {1, 2, 2, 1}, {3, 5, 5, 3}, {0, 3, 3, 2}};
   for (const SourcesCase& one : cases) {
@@ -258,7 +258,7 @@ TEST(FillSources, OverlapEveryWriteQuorumOfTheLostReplica) {
 }
 
 // With N=3 and W=2, a write may be on the removed member and only one of the two remaining ones.
-TEST(FillSources, QuorumAccountsForARemovedMember) {
+TEST(BootstrapSources, QuorumAccountsForARemovedMember) {
   EXPECT_EQ(bootstrap_sources_needed({2, 2, 0}, 3, 2, false), 2);
   EXPECT_EQ(resolve_quorum({}, {1, 2, 0}, 3, 2).overlapping_read, 2);
 }

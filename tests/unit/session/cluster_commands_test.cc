@@ -69,7 +69,7 @@ TEST_F(ClusterCommandsTest, OtherAnswers) {
             "-ERR unknown subcommand 'MEET'. Try CLUSTER HELP.\r\n");
 }
 
-TEST(HeldRangesTest, MergesAdjacentRangesAndOmitsDeadNodes) {
+TEST(OwnedSlotRangesTest, MergesAdjacentRangesAndOmitsDeadNodes) {
   const Ring ring = *Ring::make(4, 1, 1, {1, 1, 2, 1});
   const std::vector<session::HeldRange> ranges = session::held_ranges(ring, {1, 1, 0, 1});
   ASSERT_EQ(ranges.size(), 2U);

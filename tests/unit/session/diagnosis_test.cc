@@ -134,7 +134,7 @@ TEST_F(SlowlogTest, NoneIsKeptBelowZeroAndEveryOneAtZero) {
   EXPECT_EQ(slow()[0].args[0], "PING");
 }
 
-TEST_F(SlowlogTest, LongOnesAreCutAndSecretsHidden) {
+TEST_F(SlowlogTest, TruncatesLongCommandsAndHidesSecrets) {
   worker_.settings().slow_log_us = 0;
   std::vector<std::string> many(40, "x");
   many[0] = "ECHO";

@@ -16,9 +16,9 @@ namespace {
 
 constexpr uint32_t kSavedPartitions = 16;
 
-class SavedCopiesTest : public testing::Test {
+class SavedReplicasTest : public testing::Test {
  protected:
-  SavedCopiesTest() {
+  SavedReplicasTest() {
     std::string pattern = testing::TempDir() + "kindred-saved-XXXXXX";
     EXPECT_NE(::mkdtemp(pattern.data()), nullptr);
     root_ = pattern;
@@ -28,7 +28,7 @@ class SavedCopiesTest : public testing::Test {
     EXPECT_TRUE(opened.status.ok()) << opened.status.text();
     engine_ = std::move(opened.engine);
   }
-  ~SavedCopiesTest() override {
+  ~SavedReplicasTest() override {
     engine_.reset();
     std::filesystem::remove_all(root_);
   }
@@ -66,7 +66,7 @@ class SavedCopiesTest : public testing::Test {
   std::unique_ptr<plugins::Engine> engine_;
 };
 
-TEST_F(SavedCopiesTest, SavedDataRemainsUntilDropped) {
+TEST_F(SavedReplicasTest, SavedDataRemainsUntilDropped) {
   EXPECT_FALSE(take());
   save(7);
   const std::optional<record::ShutdownMarker> mark = take();
@@ -81,14 +81,14 @@ TEST_F(SavedCopiesTest, SavedDataRemainsUntilDropped) {
 
 // After a crash the saved summaries would lack the writes made since startup, so they must not be
 // reused.
-TEST_F(SavedCopiesTest, AMarkIsValidForOneStartup) {
+TEST_F(SavedReplicasTest, AMarkIsValidForOneStartup) {
   save(7);
   EXPECT_TRUE(take());
   EXPECT_FALSE(take());
 }
 
 // Replica summaries from an earlier save are ignored under a later save's mark.
-TEST_F(SavedCopiesTest, ReplicasOfAnotherSaveAreNotTaken) {
+TEST_F(SavedReplicasTest, ReplicasOfAnotherSaveAreNotTaken) {
   save(7);
   const std::optional<record::ShutdownMarker> mark = take();
   ASSERT_TRUE(mark);
@@ -98,7 +98,7 @@ TEST_F(SavedCopiesTest, ReplicasOfAnotherSaveAreNotTaken) {
   EXPECT_FALSE(has_copy(other, 4));
 }
 
-TEST_F(SavedCopiesTest, ACorruptMarkIsDiscarded) {
+TEST_F(SavedReplicasTest, ACorruptMarkIsDiscarded) {
   save(7);
   std::string bytes;
   ASSERT_TRUE(engine_->get(record::shutdown_marker_key(), &bytes).ok());
@@ -110,7 +110,7 @@ TEST_F(SavedCopiesTest, ACorruptMarkIsDiscarded) {
   EXPECT_TRUE(engine_->get(record::shutdown_marker_key(), &bytes).not_found());
 }
 
-TEST_F(SavedCopiesTest, OnlyUnderTheSameRingSizeAndFlush) {
+TEST_F(SavedReplicasTest, OnlyUnderTheSameRingSizeAndFlush) {
   membership::ClusterConfig cluster_config;
   cluster_config.flush_stamp = 3;
   cluster_config.ring = Ring::make(2, 1, 1, {1, 1}).value();
@@ -120,7 +120,7 @@ TEST_F(SavedCopiesTest, OnlyUnderTheSameRingSizeAndFlush) {
 }
 
 // Saving requires an engine that has no other writers and whose deletions are durable.
-TEST_F(SavedCopiesTest, RequiresAnExclusiveEngineThatSyncs) {
+TEST_F(SavedReplicasTest, RequiresAnExclusiveEngineThatSyncs) {
   EXPECT_TRUE(storage::can_save_replicas(engine_->capabilities()));
   plugins::Capabilities capabilities = engine_->capabilities();
   capabilities.can_sync = false;  // This resembles the redis engine, which others can write to.

@@ -478,9 +478,9 @@ TEST_F(ThreadedStoreTest, StopWaitsUntilTheEngineHasEverything) {
 
 /// Stores incremental changes to a large collection. Its elements are "0", "1" and so on, and the
 /// tests remove them from the front.
-class AmendedStoreTest : public ThreadedStoreTest {
+class IncrementalUpdateStoreTest : public ThreadedStoreTest {
  protected:
-  AmendedStoreTest() {
+  IncrementalUpdateStoreTest() {
     store_->stop();
     auto opened = storage::SplitRecords::open(std::move(engine_));
     engine_ = std::move(opened.engine);
@@ -523,7 +523,7 @@ class AmendedStoreTest : public ThreadedStoreTest {
   State state_;
 };
 
-TEST_F(AmendedStoreTest, ALoadComesBehindTheChangesBeforeIt) {
+TEST_F(IncrementalUpdateStoreTest, ALoadComesBehindTheChangesBeforeIt) {
   store_whole(1);
   take_first(2);
   State state;
@@ -544,7 +544,7 @@ TEST_F(AmendedStoreTest, ALoadComesBehindTheChangesBeforeIt) {
   EXPECT_EQ(client_.loads.back().value, "3");
 }
 
-TEST_F(AmendedStoreTest, AnUpdateBasedOnARejectedWriteFails) {
+TEST_F(IncrementalUpdateStoreTest, AnUpdateBasedOnARejectedWriteFails) {
   store_whole(1);
   deliver_stores(1);
   std::promise<void> reached;

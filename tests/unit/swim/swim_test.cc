@@ -26,9 +26,9 @@ constexpr NodeId kSelf = 100;
 constexpr uint64_t kMs = 1000;
 constexpr uint64_t kPeriodMs = 500;
 
-class OneSwim : public testing::Test {
+class SingleNodeSwimTest : public testing::Test {
  protected:
-  OneSwim() {
+  SingleNodeSwimTest() {
     swim_.set_members(std::vector<NodeId>{1, 2, 3});
     tick();
   }
@@ -97,7 +97,7 @@ class OneSwim : public testing::Test {
   std::vector<SwimEffects::Send> sent_;  // The messages already taken from `effects_`.
 };
 
-TEST_F(OneSwim, EverybodyIsDownUntilTheyAnswer) {
+TEST_F(SingleNodeSwimTest, EverybodyIsDownUntilTheyAnswer) {
   EXPECT_EQ(swim_.up_count(), 1u);
   EXPECT_TRUE(swim_.is_up(kSelf));
   run_ms(3'000, {2});
@@ -106,7 +106,7 @@ TEST_F(OneSwim, EverybodyIsDownUntilTheyAnswer) {
   EXPECT_THAT(effects_.changes, SizeIs(1));
 }
 
-TEST_F(OneSwim, APingIsAnsweredByItsSequenceAndReturned) {
+TEST_F(SingleNodeSwimTest, APingIsAnsweredByItsSequenceAndReturned) {
   SwimMessage ping = ping_with({});
   ping.sequence = 77;
   swim_.receive(1, ping, now_us_, &effects_);
@@ -119,7 +119,7 @@ TEST_F(OneSwim, APingIsAnsweredByItsSequenceAndReturned) {
   EXPECT_EQ(effects_.sends[1].message.kind, SwimKind::kPing);
 }
 
-TEST_F(OneSwim, UnsolicitedAcksAreIgnored) {
+TEST_F(SingleNodeSwimTest, UnsolicitedAcksAreIgnored) {
   run_ms(kPeriodMs, {});
   const auto pings = sent(SwimKind::kPing);
   ASSERT_THAT(pings, testing::Not(IsEmpty()));
@@ -133,7 +133,7 @@ TEST_F(OneSwim, UnsolicitedAcksAreIgnored) {
   EXPECT_TRUE(swim_.is_up(asked));
 }
 
-TEST_F(OneSwim, AnUnresponsivePeerIsMarkedDownOnceWithinTwoSeconds) {
+TEST_F(SingleNodeSwimTest, AnUnresponsivePeerIsMarkedDownOnceWithinTwoSeconds) {
   all_up();
   const uint64_t begin_us = now_us_;
   while (swim_.is_up(3)) {
@@ -150,7 +150,7 @@ TEST_F(OneSwim, AnUnresponsivePeerIsMarkedDownOnceWithinTwoSeconds) {
   EXPECT_THAT(effects_.changes, SizeIs(2));
 }
 
-TEST_F(OneSwim, ABrokenLinkIsDownAtOnceAndOldAnswersDontMendIt) {
+TEST_F(SingleNodeSwimTest, ABrokenLinkIsDownAtOnceAndOldAnswersDontMendIt) {
   all_up();
   effects_.sends.clear();
   run_ms(kPeriodMs, {});
@@ -164,7 +164,7 @@ TEST_F(OneSwim, ABrokenLinkIsDownAtOnceAndOldAnswersDontMendIt) {
   EXPECT_THAT(sent(SwimKind::kPingRequest), SizeIs(testing::Ge(2u)));
 }
 
-TEST_F(OneSwim, AnIndirectAckPreventsSuspicion) {
+TEST_F(SingleNodeSwimTest, AnIndirectAckPreventsSuspicion) {
   all_up();
   swim_.link_lost(1, now_us_, &effects_);
   const auto requests = sent(SwimKind::kPingRequest);
@@ -182,7 +182,7 @@ TEST_F(OneSwim, AnIndirectAckPreventsSuspicion) {
   EXPECT_EQ(swim_.metrics().suspicions, 0u);
 }
 
-TEST_F(OneSwim, RelaysIndirectProbes) {
+TEST_F(SingleNodeSwimTest, RelaysIndirectProbes) {
   all_up();
   SwimMessage request;
   request.kind = SwimKind::kPingRequest;
@@ -203,7 +203,7 @@ TEST_F(OneSwim, RelaysIndirectProbes) {
   EXPECT_EQ(effects_.sends[0].message.subject, 3u);
 }
 
-TEST_F(OneSwim, IndirectProbesAreBounded) {
+TEST_F(SingleNodeSwimTest, IndirectProbesAreBounded) {
   all_up();
   SwimMessage request;
   request.kind = SwimKind::kPingRequest;
@@ -216,7 +216,7 @@ TEST_F(OneSwim, IndirectProbesAreBounded) {
   EXPECT_THAT(effects_.sends, SizeIs(64));
 }
 
-TEST_F(OneSwim, AnIsolatedNodeSuspectsNobody) {
+TEST_F(SingleNodeSwimTest, AnIsolatedNodeSuspectsNobody) {
   all_up();
   run_ms(20'000, {});
   EXPECT_EQ(swim_.up_count(), 1u);
@@ -227,7 +227,7 @@ TEST_F(OneSwim, AnIsolatedNodeSuspectsNobody) {
   EXPECT_THAT(effects_.changes, SizeIs(6));
 }
 
-TEST_F(OneSwim, ALocalPauseDoesNotMarkPeersDown) {
+TEST_F(SingleNodeSwimTest, ALocalPauseDoesNotMarkPeersDown) {
   all_up();
   now_us_ = swim_.next_deadline_us();
   tick();  // Pings are now in flight.
@@ -245,7 +245,7 @@ TEST_F(OneSwim, ALocalPauseDoesNotMarkPeersDown) {
   EXPECT_EQ(swim_.metrics().suspicions, 0u);
 }
 
-TEST_F(OneSwim, AnAccusationIsRefutedByAHigherIncarnation) {
+TEST_F(SingleNodeSwimTest, AnAccusationIsRefutedByAHigherIncarnation) {
   EXPECT_EQ(swim_.incarnation(), 1u);
   hear(1, {{kSelf, 1, SwimState::kSuspect, 0}});
   EXPECT_EQ(swim_.incarnation(), 2u);
@@ -261,7 +261,7 @@ TEST_F(OneSwim, AnAccusationIsRefutedByAHigherIncarnation) {
   EXPECT_EQ(swim_.incarnation(), 10u);
 }
 
-TEST_F(OneSwim, JumpsOfIncarnationsAreBounded) {
+TEST_F(SingleNodeSwimTest, JumpsOfIncarnationsAreBounded) {
   all_up();
   hear(1, {{2, 2 + Swim::kIncarnationJumpMax, SwimState::kDead, 0}});
   EXPECT_EQ(gossip_state(2), SwimState::kAlive);
@@ -272,7 +272,7 @@ TEST_F(OneSwim, JumpsOfIncarnationsAreBounded) {
   EXPECT_EQ(swim_.find(2)->gossip.incarnation, 1 + Swim::kIncarnationJumpMax);
 }
 
-TEST_F(OneSwim, MalformedMessagesChangeNothing) {
+TEST_F(SingleNodeSwimTest, MalformedMessagesChangeNothing) {
   all_up();
   const SwimMessage sane = ping_with({{2, 1, SwimState::kDead, 0}});
   std::vector<SwimMessage> malformed(6, sane);
@@ -295,7 +295,7 @@ TEST_F(OneSwim, MalformedMessagesChangeNothing) {
   EXPECT_EQ(swim_.find(66), nullptr);
 }
 
-TEST_F(OneSwim, ARecentAckOverridesGossip) {
+TEST_F(SingleNodeSwimTest, ARecentAckOverridesGossip) {
   all_up();
   hear(1, {{2, 1, SwimState::kDead, 0}});
   EXPECT_TRUE(swim_.is_up(2));
@@ -310,7 +310,7 @@ TEST_F(OneSwim, ARecentAckOverridesGossip) {
   EXPECT_EQ(gossip_state(2), SwimState::kAlive);
 }
 
-TEST_F(OneSwim, EveryPingToASuspectCarriesTheSuspicion) {
+TEST_F(SingleNodeSwimTest, EveryPingToASuspectCarriesTheSuspicion) {
   all_up();
   run_ms(60'000, {1, 2});
   sent_.clear();
@@ -325,7 +325,7 @@ TEST_F(OneSwim, EveryPingToASuspectCarriesTheSuspicion) {
   EXPECT_EQ(asked, 2u);
 }
 
-TEST_F(OneSwim, ASuspicionThatNobodyRefutesIsADeath) {
+TEST_F(SingleNodeSwimTest, ASuspicionThatNobodyRefutesIsADeath) {
   swim_.set_members(std::vector<NodeId>{1, 2, 3, 9});
   all_up();
   hear(1, {{9, 1, SwimState::kAlive, 0}});
@@ -341,7 +341,7 @@ TEST_F(OneSwim, ASuspicionThatNobodyRefutesIsADeath) {
   EXPECT_EQ(gossip_state(9), SwimState::kDead);
 }
 
-TEST_F(OneSwim, AResponsivePeerIsNotDeclaredDead) {
+TEST_F(SingleNodeSwimTest, AResponsivePeerIsNotDeclaredDead) {
   all_up();
   hear(1, {{2, 1, SwimState::kSuspect, 0}});
   run_ms(10'000, {1, 2, 3});  // Node 2 answers pings but never refutes the suspicion.
@@ -352,7 +352,7 @@ TEST_F(OneSwim, AResponsivePeerIsNotDeclaredDead) {
   EXPECT_FALSE(swim_.is_up(2));
 }
 
-TEST_F(OneSwim, TheSuspectedIsAskedAtOnceAndAnOldAnswerDoesNotSaveIt) {
+TEST_F(SingleNodeSwimTest, TheSuspectedIsAskedAtOnceAndAnOldAnswerDoesNotSaveIt) {
   all_up();
   while (swim_.find(2)->probed_us + 100 * kMs > now_us_) {
     run_ms(10, {1, 2, 3});
@@ -368,7 +368,7 @@ TEST_F(OneSwim, TheSuspectedIsAskedAtOnceAndAnOldAnswerDoesNotSaveIt) {
   EXPECT_FALSE(swim_.is_up(2));
 }
 
-TEST_F(OneSwim, GossipOverridesAnOldAck) {
+TEST_F(SingleNodeSwimTest, GossipOverridesAnOldAck) {
   std::vector<NodeId> others(40);
   std::iota(others.begin(), others.end(), 1);
   swim_.set_members(others);
@@ -384,7 +384,7 @@ TEST_F(OneSwim, GossipOverridesAnOldAck) {
   EXPECT_FALSE(swim_.is_up(7));
 }
 
-TEST_F(OneSwim, UnansweredPingsRepeatEachPeriod) {
+TEST_F(SingleNodeSwimTest, UnansweredPingsRepeatEachPeriod) {
   std::vector<NodeId> others(40);
   std::iota(others.begin(), others.end(), 1);
   swim_.set_members(others);
@@ -402,7 +402,7 @@ TEST_F(OneSwim, UnansweredPingsRepeatEachPeriod) {
   EXPECT_EQ(std::ranges::count_if(sent_, asked_seven), 3);
 }
 
-TEST_F(OneSwim, FlagsSpreadUnderANewIncarnation) {
+TEST_F(SingleNodeSwimTest, FlagsSpreadUnderANewIncarnation) {
   all_up();
   swim_.set_flags(1);
   EXPECT_EQ(swim_.incarnation(), 2u);
@@ -417,7 +417,7 @@ TEST_F(OneSwim, FlagsSpreadUnderANewIncarnation) {
   EXPECT_EQ(swim_.find(2)->gossip.flags, 5);
 }
 
-TEST_F(OneSwim, ARestartedNodeLearnsItsPreviousState) {
+TEST_F(SingleNodeSwimTest, ARestartedNodeLearnsItsPreviousState) {
   all_up();
   hear(1, {{2, 9, SwimState::kAlive, 1}});
   run_ms(20'000, {1, 2, 3});  // The rumour reaches its retransmission limit.
@@ -429,7 +429,7 @@ TEST_F(OneSwim, ARestartedNodeLearnsItsPreviousState) {
   EXPECT_EQ(swim_.incarnation(), 10u);
 }
 
-TEST_F(OneSwim, AMembersFirstMessageMayHaveAnyIncarnation) {
+TEST_F(SingleNodeSwimTest, AMembersFirstMessageMayHaveAnyIncarnation) {
   SwimMessage ping = ping_with({{2, 2 * Swim::kIncarnationJumpMax, SwimState::kAlive, 0}});
   ping.incarnation = 3 * Swim::kIncarnationJumpMax;
   swim_.receive(1, ping, now_us_, &effects_);
@@ -440,7 +440,7 @@ TEST_F(OneSwim, AMembersFirstMessageMayHaveAnyIncarnation) {
   EXPECT_EQ(swim_.find(3)->gossip.state, SwimState::kUnknown);
 }
 
-TEST_F(OneSwim, RoundTripTimeIncludesALocalPause) {
+TEST_F(SingleNodeSwimTest, RoundTripTimeIncludesALocalPause) {
   run_ms(kPeriodMs, {});
   const auto pings = sent(SwimKind::kPing);
   ASSERT_THAT(pings, testing::Not(IsEmpty()));
@@ -453,7 +453,7 @@ TEST_F(OneSwim, RoundTripTimeIncludesALocalPause) {
   EXPECT_LE(effects_.answers[0].round_trip_us, now_us_ - begin_us + kPeriodMs * kMs);
 }
 
-TEST_F(OneSwim, AnAnswerForANodeThatIsNoMemberAnyMoreGoesNowhere) {
+TEST_F(SingleNodeSwimTest, AnAnswerForANodeThatIsNoMemberAnyMoreGoesNowhere) {
   all_up();
   SwimMessage request;
   request.kind = SwimKind::kPingRequest;
@@ -470,7 +470,7 @@ TEST_F(OneSwim, AnAnswerForANodeThatIsNoMemberAnyMoreGoesNowhere) {
   EXPECT_THAT(effects_.sends, IsEmpty());
 }
 
-TEST_F(OneSwim, RumourRetransmissionsAreBounded) {
+TEST_F(SingleNodeSwimTest, RumourRetransmissionsAreBounded) {
   all_up();
   run_ms(20'000, {1, 2, 3});
   sent_.clear();
@@ -483,7 +483,7 @@ TEST_F(OneSwim, RumourRetransmissionsAreBounded) {
   EXPECT_EQ(max_transmissions, 6u);  // The limit is 3 * ceil(log2(cluster size)).
 }
 
-class OneSwimExchange : public OneSwim {
+class SwimStateExchangeTest : public SingleNodeSwimTest {
  protected:
   void exchange(std::vector<Rumour> rumours) {
     SwimMessage message;
@@ -509,7 +509,7 @@ class OneSwimExchange : public OneSwim {
   }
 };
 
-TEST_F(OneSwimExchange, StopsIfDigestsMatch) {
+TEST_F(SwimStateExchangeTest, StopsIfDigestsMatch) {
   all_up();
   SwimMessage digest = own_digest();
   EXPECT_THAT(digest.digests, SizeIs(Swim::kBuckets));
@@ -524,7 +524,7 @@ TEST_F(OneSwimExchange, StopsIfDigestsMatch) {
   EXPECT_EQ(effects_.sends[0].message.buckets, 1u << 5);
 }
 
-TEST_F(OneSwimExchange, BothSidesKeepTheNewerRumours) {
+TEST_F(SwimStateExchangeTest, BothSidesKeepTheNewerRumours) {
   all_up();
   effects_.sends.clear();
   exchange({{2, 4, SwimState::kAlive, 0}});
@@ -536,7 +536,7 @@ TEST_F(OneSwimExchange, BothSidesKeepTheNewerRumours) {
                   Rumour{2, 4, SwimState::kAlive, 0}, Rumour{3, 1, SwimState::kAlive, 0}));
 }
 
-TEST_F(OneSwimExchange, NeverTakesAMemberDown) {
+TEST_F(SwimStateExchangeTest, NeverTakesAMemberDown) {
   swim_.set_members(std::vector<NodeId>{1, 2, 3, 9});
   all_up();
   hear(1, {{9, 1, SwimState::kAlive, 0}});
@@ -552,7 +552,7 @@ TEST_F(OneSwimExchange, NeverTakesAMemberDown) {
   EXPECT_THAT(to_nine->message.rumours, Contains(Rumour{9, 1, SwimState::kDead, 0}));
 }
 
-TEST_F(OneSwimExchange, ClearedGossipKeepsOpinionsAndIsLearntAgain) {
+TEST_F(SwimStateExchangeTest, ClearedGossipKeepsOpinionsAndIsLearntAgain) {
   all_up();
   run_ms(5'000, {1, 2});
   ASSERT_EQ(gossip_state(3), SwimState::kDead);
@@ -567,7 +567,7 @@ TEST_F(OneSwimExchange, ClearedGossipKeepsOpinionsAndIsLearntAgain) {
   EXPECT_THAT(effects_.changes, IsEmpty());
 }
 
-TEST_F(OneSwim, MembersThatStayKeepWhatIsKnownOfThem) {
+TEST_F(SingleNodeSwimTest, MembersThatStayKeepWhatIsKnownOfThem) {
   all_up();
   swim_.set_members(std::vector<NodeId>{2, 4});
   EXPECT_TRUE(swim_.is_up(2));
@@ -579,7 +579,7 @@ TEST_F(OneSwim, MembersThatStayKeepWhatIsKnownOfThem) {
   EXPECT_EQ(swim_.next_deadline_us(), Swim::kNever);
 }
 
-TEST_F(OneSwim, MessagesAreAsLargeAsCounted) {
+TEST_F(SingleNodeSwimTest, MessagesAreAsLargeAsCounted) {
   SwimMessage message;
   const std::size_t empty = encoded_bytes(message);
   message.rumours.resize(3);

@@ -127,9 +127,9 @@ class Twins {
   uint64_t writes_ = 0;
 };
 
-class OfType : public ::testing::TestWithParam<uint8_t> {};
+class CollectionTypeTest : public ::testing::TestWithParam<uint8_t> {};
 
-TEST_P(OfType, CollectionMatchesTheFullState) {
+TEST_P(CollectionTypeTest, CollectionMatchesTheFullState) {
   for (uint64_t seed = 1; seed <= 4; ++seed) {
     Twins twins(with_elements(GetParam(), 400));
     RandomRequests requests(GetParam(), seed);
@@ -148,7 +148,7 @@ TEST_P(OfType, CollectionMatchesTheFullState) {
   }
 }
 
-TEST_P(OfType, BatchOnAnOverlayMatchesTheFullState) {
+TEST_P(CollectionTypeTest, BatchOnAnOverlayMatchesTheFullState) {
   constexpr size_t kElements = 400;
   constexpr size_t kBatches = 60;
   for (uint64_t seed = 1; seed <= 4; ++seed) {
@@ -180,7 +180,7 @@ TEST_P(OfType, BatchOnAnOverlayMatchesTheFullState) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(Collection, OfType,
+INSTANTIATE_TEST_SUITE_P(Collection, CollectionTypeTest,
                          ::testing::Values(kTypeHash, kTypeSet, kTypeSortedSet, kTypeList,
                                            kTypeStream));
 

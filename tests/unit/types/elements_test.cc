@@ -237,9 +237,9 @@ TEST(Elements, RequestsThatAreDamagedAreRefused) {
 }
 
 /// Compares random requests with a std::map, on small collections and on large, indexed ones.
-class AsAMap : public testing::TestWithParam<int> {};
+class ElementMapModelTest : public testing::TestWithParam<int> {};
 
-TEST_P(AsAMap, RandomRequestsMatchStdMap) {
+TEST_P(ElementMapModelTest, RandomRequestsMatchStdMap) {
   std::mt19937 random(static_cast<unsigned>(GetParam()));
   KeyReplica copy(1);
   std::map<std::string, std::string> expected;
@@ -273,7 +273,7 @@ TEST_P(AsAMap, RandomRequestsMatchStdMap) {
   }
 }
 
-INSTANTIATE_TEST_SUITE_P(FewAndMany, AsAMap, testing::Values(3, 20, 500));
+INSTANTIATE_TEST_SUITE_P(FewAndMany, ElementMapModelTest, testing::Values(3, 20, 500));
 
 TEST(Elements, AScanReturnsEveryRemainingElement) {
   KeyReplica copy(1);

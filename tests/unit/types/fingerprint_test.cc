@@ -10,7 +10,7 @@ using namespace types;
 
 namespace {
 
-TEST(Witness, ChangesWithEveryWriteThatIsSeen) {
+TEST(VersionFingerprint, ChangesWithEveryWriteThatIsSeen) {
   const State state = live("v");
   State rewritten = state;
   add(rewritten, {11, 1}, "v");
@@ -23,7 +23,7 @@ TEST(Witness, ChangesWithEveryWriteThatIsSeen) {
       << "made and deleted in between";
 }
 
-TEST(Witness, ChangesIfAValueExpires) {
+TEST(VersionFingerprint, ChangesIfAValueExpires) {
   const State state = live("v", kExpiresMs);
   EXPECT_NE(version_fingerprint(state, kNowMs), version_fingerprint(state, kExpiresMs));
   EXPECT_EQ(version_fingerprint(expired("v"), kNowMs),

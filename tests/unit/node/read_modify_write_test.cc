@@ -25,14 +25,14 @@ State number(const Node& node, std::string_view value) {
   return register_state({stamp_ms_from(node.now, -5), 9}, value);
 }
 
-TEST(Modify, SingleNodeRepliesInTheSameIteration) {
+TEST(ReadModifyWrite, SingleNodeRepliesInTheSameIteration) {
   Node node({1});
   EXPECT_EQ(node.outcome(node.submit(increment(5))).integer, 5);
   EXPECT_EQ(node.outcome(node.submit(increment(-2))).integer, 3);
   EXPECT_EQ(text(node.ports.held("k").siblings[0].value), "3");
 }
 
-TEST(Modify, AQueueThatFailsAtOnceNeedsNoDeepStack) {
+TEST(ReadModifyWrite, AQueueThatFailsAtOnceNeedsNoDeepStack) {
   Node node;
   constexpr int kQueued = 10'000;
   std::vector<ClientToken> tokens;
@@ -50,7 +50,7 @@ TEST(Modify, AQueueThatFailsAtOnceNeedsNoDeepStack) {
   EXPECT_EQ(node.shard().operations_in_flight(), 0U);
 }
 
-TEST(Modify, AQueueThatSucceedsAtOnceNeedsNoDeepStack) {
+TEST(ReadModifyWrite, AQueueThatSucceedsAtOnceNeedsNoDeepStack) {
   Node node({1});
   node.ports.load_status = LoadStatus::kPending;
   constexpr int kQueued = 10'000;
@@ -66,7 +66,7 @@ TEST(Modify, AQueueThatSucceedsAtOnceNeedsNoDeepStack) {
   EXPECT_EQ(node.shard().operations_in_flight(), 0U);
 }
 
-TEST(Modify, ExpiryKeepsEverySibling) {
+TEST(ReadModifyWrite, ExpiryKeepsEverySibling) {
   Node node({1});
   State both = put_state({stamp_ms_from(node.now, -9), 8}, "a");
   both = merge(both, register_state({stamp_ms_from(node.now, -5), 9}, "b"));
@@ -82,7 +82,7 @@ TEST(Modify, ExpiryKeepsEverySibling) {
   }
 }
 
-TEST(Modify, ExpiryStopsWhenNoTimestampsAreLeft) {
+TEST(ReadModifyWrite, ExpiryStopsWhenNoTimestampsAreLeft) {
   Node node({1});
   constexpr Stamp kLast = UINT64_MAX;
   node.ports.hold("k", merge(put_state({kLast - 3, 8}, "a"), put_state({kLast - 2, 9}, "b")));
@@ -92,7 +92,7 @@ TEST(Modify, ExpiryStopsWhenNoTimestampsAreLeft) {
   EXPECT_EQ(node.ports.held("k").highest_stamp(), kLast - 2);
 }
 
-TEST(Modify, RefusalsChangeNothing) {
+TEST(ReadModifyWrite, RefusalsChangeNothing) {
   Node node({1});
   node.ports.hold("k", number(node, "no number"));
   EXPECT_EQ(node.outcome(node.submit(increment())).code, OutcomeCode::kNotAnInteger);
@@ -100,7 +100,7 @@ TEST(Modify, RefusalsChangeNothing) {
 }
 
 // Each clock may be off by 10 ms, so a client may still hold the lock 20 ms after it expires.
-TEST(Modify, LockIsFreeOnceExpiredOnEveryClock) {
+TEST(ReadModifyWrite, LockIsFreeOnceExpiredOnEveryClock) {
   Node node({1});
   Operation take = set_if_absent("mine");
   take.expire_at_ms = node.now.cluster_ms + 100;
@@ -112,7 +112,7 @@ TEST(Modify, LockIsFreeOnceExpiredOnEveryClock) {
   EXPECT_TRUE(node.outcome(node.submit(other)).applied);
 }
 
-TEST(Modify, ALockWaitsForClocksThatWereFoundToBeOff) {
+TEST(ReadModifyWrite, ALockWaitsForClocksThatWereFoundToBeOff) {
   Node node({1});
   node.shard().set_measured_clock_error(400);
   Operation take = set_if_absent("mine");
@@ -126,7 +126,7 @@ TEST(Modify, ALockWaitsForClocksThatWereFoundToBeOff) {
 }
 
 // A version of the expired counter on a replica that was not read must not reappear.
-TEST(Modify, RecreatedCounterSupersedesAnUnacknowledgedPersist) {
+TEST(ReadModifyWrite, RecreatedCounterSupersedesAnUnacknowledgedPersist) {
   Node node({1});
   State held = number(node, "41");
   held.siblings[0].expire_at_ms = node.now.cluster_ms + 10;

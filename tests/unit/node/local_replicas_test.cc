@@ -158,7 +158,7 @@ TEST(Quarantine, IsForgottenOnceTheReplicaIsBootstrapped) {
   EXPECT_EQ(after_a_crash(node), ReplicaState::kBootstrapped);
 }
 
-TEST(Emptying, LeavesTheReplicaBootstrappingAfterACrash) {
+TEST(ReplicaReset, LeavesTheReplicaBootstrappingAfterACrash) {
   Node node;
   const Round agreed = stamp_ms_from(node.now, -1000);
   const std::string record = node.ports.records.add(some_state(node));
@@ -180,7 +180,7 @@ TEST(Quarantine, SoleReplicaSkipsBootstrap) {
   EXPECT_TRUE(node.outcome(node.submit(Node::read())).state.never_written());
 }
 
-TEST(Fill, IsBootstrappedAfterMergingFromEnoughOthers) {
+TEST(ReplicaBootstrapTest, IsBootstrappedAfterMergingFromEnoughOthers) {
   Node node;
   node.shard().found_corrupt(Node::key("k"));
   node.pass_ms(5);
@@ -205,7 +205,7 @@ TEST(Fill, IsBootstrappedAfterMergingFromEnoughOthers) {
   EXPECT_EQ(node.shard().metrics().bootstrapped_replicas, 1U);
 }
 
-TEST(Fill, CountsAPageOnlyWhenItIsStored) {
+TEST(ReplicaBootstrapTest, CountsAPageOnlyWhenItIsStored) {
   Node node;
   node.shard().found_corrupt(Node::key("k"));
   node.pass_ms(5);
@@ -217,7 +217,7 @@ TEST(Fill, CountsAPageOnlyWhenItIsStored) {
   EXPECT_EQ(range_requests(node).size(), 1U);
 }
 
-TEST(Fill, BeginsAgainWhenAStoreFails) {
+TEST(ReplicaBootstrapTest, BeginsAgainWhenAStoreFails) {
   Node node;
   node.shard().found_corrupt(Node::key("k"));
   node.pass_ms(5);
@@ -234,7 +234,7 @@ TEST(Fill, BeginsAgainWhenAStoreFails) {
   EXPECT_EQ(asked[0].to, 2U) << "the actor has ended: what was merged before does not count";
 }
 
-TEST(Fill, ContinuesWithAnotherSourceWhenOneGoesDown) {
+TEST(ReplicaBootstrapTest, ContinuesWithAnotherSourceWhenOneGoesDown) {
   Node node;
   node.shard().found_corrupt(Node::key("k"));
   node.pass_ms(5);
@@ -246,7 +246,7 @@ TEST(Fill, ContinuesWithAnotherSourceWhenOneGoesDown) {
   EXPECT_EQ(asked[0].to, 3U);
 }
 
-TEST(Fill, SoleReplicaFinishesImmediately) {
+TEST(ReplicaBootstrapTest, SoleReplicaFinishesImmediately) {
   Node node({1});
   node.shard().replicas().at(kPartition).state = ReplicaState::kBootstrapping;
   node.pass_ms(5);
