@@ -309,7 +309,9 @@ void Swim::check_probe(Probe& probe) {
 }
 
 void Swim::expire_probes() {
-  for (Probe& probe : probes_) {
+  // This loop needs an index, because check_probe() can append to `probes_`.
+  for (std::size_t i = 0; i < probes_.size(); ++i) {
+    Probe& probe = probes_[i];
     SwimPeer* peer = find_peer(probe.member);
     if (!probe.helpers_asked && probe.sent_us + late_us(*peer) <= now_us_) {
       probe_indirectly(probe);

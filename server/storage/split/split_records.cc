@@ -137,7 +137,11 @@ Status SplitRecords::put(std::string_view key, std::string_view value,
     std::unique_lock lock(mutex_);
     if (!index_.is_known(key)) {
       lock.unlock();
-      return engine_->put(key, value, durability);  // Avoid copying the value into a batch.
+      // Avoid copying the value into a batch, unless apply() can free space for it.
+      Status status = engine_->put(key, value, durability);
+      if (status.code != StatusCode::kNoSpace || !has_garbage()) {
+        return status;
+      }
     }
   }
   return Engine::put(key, value, durability);
