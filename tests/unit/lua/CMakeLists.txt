@@ -1,1 +1,0 @@
-kindred_test(lua_test DEPENDS kindred_scripting)

@@ -1,0 +1,1 @@
+kindred_test(scripting_test DEPENDS kindred_scripting)
